@@ -228,6 +228,7 @@ func (n *Node) openTransport() error {
 		Incarnation: n.wal.Identity().Incarnation,
 		Address:     self.Address,
 		Listener:    listener,
+		Dial:        n.options.PeerDial,
 		TLS:         n.options.PeerTLS,
 		TLSOptional: n.options.PeerTLSOptional,
 		Handler:     handler{n},

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -54,6 +55,9 @@ type Options struct {
 	// PeerListener accepts the other nodes; nil = listen on this member's address. The node
 	// closes it.
 	PeerListener net.Listener
+	// PeerDial opens connections to the other nodes; nil = TCP. With PeerListener it puts a node on another network,
+	// such as one in memory for a test on the virtual clock of testing/synctest.
+	PeerDial func(ctx context.Context, address string) (net.Conn, error)
 
 	// PeerTLS and PeerTLSOptional are as TLS and TLSOptional in [transport.Options]; nil = nodes speak plain TCP.
 	PeerTLS         func() *tls.Config

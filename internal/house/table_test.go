@@ -9,8 +9,8 @@ type edge struct{ from, to, reason string }
 //
 // At the bottom, without a line of their own, are the packages that import nothing of the module:
 // internal/admin, internal/balance, internal/children, internal/clocks, internal/load, internal/logqueue,
-// internal/deadline, internal/page, internal/porttest, internal/disktest, internal/codec, internal/positions, internal/resp and
-// internal/vfs.
+// internal/deadline, internal/page, internal/porttest, internal/memnet, internal/disktest, internal/codec, internal/positions,
+// internal/resp and internal/vfs.
 func edges() []edge {
 	return []edge{
 		{"config", "internal/positions", "a problem of the file names its line"},
