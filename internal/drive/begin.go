@@ -124,13 +124,19 @@ func (d *Driver) begin(fence uint64) error {
 	d.publishMembers(core)
 	d.Shell.Started(begins && fence == 0)
 	d.Shell.Post(Mail{Kind: MailStart, Core: core})
-	d.New.Store(false)
-	d.Begun.Store(true) // commands are admitted from now on, after the core in the inbox
+	d.markBegun()
 	if damage := d.Wal.Damage(); !asked && damage != nil && damage.Rejoined == 0 {
 		// It was fenced meanwhile, by another group that did not see this one; see fenceEnd. Nothing has its vote yet.
 		_ = n.loseEnd(d.ID, errors.New("the log lacks entries that the state of another group has"))
 	}
 	return nil
+}
+
+// markBegun lets the group admit commands, which follow its core in the inbox. The goroutine that begins the group and the event
+// loop both call it, because either may be first: the group has begun when Start returns, and before its core does anything.
+func (g *Group) markBegun() {
+	g.New.Store(false)
+	g.Begun.Store(true)
 }
 
 // newCore makes the core of the group on its log. begins says that this is the first life of the group.

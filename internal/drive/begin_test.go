@@ -10,6 +10,24 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
+// The event loop may run the core before the goroutine that made it goes on. A node that names a leader takes commands.
+func TestGroupTakesCommandsOnceItsCoreRuns(t *testing.T) {
+	f, d := newFake(t, 1, 2, 3)
+	f.onPost = func() {
+		f.onPost = nil
+		f.Post(Mail{Kind: MailMessages, From: 2, Messages: []*pb.Message{{Type: pb.MsgHeartbeat.Enum(),
+			From: new(uint64(2)), To: new(uint64(1)), Term: new(uint64(2)), Commit: new(uint64(1))}}})
+		in := f.inbox.Take()
+		d.Turn(&in)
+		if err := d.Check(&Call{}, true); d.Leader.Load() != 2 || err != nil {
+			t.Errorf("the leader is %d, and a command is refused with %v", d.Leader.Load(), err)
+		}
+	}
+	if err := d.begin(0); err != nil || f.onPost != nil {
+		t.Fatalf("the event loop was not given a core: %v", err)
+	}
+}
+
 // A member that has lost the end of its log raises its term once, which costs the group its leader. When it starts again
 // before it has caught up it still has no vote, and the leader stays.
 func TestFencedMemberRaisesItsTermOnce(t *testing.T) {

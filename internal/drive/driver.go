@@ -51,6 +51,7 @@ func (d *Driver) Core() *replica.Replica { return d.core }
 func (d *Driver) Turn(in *Input) {
 	if in.start != nil {
 		d.core = in.start
+		d.markBegun()
 		d.loop.addAwake(d)
 	}
 	if d.Failure() != nil {

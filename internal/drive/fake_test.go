@@ -34,6 +34,7 @@ type fake struct {
 	refuse bool // the network sends nothing
 	full   bool // the disk has no room
 	onSend func()
+	onPost func() // called when a mail is in the inbox
 	peers  []uint64
 	notes  []told
 	others []*Group        // of the node
@@ -90,6 +91,9 @@ func (f *fake) Post(m Mail) bool {
 	taken, due := f.inbox.Add(&m, f.group.Settled.Load())
 	if due {
 		f.turns++
+	}
+	if f.onPost != nil {
+		f.onPost()
 	}
 	return taken
 }

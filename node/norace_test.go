@@ -1,8 +1,0 @@
-//go:build !race
-
-package node_test
-
-const (
-	slowdown = 1
-	atOnce   = 12
-)
