@@ -51,82 +51,85 @@ func overloaded(t *testing.T, what string, err error) {
 
 // TestProposeWaitsForRoomAndGoDoesNot fills a group, tries every kind of call, and makes room.
 func TestProposeWaitsForRoomAndGoDoesNot(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, func(o *node.Options) { o.InflightCommands = 4 })
-	release := make(chan struct{})
-	g := c.startGroup(2, held(release))
-	var calls []node.Call
-	for range 4 {
-		calls = append(calls, g.Go([]byte("x")))
-	}
-	_, err := g.Go([]byte("x")).Wait(background(t))
-	overloaded(t, "Go", err)
-	_, err = g.GoRead(nil, node.Stale(0)).Wait(background(t))
-	overloaded(t, "GoRead", err)
-	short, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	_, err = g.Propose(short, []byte("x"))
-	overloaded(t, "Propose until its context ended", err)
-	if !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("the error does not tell that the context ended: %v", err)
-	}
-	_, err = g.Read(short, nil, node.Stale(0))
-	overloaded(t, "Read until its context ended", err)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(o *node.Options) { o.InflightCommands = 4 })
+		release := make(chan struct{})
+		g := c.startGroup(2, held(release))
+		var calls []node.Call
+		for range 4 {
+			calls = append(calls, g.Go([]byte("x")))
+		}
+		_, err := g.Go([]byte("x")).Wait(background(t))
+		overloaded(t, "Go", err)
+		_, err = g.GoRead(nil, node.Stale(0)).Wait(background(t))
+		overloaded(t, "GoRead", err)
+		short, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		_, err = g.Propose(short, []byte("x"))
+		overloaded(t, "Propose until its context ended", err)
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the error does not tell that the context ended: %v", err)
+		}
+		_, err = g.Read(short, nil, node.Stale(0))
+		overloaded(t, "Read until its context ended", err)
 
-	var waiters sync.WaitGroup
-	for range 50 {
-		waiters.Go(func() {
-			if _, err := g.Propose(background(t), []byte("x")); err != nil {
-				t.Errorf("Propose that waited for room: %v", err)
-			}
-		})
-	}
-	close(release)
-	waiters.Wait()
-	allApplied(t, calls)
-	c.within("nothing is in flight", func() bool { return g.Status().Inflight == 0 })
+		var waiters sync.WaitGroup
+		for range 50 {
+			waiters.Go(func() {
+				if _, err := g.Propose(background(t), []byte("x")); err != nil {
+					t.Errorf("Propose that waited for room: %v", err)
+				}
+			})
+		}
+		close(release)
+		waiters.Wait()
+		allApplied(t, calls)
+		c.within("nothing is in flight", func() bool { return g.Status().Inflight == 0 })
+	})
 }
 
 // TestInflightOfTheNodeBoundsAllGroups fills the process with the commands of one group.
 func TestInflightOfTheNodeBoundsAllGroups(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, func(o *node.Options) {
-		o.InflightCommands, o.NodeInflightCommands = 3, 3
-	})
-	release := make(chan struct{})
-	g, other := c.startGroup(2, held(release)), c.startGroup(3, &scripted{})
-	var calls []node.Call
-	for range 3 {
-		calls = append(calls, g.Go([]byte("x")))
-	}
-	_, err := other.Go([]byte("x")).Wait(background(t))
-	overloaded(t, "Go in another group", err)
-	if n := other.Status().Inflight; n != 0 {
-		t.Errorf("the refused command holds room: %d in flight", n)
-	}
-	var waiter sync.WaitGroup
-	waiter.Go(func() {
-		if _, err := other.Propose(background(t), []byte("x")); err != nil {
-			t.Errorf("Propose that waited for room: %v", err)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(o *node.Options) {
+			o.InflightCommands, o.NodeInflightCommands = 3, 3
+		})
+		release := make(chan struct{})
+		g, other := c.startGroup(2, held(release)), c.startGroup(3, &scripted{})
+		var calls []node.Call
+		for range 3 {
+			calls = append(calls, g.Go([]byte("x")))
 		}
+		_, err := other.Go([]byte("x")).Wait(background(t))
+		overloaded(t, "Go in another group", err)
+		if n := other.Status().Inflight; n != 0 {
+			t.Errorf("the refused command holds room: %d in flight", n)
+		}
+		var waiter sync.WaitGroup
+		waiter.Go(func() {
+			if _, err := other.Propose(background(t), []byte("x")); err != nil {
+				t.Errorf("Propose that waited for room: %v", err)
+			}
+		})
+		close(release)
+		waiter.Wait()
+		allApplied(t, calls)
 	})
-	close(release)
-	waiter.Wait()
-	allApplied(t, calls)
 }
 
 // TestBytesInFlightAreBounded fills a group with few large commands.
 func TestBytesInFlightAreBounded(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, func(o *node.Options) { o.InflightBytes = 1000 })
-	release := make(chan struct{})
-	g := c.startGroup(2, held(release))
-	call := g.Go(make([]byte, 900))
-	_, err := g.Go(make([]byte, 101)).Wait(background(t))
-	overloaded(t, "101 bytes with room for 100", err)
-	small := g.Go(make([]byte, 100))
-	close(release)
-	allApplied(t, []node.Call{call, small})
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(o *node.Options) { o.InflightBytes = 1000 })
+		release := make(chan struct{})
+		g := c.startGroup(2, held(release))
+		call := g.Go(make([]byte, 900))
+		_, err := g.Go(make([]byte, 101)).Wait(background(t))
+		overloaded(t, "101 bytes with room for 100", err)
+		small := g.Go(make([]byte, 100))
+		close(release)
+		allApplied(t, []node.Call{call, small})
+	})
 }
 
 // TestWaitingForRoomEndsWithTheGroup has callers wait for room while the group fails, and while the
@@ -134,7 +137,7 @@ func TestBytesInFlightAreBounded(t *testing.T) {
 func TestWaitingForRoomEndsWithTheGroup(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]error{"fails": node.ErrGroupFailed, "closes": node.ErrClosed} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(name, virtually(func(t *testing.T) {
 			c := newTestCluster(t, 1, func(o *node.Options) { o.InflightCommands = 1 })
 			release := make(chan struct{})
 			g := c.startGroup(2, &scripted{apply: func([]byte) ([]byte, error) {
@@ -172,87 +175,90 @@ func TestWaitingForRoomEndsWithTheGroup(t *testing.T) {
 			}
 			close(release)
 			_, _ = call.Wait(background(t))
-		})
+		}))
 	}
 }
 
 // TestForwardedProposeWaitsForRoomOfTheLeader has every node propose at once, where the leader has
 // room for one command: none of them is told that it is overloaded.
 func TestForwardedProposeWaitsForRoomOfTheLeader(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, func(o *node.Options) { o.InflightCommands = 2 })
-	c.ready()
-	var callers sync.WaitGroup
-	for _, g := range c.groups {
-		for range 10 {
-			callers.Go(func() {
-				if _, err := g.Propose(background(t), number(1)); err != nil {
-					t.Error(err)
-				}
-			})
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { o.InflightCommands = 2 })
+		c.ready()
+		var callers sync.WaitGroup
+		for _, g := range c.groups {
+			for range 10 {
+				callers.Go(func() {
+					if _, err := g.Propose(background(t), number(1)); err != nil {
+						t.Error(err)
+					}
+				})
+			}
 		}
-	}
-	callers.Wait()
-	if got := c.add(c.leader(), 0); got != 30 {
-		t.Errorf("the total is %d, want 30", got)
-	}
+		callers.Wait()
+		if got := c.add(c.leader(), 0); got != 30 {
+			t.Errorf("the total is %d, want 30", got)
+		}
+	})
 }
 
 // TestWaitingForRoomOfTheNodeEndsWithTheGroup has a caller wait for the commands of another group while
 // its own group fails.
 func TestWaitingForRoomOfTheNodeEndsWithTheGroup(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, func(o *node.Options) { o.NodeInflightCommands = 1 })
-	release := make(chan struct{})
-	stuck, g := c.startGroup(2, held(release)), c.startGroup(3, &scripted{})
-	defer close(release)
-	stuck.Go([]byte("x"))
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	ended := make(chan error, 1)
-	go func() {
-		_, err := g.Propose(ctx, []byte("x"))
-		ended <- err
-	}()
-	c.within("it waits", func() bool { return node.WaitingForNode(c.nodes[1]) == 1 })
-	node.PanicInLoop(g)
-	select {
-	case err := <-ended:
-		if !errors.Is(err, node.ErrGroupFailed) || node.OutcomeOf(err) != node.NotApplied {
-			t.Errorf("the wait for room ended with %v, want ErrGroupFailed", err)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(o *node.Options) { o.NodeInflightCommands = 1 })
+		release := make(chan struct{})
+		stuck, g := c.startGroup(2, held(release)), c.startGroup(3, &scripted{})
+		defer close(release)
+		stuck.Go([]byte("x"))
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		ended := make(chan error, 1)
+		go func() {
+			_, err := g.Propose(ctx, []byte("x"))
+			ended <- err
+		}()
+		c.within("it waits", func() bool { return node.WaitingForNode(c.nodes[1]) == 1 })
+		node.PanicInLoop(g)
+		select {
+		case err := <-ended:
+			if !errors.Is(err, node.ErrGroupFailed) || node.OutcomeOf(err) != node.NotApplied {
+				t.Errorf("the wait for room ended with %v, want ErrGroupFailed", err)
+			}
+		case <-time.After(waitMax):
+			t.Error("the wait for room did not end")
 		}
-	case <-time.After(waitMax):
-		t.Error("the wait for room did not end")
-	}
+	})
 }
 
 // TestForwardedProposeIsNotStarved has so many callers on the leader that some always wait for room
 // there: a command that comes from another node gets its turn all the same.
 func TestForwardedProposeIsNotStarved(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, func(o *node.Options) { o.InflightCommands = 8 })
-	c.ready()
-	leader, follower := c.groups[c.leader()], c.groups[c.follower()]
-	ctx, stop := context.WithCancel(context.Background())
-	var callers sync.WaitGroup
-	var admitted atomic.Int64
-	for range 32 {
-		callers.Go(func() {
-			for ctx.Err() == nil {
-				_, _ = leader.Propose(ctx, number(0))
-				admitted.Add(1)
-			}
-		})
-	}
-	defer callers.Wait()
-	defer stop()
-	c.within("some wait for room", func() bool { return node.Waiting(leader) > 8 })
-	before := admitted.Load()
-	if _, err := follower.Propose(background(t), number(1)); err != nil {
-		t.Errorf("a command on a follower: %v", err)
-	}
-	// Its turn is not a matter of time: a slow machine takes long for each command.
-	if others := admitted.Load() - before; others > 10_000 {
-		t.Errorf("a command on a follower had to wait for %d others", others)
-	}
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { o.InflightCommands = 8 })
+		c.ready()
+		leader, follower := c.groups[c.leader()], c.groups[c.follower()]
+		ctx, stop := context.WithCancel(context.Background())
+		var callers sync.WaitGroup
+		var admitted atomic.Int64
+		for range 32 {
+			callers.Go(func() {
+				for ctx.Err() == nil {
+					_, _ = leader.Propose(ctx, number(0))
+					admitted.Add(1)
+				}
+			})
+		}
+		defer callers.Wait()
+		defer stop()
+		c.within("some wait for room", func() bool { return node.Waiting(leader) > 8 })
+		before := admitted.Load()
+		if _, err := follower.Propose(background(t), number(1)); err != nil {
+			t.Errorf("a command on a follower: %v", err)
+		}
+		// Its turn is not a matter of time: a slow machine takes long for each command.
+		if others := admitted.Load() - before; others > 10_000 {
+			t.Errorf("a command on a follower had to wait for %d others", others)
+		}
+	})
 }

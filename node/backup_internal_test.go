@@ -65,8 +65,7 @@ func TestBackupOfAStateOnDiskEndsWithItsGroup(t *testing.T) {
 		{"it fails", func(g *Group) { g.drive.Fail(errors.New("broken")) }, ErrGroupFailed},
 		{"it is removed", func(g *Group) { g.drive.Halt() }, ErrGroupRemoved},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		t.Run(c.name, Virtually(func(t *testing.T) {
 			writing, goOn := make(chan struct{}), make(chan struct{})
 			g := startKept(t, openAlone(t), 6, &kept{writes: func() {
 				close(writing)
@@ -85,19 +84,20 @@ func TestBackupOfAStateOnDiskEndsWithItsGroup(t *testing.T) {
 			if err := <-ended; !errors.Is(err, c.want) {
 				t.Errorf("the backup ends with %v, want %v", err, c.want)
 			}
-		})
+		}))
 	}
 }
 
 // A node with as many subscribers as it may have is not one that closes: the same call succeeds later.
 func TestBackupBesideManySubscribersIsRefusedForNow(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	g := startKept(t, n, 6, new(kept))
-	for range subscriptionsMax {
-		defer n.Subscribe(1).Close()
-	}
-	if _, err := g.OpenSnapshot(t.Context()); !errors.Is(err, ErrOverloaded) {
-		t.Errorf("the backup ends with %v, want %v", err, ErrOverloaded)
-	}
+	Virtual(t, func(t *testing.T) {
+		n := openAlone(t)
+		g := startKept(t, n, 6, new(kept))
+		for range subscriptionsMax {
+			defer n.Subscribe(1).Close()
+		}
+		if _, err := g.OpenSnapshot(t.Context()); !errors.Is(err, ErrOverloaded) {
+			t.Errorf("the backup ends with %v, want %v", err, ErrOverloaded)
+		}
+	})
 }

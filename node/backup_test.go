@@ -8,33 +8,34 @@ import (
 
 // The newest snapshot of an idle group is damaged. The state is whole, so a backup gets a new snapshot of it.
 func TestBackupBesideADamagedSnapshot(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, nil)
-	c.ready()
-	g := c.groups[1]
-	if _, err := g.Propose(background(t), number(1)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := g.Snapshot(background(t)); err != nil {
-		t.Fatal(err)
-	}
-	files, err := filepath.Glob(filepath.Join(c.dir, "1", "snap", "*.snap"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range files {
-		flipText(t, []string{file}, "chunks")
-	}
-	for range 2 {
-		r, err := g.OpenSnapshot(background(t))
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.ready()
+		g := c.groups[1]
+		if _, err := g.Propose(background(t), number(1)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := g.Snapshot(background(t)); err != nil {
+			t.Fatal(err)
+		}
+		files, err := filepath.Glob(filepath.Join(c.dir, "1", "snap", "*.snap"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := io.Copy(io.Discard, r); err != nil {
-			t.Error(err)
+		for _, file := range files {
+			flipText(t, []string{file}, "chunks")
 		}
-		if err := r.Close(); err != nil {
-			t.Error(err)
+		for range 2 {
+			r, err := g.OpenSnapshot(background(t))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := io.Copy(io.Discard, r); err != nil {
+				t.Error(err)
+			}
+			if err := r.Close(); err != nil {
+				t.Error(err)
+			}
 		}
-	}
+	})
 }

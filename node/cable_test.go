@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -10,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/porttest"
 	"github.com/connectraft/connect/node"
 )
 
@@ -30,7 +30,7 @@ type cable struct {
 
 func newCable(t *testing.T, target string) *cable {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := network.Listen(network.Address())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func (k *cable) accept() {
 		}
 		k.wg.Go(func() {
 			defer near.Close()
-			far, err := net.Dial("tcp", k.target)
+			far, err := network.Dial(context.Background(), k.target)
 			if err != nil {
 				return
 			}
@@ -142,7 +142,7 @@ func newLinkedCluster(t *testing.T, groups uint64, tick time.Duration) *linkedCl
 		addresses: map[uint64]string{}, links: map[[2]uint64]*cable{},
 		nodes: map[uint64]*node.Node{}}
 	for id := uint64(1); id <= 3; id++ {
-		c.addresses[id] = porttest.Address(t)
+		c.addresses[id] = network.Address()
 	}
 	for from := range c.addresses {
 		for to, address := range c.addresses {
@@ -174,7 +174,7 @@ func newLinkedCluster(t *testing.T, groups uint64, tick time.Duration) *linkedCl
 func (c *linkedCluster) open(id uint64) {
 	c.Helper()
 	o := node.Options{ClusterID: "test", ID: id, Dir: filepath.Join(c.dir, fmt.Sprint(id)),
-		Tick: c.tick, ElectionTicks: c.electionTicks[id], SyncTimeout: 5 * time.Second, SegmentBytes: 1 << 20,
+		Tick: c.tick, ElectionTicks: c.electionTicks[id], SegmentBytes: 1 << 20,
 		Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}
 	for other, address := range c.addresses {
 		if other != id {
@@ -182,7 +182,7 @@ func (c *linkedCluster) open(id uint64) {
 		}
 		o.Members = append(o.Members, node.Member{ID: other, Address: address})
 	}
-	n, err := node.Open(o)
+	n, err := open(o)
 	if err != nil {
 		c.Fatal(err)
 	}

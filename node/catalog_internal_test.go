@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"net"
 	"os"
 	"slices"
 	"sync"
@@ -15,7 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/apply"
-	"github.com/connectraft/connect/internal/disktest"
+	"github.com/connectraft/connect/internal/memnet"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
 )
@@ -34,12 +33,13 @@ func (blank) Restore(r io.Reader) error                       { _, err := io.Rea
 // openAlone opens a node that is a cluster by itself and runs no group yet.
 func openAlone(t *testing.T) *Node {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	var network memnet.Network
+	l, err := network.Listen(network.Address())
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := Open(Options{ClusterID: "test", ID: 1, Dir: t.TempDir(), Tick: disktest.Tick(5 * time.Millisecond),
-		Members: []Member{{ID: 1, Address: l.Addr().String()}}, PeerListener: l,
+	n, err := Open(Options{ClusterID: "test", ID: 1, Dir: t.TempDir(), Tick: 5 * time.Millisecond,
+		Members: []Member{{ID: 1, Address: l.Addr().String()}}, PeerListener: l, PeerDial: network.Dial,
 		SegmentBytes: 1 << 20,
 		Machines:     func(uint64) (statemachine.Machine, error) { return blank{}, nil }})
 	if err != nil {
@@ -82,97 +82,102 @@ func catalogs(t *testing.T, n *Node) (with, without *apply.Catalog) {
 // A catalog that was read before the first group had caught up may have a group that was removed
 // since. It must not begin a second time, although the first group has caught up meanwhile.
 func TestOldCatalogBeginsNothing(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	old, _ := catalogs(t, n)
-	created, ok := old.Group(5)
-	if !ok {
-		t.Fatal("the catalog does not have the group")
-	}
-	if n.keeper.mayStart(created) {
-		t.Error("a removed group may start, because an older catalog has it")
-	}
+	Virtual(t, func(t *testing.T) {
+		n := openAlone(t)
+		old, _ := catalogs(t, n)
+		created, ok := old.Group(5)
+		if !ok {
+			t.Fatal("the catalog does not have the group")
+		}
+		if n.keeper.mayStart(created) {
+			t.Error("a removed group may start, because an older catalog has it")
+		}
+	})
 }
 
 // What a removed group has left on the disk is forgotten also when the node learns of its removal
 // only from the log, after the catalog that it started with.
 func TestRemovalLearnedLateIsCarriedOut(t *testing.T) {
-	t.Parallel()
-	old, removed := catalogs(t, openAlone(t))
-	n := openAlone(t)
-	k := newKeeper(n)
-	k.sweep(old)
-	err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2},
-		Mark: &wal.Mark{Index: 1, Term: 1, ConfState: &pb.ConfState{Voters: []uint64{1}}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	k.sweep(removed)
-	if slices.Contains(n.wal.Groups(), 5) {
-		t.Error("the log of the removed group is still there")
-	}
+	Virtual(t, func(t *testing.T) {
+		old, removed := catalogs(t, openAlone(t))
+		n := openAlone(t)
+		k := newKeeper(n)
+		k.sweep(old)
+		err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2},
+			Mark: &wal.Mark{Index: 1, Term: 1, ConfState: &pb.ConfState{Voters: []uint64{1}}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		k.sweep(removed)
+		if slices.Contains(n.wal.Groups(), 5) {
+			t.Error("the log of the removed group is still there")
+		}
+	})
 }
 
 // Removing a group deletes its data on disk even if the group could not be started, for example because its state machine could
 // not be created.
 func TestRemovalOfAGroupThatCannotStartIsCarriedOut(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	with, without := catalogs(t, n)
-	k := newKeeper(n)
-	k.wanted.Store(with)
-	k.sweep(with)
-	if !k.swept {
-		t.Fatal("the node has caught up, but the sweep is not complete")
-	}
-	if err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}}); err != nil {
-		t.Fatal(err)
-	}
-	k.note(5, errors.New("no machine"))
-	k.wanted.Store(without)
-	k.sweep(without)
-	if slices.Contains(n.wal.Groups(), 5) {
-		t.Error("the log of the removed group is still there")
-	}
+	Virtual(t, func(t *testing.T) {
+		n := openAlone(t)
+		with, without := catalogs(t, n)
+		k := newKeeper(n)
+		k.wanted.Store(with)
+		k.sweep(with)
+		if !k.swept {
+			t.Fatal("the node has caught up, but the sweep is not complete")
+		}
+		if err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}}); err != nil {
+			t.Fatal(err)
+		}
+		k.note(5, errors.New("no machine"))
+		k.wanted.Store(without)
+		k.sweep(without)
+		if slices.Contains(n.wal.Groups(), 5) {
+			t.Error("the log of the removed group is still there")
+		}
+	})
 }
 
 // A group opens its state on disk before it writes to the log. The node may stop in between.
 func TestStateWithoutALogIsForgotten(t *testing.T) {
-	t.Parallel()
-	_, removed := catalogs(t, openAlone(t))
-	n := openAlone(t)
-	if err := os.MkdirAll(n.statePath(5), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	newKeeper(n).sweep(removed)
-	if _, err := os.Stat(n.statePath(5)); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the state of the removed group is still there: %v", err)
-	}
+	Virtual(t, func(t *testing.T) {
+		_, removed := catalogs(t, openAlone(t))
+		n := openAlone(t)
+		if err := os.MkdirAll(n.statePath(5), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		newKeeper(n).sweep(removed)
+		if _, err := os.Stat(n.statePath(5)); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the state of the removed group is still there: %v", err)
+		}
+	})
 }
 
 // A group that is being started is not forgotten at the same time.
 func TestSweepLeavesWhatIsBusy(t *testing.T) {
-	t.Parallel()
-	_, removed := catalogs(t, openAlone(t))
-	n := openAlone(t)
-	k := newKeeper(n)
-	err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	release := make(chan struct{})
-	var jobs sync.WaitGroup
-	k.do(&jobs, 5, func() error { <-release; return nil })
-	k.sweep(removed)
-	if !slices.Contains(n.wal.Groups(), 5) {
-		t.Error("a group was forgotten while it was being started")
-	}
-	close(release)
-	jobs.Wait()
-	k.sweep(removed)
-	if slices.Contains(n.wal.Groups(), 5) {
-		t.Error("the log of the removed group is still there")
-	}
+	Virtual(t, func(t *testing.T) {
+		_, removed := catalogs(t, openAlone(t))
+		n := openAlone(t)
+		k := newKeeper(n)
+		err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		release := make(chan struct{})
+		var jobs sync.WaitGroup
+		k.do(&jobs, 5, func() error { <-release; return nil })
+		k.sweep(removed)
+		if !slices.Contains(n.wal.Groups(), 5) {
+			t.Error("a group was forgotten while it was being started")
+		}
+		close(release)
+		jobs.Wait()
+		k.sweep(removed)
+		if slices.Contains(n.wal.Groups(), 5) {
+			t.Error("the log of the removed group is still there")
+		}
+	})
 }
 
 // openWithGroup returns a node that runs the catalog and group 6 of it.
@@ -188,50 +193,53 @@ func openWithGroup(t *testing.T) (*Node, *Group) {
 
 // The keeper may find a group missing that has started before it gets to start it.
 func TestGroupIsNotStartedTwice(t *testing.T) {
-	t.Parallel()
-	n, _ := openWithGroup(t)
-	created, _ := n.keeper.wanted.Load().Group(6)
-	var jobs sync.WaitGroup
-	n.keeper.do(&jobs, 6, func() error { return n.startCreated(created) })
-	jobs.Wait()
-	if _, err := n.keeper.failure(6); err != nil {
-		t.Errorf("a group that runs is noted as one that does not: %v", err)
-	}
+	Virtual(t, func(t *testing.T) {
+		n, _ := openWithGroup(t)
+		created, _ := n.keeper.wanted.Load().Group(6)
+		var jobs sync.WaitGroup
+		n.keeper.do(&jobs, 6, func() error { return n.startCreated(created) })
+		jobs.Wait()
+		if _, err := n.keeper.failure(6); err != nil {
+			t.Errorf("a group that runs is noted as one that does not: %v", err)
+		}
+	})
 }
 
 // A group of the log may be removed while it waits for its turn to start. It leaves nothing on the disk then either.
 func TestGroupThatIsRemovedBeforeItsTurnIsForgotten(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	with, _ := catalogs(t, n)
-	created, _ := with.Group(5)
-	if err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}}); err != nil {
-		t.Fatal(err)
-	}
-	var jobs sync.WaitGroup
-	n.keeper.do(&jobs, 5, func() error { return n.startCreated(created) })
-	jobs.Wait()
-	if slices.Contains(n.wal.Groups(), 5) {
-		t.Error("the log of the removed group is still there")
-	}
+	Virtual(t, func(t *testing.T) {
+		n := openAlone(t)
+		with, _ := catalogs(t, n)
+		created, _ := with.Group(5)
+		if err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}}); err != nil {
+			t.Fatal(err)
+		}
+		var jobs sync.WaitGroup
+		n.keeper.do(&jobs, 5, func() error { return n.startCreated(created) })
+		jobs.Wait()
+		if slices.Contains(n.wal.Groups(), 5) {
+			t.Error("the log of the removed group is still there")
+		}
+	})
 }
 
 // A group may fail while it still asks the other members. Then it never begins.
 func TestCreationEndsWhenTheGroupFailsBeforeItBegins(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	catalogs(t, n)
-	g := n.newGroup(6, blank{}, []uint64{1})
-	g.drive.Created = true
-	if err := n.claim(g); err != nil {
-		t.Fatal(err)
-	}
-	g.starting.Done()
-	n.starting.Done()
-	g.drive.Fail(errors.New("broken"))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if err := n.CreateGroup(ctx, 6); !errors.Is(err, ErrGroupFailed) || OutcomeOf(err) != Unknown {
-		t.Errorf("the creation ends with %v, want %v", err, ErrGroupFailed)
-	}
+	Virtual(t, func(t *testing.T) {
+		n := openAlone(t)
+		catalogs(t, n)
+		g := n.newGroup(6, blank{}, []uint64{1})
+		g.drive.Created = true
+		if err := n.claim(g); err != nil {
+			t.Fatal(err)
+		}
+		g.starting.Done()
+		n.starting.Done()
+		g.drive.Fail(errors.New("broken"))
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		if err := n.CreateGroup(ctx, 6); !errors.Is(err, ErrGroupFailed) || OutcomeOf(err) != Unknown {
+			t.Errorf("the creation ends with %v, want %v", err, ErrGroupFailed)
+		}
+	})
 }

@@ -43,24 +43,25 @@ func TestNoSumOfAPartOfABlock(t *testing.T) {
 
 // After a member that differs was replaced, as the message advises, it is not reported any more.
 func TestMemberThatHasLeftDiffersNoMore(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	g := n.newGroup(6, blank{}, nil)
-	become := func(version uint64, voters ...uint64) {
-		members := apply.New(blank{})
-		members.Begin(apply.Position{Index: version, Term: 1, Members: &pb.ConfState{Voters: voters}}, nil)
-		g.drive.Applier = drive.NewApplier(g.drive.Group, members)
-		g.followMembers(members.Membership(), false)
-	}
-	become(1, 1, 3)
-	g.compare(1, checkEntries, 5)
-	g.compare(3, checkEntries, 6)
-	if g.differing() == "" {
-		t.Fatal("the states of two members differ, and nothing says so")
-	}
-	become(2, 1)
-	g.compare(3, checkEntries, 6) // was on its way
-	if told := g.differing(); told != "" {
-		t.Errorf("a member that has left is still said to differ: %s", told)
-	}
+	Virtual(t, func(t *testing.T) {
+		n := openAlone(t)
+		g := n.newGroup(6, blank{}, nil)
+		become := func(version uint64, voters ...uint64) {
+			members := apply.New(blank{})
+			members.Begin(apply.Position{Index: version, Term: 1, Members: &pb.ConfState{Voters: voters}}, nil)
+			g.drive.Applier = drive.NewApplier(g.drive.Group, members)
+			g.followMembers(members.Membership(), false)
+		}
+		become(1, 1, 3)
+		g.compare(1, checkEntries, 5)
+		g.compare(3, checkEntries, 6)
+		if g.differing() == "" {
+			t.Fatal("the states of two members differ, and nothing says so")
+		}
+		become(2, 1)
+		g.compare(3, checkEntries, 6) // was on its way
+		if told := g.differing(); told != "" {
+			t.Errorf("a member that has left is still said to differ: %s", told)
+		}
+	})
 }

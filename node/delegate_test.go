@@ -73,16 +73,17 @@ func needsSnapshot(t *testing.T, rate int64) (c *testCluster, lags uint64) {
 
 // A leader spares its own disk and network.
 func TestFollowerSendsTheSnapshot(t *testing.T) {
-	t.Parallel()
-	c, lags := needsSnapshot(t, -1)
-	theirs := c.open(lags).Subscribe(1000)
-	defer theirs.Close()
-	c.serveHeavy(lags)
-	if e, _ := await(t, theirs, node.SnapshotReceived); !node.SendsForLeader(c.groups[e.Peer], lags) {
-		t.Errorf("node %d has sent the snapshot without being asked: it is the leader", e.Peer)
-	}
-	c.ready()
-	c.agree()
+	virtual(t, func(t *testing.T) {
+		c, lags := needsSnapshot(t, -1)
+		theirs := c.open(lags).Subscribe(1000)
+		defer theirs.Close()
+		c.serveHeavy(lags)
+		if e, _ := await(t, theirs, node.SnapshotReceived); !node.SendsForLeader(c.groups[e.Peer], lags) {
+			t.Errorf("node %d has sent the snapshot without being asked: it is the leader", e.Peer)
+		}
+		c.ready()
+		c.agree()
+	})
 }
 
 // The follower that sends the snapshot dies, or cannot read its file any more: the leader sends its own.
@@ -102,8 +103,7 @@ func TestLeaderSendsWhatAFollowerDoesNot(t *testing.T) {
 			return nil
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		t.Run(name, virtually(func(t *testing.T) {
 			c, lags := needsSnapshot(t, 4<<20)
 			theirs := c.open(lags).Subscribe(1000)
 			defer theirs.Close()
@@ -127,6 +127,6 @@ func TestLeaderSendsWhatAFollowerDoesNot(t *testing.T) {
 			}
 			c.ready()
 			c.agree()
-		})
+		}))
 	}
 }

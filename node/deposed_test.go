@@ -32,49 +32,51 @@ func (c *linkedCluster) replaced(old, next uint64) {
 // A leader that is cut off does not hear for a while that another one has taken its place, and that the members are not
 // what they were. A change that was made and undone since is not complete, whatever it says.
 func TestDeposedLeaderCallsNoChangeComplete(t *testing.T) {
-	t.Parallel()
-	c, old, next := underBlindLeader(t)
-	group := func(id uint64) *node.Group { return c.nodes[id].Group(1) }
-	in := newCable(t, c.addresses[old])
-	defer in.close()
-	at := func(client string) node.Change {
-		return node.Change{Readdress: []node.Member{{ID: old, Address: in.listener.Addr().String(), Client: client}}}
-	}
-	changeMembers(t, group(old), at("first:1"))
-	c.cutOff(old, true)
-	in.set(true)
-	c.replaced(old, next)
-	changeMembers(t, group(next), at("second:1"))
+	virtual(t, func(t *testing.T) {
+		c, old, next := underBlindLeader(t)
+		group := func(id uint64) *node.Group { return c.nodes[id].Group(1) }
+		in := newCable(t, c.addresses[old])
+		defer in.close()
+		at := func(client string) node.Change {
+			return node.Change{Readdress: []node.Member{{ID: old, Address: in.listener.Addr().String(), Client: client}}}
+		}
+		changeMembers(t, group(old), at("first:1"))
+		c.cutOff(old, true)
+		in.set(true)
+		c.replaced(old, next)
+		changeMembers(t, group(next), at("second:1"))
 
-	ctx, cancel := context.WithTimeout(t.Context(), 20*c.tick)
-	defer cancel()
-	if m, err := group(old).Change(ctx, at("first:1"), nil); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("the change ended with %v and %s while the others have it otherwise", err, &m)
-	}
-	if role := group(old).Status().Role; role != "leader" {
-		t.Errorf("the old leader is a %s: the test shows nothing", role)
-	}
-	c.cutOff(old, false)
-	in.set(false)
-	m := changeMembers(t, group(old), at("first:1"))
-	if is, _ := m.Member(old); is.Client != "first:1" {
-		t.Errorf("the membership has %+v after the change", is)
-	}
+		ctx, cancel := context.WithTimeout(t.Context(), 20*c.tick)
+		defer cancel()
+		if m, err := group(old).Change(ctx, at("first:1"), nil); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the change ended with %v and %s while the others have it otherwise", err, &m)
+		}
+		if role := group(old).Status().Role; role != "leader" {
+			t.Errorf("the old leader is a %s: the test shows nothing", role)
+		}
+		c.cutOff(old, false)
+		in.set(false)
+		m := changeMembers(t, group(old), at("first:1"))
+		if is, _ := m.Member(old); is.Client != "first:1" {
+			t.Errorf("the membership has %+v after the change", is)
+		}
+	})
 }
 
 // Nor is a transfer to that leader complete.
 func TestDeposedLeaderHasNotTakenOver(t *testing.T) {
-	t.Parallel()
-	c, old, next := underBlindLeader(t)
-	c.cutOff(old, true)
-	c.replaced(old, next)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*c.tick)
-	defer cancel()
-	g := c.nodes[old].Group(1)
-	if err := g.Transfer(ctx, old); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("the transfer ended with %v while node %d leads", err, c.nodes[next].Group(1).Leader())
-	}
-	if role := g.Status().Role; role != "leader" {
-		t.Errorf("the old leader is a %s: the test shows nothing", role)
-	}
+	virtual(t, func(t *testing.T) {
+		c, old, next := underBlindLeader(t)
+		c.cutOff(old, true)
+		c.replaced(old, next)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*c.tick)
+		defer cancel()
+		g := c.nodes[old].Group(1)
+		if err := g.Transfer(ctx, old); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the transfer ended with %v while node %d leads", err, c.nodes[next].Group(1).Leader())
+		}
+		if role := g.Status().Role; role != "leader" {
+			t.Errorf("the old leader is a %s: the test shows nothing", role)
+		}
+	})
 }

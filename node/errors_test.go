@@ -59,49 +59,51 @@ var advised = map[string]struct {
 
 // TestAdviceOfEveryError holds the advice for each error of the package, bare and wrapped.
 func TestAdviceOfEveryError(t *testing.T) {
-	t.Parallel()
-	for name, a := range advised {
-		if got := node.AdviceOf(a.err); got != a.want {
-			t.Errorf("%s: %+v, want %+v", name, got, a.want)
+	virtual(t, func(t *testing.T) {
+		for name, a := range advised {
+			if got := node.AdviceOf(a.err); got != a.want {
+				t.Errorf("%s: %+v, want %+v", name, got, a.want)
+			}
+			wrapped := fmt.Errorf("why: %w before %w", a.err, context.Canceled)
+			if got := node.AdviceOf(wrapped); got != a.want {
+				t.Errorf("%s, wrapped: %+v, want %+v", name, got, a.want)
+			}
+			if node.OutcomeOf(a.err) != a.want.Outcome {
+				t.Errorf("%s: OutcomeOf and AdviceOf differ", name)
+			}
 		}
-		wrapped := fmt.Errorf("why: %w before %w", a.err, context.Canceled)
-		if got := node.AdviceOf(wrapped); got != a.want {
-			t.Errorf("%s, wrapped: %+v, want %+v", name, got, a.want)
+		others := map[error]node.Advice{
+			nil:                     {Outcome: node.Applied},
+			errors.New("a new one"): {Outcome: node.Unknown},
+			&node.NotLeaderError{}:  later,
+			// What a change has begun it goes on with.
+			&node.ChangeError{Err: node.ErrUnknown, Begun: true}: {Outcome: node.Unknown,
+				RetrySafe: true},
 		}
-		if node.OutcomeOf(a.err) != a.want.Outcome {
-			t.Errorf("%s: OutcomeOf and AdviceOf differ", name)
+		for err, want := range others {
+			if got := node.AdviceOf(err); got != want {
+				t.Errorf("%v: %+v, want %+v", err, got, want)
+			}
 		}
-	}
-	others := map[error]node.Advice{
-		nil:                     {Outcome: node.Applied},
-		errors.New("a new one"): {Outcome: node.Unknown},
-		&node.NotLeaderError{}:  later,
-		// What a change has begun it goes on with.
-		&node.ChangeError{Err: node.ErrUnknown, Begun: true}: {Outcome: node.Unknown,
-			RetrySafe: true},
-	}
-	for err, want := range others {
-		if got := node.AdviceOf(err); got != want {
-			t.Errorf("%v: %+v, want %+v", err, got, want)
-		}
-	}
+	})
 }
 
 // TestEveryErrorHasAnAdvice finds the exported errors of the package in its source, so that a
 // new one is not forgotten.
 func TestEveryErrorHasAnAdvice(t *testing.T) {
-	t.Parallel()
-	names := exportedErrors(t)
-	for name := range names {
-		if _, ok := advised[name]; !ok {
-			t.Errorf("%s has no advice, or its advice has no test", name)
+	virtual(t, func(t *testing.T) {
+		names := exportedErrors(t)
+		for name := range names {
+			if _, ok := advised[name]; !ok {
+				t.Errorf("%s has no advice, or its advice has no test", name)
+			}
 		}
-	}
-	for name := range advised {
-		if !names[name] {
-			t.Errorf("%s is not in the source: does this test still find the errors?", name)
+		for name := range advised {
+			if !names[name] {
+				t.Errorf("%s is not in the source: does this test still find the errors?", name)
+			}
 		}
-	}
+	})
 }
 
 func exportedErrors(t *testing.T) map[string]bool {

@@ -8,6 +8,8 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"testing"
+	"testing/synctest"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -15,6 +17,17 @@ import (
 	"github.com/connectraft/connect/internal/drive"
 	"github.com/connectraft/connect/internal/replica"
 )
+
+// Virtual runs the body of a test on a virtual clock, in parallel with other tests.
+func Virtual(t *testing.T, body func(t *testing.T)) {
+	t.Parallel()
+	synctest.Test(t, body)
+}
+
+// Virtually is Virtual for the body of a subtest.
+func Virtually(body func(t *testing.T)) func(t *testing.T) {
+	return func(t *testing.T) { Virtual(t, body) }
+}
 
 // Skew is what is wrong with the clocks of a node, in ns.
 type Skew struct {

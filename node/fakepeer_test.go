@@ -127,7 +127,7 @@ func besideFakeLeader(t *testing.T, change func(*node.Options)) (*node.Node, *fa
 func (p *fakePeer) start(t *testing.T, listener net.Listener) {
 	t.Helper()
 	var err error
-	p.Transport, err = transport.New(transport.Options{ClusterID: "test", NodeID: 2,
+	p.Transport, err = transport.New(transport.Options{Dial: network.Dial, ClusterID: "test", NodeID: 2,
 		Incarnation: 7, Address: listener.Addr().String(), Listener: listener, Handler: p,
 		Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -149,7 +149,7 @@ func (p *fakePeer) restart(t *testing.T) {
 	if err := p.Close(); err != nil {
 		t.Fatal(err)
 	}
-	listener, err := net.Listen("tcp", address)
+	listener, err := network.Listen(address)
 	if err != nil {
 		t.Fatal(err)
 	}

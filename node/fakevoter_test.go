@@ -45,7 +45,7 @@ func besideVoters(t *testing.T, decide func(three *fakeVoter, attempt int, index
 	for i, l := range listeners[1:] {
 		v := &fakeVoter{id: uint64(i + 2)}
 		var err error
-		v.Transport, err = transport.New(transport.Options{ClusterID: "test", NodeID: v.id,
+		v.Transport, err = transport.New(transport.Options{Dial: network.Dial, ClusterID: "test", NodeID: v.id,
 			Incarnation: v.id, Address: l.Addr().String(), Listener: l, Handler: v,
 			Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {

@@ -12,112 +12,116 @@ import (
 
 // Two of three nodes are of a new generation. The third one would be a follower like before, and is refused.
 func TestNodesOfAnotherGenerationAreRefused(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.ready()
-	for id := range uint64(3) {
-		c.stop(id + 1)
-	}
-	g := generation.New("")
-	for _, dir := range []string{"1", "2"} {
-		if err := generation.Write(filepath.Join(c.dir, dir), g); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		for id := range uint64(3) {
+			c.stop(id + 1)
 		}
-	}
-	for id := range uint64(3) {
-		c.start(id + 1)
-	}
-	if leader := c.leader(); c.nodes[leader].Generation() != string(g) || c.nodes[3].Generation() != "" {
-		t.Errorf("node %d leads in generation %q; node 3 is of %q", leader, c.nodes[leader].Generation(),
-			c.nodes[3].Generation())
-	}
-	refused := func(n *node.Node, peer uint64) bool {
-		for _, p := range n.Peers() {
-			if p.ID == peer {
-				return !p.Connected && strings.Contains(p.LastError, "was restored or recovered without node 3")
+		g := generation.New("")
+		for _, dir := range []string{"1", "2"} {
+			if err := generation.Write(filepath.Join(c.dir, dir), g); err != nil {
+				t.Fatal(err)
 			}
 		}
-		return false
-	}
-	c.within("both sides know why", func() bool { return refused(c.nodes[1], 3) && refused(c.nodes[3], 2) })
-	c.within("the node of the generation before says what to do", func() bool {
-		err := c.groups[3].Ready()
-		if err == nil {
-			t.Fatal("it serves")
+		for id := range uint64(3) {
+			c.start(id + 1)
 		}
-		return strings.Contains(err.Error(), "put its data directory aside")
+		if leader := c.leader(); c.nodes[leader].Generation() != string(g) || c.nodes[3].Generation() != "" {
+			t.Errorf("node %d leads in generation %q; node 3 is of %q", leader, c.nodes[leader].Generation(),
+				c.nodes[3].Generation())
+		}
+		refused := func(n *node.Node, peer uint64) bool {
+			for _, p := range n.Peers() {
+				if p.ID == peer {
+					return !p.Connected && strings.Contains(p.LastError, "was restored or recovered without node 3")
+				}
+			}
+			return false
+		}
+		c.within("both sides know why", func() bool { return refused(c.nodes[1], 3) && refused(c.nodes[3], 2) })
+		c.within("the node of the generation before says what to do", func() bool {
+			err := c.groups[3].Ready()
+			if err == nil {
+				t.Fatal("it serves")
+			}
+			return strings.Contains(err.Error(), "put its data directory aside")
+		})
 	})
 }
 
 // Two of three nodes come back with other data directories, as when they were restored once more from the same backup. The
 // third one refuses them, and has no leader for that reason.
 func TestWhoRefusesTheOthersSaysSo(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.ready()
-	c.registered()
-	for id := range uint64(3) {
-		c.stop(id + 1)
-	}
-	for _, dir := range []string{"1", "2"} {
-		if err := os.RemoveAll(filepath.Join(c.dir, dir)); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.registered()
+		for id := range uint64(3) {
+			c.stop(id + 1)
 		}
-	}
-	for id := range uint64(3) {
-		c.start(id + 1)
-	}
-	c.within("node 3 says why it has no leader", func() bool {
-		err := c.groups[3].Ready()
-		return err != nil && strings.Contains(err.Error(), "refuses others (1 2)")
+		for _, dir := range []string{"1", "2"} {
+			if err := os.RemoveAll(filepath.Join(c.dir, dir)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for id := range uint64(3) {
+			c.start(id + 1)
+		}
+		c.within("node 3 says why it has no leader", func() bool {
+			err := c.groups[3].Ready()
+			return err != nil && strings.Contains(err.Error(), "refuses others (1 2)")
+		})
 	})
 }
 
 func TestADamagedGenerationIsRefused(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, nil)
-	o := c.nodeOptions(1)
-	c.stop(1)
-	if err := os.WriteFile(filepath.Join(o.Dir, "generation"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if n, err := node.Open(o); err == nil || !strings.Contains(err.Error(), "is damaged") {
-		t.Errorf("opened: %v, %v", n, err)
-	}
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		o := c.nodeOptions(1)
+		c.stop(1)
+		if err := os.WriteFile(filepath.Join(o.Dir, "generation"), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := open(o); err == nil || !strings.Contains(err.Error(), "is damaged") {
+			t.Errorf("opened: %v, %v", n, err)
+		}
+	})
 }
 
 // A node that is added to a cluster which was recovered has no data, and so no generation of its own.
 func TestNewNodesTakeOnTheGeneration(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, nil)
-	c.ready()
-	c.stop(1)
-	first := generation.New("")
-	write := func(g generation.ID) {
-		if err := generation.Write(filepath.Join(c.dir, "1"), g); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.ready()
+		c.stop(1)
+		first := generation.New("")
+		write := func(g generation.ID) {
+			if err := generation.Write(filepath.Join(c.dir, "1"), g); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	write(first)
-	c.start(1)
-	c.ready()
-	c.change(1, node.Change{Add: []node.Member{c.join(2)}})
-	c.ready()
-	c.stop(2)
-	c.start(2)
-	c.ready()
-	if g := c.nodes[2].Generation(); g != string(first) {
-		t.Errorf("the new node is of generation %q, want %s", g, first)
-	}
-	// From now on it belongs to that life of the cluster, and stays behind with the next recovery.
-	c.stop(1)
-	write(generation.New(first))
-	c.start(1)
-	c.within("node 2 is refused", func() bool {
-		p := c.nodes[2].Peers()
-		return len(p) == 1 && strings.Contains(p[0].LastError, "recovered without node 2")
+		write(first)
+		c.start(1)
+		c.ready()
+		c.change(1, node.Change{Add: []node.Member{c.join(2)}})
+		c.ready()
+		c.stop(2)
+		c.start(2)
+		c.ready()
+		if g := c.nodes[2].Generation(); g != string(first) {
+			t.Errorf("the new node is of generation %q, want %s", g, first)
+		}
+		// From now on it belongs to that life of the cluster, and stays behind with the next recovery.
+		c.stop(1)
+		write(generation.New(first))
+		c.start(1)
+		c.within("node 2 is refused", func() bool {
+			p := c.nodes[2].Peers()
+			return len(p) == 1 && strings.Contains(p[0].LastError, "recovered without node 2")
+		})
+		if g := c.nodes[2].Generation(); g != string(first) {
+			t.Errorf("a node with data goes over to generation %s", g)
+		}
 	})
-	if g := c.nodes[2].Generation(); g != string(first) {
-		t.Errorf("a node with data goes over to generation %s", g)
-	}
 }

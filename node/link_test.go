@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"io"
 	"net"
 	"sync"
@@ -40,7 +41,7 @@ func (l *link) accept() {
 		if err != nil {
 			return
 		}
-		out, err := net.Dial("tcp", *l.target.Load())
+		out, err := network.Dial(context.Background(), *l.target.Load())
 		if err != nil {
 			in.Close()
 			continue

@@ -27,50 +27,51 @@ func (s *stuck) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
 // A leader that has applied nothing of its own term may know less of the members than the one before it
 // has told, so no change is decided on what it says. Leadership can be handed to it, and on.
 func TestNewLeaderTellsTheMembersWhenItKnows(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.registered() // or that change may wait after the command, and a member with one to apply does not campaign
-	late := c.follower()
-	c.stop(late)
-	machine := &stuck{entered: make(chan struct{}), leave: make(chan struct{})}
-	letGo := sync.OnceFunc(func() { close(machine.leave) })
-	defer letGo() // or its node could not stop
-	g, err := c.open(late).StartGroup(1, machine)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.groups[late] = g
-	c.ready()
-	at := c.groups[late%3+1]
-	if _, err := at.Propose(background(t), []byte("wait")); err != nil {
-		t.Fatal(err)
-	}
-	<-machine.entered
-	nothing := node.Change{Remove: []uint64{9}}
-	c.within("the change is asked of the new leader alone", func() bool {
-		if err := at.Transfer(background(t), late); errors.Is(err, node.ErrTransferFailed) {
-			return false // on a slow machine
-		} else if err != nil {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.registered() // or that change may wait after the command, and a member with one to apply does not campaign
+		late := c.follower()
+		c.stop(late)
+		machine := &stuck{entered: make(chan struct{}), leave: make(chan struct{})}
+		letGo := sync.OnceFunc(func() { close(machine.leave) })
+		defer letGo() // or its node could not stop
+		g, err := c.open(late).StartGroup(1, machine)
+		if err != nil {
 			t.Fatal(err)
 		}
-		term := g.Status().Term
-		leads := func() bool { s := at.Status(); return s.Leader == late && s.Term == term }
-		if !leads() {
-			return false // the node that asks has not heard of it yet
+		c.groups[late] = g
+		c.ready()
+		at := c.groups[late%3+1]
+		if _, err := at.Propose(background(t), []byte("wait")); err != nil {
+			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 20*c.options.Tick)
-		defer cancel()
-		_, err := at.Change(ctx, nothing, nil)
-		if !leads() {
-			return false
+		<-machine.entered
+		nothing := node.Change{Remove: []uint64{9}}
+		c.within("the change is asked of the new leader alone", func() bool {
+			if err := at.Transfer(background(t), late); errors.Is(err, node.ErrTransferFailed) {
+				return false // on a slow machine
+			} else if err != nil {
+				t.Fatal(err)
+			}
+			term := g.Status().Term
+			leads := func() bool { s := at.Status(); return s.Leader == late && s.Term == term }
+			if !leads() {
+				return false // the node that asks has not heard of it yet
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 20*c.options.Tick)
+			defer cancel()
+			_, err := at.Change(ctx, nothing, nil)
+			if !leads() {
+				return false
+			}
+			if !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("the change ended with %v", err)
+			}
+			return true
+		})
+		letGo()
+		if _, err := at.Change(background(t), nothing, nil); err != nil {
+			t.Error(err)
 		}
-		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("the change ended with %v", err)
-		}
-		return true
 	})
-	letGo()
-	if _, err := at.Change(background(t), nothing, nil); err != nil {
-		t.Error(err)
-	}
 }

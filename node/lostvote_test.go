@@ -56,63 +56,64 @@ func (v *scriptedVoter) ask(t *testing.T, m *pb.Message, want pb.MessageType) (a
 // other two say that they know term 5. Node 2 may yet be elected with the vote of one of them and the lost one,
 // so node 1 must acknowledge nothing to a leader between the two terms.
 func TestLostVoteIsHonoured(t *testing.T) {
-	t.Parallel()
-	listeners := []net.Listener{listen(t), listen(t), listen(t), listen(t)}
-	o := node.Options{ClusterID: "test", ID: 1, Dir: t.TempDir(), PeerListener: listeners[0],
-		Tick: tick, SyncTimeout: waitMax, SegmentBytes: 1 << 20,
-		Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	for i, l := range listeners {
-		o.Members = append(o.Members, node.Member{ID: uint64(i + 1), Address: l.Addr().String()})
-	}
-	members, err := proto.Marshal(&pb.ConfState{Voters: []uint64{1, 2, 3, 4}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	open := func(id, term, last uint64) *scriptedVoter {
-		l := listeners[id-1]
-		if l == nil {
-			var err error
-			if l, err = net.Listen("tcp", o.Members[id-1].Address); err != nil {
-				t.Fatal(err)
-			}
+	virtual(t, func(t *testing.T) {
+		listeners := []net.Listener{listen(t), listen(t), listen(t), listen(t)}
+		o := node.Options{ClusterID: "test", ID: 1, Dir: t.TempDir(), PeerListener: listeners[0],
+			Tick: tick, SyncTimeout: waitMax, SegmentBytes: 1 << 20,
+			Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+		for i, l := range listeners {
+			o.Members = append(o.Members, node.Member{ID: uint64(i + 1), Address: l.Addr().String()})
 		}
-		listeners[id-1] = nil
-		v := &scriptedVoter{fakeVoter: &fakeVoter{id: id}, answers: make(chan *pb.Message, 64)}
-		v.term = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, term), last)
-		if term > 0 {
-			v.term = append(v.term, members...)
-		}
-		v.Transport, err = transport.New(transport.Options{ClusterID: "test", NodeID: id, Incarnation: id,
-			Address: o.Members[id-1].Address, Listener: l, Handler: v, Logger: slog.New(slog.DiscardHandler)})
+		members, err := proto.Marshal(&pb.ConfState{Voters: []uint64{1, 2, 3, 4}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		v.SetPeer(1, o.Members[0].Address)
-		v.Start()
-		t.Cleanup(func() { v.Close() })
-		return v
-	}
-	message := func(from, term uint64, kind pb.MessageType) *pb.Message {
-		return &pb.Message{Type: &kind, From: &from, To: new(uint64(1)), Term: &term, Index: new(uint64(1)),
-			LogTerm: new(uint64(1))}
-	}
-
-	n := openNode(t, o)
-	two, three, four := open(2, 0, 0), open(3, 0, 0), open(4, 0, 0)
-	startGroup(t, n)
-	two.ask(t, message(2, 9, pb.MsgVote), pb.MsgVoteResp)
-	for _, end := range []func() error{n.Close, two.Close, three.Close, four.Close,
-		func() error { return os.RemoveAll(o.Dir) }} {
-		if err := end(); err != nil {
-			t.Fatal(err)
+		open := func(id, term, last uint64) *scriptedVoter {
+			l := listeners[id-1]
+			if l == nil {
+				var err error
+				if l, err = network.Listen(o.Members[id-1].Address); err != nil {
+					t.Fatal(err)
+				}
+			}
+			listeners[id-1] = nil
+			v := &scriptedVoter{fakeVoter: &fakeVoter{id: id}, answers: make(chan *pb.Message, 64)}
+			v.term = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, term), last)
+			if term > 0 {
+				v.term = append(v.term, members...)
+			}
+			v.Transport, err = transport.New(transport.Options{Dial: network.Dial, ClusterID: "test", NodeID: id, Incarnation: id,
+				Address: o.Members[id-1].Address, Listener: l, Handler: v, Logger: slog.New(slog.DiscardHandler)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			v.SetPeer(1, o.Members[0].Address)
+			v.Start()
+			t.Cleanup(func() { v.Close() })
+			return v
 		}
-	}
+		message := func(from, term uint64, kind pb.MessageType) *pb.Message {
+			return &pb.Message{Type: &kind, From: &from, To: new(uint64(1)), Term: &term, Index: new(uint64(1)),
+				LogTerm: new(uint64(1))}
+		}
 
-	o.PeerListener = nil
-	three = open(3, 5, 1)
-	open(4, 5, 1)
-	startGroup(t, openNode(t, o))
-	if m := three.ask(t, message(3, 7, pb.MsgApp), pb.MsgAppResp); m.GetTerm() <= 9 {
-		t.Errorf("node 1 follows a leader of term %d, want that it knows a term above 9", m.GetTerm())
-	}
+		n := openNode(t, o)
+		two, three, four := open(2, 0, 0), open(3, 0, 0), open(4, 0, 0)
+		startGroup(t, n)
+		two.ask(t, message(2, 9, pb.MsgVote), pb.MsgVoteResp)
+		for _, end := range []func() error{n.Close, two.Close, three.Close, four.Close,
+			func() error { return os.RemoveAll(o.Dir) }} {
+			if err := end(); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		o.PeerListener = nil
+		three = open(3, 5, 1)
+		open(4, 5, 1)
+		startGroup(t, openNode(t, o))
+		if m := three.ask(t, message(3, 7, pb.MsgApp), pb.MsgAppResp); m.GetTerm() <= 9 {
+			t.Errorf("node 1 follows a leader of term %d, want that it knows a term above 9", m.GetTerm())
+		}
+	})
 }

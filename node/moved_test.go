@@ -33,7 +33,7 @@ func (c *testCluster) connected() {
 func TestMovedNodeIsFoundBeforeItIsReaddressed(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{2, 3} {
-		t.Run(fmt.Sprintf("one of %d", size), func(t *testing.T) {
+		t.Run(fmt.Sprintf("one of %d", size), virtually(func(t *testing.T) {
 			c := newTestCluster(t, size, nil)
 			c.ready()
 			c.connected()
@@ -62,7 +62,7 @@ func TestMovedNodeIsFoundBeforeItIsReaddressed(t *testing.T) {
 			if got := c.agree(); got != 2 {
 				t.Errorf("total %d, want 2", got)
 			}
-		})
+		}))
 	}
 }
 
@@ -70,32 +70,33 @@ func TestMovedNodeIsFoundBeforeItIsReaddressed(t *testing.T) {
 // which is down: it comes back with the old address in its own options, without the entry with the
 // new one, and can acknowledge nothing of what the leader sends it until it finds the leader.
 func TestMovedLeaderIsFoundByWhoWasDown(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.ready()
-	c.connected()
-	down := c.leader()
-	moved, other := down%3+1, (down+1)%3+1
-	c.stop(moved)
-	to := c.newMember(moved)
-	c.start(moved)
-	c.ready()
-	c.connected()
-	c.stop(down)
-	c.within("the node that has moved leads", func() bool {
-		err := c.groups[other].Transfer(background(t), moved)
-		return c.groups[moved].Status().Role == "leader" || err == nil
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.connected()
+		down := c.leader()
+		moved, other := down%3+1, (down+1)%3+1
+		c.stop(moved)
+		to := c.newMember(moved)
+		c.start(moved)
+		c.ready()
+		c.connected()
+		c.stop(down)
+		c.within("the node that has moved leads", func() bool {
+			err := c.groups[other].Transfer(background(t), moved)
+			return c.groups[moved].Status().Role == "leader" || err == nil
+		})
+		m := c.change(other, node.Change{Readdress: []node.Member{to}})
+		c.within("the others know where it is", func() bool {
+			is, _ := c.groups[other].Member(moved)
+			return is.Address == to.Address && c.groups[other].Membership().Version >= m.Version
+		})
+		c.start(down)
+		c.ready()
+		c.connected()
+		c.add(down, 1)
+		if got := c.agree(); got != 1 {
+			t.Errorf("total %d, want 1", got)
+		}
 	})
-	m := c.change(other, node.Change{Readdress: []node.Member{to}})
-	c.within("the others know where it is", func() bool {
-		is, _ := c.groups[other].Member(moved)
-		return is.Address == to.Address && c.groups[other].Membership().Version >= m.Version
-	})
-	c.start(down)
-	c.ready()
-	c.connected()
-	c.add(down, 1)
-	if got := c.agree(); got != 1 {
-		t.Errorf("total %d, want 1", got)
-	}
 }

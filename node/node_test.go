@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -13,40 +12,27 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
-	"github.com/connectraft/connect/internal/disktest"
-	"github.com/connectraft/connect/internal/porttest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
 
-// waitMax bounds every wait of these tests that measures nothing; it is only reached when something is
-// broken. A cluster of a test waits for disks and processors that other tests use too.
+// waitMax bounds every wait of these tests that measures nothing, on the virtual clock. It is only reached when something is
+// broken.
 const waitMax = time.Minute
 
-// tick is the tick of most clusters here: an election timeout lasts ten of them. It is long enough for the pauses of a
-// node whose processors other tests use too, and short enough not to wait long for a leader.
-var tick = disktest.Tick(slowdown * 20 * time.Millisecond)
+// tick is the tick of most clusters here: an election timeout lasts ten of them.
+const tick = 20 * time.Millisecond
 
-// TestMain has many tests run at once, unless -parallel says otherwise. They wait most of the time, for elections and
-// for the disk: with two processors, two at once would leave these idle. A goroutine that syncs a file keeps its
-// processor for a while, so the nodes of all these clusters want more of them than there are.
+// TestMain gives the tests more processors than a small machine has, because a goroutine that syncs a file keeps its processor
+// for a while.
 func TestMain(m *testing.M) {
-	flag.Parse()
 	runtime.GOMAXPROCS(max(8, runtime.GOMAXPROCS(0)))
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
-	if !given {
-		if err := flag.Set("test.parallel", strconv.Itoa(atOnce)); err != nil {
-			panic(err)
-		}
-	}
 	goleak.VerifyTestMain(m)
 }
 
@@ -116,13 +102,10 @@ func newTestCluster(t *testing.T, size int, change func(*node.Options)) *testClu
 	t.Helper()
 	c := &testCluster{t: t, dir: t.TempDir(), nodes: map[uint64]*node.Node{},
 		groups: map[uint64]*node.Group{}, joining: map[uint64]node.Member{}}
-	// By default a leader would step down when a sync takes longer than ten of these ticks. A node waits as long for
-	// the reply of a leader that was replaced.
-	c.options = node.Options{ClusterID: "test", Tick: tick,
-		SyncTimeout: 5 * time.Second, SegmentBytes: 1 << 20}
+	c.options = node.Options{ClusterID: "test", Tick: tick, SegmentBytes: 1 << 20}
 	for id := range uint64(size) {
 		c.options.Members = append(c.options.Members,
-			node.Member{ID: id + 1, Address: porttest.Address(t)})
+			node.Member{ID: id + 1, Address: network.Address()})
 	}
 	if change != nil {
 		change(&c.options)
@@ -167,7 +150,7 @@ func (c *testCluster) start(id uint64) {
 // open opens a node and starts no group on it.
 func (c *testCluster) open(id uint64) *node.Node {
 	c.t.Helper()
-	n, err := node.Open(c.nodeOptions(id))
+	n, err := open(c.nodeOptions(id))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -276,7 +259,7 @@ func poll(t testing.TB, limit time.Duration, what string, condition func() bool)
 // openNode opens a node alone, shows what it is like when the test has failed, and closes it.
 func openNode(t *testing.T, o node.Options) *node.Node {
 	t.Helper()
-	return openNodeWith(t, node.Open, o)
+	return openNodeWith(t, open, o)
 }
 
 func openNodeWith(t *testing.T, open func(node.Options) (*node.Node, error), o node.Options) *node.Node {
@@ -377,162 +360,168 @@ func (c *testCluster) agree() uint64 {
 }
 
 func TestAnyNodeTakesCommandsAndReads(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.ready()
-	want := uint64(0)
-	for range 20 {
-		for id := range c.groups {
-			want++
-			if got := c.add(id, 1); got != want {
-				t.Fatalf("node %d answers %d, want %d", id, got, want)
-			}
-			for other, g := range c.groups {
-				r, err := g.Read(background(t), nil, node.Linearizable)
-				if err != nil || total(r.Answer) != want {
-					t.Fatalf("node %d reads %d, %v, want %d", other, total(r.Answer), err, want)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		want := uint64(0)
+		for range 20 {
+			for id := range c.groups {
+				want++
+				if got := c.add(id, 1); got != want {
+					t.Fatalf("node %d answers %d, want %d", id, got, want)
+				}
+				for other, g := range c.groups {
+					r, err := g.Read(background(t), nil, node.Linearizable)
+					if err != nil || total(r.Answer) != want {
+						t.Fatalf("node %d reads %d, %v, want %d", other, total(r.Answer), err, want)
+					}
 				}
 			}
 		}
-	}
+	})
 }
 
 func TestManyCommandsAtOnce(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.ready()
-	var wg sync.WaitGroup
-	const perNode = 2000
-	for _, g := range c.groups {
-		wg.Go(func() {
-			calls := make([]node.Call, perNode)
-			for i := range calls {
-				calls[i] = g.Go(number(1))
-			}
-			allApplied(t, calls)
-		})
-	}
-	wg.Wait()
-	if got := c.agree(); got != 3*perNode {
-		t.Errorf("total %d, want %d", got, 3*perNode)
-	}
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		var wg sync.WaitGroup
+		const perNode = 2000
+		for _, g := range c.groups {
+			wg.Go(func() {
+				calls := make([]node.Call, perNode)
+				for i := range calls {
+					calls[i] = g.Go(number(1))
+				}
+				allApplied(t, calls)
+			})
+		}
+		wg.Wait()
+		if got := c.agree(); got != 3*perNode {
+			t.Errorf("total %d, want %d", got, 3*perNode)
+		}
+	})
 }
 
 func TestStateComesBackFromTheLog(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.ready()
-	for range 10 {
-		c.add(c.leader(), 3)
-	}
-	c.restart()
-	c.ready()
-	r, err := c.groups[2].Read(background(t), nil, node.Linearizable)
-	if err != nil || total(r.Answer) != 30 {
-		t.Errorf("read %d, %v, want 30", total(r.Answer), err)
-	}
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		for range 10 {
+			c.add(c.leader(), 3)
+		}
+		c.restart()
+		c.ready()
+		r, err := c.groups[2].Read(background(t), nil, node.Linearizable)
+		if err != nil || total(r.Answer) != 30 {
+			t.Errorf("read %d, %v, want 30", total(r.Answer), err)
+		}
+	})
 }
 
 func TestLeaderChangeLosesNothing(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.ready()
-	sent := uint64(0)
-	for range 3 {
-		leader := c.leader()
-		for range 5 {
-			sent++
-			c.add(leader, 1)
-		}
-		c.stop(leader)
-		sent++
-		c.add(c.leader(), 1)
-		c.start(leader)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
 		c.ready()
-	}
-	if got := c.agree(); got != sent {
-		t.Errorf("total %d, want %d", got, sent)
-	}
+		sent := uint64(0)
+		for range 3 {
+			leader := c.leader()
+			for range 5 {
+				sent++
+				c.add(leader, 1)
+			}
+			c.stop(leader)
+			sent++
+			c.add(c.leader(), 1)
+			c.start(leader)
+			c.ready()
+		}
+		if got := c.agree(); got != sent {
+			t.Errorf("total %d, want %d", got, sent)
+		}
+	})
 }
 
 // A follower that was away while the log was truncated comes back through a snapshot.
 func TestFollowerComesBackThroughASnapshot(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, func(o *node.Options) { o.SnapshotEntries = 20 })
-	c.ready()
-	away := c.follower()
-	c.add(away, 1)
-	c.stop(away)
-	leader := c.leader()
-	last := c.groups[leader].Status().LastIndex
-	sent := uint64(1)
-	c.within("the log was truncated behind the follower", func() bool {
-		sent++
-		c.add(leader, 1)
-		return c.groups[leader].Status().FirstIndex > last+1
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { o.SnapshotEntries = 20 })
+		c.ready()
+		away := c.follower()
+		c.add(away, 1)
+		c.stop(away)
+		leader := c.leader()
+		last := c.groups[leader].Status().LastIndex
+		sent := uint64(1)
+		c.within("the log was truncated behind the follower", func() bool {
+			sent++
+			c.add(leader, 1)
+			return c.groups[leader].Status().FirstIndex > last+1
+		})
+		c.start(away)
+		c.ready()
+		if got := c.agree(); got != sent {
+			t.Errorf("total %d, want %d", got, sent)
+		}
+		if c.groups[away].Status().SnapshotIndex <= last {
+			t.Error("the follower came back without a snapshot")
+		}
+		// The snapshot is good for a restart too.
+		c.stop(away)
+		c.start(away)
+		c.ready()
+		if got := c.agree(); got != sent {
+			t.Errorf("total after a restart %d, want %d", got, sent)
+		}
 	})
-	c.start(away)
-	c.ready()
-	if got := c.agree(); got != sent {
-		t.Errorf("total %d, want %d", got, sent)
-	}
-	if c.groups[away].Status().SnapshotIndex <= last {
-		t.Error("the follower came back without a snapshot")
-	}
-	// The snapshot is good for a restart too.
-	c.stop(away)
-	c.start(away)
-	c.ready()
-	if got := c.agree(); got != sent {
-		t.Errorf("total after a restart %d, want %d", got, sent)
-	}
 }
 
 func TestCommandWithoutAMajorityIsWithdrawnOrUnknown(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.ready()
-	c.registered()
-	leader := c.leader()
-	last := c.groups[leader].Status().LastIndex
-	var releases []func()
-	for id, n := range c.nodes {
-		if id != leader { // it acknowledges nothing; a leader that hears no member might be none any more
-			release := node.HoldLog(n)
-			defer release()
-			releases = append(releases, release)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.registered()
+		leader := c.leader()
+		last := c.groups[leader].Status().LastIndex
+		var releases []func()
+		for id, n := range c.nodes {
+			if id != leader { // it acknowledges nothing; a leader that hears no member might be none any more
+				release := node.HoldLog(n)
+				defer release()
+				releases = append(releases, release)
+			}
 		}
-	}
-	call := c.groups[leader].Go(number(1))
-	c.within("the command is in the log", func() bool {
-		return c.groups[leader].Status().LastIndex > last
-	})
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	_, err := call.Wait(ctx)
-	if node.OutcomeOf(err) != node.Unknown || !errors.Is(err, node.ErrUnknown) {
-		t.Errorf("a command in the log of a leader alone: %v, want ErrUnknown", err)
-	}
-	for _, release := range releases {
-		release()
-	}
-	c.stopAllBut(leader)
-	c.within("the leader steps down", func() bool { return c.groups[leader].Status().Leader == 0 })
-	ctx, cancel = context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	_, err = c.groups[leader].Propose(ctx, number(1))
-	if node.OutcomeOf(err) != node.NotApplied || !errors.Is(err, node.ErrNoLeader) {
-		t.Errorf("a command without a leader: %v, want ErrNoLeader", err)
-	}
-	c.within("the node says that it has no leader", func() bool {
-		return errors.Is(c.groups[leader].Ready(), node.ErrNoLeader)
+		call := c.groups[leader].Go(number(1))
+		c.within("the command is in the log", func() bool {
+			return c.groups[leader].Status().LastIndex > last
+		})
+		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+		defer cancel()
+		_, err := call.Wait(ctx)
+		if node.OutcomeOf(err) != node.Unknown || !errors.Is(err, node.ErrUnknown) {
+			t.Errorf("a command in the log of a leader alone: %v, want ErrUnknown", err)
+		}
+		for _, release := range releases {
+			release()
+		}
+		c.stopAllBut(leader)
+		c.within("the leader steps down", func() bool { return c.groups[leader].Status().Leader == 0 })
+		ctx, cancel = context.WithTimeout(context.Background(), 50*time.Millisecond)
+		defer cancel()
+		_, err = c.groups[leader].Propose(ctx, number(1))
+		if node.OutcomeOf(err) != node.NotApplied || !errors.Is(err, node.ErrNoLeader) {
+			t.Errorf("a command without a leader: %v, want ErrNoLeader", err)
+		}
+		c.within("the node says that it has no leader", func() bool {
+			return errors.Is(c.groups[leader].Ready(), node.ErrNoLeader)
+		})
 	})
 }
 
 func TestBrokenMachineStopsItsGroupAlone(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"fail", "panic"} {
-		t.Run(command, func(t *testing.T) {
+		t.Run(command, virtually(func(t *testing.T) {
 			c := newTestCluster(t, 1, nil)
 			other, err := c.nodes[1].StartGroup(2, &sum{})
 			if err != nil {
@@ -553,188 +542,198 @@ func TestBrokenMachineStopsItsGroupAlone(t *testing.T) {
 			if _, err := other.Propose(background(t), number(1)); err != nil {
 				t.Errorf("the other group: %v", err)
 			}
-		})
+		}))
 	}
 }
 
 func TestAdmissionIsBounded(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, func(o *node.Options) {
-		o.InflightCommands, o.CommandBytes = 4, 100
-	})
-	c.ready()
-	if _, err := c.groups[1].Propose(background(t), make([]byte, 101)); !errors.Is(err, node.ErrTooLarge) {
-		t.Errorf("a large command: %v, want ErrTooLarge", err)
-	}
-	overloaded := 0
-	var calls []node.Call
-	for range 1000 {
-		calls = append(calls, c.groups[1].Go(number(1)))
-	}
-	for _, call := range calls {
-		_, err := call.Wait(background(t))
-		if errors.Is(err, node.ErrOverloaded) {
-			overloaded++
-		} else if err != nil {
-			t.Error(err)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(o *node.Options) {
+			o.InflightCommands, o.CommandBytes = 4, 100
+		})
+		c.ready()
+		if _, err := c.groups[1].Propose(background(t), make([]byte, 101)); !errors.Is(err, node.ErrTooLarge) {
+			t.Errorf("a large command: %v, want ErrTooLarge", err)
 		}
-	}
-	if overloaded == 0 {
-		t.Error("1000 commands at once were all admitted although 4 are allowed")
-	}
-	if n := c.groups[1].Status().Inflight; n != 0 {
-		t.Errorf("%d commands in flight after all have ended", n)
-	}
+		overloaded := 0
+		var calls []node.Call
+		for range 1000 {
+			calls = append(calls, c.groups[1].Go(number(1)))
+		}
+		for _, call := range calls {
+			_, err := call.Wait(background(t))
+			if errors.Is(err, node.ErrOverloaded) {
+				overloaded++
+			} else if err != nil {
+				t.Error(err)
+			}
+		}
+		if overloaded == 0 {
+			t.Error("1000 commands at once were all admitted although 4 are allowed")
+		}
+		if n := c.groups[1].Status().Inflight; n != 0 {
+			t.Errorf("%d commands in flight after all have ended", n)
+		}
+	})
 }
 
 func TestCallsEndWhenTheNodeCloses(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.ready()
-	leader := c.leader()
-	c.stopAllBut(leader)
-	g := c.groups[leader]
-	call := g.Go(number(1)) // in the log, and without a majority
-	read := g.GoRead(nil, node.Linearizable)
-	c.stop(leader)
-	if _, err := call.Wait(background(t)); err == nil {
-		t.Error("the command succeeded without a majority")
-	}
-	if _, err := read.Wait(background(t)); err == nil {
-		t.Error("the read succeeded without a majority")
-	}
-	if _, err := g.Propose(background(t), number(1)); !errors.Is(err, node.ErrClosed) {
-		t.Errorf("a command after Close: %v, want ErrClosed", err)
-	}
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		leader := c.leader()
+		c.stopAllBut(leader)
+		g := c.groups[leader]
+		call := g.Go(number(1)) // in the log, and without a majority
+		read := g.GoRead(nil, node.Linearizable)
+		c.stop(leader)
+		if _, err := call.Wait(background(t)); err == nil {
+			t.Error("the command succeeded without a majority")
+		}
+		if _, err := read.Wait(background(t)); err == nil {
+			t.Error("the read succeeded without a majority")
+		}
+		if _, err := g.Propose(background(t), number(1)); !errors.Is(err, node.ErrClosed) {
+			t.Errorf("a command after Close: %v, want ErrClosed", err)
+		}
+	})
 }
 
 func TestOpenRefuses(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, nil)
-	if _, err := node.Open(c.nodeOptions(1)); err == nil {
-		t.Error("a second node opened the directory of a running one")
-	}
-	o := c.nodeOptions(1)
-	c.stop(1)
-	o.ClusterID = "other"
-	if _, err := node.Open(o); err == nil {
-		t.Error("a node of another cluster opened the directory")
-	}
-	o = c.nodeOptions(7)
-	if _, err := node.Open(o); err == nil {
-		t.Error("a node that is no member opened")
-	}
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		second := c.nodeOptions(1)
+		second.PeerListener = listen(t) // or its address would keep it out
+		if _, err := open(second); err == nil {
+			t.Error("a second node opened the directory of a running one")
+		}
+		o := c.nodeOptions(1)
+		c.stop(1)
+		o.ClusterID = "other"
+		if _, err := open(o); err == nil {
+			t.Error("a node of another cluster opened the directory")
+		}
+		o = c.nodeOptions(7)
+		if _, err := open(o); err == nil {
+			t.Error("a node that is no member opened")
+		}
+	})
 }
 
 // A group without a state machine would fail at its first command, on every node.
 func TestGroupNeedsAMachine(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, func(o *node.Options) {
-		o.Machines = func(uint64) (statemachine.Machine, error) { return nil, nil }
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(o *node.Options) {
+			o.Machines = func(uint64) (statemachine.Machine, error) { return nil, nil }
+		})
+		c.ready()
+		if _, err := c.nodes[1].StartGroup(2, nil); err == nil {
+			t.Error("a group starts with no machine")
+		}
+		if err := c.nodes[1].CreateGroup(background(t), 3); err == nil || c.nodes[1].Group(3) != nil {
+			t.Errorf("a group is created with no machine: %v", err)
+		}
 	})
-	c.ready()
-	if _, err := c.nodes[1].StartGroup(2, nil); err == nil {
-		t.Error("a group starts with no machine")
-	}
-	if err := c.nodes[1].CreateGroup(background(t), 3); err == nil || c.nodes[1].Group(3) != nil {
-		t.Errorf("a group is created with no machine: %v", err)
-	}
 }
 
 func TestDrainHandsLeadershipsOver(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.ready()
-	leader := c.leader()
-	if err := c.nodes[leader].Drain(background(t)); err != nil {
-		t.Fatal(err)
-	}
-	if next := c.leader(); next == leader {
-		t.Error("the drained node leads")
-	}
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		leader := c.leader()
+		if err := c.nodes[leader].Drain(background(t)); err != nil {
+			t.Fatal(err)
+		}
+		if next := c.leader(); next == leader {
+			t.Error("the drained node leads")
+		}
+	})
 }
 
 func TestDrainTellsWhatIsLeft(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, nil)
-	c.ready()
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	if err := c.nodes[1].Drain(ctx); err == nil {
-		t.Error("a single node handed its leadership over")
-	}
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.ready()
+		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+		defer cancel()
+		if err := c.nodes[1].Drain(ctx); err == nil {
+			t.Error("a single node handed its leadership over")
+		}
+	})
 }
 
 func TestDrainEndsWithTheNode(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, nil)
-	c.ready()
-	n := c.nodes[1]
-	ended := make(chan error, 1)
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	go func() { ended <- n.Drain(ctx) }()
-	c.stop(1)
-	select {
-	case err := <-ended:
-		if !errors.Is(err, node.ErrClosed) {
-			t.Errorf("it ended with %v, want ErrClosed", err)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.ready()
+		n := c.nodes[1]
+		ended := make(chan error, 1)
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		go func() { ended <- n.Drain(ctx) }()
+		c.stop(1)
+		select {
+		case err := <-ended:
+			if !errors.Is(err, node.ErrClosed) {
+				t.Errorf("it ended with %v, want ErrClosed", err)
+			}
+		case <-time.After(waitMax):
+			t.Error("it goes on when the node is closed")
 		}
-	case <-time.After(waitMax):
-		t.Error("it goes on when the node is closed")
-	}
+	})
 }
 
 // A node whose directory was lost before the others had registered its incarnation comes back under
 // its id by itself, fenced, and nothing that was acknowledged with its help is forgotten: here by the
 // one other node that has it.
 func TestDirectoryLostBeforeItIsRegisteredForgetsNothing(t *testing.T) {
-	t.Parallel()
-	// No node stands for election unasked at first, nor is the registration in a hurry: it waits for all
-	// members for three of these election timeouts.
-	c := newTestCluster(t, 3, func(o *node.Options) { o.ElectionTicks = 6000 })
-	lost, witness, late := uint64(1), uint64(2), uint64(3)
-	c.within("the groups have begun", func() bool {
-		return !slices.ContainsFunc([]uint64{lost, witness, late}, func(id uint64) bool {
-			return !errors.Is(c.groups[id].Ready(), node.ErrNoLeader) // before that it would miss the only request for its vote
+	virtual(t, func(t *testing.T) {
+		// No node stands for election unasked at first, nor is the registration in a hurry: it waits for all
+		// members for three of these election timeouts.
+		c := newTestCluster(t, 3, func(o *node.Options) { o.ElectionTicks = 6000 })
+		lost, witness, late := uint64(1), uint64(2), uint64(3)
+		c.within("the groups have begun", func() bool {
+			return !slices.ContainsFunc([]uint64{lost, witness, late}, func(id uint64) bool {
+				return !errors.Is(c.groups[id].Ready(), node.ErrNoLeader) // before that it would miss the only request for its vote
+			})
 		})
+		c.stop(late) // before anybody leads
+		node.Campaign(c.groups[lost])
+		for range 5 {
+			c.add(c.leader(), 1) // acknowledged by lost and witness alone
+		}
+		c.stop(witness)
+		if m := c.groups[lost].Membership(); m.Voters[0].Incarnation != 0 {
+			t.Fatal("the incarnations are registered")
+		}
+		c.options.ElectionTicks = 0 // the default
+		c.stop(lost)
+		if err := os.RemoveAll(c.nodeOptions(lost).Dir); err != nil {
+			t.Fatal(err)
+		}
+		c.start(lost)
+		c.start(late)
+		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
+		defer cancel()
+		if r, err := c.groups[late].Read(ctx, nil, node.Linearizable); err == nil {
+			t.Fatalf("a node that missed the commands and one that lost them serve %d", total(r.Answer))
+		}
+		if err := c.groups[lost].Ready(); err == nil {
+			t.Error("the node with the empty directory says that it serves")
+		}
+		c.stop(lost)
+		c.start(lost) // it is no wiser
+		c.start(witness)
+		c.ready()
+		if got := c.agree(); got != 5 {
+			t.Errorf("total %d, want 5", got)
+		}
+		c.add(lost, 1)
+		c.stop(lost)
+		c.start(lost)
+		c.ready()
+		if got := c.agree(); got != 6 {
+			t.Errorf("total %d after another start, want 6", got)
+		}
 	})
-	c.stop(late) // before anybody leads
-	node.Campaign(c.groups[lost])
-	for range 5 {
-		c.add(c.leader(), 1) // acknowledged by lost and witness alone
-	}
-	c.stop(witness)
-	if m := c.groups[lost].Membership(); m.Voters[0].Incarnation != 0 {
-		t.Fatal("the incarnations are registered")
-	}
-	c.options.ElectionTicks = 0 // the default
-	c.stop(lost)
-	if err := os.RemoveAll(c.nodeOptions(lost).Dir); err != nil {
-		t.Fatal(err)
-	}
-	c.start(lost)
-	c.start(late)
-	ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
-	defer cancel()
-	if r, err := c.groups[late].Read(ctx, nil, node.Linearizable); err == nil {
-		t.Fatalf("a node that missed the commands and one that lost them serve %d", total(r.Answer))
-	}
-	if err := c.groups[lost].Ready(); err == nil {
-		t.Error("the node with the empty directory says that it serves")
-	}
-	c.stop(lost)
-	c.start(lost) // it is no wiser
-	c.start(witness)
-	c.ready()
-	if got := c.agree(); got != 5 {
-		t.Errorf("total %d, want 5", got)
-	}
-	c.add(lost, 1)
-	c.stop(lost)
-	c.start(lost)
-	c.ready()
-	if got := c.agree(); got != 6 {
-		t.Errorf("total %d after another start, want 6", got)
-	}
 }

@@ -15,84 +15,86 @@ import (
 // TestMemberThatCannotTellItsCommands has a member that cannot connect to this node, while this node can connect to the member.
 // The member may know all commands. Once it reaches this node and still tells nothing, it counts as an old version.
 func TestMemberThatCannotTellItsCommands(t *testing.T) {
-	t.Parallel()
-	own, other := listen(t), listen(t)
-	o := node.Options{ClusterID: "test", ID: 1, Dir: t.TempDir(), PeerListener: own, Tick: tick, SegmentBytes: 1 << 20,
-		Commands: map[string]string{"pay": "int"},
-		Members:  []node.Member{{ID: 1, Address: own.Addr().String()}, {ID: 2, Address: other.Addr().String()}},
-		Logger:   slog.New(slog.NewTextHandler(t.Output(), nil))}
-	n, err := node.Open(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var reaches atomic.Bool
-	reaches.Store(true)
-	p := &fakePeer{frames: make(chan frame, 16), up: make(chan struct{}, 1)}
-	p.Transport, err = transport.New(transport.Options{ClusterID: "test", NodeID: 2, Incarnation: 7,
-		Address: other.Addr().String(), Listener: other, Handler: p, Logger: slog.New(slog.DiscardHandler),
-		Dial: func(ctx context.Context, address string) (net.Conn, error) {
-			if !reaches.Load() {
-				return nil, errors.New("filtered")
-			}
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
-		}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.SetPeer(1, own.Addr().String())
-	p.Start()
-	t.Cleanup(func() { p.Close() })
-	start := func() {
-		if _, err := n.StartGroup(1, &scripted{}); err != nil {
+	virtual(t, func(t *testing.T) {
+		own, other := listen(t), listen(t)
+		o := node.Options{ClusterID: "test", ID: 1, Dir: t.TempDir(), PeerListener: own, Tick: tick, SegmentBytes: 1 << 20,
+			Commands: map[string]string{"pay": "int"},
+			Members:  []node.Member{{ID: 1, Address: own.Addr().String()}, {ID: 2, Address: other.Addr().String()}},
+			Logger:   slog.New(slog.NewTextHandler(t.Output(), nil))}
+		n, err := open(o)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	start()
-	eventually(t, "the group begins", func() bool { return n.Group(1).Status().LastIndex > 0 })
-	reaches.Store(false)
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if o.PeerListener, err = net.Listen("tcp", own.Addr().String()); err != nil {
-		t.Fatal(err)
-	}
-	n = openNode(t, o)
-	start()
-	eventually(t, "node 1 gets a connection", func() bool { return len(n.Peers()) == 1 && n.Peers()[0].Connected })
-	if lacking := n.KnownElsewhere(t.Context(), "pay"); len(lacking) != 0 {
-		t.Errorf("a member that cannot tell counts as one that does not know the command: %+v", lacking)
-	}
-	reaches.Store(true)
-	eventually(t, "the member that tells nothing counts as old", func() bool {
-		p.heartbeat()
-		return len(n.KnownElsewhere(t.Context(), "pay")) == 1
+		var reaches atomic.Bool
+		reaches.Store(true)
+		p := &fakePeer{frames: make(chan frame, 16), up: make(chan struct{}, 1)}
+		p.Transport, err = transport.New(transport.Options{ClusterID: "test", NodeID: 2, Incarnation: 7,
+			Address: other.Addr().String(), Listener: other, Handler: p, Logger: slog.New(slog.DiscardHandler),
+			Dial: func(ctx context.Context, address string) (net.Conn, error) {
+				if !reaches.Load() {
+					return nil, errors.New("filtered")
+				}
+				return network.Dial(ctx, address)
+			}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.SetPeer(1, own.Addr().String())
+		p.Start()
+		t.Cleanup(func() { p.Close() })
+		start := func() {
+			if _, err := n.StartGroup(1, &scripted{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		start()
+		eventually(t, "the group begins", func() bool { return n.Group(1).Status().LastIndex > 0 })
+		reaches.Store(false)
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if o.PeerListener, err = network.Listen(own.Addr().String()); err != nil {
+			t.Fatal(err)
+		}
+		n = openNode(t, o)
+		start()
+		eventually(t, "node 1 gets a connection", func() bool { return len(n.Peers()) == 1 && n.Peers()[0].Connected })
+		if lacking := n.KnownElsewhere(t.Context(), "pay"); len(lacking) != 0 {
+			t.Errorf("a member that cannot tell counts as one that does not know the command: %+v", lacking)
+		}
+		reaches.Store(true)
+		eventually(t, "the member that tells nothing counts as old", func() bool {
+			p.heartbeat()
+			return len(n.KnownElsewhere(t.Context(), "pay")) == 1
+		})
 	})
 }
 
 // TestMemberGoesBackToAnOldVersion has a member tell its commands, and then start again with a program that tells nothing. It
 // does not know any more what it had told.
 func TestMemberGoesBackToAnOldVersion(t *testing.T) {
-	t.Parallel()
-	n, p := besideFakeLeader(t, func(o *node.Options) {
-		o.Commands, o.ElectionTicks = map[string]string{"pay": "int"}, 10
-	})
-	if _, err := n.StartGroup(1, &scripted{}); err != nil {
-		t.Fatal(err)
-	}
-	beat := func(life byte) error { return p.SendUrgent(1, 0, 11, []byte{life, 0, 0, 0, 0, 0, 0, 0}) }
-	if err := beat(1); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.SendUrgent(1, 0, 7, append(make([]byte, 8), `{"ask":"knows","commands":{"pay":"int"}}`...)); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the member has told that it knows the command", n.KnowsPrograms)
-	if lacking := n.KnownElsewhere(t.Context(), "pay"); len(lacking) != 0 {
-		t.Fatalf("the member does not know the command: %+v", lacking)
-	}
-	p.restart(t)
-	eventually(t, "the member counts as old", func() bool {
-		_ = beat(2) // fails until it is connected
-		return len(n.KnownElsewhere(t.Context(), "pay")) == 1
+	virtual(t, func(t *testing.T) {
+		n, p := besideFakeLeader(t, func(o *node.Options) {
+			o.Commands, o.ElectionTicks = map[string]string{"pay": "int"}, 10
+		})
+		if _, err := n.StartGroup(1, &scripted{}); err != nil {
+			t.Fatal(err)
+		}
+		beat := func(life byte) error { return p.SendUrgent(1, 0, 11, []byte{life, 0, 0, 0, 0, 0, 0, 0}) }
+		if err := beat(1); err != nil {
+			t.Fatal(err)
+		}
+		if err := p.SendUrgent(1, 0, 7, append(make([]byte, 8), `{"ask":"knows","commands":{"pay":"int"}}`...)); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the member has told that it knows the command", n.KnowsPrograms)
+		if lacking := n.KnownElsewhere(t.Context(), "pay"); len(lacking) != 0 {
+			t.Fatalf("the member does not know the command: %+v", lacking)
+		}
+		p.restart(t)
+		eventually(t, "the member counts as old", func() bool {
+			_ = beat(2) // fails until it is connected
+			return len(n.KnownElsewhere(t.Context(), "pay")) == 1
+		})
 	})
 }

@@ -12,10 +12,9 @@ import (
 func TestDamagedNodeThatIsAddedAgainGoesOn(t *testing.T) {
 	t.Parallel()
 	for name, restarted := range map[string]bool{"the others refuse it": false, "the others answer that it is no member": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		t.Run(name, virtually(func(t *testing.T) {
 			addAgainDamaged(t, restarted)
-		})
+		}))
 	}
 }
 

@@ -12,24 +12,25 @@ import (
 // While the leadership is handed from member to member, each of them is ready at every moment. Otherwise a load
 // balancer would have no node left for the clients.
 func TestReadyWhileTheLeadershipIsHandedOver(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, func(o *node.Options) { o.Tick = 200 * time.Millisecond })
-	c.ready()
-	c.registered()
-	done := make(chan struct{})
-	var watches sync.WaitGroup
-	for id, g := range c.groups {
-		watches.Go(func() { staysReady(t, id, g, done) })
-	}
-	for range 5 {
-		to := c.follower()
-		if err := c.groups[to].Transfer(background(t), to); err != nil {
-			t.Error(err)
-			break
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { o.Tick = 200 * time.Millisecond })
+		c.ready()
+		c.registered()
+		done := make(chan struct{})
+		var watches sync.WaitGroup
+		for id, g := range c.groups {
+			watches.Go(func() { staysReady(t, id, g, done) })
 		}
-	}
-	close(done)
-	watches.Wait()
+		for range 5 {
+			to := c.follower()
+			if err := c.groups[to].Transfer(background(t), to); err != nil {
+				t.Error(err)
+				break
+			}
+		}
+		close(done)
+		watches.Wait()
+	})
 }
 
 // staysReady fails the test when a group is not ready at some moment until done is closed.
@@ -51,23 +52,24 @@ func staysReady(t *testing.T, id uint64, g *node.Group, done <-chan struct{}) {
 
 // A follower that is cut off from all others has no leader to wait for.
 func TestNotReadyWhenCutOff(t *testing.T) {
-	t.Parallel()
-	c := newLinkedCluster(t, 1, tick)
-	group := func(id uint64) *node.Group { return c.nodes[id].Group(1) }
-	c.within("all nodes serve", func() bool {
-		return group(1).Ready() == nil && group(2).Ready() == nil && group(3).Ready() == nil
+	virtual(t, func(t *testing.T) {
+		c := newLinkedCluster(t, 1, tick)
+		group := func(id uint64) *node.Group { return c.nodes[id].Group(1) }
+		c.within("all nodes serve", func() bool {
+			return group(1).Ready() == nil && group(2).Ready() == nil && group(3).Ready() == nil
+		})
+		cutOff := group(1).Leader()%3 + 1
+		for ends, link := range c.links {
+			if ends[0] == cutOff || ends[1] == cutOff {
+				link.set(true)
+			}
+		}
+		c.within("the node has no leader", func() bool { return errors.Is(group(cutOff).Ready(), node.ErrNoLeader) })
+		for ends, link := range c.links {
+			if ends[0] == cutOff || ends[1] == cutOff {
+				link.set(false)
+			}
+		}
+		c.within("the node serves again", func() bool { return group(cutOff).Ready() == nil })
 	})
-	cutOff := group(1).Leader()%3 + 1
-	for ends, link := range c.links {
-		if ends[0] == cutOff || ends[1] == cutOff {
-			link.set(true)
-		}
-	}
-	c.within("the node has no leader", func() bool { return errors.Is(group(cutOff).Ready(), node.ErrNoLeader) })
-	for ends, link := range c.links {
-		if ends[0] == cutOff || ends[1] == cutOff {
-			link.set(false)
-		}
-	}
-	c.within("the node serves again", func() bool { return group(cutOff).Ready() == nil })
 }

@@ -14,10 +14,9 @@ import (
 func TestVotersAreNotRemovedFromAGroupThatAPeerHasNotBegun(t *testing.T) {
 	t.Parallel()
 	for _, voters := range [][]uint64{{1}, {1, 2}} {
-		t.Run(fmt.Sprintf("voters %v", voters), func(t *testing.T) {
-			t.Parallel()
+		t.Run(fmt.Sprintf("voters %v", voters), virtually(func(t *testing.T) {
 			refuseVoters(t, voters)
-		})
+		}))
 	}
 }
 

@@ -14,24 +14,25 @@ import (
 // Where a member is, the directory of the lowest group says, also when another group's, which has
 // not heard of the change, is updated or read later.
 func TestAddressOfTheLowestGroupCounts(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	directory := func(address string) *apply.Membership {
-		return &apply.Membership{Version: 2, State: &pb.ConfState{Voters: []uint64{1, 2}},
-			Members: []apply.Member{{ID: 2, Address: address}}}
-	}
-	want := func(address string) {
-		t.Helper()
-		if got := n.Peers(); len(got) != 1 || got[0].ID != 2 || got[0].Address != address {
-			t.Errorf("the peers are %+v, want node 2 at %s", got, address)
+	Virtual(t, func(t *testing.T) {
+		n := openAlone(t)
+		directory := func(address string) *apply.Membership {
+			return &apply.Membership{Version: 2, State: &pb.ConfState{Voters: []uint64{1, 2}},
+				Members: []apply.Member{{ID: 2, Address: address}}}
 		}
-	}
-	n.registry.update(7, directory("127.0.0.1:1"))
-	want("127.0.0.1:1") // no other node knows
-	n.registry.update(3, directory("127.0.0.1:2"))
-	want("127.0.0.1:2")
-	n.registry.update(7, directory("127.0.0.1:1"))
-	want("127.0.0.1:2")
+		want := func(address string) {
+			t.Helper()
+			if got := n.Peers(); len(got) != 1 || got[0].ID != 2 || got[0].Address != address {
+				t.Errorf("the peers are %+v, want node 2 at %s", got, address)
+			}
+		}
+		n.registry.update(7, directory("127.0.0.1:1"))
+		want("127.0.0.1:1") // no other node knows
+		n.registry.update(3, directory("127.0.0.1:2"))
+		want("127.0.0.1:2")
+		n.registry.update(7, directory("127.0.0.1:1"))
+		want("127.0.0.1:2")
+	})
 }
 
 // What a peer told of another group's directory is of another log: its version says nothing of the
@@ -39,7 +40,7 @@ func TestAddressOfTheLowestGroupCounts(t *testing.T) {
 func TestWordOfAnotherGroupEndsWithIt(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"a lower group has begun", "the lower group is no more"} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(name, Virtually(func(t *testing.T) {
 			n := openAlone(t)
 			directory := func(version uint64, address string) *apply.Membership {
 				return &apply.Membership{Version: version, State: &pb.ConfState{Voters: []uint64{1, 2}},
@@ -63,7 +64,7 @@ func TestWordOfAnotherGroupEndsWithIt(t *testing.T) {
 			if got := n.Peers(); len(got) != 1 || got[0].Address != "127.0.0.1:5" {
 				t.Errorf("the peers are %+v, want node 2 at 127.0.0.1:5", got)
 			}
-		})
+		}))
 	}
 }
 
@@ -77,35 +78,37 @@ func (full) Close() error                               { return nil }
 
 // The registry forgets the members of a group that could not start. They would stay peers after they have left all other groups.
 func TestGroupThatDoesNotBeginHasNoMembers(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	if _, err := n.StartGroup(2, full{}); err == nil {
-		t.Fatal("started, although its state cannot be committed")
-	}
-	n.registry.mu.Lock()
-	defer n.registry.mu.Unlock()
-	if len(n.registry.mu.counts) > 0 || n.registry.mu.lowest != 0 {
-		t.Errorf("counted: %v, the lowest group is %d", n.registry.mu.counts, n.registry.mu.lowest)
-	}
+	Virtual(t, func(t *testing.T) {
+		n := openAlone(t)
+		if _, err := n.StartGroup(2, full{}); err == nil {
+			t.Fatal("started, although its state cannot be committed")
+		}
+		n.registry.mu.Lock()
+		defer n.registry.mu.Unlock()
+		if len(n.registry.mu.counts) > 0 || n.registry.mu.lowest != 0 {
+			t.Errorf("counted: %v, the lowest group is %d", n.registry.mu.counts, n.registry.mu.lowest)
+		}
+	})
 }
 
 // A node greets those of its options that have left, which it can be itself.
 func TestRemovedNodeDoesNotGreetItself(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	r := n.registry
-	r.update(3, &apply.Membership{Version: 2, State: &pb.ConfState{Voters: []uint64{1, 2}}})
-	r.update(3, &apply.Membership{Version: 3, State: &pb.ConfState{Voters: []uint64{2}}})
-	r.mu.Lock()
-	for id := range r.mu.leaving {
-		r.mu.leaving[id] = time.Time{}
-	}
-	r.mu.Unlock()
-	r.sweep()
-	r.knock()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.mu.left[1] {
-		t.Error("node 1 greets itself from now on")
-	}
+	Virtual(t, func(t *testing.T) {
+		n := openAlone(t)
+		r := n.registry
+		r.update(3, &apply.Membership{Version: 2, State: &pb.ConfState{Voters: []uint64{1, 2}}})
+		r.update(3, &apply.Membership{Version: 3, State: &pb.ConfState{Voters: []uint64{2}}})
+		r.mu.Lock()
+		for id := range r.mu.leaving {
+			r.mu.leaving[id] = time.Time{}
+		}
+		r.mu.Unlock()
+		r.sweep()
+		r.knock()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.mu.left[1] {
+			t.Error("node 1 greets itself from now on")
+		}
+	})
 }

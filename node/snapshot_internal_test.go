@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/connectraft/connect/internal/apply"
@@ -24,8 +25,7 @@ func TestSnapshotEndsForItsCaller(t *testing.T) {
 		}, nil},
 		{"the group fails", func(g *Group) { g.drive.Fail(errors.New("broken")) }, ErrGroupFailed},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		t.Run(c.name, Virtually(func(t *testing.T) {
 			n := openAlone(t)
 			catalogs(t, n)
 			g := n.Group(apply.FirstGroup)
@@ -38,13 +38,13 @@ func TestSnapshotEndsForItsCaller(t *testing.T) {
 				_, err := g.Snapshot(ctx)
 				ended <- err
 			}()
-			time.Sleep(50 * time.Millisecond) // until it waits
+			synctest.Wait()
 			c.meanwhile(g)
 			release()
 			if err := <-ended; !errors.Is(err, c.want) {
 				t.Errorf("the snapshot ends with %v, want %v", err, c.want)
 			}
-		})
+		}))
 	}
 }
 

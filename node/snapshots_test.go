@@ -114,8 +114,7 @@ func lacksEntries(t *testing.T) (c *testCluster, behind, leader uint64) {
 func TestDeadMemberKeepsNoLog(t *testing.T) {
 	t.Parallel()
 	for _, arrives := range []bool{false, true} {
-		t.Run(fmt.Sprintf("the snapshot arrives: %v", arrives), func(t *testing.T) {
-			t.Parallel()
+		t.Run(fmt.Sprintf("the snapshot arrives: %v", arrives), virtually(func(t *testing.T) {
 			c, dead, _ := lacksEntries(t)
 			events := c.watch()
 			n, goOn := c.open(dead), make(chan struct{})
@@ -134,90 +133,94 @@ func TestDeadMemberKeepsNoLog(t *testing.T) {
 			await(t, events[e.Peer], sent)
 			c.stopRestoring(dead, events[e.Peer], goOn)
 			c.keepsLittle(e.Peer)
-		})
+		}))
 	}
 }
 
 // A bit has flipped in the newest snapshot of the leader. A peer that needs one gets another.
 func TestRottenSnapshotKeepsNobodyBehind(t *testing.T) {
-	t.Parallel()
-	c, behind, leader := lacksEntries(t)
-	c.within("the newest snapshot is on the disk", func() bool {
-		return c.groups[leader].Status().SnapshotIndex+20 > c.groups[leader].Status().LastIndex
+	virtual(t, func(t *testing.T) {
+		c, behind, leader := lacksEntries(t)
+		c.within("the newest snapshot is on the disk", func() bool {
+			return c.groups[leader].Status().SnapshotIndex+20 > c.groups[leader].Status().LastIndex
+		})
+		files := c.snapshotFiles(leader, firstGroup)
+		flipMiddle(t, files[len(files)-1])
+		c.start(behind)
+		c.ready()
+		c.agree()
 	})
-	files := c.snapshotFiles(leader, firstGroup)
-	flipMiddle(t, files[len(files)-1])
-	c.start(behind)
-	c.ready()
-	c.agree()
 }
 
 // Two leaders may send a member snapshots of the same index whose files differ. The second one takes the place of the first. When
 // that member leads, a peer gets what it is told that it gets, although nothing is written meanwhile.
 func TestReplacedSnapshotKeepsNobodyBehind(t *testing.T) {
-	t.Parallel()
-	c, behind, _ := lacksEntries(t)
-	c.agree()
-	for id, g := range c.groups {
-		if _, err := g.Snapshot(background(t)); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		c, behind, _ := lacksEntries(t)
+		c.agree()
+		for id, g := range c.groups {
+			if _, err := g.Snapshot(background(t)); err != nil {
+				t.Fatal(err)
+			}
+			if err := node.ReplaceSnapshot(g); err != nil {
+				t.Fatalf("node %d: %v", id, err)
+			}
 		}
-		if err := node.ReplaceSnapshot(g); err != nil {
-			t.Fatalf("node %d: %v", id, err)
-		}
-	}
-	c.start(behind)
-	c.ready()
-	c.agree()
+		c.start(behind)
+		c.ready()
+		c.agree()
+	})
 }
 
 // A node has lost all snapshots that its log goes on after: a peer sends it one before it begins. That ends
 // within its log, or beyond it.
 func TestLostSnapshotsComeFromAPeer(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, func(o *node.Options) { o.SnapshotEntries = 20 })
-	c.ready()
-	for round := range 4 {
-		id := uint64(round%3 + 1)
-		c.growBeyond(id, uint64(100*(round+1)))
-		want := c.agree()
-		c.stop(id)
-		for _, file := range c.snapshotFiles(id, firstGroup) {
-			if round%2 == 0 {
-				flipMiddle(t, file)
-			} else if err := os.Remove(file); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if leader := c.leader(); round >= 2 {
-			c.growBeyond(leader, c.groups[leader].Status().LastIndex+20)
-		}
-		c.start(id)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { o.SnapshotEntries = 20 })
 		c.ready()
-		if got := c.agree(); got != want {
-			t.Errorf("round %d: the total is %d, want %d", round, got, want)
+		for round := range 4 {
+			id := uint64(round%3 + 1)
+			c.growBeyond(id, uint64(100*(round+1)))
+			want := c.agree()
+			c.stop(id)
+			for _, file := range c.snapshotFiles(id, firstGroup) {
+				if round%2 == 0 {
+					flipMiddle(t, file)
+				} else if err := os.Remove(file); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if leader := c.leader(); round >= 2 {
+				c.growBeyond(leader, c.groups[leader].Status().LastIndex+20)
+			}
+			c.start(id)
+			c.ready()
+			if got := c.agree(); got != want {
+				t.Errorf("round %d: the total is %d, want %d", round, got, want)
+			}
+			c.add(id, 1)
 		}
-		c.add(id, 1)
-	}
+	})
 }
 
 // A snapshot whose end is damaged is not listed. It goes with the others of its age.
 func TestDamagedSnapshotsAreRemoved(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, func(o *node.Options) { o.SnapshotEntries = 20 })
-	c.ready()
-	c.growBeyond(1, 60)
-	c.stop(1)
-	files := c.snapshotFiles(1, firstGroup)
-	damaged := files[len(files)-1]
-	if err := os.Truncate(damaged, 5000); err != nil {
-		t.Fatal(err)
-	}
-	c.start(1)
-	c.ready()
-	c.growBeyond(1, 200)
-	c.within("the damaged snapshot is removed", func() bool {
-		return !slices.Contains(c.snapshotFiles(1, firstGroup), damaged)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(o *node.Options) { o.SnapshotEntries = 20 })
+		c.ready()
+		c.growBeyond(1, 60)
+		c.stop(1)
+		files := c.snapshotFiles(1, firstGroup)
+		damaged := files[len(files)-1]
+		if err := os.Truncate(damaged, 5000); err != nil {
+			t.Fatal(err)
+		}
+		c.start(1)
+		c.ready()
+		c.growBeyond(1, 200)
+		c.within("the damaged snapshot is removed", func() bool {
+			return !slices.Contains(c.snapshotFiles(1, firstGroup), damaged)
+		})
 	})
 }
 
@@ -238,67 +241,71 @@ func (h *halted) Snapshot(w io.Writer) error {
 
 // A node is started twice by mistake. The second start is refused, and does the first one no harm.
 func TestSecondStartHarmsNoSnapshot(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 0, func(o *node.Options) {
-		o.SnapshotEntries = 5
-		o.Members = []node.Member{{ID: 1, Address: "127.0.0.1:0"}}
-	})
-	m := &halted{half: make(chan struct{}), goOn: make(chan struct{})}
-	n := c.open(1)
-	g, err := n.StartGroup(1, m)
-	if err != nil {
-		t.Fatal(err)
-	}
-	events := n.Subscribe(1000)
-	defer events.Close()
-	c.within("the group serves", func() bool { return g.Ready() == nil })
-	var proposals sync.WaitGroup
-	defer proposals.Wait()
-	proposals.Go(func() {
-		for range 5 { // one entry each; the last ones wait for the snapshot
-			if _, err := g.Propose(background(t), number(1)); err != nil {
-				t.Error(err)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 0, func(o *node.Options) {
+			o.SnapshotEntries = 5
+			o.Members = []node.Member{{ID: 1, Address: network.Address()}}
+		})
+		m := &halted{half: make(chan struct{}), goOn: make(chan struct{})}
+		n := c.open(1)
+		g, err := n.StartGroup(1, m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		events := n.Subscribe(1000)
+		defer events.Close()
+		c.within("the group serves", func() bool { return g.Ready() == nil })
+		var proposals sync.WaitGroup
+		defer proposals.Wait()
+		proposals.Go(func() {
+			for range 5 { // one entry each; the last ones wait for the snapshot
+				if _, err := g.Propose(background(t), number(1)); err != nil {
+					t.Error(err)
+				}
 			}
+		})
+		<-m.half
+		second := c.nodeOptions(1)
+		second.PeerListener = listen(t)
+		if _, err := open(second); !errors.Is(err, wal.ErrLocked) {
+			t.Errorf("the second start ended with %v, want ErrLocked", err)
+		}
+		close(m.goOn)
+		if _, before := await(t, events, node.SnapshotCut); slices.ContainsFunc(before, func(e node.Event) bool {
+			return e.Kind == node.SnapshotFailed
+		}) {
+			t.Errorf("the snapshot that was being written is lost: %v", before)
 		}
 	})
-	<-m.half
-	if _, err := node.Open(c.nodeOptions(1)); !errors.Is(err, wal.ErrLocked) {
-		t.Errorf("the second start ended with %v, want ErrLocked", err)
-	}
-	close(m.goOn)
-	if _, before := await(t, events, node.SnapshotCut); slices.ContainsFunc(before, func(e node.Event) bool {
-		return e.Kind == node.SnapshotFailed
-	}) {
-		t.Errorf("the snapshot that was being written is lost: %v", before)
-	}
 }
 
 // A snapshot is still coming in when its group is removed. Nothing of it stays.
 func TestSnapshotOfARemovedGroupDoesNotStay(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, func(o *node.Options) {
-		withMachines(o)
-		o.SnapshotEntries = 5
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(o *node.Options) {
+			withMachines(o)
+			o.SnapshotEntries = 5
+		})
+		c.ready()
+		if err := c.nodes[1].CreateGroup(background(t), 10); err != nil {
+			t.Fatal(err)
+		}
+		c.everywhere(10, true)
+		for c.nodes[1].Group(10).Status().SnapshotIndex == 0 {
+			c.addTo(1, 10, 1)
+		}
+		finish := node.BeginReceiving(c.nodes[1].Group(10))
+		if err := c.nodes[1].RemoveGroup(background(t), 10); err != nil {
+			t.Fatal(err)
+		}
+		c.everywhere(10, false)
+		if err := finish(); !errors.Is(err, node.ErrGroupRemoved) {
+			t.Errorf("received with %v, want ErrGroupRemoved", err)
+		}
+		if left := c.snapshotFiles(1, "000000000000000a"); len(left) > 0 {
+			t.Errorf("left on the disk: %v", left)
+		}
 	})
-	c.ready()
-	if err := c.nodes[1].CreateGroup(background(t), 10); err != nil {
-		t.Fatal(err)
-	}
-	c.everywhere(10, true)
-	for c.nodes[1].Group(10).Status().SnapshotIndex == 0 {
-		c.addTo(1, 10, 1)
-	}
-	finish := node.BeginReceiving(c.nodes[1].Group(10))
-	if err := c.nodes[1].RemoveGroup(background(t), 10); err != nil {
-		t.Fatal(err)
-	}
-	c.everywhere(10, false)
-	if err := finish(); !errors.Is(err, node.ErrGroupRemoved) {
-		t.Errorf("received with %v, want ErrGroupRemoved", err)
-	}
-	if left := c.snapshotFiles(1, "000000000000000a"); len(left) > 0 {
-		t.Errorf("left on the disk: %v", left)
-	}
 }
 
 // halting is a log that takes a message only when it is told to.
@@ -325,35 +332,36 @@ func (s *halting) Handle(ctx context.Context, r slog.Record) error {
 // A member dies right when it has got a snapshot: its leader hears of the loss before it has noted that the
 // snapshot was sent. It keeps no log for that member either.
 func TestMemberThatDiesWithItsSnapshotKeepsNoLog(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, func(o *node.Options) { o.SnapshotEntries = 20 })
-	c.ready()
-	s := &halting{message: "snapshot sent", reached: make(chan struct{}, 9), goOn: make(chan struct{})}
-	for id := range uint64(3) {
-		c.stop(id + 1)
-		o := c.nodeOptions(id + 1)
-		o.Logger = slog.New(s.With(o.Logger.Handler()))
-		c.nodes[id+1] = openNodeWith(t, node.OpenWithDirectLog, o)
-		c.serve(id + 1)
-	}
-	c.ready()
-	dead := c.follower()
-	c.stop(dead)
-	leader := c.leader()
-	c.growBeyond(leader, 60)
-	events := c.watch()
-	n, restore := c.open(dead), make(chan struct{})
-	theirs := n.Subscribe(1000)
-	if _, err := n.StartGroup(1, &sluggish{goOn: restore}); err != nil {
-		t.Fatal(err)
-	}
-	e, _ := await(t, theirs, node.SnapshotReceived)
-	<-s.reached
-	c.stopRestoring(dead, events[e.Peer], restore)
-	c.add(e.Peer, 1) // the event loop has heard of the loss
-	close(s.goOn)
-	await(t, events[e.Peer], node.SnapshotSent)
-	c.keepsLittle(e.Peer)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { o.SnapshotEntries = 20 })
+		c.ready()
+		s := &halting{message: "snapshot sent", reached: make(chan struct{}, 9), goOn: make(chan struct{})}
+		for id := range uint64(3) {
+			c.stop(id + 1)
+			o := c.nodeOptions(id + 1)
+			o.Logger = slog.New(s.With(o.Logger.Handler()))
+			c.nodes[id+1] = openNodeWith(t, node.OpenWithDirectLog, onNetwork(o))
+			c.serve(id + 1)
+		}
+		c.ready()
+		dead := c.follower()
+		c.stop(dead)
+		leader := c.leader()
+		c.growBeyond(leader, 60)
+		events := c.watch()
+		n, restore := c.open(dead), make(chan struct{})
+		theirs := n.Subscribe(1000)
+		if _, err := n.StartGroup(1, &sluggish{goOn: restore}); err != nil {
+			t.Fatal(err)
+		}
+		e, _ := await(t, theirs, node.SnapshotReceived)
+		<-s.reached
+		c.stopRestoring(dead, events[e.Peer], restore)
+		c.add(e.Peer, 1) // the event loop has heard of the loss
+		close(s.goOn)
+		await(t, events[e.Peer], node.SnapshotSent)
+		c.keepsLittle(e.Peer)
+	})
 }
 
 // patient is a state machine that writes a snapshot only when it is told to.
@@ -374,36 +382,37 @@ func (p *patient) Snapshot(w io.Writer) error {
 
 // An operator may ask for a snapshot while the state machine writes one, and waits for it.
 func TestSnapshotDuringAnother(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, nil)
-	c.ready()
-	c.stop(1)
-	c.open(1)
-	goOn := make(chan struct{})
-	machine := &patient{begun: make(chan struct{}, 1), goOn: goOn}
-	g, err := c.nodes[1].StartGroup(1, machine)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.within("the node serves", func() bool { return g.Ready() == nil })
-	ended := make(chan error, 2)
-	ask := func() {
-		_, err := g.Snapshot(background(t))
-		ended <- err
-	}
-	go ask()
-	<-machine.begun
-	go ask()
-	select {
-	case err := <-ended:
-		t.Errorf("a call ends before the snapshot: %v", err)
-		ended <- err
-	case <-time.After(100 * time.Millisecond):
-	}
-	close(goOn)
-	for range 2 {
-		if err := <-ended; err != nil {
-			t.Error(err)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.ready()
+		c.stop(1)
+		c.open(1)
+		goOn := make(chan struct{})
+		machine := &patient{begun: make(chan struct{}, 1), goOn: goOn}
+		g, err := c.nodes[1].StartGroup(1, machine)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		c.within("the node serves", func() bool { return g.Ready() == nil })
+		ended := make(chan error, 2)
+		ask := func() {
+			_, err := g.Snapshot(background(t))
+			ended <- err
+		}
+		go ask()
+		<-machine.begun
+		go ask()
+		select {
+		case err := <-ended:
+			t.Errorf("a call ends before the snapshot: %v", err)
+			ended <- err
+		case <-time.After(100 * time.Millisecond):
+		}
+		close(goOn)
+		for range 2 {
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		}
+	})
 }

@@ -16,8 +16,8 @@ type conn struct {
 	in, out       *stream
 }
 
-func newConns(a, b *net.TCPAddr) (*conn, *conn) {
-	there, back := newStream(), newStream()
+func newConns(a, b *net.TCPAddr, latency func() time.Duration) (*conn, *conn) {
+	there, back := newStream(latency), newStream(latency)
 	return &conn{local: a, remote: b, in: back, out: there}, &conn{local: b, remote: a, in: there, out: back}
 }
 
@@ -74,6 +74,7 @@ func (c *conn) wrap(op string, err error) error {
 
 // stream is one direction of a connection. The mutex guards all of it.
 type stream struct {
+	latency        func() time.Duration
 	mu             sync.Mutex
 	changed        sync.Cond
 	packets        []packet
@@ -116,8 +117,8 @@ func (s *side) err() error {
 
 func reached(t time.Time) bool { return !t.IsZero() && !time.Now().Before(t) }
 
-func newStream() *stream {
-	s := &stream{}
+func newStream(latency func() time.Duration) *stream {
+	s := &stream{latency: latency}
 	s.changed.L = &s.mu
 	return s
 }
@@ -177,7 +178,7 @@ func (s *stream) write(p []byte) (n int, err error) {
 			return n, syscall.EPIPE
 		}
 		if fits := min(len(p)-n, BufferBytes-s.buffered); fits > 0 {
-			s.packets = append(s.packets, packet{bytes.Clone(p[n : n+fits]), time.Now().Add(Latency)})
+			s.packets = append(s.packets, packet{bytes.Clone(p[n : n+fits]), time.Now().Add(s.latency())})
 			s.buffered += fits
 			n += fits
 			s.changed.Broadcast()

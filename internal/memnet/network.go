@@ -7,6 +7,7 @@ package memnet
 
 import (
 	"context"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"sync"
@@ -25,6 +26,10 @@ const (
 
 // Network connects dialers and listeners by their addresses. The zero value is ready to use, by any number of goroutines.
 type Network struct {
+	// Jitter gives each write a random latency: none for half of them, up to four times Latency for the others. Without latency
+	// a message can overtake a goroutine that is still running, as on a busy machine. Set it before the first Dial.
+	Jitter bool
+
 	mu        sync.Mutex
 	ports     uint32 // how many were given out
 	listeners map[string]*listener
@@ -72,7 +77,7 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if l := n.listeners[address]; l != nil {
-		near, far := newConns(local, l.address)
+		near, far := newConns(local, l.address, n.latency)
 		select {
 		case l.waiting <- far:
 			return near, nil
@@ -81,6 +86,14 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	at, _ := netip.ParseAddrPort(address) // only for the text of the error
 	return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: net.TCPAddrFromAddrPort(at), Err: syscall.ECONNREFUSED}
+}
+
+// latency returns how long the next write takes to arrive.
+func (n *Network) latency() time.Duration {
+	if n.Jitter {
+		return max(0, rand.N(8*Latency)-4*Latency)
+	}
+	return Latency
 }
 
 // DialContext is Dial with the signature of [net.Dialer.DialContext].

@@ -1,0 +1,60 @@
+package node_test
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/transport"
+)
+
+// Over real sockets the event loop and the log writer write to connections themselves, which they cannot do on the network in
+// memory. The clock is real too, so the election timeout is longer than the test: it elects the leader itself.
+func TestCommandsAndReadsOverTCP(t *testing.T) {
+	t.Parallel()
+	o := node.Options{ClusterID: "test", Tick: tick, ElectionTicks: 100_000, SegmentBytes: 1 << 20,
+		Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	for i, address := range porttest.Addresses(t, 3) {
+		o.Members = append(o.Members, node.Member{ID: uint64(i + 1), Address: address})
+	}
+	var nodes []*node.Node
+	var groups []*node.Group
+	for _, m := range o.Members {
+		o.ID, o.Dir = m.ID, t.TempDir()
+		n := openNodeWith(t, node.Open, o)
+		g, err := n.StartGroup(1, &sum{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		nodes, groups = append(nodes, n), append(groups, g)
+	}
+	for i, g := range groups { // votes are asked for only once
+		eventually(t, "the group has begun, and is connected", func() bool {
+			return errors.Is(g.Ready(), node.ErrNoLeader) &&
+				!slices.ContainsFunc(nodes[i].Peers(), func(p transport.PeerStats) bool { return !p.Connected })
+		})
+	}
+	node.Campaign(groups[0])
+
+	const perNode = 2000
+	var writers sync.WaitGroup
+	for _, g := range groups {
+		writers.Go(func() {
+			calls := make([]node.Call, perNode)
+			for i := range calls {
+				calls[i] = g.Go(number(1))
+			}
+			allApplied(t, calls)
+		})
+	}
+	writers.Wait()
+	for i, g := range groups {
+		if r, err := g.Read(background(t), nil, node.Linearizable); err != nil || total(r.Answer) != 3*perNode {
+			t.Errorf("node %d reads %d, %v, want %d", i+1, total(r.Answer), err, 3*perNode)
+		}
+	}
+}
