@@ -100,10 +100,12 @@ func (d *Driver) endSnapshot(r *replica.Replica, to uint64, p pin, err error) {
 	r.SnapshotSent(to, err)
 	p.moving, p.sent, p.retry = false, err == nil, 0
 	d.pin(to, p)
-	if err != nil || !slices.Contains(d.Node.Network.Peers(), to) { // lost meanwhile
+	if err != nil || !d.connected(to) { // lost meanwhile
 		d.noteLoss(to)
 	}
 }
+
+func (d *Driver) connected(peer uint64) bool { return slices.Contains(d.Node.Network.Peers(), peer) }
 
 // LosePeer says that something that was sent to a peer is lost. If it has started again, with an older program perhaps, it
 // has to say anew that it takes commands and reads of others.
@@ -154,7 +156,10 @@ func (d *Driver) unpin() {
 			delete(d.pins, to)
 			gone = true
 		case reached > p.index:
-			p.index, p.sent, p.lost = reached, true, 0
+			p.index, p.sent = reached, true
+			if d.connected(to) { // else the acknowledgement is from before the loss
+				p.lost = 0
+			}
 			d.pins[to] = p
 			moved = true
 		}

@@ -231,3 +231,27 @@ func TestTwoDamagedSnapshotsAreNotSentAgain(t *testing.T) {
 		t.Errorf("the snapshot of index %d is sent again", again.GetMetadata().GetIndex())
 	}
 }
+
+// A peer acknowledges entries after its snapshot and dies before the leader's next tick. The acknowledgement does not show that
+// it is back, so its pin expires.
+func TestPinOfAPeerThatDiesAfterAnAcknowledgementExpires(t *testing.T) {
+	c := newCutter(t)
+	s := &sender{fake: c.fake}
+	c.Group.Shell, c.peers = s, []uint64{2, 3}
+	c.lead()
+	status := c.core.Status()
+	c.Snapshots.oldest.Store(100) // the peer has far to go
+	c.sendSnapshot(3, &pb.Message{Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(status.LastIndex - 1)}}})
+	s.ends[0](nil)
+	c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
+	c.peers = []uint64{2}
+	c.LosePeer(3)
+	c.work()
+	for range (lostPinTimeouts + 1) * c.Node.ElectionTicks {
+		c.hear(2, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
+		c.tick(1)
+	}
+	if !c.Leads() || len(c.pins) != 0 {
+		t.Errorf("leads: %t; the log is kept for %+v", c.Leads(), c.pins)
+	}
+}
