@@ -256,7 +256,6 @@ func TestForwardedProposeIsNotStarved(t *testing.T) {
 		if _, err := follower.Propose(background(t), number(1)); err != nil {
 			t.Errorf("a command on a follower: %v", err)
 		}
-		// Its turn is not a matter of time: a slow machine takes long for each command.
 		if others := admitted.Load() - before; others > 10_000 {
 			t.Errorf("a command on a follower had to wait for %d others", others)
 		}

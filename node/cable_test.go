@@ -217,7 +217,7 @@ func (c *linkedCluster) cutOff(id uint64, cut bool) {
 
 func (c *linkedCluster) within(what string, condition func() bool) {
 	c.Helper()
-	poll(c.T, time.Minute, what, condition)
+	eventually(c.T, what, condition)
 }
 
 // pass lets ticks of time pass: what happens meanwhile is not waited for.

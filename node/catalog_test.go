@@ -217,7 +217,7 @@ func TestRemovedGroupEndsItsCommands(t *testing.T) {
 		c.everywhere(2, false)
 		close(stop)
 		wg.Wait()
-		ctx := background(t) // one for all: there are many on a slow machine
+		ctx := background(t)
 		for _, call := range calls {
 			_, err := call.Wait(ctx)
 			switch outcome := node.OutcomeOf(err); {
@@ -277,58 +277,41 @@ func TestRemovalOfAGroupThatNeverStartedSucceeds(t *testing.T) {
 // Many groups start, elect, serve on any node, rest, and come back with a node that starts again.
 func TestManyGroups(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, func(o *node.Options) {
-			withMachines(o)
-			o.Tick = 100 * time.Millisecond
-		})
+		c := newTestCluster(t, 3, withMachines)
 		c.ready()
-		begin := time.Now()
 		last := 1 + *manyGroups
+		serveAll := func(id uint64) {
+			for group := uint64(1); group <= last; group++ {
+				c.within(fmt.Sprintf("group %d serves on node %d", group, id), func() bool {
+					g := c.nodes[id].Group(group)
+					return g != nil && g.Ready() == nil
+				})
+			}
+		}
 		forEachGroup(t, last, func(group uint64) error {
 			return c.nodes[group%3+1].CreateGroup(background(t), group)
 		})
-		t.Logf("%d groups created after %v", *manyGroups, time.Since(begin))
-		forEachGroup(t, last, func(group uint64) error {
-			n := c.nodes[(group+1)%3+1]
-			for n.Group(group) == nil || n.Group(group).Status().Leader == 0 {
-				if time.Since(begin) > 10*time.Minute {
-					return fmt.Errorf("group %d does not start on every node", group)
-				}
-				time.Sleep(5 * time.Millisecond) // the pace of the poll, not the wait itself
-			}
-			for { // a command of unknown outcome may be applied twice
-				_, err := n.Group(group).Propose(background(t), number(group))
-				if node.OutcomeOf(err) != node.Unknown {
-					return err
-				}
-			}
-		})
-		t.Logf("every group has served after %v", time.Since(begin))
-		for id, n := range c.nodes {
-			poll(t, 10*time.Minute, fmt.Sprintf("every group rests on node %d", id), func() bool {
-				return resting(n.Groups())
-			})
+		for id := range c.nodes {
+			serveAll(id)
 		}
-		t.Logf("every group rests after %v", time.Since(begin))
+		forEachGroup(t, last, func(group uint64) error {
+			_, err := c.nodes[(group+1)%3+1].Group(group).Propose(background(t), number(group))
+			return err
+		})
+		for id, n := range c.nodes {
+			groups := n.Groups()
+			c.within(fmt.Sprintf("every group rests on node %d", id), func() bool { return resting(groups) })
+		}
 		forEachGroup(t, last, func(group uint64) error {
 			r, err := c.nodes[group%3+1].Group(group).Read(background(t), nil, node.Linearizable)
-			if got := total(r.Answer); err == nil && (got == 0 || got%group != 0) {
-				err = fmt.Errorf("group %d has %d", group, total(r.Answer))
+			if got := total(r.Answer); err == nil && got != group {
+				err = fmt.Errorf("group %d has %d", group, got)
 			}
 			return err
 		})
-		t.Logf("every group was read after %v", time.Since(begin))
-		begin = time.Now()
 		c.stop(2)
-		t.Logf("a node has stopped after %v", time.Since(begin))
 		c.start(2)
-		for group := uint64(1); group <= last; group++ {
-			poll(t, 10*time.Minute, fmt.Sprintf("group %d serves on the node again", group), func() bool {
-				g := c.nodes[2].Group(group)
-				return g != nil && g.Ready() == nil
-			})
-		}
-		t.Logf("a node has started again after %v", time.Since(begin))
+		serveAll(2)
 	})
 }
 

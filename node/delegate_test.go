@@ -52,9 +52,10 @@ func needsSnapshot(t *testing.T, rate int64) (c *testCluster, lags uint64) {
 	}
 	c.ready()
 	lags = c.follower()
+	has := c.groups[c.leader()].Status().LastIndex
 	c.stop(lags)
-	for _, g := range c.groups {
-		c.growBeyond(g.Status().ID, 60)
+	for id := range c.groups {
+		c.growBeyond(id, has+1)
 	}
 	c.within("both have the same snapshot", func() bool { // a change of the leader in between adds an entry
 		c.agree()

@@ -47,28 +47,15 @@ func TestNewLeaderTellsTheMembersWhenItKnows(t *testing.T) {
 		}
 		<-machine.entered
 		nothing := node.Change{Remove: []uint64{9}}
-		c.within("the change is asked of the new leader alone", func() bool {
-			if err := at.Transfer(background(t), late); errors.Is(err, node.ErrTransferFailed) {
-				return false // on a slow machine
-			} else if err != nil {
-				t.Fatal(err)
-			}
-			term := g.Status().Term
-			leads := func() bool { s := at.Status(); return s.Leader == late && s.Term == term }
-			if !leads() {
-				return false // the node that asks has not heard of it yet
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), 20*c.options.Tick)
-			defer cancel()
-			_, err := at.Change(ctx, nothing, nil)
-			if !leads() {
-				return false
-			}
-			if !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("the change ended with %v", err)
-			}
-			return true
-		})
+		if err := at.Transfer(background(t), late); err != nil {
+			t.Fatal(err)
+		}
+		c.within("the node that asks knows the new leader", func() bool { return at.Leader() == late })
+		ctx, cancel := context.WithTimeout(t.Context(), 20*c.options.Tick)
+		defer cancel()
+		if _, err := at.Change(ctx, nothing, nil); !errors.Is(err, context.DeadlineExceeded) || at.Leader() != late {
+			t.Errorf("the change ended with %v, and node %d leads", err, at.Leader())
+		}
 		letGo()
 		if _, err := at.Change(background(t), nothing, nil); err != nil {
 			t.Error(err)

@@ -28,8 +28,7 @@ func TestLeaderWhoseMachineHangs(t *testing.T) {
 			t.Errorf("the node whose state machine hangs says of its group %v", err)
 		}
 		release()
-		// Its fate may be unknown on a busy machine, where the old leader may seem to be silent for a moment.
-		if _, err := call.Wait(background(t)); node.OutcomeOf(err) == node.NotApplied {
+		if _, err := call.Wait(background(t)); err != nil {
 			t.Errorf("the command that the machine was held up before: %v", err)
 		}
 	})

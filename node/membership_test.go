@@ -37,17 +37,13 @@ func (c *testCluster) change(at uint64, change node.Change) node.Membership {
 	return changeMembers(c.t, c.groups[at], change)
 }
 
-// changeMembers has a group change its members, which must succeed once a majority answers: on a busy machine it may
-// be silent for an election timeout.
-func changeMembers(t *testing.T, g *node.Group, change node.Change) (m node.Membership) {
+// changeMembers has a group change its members, which must succeed.
+func changeMembers(t *testing.T, g *node.Group, change node.Change) node.Membership {
 	t.Helper()
-	eventually(t, "a majority answers before the change", func() (answers bool) {
-		var err error
-		if m, err = g.Change(background(t), change, nil); err != nil && !errors.Is(err, node.ErrNoQuorum) {
-			t.Fatalf("change: %v", err)
-		}
-		return err == nil
-	})
+	m, err := g.Change(background(t), change, nil)
+	if err != nil {
+		t.Fatalf("change: %v", err)
+	}
 	return m
 }
 
@@ -547,17 +543,16 @@ func TestChangeSurvivesItsLeaders(t *testing.T) {
 	}
 }
 
-// otherThan waits until another voter of the first three than this one leads, and has it do so if need
-// be, and returns it.
-func (c *testCluster) otherThan(id uint64) (leader uint64) {
+// otherThan returns the leader, after it has moved the leadership to another of the first three voters if id had it.
+func (c *testCluster) otherThan(id uint64) uint64 {
 	c.t.Helper()
-	c.within("another node leads", func() bool {
-		if leader = c.leader(); leader == id {
-			_ = c.groups[id].Transfer(background(c.t), id%3+1) // it may fail on a slow machine
-		}
-		return leader != id
-	})
-	return leader
+	if leader := c.leader(); leader != id {
+		return leader
+	}
+	if err := c.groups[id].Transfer(background(c.t), id%3+1); err != nil {
+		c.t.Fatal(err)
+	}
+	return id%3 + 1
 }
 
 func TestTransferSaysHowItEnds(t *testing.T) {
@@ -568,13 +563,9 @@ func TestTransferSaysHowItEnds(t *testing.T) {
 			to := c.follower()
 			// Asked on the node that is to lead, on the one that does, and on the third.
 			for at := range c.groups {
-				c.within(fmt.Sprintf("node %d leads, asked on node %d", to, at), func() bool {
-					err := c.groups[at].Transfer(background(t), to)
-					if err != nil && !errors.Is(err, node.ErrTransferFailed) { // on a slow machine
-						t.Fatal(err)
-					}
-					return err == nil
-				})
+				if err := c.groups[at].Transfer(background(t), to); err != nil {
+					t.Fatalf("transfer to node %d, asked on node %d: %v", to, at, err)
+				}
 			}
 			if leader := c.leader(); leader != to {
 				t.Errorf("node %d leads, want %d", leader, to)

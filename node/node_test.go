@@ -329,7 +329,7 @@ func (c *testCluster) add(id, n uint64) uint64 {
 }
 
 // grow has the log of the first group grow by an entry that adds nothing. What became of it may stay
-// unknown, as when a leader stalls for longer than a node waits for its answer: it does not matter.
+// unknown, as when the leader is stopped meanwhile: it does not matter.
 func (c *testCluster) grow(id uint64) {
 	c.t.Helper()
 	_, err := c.groups[id].Propose(background(c.t), number(0))

@@ -42,11 +42,8 @@ func TestIdleGroupsRest(t *testing.T) {
 func totalOf(r node.Result) uint64 { return total(r.Answer) }
 
 // When the node of their leader dies, or is cut off without a connection being closed, groups that
-// rest elect another one. The time is counted in ticks of a node that lives, so that busy processors do
-// not change it: an election timeout at most until the silence is noticed, and then as long as an
-// election takes a group that does not rest. The ticks are longer than elsewhere, for a vote is synced
-// before it counts: on a busy disk that alone outlasts an election timeout of much shorter ones, and
-// the votes split again and again.
+// rest elect another one: an election timeout at most until the silence is noticed, and then as long as an
+// election takes a group that does not rest.
 func TestRestingGroupElectsWithoutItsLeader(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(*linkedCluster, uint64){
@@ -64,7 +61,7 @@ func TestRestingGroupElectsWithoutItsLeader(t *testing.T) {
 		},
 	} {
 		t.Run(name, virtually(func(t *testing.T) {
-			c := newLinkedCluster(t, 8, 50*time.Millisecond)
+			c := newLinkedCluster(t, 8, tick)
 			c.rest()
 			lost := c.nodes[1].Group(1).Status().Leader
 			var led []uint64

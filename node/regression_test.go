@@ -253,8 +253,7 @@ func TestForwardedCommandEndsWhenItsReplyCannotBeSent(t *testing.T) {
 // An answer that is too large for a reply does not cost others theirs.
 func TestForwardedCommandBesideOneWithAHugeAnswer(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		// A busy machine should elect no other leader while the leader makes what is large.
-		c := newTestCluster(t, 3, func(o *node.Options) { o.Tick = 100 * time.Millisecond })
+		c := newTestCluster(t, 3, nil)
 		c.ready()
 		for id, n := range c.nodes {
 			g, err := n.StartGroup(2, &scripted{apply: func(command []byte) ([]byte, error) {
