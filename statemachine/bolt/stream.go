@@ -26,8 +26,11 @@ const (
 
 const (
 	bufferBytes = 256 << 10
-	// loadBytes is how much of a stream one transaction takes: it stays in memory until that is committed.
+	// loadBytes is how much one transaction takes of a stream: it stays in memory until that is committed.
 	loadBytes = 16 << 20
+	// pairBytes and bucketBytes are about what bbolt needs in a transaction for each item, beside its key and its value.
+	pairBytes   = 192
+	bucketBytes = 1024
 	// loadFill leaves some room in the pages for the commands that follow.
 	loadFill = 0.9
 )
@@ -114,7 +117,7 @@ type loader struct {
 	r      *bufio.Reader
 	path   [][]byte      // names of the buckets that are open, from the outermost
 	bucket *bbolt.Bucket // the innermost; nil = there is none
-	size   int           // read since the last commit
+	size   int           // bytes of memory for what was read since the last commit
 }
 
 var errStream = errors.New("this is no state of package bolt")
@@ -172,6 +175,7 @@ func (l *loader) begin() error {
 	if err != nil {
 		return err
 	}
+	l.size += bucketBytes
 	l.path = append(l.path, name)
 	l.bucket.FillPercent = loadFill
 	return l.bucket.SetSequence(sequence)
@@ -186,6 +190,7 @@ func (l *loader) pair() error {
 	if err != nil {
 		return err
 	}
+	l.size += pairBytes
 	return l.bucket.Put(key, value)
 }
 

@@ -1,0 +1,42 @@
+package bolt
+
+import (
+	"bytes"
+	"encoding/binary"
+	"testing"
+)
+
+// TestRestoreOfSmallItemsCommitsOften reads streams of little more than a MiB whose items need much more in a transaction.
+func TestRestoreOfSmallItemsCommitsOften(t *testing.T) {
+	for _, test := range []struct {
+		name        string
+		count, most int // items in the stream, and in one transaction
+		item        byte
+		after       []byte // what follows the name
+	}{
+		{"keys", 210_000, 100_000, itemPair, []byte{0}},
+		{"buckets", 50_000, 20_000, itemBucket, []byte{0, itemClose}},
+	} {
+		stream := []byte{streamFormat, itemBucket, 1, 'b', 0}
+		for i := range test.count {
+			stream = append(binary.BigEndian.AppendUint32(append(stream, test.item, 4), uint32(i)), test.after...)
+		}
+		stream = append(stream, itemClose, itemEnd)
+		m := new(machine)
+		if _, err := m.Open(t.TempDir()); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = m.Close() })
+		first := m.tx.ID()
+		if err := m.Restore(bytes.NewReader(stream)); err != nil {
+			t.Fatal(err)
+		}
+		if commits := m.tx.ID() - first; commits < test.count/test.most {
+			t.Errorf("%d %s took %d commits, want one for %d at least", test.count, test.name, commits, test.most)
+		}
+		var back bytes.Buffer
+		if err := m.Snapshot(&back); err != nil || !bytes.Equal(back.Bytes(), stream) {
+			t.Errorf("the state of %s has changed, %v", test.name, err)
+		}
+	}
+}
