@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"math"
+	"math/bits"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -61,13 +62,18 @@ func (m *machine) open() (err error) {
 			m.db, m.tx = nil, nil
 		}
 	}()
-	m.db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, PageSize: pageBytes,
+	options := bbolt.Options{Timeout: lockTimeout, PageSize: pageBytes,
 		FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapBytes(path), NoStatistics: true,
 		OpenFile: func(name string, flag int, mode os.FileMode) (f *os.File, err error) {
 			f, err = os.OpenFile(name, flag, mode)
 			file = f
 			return f, err
-		}})
+		}}
+	m.db, err = bbolt.Open(path, 0o600, &options)
+	if errors.Is(err, syscall.ENOMEM) { // there may still be addresses for the file alone
+		options.InitialMmapSize = 0
+		m.db, err = bbolt.Open(path, 0o600, &options)
+	}
 	if err != nil {
 		return openError(path, err)
 	}
@@ -105,6 +111,8 @@ func openError(path string, err error) error {
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
 		return fmt.Errorf("bolt: %s is in use by another process", path)
+	case errors.Is(err, syscall.ENOMEM):
+		return fmt.Errorf("bolt: map %s: %w: the process needs address space for the whole file (ulimit -v, LimitAS)", path, err)
 	case isPath || isSystem:
 		return fmt.Errorf("bolt: open the state: %w", err)
 	}
@@ -161,6 +169,9 @@ var mapped atomic.Int64
 const (
 	mapBytesMost   int64 = 16 << 30
 	mapBytesShared int64 = 16 << 40
+	// Under a limit of address space, state n gets at most 1/(limitShares*n) of it. For 16,384 states that adds up to a third, so
+	// the heap keeps most.
+	limitShares = 32
 )
 
 // mapBytes is how much of the file is mapped at first. To map more bbolt waits for the reads that are under way, and the commands
@@ -169,9 +180,14 @@ func mapBytes(path string) int {
 	if runtime.GOOS == "windows" || math.MaxInt == math.MaxInt32 {
 		return 0
 	}
-	size := min(mapBytesMost, mapBytesShared/(mapped.Load()+1))
+	n := mapped.Load() + 1
+	size := min(mapBytesMost, mapBytesShared/n)
 	if info, err := os.Stat(path); err == nil {
 		size = max(size, 8*info.Size())
+	}
+	if limit := addressLimit(); limit < math.MaxInt64 {
+		share := limit / limitShares / uint64(n)
+		size = min(size, int64(1)<<bits.Len64(share)>>1) // rounded down to a power of two, because bbolt rounds up to one
 	}
 	return int(size)
 }

@@ -1,0 +1,8 @@
+//go:build !unix || openbsd
+
+package bolt
+
+import "math"
+
+// addressLimit reports no limit: this system has none for address space.
+func addressLimit() uint64 { return math.MaxUint64 }

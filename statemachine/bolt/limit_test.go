@@ -1,0 +1,44 @@
+//go:build linux && (amd64 || arm64)
+
+package bolt_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+)
+
+// TestLimitOfAddressSpace opens many states in a process with 8 GiB of addresses to spare, and checks that they leave room for the
+// heap. The limit is for a whole process, so the test runs in one of its own.
+func TestLimitOfAddressSpace(t *testing.T) {
+	const child = "BOLT_TEST_LIMIT"
+	if os.Getenv(child) == "" {
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=5m")
+		cmd.Env = append(os.Environ(), child+"=1")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
+	statm, err := os.ReadFile("/proc/self/statm")
+	must(t, err)
+	var pages uint64
+	_, err = fmt.Sscan(string(statm), &pages)
+	must(t, err)
+	var limit syscall.Rlimit
+	must(t, syscall.Getrlimit(syscall.RLIMIT_AS, &limit))
+	limit.Cur = min(limit.Cur, pages*uint64(os.Getpagesize())+8<<30)
+	must(t, syscall.Setrlimit(syscall.RLIMIT_AS, &limit))
+	for range 20 {
+		m, _, err := open(t, t.TempDir())
+		must(t, err)
+		fill(t, m, "a", 10)
+	}
+	room, err := syscall.Mmap(-1, 0, 4<<30, syscall.PROT_NONE, syscall.MAP_PRIVATE|syscall.MAP_ANON)
+	if err != nil {
+		t.Fatalf("the states have left less than half of the addresses: %v", err)
+	}
+	must(t, syscall.Munmap(room))
+}
