@@ -3,7 +3,6 @@ package value
 import (
 	"errors"
 	"io"
-	"math"
 	"reflect"
 	"time"
 	"unsafe"
@@ -15,13 +14,13 @@ var ErrMalformed = errors.New("not a value of this type")
 // Parse reads a value that is the whole of src into v, which must be addressable and zero: what the bytes do not
 // have is the zero value. It refuses fields that the type does not have. Nothing of src is kept.
 func (t *Type) Parse(src []byte, v reflect.Value) error {
-	return t.parseAll(&decoder{buffer: src, isShort: true, room: math.MaxInt64}, v)
+	return t.parseAll(&decoder{buffer: src, isShort: true, room: anyRoom}, v)
 }
 
 // ParseKnown is Parse that ignores fields that the type does not have, and that takes over the memory of src: strings in v may
 // share it, so nothing may write to it any more.
 func (t *Type) ParseKnown(src []byte, v reflect.Value) error {
-	d := decoder{buffer: src, isLenient: true, isShort: true, fromService: true, room: math.MaxInt64}
+	d := decoder{buffer: src, isLenient: true, isShort: true, fromService: true, room: anyRoom}
 	if len(src) <= sharedBytes {
 		d.text = unsafe.String(unsafe.SliceData(src), len(src))
 	}
@@ -31,14 +30,8 @@ func (t *Type) ParseKnown(src []byte, v reflect.Value) error {
 // ParseStrange is Parse of bytes from an untrusted sender: an item of a list takes one byte of them, and as much
 // memory as its type. Parse must read what was accepted once on every machine, so it does not judge that.
 func (t *Type) ParseStrange(src []byte, v reflect.Value) error {
-	return t.parseAll(&decoder{buffer: src, isShort: true, room: strangeBytes + strangeFactor*int64(len(src))}, v)
+	return t.parseAll(&decoder{buffer: src, isShort: true, room: roomFor(len(src))}, v)
 }
-
-// What the items of lists and maps in strange bytes may take of memory.
-const (
-	strangeBytes  = 16 << 20
-	strangeFactor = 32 // more for each byte
-)
 
 func (t *Type) parseAll(d *decoder, v reflect.Value) error {
 	t.decode(d, address(v))
@@ -51,7 +44,7 @@ func (t *Type) parseAll(d *decoder, v reflect.Value) error {
 // Read reads what Write has written into v, which must be addressable. Fields that were added to a struct since
 // keep what v has.
 func (t *Type) Read(r io.Reader, v reflect.Value) error {
-	d := decoder{r: r, fromService: true, room: math.MaxInt64}
+	d := decoder{r: r, fromService: true, room: anyRoom}
 	t.decode(&d, address(v))
 	if d.err == nil && (d.at < len(d.buffer) || d.fill(1)) {
 		d.fail("bytes after the value")
@@ -119,7 +112,7 @@ func (t *Type) decodeParts(d *decoder, v reflect.Value) {
 			d.mismatch(t)
 			return
 		}
-		if d.item(t.elem); d.err != nil {
+		if d.items(1, t.elem.size); d.err != nil {
 			return
 		}
 		v.Set(reflect.New(t.elem.goType))
@@ -147,11 +140,11 @@ const roomMax = 256
 
 func (t *Type) decodeSlice(d *decoder, v reflect.Value) {
 	count := d.expect(majorArray, t)
+	if d.items(count, t.elem.size); d.err != nil {
+		return
+	}
 	v.Set(reflect.MakeSlice(t.goType, 0, int(min(count, roomMax))))
 	for i := 0; uint64(i) < count && d.err == nil; i++ {
-		if d.item(t.elem); d.err != nil {
-			return
-		}
 		if i == v.Cap() {
 			v.Grow(1)
 		}
@@ -163,7 +156,13 @@ func (t *Type) decodeSlice(d *decoder, v reflect.Value) {
 
 func (t *Type) decodeMap(d *decoder, v reflect.Value) {
 	count := d.expect(majorMap, t)
+	if d.items(count, t.entrySize()); d.err != nil {
+		return
+	}
 	v.Set(reflect.MakeMapWithSize(t.goType, int(min(count, roomMax))))
+	if count == 0 {
+		return
+	}
 	key, elem := reflect.New(t.key.goType).Elem(), reflect.New(t.elem.goType).Elem()
 	t.decodeEntries(d, count, key, elem, func() { v.SetMapIndex(key, elem) })
 }
@@ -173,7 +172,6 @@ func (t *Type) decodeEntries(d *decoder, count uint64, key, elem reflect.Value, 
 	for i := uint64(0); i < count && d.err == nil; i++ {
 		key.SetZero()
 		elem.SetZero()
-		d.item(t.elem)
 		t.key.decode(d, address(key))
 		t.elem.decode(d, address(elem))
 		if d.err == nil {

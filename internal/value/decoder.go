@@ -16,9 +16,9 @@ type decoder struct {
 	r           io.Reader // has what follows; nil = nothing does
 	text        string    // buffer, when strings may share it
 	isLenient   bool
-	isShort     bool  // zero fields at the end of structs were omitted: see encoder
-	fromService bool  // a state or an answer, and no arguments
-	room        int64 // for items of lists and maps
+	isShort     bool // zero fields at the end of structs were omitted: see encoder
+	fromService bool // a state or an answer, and no arguments
+	room        room
 	depth       int
 	err         error
 }
@@ -98,9 +98,9 @@ func (d *decoder) expect(want byte, t *Type) uint64 {
 	return n
 }
 
-// item takes memory for an item.
-func (d *decoder) item(of *Type) {
-	if d.room -= int64(of.size); d.room < 0 {
+// items takes room for items of a size, before they are allocated.
+func (d *decoder) items(count uint64, size uintptr) {
+	if !d.room.take(count, size) {
 		d.fail("it has too many items for its size")
 	}
 }

@@ -2,7 +2,6 @@ package value
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -22,10 +21,11 @@ func (t *Type) ParseJSON(src []byte, v reflect.Value) error {
 	if len(bytes.TrimSpace(src)) == 0 {
 		return nil
 	}
-	return t.parseJSON(src, v, "")
+	left := roomFor(len(src))
+	return t.parseJSON(src, v, "", &left)
 }
 
-func (t *Type) parseJSON(src []byte, v reflect.Value, name string) error {
+func (t *Type) parseJSON(src []byte, v reflect.Value, name string, left *room) error {
 	decoder := json.NewDecoder(bytes.NewReader(src))
 	decoder.UseNumber()
 	tree, err := readJSON(decoder, 0)
@@ -40,7 +40,7 @@ func (t *Type) parseJSON(src []byte, v reflect.Value, name string) error {
 	if err != nil {
 		return fmt.Errorf("%sthis is no JSON: %w", prefix(name), err)
 	}
-	return t.fromJSON(tree, v, name)
+	return t.fromJSON(tree, v, name, left)
 }
 
 // hasHalf reports whether a text in valid JSON has one half of a surrogate pair without the other. JavaScript writes that for a
@@ -119,13 +119,16 @@ func prefix(name string) string {
 }
 
 // fromJSON reads what readJSON has returned; name is the path to it.
-func (t *Type) fromJSON(tree any, v reflect.Value, name string) error {
+func (t *Type) fromJSON(tree any, v reflect.Value, name string, left *room) error {
 	if t.kind == kindPointer {
 		if tree == nil {
 			return nil
 		}
+		if !left.take(1, t.elem.size) {
+			return errNoRoom(name)
+		}
 		v.Set(reflect.New(t.elem.goType))
-		return t.elem.fromJSON(tree, v.Elem(), name)
+		return t.elem.fromJSON(tree, v.Elem(), name, left)
 	}
 	switch j := tree.(type) {
 	case nil:
@@ -149,9 +152,9 @@ func (t *Type) fromJSON(tree any, v reflect.Value, name string) error {
 	case string:
 		return t.fromString(j, v, name)
 	case []any:
-		return t.fromList(j, v, name)
+		return t.fromList(j, v, name, left)
 	case []Member:
-		return t.fromObject(j, v, name)
+		return t.fromObject(j, v, name, left)
 	}
 	return t.wrongJSON(tree, name)
 }
@@ -184,17 +187,18 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 	return nil
 }
 
-func (t *Type) fromList(list []any, v reflect.Value, name string) error {
+func (t *Type) fromList(list []any, v reflect.Value, name string, left *room) error {
 	switch {
-	case t.kind == kindSlice && int64(len(list))*int64(t.elem.goType.Size()) > strangeBytes:
-		return fmt.Errorf("%s: %d are too many", cmp.Or(name, "the arguments"), len(list))
+	case t.kind == kindSlice && !left.take(uint64(len(list)), t.elem.size):
+		return errNoRoom(name)
 	case t.kind == kindSlice:
 		v.Set(reflect.MakeSlice(t.goType, len(list), len(list)))
 	case t.kind != kindArray || len(list) != v.Len():
 		return t.wrongJSON(list, name)
 	}
+	name = shortPath(name)
 	for i, item := range list {
-		if err := t.elem.fromJSON(item, v.Index(i), fmt.Sprintf("%s[%d]", name, i)); err != nil {
+		if err := t.elem.fromJSON(item, v.Index(i), fmt.Sprintf("%s[%d]", name, i), left); err != nil {
 			return err
 		}
 	}
@@ -202,7 +206,7 @@ func (t *Type) fromList(list []any, v reflect.Value, name string) error {
 }
 
 // fromObject reads the members in the order of their names, so that the first error is always the same one.
-func (t *Type) fromObject(object []Member, v reflect.Value, name string) error {
+func (t *Type) fromObject(object []Member, v reflect.Value, name string, left *room) error {
 	switch t.kind {
 	case kindMap:
 		v.Set(reflect.MakeMap(t.goType))
@@ -211,7 +215,7 @@ func (t *Type) fromObject(object []Member, v reflect.Value, name string) error {
 		return t.wrongJSON(object, name)
 	}
 	if name != "" {
-		name += "."
+		name = shortPath(name) + "."
 	}
 	slices.SortFunc(object, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 	var taken []*field
@@ -223,12 +227,12 @@ func (t *Type) fromObject(object []Member, v reflect.Value, name string) error {
 		case i > 0 && object[i-1].Name == m.Name, slices.Contains(taken, f):
 			err = errTwice(path)
 		case t.kind != kindStruct:
-			err = t.putEntry(m.Name, m.Value, v, path)
+			err = t.putEntry(m.Name, m.Value, v, path, left)
 		case f == nil:
 			err = t.unknownField(path)
 		default:
 			taken = append(taken, f)
-			err = f.fromJSON(m.Value, v.Field(f.index), path)
+			err = f.fromJSON(m.Value, v.Field(f.index), path, left)
 		}
 		if err != nil {
 			return err
@@ -237,9 +241,23 @@ func (t *Type) fromObject(object []Member, v reflect.Value, name string) error {
 	return nil
 }
 
+// pathBytes bounds the path to a value. Each item gets a copy of its parent's.
+const pathBytes = 256
+
+// shortPath returns the end of a long path.
+func shortPath(name string) string {
+	if len(name) <= pathBytes {
+		return name
+	}
+	return "…" + strings.ToValidUTF8(name[len(name)-pathBytes/2:], "")
+}
+
 func errTwice(name string) error { return fmt.Errorf("%s is there 2 times: want it once", name) }
 
-func (t *Type) putEntry(key string, item any, v reflect.Value, name string) error {
+func (t *Type) putEntry(key string, item any, v reflect.Value, name string, left *room) error {
+	if !left.take(1, t.entrySize()) {
+		return errNoRoom(name)
+	}
 	var k, elem reflect.Value
 	put := func() { v.SetMapIndex(k, elem) }
 	if t.kind == kindSorted {
@@ -247,10 +265,10 @@ func (t *Type) putEntry(key string, item any, v reflect.Value, name string) erro
 	} else {
 		k, elem = reflect.New(t.key.goType).Elem(), reflect.New(t.elem.goType).Elem()
 	}
-	if err := t.key.parseWord([]byte(key), k, name); err != nil {
+	if err := t.key.parseWord([]byte(key), k, name, left); err != nil {
 		return err
 	}
-	if err := t.elem.fromJSON(item, elem, name); err != nil {
+	if err := t.elem.fromJSON(item, elem, name, left); err != nil {
 		return err
 	}
 	put()

@@ -61,6 +61,9 @@ func (t *Type) decodeSorted(d *decoder, at unsafe.Pointer) {
 		return
 	}
 	count := d.expect(majorMap, t)
+	if d.items(count, t.entrySize()); d.err != nil || count == 0 {
+		return
+	}
 	key, elem, put := s.Entry()
 	t.decodeEntries(d, count, key, elem, put)
 }

@@ -59,8 +59,13 @@ func (t *Type) takesRest() bool { return t.kind == kindSlice && !t.isText }
 
 // ParseWords reads a value from words into v, which must be addressable and zero. Their number is within Words.
 func (t *Type) ParseWords(words [][]byte, v reflect.Value) error {
+	size := 0
+	for _, word := range words {
+		size += len(word) + 1
+	}
+	left := roomFor(size)
 	if t.kind != kindStruct {
-		return t.parseRest(words, v, t.goType.String())
+		return t.parseRest(words, v, t.goType.String(), &left)
 	}
 	for i := range t.fields {
 		f := &t.fields[i]
@@ -71,7 +76,7 @@ func (t *Type) ParseWords(words [][]byte, v reflect.Value) error {
 		if i == len(t.fields)-1 {
 			mine = words[i:]
 		}
-		if err := f.parseRest(mine, v.Field(f.index), f.name); err != nil {
+		if err := f.parseRest(mine, v.Field(f.index), f.name, &left); err != nil {
 			return err
 		}
 	}
@@ -79,13 +84,16 @@ func (t *Type) ParseWords(words [][]byte, v reflect.Value) error {
 }
 
 // parseRest reads the words that are left for the last part of a value.
-func (t *Type) parseRest(words [][]byte, v reflect.Value, name string) error {
+func (t *Type) parseRest(words [][]byte, v reflect.Value, name string, left *room) error {
 	if !t.takesRest() {
-		return t.parseWord(words[0], v, name)
+		return t.parseWord(words[0], v, name, left)
+	}
+	if !left.take(uint64(len(words)), t.elem.size) {
+		return errNoRoom(name)
 	}
 	v.Set(reflect.MakeSlice(t.goType, len(words), len(words)))
 	for i, word := range words {
-		if err := t.elem.parseWord(word, v.Index(i), name); err != nil {
+		if err := t.elem.parseWord(word, v.Index(i), name, left); err != nil {
 			return err
 		}
 	}
@@ -93,18 +101,21 @@ func (t *Type) parseRest(words [][]byte, v reflect.Value, name string) error {
 }
 
 // parseWord reads a value from one word. What has no form as a word is JSON.
-func (t *Type) parseWord(word []byte, v reflect.Value, name string) error {
+func (t *Type) parseWord(word []byte, v reflect.Value, name string, left *room) error {
 	var err error
 	switch {
 	case t.kind == kindPointer:
+		if !left.take(1, t.elem.size) {
+			return errNoRoom(name)
+		}
 		v.Set(reflect.New(t.elem.goType))
-		return t.elem.parseWord(word, v.Elem(), name)
+		return t.elem.parseWord(word, v.Elem(), name, left)
 	case t.kind == kindBytes:
 		v.SetBytes(append([]byte{}, word...))
 	case t.kind == kindString, t.isScalar():
 		err = t.parseText(string(word), v)
 	default:
-		return t.parseJSON(word, v, name)
+		return t.parseJSON(word, v, name, left)
 	}
 	if err != nil {
 		return t.notA(name, string(word), err)
@@ -203,6 +214,13 @@ func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 	if t.kind != kindStruct && len(fields) > 1 {
 		return fmt.Errorf("%d values: want one", len(fields))
 	}
+	size := 0
+	for _, words := range fields {
+		for _, word := range words {
+			size += len(word) + 1
+		}
+	}
+	left := roomFor(size)
 	var taken []*field
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		f, name := t.fieldOf(key), shown(key)
@@ -224,7 +242,7 @@ func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 		if len(words) > 1 && !part.takesRest() {
 			return fmt.Errorf("%s is there %d times: want it once", name, len(words))
 		}
-		if err := part.parseRest(words, at, name); err != nil {
+		if err := part.parseRest(words, at, name, &left); err != nil {
 			return err
 		}
 	}
