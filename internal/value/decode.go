@@ -44,7 +44,7 @@ func (t *Type) parseAll(d *decoder, v reflect.Value) error {
 // Read reads what Write has written into v, which must be addressable. Fields that were added to a struct since
 // keep what v has.
 func (t *Type) Read(r io.Reader, v reflect.Value) error {
-	d := decoder{r: r, fromService: true, room: anyRoom}
+	d := decoder{r: r, fromService: true, isState: true, room: anyRoom}
 	t.decode(&d, address(v))
 	if d.err == nil && (d.at < len(d.buffer) || d.fill(1)) {
 		d.fail("bytes after the value")
@@ -78,8 +78,8 @@ func (t *Type) decode(d *decoder, at unsafe.Pointer) {
 	case kindBinary, kindText:
 		t.decodeForeign(d, at)
 	default:
-		if d.depth == depthMax && d.err == nil {
-			d.err = errDepth
+		if d.depth >= depthMax && d.err == nil {
+			d.err = depthError(d.depth, d.isState)
 		}
 		if d.err != nil {
 			return

@@ -18,6 +18,7 @@ type decoder struct {
 	isLenient   bool
 	isShort     bool // zero fields at the end of structs were omitted: see encoder
 	fromService bool // a state or an answer, and no arguments
+	isState     bool
 	room        room
 	depth       int
 	err         error

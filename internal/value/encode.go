@@ -1,14 +1,10 @@
 package value
 
 import (
-	"bytes"
 	"encoding/binary"
-	"errors"
-	"fmt"
 	"io"
 	"math"
 	"reflect"
-	"slices"
 	"time"
 	"unicode/utf8"
 	"unsafe"
@@ -32,13 +28,8 @@ const (
 	itemFloat64 = majorSimple | 27
 )
 
-// depthMax bounds how deep values may be nested. Beyond it there is a cycle, or somebody is after the stack.
-const depthMax = 1000
-
 // flushBytes is how much of a value is kept before it is written.
 const flushBytes = 64 << 10
-
-var errDepth = fmt.Errorf("value: nested deeper than %d, or a cycle of pointers", depthMax)
 
 // Append appends the encoding of v, which must be addressable. Fields at the end of a struct that are zero are
 // left out, so a program that does not know them yet reads the value too.
@@ -66,7 +57,8 @@ type encoder struct {
 	isShort bool      // omit zero fields at the end of structs
 	isState bool      // refuse what could not be read
 	depth   int
-	err     error // the first one
+	path    []ancestor // of the present value, from depthMax on
+	err     error      // the first one
 }
 
 func (e *encoder) fail(err error) {
@@ -117,11 +109,18 @@ func (e *encoder) text(s string) {
 	if !utf8.ValidString(s) {
 		major = majorBytes
 	}
-	e.out = append(appendHead(e.out, major, uint64(len(s))), s...)
+	appendBytes(e, major, s)
 }
 
-func (e *encoder) bytes(b []byte) {
-	e.head(majorBytes, uint64(len(b)))
+func (e *encoder) bytes(b []byte) { appendBytes(e, majorBytes, b) }
+
+// appendBytes appends a string of text or bytes. A large one in a state passes through the buffer in pieces.
+func appendBytes[B string | []byte](e *encoder, major byte, b B) {
+	e.head(major, uint64(len(b)))
+	for ; len(b) > flushBytes && e.w != nil; b = b[flushBytes:] {
+		e.out = append(e.out, b[:flushBytes]...)
+		e.flush()
+	}
 	e.out = append(e.out, b...)
 }
 
@@ -149,8 +148,8 @@ func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 	case kindBinary, kindText:
 		t.encodeForeign(e, at)
 	default:
-		if e.depth == depthMax {
-			e.fail(errDepth)
+		if e.depth >= depthMax {
+			t.checkDepth(e, at)
 		}
 		if e.err != nil {
 			return
@@ -217,42 +216,4 @@ func (e *encoder) time(at *time.Time) {
 	e.head(majorArray, 2)
 	e.int(at.Unix())
 	e.head(majorUint, uint64(at.Nanosecond()))
-}
-
-// entry is a key of a map with its encoding.
-type entry struct {
-	encoded []byte
-	key     reflect.Value
-}
-
-// sortedEntries returns the keys of a map in the order of their encodings, so that equal maps are written alike.
-func (t *Type) sortedEntries(e *encoder, v reflect.Value) []entry {
-	entries := make([]entry, 0, v.Len())
-	keys := encoder{isShort: e.isShort, isState: e.isState, depth: e.depth}
-	for _, key := range v.MapKeys() {
-		start := len(keys.out)
-		t.key.encode(&keys, address(addressable(key)))
-		entries = append(entries, entry{keys.out[start:len(keys.out):len(keys.out)], key})
-	}
-	if keys.err != nil {
-		e.fail(keys.err)
-	}
-	slices.SortFunc(entries, func(a, b entry) int { return bytes.Compare(a.encoded, b.encoded) })
-	for i := 1; i < len(entries); i++ {
-		if bytes.Equal(entries[i-1].encoded, entries[i].encoded) {
-			e.fail(errors.New("value: two keys of a map have one encoding"))
-		}
-	}
-	return entries
-}
-
-func (t *Type) encodeMap(e *encoder, v reflect.Value) {
-	entries := t.sortedEntries(e, v)
-	e.head(majorMap, uint64(len(entries)))
-	elem := reflect.New(t.elem.goType).Elem()
-	for _, entry := range entries {
-		e.out = append(e.out, entry.encoded...)
-		elem.Set(v.MapIndex(entry.key))
-		t.elem.encode(e, address(elem))
-	}
 }

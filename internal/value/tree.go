@@ -1,11 +1,13 @@
 package value
 
 import (
+	"bytes"
 	"encoding"
 	"encoding/base64"
 	"encoding/json"
 	"math"
 	"reflect"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -105,13 +107,23 @@ func (t *Type) treeOfList(v reflect.Value) any {
 
 // treeOfMap has the entries in the order of their encoded keys, which is the same everywhere.
 func (t *Type) treeOfMap(v reflect.Value) any {
-	sorted := encoder{}
-	entries := t.sortedEntries(&sorted, v)
-	members := make([]Member, len(entries))
-	elem := reflect.New(t.elem.goType).Elem()
-	for i, entry := range entries {
-		elem.Set(v.MapIndex(entry.key))
-		members[i] = Member{word(t.key.Tree(addressable(entry.key))), t.elem.Tree(elem)}
+	type encodedMember struct {
+		key []byte
+		Member
+	}
+	sorted, keys := make([]encodedMember, 0, v.Len()), encoder{}
+	key, elem := reflect.New(t.key.goType).Elem(), reflect.New(t.elem.goType).Elem()
+	for iter := v.MapRange(); iter.Next(); {
+		key.SetIterKey(iter)
+		elem.SetIterValue(iter)
+		start := len(keys.out)
+		t.key.encode(&keys, address(key))
+		sorted = append(sorted, encodedMember{keys.out[start:], Member{word(t.key.Tree(key)), t.elem.Tree(elem)}})
+	}
+	slices.SortFunc(sorted, func(a, b encodedMember) int { return bytes.Compare(a.key, b.key) })
+	members := make([]Member, len(sorted))
+	for i := range sorted {
+		members[i] = sorted[i].Member
 	}
 	return t.mapOrSet(members)
 }

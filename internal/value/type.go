@@ -48,8 +48,9 @@ type Type struct {
 	kind   kind
 	isText bool // has a form as text of its own, whatever kind says
 	fields []field
-	key    *Type // of a map
-	elem   *Type // of a slice, an array, a map or a pointer
+	key    *Type        // of a map
+	elem   *Type        // of a slice, an array, a map or a pointer
+	elems  reflect.Type // of a Go map: a slice of its elements
 
 	blank    func() *blank // of kindBinary and kindText
 	hasBlank bool          // kindBinary or kindText, or a variable of the type has such parts in itself
@@ -184,7 +185,7 @@ func (b *builder) compose(result *Type, t reflect.Type, path string) {
 	case reflect.Array:
 		result.kind, result.elem = kindArray, b.of(t.Elem(), path+"[]")
 	case reflect.Map:
-		result.kind = kindMap
+		result.kind, result.elems = kindMap, reflect.SliceOf(t.Elem())
 		result.key, result.elem = b.of(t.Key(), path+" (key)"), b.of(t.Elem(), path+"[]")
 		b.maps = append(b.maps, mapAt{result.key, path})
 	case reflect.Struct:

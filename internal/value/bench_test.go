@@ -1,0 +1,38 @@
+package value_test
+
+import (
+	"fmt"
+	"io"
+	"net/netip"
+	"reflect"
+	"testing"
+
+	"github.com/connectraft/connect/internal/value"
+)
+
+// BenchmarkWriteMap measures the time and the memory for a state that is a Go map.
+func BenchmarkWriteMap(b *testing.B) {
+	benchmarkMap(b, "strings", 500_000, func(i int) string { return fmt.Sprint("key-", i) })
+	benchmarkMap(b, "numbers", 500_000, func(i int) int { return i })
+	benchmarkMap(b, "addresses", 500_000, func(i int) netip.Addr {
+		return netip.AddrFrom4([4]byte{127, byte(i >> 16), byte(i >> 8), byte(i)})
+	})
+	benchmarkMap(b, "small", 3, func(i int) string { return fmt.Sprint("key-", i) })
+}
+
+func benchmarkMap[K comparable](b *testing.B, name string, count int, key func(int) K) {
+	b.Run(name, func(b *testing.B) {
+		state := map[K]int{}
+		for i := range count {
+			state[key(i)] = i
+		}
+		of, err := value.Of(reflect.TypeOf(state))
+		b.ReportAllocs()
+		for err == nil && b.Loop() {
+			err = of.Write(io.Discard, reflect.ValueOf(&state).Elem())
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+	})
+}

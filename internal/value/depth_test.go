@@ -1,0 +1,57 @@
+package value_test
+
+import (
+	"bytes"
+	"io"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+func chainOf(count int) (first *inner) {
+	for range count {
+		first = &inner{Name: "n", Next: first}
+	}
+	return first
+}
+
+type nest map[string]nest
+
+// TestDeepStates come back up to their own bound, and arguments keep theirs.
+func TestDeepStates(t *testing.T) {
+	comesBack(t, chainOf(49_999))
+	var maps nest // whose levels take the most stack
+	for range 99_999 {
+		maps = nest{"": maps}
+	}
+	comesBack(t, maps)
+	of := typeOf(t, chainOf(1))
+	if err := of.Write(io.Discard, variableOf(chainOf(50_001))); err == nil || !strings.Contains(err.Error(), "deeper than 100000") {
+		t.Errorf("a state that is too deep: %v", err)
+	}
+	var back *inner
+	v := reflect.ValueOf(&back).Elem()
+	if err := of.Read(bytes.NewReader(bytes.Repeat([]byte{0x81, 0x82, 0x60}, 60_000)), v); err == nil ||
+		!strings.Contains(err.Error(), "deeper than 100000") {
+		t.Errorf("a state that is too deep is read: %v", err)
+	}
+	if _, err := of.Append(nil, variableOf(chainOf(501))); err == nil {
+		t.Error("arguments that are too deep were encoded")
+	}
+	if err := of.Parse(write(t, chainOf(501)), v); err == nil {
+		t.Error("arguments that are too deep were read")
+	}
+}
+
+// TestCyclesInStates are found long before the bound of the depth.
+func TestCyclesInStates(t *testing.T) {
+	type list []list
+	ring, maps, lists := chainOf(3), nest{}, make(list, 2)
+	ring.Next.Next.Next, maps["a"], lists[1] = ring.Next, nest{"b": maps}, lists
+	for _, state := range []any{ring, maps, lists} {
+		err := typeOf(t, state).Write(io.Discard, variableOf(state))
+		if err == nil || !strings.Contains(err.Error(), "has a cycle") {
+			t.Errorf("%T: %v", state, err)
+		}
+	}
+}

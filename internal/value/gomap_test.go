@@ -1,0 +1,86 @@
+package value_test
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"reflect"
+	"runtime"
+	"testing"
+)
+
+// TestLargeMapsAreWrittenInOrder compares a state, which is sorted in ranges, with an answer, which is sorted at once.
+func TestLargeMapsAreWrittenInOrder(t *testing.T) {
+	type pair struct{ A, B int8 }
+	random := rand.New(rand.NewPCG(3, 4))
+	texts, pairs, ports := map[string]map[int]bool{}, map[pair]int{}, map[port]int{}
+	for i := range 10_000 {
+		texts[fmt.Sprint(random.Int64()>>random.IntN(63))] = map[int]bool{i: true, -i: false}
+		pairs[pair{int8(random.Int()), int8(random.Int())}] = i
+		ports[port(i)] = i
+	}
+	states := []any{texts, pairs, ports}
+	for count := 3; count < 12; count++ { // few entries make uneven ranges
+		wide := map[int][1][1 << 15]int64{}
+		for i := range count {
+			wide[-i] = [1][1 << 15]int64{{int64(i)}}
+		}
+		states = append(states, wide)
+	}
+	for _, state := range states {
+		of, v := typeOf(t, state), variableOf(state)
+		want, err := of.Append(nil, v)
+		if got := write(t, state); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("a %T of %d is written in another way, %v", state, v.Len(), err)
+		}
+		comesBack(t, state)
+	}
+}
+
+// TestWriteCopiesLittle checks that Write allocates less than the keys and elements of a state take.
+func TestWriteCopiesLittle(t *testing.T) {
+	const count = 100_000
+	numbers := map[[2]int64][6]int64{}
+	for i := range int64(count) {
+		numbers[[2]int64{i, -i}] = [6]int64{i}
+	}
+	for _, state := range []any{numbers, make([]byte, 64*count), string(make([]byte, 64*count))} {
+		of, v := typeOf(t, state), variableOf(state)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		if err := of.Write(io.Discard, v); err != nil {
+			t.Fatal(err)
+		}
+		runtime.ReadMemStats(&after)
+		if n := after.TotalAlloc - before.TotalAlloc; n >= 64*count {
+			t.Errorf("%d bytes were allocated for a %T of %d", n, state, 64*count)
+		}
+	}
+}
+
+func variableOf(state any) reflect.Value {
+	v := reflect.New(reflect.TypeOf(state)).Elem()
+	v.Set(reflect.ValueOf(state))
+	return v
+}
+
+func write(t *testing.T, state any) []byte {
+	t.Helper()
+	var out bytes.Buffer
+	if err := typeOf(t, state).Write(&out, variableOf(state)); err != nil {
+		t.Fatalf("%T: %v", state, err)
+	}
+	return out.Bytes()
+}
+
+// comesBack writes a state, and checks that it is read as the same.
+func comesBack(t *testing.T, state any) {
+	t.Helper()
+	back := reflect.New(reflect.TypeOf(state)).Elem()
+	if err := typeOf(t, state).Read(bytes.NewReader(write(t, state)), back); err != nil {
+		t.Errorf("%T: %v", state, err)
+	} else if !reflect.DeepEqual(back.Interface(), state) {
+		t.Errorf("%T: %.200s, want %.200s", state, fmt.Sprintf("%#v", back), fmt.Sprintf("%#v", state))
+	}
+}
