@@ -117,6 +117,11 @@ func (d *decoder) isNull() bool {
 	return true
 }
 
+// isNext reports whether the next item has a major type.
+func (d *decoder) isNext(major byte) bool {
+	return (d.at < len(d.buffer) || d.fill(1)) && d.buffer[d.at]&0xe0 == major
+}
+
 func (d *decoder) int(t *Type) int64 {
 	major, n := d.head()
 	if major > majorNegative || n > math.MaxInt64 {

@@ -56,6 +56,7 @@ type encoder struct {
 	w       io.Writer // takes what is ready of a large value; nil = it stays in out
 	isShort bool      // omit zero fields at the end of structs
 	isState bool      // refuse what could not be read
+	isKey   bool      // of a Go map
 	depth   int
 	path    []ancestor // of the present value, from depthMax on
 	err     error      // the first one
@@ -198,7 +199,7 @@ func (t *Type) encodeParts(e *encoder, v reflect.Value) {
 
 func (t *Type) encodeStruct(e *encoder, at unsafe.Pointer) {
 	fields := t.fields
-	for last := len(fields) - 1; e.isShort && last >= 0 && fields[last].isZero(unsafe.Add(at, fields[last].offset)); last-- {
+	for last := len(fields) - 1; e.isShort && last >= 0 && fields[last].isZero(unsafe.Add(at, fields[last].offset), e.isState); last-- {
 		fields = fields[:last]
 	}
 	e.head(majorArray, uint64(len(fields)))

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"time"
+	"unicode/utf8"
 	"unsafe"
 )
 
@@ -40,7 +41,7 @@ func (t *Type) survive(err *error) {
 // blank is what the methods of a type make of its zero value.
 type blank struct {
 	encoded []byte // nil = they do not write it
-	isOther bool   // what they read of that is not zero memory: they may have made a map
+	isOther bool   // what they read of that is not zero memory: they may have made a map. Never with a core
 }
 
 func (b *blank) is(encoded []byte) bool { return b.encoded != nil && bytes.Equal(b.encoded, encoded) }
@@ -52,7 +53,7 @@ func (t *Type) newBlank() *blank {
 	}
 	b, read := &blank{encoded: append([]byte{}, encoded...)}, reflect.New(t.goType).Elem()
 	err = t.unmarshal(address(read), encoded)
-	b.isOther = err == nil && !read.IsZero()
+	b.isOther = err == nil && !read.IsZero() && t.core == nil
 	return b
 }
 
@@ -65,10 +66,16 @@ func (t *Type) encodeForeign(e *encoder, at unsafe.Pointer) {
 	}
 	encoded, err := t.marshal(at)
 	// A struct that is read into a new state may need what the program has set there.
-	if err == nil && e.isState && (e.isShort || t.goType.Kind() != reflect.Struct) {
-		err = t.read(address(reflect.New(t.goType).Elem()), encoded, true)
-		if err != nil {
+	if err == nil && e.isState && (e.isShort || t.goType.Kind() != reflect.Struct || t.core != nil) {
+		back := reflect.New(t.goType).Elem()
+		switch err = t.read(address(back), encoded, true); {
+		case err != nil:
 			err = fmt.Errorf("value: a %v does not read %.64q, which it has written: %w", t.goType, encoded, err)
+		case t.core != nil && !t.isSame(at, address(back)):
+			t.encodeExact(e, at, address(back), encoded)
+			return
+		case e.isKey && wrapped(t.goType) == reflect.TypeFor[time.Time]() && !back.Equal(t.variable(at)):
+			err = fmt.Errorf("value: the key %v of type %v would not be found after it is read: use a time in UTC", back, t.goType)
 		}
 	}
 	if err != nil {
@@ -87,6 +94,12 @@ func (t *Type) decodeForeign(d *decoder, at unsafe.Pointer) {
 		t.variable(at).SetZero()
 		return
 	}
+	mayBeExact := d.isState && t.core != nil
+	if mayBeExact && d.isNext(majorTag) {
+		t.decodeExact(d, at)
+		return
+	}
+	isNarrow := mayBeExact && t.kind == kindText && d.isNext(majorBytes)
 	var encoded []byte
 	if t.kind == kindBinary {
 		encoded = d.take(d.expect(majorBytes, t))
@@ -96,8 +109,12 @@ func (t *Type) decodeForeign(d *decoder, at unsafe.Pointer) {
 	if d.err != nil {
 		return
 	}
+	isNarrow = isNarrow && utf8.Valid(encoded)
 	if d.err = t.read(at, encoded, d.fromService); d.err != nil && d.fromService {
 		d.err = fmt.Errorf("%w: a %v: %w", ErrMalformed, t.goType, d.err)
+	}
+	if isNarrow {
+		t.narrow(at)
 	}
 }
 
@@ -115,9 +132,9 @@ func (t *Type) read(at unsafe.Pointer, encoded []byte, takesZero bool) error {
 	if !isWrapper(t.goType) {
 		return t.unmarshal(at, encoded)
 	}
-	wrapped := unwrap(t.variable(at))
+	inner := unwrap(t.variable(at))
 	err := t.unmarshal(at, encoded)
-	if moment, ok := wrapped.Addr().Interface().(*time.Time); ok {
+	if moment, ok := inner.Addr().Interface().(*time.Time); ok {
 		*moment = withoutPlace(*moment)
 	}
 	return err
@@ -128,13 +145,19 @@ func isWrapper(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && t.NumField() == 1 && t.Field(0).Anonymous
 }
 
-// isNeverFound reports whether a type wraps a time, or a pointer to what its methods read. These make a new zone or a new value
-// each time, so a key that was read is equal to no other one.
-func isNeverFound(t reflect.Type) bool {
+// wrapped returns the type that wrappers embed, or a type that is no wrapper itself.
+func wrapped(t reflect.Type) reflect.Type {
 	for isWrapper(t) {
 		t = t.Field(0).Type
 	}
-	return t == reflect.TypeFor[time.Time]() || t.Kind() == reflect.Pointer && (hasBinary(t.Elem()) || hasText(t.Elem()))
+	return t
+}
+
+// isNeverFound reports whether a type wraps a pointer to what its methods read. These make a new value each time, so a key that
+// was read is equal to no other one.
+func isNeverFound(t reflect.Type) bool {
+	t = wrapped(t)
+	return t.Kind() == reflect.Pointer && (hasBinary(t.Elem()) || hasText(t.Elem()))
 }
 
 // unwrap returns what a wrapper embeds. If that is a pointer to nothing, it makes the value: UnmarshalText of a *big.Int needs

@@ -71,7 +71,7 @@ func (t *Type) encodeMap(e *encoder, v reflect.Value) {
 
 // forKeys returns an encoder for the keys of a map. They cannot be recursive, so their depth in a state needs no check.
 func (e *encoder) forKeys(out []byte) encoder {
-	keys := encoder{out: out, isShort: e.isShort, isState: e.isState}
+	keys := encoder{out: out, isShort: e.isShort, isState: e.isState, isKey: true}
 	if !e.isState {
 		keys.depth = e.depth
 	}

@@ -56,11 +56,11 @@ func (t *Type) setUint(at unsafe.Pointer, n uint64) bool {
 }
 
 // IsZero reports whether v, which must be addressable, is equal to the zero value once it is encoded and read.
-func (t *Type) IsZero(v reflect.Value) bool { return t.isZero(address(v)) }
+func (t *Type) IsZero(v reflect.Value) bool { return t.isZero(address(v), false) }
 
 // isZero is IsZero for the variable at an address. Its memory need not be zero: that of an emptied Sorted is not, nor that
 // of a big.Int after a subtraction. Equal values must have equal encodings.
-func (t *Type) isZero(at unsafe.Pointer) bool {
+func (t *Type) isZero(at unsafe.Pointer, isState bool) bool {
 	switch t.kind {
 	case kindInt, kindDuration:
 		return t.int(at) == 0
@@ -78,18 +78,21 @@ func (t *Type) isZero(at unsafe.Pointer) bool {
 		if t.variable(at).IsZero() {
 			return true
 		}
+		if isState && t.core != nil && !t.isSame(at, address(reflect.New(t.goType).Elem())) {
+			return false
+		}
 		encoded, err := t.marshal(at)
 		return err == nil && t.blank().is(encoded)
 	case kindStruct:
 		for i := range t.fields {
-			if !t.fields[i].isZero(unsafe.Add(at, t.fields[i].offset)) {
+			if !t.fields[i].isZero(unsafe.Add(at, t.fields[i].offset), isState) {
 				return false
 			}
 		}
 		return true
 	case kindArray:
 		for i := range t.goType.Len() {
-			if !t.elem.isZero(unsafe.Add(at, uintptr(i)*t.elem.size)) {
+			if !t.elem.isZero(unsafe.Add(at, uintptr(i)*t.elem.size), isState) {
 				return false
 			}
 		}

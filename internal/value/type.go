@@ -11,7 +11,6 @@ import (
 	"encoding"
 	"errors"
 	"fmt"
-	"math/big"
 	"reflect"
 	"strings"
 	"sync"
@@ -53,6 +52,7 @@ type Type struct {
 	elems  reflect.Type // of a Go map: a slice of its elements
 
 	blank    func() *blank // of kindBinary and kindText
+	core     *Type         // of kindBinary and kindText: see coreOf
 	hasBlank bool          // kindBinary or kindText, or a variable of the type has such parts in itself
 }
 
@@ -113,14 +113,12 @@ func (b *builder) of(t reflect.Type, path string) *Type {
 		result.kind = kindTime
 	case t == reflect.TypeFor[time.Duration]():
 		result.kind = kindDuration
-	case t == reflect.TypeFor[big.Float]():
-		b.refuse(path, "a big.Float is read with another precision: use a big.Rat, or its text")
 	case t.Kind() == reflect.Pointer: // before the methods: a pointer has those of what it points to
 		result.kind, result.isText, result.elem = kindPointer, false, b.of(t.Elem(), path)
 	case hasBinary(t):
-		result.kind = kindBinary
+		result.kind, result.core = kindBinary, b.coreOf(t, path)
 	case result.isText:
-		result.kind = kindText
+		result.kind, result.core = kindText, b.coreOf(t, path)
 	default:
 		b.compose(result, t, path)
 	}

@@ -192,7 +192,7 @@ func TestRefusedTypes(t *testing.T) {
 	}
 	for _, refused := range []any{map[float64]int{}, []any{}, func() {}, struct{ Err error }{}, complex(1, 1),
 		map[point]int{}, map[[1]*int]int{}, map[struct{ At time.Time }]int{}, stamped{}, []struct{ stamped }{},
-		map[struct{ time.Time }]int{}, map[struct{ *big.Int }]int{}, new(big.Float)} {
+		map[struct{ *big.Int }]int{}} {
 		if _, err := value.Of(reflect.TypeOf(refused)); err == nil {
 			t.Errorf("%T was accepted", refused)
 		}
