@@ -2,6 +2,7 @@ package value
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -189,6 +190,9 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 
 func (t *Type) fromList(list []any, v reflect.Value, name string, left *room) error {
 	switch {
+	case t.kind == kindSlice && uint64(len(list))*uint64(t.elem.size) > strangeBytes:
+		return fmt.Errorf("%s: %d are too many: a list in JSON may take %d MiB of memory", cmp.Or(name, "the arguments"), len(list),
+			strangeBytes>>20)
 	case t.kind == kindSlice && !left.take(uint64(len(list)), t.elem.size):
 		return errNoRoom(name)
 	case t.kind == kindSlice:
