@@ -8,8 +8,12 @@ import (
 )
 
 // Append writes updates in order as one write and, with sync, makes everything appended so far
-// durable with one sync before it returns. Without updates it only syncs. What is appended is
-// visible through Group when it returns, not before.
+// durable before it returns. Without updates it only syncs. What is appended is visible through
+// Group when it returns, not before.
+//
+// That takes one sync. If earlier appends have left entries, a mark, a term or a vote unsynced, an
+// append with updates and sync syncs those first, so that later damage to them is not taken for a
+// torn write.
 //
 // ErrInvalid and ErrDiskFull leave the log as it was. After any other error it is poisoned: what
 // the disk has of these updates is unknown, and this and every later call returns the same error.
@@ -35,6 +39,13 @@ func (l *Log) Append(updates []Update, sync bool) error {
 // due.
 func (l *Log) commit(sync bool) error {
 	defer l.ioEnds(l.ioBegins())
+	if sync && l.mustSync && len(l.staged) > 0 {
+		// Writes that share a sync reach the disk in any order. A hole in the earlier one would look like
+		// a crash during that sync, and recovery would cut both. So these frames get to call it durable.
+		if err := l.syncActive(); err != nil {
+			return err
+		}
+	}
 	rotated, err := l.writeStaged()
 	if err != nil {
 		return err
@@ -43,6 +54,8 @@ func (l *Log) commit(sync bool) error {
 		if err := l.syncActive(); err != nil {
 			return err
 		}
+	} else {
+		l.mustSync = l.mustSync || l.stagedMustSync()
 	}
 	for i := range l.staged {
 		l.publish(&l.staged[i])
@@ -50,6 +63,19 @@ func (l *Log) commit(sync bool) error {
 	l.publishSequences()
 	l.cache.evict()
 	return l.maintain(rotated)
+}
+
+// stagedMustSync reports whether the staged frames have more than a commit index or a compaction,
+// which a group can do without.
+func (l *Log) stagedMustSync() bool {
+	for i := range l.staged {
+		f := &l.staged[i]
+		now, before := f.header.state, f.group.state
+		if len(f.source.entries) > 0 || f.mark != nil || now.Term != before.Term || now.Vote != before.Vote {
+			return true
+		}
+	}
+	return false
 }
 
 // writeStaged encodes and writes the staged frames, to the next segment if the active one has no
@@ -172,7 +198,7 @@ func (l *Log) syncActive() error {
 	if err != nil {
 		return l.poison(fmt.Errorf("sync segment %d: %w", l.active.id, err))
 	}
-	l.durable = l.active.end
+	l.durable, l.mustSync = l.active.end, false
 	return nil
 }
 

@@ -1,6 +1,6 @@
 // Package wal is the write-ahead log that all raft groups of a process share.
 //
-// One [Log] owns one directory. An append of any number of groups is one write and at most one
+// One [Log] owns one directory. An append of any number of groups is one write and, as a rule, one
 // sync; what one group gives in one [Update] (entries, hard state, the mark of a snapshot) is one
 // frame on disk and so is there whole or not at all. A [Group] reads the log of one raft group
 // with the semantics that raft.Storage asks for.

@@ -55,7 +55,9 @@ type Log struct {
 	// next is a prepared segment that a rotation took and did not come to use.
 	next *segment
 	// durable is up to where the active segment is synced; active.end is where the next write goes.
-	durable  int64
+	durable int64
+	// mustSync says that what is not synced yet includes entries, a mark, a term or a vote.
+	mustSync bool
 	sequence uint64 // of the next frame
 	round    uint64 // counts appends, see tip
 	attempt  uint64 // counts attempts to write what is staged
