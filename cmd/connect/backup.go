@@ -221,7 +221,9 @@ func printBackup(w io.Writer, s *backup.Summary, json bool, path string) error {
 	t.line("GROUP", "INDEX", "TERM", "SIZE", "")
 	for _, g := range shown.Groups {
 		what := "state"
-		if g.IsLog() {
+		if g.IsLost() {
+			what = "nothing: its log was lost"
+		} else if g.IsLog() {
 			what = fmt.Sprintf("log after %d", g.After.Index)
 		}
 		t.line(g.ID, g.Index, g.Term, bytesText(g.Bytes), what)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -86,7 +87,8 @@ type verifiedBackup struct {
 	history     backup.History
 	logBytes    int64
 	ends        backup.Ends
-	digests     []byte // of all files
+	taken       map[uint64]time.Time // by group: when the last file was begun that leads to its end
+	digests     []byte               // of all files
 }
 
 // verifyBackup reads the files that have the newest state.
@@ -95,7 +97,7 @@ func verifyBackup(path string) (*verifiedBackup, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &verifiedBackup{files: files, ends: make(backup.Ends)}
+	v := &verifiedBackup{files: files, ends: make(backup.Ends), taken: make(map[uint64]time.Time)}
 	for i, name := range files {
 		s, err := verifyFile(name)
 		if err == nil {
@@ -105,7 +107,7 @@ func verifyBackup(path string) (*verifiedBackup, error) {
 		}
 		if err != nil && i > 0 {
 			return nil, fmt.Errorf("%w\nthe files before it are whole and lead to %s: to use them, copy the directory without "+
-				"this file and those with higher numbers", err, v.last.Taken.Format(time.RFC3339))
+				"this file and those with higher numbers", err, v.asOf().Format(time.RFC3339))
 		}
 		if err != nil {
 			return nil, err
@@ -124,12 +126,37 @@ func (v *verifiedBackup) add(s *backup.Summary) error {
 		return err
 	}
 	for i := range s.Groups {
-		if _, err := v.ends.Add(&s.Groups[i].Group); err != nil {
+		g := &s.Groups[i].Group
+		if _, err := v.ends.Add(g); err != nil {
 			return err
+		}
+		if !v.ends[g.ID].IsLost {
+			v.taken[g.ID] = s.Taken
 		}
 	}
 	v.last, v.digests = s, append(v.digests, s.Digest[:]...)
 	return nil
+}
+
+// lost returns the groups whose log was lost, in order. The files after that have nothing of them.
+func (v *verifiedBackup) lost() []uint64 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.ends)), func(group uint64) bool { return !v.ends[group].IsLost })
+}
+
+// lostSince returns the time up to which the files have all writes of a group whose log was lost.
+func (v *verifiedBackup) lostSince(group uint64) time.Time {
+	return cmp.Or(v.taken[group], v.whole.Taken)
+}
+
+// asOf returns the time up to which the files have all writes of all groups.
+func (v *verifiedBackup) asOf() time.Time {
+	at := v.last.Taken
+	for _, group := range v.lost() {
+		if since := v.lostSince(group); since.Before(at) {
+			at = since
+		}
+	}
+	return at
 }
 
 // followedShown is what --json prints of a directory.
@@ -138,7 +165,8 @@ type followedShown struct {
 	Whole     bool      `json:"whole"`
 	Files     int       `json:"files"`
 	Bytes     int64     `json:"bytes"`
-	Last      time.Time `json:"last"` // when the last file was begun
+	Last      time.Time `json:"last"`  // when the last file was begun
+	AsOf      time.Time `json:"as_of"` // up to when no group lacks a write
 	Groups    []endOf   `json:"groups"`
 	backup.Header
 }
@@ -152,7 +180,7 @@ type endOf struct {
 // print says how far a directory leads.
 func (v *verifiedBackup) print(w io.Writer, asJSON bool, dir string) error {
 	shown := followedShown{Directory: dir, Whole: true, Files: len(v.files), Bytes: v.whole.Bytes + v.logBytes,
-		Last: v.last.Taken, Header: v.whole.Header}
+		Last: v.last.Taken, AsOf: v.asOf(), Header: v.whole.Header}
 	for _, id := range slices.Sorted(maps.Keys(v.ends)) {
 		shown.Groups = append(shown.Groups, endOf{id, v.ends[id].Position, v.ends[id].IsLost})
 	}
@@ -172,7 +200,7 @@ func (v *verifiedBackup) print(w io.Writer, asJSON bool, dir string) error {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "%s is whole: cluster %q as of %s, in a backup of %s and %d parts of the log with %s\n",
-		dir, v.whole.Cluster, v.last.Taken.Format(time.RFC3339), bytesText(v.whole.Bytes), len(v.files)-1,
+		dir, v.whole.Cluster, shown.AsOf.Format(time.RFC3339), bytesText(v.whole.Bytes), len(v.files)-1,
 		bytesText(v.logBytes))
 	return err
 }

@@ -80,10 +80,23 @@ Exit codes: 0 written; 1 not written, or the backup is damaged; 2 wrong command 
 		if err := writeMembers(c.OutOrStdout(), members, v.files); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "the state is that of %s\n", v.last.Taken.Format(time.RFC3339))
+		_, err = io.WriteString(c.OutOrStdout(), restoredState(v))
 		return err
 	}
 	return command
+}
+
+// restoredState says how old the state in a backup is, and which groups lack more than the others.
+func restoredState(v *verifiedBackup) string {
+	text, lost := fmt.Sprintf("the state is that of %s\n", v.asOf().Format(time.RFC3339)), v.lost()
+	for _, group := range lost {
+		text += fmt.Sprintf("group %d ends at index %d, as of %s: the log after it was lost before a whole backup had it, so "+
+			"later writes are missing\n", group, v.ends[group].Index, v.lostSince(group).Format(time.RFC3339))
+	}
+	if len(lost) > 0 && len(lost) < len(v.ends) {
+		text += fmt.Sprintf("the other groups are as of %s\n", v.last.Taken.Format(time.RFC3339))
+	}
+	return text
 }
 
 // writeMembers writes the data directories that an interrupted command has not written already.

@@ -226,7 +226,7 @@ func write(m Member, dir string, backups []string) (err error) {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	if _, ok := w.ends[apply.FirstGroup]; !ok {
+	if w.ends[apply.FirstGroup].Index == 0 { // also if the backup only says that its log was lost
 		return errors.New("the backup lacks the first group")
 	}
 	return nil

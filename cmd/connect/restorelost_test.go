@@ -1,0 +1,90 @@
+package main_test
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/apply"
+	"github.com/connectraft/connect/internal/backup"
+)
+
+// followedFile writes the file of a followed directory that was begun at the hour of its number. It has the state of each
+// group at an index; index 0 says that the log of the group was lost.
+func followedFile(t *testing.T, dir string, number uint64, indexes map[uint64]uint64) string {
+	t.Helper()
+	var file bytes.Buffer
+	w, err := backup.NewWriter(&file, backup.Header{Cluster: "test", Member: 7,
+		Taken: time.Date(2026, 3, 1, int(number), 0, 0, 0, time.UTC)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for group, index := range indexes {
+		if index == 0 {
+			err = errors.Join(err, w.Begin(backup.Group{ID: group}))
+			continue
+		}
+		stage := apply.New(nothing{})
+		stage.Begin(apply.Position{Index: index, Term: 2, Members: &raftpb.ConfState{Voters: []uint64{7}}}, nil)
+		err = errors.Join(err, w.Begin(backup.Group{ID: group, Position: backup.Position{Index: index, Term: 2}}), stage.Snapshot(w))
+	}
+	path := filepath.Join(dir, backup.FileName(number, number == 1))
+	if err = errors.Join(err, w.Close(), os.WriteFile(path, file.Bytes(), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// The log of group 2 is lost at three o'clock, while group 1 goes on. No command may call the state newer than it is.
+func TestLostLogDatesTheState(t *testing.T) {
+	t.Parallel()
+	const two, four, five = "2026-03-01T02:00:00Z", "2026-03-01T04:00:00Z", "2026-03-01T05:00:00Z"
+	dir, config := t.TempDir(), filepath.Join(t.TempDir(), "cluster.toml")
+	expect(t, 0, "init", "127.0.0.1", "-o", config)
+	restore := func() string { return expect(t, 0, "restore", dir, "--config", config, "--data", t.TempDir()).stdout }
+	says := func(text string, parts ...string) {
+		t.Helper()
+		for _, part := range parts {
+			if !strings.Contains(text, part) {
+				t.Errorf("want %q in:\n%s", part, text)
+			}
+		}
+	}
+	followedFile(t, dir, 1, map[uint64]uint64{1: 10, 2: 20})
+	followedFile(t, dir, 2, map[uint64]uint64{2: 21})
+	followedFile(t, dir, 3, map[uint64]uint64{2: 0})
+	followedFile(t, dir, 4, map[uint64]uint64{1: 11})
+	says(restore(), "the state is that of "+two, "group 2 ends at index 21, as of "+two+": the log after it was lost",
+		"the other groups are as of "+four)
+	says(expect(t, 0, "backup", "verify", dir).stdout, "as of "+two)
+	says(expect(t, 0, "backup", "verify", "--json", dir).stdout, `"as_of":"`+two, `"last":"`+four)
+
+	if err := os.Truncate(followedFile(t, dir, 5, map[uint64]uint64{2: 30}), 100); err != nil {
+		t.Fatal(err)
+	}
+	says(expect(t, 1, "backup", "verify", dir).stderr, "lead to "+two)
+
+	followedFile(t, dir, 5, map[uint64]uint64{2: 30})
+	if said := restore(); strings.Contains(said, "lost") || !strings.Contains(said, "the state is that of "+five) {
+		t.Errorf("a later file has the state of the group, and restore says:\n%s", said)
+	}
+}
+
+// A file that only says that a log was lost has no state, so no cluster begins with it.
+func TestRestoreOfALostLogAlone(t *testing.T) {
+	t.Parallel()
+	file, config := followedFile(t, t.TempDir(), 2, map[uint64]uint64{1: 0}), filepath.Join(t.TempDir(), "cluster.toml")
+	expect(t, 0, "init", "127.0.0.1", "-o", config)
+	if said := expect(t, 0, "backup", "verify", file).stdout; !strings.Contains(said, "lost") {
+		t.Errorf("verify says:\n%s", said)
+	}
+	if said := expect(t, 1, "restore", file, "--config", config, "--data", t.TempDir()).stderr; !strings.Contains(said, "first group") {
+		t.Errorf("restore says:\n%s", said)
+	}
+}
