@@ -174,10 +174,10 @@ func publish(f *os.File, path string, s *backup.Summary) error {
 		err = errors.New("another backup was written to the same file")
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
+		err = vfs.OS{}.Rename(f.Name(), path)
 	}
 	if err == nil {
-		err = vfs.OS{}.SyncDir(filepath.Dir(path))
+		err = vfs.OS{}.SyncName(path)
 	}
 	if err != nil {
 		return bad("%s: %w", path, err)

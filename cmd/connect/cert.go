@@ -16,6 +16,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 // certMaker is one call of connect cert.
@@ -73,7 +74,7 @@ Exit codes: 0 done; 1 something cannot be written, or cannot be used as it is; 2
 }
 
 func (m *certMaker) make(cfg *config.Config) error {
-	if err := os.MkdirAll(m.dir, 0o755); err != nil {
+	if err := makeDir(m.dir); err != nil {
 		return err
 	}
 	if err := m.openAuthority(); err != nil {
@@ -139,7 +140,22 @@ func (m *certMaker) write(file string, pair certs.Pair) error {
 	return nil
 }
 
-// replaceFile writes a file at once or not at all.
+// makeDir durably makes a directory that others may read, and those above it.
+func makeDir(dir string) error {
+	dir = filepath.Clean(dir)
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
+		return err
+	}
+	if err := makeDir(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return vfs.OS{}.SyncName(dir)
+}
+
+// replaceFile writes a file at once or not at all, and durably.
 func replaceFile(path string, text []byte, mode os.FileMode) error {
 	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
 	if err != nil {
@@ -149,7 +165,10 @@ func replaceFile(path string, text []byte, mode os.FileMode) error {
 	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(path+".new", path)
+	if err := (vfs.OS{}).Rename(path+".new", path); err != nil {
+		return err
+	}
+	return vfs.OS{}.SyncName(path)
 }
 
 // hostsOf returns where clients may look for a node: at its addresses, and on its own machine.

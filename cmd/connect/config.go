@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 // ports of the first member on a machine. Each further one on the same machine has the next ones.
@@ -53,7 +54,7 @@ Exit codes: 0 written; 1 the file exists or cannot be written; 2 wrong command l
 	return command
 }
 
-// writeNew writes a file that does not exist yet.
+// writeNew durably writes a file that does not exist yet.
 func writeNew(path, text string, mode os.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
@@ -63,7 +64,7 @@ func writeNew(path, text string, mode os.FileMode) error {
 		return err
 	}
 	_, err = f.WriteString(text)
-	return errors.Join(err, f.Close())
+	return errors.Join(err, f.Sync(), f.Close(), vfs.OS{}.SyncName(path))
 }
 
 // clusterFile returns a cluster file with a member on each host.

@@ -111,7 +111,7 @@ func change(c *cobra.Command, users *access.File, entry access.Entry, password b
 		err = users.Save()
 	}
 	if err != nil {
-		if tokenFile != "" {
+		if tokenFile != "" && !errors.Is(err, access.ErrNotDurable) {
 			err = errors.Join(err, os.Remove(tokenFile)) // the user was not saved, so the token would be of no use
 		}
 		return bad("%w", err)

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/positions"
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 // File is a file of users that is being changed. What stands between the users stays as it is.
@@ -27,6 +28,9 @@ var ErrNoUser = errors.New("no such user")
 
 // ErrChanged: somebody else has changed the file since it was read.
 var ErrChanged = errors.New("the file was changed meanwhile, and stays as it is: give the command again")
+
+// ErrNotDurable: the file has the new users, and the disk has failed to confirm that.
+var ErrNotDurable = errors.New("the file was changed, but a power cut may undo that")
 
 // Edit reads a file to change it. One that is not there has no users.
 func Edit(path string) (*File, error) {
@@ -129,9 +133,9 @@ func (f *File) become(text string, wanted []Entry) error {
 	return nil
 }
 
-// Save replaces the file atomically: a reader sees either the old users or the new ones. A new file is readable by its owner
-// only. An existing file keeps its owner and mode, so that the nodes can still read it, if this process may set the owner.
-// The error is [ErrChanged] if the file is not the one any more that was read.
+// Save replaces the file atomically and durably: a reader sees either the old users or the new ones. A new file is readable by
+// its owner only. An existing file keeps its owner and mode, so that the nodes can still read it, if this process may set
+// the owner. The error is [ErrChanged] if the file is not the one any more that was read.
 func (f *File) Save() error {
 	path := f.path
 	if target, err := filepath.EvalSymlinks(path); err == nil {
@@ -156,12 +160,15 @@ func (f *File) Save() error {
 		err = f.checkSaved()
 	}
 	if err == nil {
-		err = os.Rename(temporary.Name(), path)
+		err = vfs.OS{}.Rename(temporary.Name(), path)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(temporary.Name()))
 	}
 	f.saved = []byte(f.text)
+	if err := (vfs.OS{}).SyncName(path); err != nil {
+		return fmt.Errorf("%s: %w: %w", f.path, ErrNotDurable, err)
+	}
 	return nil
 }
 

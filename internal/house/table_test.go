@@ -15,6 +15,7 @@ func edges() []edge {
 	return []edge{
 		{"config", "internal/positions", "a problem of the file names its line"},
 		{"internal/access", "internal/positions", "a problem of the file names its line"},
+		{"internal/access", "internal/vfs", "one place knows how a name is made durable"},
 		{"internal/access", "config", "what is wrong with a file is told in one form"},
 
 		{"internal/typed", "internal/value", "arguments and answers are values"},

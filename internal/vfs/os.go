@@ -100,6 +100,15 @@ func (o OS) MkdirAll(dir string) error {
 // nothing.
 func (OS) SyncDir(dir string) error { return mapError(syncDir(dir)) }
 
+// SyncName makes the name of a file or directory durable, after it was created or renamed. It does nothing
+// if the process may write to the directory above and not read it, because then it cannot sync it.
+func (o OS) SyncName(path string) error {
+	if err := o.SyncDir(filepath.Dir(path)); !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	return nil
+}
+
 // Lock takes an exclusive advisory lock (flock, or LockFileEx on Windows) that belongs to the
 // returned handle, so it also excludes a second Lock in the same process.
 func (OS) Lock(name string) (io.Closer, error) {
