@@ -3,10 +3,8 @@ package recovery
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -32,7 +30,7 @@ type Result struct {
 //  2. The groups of which others know more are copied to it.
 //  3. The change of the members is appended to all groups, with one write.
 //  4. The target gets its generation: from here on the recovery counts.
-//  5. The other directories are renamed.
+//  5. The other directories are renamed, or emptied where that fails.
 func (v *Verdict) Apply() (*Result, error) {
 	if err := v.Refuse(); err != nil {
 		return nil, err
@@ -54,53 +52,13 @@ func (v *Verdict) Apply() (*Result, error) {
 			}
 			to, err := setAside(s.Dir, r.Generation)
 			if err != nil {
-				return r, fmt.Errorf("member %d can go on, but %s was not renamed: %w", v.Target.ID, s.Dir, err)
+				return r, fmt.Errorf("member %d can go on, but %s was not renamed: %w; with its node stopped, move its content away",
+					v.Target.ID, s.Dir, err)
 			}
 			r.Aside[s.Dir] = to
 		}
 	}
 	return r, nil
-}
-
-// asideMark comes between the name of a directory that was renamed and the generation that it is not of.
-const asideMark = ".before-"
-
-// IsAside reports whether a recovery has renamed a directory.
-func IsAside(dir string) bool { return strings.Contains(filepath.Base(dir), asideMark) }
-
-// AsideOf returns what a recovery has renamed a data directory to, "" if the directory is there or was not renamed.
-func AsideOf(dir string) (to string) {
-	dir = filepath.Clean(dir)
-	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return ""
-	}
-	beside, err := os.ReadDir(filepath.Dir(dir))
-	if err != nil {
-		return ""
-	}
-	for _, entry := range beside { // the last one is of the latest generation
-		if strings.HasPrefix(entry.Name(), filepath.Base(dir)+asideMark) {
-			to = filepath.Join(filepath.Dir(dir), entry.Name())
-		}
-	}
-	return to
-}
-
-// setAside renames a data directory.
-func setAside(dir string, g generation.ID) (to string, err error) {
-	if dir, err = filepath.Abs(dir); err != nil {
-		return "", err
-	}
-	to = dir + asideMark + string(g)
-	files := vfs.OS{}
-	lock, err := wal.Lock(files, filepath.Join(dir, logDir))
-	if err != nil {
-		return "", err
-	}
-	if err = files.Rename(dir, to); err == nil {
-		err = files.SyncDir(filepath.Dir(dir))
-	}
-	return to, errors.Join(err, lock.Close())
 }
 
 // target is the directory that goes on, open.
