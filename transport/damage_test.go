@@ -107,35 +107,37 @@ func TestDamageOnTheWireIsNeverDelivered(t *testing.T) {
 	for i := range 60 {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
-			b := startNode(t, 2)
-			var left atomic.Int64
-			left.Store(int64(i*i*17) % 25_000)
-			if i < 20 {
-				left.Store(int64(i * 13)) // in the handshake and the first headers
-			}
-			a := startNode(t, 1, func(o *transport.Options) {
-				o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-					conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-					return flippingConn{conn, &left, byte(i % 8)}, err
+			virtual(t, func(t *testing.T) {
+				b := startNode(t, 2)
+				var left atomic.Int64
+				left.Store(int64(i*i*17) % 25_000)
+				if i < 20 {
+					left.Store(int64(i * 13)) // in the handshake and the first headers
+				}
+				a := startNode(t, 1, func(o *transport.Options) {
+					o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+						conn, err := dial(ctx, t, address)
+						return flippingConn{conn, &left, byte(i % 8)}, err
+					}
+				})
+				a.SetPeer(2, b.address)
+				waitFor(t, "both frames after the damage", func() bool {
+					a.SendRaft(2, 9, []*raftpb.Message{want})
+					a.Send(2, 8, 7, payload)
+					done := left.Load() < 0 && statsOf(a, 2).Connected
+					return done && len(b.raftArrivals()) > 3 && len(b.requestArrivals()) > 3
+				})
+				for _, got := range b.raftArrivals() {
+					if !proto.Equal(got.message, want) || got.group != 9 {
+						t.Fatalf("delivered %v in group %d", got.message, got.group)
+					}
+				}
+				for _, got := range b.requestArrivals() {
+					if string(got.payload) != string(payload) || got.group != 8 || got.kind != 7 {
+						t.Fatalf("delivered kind %d of group %d", got.kind, got.group)
+					}
 				}
 			})
-			a.SetPeer(2, b.address)
-			waitFor(t, "both frames after the damage", func() bool {
-				a.SendRaft(2, 9, []*raftpb.Message{want})
-				a.Send(2, 8, 7, payload)
-				done := left.Load() < 0 && statsOf(a, 2).Connected
-				return done && len(b.raftArrivals()) > 3 && len(b.requestArrivals()) > 3
-			})
-			for _, got := range b.raftArrivals() {
-				if !proto.Equal(got.message, want) || got.group != 9 {
-					t.Fatalf("delivered %v in group %d", got.message, got.group)
-				}
-			}
-			for _, got := range b.requestArrivals() {
-				if string(got.payload) != string(payload) || got.group != 8 || got.kind != 7 {
-					t.Fatalf("delivered kind %d of group %d", got.kind, got.group)
-				}
-			}
 		})
 	}
 }

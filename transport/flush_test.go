@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -76,7 +77,7 @@ func flushMuch(t *testing.T, first, second []nodeOption) {
 
 // slowRaw is a connection whose writes without waiting return only when the test says so.
 type slowRaw struct {
-	*net.TCPConn
+	patientConn
 	written, proceed chan struct{}
 }
 
@@ -102,14 +103,35 @@ func startSlow(t *testing.T) (a *testNode, written, proceed chan struct{}) {
 	written, proceed = make(chan struct{}, 100), make(chan struct{})
 	a = startNode(t, 1, func(o *transport.Options) {
 		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+			conn, err := dial(ctx, t, address)
 			if err != nil {
 				return nil, err
 			}
-			return &slowRaw{conn.(*net.TCPConn), written, proceed}, nil
+			return &slowRaw{conn.(patientConn), written, proceed}, nil
 		}
 	})
 	return a, written, proceed
+}
+
+// holdFlush sends a message to node 2 until a flush has written it and waits for proceed. A flush leaves the writing to
+// the lane's goroutine while that sends a ping.
+func holdFlush(a *testNode, written chan struct{}, m *raftpb.Message) (flush *sync.WaitGroup) {
+	flush = new(sync.WaitGroup)
+	var held atomic.Bool
+	flush.Go(func() {
+		for !held.Load() {
+			a.SendRaft(2, 1, []*raftpb.Message{m})
+		}
+	})
+	<-written
+	held.Store(true)
+	return flush
+}
+
+// waitLanes waits until all nodes together run so many lanes.
+func waitLanes(t *testing.T, what string, lanes int) {
+	t.Helper()
+	waitFor(t, what, func() bool { return transport.GoroutinesIn("(*lane).run") == lanes })
 }
 
 // TestFlushWhileTheConnectionEnds has a connection end between the write of a flush and its account:
@@ -120,11 +142,11 @@ func TestFlushWhileTheConnectionEnds(t *testing.T) {
 	a.SetPeer(2, b.address)
 	waitConnected(t, a, 2)
 
-	var flush sync.WaitGroup
-	flush.Go(func() { a.SendRaft(2, 1, []*raftpb.Message{appendMessage(1, 2, 1, make([]byte, 1000))}) })
-	<-written
+	flush := holdFlush(a, written, appendMessage(1, 2, 1, make([]byte, 1000)))
 	b.Reconnect(1)
-	time.Sleep(100 * time.Millisecond) // until the lane waits for the flush alone
+	waitFor(t, "the lane to wait for the flush", func() bool {
+		return transport.GoroutinesIn("(*laneWriter).end")+transport.GoroutinesIn("(*laneWriter).ping", "(*Mutex).Lock") > 0
+	})
 	close(proceed)
 	flush.Wait()
 	waitFor(t, "PeerUp", func() bool { times, _ := a.arrivals(2); return times >= 2 })
@@ -142,18 +164,17 @@ func TestPeerUpOfAPeerThatWasRemoved(t *testing.T) {
 	a.SetPeer(2, b.address)
 	waitFor(t, "PeerUp", func() bool { times, _ := a.arrivals(2); return times == 1 })
 
-	var flush sync.WaitGroup
-	flush.Go(func() { a.SendRaft(2, 1, []*raftpb.Message{heartbeat(1, 2)}) })
-	<-written
+	waitLanes(t, "two lanes in each direction", 4)
+	flush := holdFlush(a, written, heartbeat(1, 2))
 	a.RemovePeer(2)
-	time.Sleep(50 * time.Millisecond) // until the other old lane has ended
-	a.recorder.mu.Lock()              // the handler is slow
+	waitLanes(t, "the other old lane to end", 3)
+	a.recorder.mu.Lock() // the handler is slow
 	a.SendRaft(99, 1, []*raftpb.Message{heartbeat(1, 99)})
 	a.SetPeer(2, b.address)
 	waitConnected(t, a, 2)
 	close(proceed)
 	flush.Wait()
-	time.Sleep(50 * time.Millisecond) // until the old lane has ended
+	waitLanes(t, "the old lane to end", 4)
 	a.recorder.mu.Unlock()
 	waitFor(t, "PeerUp", func() bool { times, _ := a.arrivals(2); return times == 2 })
 }

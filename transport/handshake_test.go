@@ -28,7 +28,7 @@ func TestHandshakeRefusals(t *testing.T) {
 	n := startNode(t, 2, func(o *transport.Options) {
 		o.Handler = choosy{o.Handler.(*recorder), 9}
 	})
-	n.SetPeer(5, "127.0.0.1:1")
+	n.SetPeer(5, nowhere)
 	n.RemovePeer(5)
 	cases := []struct {
 		name   string
@@ -79,7 +79,7 @@ func TestBothSidesTellOfARefusal(t *testing.T) {
 	a := startNode(t, 1, func(o *transport.Options) {
 		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			dialled.Add(1)
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
+			return dial(ctx, t, address)
 		}
 	})
 	b := startNode(t, 2, func(o *transport.Options) { o.ClusterID = "other" })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -89,18 +90,14 @@ func TestSetPeerCountsMoreThanAHandshake(t *testing.T) {
 	var both sync.WaitGroup
 	p.mu.Lock() // the handshake gets as far as the address
 	both.Go(func() { transport.learn(h) })
-	// The peer cannot be named between the look at its name and the address: the lock of the
-	// transport is never free again.
-	deadline := time.Now().Add(time.Minute)
-	for held := 0; held < 20 && !t.Failed(); time.Sleep(time.Millisecond) {
-		held++
-		if transport.mu.TryLock() {
-			transport.mu.Unlock()
-			held = 0
-		}
+	for deadline := time.Now().Add(time.Minute); GoroutinesIn("(*peer).setAddress") == 0; runtime.Gosched() {
 		if time.Now().After(deadline) {
-			t.Error("a peer can be named while its handshake sets the address")
+			t.Fatal("the handshake does not set the address")
 		}
+	}
+	if transport.mu.TryLock() {
+		transport.mu.Unlock()
+		t.Error("a peer can be named while its handshake sets the address")
 	}
 	both.Go(func() { transport.SetPeer(2, "127.0.0.1:3") })
 	p.mu.Unlock()

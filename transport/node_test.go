@@ -13,14 +13,13 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/porttest"
 	"github.com/connectraft/connect/transport"
 )
 
 // patience bounds every wait of these tests that measures nothing. It is only reached when something is broken.
 const patience = time.Minute
 
-// testNode is a transport on a loopback socket with a handler that records what arrives.
+// testNode is a transport on the network of the test with a handler that records what arrives.
 type testNode struct {
 	*transport.Transport
 	*recorder
@@ -41,11 +40,7 @@ type nodeOption func(*transport.Options)
 // one if it is closed before.
 func startNode(t testing.TB, id uint64, options ...nodeOption) *testNode {
 	t.Helper()
-	listener, err := net.Listen("tcp", porttest.Address(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return startNodeOn(t, id, listener, options...)
+	return startNodeOn(t, id, listen(t), options...)
 }
 
 func startNodeOn(t testing.TB, id uint64, listener net.Listener, options ...nodeOption) *testNode {
@@ -57,6 +52,10 @@ func startNodeOn(t testing.TB, id uint64, listener net.Listener, options ...node
 		ClusterID: "test", NodeID: id, Incarnation: 100 + id,
 		Address: n.address, Listener: listener, Handler: n.recorder,
 		Logger: slog.New(slog.NewTextHandler(n.log, nil)),
+	}
+	if _, isBenchmark := t.(*testing.B); !isBenchmark {
+		o.Listener = patientListener{listener}
+		o.Dial = func(ctx context.Context, address string) (net.Conn, error) { return dial(ctx, t, address) }
 	}
 	for _, change := range options {
 		change(&o)

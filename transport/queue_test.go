@@ -52,29 +52,31 @@ func TestHungPeerCostsItsQueueAndNothingElse(t *testing.T) {
 
 // TestBulkDoesNotDelayUrgent has a peer that reads only its urgent lane.
 func TestBulkDoesNotDelayUrgent(t *testing.T) {
-	urgent := make(chan net.Conn, 1)
-	address := rawPeer(t, 2, func(conn net.Conn, lane byte) {
-		if lane == 0 {
-			urgent <- conn
+	virtual(t, func(t *testing.T) {
+		urgent := make(chan net.Conn, 1)
+		address := rawPeer(t, 2, func(conn net.Conn, lane byte) {
+			if lane == 0 {
+				urgent <- conn
+			}
+		})
+		a := startNode(t, 1)
+		a.SetPeer(2, address)
+		waitConnected(t, a, 2)
+		data := make([]byte, 1<<20)
+		for i := range uint64(40) {
+			a.SendRaft(2, 1, []*raftpb.Message{appendMessage(1, 2, i, data)})
+		}
+		waitFor(t, "a stuck bulk lane", func() bool { return statsOf(a, 2).QueueBytes > 8<<20 })
+		a.SendRaft(2, 6, []*raftpb.Message{appendMessage(1, 2, 41, data), heartbeat(1, 2)})
+		frame := make([]byte, 24)
+		conn := <-urgent
+		if _, err := conn.Read(frame); err != nil {
+			t.Fatal(err)
+		}
+		if frame[4] != typeRaft || frame[8] != 6 {
+			t.Errorf("the urgent lane carries type %d of group %d", frame[4], frame[8])
 		}
 	})
-	a := startNode(t, 1)
-	a.SetPeer(2, address)
-	waitConnected(t, a, 2)
-	data := make([]byte, 1<<20)
-	for i := range uint64(40) {
-		a.SendRaft(2, 1, []*raftpb.Message{appendMessage(1, 2, i, data)})
-	}
-	waitFor(t, "a stuck bulk lane", func() bool { return statsOf(a, 2).QueueBytes > 8<<20 })
-	a.SendRaft(2, 6, []*raftpb.Message{appendMessage(1, 2, 41, data), heartbeat(1, 2)})
-	frame := make([]byte, 24)
-	conn := <-urgent
-	if _, err := conn.Read(frame); err != nil {
-		t.Fatal(err)
-	}
-	if frame[4] != typeRaft || frame[8] != 6 {
-		t.Errorf("the urgent lane carries type %d of group %d", frame[4], frame[8])
-	}
 }
 
 // TestOversizedMessageIsDropped sends what no frame can carry: it is dropped alone.
@@ -165,36 +167,38 @@ func TestWrittenDataIsLetGo(t *testing.T) {
 
 // TestLanesOfMessages has each type of message on the lane that the protocol says.
 func TestLanesOfMessages(t *testing.T) {
-	bulk := map[raftpb.MessageType]bool{
-		raftpb.MsgApp: true, raftpb.MsgProp: true, raftpb.MsgSnap: true,
-	}
-	types := []raftpb.MessageType{
-		raftpb.MsgProp, raftpb.MsgApp, raftpb.MsgAppResp, raftpb.MsgVote, raftpb.MsgVoteResp,
-		raftpb.MsgSnap, raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp, raftpb.MsgTransferLeader,
-		raftpb.MsgTimeoutNow, raftpb.MsgReadIndex, raftpb.MsgReadIndexResp,
-		raftpb.MsgPreVote, raftpb.MsgPreVoteResp,
-	}
-	conns := make(chan net.Conn, 2)
-	lanes := make(chan byte, 2)
-	a := startNode(t, 1)
-	a.SetPeer(2, rawPeer(t, 2, func(conn net.Conn, lane byte) { conns <- conn; lanes <- lane }))
-	waitConnected(t, a, 2)
-	byLane := map[byte]net.Conn{}
-	for range 2 {
-		byLane[<-lanes] = <-conns
-	}
-	for i, messageType := range types {
-		a.SendRaft(2, uint64(i), []*raftpb.Message{{Type: messageType.Enum()}})
-		lane := byte(0)
-		if bulk[messageType] {
-			lane = 1
+	virtual(t, func(t *testing.T) {
+		bulk := map[raftpb.MessageType]bool{
+			raftpb.MsgApp: true, raftpb.MsgProp: true, raftpb.MsgSnap: true,
 		}
-		frame := make([]byte, 24+4+3)
-		if _, err := io.ReadFull(byLane[lane], frame); err != nil {
-			t.Fatalf("%v in lane %d: %v", messageType, lane, err)
+		types := []raftpb.MessageType{
+			raftpb.MsgProp, raftpb.MsgApp, raftpb.MsgAppResp, raftpb.MsgVote, raftpb.MsgVoteResp,
+			raftpb.MsgSnap, raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp, raftpb.MsgTransferLeader,
+			raftpb.MsgTimeoutNow, raftpb.MsgReadIndex, raftpb.MsgReadIndexResp,
+			raftpb.MsgPreVote, raftpb.MsgPreVoteResp,
 		}
-		if frame[8] != byte(i) || frame[30] != byte(messageType) {
-			t.Errorf("%v: group %d, type %d in lane %d", messageType, frame[8], frame[30], lane)
+		conns := make(chan net.Conn, 2)
+		lanes := make(chan byte, 2)
+		a := startNode(t, 1)
+		a.SetPeer(2, rawPeer(t, 2, func(conn net.Conn, lane byte) { conns <- conn; lanes <- lane }))
+		waitConnected(t, a, 2)
+		byLane := map[byte]net.Conn{}
+		for range 2 {
+			byLane[<-lanes] = <-conns
 		}
-	}
+		for i, messageType := range types {
+			a.SendRaft(2, uint64(i), []*raftpb.Message{{Type: messageType.Enum()}})
+			lane := byte(0)
+			if bulk[messageType] {
+				lane = 1
+			}
+			frame := make([]byte, 24+4+3)
+			if _, err := io.ReadFull(byLane[lane], frame); err != nil {
+				t.Fatalf("%v in lane %d: %v", messageType, lane, err)
+			}
+			if frame[8] != byte(i) || frame[30] != byte(messageType) {
+				t.Errorf("%v: group %d, type %d in lane %d", messageType, frame[8], frame[30], lane)
+			}
+		}
+	})
 }

@@ -26,7 +26,7 @@ type rawHello struct {
 func helloTo(target *testNode, from uint64, lane byte) rawHello {
 	return rawHello{
 		magic: "CNCTPEER", versionMin: 1, versionMax: 1, node: from, target: target.id,
-		incarnation: 9, lane: lane, cluster: "test", address: "127.0.0.1:1",
+		incarnation: 9, lane: lane, cluster: "test", address: nowhere,
 	}
 }
 
@@ -82,9 +82,12 @@ const (
 // dialRaw connects to n, sends p and closes the connection with the test.
 func dialRaw(t *testing.T, n *testNode, p []byte) net.Conn {
 	t.Helper()
-	conn, err := net.Dial("tcp", n.address)
+	conn, err := dial(t.Context(), t, n.address)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if socket, ok := conn.(patientConn); ok {
+		conn = socket.TCPConn // the deadline below guards against a hang
 	}
 	t.Cleanup(func() { conn.Close() })
 	conn.SetDeadline(time.Now().Add(patience))
@@ -137,10 +140,7 @@ func isTimeoutError(err error) bool {
 // connection what serve says.
 func rawPeer(t *testing.T, id uint64, serve func(conn net.Conn, lane byte)) (address string) {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := listen(t)
 	done := make(chan struct{})
 	t.Cleanup(func() {
 		listener.Close()

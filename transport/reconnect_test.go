@@ -44,7 +44,6 @@ func TestPeerRestarts(t *testing.T) {
 	waitFor(t, "a request after the restart", func() bool {
 		return len(again.requestArrivals()) == 1
 	})
-	// On a busy machine streams may time out and come again after that.
 	events := a.eventsSoFar()
 	if events[0] != "up 2" || events[1] != "lost 2" || !slices.Contains(events[2:], "up 2") {
 		t.Errorf("events %q", events)
@@ -117,12 +116,12 @@ func TestPeerBehindARelayIsNotDialled(t *testing.T) {
 	a := startNode(t, 1, func(o *transport.Options) {
 		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			dials <- address
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
+			return dial(ctx, t, address)
 		}
 	})
 	a.SetPeer(2, relay)
 	for range 2 {
-		b := startNode(t, 2, func(o *transport.Options) { o.Address = "127.0.0.1:1" })
+		b := startNode(t, 2, func(o *transport.Options) { o.Address = nowhere })
 		b.SetPeer(1, a.address)
 		waitConnected(t, b, 1)
 		for range 5 {
@@ -132,6 +131,10 @@ func TestPeerBehindARelayIsNotDialled(t *testing.T) {
 		}
 		b.Close()
 	}
+}
+
+func TestDefaultDialer(t *testing.T) {
+	startPair(t, func(o *transport.Options) { o.Dial = nil })
 }
 
 // TestUnknownPeerIsAnswered has a node that was never told of its peer answer it.
@@ -192,7 +195,7 @@ func TestClose(t *testing.T) {
 	if err := a.Close(); err != nil {
 		t.Errorf("second Close: %v", err)
 	}
-	a.SetPeer(9, "127.0.0.1:1")
+	a.SetPeer(9, nowhere)
 	a.RemovePeer(9)
 	a.Start()
 	a.SendRaft(2, 1, []*raftpb.Message{heartbeat(1, 2)})
@@ -246,27 +249,29 @@ func TestLateHelloOfAnOlderConnection(t *testing.T) {
 // TestNewerConnectionWaitsForTheOlder holds the handler at a frame of the older connection. The
 // newer one is not answered before that frame is done with, so that nothing overtakes it.
 func TestNewerConnectionWaitsForTheOlder(t *testing.T) {
-	entered, release := make(chan struct{}), make(chan struct{})
-	n := startNode(t, 2, func(o *transport.Options) {
-		o.Handler.(*recorder).onRequest = func(uint64, uint64, transport.Kind, []byte) {
-			entered <- struct{}{}
-			<-release
+	virtual(t, func(t *testing.T) {
+		entered, release := make(chan struct{}), make(chan struct{})
+		n := startNode(t, 2, func(o *transport.Options) {
+			o.Handler.(*recorder).onRequest = func(uint64, uint64, transport.Kind, []byte) {
+				entered <- struct{}{}
+				<-release
+			}
+		})
+		older := connectRaw(t, n, 1, 1)
+		if _, err := older.Write(rawFrame(typeRequest, 0, 1, nil)); err != nil {
+			t.Fatal(err)
+		}
+		<-entered
+		newer := dialRaw(t, n, helloTo(n, 1, 1).bytes())
+		waitClosed(t, older) // the newer handshake has been read
+		newer.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
+		if _, err := newer.Read(make([]byte, 1)); !isTimeoutError(err) {
+			t.Errorf("the newer connection was answered too early: %v", err)
+		}
+		close(release)
+		newer.SetReadDeadline(time.Now().Add(patience))
+		if reason, text := readReply(t, newer); reason != 0 {
+			t.Errorf("refused: %d %s", reason, text)
 		}
 	})
-	older := connectRaw(t, n, 1, 1)
-	if _, err := older.Write(rawFrame(typeRequest, 0, 1, nil)); err != nil {
-		t.Fatal(err)
-	}
-	<-entered
-	newer := dialRaw(t, n, helloTo(n, 1, 1).bytes())
-	waitClosed(t, older) // the newer handshake has been read
-	newer.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
-	if _, err := newer.Read(make([]byte, 1)); !isTimeoutError(err) {
-		t.Errorf("the newer connection was answered too early: %v", err)
-	}
-	close(release)
-	newer.SetReadDeadline(time.Now().Add(patience))
-	if reason, text := readReply(t, newer); reason != 0 {
-		t.Errorf("refused: %d %s", reason, text)
-	}
 }

@@ -67,48 +67,50 @@ func startSecurePair(t testing.TB, first, second []nodeOption) (a, b *testNode) 
 
 // TestTLSCarriesEverything sends small and large messages and a snapshot with a body that takes many records.
 func TestTLSCarriesEverything(t *testing.T) {
-	ca := newAuthority(t)
-	body := bytes.Repeat([]byte("snapshot"), 1<<17)
-	var stored []byte
-	a, b := startSecurePair(t, []nodeOption{ca.asNode(t, 1)}, []nodeOption{ca.asNode(t, 2),
-		func(o *transport.Options) {
-			o.Handler.(*recorder).onSnapshot = func(_ context.Context, _, _ uint64, _ *raftpb.Message, _ int64,
-				r io.Reader) (err error) {
-				stored, err = io.ReadAll(r)
-				return err
+	virtual(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		body := bytes.Repeat([]byte("snapshot"), 1<<17)
+		var stored []byte
+		a, b := startSecurePair(t, []nodeOption{ca.asNode(t, 1)}, []nodeOption{ca.asNode(t, 2),
+			func(o *transport.Options) {
+				o.Handler.(*recorder).onSnapshot = func(_ context.Context, _, _ uint64, _ *raftpb.Message, _ int64,
+					r io.Reader) (err error) {
+					stored, err = io.ReadAll(r)
+					return err
+				}
+			}})
+		waitConnected(t, a, 2)
+		waitConnected(t, b, 1)
+		const count = 300
+		large := bytes.Repeat([]byte("x"), 100<<10)
+		for i := range uint64(count) {
+			data := []byte("small")
+			if i%50 == 0 {
+				data = large
 			}
-		}})
-	waitConnected(t, a, 2)
-	waitConnected(t, b, 1)
-	const count = 300
-	large := bytes.Repeat([]byte("x"), 100<<10)
-	for i := range uint64(count) {
-		data := []byte("small")
-		if i%50 == 0 {
-			data = large
+			a.SendRaft(2, 1, []*raftpb.Message{appendMessage(1, 2, i, data)})
 		}
-		a.SendRaft(2, 1, []*raftpb.Message{appendMessage(1, 2, i, data)})
-	}
-	waitFor(t, "all messages", func() bool { return len(b.raftArrivals()) == count })
-	for i, arrival := range b.raftArrivals() {
-		want := 5
-		if i%50 == 0 {
-			want = len(large)
+		waitFor(t, "all messages", func() bool { return len(b.raftArrivals()) == count })
+		for i, arrival := range b.raftArrivals() {
+			want := 5
+			if i%50 == 0 {
+				want = len(large)
+			}
+			if m := arrival.message; m.GetIndex() != uint64(i) || len(m.Entries[0].Data) != want {
+				t.Fatalf("message %d: index %d with %d bytes, want %d", i, m.GetIndex(), len(m.Entries[0].Data), want)
+			}
 		}
-		if m := arrival.message; m.GetIndex() != uint64(i) || len(m.Entries[0].Data) != want {
-			t.Fatalf("message %d: index %d with %d bytes, want %d", i, m.GetIndex(), len(m.Entries[0].Data), want)
+		if err := a.SendSnapshot(t.Context(), 2, 1, snapshotMessage(), int64(len(body)),
+			bytes.NewReader(body)); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if err := a.SendSnapshot(t.Context(), 2, 1, snapshotMessage(), int64(len(body)),
-		bytes.NewReader(body)); err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(stored, body) {
-		t.Errorf("%d bytes of the snapshot arrived, or others, of %d", len(stored), len(body))
-	}
-	if n := a.losses(2) + b.losses(1); n != 0 {
-		t.Errorf("%d losses reported", n)
-	}
+		if !bytes.Equal(stored, body) {
+			t.Errorf("%d bytes of the snapshot arrived, or others, of %d", len(stored), len(body))
+		}
+		if n := a.losses(2) + b.losses(1); n != 0 {
+			t.Errorf("%d losses reported", n)
+		}
+	})
 }
 
 // TestTLSRefusesStrangers has nodes that are not what they say dial a node with TLS, and be dialled by it.

@@ -80,15 +80,17 @@ func TestSnapshotWithoutSeekBeginsAtTheBeginning(t *testing.T) {
 }
 
 func TestSnapshotIsRefusedBeforeItsBody(t *testing.T) {
-	refuse := func(context.Context, uint64, uint64, *raftpb.Message, int64, io.Reader) error {
-		return errors.New("not now")
-	}
-	sender, _ := startSnapshotPair(t, refuse)
-	body := randomBody(1 << 20)
-	err := sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), int64(len(body)), bytes.NewReader(body))
-	if !errors.Is(err, transport.ErrSnapshotRefused) {
-		t.Error(err)
-	}
+	virtual(t, func(t *testing.T) {
+		refuse := func(context.Context, uint64, uint64, *raftpb.Message, int64, io.Reader) error {
+			return errors.New("not now")
+		}
+		sender, _ := startSnapshotPair(t, refuse)
+		body := randomBody(1 << 20)
+		err := sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), int64(len(body)), bytes.NewReader(body))
+		if !errors.Is(err, transport.ErrSnapshotRefused) {
+			t.Error(err)
+		}
+	})
 }
 
 // readFrame reads a frame that is no ping.
@@ -209,26 +211,28 @@ func TestSnapshotThatResumesByHand(t *testing.T) {
 
 // Two snapshots at once share the rate.
 func TestSnapshotRate(t *testing.T) {
-	const rate, size = 4 << 20, 1 << 20
-	receiver := startNode(t, 2, func(o *transport.Options) {
-		o.Handler.(*recorder).onSnapshot = resuming(0, make([]byte, size))
-	})
-	sender := startNode(t, 1, func(o *transport.Options) { o.SnapshotRate = rate })
-	sender.SetPeer(2, receiver.address)
-	begin, ended := time.Now(), make(chan error, 2)
-	for range 2 {
-		go func() {
-			ended <- sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), size, bytes.NewReader(make([]byte, size)))
-		}()
-	}
-	for range 2 {
-		if err := <-ended; err != nil {
-			t.Error(err)
+	virtual(t, func(t *testing.T) {
+		const rate, size = 4 << 20, 1 << 20
+		receiver := startNode(t, 2, func(o *transport.Options) {
+			o.Handler.(*recorder).onSnapshot = resuming(0, make([]byte, size))
+		})
+		sender := startNode(t, 1, func(o *transport.Options) { o.SnapshotRate = rate })
+		sender.SetPeer(2, receiver.address)
+		begin, ended := time.Now(), make(chan error, 2)
+		for range 2 {
+			go func() {
+				ended <- sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), size, bytes.NewReader(make([]byte, size)))
+			}()
 		}
-	}
-	// The last chunk leaves at once when its turn has come, and what is late by up to 50 ms is made up for.
-	const chunk = 256 << 10
-	if took, least := time.Since(begin), (2*size-chunk)*time.Second/rate-50*time.Millisecond; took < least {
-		t.Errorf("%d bytes took %v, want at least %v", 2*size, took, least)
-	}
+		for range 2 {
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		}
+		// The last chunk leaves at once when its turn has come, and what is late by up to 50 ms is made up for.
+		const chunk = 256 << 10
+		if took, least := time.Since(begin), (2*size-chunk)*time.Second/rate-50*time.Millisecond; took < least {
+			t.Errorf("%d bytes took %v, want at least %v", 2*size, took, least)
+		}
+	})
 }

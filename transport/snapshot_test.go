@@ -91,19 +91,21 @@ func TestSnapshotIsRefused(t *testing.T) {
 	const size = 64 << 20
 	for _, read := range []int64{0, 1, 1 << 20, size} {
 		t.Run(fmt.Sprint(read), func(t *testing.T) {
-			sender, _ := startSnapshotPair(t, func(
-				_ context.Context, _, _ uint64, _ *raftpb.Message, _ int64, r io.Reader,
-			) error {
-				if _, err := io.CopyN(io.Discard, r, read); err != nil {
-					return err
+			virtual(t, func(t *testing.T) {
+				sender, _ := startSnapshotPair(t, func(
+					_ context.Context, _, _ uint64, _ *raftpb.Message, _ int64, r io.Reader,
+				) error {
+					if _, err := io.CopyN(io.Discard, r, read); err != nil {
+						return err
+					}
+					return errors.New("no space left")
+				})
+				err := sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), size, zeros{})
+				if !errors.Is(err, transport.ErrSnapshotRefused) ||
+					!strings.Contains(err.Error(), "no space left") {
+					t.Errorf("error %v", err)
 				}
-				return errors.New("no space left")
 			})
-			err := sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), size, zeros{})
-			if !errors.Is(err, transport.ErrSnapshotRefused) ||
-				!strings.Contains(err.Error(), "no space left") {
-				t.Errorf("error %v", err)
-			}
 		})
 	}
 }
@@ -140,31 +142,33 @@ func TestSnapshotIsCancelled(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			begun, received := make(chan struct{}), make(chan error, 1)
-			sender, receiver := startSnapshotPair(t, func(
-				ctx context.Context, _, _ uint64, _ *raftpb.Message, _ int64, r io.Reader,
-			) error {
-				io.ReadFull(r, make([]byte, 100))
-				close(begun)
-				_, err := io.Copy(io.Discard, r)
-				<-ctx.Done()
-				received <- err
-				return err
+			virtual(t, func(t *testing.T) {
+				begun, received := make(chan struct{}), make(chan error, 1)
+				sender, receiver := startSnapshotPair(t, func(
+					ctx context.Context, _, _ uint64, _ *raftpb.Message, _ int64, r io.Reader,
+				) error {
+					io.ReadFull(r, make([]byte, 100))
+					close(begun)
+					_, err := io.Copy(io.Discard, r)
+					<-ctx.Done()
+					received <- err
+					return err
+				})
+				ctx, cancel := context.WithCancelCause(t.Context())
+				defer cancel(nil)
+				result := make(chan error, 1)
+				go func() {
+					result <- sender.SendSnapshot(ctx, 2, 4, snapshotMessage(), 1<<40, c.body)
+				}()
+				<-begun
+				c.end(cancel, sender, receiver)
+				if err := <-result; err == nil || !strings.Contains(err.Error(), c.want) {
+					t.Errorf("sender: %v", err)
+				}
+				if err := <-received; err == nil {
+					t.Error("the receiver's body ended as if it were whole")
+				}
 			})
-			ctx, cancel := context.WithCancelCause(t.Context())
-			defer cancel(nil)
-			result := make(chan error, 1)
-			go func() {
-				result <- sender.SendSnapshot(ctx, 2, 4, snapshotMessage(), 1<<40, c.body)
-			}()
-			<-begun
-			c.end(cancel, sender, receiver)
-			if err := <-result; err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("sender: %v", err)
-			}
-			if err := <-received; err == nil {
-				t.Error("the receiver's body ended as if it were whole")
-			}
 		})
 	}
 }
@@ -177,7 +181,7 @@ func TestSnapshotErrors(t *testing.T) {
 	if err := send(); !errors.Is(err, transport.ErrUnknownPeer) {
 		t.Errorf("unknown peer: %v", err)
 	}
-	sender.SetPeer(2, "127.0.0.1:1")
+	sender.SetPeer(2, nowhere)
 	if err := send(); err == nil || !strings.Contains(err.Error(), "refused") {
 		t.Errorf("unreachable peer: %v", err)
 	}

@@ -84,7 +84,7 @@ func TestSendErrors(t *testing.T) {
 	a.SendRaft(2, 1, []*raftpb.Message{heartbeat(1, 2)})
 	waitFor(t, "PeerLost for an unknown peer", func() bool { return a.losses(2) > 0 })
 
-	a.SetPeer(2, "127.0.0.1:1")
+	a.SetPeer(2, nowhere)
 	if err := a.Send(2, 1, 1, nil); !errors.Is(err, transport.ErrNotConnected) {
 		t.Errorf("unreachable peer: %v", err)
 	}

@@ -45,15 +45,17 @@ func TestNoLimit(t *testing.T) {
 }
 
 func TestEndsWithin(t *testing.T) {
-	ctx := deadline.After(time.Minute).Context()
-	if !deadline.EndsWithin(ctx, time.Minute) || deadline.EndsWithin(ctx, time.Minute-time.Second) {
-		t.Error("a shared context of a minute does not end within one, or ends before")
-	}
-	for left, want := range map[time.Duration]bool{time.Minute: true, time.Minute + time.Second: false} {
-		ctx, cancel := context.WithTimeout(t.Context(), left)
-		defer cancel()
-		if got := deadline.EndsWithin(ctx, time.Minute); got != want {
-			t.Errorf("a caller's context of %v ends within a minute: %v", left, got)
+	synctest.Test(t, func(t *testing.T) {
+		ctx := deadline.After(time.Minute).Context()
+		if !deadline.EndsWithin(ctx, time.Minute) || deadline.EndsWithin(ctx, time.Minute-time.Second) {
+			t.Error("a shared context of a minute does not end within one, or ends before")
 		}
-	}
+		for left, want := range map[time.Duration]bool{time.Minute: true, time.Minute + time.Second: false} {
+			ctx, cancel := context.WithTimeout(t.Context(), left)
+			defer cancel()
+			if got := deadline.EndsWithin(ctx, time.Minute); got != want {
+				t.Errorf("a caller's context of %v ends within a minute: %v", left, got)
+			}
+		}
+	})
 }
