@@ -45,7 +45,7 @@ func read(t *testing.T, dir string) map[string]string {
 // TestCertificatesOfACluster makes those of two members, then of a third, and then new ones of all.
 func TestCertificatesOfACluster(t *testing.T) {
 	dir := t.TempDir()
-	if code, _, stderr := runIn(t, dir, "init", "127.0.0.1", "db-2.example.com"); code != exitGood {
+	if code, _, stderr := runIn(t, dir, "init", "--cluster", "main", "127.0.0.1", "db-2.example.com"); code != exitGood {
 		t.Fatal(stderr)
 	}
 	made := func(args ...string) (stdout string, files map[string]string) {

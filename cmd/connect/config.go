@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -29,10 +30,14 @@ func newInit() *cobra.Command {
 	command := &cobra.Command{Use: "init HOST...", Short: "Write the cluster file for some hosts",
 		Long: `Write the cluster file for a cluster with a node on each of the hosts, which are names or IP addresses.
 Where a host is there several times, each of its nodes has ports of its own. Copy the file to all of them.
+Each call makes up a new cluster id. For another cluster, such as staging, run the command again and do not copy the file.
 
 Exit codes: 0 written; 1 the file exists or cannot be written; 2 wrong command line.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, hosts []string) error {
+			if !c.Flags().Changed("cluster") {
+				cluster = uniqueID("main")
+			}
 			text, err := clusterFile(cluster, hosts, http)
 			if err != nil {
 				return err
@@ -48,10 +53,17 @@ Exit codes: 0 written; 1 the file exists or cannot be written; 2 wrong command l
 				file, len(hosts), file)
 			return err
 		}}
-	command.Flags().StringVar(&cluster, "cluster", "main", "the `id` of the cluster; nodes of others are refused")
+	command.Flags().StringVar(&cluster, "cluster", "",
+		"the `id` of the cluster, which no other one should have; nodes of others are refused (default main- and random digits)")
 	command.Flags().StringVarP(&file, "output", "o", "cluster.toml", "the `file` to write, - for standard output")
 	command.Flags().BoolVar(&http, "http", false, "serve typed commands over HTTP too")
 	return command
+}
+
+// uniqueID returns a cluster id that begins with a name and that no other cluster has.
+func uniqueID(name string) string {
+	const nameMax = 63 - len("-12345678")
+	return fmt.Sprintf("%.*s-%08x", nameMax, name, rand.Uint32())
 }
 
 // writeNew durably writes a file that does not exist yet.
@@ -70,7 +82,8 @@ func writeNew(path, text string, mode os.FileMode) error {
 // clusterFile returns a cluster file with a member on each host.
 func clusterFile(cluster string, hosts []string, http bool) (string, error) {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# docs/configuration.md of Connect lists every key.\n[cluster]\nid = %q\n\n", cluster)
+	fmt.Fprintf(&b, "# docs/configuration.md of Connect lists every key.\n[cluster]\n"+
+		"# If you copy this file for another cluster, change the id: it keeps their nodes apart.\nid = %q\n\n", cluster)
 	b.WriteString("# Each node is started with its own -id, and on one machine with its own -data.\n[node]\nid = 1\ndata = \"data\"\n")
 	isPublic, before := false, map[string]int{}
 	for i, host := range hosts {

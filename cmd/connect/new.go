@@ -78,7 +78,7 @@ func writeService(c *cobra.Command, module string) error {
 	if _, err := os.Lstat(dir); err == nil {
 		return bad("%s exists already: it stays as it is", dir)
 	}
-	cluster, err := clusterFile(s.Package, []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, true)
+	cluster, err := clusterFile(uniqueID(s.Package), []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, true)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/config"
+)
+
+// The same command gives each cluster another id, unless it names one.
+func TestEachClusterHasAnIDOfItsOwn(t *testing.T) {
+	t.Setenv("PATH", "") // connect new writes its files before it runs go, which is of no use here
+	idOf := func(subdir string, args ...string) string {
+		t.Helper()
+		dir := t.TempDir()
+		_, _, stderr := runIn(t, dir, args...)
+		c, err := config.Load(filepath.Join(dir, subdir, "cluster.toml"), config.Overrides{})
+		if err != nil {
+			t.Fatalf("%v: %v: %s", args, err, stderr)
+		}
+		return c.Cluster.ID
+	}
+	long := strings.Repeat("q", 63)
+	for subdir, args := range map[string][]string{"": {"init", "127.0.0.1"}, "queue": {"new", "queue"}, long: {"new", long}} {
+		if first := idOf(subdir, args...); first == idOf(subdir, args...) {
+			t.Errorf("%v: two clusters have the id %q", args, first)
+		}
+	}
+	if id := idOf("", "init", "--cluster", "shop", "127.0.0.1"); id != "shop" {
+		t.Errorf("--cluster shop gives the id %q", id)
+	}
+}
