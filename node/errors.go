@@ -77,7 +77,7 @@ var (
 	// has returned.
 	ErrRemoved = drive.ErrRemoved
 	// ErrRefused: the others know this node with another data directory. It must be replaced by a
-	// node with a new id.
+	// node with a new id, unless they are another cluster with the same id: see [Node.MeetsNamesake].
 	ErrRefused = drive.ErrRefused
 )
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/connectraft/connect/internal/drive"
 )
 
@@ -86,11 +88,21 @@ func (g *Group) contradiction() string {
 			if err := n.transport.Send(id, g.id, drive.KindAskTerm, nil); err != nil {
 				g.log.Debug("peer not asked", "peer", id, "err", err)
 			}
-		case len(p.Members.GetVoters()) > 0 && !drive.IsMember(p.Members, n.options.ID):
+		case len(p.Members.GetVoters()) > 0 && !drive.IsMember(p.Members, n.options.ID) && g.mayHaveBeenIn(id, p.Members):
 			return fmt.Sprintf("node %d tells that the voters are %s", id, listed(p.Members.GetVoters()))
 		}
 	}
 	return ""
+}
+
+// mayHaveBeenIn reports whether this node can be a former member of the cluster of a stranger, which has told these members.
+// A node that began alone and stayed so is no reason to stop.
+func (g *Group) mayHaveBeenIn(stranger uint64, members *pb.ConfState) bool {
+	if len(drive.AllIDs(members)) > 1 {
+		return true
+	}
+	a, ok := g.membersAt(stranger)
+	return ok && !a.Now.neverGrew()
 }
 
 // giveUp stops a group that was begun by mistake.

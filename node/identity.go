@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -25,9 +24,15 @@ import (
 type refusals struct {
 	mu struct {
 		sync.Mutex
-		texts map[uint64]string // of those that know this node with another directory
-		gone  map[uint64]string // of those that have seen this node leave
+		texts map[uint64]refusal // of those that know this node with another directory
+		gone  map[uint64]string  // of those that have seen this node leave
 	}
+}
+
+// refusal is why a peer that knows this node with another directory does not take it.
+type refusal struct {
+	text  string
+	dials bool // the peer dials this node, so this is the machine that it means: see namesake.go
 }
 
 // PeerRefused is called by the transport at every attempt to connect.
@@ -38,9 +43,9 @@ func (h handler) PeerRefused(peer uint64, removed bool, text string) {
 		n.groups.each(func(g *Group) { g.drive.HearRefusal(peer, text) })
 		return
 	}
-	if n.refusals.add(peer, text) {
-		n.log.Error("this node is refused", "by", peer, "reason", text)
-		n.emit(Event{Kind: PeerRefused, Peer: peer, Detail: "this node is refused: " + text})
+	if r := n.refusalBy(peer, text); n.refusals.add(peer, r) {
+		n.log.Error("this node is refused", "by", peer, "reason", r.text)
+		n.emit(Event{Kind: PeerRefused, Peer: peer, Detail: "this node is refused: " + r.text})
 	}
 }
 
@@ -49,14 +54,14 @@ func (h handler) AdmitPeer(peer, incarnation uint64, _ string) error {
 	return h.node.registry.admit(peer, incarnation)
 }
 
-func (r *refusals) add(peer uint64, text string) (news bool) {
+func (r *refusals) add(peer uint64, why refusal) (news bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.texts == nil {
-		r.mu.texts = map[uint64]string{}
+		r.mu.texts = map[uint64]refusal{}
 	}
-	news = !slices.Contains(slices.Collect(maps.Values(r.mu.texts)), text)
-	r.mu.texts[peer] = text
+	news = !slices.Contains(slices.Collect(maps.Values(r.mu.texts)), why)
+	r.mu.texts[peer] = why
 	return news
 }
 
@@ -88,24 +93,29 @@ func (r *refusals) lifted(peer uint64) {
 func (r *refusals) byStranger(isStranger func(id uint64) bool) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, texts := range []map[uint64]string{r.mu.texts, r.mu.gone} {
-		for peer, text := range texts {
-			if isStranger(peer) {
-				return text
-			}
+	for peer, why := range r.mu.texts {
+		if isStranger(peer) {
+			return why.text
+		}
+	}
+	for peer, text := range r.mu.gone {
+		if isStranger(peer) {
+			return text
 		}
 	}
 	return ""
 }
 
-// why returns the reason of one of the refusals, "" when there is none.
-func (r *refusals) why() string {
+// best returns one of the refusals, if possible that of a peer that dials this node. Its text is "" when there is none.
+func (r *refusals) best() (why refusal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, text := range r.mu.texts {
-		return text
+	for _, why = range r.mu.texts {
+		if why.dials {
+			break
+		}
 	}
-	return ""
+	return why
 }
 
 // apart says, after a semicolon, why this node may have no leader while others have one, "" when it knows of no reason.
@@ -128,6 +138,8 @@ type steward struct {
 	waited int
 	// doubts is since when strangers contradict a group that was begun here: see found.go.
 	doubts map[uint64]time.Time
+	// namesakes is what was logged about nodes of another cluster with the same id: see namesake.go.
+	namesakes map[uint64]string
 }
 
 const (
@@ -138,7 +150,7 @@ const (
 
 func newSteward(n *Node) *steward {
 	return &steward{node: n, wake: make(chan struct{}, 1),
-		doubts: map[uint64]time.Time{}}
+		doubts: map[uint64]time.Time{}, namesakes: map[uint64]string{}}
 }
 
 // kick makes the next round come at once.
@@ -162,6 +174,7 @@ func (s *steward) run() {
 		s.tellAddresses()
 		s.askWhetherGone()
 		s.doubt()
+		s.findNamesakes()
 	}
 }
 
@@ -258,10 +271,8 @@ func (s *steward) askWhetherGone() {
 			return
 		}
 		left--
-		ctx, cancel := context.WithTimeout(s.node.ctx, 5*s.node.options.Tick)
-		defer cancel()
 		to := others[rand.IntN(len(others))]
-		if a, err := s.node.control.ask(ctx, g, to, controlRequest{Ask: askMembers}); err == nil {
+		if a, ok := g.membersAt(to); ok {
 			g.hearGone(to, a.Now)
 		}
 	})

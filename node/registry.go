@@ -244,6 +244,11 @@ func (r *registry) admit(peer, incarnation uint64) error {
 		"(incarnation %x, not %x): it was lost, and its promises with it, or it is a copy's; "+
 		"stop the node, start it with an empty directory, with join = true and an id that was never "+
 		"used, and run: %s", peer, incarnation, m.Incarnation, r.replacing(peer))
+	if p := r.node.peer(peer); p.Connected && p.Incarnation == m.Incarnation {
+		err = fmt.Errorf("member %d runs at %s, and a second node (incarnation %x, not %x) has its id: if that one is of another "+
+			"cluster, correct the addresses in its cluster file and give its cluster an id of its own", peer, p.Address, incarnation,
+			m.Incarnation)
+	}
 	r.mu.Lock()
 	news := r.mu.refused[peer] != incarnation
 	r.mu.refused[peer] = incarnation

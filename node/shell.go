@@ -114,7 +114,7 @@ func (p process) Read(work func())              { p.beside(work) }
 
 func (p process) Random() uint64             { return rand.Uint64() }
 func (p process) Emit(e drive.Event)         { p.emit(eventOf(e)) }
-func (p process) Refusal() string            { return p.refusals.why() }
+func (p process) Refusal() string            { return p.refusals.best().text }
 func (p process) Follow(c *apply.Catalog)    { p.keeper.observe(c) }
 func (p process) Members() []uint64          { return p.registry.members() }
 func (p process) Yield()                     { runtime.Gosched() }

@@ -46,9 +46,13 @@ func (s *Server) findMember(ctx context.Context) config.Member {
 	defer asked.Wait()
 	ctx, cancel := context.WithTimeout(ctx, memberTime)
 	defer cancel()
+	dialledBy := make(map[uint64]uint64)
+	for _, p := range s.node.Peers() {
+		dialledBy[p.ID] = p.DialledBy
+	}
 	for _, m := range s.config.Members {
 		asked.Go(func() {
-			if !s.isMemberWithData(ctx, m) {
+			if dialledBy[m.ID] == 0 || !s.isMemberWithData(ctx, m, dialledBy[m.ID]) {
 				m = config.Member{}
 			}
 			found <- m
@@ -63,8 +67,10 @@ func (s *Server) findMember(ctx context.Context) config.Member {
 }
 
 // isMemberWithData asks a node whether it runs as a member of the cluster that this node was a member of: that
-// cluster knows this node with another data directory.
-func (s *Server) isMemberWithData(ctx context.Context, m config.Member) bool {
+// cluster knows this node with another data directory, and dials it. incarnation is that of the node that has dialled
+// under the member's id. Any address in the configuration may be that of another cluster with the same id, so the node
+// that answers must have this incarnation, and confirm its client address.
+func (s *Server) isMemberWithData(ctx context.Context, m config.Member, incarnation uint64) bool {
 	way, config := s.security.wayToAdmin(m.ID)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet,
 		way+admin.Dialable(m.Admin, m.Peer)+"/v1/status?group=1", nil)
@@ -80,6 +86,9 @@ func (s *Server) isMemberWithData(ctx context.Context, m config.Member) bool {
 	var status admin.Status
 	err = json.NewDecoder(io.LimitReader(response.Body, statusBytesMax)).Decode(&status)
 	if err != nil || status.Cluster != s.config.Cluster.ID || status.Self.ID != m.ID || len(status.Groups) != 1 {
+		return false
+	}
+	if status.Self.Incarnation != incarnation || admin.Dialable(status.Self.Client, m.Peer) != admin.Dialable(m.Client, m.Peer) {
 		return false
 	}
 	group := &status.Groups[0]

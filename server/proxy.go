@@ -20,7 +20,8 @@ import (
 // and the restart that this takes ends its connections.
 //
 // A node that has data and is refused is no proxy. The others may belong to another cluster of the same name, and
-// its clients must not write there.
+// its clients must not write there. For the same reason a proxy only connects to members that dial it: an empty node
+// that merely has a member's id, and a member's address in its file, is not the machine that the cluster means.
 
 // memberTime is how long a member has to answer, and to accept a connection.
 const memberTime = time.Second

@@ -74,6 +74,7 @@ func (s *Server) report(only uint64) *admin.Status {
 	st.State = stateOf(ready)
 	if ready != nil {
 		st.NotReady = ready.Error()
+		st.Namesake = st.State == admin.StateRefused && s.node.MeetsNamesake()
 	}
 	for _, g := range s.node.Groups() {
 		status, notReady := g.Status(), g.Ready()

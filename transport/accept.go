@@ -113,8 +113,14 @@ func (t *Transport) welcome(conn net.Conn) (net.Conn, hello, *peer, error) {
 		reason, text = t.judge(h)
 	}
 	var p *peer
-	if reason == accepted {
+	switch reason {
+	case accepted:
 		p, reason, text = t.learn(h)
+	case notAdmitted:
+		p = (*t.peers.Load())[h.node]
+	}
+	if p != nil {
+		p.dialledBy.Store(h.incarnation)
 	}
 	if reason == accepted {
 		return conn, h, p, nil

@@ -38,6 +38,8 @@ type refusedError struct {
 	reason refusalReason
 	node   uint64
 	text   string
+
+	incarnation uint64 // of the node that refuses
 }
 
 func (e *refusedError) Error() string {
@@ -45,14 +47,16 @@ func (e *refusedError) Error() string {
 }
 
 // tellRefusal tells the handler of a refusal that concerns this node itself, if it wants to know.
-func (t *Transport) tellRefusal(peer uint64, err error) {
-	h, ok := t.options.Handler.(RefusalHandler)
-	if !ok {
+func (t *Transport) tellRefusal(p *peer, err error) {
+	r, ok := errors.AsType[*refusedError](err)
+	if !ok || r.reason != notAdmitted && r.reason != removedNode {
 		return
 	}
-	r, ok := errors.AsType[*refusedError](err)
-	if ok && (r.reason == notAdmitted || r.reason == removedNode) {
-		h.PeerRefused(peer, r.reason == removedNode, r.text)
+	if r.reason == notAdmitted {
+		p.refusedBy.Store(r.incarnation)
+	}
+	if h, ok := t.options.Handler.(RefusalHandler); ok {
+		h.PeerRefused(p.id, r.reason == removedNode, r.text)
 	}
 }
 
@@ -75,7 +79,7 @@ func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, er
 	}
 	if w.reason != accepted {
 		t.hearRefusal(w, target)
-		return welcome{}, &refusedError{reason: w.reason, node: w.node, text: w.text}
+		return welcome{}, &refusedError{reason: w.reason, node: w.node, text: w.text, incarnation: w.incarnation}
 	}
 	if err := t.checkWelcome(w, target); err != nil {
 		return welcome{}, err

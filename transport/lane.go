@@ -78,7 +78,7 @@ func (l *lane) run() {
 		if ctx.Err() != nil {
 			return
 		}
-		l.transport.tellRefusal(l.peer.id, err)
+		l.transport.tellRefusal(l.peer, err)
 		if l.peer.broken(l.number, l.dialled, err) {
 			level := slog.LevelWarn
 			if err == errGivenUp { // as each node does when it starts

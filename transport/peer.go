@@ -28,6 +28,7 @@ type peer struct {
 	sentFrames, sentBytes         atomic.Uint64
 	receivedFrames, receivedBytes atomic.Uint64
 	drops, damaged                atomic.Uint64
+	dialledBy, refusedBy          atomic.Uint64 // see PeerStats
 
 	mu struct {
 		sync.Mutex
@@ -253,6 +254,8 @@ func (p *peer) stats() PeerStats {
 		ReceivedBytes:  p.receivedBytes.Load(),
 		Drops:          p.drops.Load(),
 		Damaged:        p.damaged.Load(),
+		DialledBy:      p.dialledBy.Load(),
+		RefusedBy:      p.refusedBy.Load(),
 	}
 	for _, l := range p.lanes {
 		s.QueueBytes += l.queue.bytes()

@@ -18,4 +18,8 @@ type PeerStats struct {
 	Damaged        uint64 // connections from the peer that ended with a damaged frame
 	LastError      string // the last reason why a connection to the peer ended or was refused
 	LastErrorAt    time.Time
+
+	// DialledBy is the incarnation of the last node that has dialled this one under the peer's id, RefusedBy that of the last one
+	// that was dialled and did not admit this node; zero for none. They differ when two nodes have the id.
+	DialledBy, RefusedBy uint64
 }

@@ -26,6 +26,8 @@ type Status struct {
 	Self     Member `json:"self"`
 	State    string `json:"state"`
 	NotReady string `json:"not_ready,omitempty"` // why clients are not served here
+	// Namesake says that the cluster file of a refused node names a node that is, or may be, of another cluster with the same id.
+	Namesake bool `json:"namesake,omitempty"`
 	// Summary is over all groups, Groups are those asked for with ?group=N, else all.
 	Summary Summary `json:"summary"`
 	Groups  []Group `json:"groups"`

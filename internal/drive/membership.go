@@ -237,6 +237,9 @@ func (g *Group) Absence() error {
 		return fmt.Errorf("%w: group %d has removed node %d, and no remaining member has confirmed it yet: "+
 			"keep this node running", ErrNoLeader, g.ID, self)
 	}
+	if why := g.Node.Namesake.Load(); why != nil {
+		return fmt.Errorf("%w: %s", ErrRefused, *why)
+	}
 	if g.Leader.Load() != 0 {
 		return nil
 	}

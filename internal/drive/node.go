@@ -90,6 +90,8 @@ type Node struct {
 	Forwards Forwards
 	Closing  atomic.Bool
 	Failed   atomic.Bool
+	// Namesake is why no group serves: the node is in another cluster than its options describe. nil = no such thing is known.
+	Namesake atomic.Pointer[string]
 }
 
 // OnTick runs once for each tick of the clock, on the first event loop. full says that the log has no room for its next

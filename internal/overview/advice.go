@@ -20,6 +20,9 @@ type Advice struct {
 // Next says what to do about the members of a group, the most urgent first; nothing when all is well. The commands name
 // a member that answers, so that they can be given anywhere.
 func Next(answers []Answer, rows []Row, group uint64) []Advice {
+	if a := aboutNamesakes(rows); a != nil {
+		return a
+	}
 	ask := ""
 	for _, r := range rows {
 		if r.Term != 0 && (ask == "" || r.serves) {
@@ -64,6 +67,19 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		}
 		return 1
 	})
+	return list
+}
+
+// aboutNamesakes returns the only advice while the rows may be of two clusters, nil when they are not. Any command could move a
+// node from one of them into the other.
+func aboutNamesakes(rows []Row) (list []Advice) {
+	for _, r := range rows {
+		if r.namesake {
+			list = append(list, Advice{Member: r.ID, Text: fmt.Sprintf("The cluster file of node %d seems to name nodes of two clusters "+
+				"with the same id. Check its addresses before you change any member: see \"Two clusters with one id\" in "+
+				"docs/operations.md.", r.ID)})
+		}
+	}
 	return list
 }
 

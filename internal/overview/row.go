@@ -42,8 +42,10 @@ type Row struct {
 	denies bool // runs, and tells nothing to whoever asks
 	// foreign: a node of another cluster answers at the address of the member.
 	foreign bool
-	noTLS   bool // runs, and TLS with it fails
-	starts  bool // runs, and still reads its data
+	// namesake: the node does not serve because its cluster file names another cluster with the same id.
+	namesake bool
+	noTLS    bool // runs, and TLS with it fails
+	starts   bool // runs, and still reads its data
 }
 
 // The roles of members on which the group does not run. The others are states of the node, or those of admin.Group.
@@ -68,7 +70,7 @@ func Rows(answers []Answer, group uint64) []Row {
 	var rows []Row
 	for i := range answers {
 		r := rowOf(&answers[i], group, commits)
-		r.member = membership == nil || isMember(membership, r.ID)
+		r.member = membership == nil || r.namesake || isMember(membership, r.ID)
 		if r.member || answers[i].Status != nil || r.ID == 0 {
 			rows = append(rows, r)
 		}
@@ -106,6 +108,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	}
 	s := a.Status
 	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
+	r.namesake = s.Namesake
 	if g := a.Group(group); g != nil {
 		r.Term, r.Leader, r.Commit, r.Applied = g.Term, g.Leader, g.Commit, g.Applied
 		r.Lag = commits[s.Generation] - min(g.Applied, commits[s.Generation])

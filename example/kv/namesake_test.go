@@ -1,0 +1,154 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/proctest"
+)
+
+// replyOf returns the first line of a node's reply to a command, on a new connection.
+func replyOf(t *testing.T, n *proctest.Node, command string) string {
+	t.Helper()
+	c, err := proctest.Dial(n.Client)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	reply, err := c.Do(command, time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return reply
+}
+
+// awaitRefusal waits until /readyz of a node has a refusal with some text, and returns all that it says.
+func awaitRefusal(t *testing.T, n *proctest.Node, text string) (why string) {
+	t.Helper()
+	proctest.Within(t, time.Minute, "the node is refused with "+text, func() bool {
+		_, body := n.Get("/readyz")
+		why = string(body)
+		return strings.Contains(why, "refused by the others") && strings.Contains(why, text)
+	})
+	return why
+}
+
+// awaitDirectories waits until all nodes of a cluster know each other's data directories.
+func awaitDirectories(t *testing.T, c *proctest.Cluster) {
+	t.Helper()
+	o := proctest.NewOperator(t, "../../cmd/connect")
+	proctest.Within(t, time.Minute, "the cluster knows the directories", func() bool {
+		_, said := o.Try("member list --json --admin", c.Nodes[0].Admin)
+		return strings.Count(said, `"incarnation":`)-strings.Count(said, `"incarnation":0`) == len(c.Nodes)
+	})
+}
+
+// copyFile returns a cluster with the id of another one and addresses of its own, but for those that keep takes over.
+func copyFile(t *testing.T, of *proctest.Cluster, keep func(copied, original []*proctest.Node)) *proctest.Cluster {
+	t.Helper()
+	nodes := slices.Clone(proctest.New(t, "", len(of.Nodes), "").Nodes) // only for their addresses
+	keep(nodes, of.Nodes)
+	return proctest.NewWith(t, proctest.Self(t), "test", nodes, "")
+}
+
+// TestCopiedFileDoesNotReachTheOriginal starts empty nodes whose cluster file still has addresses of a cluster that serves.
+func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
+	t.Parallel()
+	o := proctest.NewOperator(t, "../../cmd/connect")
+	production := proctest.New(t, proctest.Self(t), 3, "")
+	production.StartAll()
+	production.Ready(time.Minute)
+	awaitDirectories(t, production)
+	for name, keep := range map[string]func(copied, original []*proctest.Node){
+		"one member":  func(copied, original []*proctest.Node) { copied[2] = original[2] },
+		"two members": func(copied, original []*proctest.Node) { copy(copied[1:], original[1:]) },
+		"its own peer address too": func(copied, original []*proctest.Node) {
+			copy(copied[1:], original[1:])
+			copied[0].ListenPeer, copied[0].Peer = copied[0].Peer, original[0].Peer
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			staging := copyFile(t, production, keep)
+			n := staging.Nodes[0]
+			staging.Start(n)
+			if why := awaitRefusal(t, n, ""); strings.Contains(why, "member replace") {
+				t.Errorf("/readyz leads into the other cluster: %s", why)
+			}
+			if reply := replyOf(t, n, "SET written here"); !strings.HasPrefix(reply, "-CLOSED") {
+				t.Errorf("the Redis protocol: %s", reply)
+			}
+			// This client repeats a command until its time is over, so that is its only way to fail.
+			binary, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: 300 * time.Millisecond})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer binary.Close()
+			if r, err := binary.Write(t.Context(), client.Command("SET", "written", "here")); err == nil {
+				t.Errorf("the binary protocol: %q", r.Answer)
+			}
+			code, said := o.Try("status --config", staging.Config)
+			if code != 1 || !strings.Contains(said, "Two clusters with one id") || strings.Contains(said, "connect member") {
+				t.Errorf("connect status ends with %d and says\n%s", code, said)
+			}
+		})
+	}
+	production.Ready(time.Minute)
+	if reply := replyOf(t, production.Nodes[0], "EXISTS written"); reply != ":0" {
+		t.Errorf("a write has reached the original: %s", reply)
+	}
+}
+
+// TestLostDirectoryWithAddressesOfANamesake has a member come back empty, with a file in which its only other member has admin
+// or client addresses of another cluster with the same id. Its clients must not get there.
+func TestLostDirectoryWithAddressesOfANamesake(t *testing.T) {
+	t.Parallel()
+	production, staging := proctest.New(t, proctest.Self(t), 2, ""), proctest.New(t, proctest.Self(t), 2, "")
+	production.StartAll()
+	staging.StartAll()
+	for _, c := range []*proctest.Cluster{production, staging} {
+		c.Ready(time.Minute)
+		awaitDirectories(t, c)
+	}
+	lost, right, wrong := staging.Nodes[0], staging.Nodes[1], production.Nodes[1]
+	staging.Kill(lost)
+	for _, admin := range []string{wrong.Admin, right.Admin} {
+		c := proctest.NewWith(t, proctest.Self(t), "test",
+			[]*proctest.Node{lost, {Peer: right.Peer, Client: wrong.Client, Admin: admin}}, "")
+		c.Start(c.Nodes[0])
+		awaitRefusal(t, lost, "member replace 1=")
+		if reply := replyOf(t, lost, "SET written here"); !strings.HasPrefix(reply, "-CLOSED") {
+			t.Errorf("with the admin address %s: %s", admin, reply)
+		}
+		c.Kill(c.Nodes[0])
+	}
+}
+
+// TestNodesThatBeganAloneSaySo gives a common file to nodes that each began as a cluster of one.
+func TestNodesThatBeganAloneSaySo(t *testing.T) {
+	t.Parallel()
+	o := proctest.NewOperator(t, "../../cmd/connect")
+	c := proctest.New(t, proctest.Self(t), 3, "")
+	for i, n := range c.Nodes {
+		alone := proctest.NewWith(t, proctest.Self(t), "test", c.Nodes, "")
+		self := alone.Nodes[i]
+		self.Dir = n.Dir
+		alone.Forget(alone.Nodes[(i+1)%3], alone.Nodes[(i+2)%3])
+		alone.StartAll()
+		alone.Ready(time.Minute)
+		alone.Kill(self)
+	}
+	c.StartAll()
+	for _, n := range c.Nodes {
+		awaitRefusal(t, n, "two clusters")
+		if reply := replyOf(t, n, "SET written here"); !strings.HasPrefix(reply, "-CLOSED") {
+			t.Errorf("node %d answers %s", n.ID, reply)
+		}
+	}
+	code, said := o.Try("status --config", c.Config)
+	if code != 1 || !strings.Contains(said, "3 of 3 members are not healthy") || !strings.Contains(said, "Two clusters with one id") {
+		t.Errorf("connect status ends with %d and says\n%s", code, said)
+	}
+}

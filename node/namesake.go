@@ -1,0 +1,144 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/transport"
+)
+
+// Namesakes: two clusters with the same id.
+//
+// The handshake cannot tell them apart, so their nodes meet when a cluster file is copied, or when nodes that began
+// apart get a common one. This node notices that in two ways.
+//
+// A member refuses this node because it knows the id with another data directory. If that member also dials this node, then
+// this is the machine that the cluster means, and it has lost its directory. Otherwise it may belong to another cluster, and
+// must neither be told to replace the member nor send its clients there. Addresses are not compared: a name may lead to
+// different machines in different networks, and a machine may have several names.
+//
+// A node that the options name turns out to be in another cluster than this one. Both clusters log that. This node stops
+// serving, until it is started again, unless its cluster is the one that its options describe: see isDescribed. Only the
+// answers of nodes that this one dials by its own options count, so a mistake in the options of another node stops nothing here.
+
+// MeetsNamesake reports whether this node does not serve because its options name a node that is, or may be, of another cluster
+// with the same id. [Group.Ready] then returns ErrRefused with the details.
+func (n *Node) MeetsNamesake() bool {
+	if n.drive.Namesake.Load() != nil {
+		return true
+	}
+	r, g := n.refusals.best(), n.registry.lowest()
+	return r.text != "" && !r.dials && (g == nil || g.Leader() == 0)
+}
+
+// peer returns what the transport knows of a peer.
+func (n *Node) peer(id uint64) transport.PeerStats {
+	for _, p := range n.transport.Stats() {
+		if p.ID == id {
+			return p
+		}
+	}
+	return transport.PeerStats{}
+}
+
+// refusalBy returns what this node makes of a peer that knows it with another data directory. text is the peer's reason.
+func (n *Node) refusalBy(peer uint64, text string) refusal {
+	p := n.peer(peer)
+	if p.DialledBy != 0 && p.DialledBy == p.RefusedBy {
+		return refusal{text: text, dials: true}
+	}
+	self, named := n.options.ID, n.options.named(peer)
+	return refusal{text: fmt.Sprintf("node %d at %s is in a cluster %q that knows member %d with another data directory, and has "+
+		"not dialled this node: if that is another cluster, correct the addresses in the cluster file and give this cluster an id "+
+		"of its own; if it is this one, and member %d has moved without its data, see: connect status --admin %s",
+		peer, p.Address, n.options.ClusterID, self, self, cmp.Or(named.adminAddress(), "HOST:PORT"))}
+}
+
+// findNamesakes asks the nodes of the options that are not members of this cluster whether they are in another one.
+func (s *steward) findNamesakes() {
+	n, g := s.node, s.node.registry.lowest()
+	if g == nil || n.drive.Namesake.Load() != nil || g.Leader() == 0 || !g.drive.CaughtUp.Load() || g.drive.Outside() {
+		return
+	}
+	own := g.Membership()
+	for _, m := range slices.Concat(n.options.Members, n.options.Others) {
+		if !own.has(n.options.ID) || own.knows(m.ID) {
+			continue
+		}
+		why := g.namesakeAt(m, &own)
+		switch {
+		case why == "":
+		case !n.options.isDescribed(&own):
+			why = fmt.Sprintf("there are two clusters named %q: this node is in one with the voters %s, and %s; %s",
+				n.options.ClusterID, listed(idsOf(own.Voters)), why, namesakeAdvice)
+			n.log.Error("this node serves no more", "reason", why)
+			n.emit(Event{Kind: PeerRefused, Peer: m.ID, Detail: why})
+			n.drive.Namesake.Store(&why)
+			return
+		case s.namesakes[m.ID] != why:
+			s.namesakes[m.ID] = why
+			n.log.Warn("the cluster file names a node of another cluster with the same id", "peer", m.ID, "reason", why)
+		}
+	}
+}
+
+const namesakeAdvice = "their data cannot be merged: to keep both, give each a cluster file with its own members only; to keep one, " +
+	"stop the nodes of the other, put their data directories aside, give them join = true and ids that were never used, start all " +
+	"nodes again with that file, and run: connect member add"
+
+// namesakeAt returns what shows that a node of the options, which is not among these members, is in another cluster; "" when
+// nothing does.
+func (g *Group) namesakeAt(m Member, own *Membership) string {
+	n := g.node
+	p := n.peer(m.ID)
+	if p.Address != m.Address {
+		return ""
+	}
+	if n.refusals.byStranger(func(id uint64) bool { return id == m.ID }) != "" {
+		return fmt.Sprintf("node %d at %s is in one that has, or had, another node %d", m.ID, m.Address, n.options.ID)
+	}
+	if !p.Connected {
+		return ""
+	}
+	a, ok := g.membersAt(m.ID)
+	// Without a leader the peer may be a former member that has missed its removal.
+	if !ok || !a.Now.has(m.ID) || a.Now.has(n.options.ID) || a.Leader == 0 && !own.neverGrew() {
+		return ""
+	}
+	return fmt.Sprintf("node %d at %s is in one with the voters %s", m.ID, m.Address, listed(idsOf(a.Now.Voters)))
+}
+
+// membersAt asks a peer for the members that it knows, and waits a few ticks for the answer.
+func (g *Group) membersAt(peer uint64) (a controlAnswer, ok bool) {
+	ctx, cancel := context.WithTimeout(g.node.ctx, 5*g.node.options.Tick)
+	defer cancel()
+	a, err := g.node.control.ask(ctx, g, peer, controlRequest{Ask: askMembers})
+	return a, err == nil && a.Now != nil
+}
+
+// isDescribed reports whether a cluster that has this node is the one that the options describe: most of their first members
+// are, or were, in it. A node that was to join is in the right cluster if anybody has added it.
+func (o Options) isDescribed(m *Membership) bool {
+	if o.Join {
+		return !m.neverGrew()
+	}
+	in := 0
+	for _, first := range o.Members {
+		if m.knows(first.ID) {
+			in++
+		}
+	}
+	return in > len(o.Members)/2
+}
+
+// knows reports whether a node is a member, or is remembered as a former one.
+func (m *Membership) knows(id uint64) bool { return m.has(id) || slices.Contains(m.Removed, id) }
+
+// neverGrew reports whether the cluster began with one member and never had another. Incarnations are registered from the
+// second member on, which also shows those that Removed has forgotten.
+func (m *Membership) neverGrew() bool {
+	all := m.all()
+	return len(all) == 1 && all[0].Incarnation == 0 && len(m.Removed) == 0
+}

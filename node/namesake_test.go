@@ -1,0 +1,225 @@
+package node_test
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/node"
+)
+
+// site is machines whose nodes all have the same cluster id, and each a cluster file of its own.
+type site struct {
+	t         *testing.T
+	dir       string
+	addresses map[uint64]string
+	nodes     map[uint64]*node.Node
+}
+
+// longEnough is ten election timeouts: nodes have asked each other several times, and a doubt has had the time to stop a group.
+const longEnough = 100 * tick
+
+func newSite(t *testing.T) *site {
+	s := &site{t: t, dir: t.TempDir(), addresses: map[uint64]string{}, nodes: map[uint64]*node.Node{}}
+	for id := range uint64(5) {
+		s.addresses[id+1] = network.Address()
+	}
+	return s
+}
+
+// start starts a node, or starts it again, with a file that has these first members and these with join = true.
+func (s *site) start(id uint64, first []uint64, joining ...uint64) {
+	s.t.Helper()
+	s.stop(id)
+	o := node.Options{ClusterID: "test", ID: id, Dir: filepath.Join(s.dir, fmt.Sprint(id)), Tick: tick, SegmentBytes: 1 << 20,
+		Join: slices.Contains(joining, id), Logger: slog.New(slog.NewTextHandler(s.t.Output(), nil))}
+	for _, other := range slices.Concat(first, joining) {
+		m := node.Member{ID: other, Address: s.addresses[other]}
+		if other == id || slices.Contains(first, other) {
+			o.Members = append(o.Members, m)
+		} else {
+			o.Others = append(o.Others, m)
+		}
+	}
+	s.nodes[id] = openNode(s.t, o)
+	startGroup(s.t, s.nodes[id])
+}
+
+func (s *site) stop(ids ...uint64) {
+	for _, id := range ids {
+		if n := s.nodes[id]; n != nil {
+			if err := n.Close(); err != nil {
+				s.t.Error(err)
+			}
+		}
+	}
+}
+
+// wipe stops a node and removes its data directory.
+func (s *site) wipe(id uint64) {
+	s.stop(id)
+	if err := os.RemoveAll(filepath.Join(s.dir, fmt.Sprint(id))); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// begin begins a cluster with a file that names no other nodes.
+func (s *site) begin(ids ...uint64) {
+	s.t.Helper()
+	for _, id := range ids {
+		s.start(id, ids)
+	}
+	time.Sleep(longEnough)
+	s.serve(ids...)
+}
+
+// serve checks that nodes take writes.
+func (s *site) serve(ids ...uint64) {
+	s.t.Helper()
+	for _, id := range ids {
+		g := s.nodes[id].Group(1)
+		_, err := g.Propose(background(s.t), number(1))
+		if err = errors.Join(err, g.Ready()); err != nil || s.nodes[id].MeetsNamesake() {
+			s.t.Errorf("node %d does not serve, or blames another cluster: %v", id, err)
+		}
+	}
+}
+
+// refuse checks that nodes take nothing, say why, and do not advise to replace a member.
+func (s *site) refuse(why string, ids ...uint64) {
+	s.t.Helper()
+	for _, id := range ids {
+		g := s.nodes[id].Group(1)
+		_, write := g.Propose(background(s.t), number(1))
+		_, read := g.Read(background(s.t), nil, node.Linearizable)
+		for _, err := range []error{g.Ready(), write, read} {
+			if !errors.Is(err, node.ErrRefused) || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), "member replace") {
+				s.t.Errorf("node %d: %v, want a refusal with %q", id, err, why)
+			}
+		}
+		if !s.nodes[id].MeetsNamesake() {
+			s.t.Errorf("node %d does not blame another cluster", id)
+		}
+	}
+}
+
+// Clusters that began apart get one file. Only a cluster that the file describes goes on.
+func TestClustersThatBeganApartGetOneFile(t *testing.T) {
+	type ids = []uint64
+	for name, test := range map[string]struct {
+		began                 []ids
+		first, joining, serve ids
+	}{
+		"three alone":            {began: []ids{{1}, {2}, {3}}, first: ids{1, 2, 3}},
+		"two alone":              {began: []ids{{1}, {2}}, first: ids{1, 2}},
+		"two and one":            {began: []ids{{1, 2}, {3}}, first: ids{1, 2, 3}, serve: ids{1, 2}},
+		"two and two":            {began: []ids{{1, 2}, {3, 4}}, first: ids{1, 2, 3, 4}},
+		"one that is to join":    {began: []ids{{1, 2, 3}, {4}}, first: ids{1, 2, 3}, joining: ids{4}, serve: ids{1, 2, 3}},
+		"two that are to join 1": {began: []ids{{1}, {2}, {3}}, first: ids{1}, joining: ids{2, 3}, serve: ids{1}},
+	} {
+		t.Run(name, virtually(func(t *testing.T) {
+			s, all := newSite(t), slices.Concat(test.began...)
+			for _, cluster := range test.began {
+				s.begin(cluster...)
+			}
+			s.stop(all...)
+			for _, id := range all {
+				s.start(id, test.first, test.joining...)
+			}
+			time.Sleep(longEnough)
+			s.serve(test.serve...)
+			s.refuse("two clusters", slices.DeleteFunc(all, func(id uint64) bool { return slices.Contains(test.serve, id) })...)
+		}))
+	}
+}
+
+// A node does not serve again merely because the other cluster is down. The advice that it gives leads to one cluster.
+func TestOneOfTwoClustersIsKept(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := newSite(t)
+		s.begin(1)
+		s.begin(2)
+		s.stop(1, 2)
+		s.start(1, []uint64{1, 2})
+		s.start(2, []uint64{1, 2})
+		time.Sleep(longEnough)
+		s.stop(2)
+		time.Sleep(longEnough)
+		s.refuse("connect member add", 1)
+
+		s.addresses[3] = s.addresses[2]
+		s.start(1, []uint64{1}, 3)
+		s.start(3, []uint64{1}, 3)
+		time.Sleep(longEnough)
+		changeMembers(t, s.nodes[1].Group(1), node.Change{Add: []node.Member{{ID: 3, Address: s.addresses[3]}}})
+		time.Sleep(longEnough)
+		s.serve(1, 3)
+	})
+}
+
+// A node that began alone gets the addresses of a cluster that does not name it, and has just begun. Only that node stops.
+func TestLoneStrangerStopsNoCluster(t *testing.T) {
+	for _, cluster := range [][]uint64{{1}, {1, 2, 3}} {
+		t.Run(fmt.Sprint(cluster), virtually(func(t *testing.T) {
+			s := newSite(t)
+			s.begin(cluster...)
+			s.begin(4)
+			s.start(4, append(slices.Clone(cluster), 4))
+			time.Sleep(longEnough)
+			s.serve(cluster...)
+			s.refuse("two clusters", 4)
+		}))
+	}
+}
+
+// A member loses its directory, begins alone, and gets the file of the cluster again.
+func TestMemberThatBeganAnewAloneDoesNotServe(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := newSite(t)
+		s.begin(1, 2, 3)
+		s.stop(1, 2)
+		s.wipe(3)
+		s.begin(3)
+		s.stop(3)
+		for id := range uint64(3) {
+			s.start(id+1, []uint64{1, 2, 3})
+		}
+		time.Sleep(longEnough)
+		s.serve(1, 2)
+		s.refuse("two clusters", 3)
+	})
+}
+
+// An empty node with the id of a member is told to replace that member only if the cluster dials it, whether the member runs
+// or not. That another node dials it under the id of the one that refuses proves nothing.
+func TestOnlyTheMachineOfAMemberIsToldToReplaceIt(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		all := []uint64{1, 2, 3}
+		production, staging := newSite(t), newSite(t)
+		production.begin(all...)
+		staging.start(3, all)
+		staging.addresses[3] = production.addresses[3]
+		staging.start(1, all)
+		staging.start(2, all)
+		time.Sleep(longEnough)
+		staging.refuse(production.addresses[3], 1, 2)
+		production.serve(all...)
+
+		production.wipe(1)
+		time.Sleep(longEnough)
+		staging.refuse(production.addresses[3], 1, 2)
+		production.start(1, all)
+		time.Sleep(longEnough)
+		lost := production.nodes[1]
+		if err := lost.Group(1).Ready(); !strings.Contains(fmt.Sprint(err), "member replace 1=") || lost.MeetsNamesake() {
+			t.Errorf("the member that has lost its directory says: %v", err)
+		}
+		production.serve(2, 3)
+	})
+}
