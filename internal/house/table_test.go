@@ -10,7 +10,7 @@ type edge struct{ from, to, reason string }
 // At the bottom, without a line of their own, are the packages that import nothing of the module:
 // internal/admin, internal/balance, internal/children, internal/clocks, internal/load, internal/logqueue,
 // internal/deadline, internal/page, internal/porttest, internal/memnet, internal/disktest, internal/codec, internal/positions,
-// internal/resp and internal/vfs.
+// internal/resp, internal/vfs and internal/waittest.
 func edges() []edge {
 	return []edge{
 		{"config", "internal/positions", "a problem of the file names its line"},
@@ -62,6 +62,7 @@ func edges() []edge {
 		{"internal/sim", "transport", "with the real encodings of frames"},
 		{"internal/sim", "statemachine", "around state machines"},
 		{"statemachine/smtest", "internal/sim", "a state machine goes through the simulation"},
+		{"statemachine/smtest", "internal/waittest", "a slow machine fails no test"},
 		{"statemachine/smtest", "internal/disktest", "a slow disk elects leaders too"},
 
 		{"config", "internal/certs", "a certificate that others would refuse is a mistake of the configuration"},
@@ -148,6 +149,7 @@ func edges() []edge {
 		{"internal/torture", "internal/wire", "a client sends again what package client would not"},
 		{"internal/torture", "internal/children", "nodes end with the torture"},
 		{"internal/proctest", "internal/children", "nodes end with a test that is killed"},
+		{"internal/proctest", "internal/waittest", "a slow machine fails no test"},
 		{"internal/proctest", "internal/porttest", "nobody takes the port of a killed node"},
 		{"internal/torture/accidents", "internal/torture", "both end with the same verdicts"},
 		{"internal/torture/accidents", "internal/admin", "who the members are is asked as the command line does"},

@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/disktest"
+	"github.com/connectraft/connect/internal/waittest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
 )
@@ -35,10 +35,14 @@ type member struct {
 	apart  bool           // cut off by Partition, with others perhaps
 }
 
-// patience bounds each wait for the cluster. It is only reached when something is broken.
-const patience = time.Minute
+// segmentBytes is the least that the default limits allow. A node at rest fills four segments with zeros, and with those of
+// 64 MiB a short test would do little else.
+const segmentBytes = 2 << 20
 
 // NewCluster starts a cluster of so many nodes and waits until all of them serve. It ends with the test.
+//
+// The nodes have the default timeouts. On a busy machine the leader may change at any moment, and a write that is under way
+// then has an unknown outcome, so write in a session. The methods that wait do so for as long as the nodes make progress.
 func NewCluster(t testing.TB, service server.Service, nodes int) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, service: service}
@@ -65,7 +69,7 @@ func NewCluster(t testing.TB, service server.Service, nodes int) *Cluster {
 		addresses = append(addresses, m.Client)
 	}
 	var err error
-	if c.client, err = client.Open(client.Options{Addresses: addresses}); err != nil {
+	if c.client, err = client.Open(client.Options{Addresses: addresses, Timeout: waittest.Patience}); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -77,7 +81,8 @@ func (m *member) configure(t testing.TB, all []config.Member, self int, dir stri
 	m.config, m.links = config.Default(), make([]*link, len(all))
 	m.config.Cluster.ID = "smtest"
 	m.config.Node = config.Node{ID: all[self].ID, Data: filepath.Join(dir, strconv.Itoa(self+1))}
-	m.config.Raft.Tick = disktest.Tick(20 * time.Millisecond)
+	m.config.Raft.Tick = disktest.Tick(m.config.Raft.Tick)
+	m.config.Log.Segment = segmentBytes
 	for i, other := range all {
 		if i != self {
 			link, err := newLink(other.Peer)
@@ -98,7 +103,7 @@ func (c *Cluster) member(id uint64) *member {
 	return c.nodes[id-1]
 }
 
-// Client returns a client of the cluster. It is closed with it.
+// Client returns a client of the cluster. It is closed with it. A call whose context has no deadline ends after a minute.
 func (c *Cluster) Client() *client.Client { return c.client }
 
 // Server returns a running node, which carries out commands without a socket.
@@ -115,7 +120,7 @@ func (c *Cluster) Server(id uint64) *server.Server {
 func (c *Cluster) Leader() uint64 {
 	c.t.Helper()
 	var leader uint64
-	c.wait("a leader", func() error {
+	c.wait("no node leads", func() error {
 		for i, m := range c.nodes {
 			if m.server != nil && m.server.Leading() && m.server.Node().Group(1).Ready() == nil {
 				leader = uint64(i + 1)
@@ -130,23 +135,27 @@ func (c *Cluster) Leader() uint64 {
 // WaitReady waits until a node serves clients.
 func (c *Cluster) WaitReady(id uint64) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
-	defer cancel()
-	if err := c.Server(id).WaitReady(ctx); err != nil {
-		c.t.Fatalf("smtest: node %d is not ready: %v", id, err)
-	}
+	s := c.Server(id)
+	ended, cancel := context.WithCancel(c.t.Context())
+	cancel() // so that WaitReady looks once
+	c.wait(fmt.Sprintf("node %d is not ready", id), func() error {
+		err := s.WaitReady(ended)
+		if err != nil && !errors.Is(err, context.Canceled) {
+			c.t.Fatalf("smtest: node %d cannot become ready: %v", id, err)
+		}
+		return err
+	})
 }
 
-// wait asks again and again until there is no error any more.
-func (c *Cluster) wait(what string, ask func() error) {
+// wait asks again and again until there is no error any more. It fails the test when the nodes make no progress.
+func (c *Cluster) wait(failure string, ask func() error) {
 	c.t.Helper()
-	ticker, begun := time.NewTicker(5*time.Millisecond), time.Now()
-	defer ticker.Stop()
-	for err := ask(); err != nil; err = ask() {
-		if time.Since(begun) > patience {
-			c.t.Fatalf("smtest: no %s: %v", what, err)
-		}
-		<-ticker.C
+	var last error
+	if err := waittest.Until(c.String, func() bool {
+		last = ask()
+		return last == nil
+	}); err != nil {
+		c.t.Fatalf("smtest: %s: %v; %v", failure, last, err)
 	}
 }
 
@@ -241,7 +250,8 @@ func (c *Cluster) String() string {
 	for i, m := range c.nodes {
 		state := "down"
 		if m.server != nil {
-			state = m.server.Node().Group(1).Status().Role
+			s := m.server.Node().Group(1).Status()
+			state = fmt.Sprintf("%s in term %d, log up to %d, applied %d", s.Role, s.Term, s.LastIndex, s.Applied)
 		}
 		text += fmt.Sprintf("node %d: %s\n", i+1, state)
 	}

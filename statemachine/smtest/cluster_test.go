@@ -1,11 +1,13 @@
 package smtest_test
 
 import (
+	"context"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/example/seats/seats"
+	"github.com/connectraft/connect/internal/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -35,17 +37,17 @@ func TestCluster(t *testing.T) {
 	c.WaitReady(first)
 	second := c.Leader()
 	c.Partition(second)
-	for begun := time.Now(); c.Server(second).Leading(); {
-		if time.Since(begun) > time.Minute {
-			t.Fatalf("a leader that was cut off still leads\n%v", c)
-		}
+	if err := waittest.Until(c.String, func() bool { return !c.Server(second).Leading() }); err != nil {
+		t.Fatalf("a leader that was cut off still leads: %v", err)
 	}
 	reserve("3C")
 	c.Heal()
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Max)
+	defer cancel()
 	for id := range uint64(3) {
 		c.WaitReady(id + 1)
 		for _, seat := range []string{"1A", "2B", "3C"} {
-			if h, err := seats.Holder.Call(t.Context(), c.Server(id+1), seat); err != nil || h.Who != "ann" {
+			if h, err := seats.Holder.Call(ctx, c.Server(id+1), seat); err != nil || h.Who != "ann" {
 				t.Errorf("node %d: seat %s: %v, %v", id+1, seat, h, err)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/waittest"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -108,7 +109,7 @@ func (d *durability) live(ctx context.Context, l *life) error {
 		if err = errors.Join(err, os.WriteFile(file, encoded, 0o600)); err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, waittest.Patience)
 		c := exec.CommandContext(ctx, os.Args[0], "-test.run="+only(d.test), "-test.count=1")
 		c.Env = append(os.Environ(), lifeVariable+"="+file)
 		var output, complaints bytes.Buffer

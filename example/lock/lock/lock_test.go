@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/example/lock/lock"
+	"github.com/connectraft/connect/internal/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -29,25 +30,29 @@ func TestState(t *testing.T) { smtest.Check(t, lock.New, draw) }
 // TestLeaseEnds takes a lock whose owner has died.
 func TestLeaseEnds(t *testing.T) {
 	c := smtest.NewCluster(t, server.Typed(lock.New, lock.Acquire, lock.Release, lock.Holder), 3)
-	first, err := lock.Acquire.Call(t.Context(), c.Client(), lock.AcquireArgs{Name: "door", Owner: "ann", For: time.Second})
+	session, err := c.Client().OpenSession(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, err := lock.Acquire.Call(t.Context(), session, lock.AcquireArgs{Name: "door", Owner: "ann", For: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.Kill(c.Leader())
-	for {
+	if err := waittest.Until(c.String, func() bool { // reads alone: no command tells the state the time
 		lease, err := lock.Holder.Call(t.Context(), c.Client(), "door")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if lease.Owner == "" {
-			break // no command has come since
-		}
+		return lease.Owner == ""
+	}); err != nil {
+		t.Fatalf("the lease does not end: %v", err)
 	}
-	second, err := lock.Acquire.Call(t.Context(), c.Client(), lock.AcquireArgs{Name: "door", Owner: "bob", For: time.Hour})
+	second, err := lock.Acquire.Call(t.Context(), session, lock.AcquireArgs{Name: "door", Owner: "bob", For: time.Hour})
 	if err != nil || second.Token <= first.Token {
 		t.Errorf("%+v, %v, want a token after %d", second, err, first.Token)
 	}
-	lease, err := lock.Acquire.Call(t.Context(), c.Client(), lock.AcquireArgs{Name: "door", Owner: "ann", For: time.Hour})
+	lease, err := lock.Acquire.Call(t.Context(), session, lock.AcquireArgs{Name: "door", Owner: "ann", For: time.Hour})
 	if !errors.Is(err, lock.ErrHeld) || lease.Owner != "bob" {
 		t.Errorf("%+v, %v, want bob and %v", lease, err, lock.ErrHeld)
 	}

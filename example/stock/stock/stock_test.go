@@ -1,12 +1,14 @@
 package stock_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
 
 	"github.com/connectraft/connect/example/stock/stock"
+	"github.com/connectraft/connect/internal/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -19,11 +21,17 @@ func service() server.Service {
 
 // TestCluster kills every node, one after the other, and loses nothing.
 func TestCluster(t *testing.T) {
-	c, ctx := smtest.NewCluster(t, service(), 3), t.Context()
+	c := smtest.NewCluster(t, service(), 3)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Max)
+	defer cancel()
+	session, err := c.Client().OpenSession(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for round := range int64(3) {
 		for i := range 100 {
 			change := stock.Change{Item: fmt.Sprint(i), Count: 2}
-			if n, err := stock.Move.Call(ctx, c.Client(), change); err != nil || n != 2*(round+1) {
+			if n, err := stock.Move.Call(ctx, session, change); err != nil || n != 2*(round+1) {
 				t.Fatalf("round %d, item %d: %d, %v\n%v", round, i, n, err, c)
 			}
 		}
@@ -31,7 +39,7 @@ func TestCluster(t *testing.T) {
 		c.Start(uint64(round) + 1)
 		c.WaitReady(uint64(round) + 1)
 	}
-	if _, err := stock.Move.Call(ctx, c.Client(), stock.Change{Item: "1", Count: -7}); !errors.Is(err, stock.ErrShort) {
+	if _, err := stock.Move.Call(ctx, session, stock.Change{Item: "1", Count: -7}); !errors.Is(err, stock.ErrShort) {
 		t.Errorf("%v, want %v", err, stock.ErrShort)
 	}
 	for id := range uint64(3) {
