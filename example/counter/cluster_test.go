@@ -2,12 +2,14 @@ package main_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"flag"
 	"fmt"
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -16,65 +18,22 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 var increments = flag.Int("increments", 200_000,
 	"commands of TestMemoryDoesNotGrowWithCommands in its first half")
-
-// waitMax bounds every wait of these tests that measures nothing; it is only reached when something is
-// broken. The processes of a test start and elect while other tests have the processors and the disk.
-const waitMax = time.Minute
-
-// patient is the end of a configuration for [pipeline]. Nodes that wait for the processor or the disk may answer late, and with
-// the default the outcome of a command would be unknown after 2.5 s.
-const patient = "[limits]\nrequest_timeout = \"30s\"\n"
-
-// pipeline sends n increments on one connection, many at a time, and returns the last answer.
-func pipeline(t *testing.T, address string, n int) int64 {
-	t.Helper()
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(10 * time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-	const window = 512
-	replies := proctest.Lines(conn)
-	var last string
-	for n > 0 {
-		batch := min(n, window)
-		if _, err := io.WriteString(conn, strings.Repeat("incr\r\n", batch)); err != nil {
-			t.Fatal(err)
-		}
-		for range batch {
-			if last, err = replies(); err != nil {
-				t.Fatal(err)
-			}
-			if !strings.HasPrefix(last, ":") {
-				t.Fatalf("increment: %s", last)
-			}
-		}
-		n -= batch
-	}
-	value, err := strconv.ParseInt(last[1:], 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return value
-}
 
 // A node that was down while 100,000 commands went by and the log was compacted comes back through
 // a snapshot.
 func TestComesBackThroughASnapshot(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
-	c := proctest.New(t, proctest.Self(t), 3, "[snapshot]\nentries = 20\n"+patient)
+	c := proctest.New(t, proctest.Self(t), 3, "[snapshot]\nentries = 20\n")
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	away := c.Nodes[2]
-	if c.AwaitLeader(waitMax) == away {
+	if c.AwaitLeader() == away {
 		away = c.Nodes[1]
 	}
 	before, ok := away.Status()
@@ -83,28 +42,17 @@ func TestComesBackThroughASnapshot(t *testing.T) {
 	}
 	c.Kill(away)
 	const each = 10_000
-	want := int64(0)
-	proctest.Within(t, waitMax, "the log lacks what the absent node needs", func() bool { // two snapshots are kept
-		leader := c.AwaitLeader(waitMax)
-		if got := pipeline(t, leader.Client, each); got != want+each {
-			t.Fatalf("the counter is %d after %d increments", got, want+each)
-		}
-		want += each
+	var k count
+	c.Await("the log lacks what the absent node needs", func() bool { // two snapshots are kept
+		leader := c.AwaitLeader()
+		k.add(t, leader, each)
 		s, ok := leader.Status()
 		return ok && s.FirstIndex > before.LastIndex+1
 	})
 	c.Start(away)
-	c.Ready(waitMax)
-	if got := agree(t, c); got != want {
-		t.Errorf("the counter is %d, want %d", got, want)
-	}
-	log, err := os.ReadFile(away.Log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Contains(log, []byte("snapshot restored")) {
-		t.Error("the node came back without a snapshot")
-	}
+	c.Ready()
+	k.check(t, agree(t, c))
+	awaitLog(t, away, "snapshot restored")
 }
 
 // The log is truncated behind snapshots and caches are bounded: what a node holds in memory depends
@@ -113,13 +61,14 @@ func TestComesBackThroughASnapshot(t *testing.T) {
 func TestMemoryDoesNotGrowWithCommands(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
-	c := proctest.New(t, proctest.Self(t), 3, "[log]\ncache = \"8MiB\"\n"+patient)
+	c := proctest.New(t, proctest.Self(t), 3, "[log]\ncache = \"8MiB\"\n")
 	c.StartAll()
-	c.Ready(waitMax)
-	leader := c.AwaitLeader(waitMax)
-	pipeline(t, leader.Client, *increments)
+	c.Ready()
+	leader := c.AwaitLeader()
+	var k count
+	k.add(t, leader, *increments)
 	first := residentKiB(t, leader)
-	pipeline(t, leader.Client, 4**increments)
+	k.add(t, leader, 4**increments)
 	second := residentKiB(t, leader)
 	t.Logf("resident memory of the leader after %d increments: %d KiB; after %d: %d KiB",
 		*increments, first, 5**increments, second)
@@ -155,7 +104,7 @@ func sendRaw(t *testing.T, address string, b []byte) string {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(waitMax)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := conn.Write(b); err != nil {
@@ -171,10 +120,11 @@ func sendRaw(t *testing.T, address string, b []byte) string {
 func TestGarbageHurtsNobody(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
-	c := proctest.New(t, proctest.Self(t), 3, patient)
+	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
-	c.Ready(waitMax)
-	want := pipeline(t, c.Nodes[0].Client, 10)
+	c.Ready()
+	var k count
+	k.add(t, c.Nodes[0], 10)
 	garbage := make([]byte, 4096)
 	for i := range garbage {
 		garbage[i] = byte(i*7 + i>>3)
@@ -190,10 +140,8 @@ func TestGarbageHurtsNobody(t *testing.T) {
 			t.Errorf("a claim of 4 GiB is answered with %q, want an error", answer)
 		}
 	}
-	c.Ready(waitMax)
-	if got := agree(t, c); got != want {
-		t.Errorf("the counter is %d, want %d", got, want)
-	}
+	c.Ready()
+	k.check(t, agree(t, c))
 	for _, n := range c.Nodes {
 		if resident := residentKiB(t, n); resident > 1<<20 {
 			t.Errorf("node %d holds %d KiB", n.ID, resident)
@@ -204,10 +152,10 @@ func TestGarbageHurtsNobody(t *testing.T) {
 // refusal starts a node that must not start, and returns what it says.
 func refusal(t *testing.T, c *proctest.Cluster, n *proctest.Node, want int) string {
 	t.Helper()
-	cmd := c.Command(n)
-	timer := time.AfterFunc(waitMax, func() { _ = cmd.Process.Kill() })
-	defer timer.Stop()
-	out, err := cmd.CombinedOutput()
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Patience)
+	defer cancel()
+	args := c.Command(n).Args
+	out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()
 	if err == nil {
 		t.Fatalf("the node ran:\n%s", out)
 	}
@@ -231,7 +179,7 @@ func TestRefusesToStart(t *testing.T) {
 	binary := proctest.Self(t)
 	c := proctest.New(t, binary, 3, "")
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 
 	// Nodes with addresses of their own, and the directories of others.
 	thieves := proctest.New(t, binary, 3, "")
@@ -246,7 +194,7 @@ func TestRefusesToStart(t *testing.T) {
 		thief.Dir = c.Nodes[1].Dir
 		mustSay(t, refusal(t, thieves, &thief, 1), "belongs to node 2", thief.Dir)
 		c.StartAll()
-		c.Ready(waitMax)
+		c.Ready()
 	})
 	t.Run("on a port in use", func(t *testing.T) {
 		c.Kill(c.Nodes[0])
@@ -279,15 +227,16 @@ func TestForeignClusterIsRefused(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
 	binary := proctest.Self(t)
-	c := proctest.New(t, binary, 3, patient)
+	c := proctest.New(t, binary, 3, "")
 	c.StartAll()
-	c.Ready(waitMax)
-	want := pipeline(t, c.Nodes[0].Client, 10)
+	c.Ready()
+	var k count
+	k.add(t, c.Nodes[0], 10)
 	c.Kill(c.Nodes[2]) // its addresses are free for the foreign one
 	foreign := proctest.NewWith(t, binary, "other", c.Nodes, "")
 	foreign.Start(foreign.Nodes[2])
 	for _, n := range []*proctest.Node{foreign.Nodes[2], c.Nodes[0]} {
-		proctest.Within(t, waitMax, "the log tells of the foreign cluster", func() bool {
+		c.Await("the log tells of the foreign cluster", func() bool {
 			log, err := os.ReadFile(n.Log)
 			return err == nil && bytes.Contains(log, []byte("other")) &&
 				bytes.Contains(log, []byte("cluster"))
@@ -295,22 +244,20 @@ func TestForeignClusterIsRefused(t *testing.T) {
 	}
 	foreign.Kill(foreign.Nodes[2])
 	c.StartAll()
-	c.Ready(waitMax)
-	if got := agree(t, c); got != want {
-		t.Errorf("the counter is %d, want %d", got, want)
-	}
+	c.Ready()
+	k.check(t, agree(t, c))
 }
 
 func TestTerminateIsClean(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	for _, n := range c.Nodes {
 		if err := n.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-		if code := c.Wait(n, waitMax); code != 0 {
+		if code := c.Wait(n); code != 0 {
 			t.Errorf("node %d ended with exit code %d", n.ID, code)
 		}
 	}

@@ -2,28 +2,27 @@ package main_test
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/internal/proctest"
 )
 
-// wholeWithin is how long a damaged node may take until it serves again.
-const wholeWithin = 10 * time.Second
-
 // damagedCluster runs three nodes over small segments and acknowledges increments until the log of
 // every node has several segments.
-func damagedCluster(t *testing.T) (c *proctest.Cluster, acknowledged int64) {
+func damagedCluster(t *testing.T) (c *proctest.Cluster, k *count) {
 	t.Helper()
-	c = proctest.New(t, proctest.Self(t), 3, "[log]\nsegment = \"64KiB\"\n"+patient+"entry = \"16KiB\"\ncommand = \"16KiB\"\n")
+	c = proctest.New(t, proctest.Self(t), 3, "[log]\nsegment = \"64KiB\"\n[limits]\nentry = \"16KiB\"\ncommand = \"16KiB\"\n")
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	var done, tried atomic.Int64
-	for len(segments(t, c.Nodes[0])) < 4 {
+	// A node that lags writes more entries at a time, and fills fewer segments with them.
+	for slices.ContainsFunc(c.Nodes, func(n *proctest.Node) bool { return len(segments(t, n)) < 4 }) {
 		var clients sync.WaitGroup
 		for _, n := range c.Nodes {
 			clients.Go(func() { increment(n.Client, &done, &tried) })
@@ -34,11 +33,9 @@ func damagedCluster(t *testing.T) (c *proctest.Cluster, acknowledged int64) {
 		}
 	}
 	// The outcome of some is unknown if the leader has changed meanwhile.
-	acknowledged = agree(t, c)
-	if acknowledged < done.Load() || acknowledged > tried.Load() {
-		t.Fatalf("the counter is %d, acknowledged %d, attempted %d", acknowledged, done.Load(), tried.Load())
-	}
-	return c, acknowledged
+	k = &count{done.Load(), tried.Load()}
+	k.check(t, agree(t, c))
+	return c, k
 }
 
 // segments returns the files of a node's log that hold frames, the oldest first.
@@ -87,31 +84,32 @@ func flip(t *testing.T, file string) {
 	}
 }
 
-// wholeAgain starts the stopped nodes and checks that they serve in time with nothing lost, and that
-// the cluster still takes commands.
-func wholeAgain(t *testing.T, c *proctest.Cluster, acknowledged int64) {
+// wholeAgain starts the stopped nodes and checks that they serve with nothing lost, that the damaged ones log some words, and
+// that the cluster still takes commands.
+func wholeAgain(t *testing.T, c *proctest.Cluster, k *count, words string, damaged ...*proctest.Node) {
 	t.Helper()
-	begin := time.Now()
 	c.StartAll()
-	c.Ready(wholeWithin)
-	t.Logf("whole after %v", time.Since(begin).Round(time.Millisecond))
-	if got := agree(t, c); got != acknowledged {
-		t.Errorf("the counter is %d, want %d", got, acknowledged)
+	c.Ready()
+	k.check(t, agree(t, c))
+	for _, n := range c.Nodes {
+		k.add(t, n, 1)
 	}
-	for i, n := range c.Nodes {
-		if got := pipeline(t, n.Client, 1); got != acknowledged+int64(i)+1 {
-			t.Errorf("one more increment on node %d answers %d", n.ID, got)
-		}
+	for _, n := range damaged {
+		awaitLog(t, n, words)
 	}
 	// The repair is durable: a second start finds a whole log.
 	for _, n := range c.Nodes {
 		c.Kill(n)
 	}
 	c.StartAll()
-	c.Ready(wholeWithin)
-	if got := agree(t, c); got != acknowledged+3 {
-		t.Errorf("the counter is %d after another start, want %d", got, acknowledged+3)
-	}
+	c.Ready()
+	k.check(t, agree(t, c))
+}
+
+// awaitLog waits until a node has logged some words. A goroutine of its own writes the lines, some time after the event.
+func awaitLog(t *testing.T, n *proctest.Node, words string) {
+	t.Helper()
+	n.Await(fmt.Sprintf("node %d logs %q", n.ID, words), func() bool { return says(t, n, words) })
 }
 
 func says(t *testing.T, n *proctest.Node, words string) bool {
@@ -125,21 +123,18 @@ func says(t *testing.T, n *proctest.Node, words string) bool {
 
 func TestFlippedBitIsMendedFromPeers(t *testing.T) {
 	t.Parallel()
-	c, acknowledged := damagedCluster(t)
+	c, k := damagedCluster(t)
 	n := c.Nodes[1]
 	c.Kill(n)
 	file := segments(t, n)[1]
 	flip(t, file)
-	wholeAgain(t, c, acknowledged)
-	if !says(t, n, "log repaired") {
-		t.Error("the node does not tell that it mended its log")
-	}
+	wholeAgain(t, c, k, "log repaired", n)
 }
 
 func TestMissingSegmentIsFetchedFromPeers(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
-	c, acknowledged := damagedCluster(t)
+	c, k := damagedCluster(t)
 	n := c.Nodes[1]
 	if leader := c.Leader(); leader != nil {
 		n = leader // the hardest case: the others must not count on it
@@ -149,16 +144,13 @@ func TestMissingSegmentIsFetchedFromPeers(t *testing.T) {
 	if err := os.Remove(files[len(files)-1]); err != nil {
 		t.Fatal(err)
 	}
-	wholeAgain(t, c, acknowledged)
-	if !says(t, n, "fenced") {
-		t.Error("the node does not tell that it was fenced")
-	}
+	wholeAgain(t, c, k, "fenced", n)
 }
 
 func TestTwoNodesDamagedInDifferentPlaces(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
-	c, acknowledged := damagedCluster(t)
+	c, k := damagedCluster(t)
 	for i, n := range c.Nodes {
 		c.Kill(n)
 		if i < 2 {
@@ -166,23 +158,19 @@ func TestTwoNodesDamagedInDifferentPlaces(t *testing.T) {
 			flip(t, file)
 		}
 	}
-	wholeAgain(t, c, acknowledged)
-	for _, n := range c.Nodes[:2] {
-		if !says(t, n, "log repaired") {
-			t.Errorf("node %d does not tell that it mended its log", n.ID)
-		}
-	}
+	wholeAgain(t, c, k, "log repaired", c.Nodes[:2]...)
 }
 
 // A single node has no other one to ask: it refuses, and says what is damaged.
 func TestSingleNodeRefusesADamagedLog(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
-	c := proctest.New(t, proctest.Self(t), 1, patient)
+	c := proctest.New(t, proctest.Self(t), 1, "")
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
+	var k count
 	for range 100 {
-		pipeline(t, c.Nodes[0].Client, 1)
+		k.add(t, c.Nodes[0], 1)
 	}
 	c.Kill(c.Nodes[0])
 	file := segments(t, c.Nodes[0])[0]

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/disktest"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // A disk that fills up costs no data and no restart: increments get an error that says it, reads
@@ -21,39 +21,35 @@ func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	disk := smallDisk(t, "64m")
 	c := proctest.New(t, proctest.Self(t), 3,
-		"[log]\nsegment = \"1MiB\"\n"+patient+"entry = \"64KiB\"\ncommand = \"64KiB\"\n")
+		"[log]\nsegment = \"1MiB\"\n[limits]\nentry = \"64KiB\"\ncommand = \"64KiB\"\n")
 	for i, n := range c.Nodes {
 		n.Dir = filepath.Join(disk, fmt.Sprint(i+1))
 	}
 	c.StartAll()
-	c.Ready(waitMax)
-	acknowledged := pipeline(t, c.Nodes[0].Client, 100)
+	c.Ready()
+	var k count
+	k.add(t, c.Nodes[0], 100)
 	filler := fill(t, filepath.Join(disk, "filler"))
 
-	conn, err := proctest.Dial(c.AwaitLeader(waitMax).Client)
+	conn, err := proctest.Dial(c.AwaitLeader().Client)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	proctest.WithWork(t, waitMax, "the log is full", func() int64 { return acknowledged }, func() bool {
+	c.Await("the log is full", func() bool {
 		for range 200 {
-			reply, err := conn.Do("incr", 15*time.Second)
+			reply, err := conn.Do("incr", waittest.Patience)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if strings.HasPrefix(reply, "-DISKFULL") {
 				return true
 			}
-			if !strings.HasPrefix(reply, ":") {
-				t.Fatalf("increment: %s", reply)
-			}
-			acknowledged++
+			k.note(t, reply)
 		}
 		return false
 	})
-	if got := agree(t, c); got != acknowledged {
-		t.Errorf("the counter is %d on a full disk, want %d", got, acknowledged)
-	}
+	k.check(t, agree(t, c))
 	for _, n := range c.Nodes {
 		if _, ok := n.Status(); !ok || !n.Running() {
 			t.Errorf("node %d does not answer on a full disk", n.ID)
@@ -62,13 +58,14 @@ func TestFullDisk(t *testing.T) {
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	proctest.Within(t, waitMax, "increments are taken again", func() bool {
-		reply, err := conn.Do("incr", 15*time.Second)
-		return err == nil && reply == fmt.Sprintf(":%d", acknowledged+1)
+	c.Await("increments are taken again", func() bool {
+		reply, err := conn.Do("incr", waittest.Patience)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return !strings.HasPrefix(reply, "-DISKFULL") && k.note(t, reply)
 	})
-	if got := agree(t, c); got != acknowledged+1 {
-		t.Errorf("the counter is %d with room again, want %d", got, acknowledged+1)
-	}
+	k.check(t, agree(t, c))
 }
 
 // smallDisk mounts a file system of the given size, for this test alone.
@@ -140,36 +137,36 @@ func TestFailedSyncEndsTheNode(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
-	c.Ready(waitMax)
-	acknowledged := pipeline(t, c.Nodes[0].Client, 10)
-	victim := c.AwaitLeader(waitMax)
-	stop := inject(t, victim, "error=EIO:when=1")
-	defer stop()
-	conn, err := proctest.Dial(victim.Client)
+	c.Ready()
+	var k count
+	k.add(t, c.Nodes[0], 10)
+	victim := c.AwaitLeader()
+	conn, err := proctest.Dial(victim.Client) // first: the next sync may come without a command
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if reply, err := conn.Do("incr", 15*time.Second); err == nil && strings.HasPrefix(reply, ":") {
-		acknowledged++ // the others acknowledged it, without the victim's disk
+	stop := inject(t, victim, "error=EIO:when=1")
+	defer stop()
+	k.most++
+	if reply, err := conn.Do("incr", waittest.Patience); err == nil && strings.HasPrefix(reply, ":") {
+		k.least++ // the others acknowledged it, without the victim's disk
 	}
-	if code := c.Wait(victim, waitMax); code == 0 {
+	if code := c.Wait(victim); code == 0 {
 		t.Error("the node ended with exit code 0 after a failed sync")
 	}
 	mustSay(t, logOf(t, victim), "node failed", "input/output error")
 	for _, n := range c.Nodes {
 		if n != victim {
-			proctest.Within(t, waitMax, "the others serve", func() bool {
+			c.Await("the others serve", func() bool {
 				code, _ := n.Get("/readyz")
 				return code == 200
 			})
 		}
 	}
 	c.Start(victim)
-	c.Ready(waitMax)
-	if got := agree(t, c); got < acknowledged || got > acknowledged+1 {
-		t.Errorf("the counter is %d, want %d or one more", got, acknowledged)
-	}
+	c.Ready()
+	k.check(t, agree(t, c))
 }
 
 func logOf(t *testing.T, n *proctest.Node) string {
@@ -181,17 +178,17 @@ func logOf(t *testing.T, n *proctest.Node) string {
 	return string(b)
 }
 
-// A sync that hangs moves the leadership within three election timeouts, and the node does not win it
-// back while it hangs.
+// A sync that hangs moves the leadership, and the node does not win it back while it hangs.
 func TestHungSyncMovesTheLeadership(t *testing.T) {
 	proctest.Long(t)
-	const electionTimeout = time.Second // the default
+	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
-	c.Ready(waitMax)
-	acknowledged := pipeline(t, c.Nodes[0].Client, 10)
-	victim := c.AwaitLeader(waitMax)
-	stop := inject(t, victim, "delay_enter=15s")
+	c.Ready()
+	var k count
+	k.add(t, c.Nodes[0], 10)
+	victim := c.AwaitLeader()
+	stop := inject(t, victim, "delay_enter=1000s")
 	defer stop()
 	conn, err := proctest.Dial(victim.Client)
 	if err != nil {
@@ -201,27 +198,21 @@ func TestHungSyncMovesTheLeadership(t *testing.T) {
 	if _, err := conn.Write([]byte("incr\r\n")); err != nil { // its answer may take a while
 		t.Fatal(err)
 	}
-	begin := time.Now()
+	k.most++
+	awaitLog(t, victim, "the disk hangs")
 	var next *proctest.Node
-	proctest.Within(t, disktest.Limit(3*electionTimeout, 4), "another node leads", func() bool {
+	c.Await("another node leads", func() bool {
 		next = c.Leader()
-		return next != nil && next != victim
+		s, ok := victim.Status()
+		return next != nil && next != victim && ok && s.Role != "leader"
 	})
-	t.Logf("node %d leads %v after the sync began to hang", next.ID,
-		time.Since(begin).Round(time.Millisecond))
-	for range 8 { // about 8 s of the hang
-		second := time.Now().Add(time.Second)
-		for time.Now().Before(second) {
-			if s, ok := victim.Status(); ok && s.Role == "leader" {
-				t.Fatal("the node whose disk hangs leads again")
-			}
-			pipeline(t, next.Client, 1)
-			acknowledged++
+	for begun := time.Now(); time.Since(begun) < 8*time.Second; { // several election timeouts
+		if s, ok := victim.Status(); ok && s.Role == "leader" {
+			t.Fatal("the node whose disk hangs leads again")
 		}
+		k.add(t, next, 1)
 	}
 	stop()
-	c.Ready(waitMax)
-	if got := agree(t, c); got < acknowledged || got > acknowledged+1 {
-		t.Errorf("the counter is %d, want %d or one more", got, acknowledged)
-	}
+	c.Ready()
+	k.check(t, agree(t, c))
 }

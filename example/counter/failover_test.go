@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/disktest"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // BenchmarkFailover measures how long clients of the other nodes miss a leader that ends (kill -9) or
@@ -25,9 +25,9 @@ func BenchmarkFailover(b *testing.B) {
 		signal syscall.Signal
 	}{{"killed", syscall.SIGKILL}, {"silent", syscall.SIGSTOP}} {
 		b.Run(way.name, func(b *testing.B) {
-			c := proctest.New(b, binary, 3, "")
+			c := proctest.New(b, binary, 3, proctest.DefaultTimeout)
 			c.StartAll()
-			c.Ready(waitMax)
+			c.Ready()
 			var took []time.Duration
 			for b.Loop() {
 				took = append(took, failOver(b, c, way.signal))
@@ -44,8 +44,8 @@ func BenchmarkFailover(b *testing.B) {
 // failOver sends the leader a signal and returns how long the slowest client of the other nodes had to
 // wait. Afterwards all nodes serve again.
 func failOver(tb testing.TB, c *proctest.Cluster, signal syscall.Signal) time.Duration {
-	leader := c.AwaitLeader(waitMax)
-	ctx, cancel := context.WithTimeout(tb.Context(), waitMax)
+	leader := c.AwaitLeader()
+	ctx, cancel := context.WithTimeout(tb.Context(), waittest.Max)
 	defer cancel()
 	var writers []*writer
 	for _, n := range c.Nodes {
@@ -71,7 +71,7 @@ func failOver(tb testing.TB, c *proctest.Cluster, signal syscall.Signal) time.Du
 	}
 	running.Wait()
 	if ctx.Err() != nil {
-		tb.Fatalf("a client had no answer within %v", waitMax)
+		tb.Fatalf("a client had no answer within %v", waittest.Max)
 	}
 	var took time.Duration
 	for _, w := range writers {
@@ -83,7 +83,7 @@ func failOver(tb testing.TB, c *proctest.Cluster, signal syscall.Signal) time.Du
 		}
 	}
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	return took
 }
 
@@ -129,7 +129,7 @@ func respWrites(n *proctest.Node) func(context.Context) bool {
 				return false
 			}
 		}
-		reply, err := conn.Do("incr", waitMax)
+		reply, err := conn.Do("incr", waittest.Patience)
 		if err != nil {
 			conn.Close()
 			conn = nil
@@ -151,14 +151,14 @@ func goWrites(tb testing.TB, n *proctest.Node) func(context.Context) bool {
 	}
 }
 
-// TestSilentLeaderIsReplaced has the leader stand still while the clients of the other nodes write. They have
-// their answers after about an election timeout, and not when the connections to the leader break.
+// TestSilentLeaderIsReplaced has the leader stand still while the clients of the other nodes write. They get
+// answers although it never goes on. BenchmarkFailover measures how soon, and TestSilentLeaderIsReplacedSoon in
+// internal/replica bounds the election in virtual time.
 func TestSilentLeaderIsReplaced(t *testing.T) {
 	proctest.Long(t)
+	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
-	c.Ready(waitMax)
-	if took := failOver(t, c, syscall.SIGSTOP); took > disktest.Limit(7*time.Second, 4) {
-		t.Errorf("a client had no answer for %v", took)
-	}
+	c.Ready()
+	t.Logf("the last client had an answer after %v", failOver(t, c, syscall.SIGSTOP))
 }

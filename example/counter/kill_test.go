@@ -2,9 +2,7 @@ package main_test
 
 import (
 	"flag"
-	"fmt"
 	"math/rand/v2"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 var (
@@ -34,7 +33,7 @@ func TestKillRounds(t *testing.T) {
 	random := rand.New(rand.NewPCG(*seed, 1))
 	c := proctest.New(t, proctest.Self(t), 3, "[snapshot]\nentries = 200\n")
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	var acknowledged, attempted atomic.Int64
 	for round := range *rounds {
 		victims := c.Nodes
@@ -54,7 +53,7 @@ func TestKillRounds(t *testing.T) {
 		}
 		c.StartAll()
 		clients.Wait()
-		c.Ready(waitMax)
+		c.Ready()
 		value := agree(t, c)
 		if value < acknowledged.Load() || value > attempted.Load() {
 			t.Fatalf("round %d: the counter is %d, acknowledged %d, attempted %d", round, value,
@@ -76,7 +75,7 @@ func increment(address string, acknowledged, attempted *atomic.Int64) {
 	defer conn.Close()
 	for range incrementsEach {
 		attempted.Add(1)
-		reply, err := conn.Do("incr", 15*time.Second)
+		reply, err := conn.Do("incr", waittest.Patience)
 		if err != nil {
 			return
 		}
@@ -84,29 +83,4 @@ func increment(address string, acknowledged, attempted *atomic.Int64) {
 			acknowledged.Add(1)
 		}
 	}
-}
-
-// agree reads the counter from every node, which must all answer the same, and returns it.
-func agree(t *testing.T, c *proctest.Cluster) int64 {
-	t.Helper()
-	var values [3]string
-	for i, n := range c.Nodes {
-		proctest.Within(t, waitMax, fmt.Sprintf("node %d answers a read", n.ID), func() bool {
-			conn, err := proctest.Dial(n.Client)
-			if err != nil {
-				return false
-			}
-			defer conn.Close()
-			values[i], err = conn.Do("get", 5*time.Second)
-			return err == nil && strings.HasPrefix(values[i], ":")
-		})
-	}
-	if values[0] != values[1] || values[1] != values[2] {
-		t.Fatalf("the nodes disagree: %v", values)
-	}
-	value, err := strconv.ParseInt(values[0][1:], 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return value
 }

@@ -1,14 +1,13 @@
 package main_test
 
 import (
-	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // load is clients that increment all the time, wherever there is a node that takes it.
@@ -57,7 +56,7 @@ func (l *load) client(turn int) {
 			}
 			l.attempted.Add(1)
 			var reply string
-			if reply, err = conn.Do("incr", 10*time.Second); err == nil {
+			if reply, err = conn.Do("incr", waittest.Patience); err == nil {
 				if !strings.HasPrefix(reply, ":") {
 					break
 				}
@@ -77,20 +76,7 @@ func (l *load) end(t *testing.T, nodes []*proctest.Node) {
 	l.clients.Wait()
 	acknowledged, attempted := l.acknowledged.Load(), l.attempted.Load()
 	for _, n := range nodes {
-		var reply string
-		proctest.Within(t, waitMax, fmt.Sprintf("node %d answers a read", n.ID), func() bool {
-			conn, err := proctest.Dial(n.Client)
-			if err != nil {
-				return false
-			}
-			defer conn.Close()
-			reply, err = conn.Do("get", 5*time.Second)
-			return err == nil && strings.HasPrefix(reply, ":")
-		})
-		var value int64
-		if _, err := fmt.Sscanf(reply, ":%d", &value); err != nil {
-			t.Fatal(err)
-		}
+		value := get(n)
 		if value < acknowledged || value > attempted {
 			t.Errorf("node %d has %d, acknowledged were %d of %d", n.ID, value, acknowledged, attempted)
 		}
@@ -102,10 +88,10 @@ func (l *load) end(t *testing.T, nodes []*proctest.Node) {
 }
 
 // progressed waits until the load has gone on for a while.
-func (l *load) progressed(t *testing.T) {
+func (l *load) progressed(t *testing.T, c *proctest.Cluster) {
 	t.Helper()
 	goal := l.acknowledged.Load() + 200
-	proctest.WithWork(t, waitMax, "increments go on", l.acknowledged.Load, func() bool {
+	c.Await("increments go on", func() bool {
 		return l.acknowledged.Load() > goal
 	})
 }

@@ -30,13 +30,13 @@ func TestNodeWithoutTheEndOfItsLogWaits(t *testing.T) {
 	for name, spoil := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c, acknowledged := damagedCluster(t)
-			whole := c.AwaitLeader(waitMax)
+			c, k := damagedCluster(t)
+			whole := c.AwaitLeader()
 			others := without(c.Nodes, whole)
 			damaged, behind := others[0], others[1]
 			c.Kill(behind)
 			for range 50 {
-				acknowledged = pipeline(t, whole.Client, 1)
+				k.add(t, whole, 1)
 			}
 			c.Kill(whole)
 			c.Kill(damaged)
@@ -45,7 +45,7 @@ func TestNodeWithoutTheEndOfItsLogWaits(t *testing.T) {
 			c.Start(damaged)
 			c.Start(behind)
 			var ready string
-			proctest.Within(t, waitMax, "the node serves, or says why not", func() bool {
+			c.Await("the node serves, or says why not", func() bool {
 				code, body := damaged.Get("/readyz")
 				ready = string(body)
 				return code == 200 || strings.Contains(ready, "the log is damaged")
@@ -53,7 +53,7 @@ func TestNodeWithoutTheEndOfItsLogWaits(t *testing.T) {
 			if !strings.Contains(ready, "asking the other members") {
 				t.Errorf("the damaged node says %q, and must wait for the others", ready)
 			}
-			wholeAgain(t, c, acknowledged)
+			wholeAgain(t, c, k, "")
 		})
 	}
 }

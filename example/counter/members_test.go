@@ -24,17 +24,17 @@ func TestThreeFiveThree(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, smallSnapshots)
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	first := slices.Clone(c.Nodes)
 	l := startLoad(4, first)
-	l.progressed(t)
+	l.progressed(t, c)
 
 	second := slices.Clone(c.Add(2))
 	c.StartAll()
 	o.Run("member add", second[0].Admin, second[1].Admin, "--admin", first[0].Admin)
 	five := c.Nodes
 	l.use(five)
-	l.progressed(t)
+	l.progressed(t, c)
 	o.Run("status --wait --admin", second[0].Admin)
 
 	third := slices.Clone(c.Add(3))
@@ -47,14 +47,14 @@ func TestThreeFiveThree(t *testing.T) {
 	o.Run("member replace", strings.Join(pairs, " "), "--admin", second[0].Admin)
 	o.Run("member remove 4 5 --admin", third[0].Admin)
 	l.use(third)
-	l.progressed(t)
+	l.progressed(t, c)
 
 	said := o.Run("member list --admin", third[2].Admin)
 	if strings.Count(said, " voter ") != 3 || strings.Contains(said, "learner") {
 		t.Errorf("the members are\n%s", said)
 	}
 	for _, n := range slices.Concat(first, second) {
-		proctest.Within(t, waitMax, fmt.Sprintf("node %d says that it was removed", n.ID),
+		c.Await(fmt.Sprintf("node %d says that it was removed", n.ID),
 			func() bool {
 				code, body := n.Get("/readyz")
 				return code == http.StatusServiceUnavailable && strings.Contains(string(body), "removed")
@@ -71,7 +71,7 @@ func TestThreeFiveThree(t *testing.T) {
 	for _, n := range third {
 		c.Start(n)
 	}
-	o.Run("status --wait --timeout 60s --admin", third[1].Admin)
+	o.Run("status --wait --admin", third[1].Admin)
 }
 
 // stop ends a node as an operator does.
@@ -80,7 +80,7 @@ func stop(t *testing.T, c *proctest.Cluster, n *proctest.Node) {
 	if err := n.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if code := c.Wait(n, waitMax); code != 0 {
+	if code := c.Wait(n); code != 0 {
 		t.Errorf("node %d ended with exit code %d", n.ID, code)
 	}
 }
@@ -111,18 +111,18 @@ func killInTheMiddle(t *testing.T, o proctest.Operator, binary string,
 	o.T = t
 	c := proctest.New(t, binary, 3, smallSnapshots)
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	first := slices.Clone(c.Nodes)
 	l := startLoad(2, first)
-	l.progressed(t)
+	l.progressed(t, c)
 	joins := c.Add(1)[0]
 	c.Start(joins)
-	leader := c.AwaitLeader(waitMax)
+	leader := c.AwaitLeader()
 	// The one that leaves is neither the leader nor the node that is asked.
 	others := without(first, leader)
 	asked, leaves := others[0], others[1]
 	args := []string{"member", "replace", fmt.Sprintf("%d=%s", leaves.ID, joins.Admin), "--admin",
-		strings.Join(admins(first), ","), "--timeout", "60s"}
+		strings.Join(admins(first), ",")}
 
 	cmd := exec.Command(o.Binary, args...)
 	stderr, err := cmd.StderrPipe()
@@ -156,8 +156,8 @@ func killInTheMiddle(t *testing.T, o proctest.Operator, binary string,
 	o.Run(args...)
 	after := without(c.Nodes, leaves)
 	l.use(after)
-	l.progressed(t)
-	o.Run("status --wait --timeout 60s --admin", joins.Admin)
+	l.progressed(t, c)
+	o.Run("status --wait --admin", joins.Admin)
 	l.end(t, after)
 }
 
@@ -181,15 +181,12 @@ func TestLostDirectory(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, smallSnapshots)
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	l := startLoad(2, c.Nodes[:2])
-	l.progressed(t)
+	l.progressed(t, c)
 	lost := c.Nodes[2]
 	command := c.LoseDirectory(o, lost, c.Nodes[0])
-	// The log is written by a goroutine of its own.
-	proctest.Within(t, waitMax, "the log names the command too", func() bool {
-		return strings.Contains(logOf(t, lost), command)
-	})
+	awaitLog(t, lost, command)
 	if code, said := o.Try("member add", lost.Admin, "--admin", c.Nodes[0].Admin); code != 1 {
 		t.Errorf("the node is added as it is, exit code %d: %s", code, said)
 	}
@@ -197,7 +194,7 @@ func TestLostDirectory(t *testing.T) {
 	c.Become(lost, 4)
 	c.Start(lost)
 	o.Run(command)
-	said := o.Run("status --wait --timeout 60s --admin", lost.Admin)
+	said := o.Run("status --wait --admin", lost.Admin)
 	if strings.Count(said, " ok\n") != 3 {
 		t.Errorf("the status is\n%s", said)
 	}

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,15 +16,13 @@ import (
 	"github.com/connectraft/connect/internal/disktest"
 	"github.com/connectraft/connect/internal/porttest"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 func TestMain(m *testing.M) {
 	proctest.AsProgram(main)
 	proctest.Main(m)
 }
-
-// waitMax bounds every wait of these tests; it is only reached when something is broken.
-const waitMax = time.Minute
 
 // command is the program with arguments; nothing of this process's environment configures it.
 func command(t *testing.T, args ...string) (*exec.Cmd, *bytes.Buffer) {
@@ -56,7 +53,7 @@ func writeConfig(t *testing.T) (path, data, client string) {
 	dir := t.TempDir()
 	path, data = filepath.Join(dir, "cluster.toml"), filepath.Join(dir, "data")
 	text := fmt.Sprintf("[cluster]\nid = \"test\"\n[node]\nid = 1\ndata = %q\n"+
-		"[raft]\ntick = \"%v\"\n[[member]]\nid = 1\npeer = %q\nclient = %q\nadmin = %q\n",
+		"[log]\nsegment = \"2MiB\"\n[limits]\nrequest_timeout = \"50s\"\n[raft]\ntick = \"%v\"\n[[member]]\nid = 1\npeer = %q\nclient = %q\nadmin = %q\n",
 		data, disktest.Tick(10*time.Millisecond), addresses[0], addresses[1], addresses[2])
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -139,14 +136,17 @@ func start(t *testing.T, path, client string) (cmd *exec.Cmd, stderr *bytes.Buff
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(waitMax); time.Now().Before(deadline); runtime.Gosched() {
-		if _, err := try(client, "get"); err == nil {
-			return cmd, stderr
-		}
+	var answer string
+	err := waittest.Until(func() string { return answer }, func() bool {
+		answer, _ = try(client, "get") // without one after an error
+		return strings.HasPrefix(answer, ":")
+	})
+	if err == nil {
+		return cmd, stderr
 	}
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
-	t.Fatalf("it does not take clients: %s", stderr)
+	t.Fatalf("it does not take clients: %v\n%s", err, stderr)
 	return nil, nil
 }
 
@@ -166,7 +166,7 @@ func try(client, send string) (answer string, err error) {
 		return "", err
 	}
 	defer conn.Close()
-	return conn.Do(send, waitMax)
+	return conn.Do(send, waittest.Patience)
 }
 
 // TestCounterSurvives kills the program, and ends it gently, and finds every increment again.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // openSession opens a session with a client of its own, which ends with the test.
@@ -17,7 +17,7 @@ func openSession(t *testing.T, nodes []*proctest.Node) *client.Session {
 	for _, n := range nodes {
 		addresses = append(addresses, n.Client)
 	}
-	cl, err := client.Open(client.Options{Addresses: addresses, Timeout: time.Minute})
+	cl, err := client.Open(client.Options{Addresses: addresses, Timeout: waittest.Max})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestSessionIsExactlyOnceThroughKills(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "[snapshot]\nentries = 200\n")
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	session := openSession(t, c.Nodes)
 	ctx, stop := context.WithCancel(t.Context())
 	var seen sync.Map
@@ -67,13 +67,13 @@ func TestSessionIsExactlyOnceThroughKills(t *testing.T) {
 	}
 	for range 3 {
 		before := count()
-		proctest.Within(t, waitMax, "increments go on", func() bool {
+		c.Await("increments go on", func() bool {
 			return count() > before+50
 		})
-		leader := c.AwaitLeader(waitMax)
+		leader := c.AwaitLeader()
 		c.Kill(leader)
 		during := count()
-		proctest.Within(t, waitMax, "increments go on without it", func() bool {
+		c.Await("increments go on without it", func() bool {
 			return count() > during+50
 		})
 		c.Start(leader)

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/certs"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // secureCluster is a cluster of real processes whose certificates connect cert has made.
@@ -48,7 +49,7 @@ func (c *secureCluster) file(name string) string { return filepath.Join(c.Dir, n
 
 // connect runs the command line with the cluster file, and returns what it prints.
 func (c *secureCluster) connect(args ...string) (string, error) {
-	command := exec.Command(c.command, append(args, "--config", c.Config)...)
+	command := exec.Command(c.command, append(proctest.Unhurried(args), "--config", c.Config)...)
 	var stderr bytes.Buffer
 	command.Stderr = &stderr
 	out, err := command.Output()
@@ -84,7 +85,7 @@ func (c *secureCluster) say(n *proctest.Node, config *tls.Config, line string) (
 		return "", err
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(waitMax)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
 		return "", err
 	}
 	if _, err := conn.Write([]byte(line + "\r\n")); err != nil {
@@ -93,14 +94,16 @@ func (c *secureCluster) say(n *proctest.Node, config *tls.Config, line string) (
 	return proctest.Lines(conn)()
 }
 
-// increment has a node add one, and returns the sum, 0 if it did not answer with one.
-func (c *secureCluster) increment(n *proctest.Node) int {
-	answer, err := c.say(n, c.as("client"), "incr")
-	if err != nil || !strings.HasPrefix(answer, ":") {
-		return 0
-	}
-	sum, _ := strconv.Atoi(answer[1:])
-	return sum
+// increment has a node acknowledge an increment.
+func (c *secureCluster) increment(n *proctest.Node, k *count) {
+	c.t.Helper()
+	c.Await(fmt.Sprintf("node %d acknowledges an increment", n.ID), func() bool {
+		reply, err := c.say(n, c.as("client"), "incr")
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		return k.note(c.t, reply)
+	})
 }
 
 // TestMutualTLS runs a cluster on which every port asks for a certificate: it serves RESP and the binary protocol,
@@ -112,37 +115,35 @@ func TestMutualTLS(t *testing.T) {
 	if out, err := c.connect("status", "--wait"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for i, n := range c.Nodes {
-		if got := c.increment(n); got != i+1 {
-			t.Errorf("node %d: the sum is %d, want %d", n.ID, got, i+1)
-		}
+	var k count
+	for _, n := range c.Nodes {
+		c.increment(n, &k)
 	}
 	killed := c.Nodes[0]
 	if _, err := c.connect("transfer", "1"); err != nil { // the one that is killed leads
 		t.Fatal(err)
 	}
 	c.Kill(killed)
-	sum := 0
-	proctest.Within(t, waitMax, "the others serve", func() bool {
-		sum = c.increment(c.Nodes[1])
-		return sum > 0
-	})
-	users, err := client.Open(client.Options{Addresses: []string{c.Nodes[2].Client}, TLS: c.as("client")})
+	c.increment(c.Nodes[1], &k)
+	users, err := client.Open(client.Options{Addresses: []string{c.Nodes[2].Client}, TLS: c.as("client"),
+		Timeout: waittest.Max})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer users.Close()
-	r, err := users.Write(t.Context(), client.Command("incr"))
-	if err != nil || string(r.Answer) != ":"+strconv.Itoa(sum+1)+"\r\n" {
-		t.Errorf("the binary protocol: %q, %v; want %d", r.Answer, err, sum+1)
+	session, err := users.OpenSession(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := session.Do(t.Context(), client.Command("incr"))
+	if err != nil || !k.note(t, strings.TrimSuffix(string(r.Answer), "\r\n")) {
+		t.Errorf("the binary protocol: %q, %v", r.Answer, err)
 	}
 	c.Start(killed)
 	if out, err := c.connect("status", "--wait"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if got := c.increment(killed); got != sum+2 {
-		t.Errorf("the node that came back: the sum is %d, want %d", got, sum+2)
-	}
+	c.increment(killed, &k)
 	t.Run("nobody else", c.refusals)
 }
 
@@ -163,7 +164,7 @@ func (c *secureCluster) refusals(t *testing.T) {
 		t.Error(err)
 	} else {
 		defer conn.Close()
-		if answer, err := conn.Do("get", waitMax); answer != "-ERR this port speaks TLS only" {
+		if answer, err := conn.Do("get", waittest.Patience); answer != "-ERR this port speaks TLS only" {
 			t.Errorf("client port, no TLS: %q, %v", answer, err)
 		}
 	}

@@ -24,28 +24,28 @@ func TestUpgradeAndBack(t *testing.T) {
 		n.Program = *released
 	}
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	l := startLoad(8, c.Nodes)
-	l.progressed(t)
+	l.progressed(t, c)
 	session := openSession(t, c.Nodes)
 	for _, program := range []string{proctest.Self(t), *released} {
 		for _, n := range c.Nodes {
 			if err := n.Signal(syscall.SIGTERM); err != nil {
 				t.Fatal(err)
 			}
-			if code := c.Wait(n, waitMax); code != 0 {
+			if code := c.Wait(n); code != 0 {
 				t.Errorf("node %d ended with exit code %d", n.ID, code)
 			}
 			n.Program = program
-			l.progressed(t)
+			l.progressed(t, c)
 			l.attempted.Add(1)
 			if _, err := session.Do(t.Context(), client.Command("incr")); err != nil {
 				t.Errorf("without node %d: %v", n.ID, err)
 			}
 			l.acknowledged.Add(1)
 			c.Start(n)
-			c.Ready(waitMax)
-			l.progressed(t)
+			c.Ready()
+			l.progressed(t, c)
 		}
 	}
 	l.end(t, c.Nodes)

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // counting increments a key in a session for as long as the test wants, and knows the last answer.
@@ -29,7 +29,7 @@ func startCounting(t *testing.T, c *proctest.Cluster) *counting {
 		addresses = append(addresses, n.Client)
 	}
 	// A command goes on while the cluster is restored, which takes many syncs.
-	cl, err := client.Open(client.Options{Addresses: addresses, Timeout: 10 * time.Minute})
+	cl, err := client.Open(client.Options{Addresses: addresses, Timeout: waittest.Max})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,20 +80,20 @@ func TestRestoreAfterTheLossOfEverything(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "[snapshot]\nentries = 500\n")
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	o.Run("group create 2 40 --admin", c.Nodes[0].Admin)
 	in(t, c.Nodes[0], 2, "set name second")
 	in(t, c.Nodes[1], 40, "set name fortieth")
 	in(t, c.Nodes[1], 1, "set large "+strings.Repeat("x", 50_000))
 	writer := startCounting(t, c)
-	proctest.WithWork(t, time.Minute, "the client writes", writer.last.Load, func() bool { return writer.last.Load() > 100 })
+	c.Await("the client writes", func() bool { return writer.last.Load() > 100 })
 
 	file := filepath.Join(c.Dir, "all.backup")
 	before := writer.last.Load()
 	o.Run("group create 5 --admin", c.Nodes[0].Admin) // which the others may not have begun yet
 	o.Run("backup --output", file, "--admin", c.Nodes[1].Admin)
 	after := writer.last.Load()
-	proctest.Within(t, time.Minute, "the client goes on writing", func() bool { return writer.last.Load() > after+10 })
+	c.Await("the client goes on writing", func() bool { return writer.last.Load() > after+10 })
 	writer.stop(t)
 	o.Run("backup verify", file)
 
@@ -129,7 +129,7 @@ func TestRestoreAfterTheLossOfEverything(t *testing.T) {
 	c.Kill(third)
 	third.Dir = old
 	c.Start(third)
-	proctest.Within(t, time.Minute, "the old member is refused", func() bool {
+	c.Await("the old member is refused", func() bool {
 		said, err := os.ReadFile(third.Log)
 		return err == nil && strings.Contains(string(said), "was restored or recovered without node 3")
 	})

@@ -102,10 +102,10 @@ func TestExpiryWithoutCommands(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	in(t, c.Nodes[0], 1, "set stays x", "set a x px 150", "setex b 1 x", "sadd s x", "pexpire s 300")
 	for _, n := range c.Nodes {
-		proctest.Within(t, time.Minute, fmt.Sprintf("node %d has removed three keys", n.ID), func() bool {
+		c.Await(fmt.Sprintf("node %d has removed three keys", n.ID), func() bool {
 			return in(t, n, 1, "dbsize")[0] == ":1"
 		})
 	}

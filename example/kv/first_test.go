@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/internal/porttest"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // TestFirstRelease starts a node on the data of one of the first release: a snapshot, and a log with commands that
@@ -31,13 +32,13 @@ func TestFirstRelease(t *testing.T) {
 		unpack(t, file, filepath.Join(node.Dir, name))
 	}
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	conn, err := proctest.Dial(node.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(time.Minute)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
 		t.Fatal(err)
 	}
 	answers := bufio.NewReader(conn.Rest())

@@ -63,7 +63,7 @@ func TestFollowAndRestore(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "[snapshot]\nentries = 200\n")
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	dir := filepath.Join(c.Dir, "backups")
 	var said words
 	follower := exec.Command(o.Binary, "backup", "--follow", dir, "--config", c.Config)
@@ -83,14 +83,14 @@ func TestFollowAndRestore(t *testing.T) {
 				applied = max(applied, s.Applied)
 			}
 		}
-		proctest.Within(t, time.Minute, "the directory has what was written", func() bool {
+		c.Await("the directory has what was written", func() bool {
 			return followed(t, o, dir, 1) >= applied
 		})
 	}
 	isFollowed()
 	o.Run("group create 2 --admin", c.Nodes[0].Admin) // its entry in the log names the old members
 	in(t, c.Nodes[0], 2, "set name second")
-	proctest.Within(t, time.Minute, "the directory has the new group", func() bool { return followed(t, o, dir, 2) >= 3 })
+	c.Await("the directory has the new group", func() bool { return followed(t, o, dir, 2) >= 3 })
 
 	c.Kill(c.Nodes[2])
 	isFollowed()
@@ -100,7 +100,7 @@ func TestFollowAndRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	stopped := followed(t, o, dir, 1)
-	proctest.WithWork(t, time.Minute, "every log begins later", writer.last.Load, func() bool {
+	c.Await("every log begins later", func() bool {
 		for _, n := range c.Nodes {
 			if s, ok := n.Status(); !ok || s.FirstIndex <= stopped+2 {
 				return false
@@ -149,7 +149,7 @@ func TestBackupsOutliveTheirCluster(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	in(t, c.Nodes[0], 1, "set name first")
 	dir, file := filepath.Join(c.Dir, "backups"), filepath.Join(c.Dir, "all.backup")
 	o.Run("backup --output", file, "--config", c.Config)
@@ -160,7 +160,7 @@ func TestBackupsOutliveTheirCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = follower.Process.Kill() })
-	proctest.Within(t, time.Minute, "there is a whole backup", func() bool { return followed(t, o, dir, 1) > 0 })
+	c.Await("there is a whole backup", func() bool { return followed(t, o, dir, 1) > 0 })
 
 	for _, n := range c.Nodes {
 		c.Kill(n)
@@ -171,16 +171,12 @@ func TestBackupsOutliveTheirCluster(t *testing.T) {
 		}
 	}
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	ended := make(chan error, 1)
 	go func() { ended <- follower.Wait() }()
-	select {
-	case err := <-ended:
-		if proctest.ExitCode(err) != 1 || !strings.Contains(said.String(), "begun anew") {
-			t.Errorf("the follower ends with %v: %s", err, &said)
-		}
-	case <-time.After(time.Minute):
-		t.Fatalf("the follower goes on with the new cluster: %s", &said)
+	c.Await("the follower refuses the new cluster", func() bool { return len(ended) > 0 })
+	if err := <-ended; proctest.ExitCode(err) != 1 || !strings.Contains(said.String(), "begun anew") {
+		t.Errorf("the follower ends with %v: %s", err, &said)
 	}
 	if code, said := o.Try("backup --output", file, "--config", c.Config); code != 1 || !strings.Contains(said, "begun anew") {
 		t.Errorf("a backup of the new cluster ends with %d: %s", code, said)
@@ -201,7 +197,7 @@ func TestBackupOutlivesItsMembers(t *testing.T) {
 	c := proctest.New(t, proctest.Self(t), 1, "")
 	n := c.Nodes[0]
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	for range 10 {
 		in(t, n, 1, "set name first")
 	}
@@ -212,7 +208,7 @@ func TestBackupOutlivesItsMembers(t *testing.T) {
 	n.Join = false
 	c.Add(0) // which writes the configuration
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	if code, said := o.Try("backup --output", file, "--config", c.Config); code != 1 || !strings.Contains(said, "begun anew") {
 		t.Errorf("a backup of the new cluster ends with %d: %s", code, said)
 	}

@@ -5,16 +5,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
-// in gives commands to one group of a node, and returns their answers.
+// in gives commands to one group of a node, and returns their answers. After an error it gives all of them again.
 func in(t *testing.T, n *proctest.Node, group int, commands ...string) []string {
 	t.Helper()
 	var answers []string
-	proctest.Within(t, time.Minute, fmt.Sprintf("group %d serves on node %d", group, n.ID),
+	n.Await(fmt.Sprintf("group %d serves on node %d", group, n.ID),
 		func() bool {
 			answers = nil
 			c, err := proctest.Dial(n.Client)
@@ -23,7 +23,7 @@ func in(t *testing.T, n *proctest.Node, group int, commands ...string) []string 
 			}
 			defer c.Close()
 			for _, command := range append([]string{fmt.Sprintf("select %d", group)}, commands...) {
-				answer, err := c.Do(command, 10*time.Second)
+				answer, err := c.Do(command, waittest.Patience)
 				if err != nil || strings.HasPrefix(answer, "-") {
 					return false
 				}
@@ -42,7 +42,7 @@ func TestGroupsOfACluster(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "[snapshot]\nentries = 500\n")
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	first := slices.Clone(c.Nodes)
 	o.Run("group create 2 3 40 --admin", first[1].Admin)
 	groups := []int{1, 2, 3, 40}
@@ -71,7 +71,7 @@ func TestGroupsOfACluster(t *testing.T) {
 			t.Errorf("group %d has %s hits, want 5", g, got)
 		}
 	}
-	said := o.Run("status --wait --timeout 60s --admin", second[0].Admin)
+	said := o.Run("status --wait --admin", second[0].Admin)
 	if strings.Count(said, " ok\n") != 3 {
 		t.Errorf("the status is\n%s", said)
 	}
@@ -88,7 +88,7 @@ func TestGroupsOfACluster(t *testing.T) {
 		c.Kill(n)
 		c.Start(n)
 	}
-	o.Run("status --wait --timeout 60s --admin", second[0].Admin)
+	o.Run("status --wait --admin", second[0].Admin)
 	said = o.Run("group list --admin", second[0].Admin)
 	if strings.Count(said, "\n") != 4 || strings.Contains(said, "\n3 ") {
 		t.Errorf("the groups are\n%s", said)

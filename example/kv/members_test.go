@@ -5,7 +5,6 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/internal/proctest"
 )
@@ -18,7 +17,7 @@ func TestLostDirectoryWithGroups(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	o.Run("group create 2 --admin", c.Nodes[0].Admin)
 	lost := c.Nodes[2]
 	command := c.LoseDirectory(o, lost, c.Nodes[0])
@@ -43,7 +42,7 @@ func TestAddGoesOnInAllGroups(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	o.Run("group create 2 3 --admin", c.Nodes[0].Admin)
 	joins := c.Add(1)[0]
 	c.Start(joins)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 var (
@@ -50,8 +51,6 @@ type drill struct {
 	acked map[uint64]map[string]time.Time // by group and key
 }
 
-const limit = time.Minute
-
 func newDrill(t *testing.T, seed uint64) *drill {
 	d := &drill{T: t, operator: proctest.NewOperator(t, "../../cmd/connect"), random: rand.New(rand.NewPCG(seed, 0)),
 		acked: map[uint64]map[string]time.Time{}}
@@ -60,7 +59,7 @@ func newDrill(t *testing.T, seed uint64) *drill {
 	extra := fmt.Sprintf("[snapshot]\nentries = %d\n", []int{20, 60, 10_000}[d.random.IntN(3)])
 	d.Cluster = proctest.New(t, proctest.Self(t), size, extra)
 	d.StartAll()
-	d.Ready(limit)
+	d.Ready()
 	d.groups = []uint64{1, 2, 3}
 	d.operator.Run("group create 2 3 --admin", d.Nodes[0].Admin)
 	var addresses []string
@@ -68,7 +67,7 @@ func newDrill(t *testing.T, seed uint64) *drill {
 		addresses = append(addresses, n.Client)
 	}
 	var err error
-	if d.client, err = client.Open(client.Options{Addresses: addresses, Timeout: limit}); err != nil {
+	if d.client, err = client.Open(client.Options{Addresses: addresses, Timeout: waittest.Max}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.client.Close() })
@@ -132,6 +131,11 @@ func (d *drill) loseMajority() (lost, left []*proctest.Node) {
 			d.Fatal(err)
 		}
 		sessions = append(sessions, session)
+		for _, n := range d.Nodes { // whichever survives must have the session and its count, however much it lags later
+			if got := in(d.T, n, int(g), "exists once")[0]; got != ":1" {
+				d.Fatalf("group %d on node %d does not have the count: %s", g, n.ID, got)
+			}
+		}
 	}
 	var writers sync.WaitGroup
 	for _, g := range d.groups {
@@ -169,7 +173,7 @@ func (d *drill) loseMajority() (lost, left []*proctest.Node) {
 
 // countTwo counts once more, however long it takes. The count before was known to all members.
 func countTwo(s *client.Session) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*limit)
+	ctx, cancel := context.WithTimeout(context.Background(), waittest.Max)
 	defer cancel()
 	r, err := s.Do(ctx, client.Command("INCR", "once"))
 	if err == nil && string(r.Answer) != ":2\r\n" {
@@ -189,7 +193,7 @@ func (d *drill) awaitWrites(more int) {
 	for _, g := range d.groups {
 		done := func() int64 { return count(g) }
 		want := done() + int64(more)
-		proctest.WithWork(d, limit, fmt.Sprintf("%d writes to group %d", more, g), done, func() bool { return done() >= want })
+		d.Await(fmt.Sprintf("group %d has %d more writes", g, more), func() bool { return done() >= want })
 	}
 }
 
@@ -267,8 +271,8 @@ func (d *drill) check(n *proctest.Node, untils map[uint64]time.Time) {
 // get returns the values of keys.
 func (d *drill) get(g *client.Group, keys []string) (values []any) {
 	d.Helper()
-	proctest.Within(d, limit, "the group answers", func() bool {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	d.Await("the group answers", func() bool {
+		ctx, cancel := context.WithTimeout(context.Background(), waittest.Patience)
 		defer cancel()
 		r, err := g.Read(ctx, client.Command("MGET", keys...), client.Linearizable)
 		if err != nil {
@@ -291,7 +295,7 @@ func (d *drill) comeBack(survivor *proctest.Node, lost []*proctest.Node) {
 		d.Start(n)
 	}
 	for _, n := range back {
-		proctest.Within(d, limit, fmt.Sprintf("member %d is refused", n.ID), func() bool {
+		d.Await(fmt.Sprintf("member %d is refused", n.ID), func() bool {
 			_, body := n.Get("/v1/status")
 			return strings.Contains(string(body), "recovered without node "+strconv.FormatUint(n.ID, 10))
 		})
@@ -299,7 +303,7 @@ func (d *drill) comeBack(survivor *proctest.Node, lost []*proctest.Node) {
 			d.Errorf("member %d of the generation before serves", n.ID)
 		}
 	}
-	proctest.Within(d, limit, "the survivor serves", func() bool { // a busy one may take longer for an answer than it is given
+	d.Await("the survivor serves", func() bool {
 		code, _ := survivor.Get("/readyz")
 		return code == 200
 	})
@@ -315,5 +319,5 @@ func (d *drill) grow(survivor *proctest.Node) {
 		d.Start(n)
 	}
 	d.operator.Run("member add", added[0].Admin, added[1].Admin, "--admin", survivor.Admin)
-	d.operator.Run("status --wait --timeout 60s --admin", survivor.Admin)
+	d.operator.Run("status --wait --admin", survivor.Admin)
 }

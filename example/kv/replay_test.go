@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/internal/proctest"
 )
@@ -15,8 +14,7 @@ func TestStateWithoutNodes(t *testing.T) {
 	proctest.Long(t)
 	o, program := proctest.NewOperator(t, "../../cmd/connect"), proctest.Self(t)
 	c := proctest.New(t, program, 3, "[snapshot]\nentries = 25\n")
-	c.StartAll()
-	c.Ready(time.Minute)
+	c.StartSteady()
 	admin := c.Nodes[0].Admin
 	early := ""
 	for i := range 60 {

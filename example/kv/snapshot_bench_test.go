@@ -35,8 +35,8 @@ const (
 func BenchmarkSnapshotBesideWrites(b *testing.B) {
 	c := proctest.New(b, proctest.Self(b), 3, "[snapshot]\nentries = 1000000000\nbytes = \"1024GiB\"\n")
 	c.StartAll()
-	c.Ready(time.Minute)
-	leader := c.AwaitLeader(time.Minute)
+	c.Ready()
+	leader := c.AwaitLeader()
 	to, err := client.Open(client.Options{Addresses: []string{leader.Client}, Inflight: 1 << 17, Timeout: time.Minute})
 	if err != nil {
 		b.Fatal(err)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 var stopped = flag.Duration("stopped", 2*time.Second,
@@ -31,9 +32,8 @@ func TestStoppedFollower(t *testing.T) {
 	proctest.Long(t)
 	const queueBytes = 2 * 64 << 20 // two lanes: transport.Options.QueueBytes
 	c := proctest.New(t, proctest.Self(t), 3, "")
-	c.StartAll()
-	c.Ready(time.Minute)
-	leader := c.AwaitLeader(time.Minute)
+	c.StartSteady()
+	leader := c.AwaitLeader()
 	follower := c.Nodes[leader.ID%3]
 	written := load(t, leader.Client)
 
@@ -41,26 +41,21 @@ func TestStoppedFollower(t *testing.T) {
 		t.Fatal(err)
 	}
 	began, before, most := time.Now(), written.Load(), int64(0)
-	pace := time.NewTicker(20 * time.Millisecond)
-	defer pace.Stop()
-	for time.Since(began) < *stopped || written.Load() == before && time.Since(began) < time.Minute {
-		<-pace.C
+	c.Await("values are written while a follower stands", func() bool {
 		queue := queued(t, leader, follower.ID)
 		most = max(most, queue)
 		if queue > queueBytes {
 			t.Fatalf("%d bytes wait for the stopped node, at most %d may", queue, queueBytes)
 		}
-	}
+		return time.Since(began) >= *stopped && written.Load() > before
+	})
 	during := written.Load() - before
-	if during == 0 {
-		t.Error("nothing was written while a follower stood")
-	}
 	target, _ := leader.Status()
 	if err := follower.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
 	began, before = time.Now(), written.Load()
-	proctest.Within(t, time.Minute, "the follower has what was written while it stood", func() bool {
+	c.Await("the follower has what was written while it stood", func() bool {
 		s, ok := follower.Status()
 		return ok && s.Applied >= target.Applied
 	})
@@ -75,9 +70,8 @@ func TestStoppedFollower(t *testing.T) {
 func TestClientLeavesAStoppedNode(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "")
-	c.StartAll()
-	c.Ready(time.Minute)
-	node := c.Nodes[c.AwaitLeader(time.Minute).ID%3]
+	c.StartSteady()
+	node := c.Nodes[c.AwaitLeader().ID%3]
 	conn, err := net.Dial("tcp", node.Client)
 	if err != nil {
 		t.Fatal(err)
@@ -110,8 +104,8 @@ func TestClientLeavesAStoppedNode(t *testing.T) {
 	if answers, err := io.ReadAll(waits); !strings.HasPrefix(string(answers), ":0\r\n-OVERLOADED ") || err != nil {
 		t.Errorf("a client that waits for answers got %q, %v", answers, err)
 	}
-	proctest.Within(t, time.Minute, "the node has dealt with the connection that ended", func() bool {
-		size, err := stays.Do("info clients", time.Minute)
+	c.Await("the node has dealt with the connection that ended", func() bool {
+		size, err := stays.Do("info clients", waittest.Patience)
 		if err != nil || !strings.HasPrefix(size, "$") {
 			t.Fatal(size, err)
 		}
@@ -122,7 +116,7 @@ func TestClientLeavesAStoppedNode(t *testing.T) {
 		}
 		return strings.Contains(string(text), "connected_clients:1\r\n")
 	})
-	if answer, err := stays.Do("incr n", time.Minute); err != nil || answer != ":1" {
+	if answer, err := stays.Do("incr n", waittest.Patience); err != nil || answer != ":1" {
 		t.Errorf("%v, %v: want 1, or the command of a client that has left was carried out", answer, err)
 	}
 }
@@ -168,7 +162,7 @@ func queued(t *testing.T, n *proctest.Node, peer uint64) int64 {
 	}
 	code, body := n.Get("/v1/status")
 	if code != 200 {
-		return 0 // too busy to answer in time: asked again
+		t.Fatalf("node %d answers %d: %s", n.ID, code, body)
 	}
 	if err := json.Unmarshal(body, &s); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/disktest"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // TestTransactions has clients take a transaction back, have one applied, and let one go ahead that a watched key
@@ -16,7 +17,7 @@ func TestTransactions(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 1, fmt.Sprintf("[raft]\ntick = \"%v\"\n", disktest.Tick(10*time.Millisecond)))
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	for _, test := range []struct{ commands, want string }{
 		{"multi\r\nset balance 0\r\ndiscard\r\n", "+OK\r\n+QUEUED\r\n+OK\r\n:11\r\n"},
 		{"watch balance\r\nmulti\r\nincr balance\r\nexec\r\n", "+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:11\r\n:12\r\n"},
@@ -32,7 +33,7 @@ func TestTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		if answer, err := conn.Do("set balance 10", time.Minute); err != nil || answer != "+OK" {
+		if answer, err := conn.Do("set balance 10", waittest.Patience); err != nil || answer != "+OK" {
 			t.Fatalf("set: %q, %v", answer, err)
 		}
 		if _, err := io.WriteString(conn, test.commands+"incr balance\r\nquit\r\n"); err != nil {

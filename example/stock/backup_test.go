@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/stock/stock"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // A state on disk is in the backup with everything that was acknowledged before it.
@@ -17,7 +18,7 @@ func TestRestoreStateOnDisk(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	b := startBuyers(t, 4, c.Nodes)
 	counted := func() map[string]int64 {
 		b.mu.Lock()
@@ -28,14 +29,14 @@ func TestRestoreStateOnDisk(t *testing.T) {
 	var before map[string]int64
 	for range 2 { // the second one must not be given the snapshot of the first
 		last := b.acknowledged()
-		proctest.WithWork(t, waitMax, "the clients go on", b.acknowledged, func() bool { return b.acknowledged() > last+100 })
+		c.Await("the clients go on", func() bool { return b.acknowledged() > last+100 })
 		before = counted()
 		o.Run("backup --output", file, "--config", c.Config)
 	}
 	after := b.stop()
 
 	c.Restore(o, file)
-	cl, err := client.Open(client.Options{Addresses: []string{c.Nodes[0].Client, c.Nodes[1].Client}, Timeout: waitMax})
+	cl, err := client.Open(client.Options{Addresses: []string{c.Nodes[0].Client, c.Nodes[1].Client}, Timeout: waittest.Patience})
 	if err != nil {
 		t.Fatal(err)
 	}

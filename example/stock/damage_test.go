@@ -8,17 +8,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/connectraft/connect/internal/disktest"
 	"github.com/connectraft/connect/internal/proctest"
 )
 
 // smallBudget makes sure that the log begins after the first commands soon.
-func smallBudget() string {
-	return fmt.Sprintf("[raft]\ntick = \"%v\"\n[snapshot]\nentries = 50\n[log]\nsegment = \"64KiB\"\n"+
-		"[limits]\nentry = \"16KiB\"\ncommand = \"16KiB\"\n", disktest.Tick(20*time.Millisecond))
-}
+const smallBudget = "[snapshot]\nentries = 50\n[log]\nsegment = \"64KiB\"\n[limits]\nentry = \"16KiB\"\ncommand = \"16KiB\"\n"
 
 // fill has clients write until the log of every running node has let go of its beginning twice, and returns what there is.
 func fill(t *testing.T, c *proctest.Cluster) map[string]int64 {
@@ -36,7 +31,7 @@ func fill(t *testing.T, c *proctest.Cluster) map[string]int64 {
 	}
 	b := startBuyers(t, 4, running)
 	for _, n := range running {
-		proctest.WithWork(t, waitMax, fmt.Sprintf("node %d truncates its log", n.ID), b.acknowledged, func() bool {
+		c.Await(fmt.Sprintf("node %d truncates its log", n.ID), func() bool {
 			s, ok := n.Status()
 			return ok && s.FirstIndex > begins[n.ID]+100
 		})
@@ -76,9 +71,9 @@ func harms(older string) map[string]func(*proctest.Node) error {
 func TestPeersReplaceAState(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
-	c := proctest.New(t, proctest.Self(t), 3, smallBudget())
+	c := proctest.New(t, proctest.Self(t), 3, smallBudget)
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	hit, older := c.Nodes[1], t.TempDir()
 	fill(t, c)
 	c.Kill(hit)
@@ -86,7 +81,7 @@ func TestPeersReplaceAState(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Start(hit)
-	c.Ready(waitMax)
+	c.Ready()
 	for name, harm := range harms(older) {
 		counted := fill(t, c)
 		c.Kill(hit)
@@ -94,16 +89,14 @@ func TestPeersReplaceAState(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Start(hit)
-		c.Ready(waitMax)
+		c.Ready()
 		check(t, hit, counted)
 		if t.Failed() {
 			t.Fatalf("the state was %s", name)
 		}
 	}
-	if !says(t, hit, "the state on disk is damaged") {
-		t.Errorf("node %d does not say that its state was damaged", hit.ID)
-	}
-	proctest.Within(t, waitMax, "no snapshot is left", func() bool { return snapshots(t, c) == 0 })
+	c.Await("the node says that its state was damaged", func() bool { return says(t, hit, "the state on disk is damaged") })
+	c.Await("no snapshot is left", func() bool { return snapshots(t, c) == 0 })
 }
 
 // snapshots counts the snapshot files of all nodes.
@@ -126,17 +119,17 @@ func snapshots(t *testing.T, c *proctest.Cluster) (count int) {
 // A single node has no peer: it says what is wrong and does not begin with less than it had.
 func TestSingleNodeRefusesWithoutItsState(t *testing.T) {
 	t.Parallel()
-	c := proctest.New(t, proctest.Self(t), 1, smallBudget())
+	c := proctest.New(t, proctest.Self(t), 1, smallBudget)
 	n, older := c.Nodes[0], t.TempDir()
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	fill(t, c)
 	c.Kill(n)
 	if err := os.CopyFS(older, os.DirFS(statePath(n))); err != nil {
 		t.Fatal(err)
 	}
 	c.Start(n)
-	c.Ready(waitMax)
+	c.Ready()
 	counted := fill(t, c)
 	c.Kill(n)
 	whole := t.TempDir()
@@ -149,7 +142,7 @@ func TestSingleNodeRefusesWithoutItsState(t *testing.T) {
 		}
 		for range 2 { // it refuses again
 			c.Start(n)
-			if code := c.Wait(n, waitMax); code != 1 || !says(t, n, "no usable snapshot reaches it") {
+			if code := c.Wait(n); code != 1 || !says(t, n, "no usable snapshot reaches it") {
 				t.Fatalf("%s: exit code %d", name, code)
 			}
 		}
@@ -162,7 +155,7 @@ func TestSingleNodeRefusesWithoutItsState(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Start(n)
-	c.Ready(waitMax)
+	c.Ready()
 	check(t, n, counted)
 }
 
@@ -170,21 +163,21 @@ func TestSingleNodeRefusesWithoutItsState(t *testing.T) {
 func TestNewMember(t *testing.T) {
 	t.Parallel()
 	o, program := proctest.NewOperator(t, "../../cmd/connect"), proctest.Self(t)
-	c := proctest.New(t, program, 1, smallBudget())
+	c := proctest.New(t, program, 1, smallBudget)
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	counted := fill(t, c)
 	joined := c.Add(1)[0]
 	c.Start(joined)
 	o.Run("member add", joined.Admin, "--admin", c.Nodes[0].Admin)
-	c.Ready(waitMax)
+	c.Ready()
 	check(t, joined, counted)
-	proctest.Within(t, waitMax, "no snapshot is left", func() bool { return snapshots(t, c) == 0 })
+	c.Await("no snapshot is left", func() bool { return snapshots(t, c) == 0 })
 	c.Kill(joined)
 	if got, want := o.Run("replay", program, joined.Dir, "count item-0"), fmt.Sprintln(counted["item-0"]); got != want {
 		t.Errorf("the replay answers %q, want %q", got, want)
 	}
 	c.Start(joined)
-	c.Ready(waitMax)
+	c.Ready()
 	check(t, joined, counted)
 }

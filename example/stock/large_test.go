@@ -18,6 +18,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/stock/stock"
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 var gigabytes = flag.Float64("stock.gigabytes", 0, "the size of the state for TestLargeState and TestLargeStateJoins")
@@ -31,7 +32,7 @@ func large(t *testing.T, configuration string) (c *proctest.Cluster, n *proctest
 	c = proctest.New(t, proctest.Self(t), 1, configuration)
 	n = c.Nodes[0]
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	fillDirectly(t, c, n)
 	return c, n
 }
@@ -42,14 +43,14 @@ func TestLargeState(t *testing.T) {
 	c, n := large(t, "")
 	for range 3 {
 		c.Start(n)
-		c.Ready(waitMax)
+		c.Ready()
 		b := startBuyers(t, 16, c.Nodes)
 		changed := changeAnything(t, n, 20*time.Second)
 		t.Logf("has changed %d random items, with %s", changed, memory(t, n))
 		c.Kill(n)
 		begun := time.Now()
 		c.Start(n)
-		c.Ready(waitMax)
+		c.Ready()
 		t.Logf("serves %v after a kill under load, with %s", time.Since(begun).Round(time.Millisecond), memory(t, n))
 		counted := b.stop()
 		check(t, n, counted)
@@ -61,7 +62,7 @@ func TestLargeState(t *testing.T) {
 // changeAnything has 240 callers change random items of the whole state for some time, and returns how many were changed.
 func changeAnything(t *testing.T, n *proctest.Node, length time.Duration) (changed int64) {
 	t.Helper()
-	c, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: waitMax})
+	c, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: waittest.Patience})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +92,7 @@ func TestLargeStateJoins(t *testing.T) {
 	// The disk is busy for long, and a node whose log is slow does not vote.
 	c, n := large(t, "[raft]\ntick = \"500ms\"\n")
 	c.Start(n)
-	c.Ready(waitMax)
+	c.Ready()
 	joined := c.Add(1)[0]
 	c.Start(joined)
 	b, begun := startBuyers(t, 16, c.Nodes[:1]), time.Now()
@@ -99,7 +100,7 @@ func TestLargeStateJoins(t *testing.T) {
 	t.Logf("another node has joined after %v; the first one has %s, the other one %s", time.Since(begun).Round(time.Second),
 		memory(t, n), memory(t, joined))
 	counted := b.stop()
-	c.Ready(waitMax)
+	c.Ready()
 	check(t, joined, counted)
 }
 

@@ -21,11 +21,10 @@ import (
 	"github.com/connectraft/connect/internal/disktest"
 	"github.com/connectraft/connect/internal/proctest"
 	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/waittest"
 	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/wal"
 )
-
-const waitMax = time.Minute
 
 var kills = flag.Int("stock.kills", 6, "how often TestKills kills the process")
 
@@ -43,7 +42,7 @@ func startBuyers(t *testing.T, count int, nodes []*proctest.Node) *buyers {
 	for _, n := range nodes {
 		addresses = append(addresses, n.Client)
 	}
-	c, err := client.Open(client.Options{Addresses: addresses, Timeout: 10 * waitMax})
+	c, err := client.Open(client.Options{Addresses: addresses, Timeout: waittest.Max})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +91,7 @@ func (b *buyers) stop() map[string]int64 {
 // check compares what a node answers with what was acknowledged.
 func check(t *testing.T, n *proctest.Node, counted map[string]int64) {
 	t.Helper()
-	c, err := client.Open(client.Options{Addresses: []string{n.Client}})
+	c, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: waittest.Max})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,13 +112,13 @@ func TestKills(t *testing.T) {
 		"[snapshot]\nentries = 100000000\nbytes = \"100GiB\"\n", disktest.Tick(20*time.Millisecond)))
 	n := c.Nodes[0]
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 	b := startBuyers(t, 8, c.Nodes)
 	r := rand.New(rand.NewPCG(1, 2))
 	for round := range *kills {
 		if round%4 > 0 { // else perhaps while the log is applied again
 			before := b.acknowledged()
-			proctest.Within(t, waitMax, "the clients go on", func() bool { return b.acknowledged() > before })
+			c.Await("the clients go on", func() bool { return b.acknowledged() > before })
 		}
 		// At any moment: in a commit, or between two.
 		time.Sleep(time.Duration(r.Int64N(int64(1500 * time.Millisecond))))
@@ -129,7 +128,7 @@ func TestKills(t *testing.T) {
 		}
 		c.Start(n)
 	}
-	c.Ready(waitMax)
+	c.Ready()
 	counted := b.stop()
 	check(t, n, maps.Clone(counted))
 }

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"os"
 	"regexp"
-	"time"
 )
 
 var (
@@ -16,7 +15,7 @@ var (
 // the program, with which the node says that it can be replaced. asked is another node.
 func (c *Cluster) LoseDirectory(o *Operator, lost, asked *Node) (command string) {
 	c.t.Helper()
-	Within(c.t, time.Minute, "the cluster knows the directories", func() bool {
+	c.Await("the cluster knows the directories", func() bool {
 		_, said := o.Try("member list --json --admin", asked.Admin)
 		return len(registered.FindAllString(said, -1)) == len(c.Nodes)
 	})
@@ -25,7 +24,7 @@ func (c *Cluster) LoseDirectory(o *Operator, lost, asked *Node) (command string)
 		c.t.Fatal(err)
 	}
 	c.Start(lost)
-	Within(c.t, time.Minute, "/readyz names the command", func() bool {
+	c.Await("/readyz names the command", func() bool {
 		code, body := lost.Get("/readyz")
 		if found := replace.FindSubmatch(body); code == http.StatusServiceUnavailable && found != nil {
 			command = string(found[1])

@@ -3,9 +3,13 @@ package proctest
 import (
 	"bytes"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // Operator runs the command line against clusters.
@@ -24,11 +28,23 @@ func NewOperator(t testing.TB, path string) *Operator {
 // said.
 func (o *Operator) Try(args ...string) (code int, said string) {
 	var out bytes.Buffer
-	cmd := exec.Command(o.Binary, strings.Fields(strings.Join(args, " "))...)
+	cmd := exec.Command(o.Binary, Unhurried(strings.Fields(strings.Join(args, " ")))...)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	code = ExitCode(cmd.Run())
 	return code, out.String()
 }
+
+// Unhurried adds a long --timeout to the arguments of a command that waits for the cluster and would give up after 30 s,
+// unless they have one.
+func Unhurried(args []string) []string {
+	line := strings.Join(args, " ") + " "
+	if !waits.MatchString(line) || strings.Contains(line, " --timeout") {
+		return args
+	}
+	return append(slices.Clone(args), "--timeout="+waittest.Max.String())
+}
+
+var waits = regexp.MustCompile(`^(status .*--wait|group create|group remove|transfer|drain) `)
 
 // Run requires that a command is done.
 func (o *Operator) Run(args ...string) string {

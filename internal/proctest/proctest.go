@@ -23,6 +23,7 @@ import (
 
 	"github.com/connectraft/connect/internal/children"
 	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // Cluster is a cluster of processes on loopback. Its methods are for one goroutine, except where
@@ -46,7 +47,9 @@ type Node struct {
 	Dir                 string // data directory
 	Log                 string // file with everything the process has said, over all its lives
 	Program             string // another binary than that of the cluster
+	cluster             *Cluster
 	cmd                 *exec.Cmd
+	stopped             bool // by SIGSTOP
 	ended               chan error
 }
 
@@ -118,7 +121,7 @@ func (c *Cluster) Become(n *Node, id uint64) {
 
 // append gives a node the next id.
 func (c *Cluster) append(n *Node) {
-	n.ID = uint64(len(c.Nodes) + 1)
+	n.cluster, n.ID = c, uint64(len(c.Nodes)+1)
 	n.Dir = filepath.Join(c.Dir, fmt.Sprintf("n%d", n.ID))
 	n.Log = n.Dir + ".log"
 	c.Nodes = append(c.Nodes, n)
@@ -127,6 +130,13 @@ func (c *Cluster) append(n *Node) {
 // smallLog is for clusters that do not choose themselves. A node at rest fills four segments with zeros, and
 // with those of 64 MiB a short test would do little else.
 const smallLog = "[log]\nsegment = \"2MiB\"\n"
+
+// DefaultTimeout is a part of a configuration for tests that are about the default request timeout.
+const DefaultTimeout = "[limits]\nrequest_timeout = \"10s\"\n"
+
+// patient is for clusters that do not choose themselves. A node that waits for the processor or the disk may answer late, and
+// by default the outcome of a command is unknown after 2.5 s. It is less than waittest.Patience, so a client gets an answer.
+const patient = "[limits]\nrequest_timeout = \"50s\"\n"
 
 // write writes the configuration.
 func (c *Cluster) write() {
@@ -140,7 +150,14 @@ func (c *Cluster) write() {
 			fmt.Fprintf(&b, "listen_peer = %q\n", n.ListenPeer)
 		}
 	}
-	b.WriteString(c.extra)
+	switch {
+	case strings.Contains(c.extra, "request_timeout"):
+		b.WriteString(c.extra)
+	case strings.Contains(c.extra, "[limits]\n"):
+		b.WriteString(strings.Replace(c.extra, "[limits]\n", patient, 1))
+	default:
+		b.WriteString(patient + c.extra)
+	}
 	if !strings.Contains(c.extra, "[log]") {
 		b.WriteString(smallLog)
 	}
@@ -168,7 +185,7 @@ func (c *Cluster) Start(n *Node) {
 		c.t.Fatal(err)
 	}
 	ended := make(chan error, 1)
-	n.cmd, n.ended = cmd, ended
+	n.cmd, n.ended, n.stopped = cmd, ended, false
 	go func() { ended <- cmd.Wait() }()
 }
 
@@ -192,7 +209,7 @@ func (n *Node) Signal(s syscall.Signal) error {
 	if err := n.cmd.Process.Signal(s); err != nil {
 		return err
 	}
-	return awaitStop(n.PID(), s)
+	return n.signaled(s)
 }
 
 // Kill ends a node with SIGKILL and waits until it is gone.
@@ -203,19 +220,6 @@ func (c *Cluster) Kill(n *Node) {
 	_ = n.cmd.Process.Kill() // it may have ended by itself
 	<-n.ended
 	n.cmd = nil
-}
-
-// Wait waits until the process ends by itself and returns its exit code.
-func (c *Cluster) Wait(n *Node, limit time.Duration) int {
-	c.t.Helper()
-	select {
-	case err := <-n.ended:
-		n.cmd = nil
-		return ExitCode(err)
-	case <-time.After(limit):
-		c.t.Fatalf("node %d has not ended within %v", n.ID, limit)
-		return -1
-	}
 }
 
 // ExitCode is the exit code that the error of a command's end stands for; -1 for any other error.
@@ -238,37 +242,14 @@ func Lines(r io.Reader) func() (string, error) {
 	}
 }
 
-// Within fails the test when condition does not come true in the given time.
-func Within(t testing.TB, limit time.Duration, what string, condition func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(limit)
-	for !condition() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", limit, what)
-		}
-		time.Sleep(10 * time.Millisecond) // the pace of the poll, not the wait itself
-	}
-}
-
-// Ready waits until every running node says that it serves.
-func (c *Cluster) Ready(limit time.Duration) {
-	c.t.Helper()
-	for _, n := range c.Nodes {
-		if !n.Running() {
-			continue
-		}
-		Within(c.t, limit, fmt.Sprintf("node %d is ready", n.ID), func() bool {
-			code, _ := n.Get("/readyz")
-			return code == http.StatusOK
-		})
-	}
-}
-
-var httpClient = &http.Client{Timeout: 2 * time.Second,
+var httpClient = &http.Client{Timeout: waittest.Patience,
 	Transport: &http.Transport{DisableKeepAlives: true}}
 
-// Get asks the admin listener; the code is 0 when there is no answer.
+// Get asks the admin listener; the code is 0 when there is no answer. A node that the test has stopped is not waited for.
 func (n *Node) Get(path string) (code int, body []byte) {
+	if n.stopped {
+		return 0, nil
+	}
 	r, err := httpClient.Get("http://" + n.Admin + path)
 	if err != nil {
 		return 0, nil
@@ -311,17 +292,6 @@ func (c *Cluster) Leader() *Node {
 	return nil
 }
 
-// AwaitLeader waits until one of the running nodes leads, and returns it. That every node has been ready
-// is not enough: a leadership may pass on at any moment, and on a busy machine it does.
-func (c *Cluster) AwaitLeader(limit time.Duration) (leader *Node) {
-	c.t.Helper()
-	Within(c.t, limit, "one of the nodes leads", func() bool {
-		leader = c.Leader()
-		return leader != nil
-	})
-	return leader
-}
-
 // ShowLogs writes the last lines of every node's log into the test's log.
 func (c *Cluster) ShowLogs() {
 	for _, n := range c.Nodes {
@@ -343,7 +313,7 @@ type Conn struct {
 
 // Dial connects to a client port.
 func Dial(address string) (*Conn, error) {
-	c, err := net.DialTimeout("tcp", address, 2*time.Second)
+	c, err := net.DialTimeout("tcp", address, waittest.Patience)
 	if err != nil {
 		return nil, err
 	}

@@ -6,13 +6,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// awaitStop returns when every thread of a child stands still after SIGSTOP: a busy processor may run some of them for a while.
-func awaitStop(pid int, sent syscall.Signal) error {
+// signaled notes whether the node is stopped. After SIGSTOP it returns when every thread stands still: a busy processor may
+// run some of them for a while.
+func (n *Node) signaled(sent syscall.Signal) error {
+	if sent == syscall.SIGCONT {
+		n.stopped = false
+	}
 	if sent != syscall.SIGSTOP {
 		return nil
 	}
+	n.stopped = true
 	for {
-		err := unix.Waitid(unix.P_PID, pid, nil, unix.WSTOPPED|unix.WNOWAIT, nil)
+		err := unix.Waitid(unix.P_PID, n.PID(), nil, unix.WSTOPPED|unix.WNOWAIT, nil)
 		if err != unix.EINTR {
 			return err
 		}

@@ -4,4 +4,4 @@ package proctest
 
 import "syscall"
 
-func awaitStop(int, syscall.Signal) error { return nil }
+func (*Node) signaled(syscall.Signal) error { return nil }

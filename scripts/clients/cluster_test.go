@@ -8,9 +8,12 @@ import (
 	"os/exec"
 	"reflect"
 	"testing"
-	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
 
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // Tests run in the main module, where example/kv can be built.
@@ -22,13 +25,24 @@ func TestMain(m *testing.M) {
 	proctest.Main(m)
 }
 
-// start returns a cluster that serves.
+// start returns a cluster that serves and keeps its leader.
 func start(t *testing.T) *proctest.Cluster {
 	t.Helper()
 	c := proctest.New(t, proctest.Build(t, "./example/kv"), 3, "")
-	c.StartAll()
-	c.Ready(time.Minute)
+	c.StartSteady()
 	return c
+}
+
+// patient gives go-redis time for a starved machine.
+func patient(o *redis.Options) *redis.Options {
+	o.DialTimeout, o.ReadTimeout, o.WriteTimeout = waittest.Patience, waittest.Patience, waittest.Patience
+	return o
+}
+
+// patientRueidis does the same for rueidis.
+func patientRueidis(o rueidis.ClientOption) rueidis.ClientOption {
+	o.Dialer.Timeout, o.ConnWriteTimeout = waittest.Patience, waittest.Patience
+	return o
 }
 
 // want returns a check: the client must return this value, of this type, and no error.

@@ -10,7 +10,7 @@ import (
 
 func TestGoRedis(t *testing.T) {
 	ctx := t.Context()
-	db := redis.NewClient(&redis.Options{Addr: start(t).Nodes[1].Client})
+	db := redis.NewClient(patient(&redis.Options{Addr: start(t).Nodes[1].Client}))
 	defer db.Close()
 
 	want(t, "OK")(db.Set(ctx, "s", "v", 0).Result())

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // outageTime is longer than the 5 s after which go-redis gives a command up and sends it again.
@@ -80,8 +81,10 @@ func outage(t *testing.T, begin func(t *testing.T, address string) (stop func() 
 	for _, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
-			c := start(t)
-			n := c.AwaitLeader(time.Minute)
+			c := proctest.New(t, proctest.Build(t, "./example/kv"), 3, proctest.DefaultTimeout)
+			c.StartAll()
+			c.Ready()
+			n := c.AwaitLeader()
 			if role == "follower" {
 				n = c.Nodes[n.ID%3]
 			}
@@ -116,19 +119,19 @@ func signalOthers(t *testing.T, c *proctest.Cluster, spared *proctest.Node, s sy
 func awaitIncrement(t *testing.T, n *proctest.Node) {
 	t.Helper()
 	before := counter(t, n)
-	proctest.Within(t, time.Minute, "an increment is applied", func() bool { return counter(t, n) > before })
+	n.Await("an increment is applied", func() bool { return counter(t, n) > before })
 }
 
 // counter returns the value of the key n, as soon as the node can tell.
 func counter(t *testing.T, n *proctest.Node) (value int64) {
 	t.Helper()
-	proctest.Within(t, time.Minute, "the counter can be read", func() bool {
+	n.Await("the counter can be read", func() bool {
 		c, err := proctest.Dial(n.Client)
 		if err != nil {
 			return false
 		}
 		defer c.Close()
-		answer, err := c.Do("INCRBY n 0", 10*time.Second)
+		answer, err := c.Do("INCRBY n 0", waittest.Patience)
 		if err != nil {
 			return false
 		}

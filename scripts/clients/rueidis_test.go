@@ -11,7 +11,7 @@ import (
 
 func TestRueidis(t *testing.T) {
 	ctx := t.Context()
-	db, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{start(t).Nodes[1].Client}})
+	db, err := rueidis.NewClient(patientRueidis(rueidis.ClientOption{InitAddress: []string{start(t).Nodes[1].Client}}))
 	if err != nil {
 		t.Fatal(err)
 	}

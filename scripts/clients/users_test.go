@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
@@ -28,14 +27,13 @@ func startWithUsers(t *testing.T) *proctest.Cluster {
 		}
 	}
 	c := proctest.New(t, proctest.Build(t, "./example/kv"), 3, fmt.Sprintf("[access]\nusers = %q\n", users))
-	c.StartAll()
-	c.Ready(time.Minute)
+	c.StartSteady()
 	return c
 }
 
 func TestClientsWithPasswords(t *testing.T) {
 	ctx, address := t.Context(), startWithUsers(t).Nodes[1].Client
-	web := redis.NewClient(&redis.Options{Addr: address, Username: "web", Password: "pass of web"})
+	web := redis.NewClient(patient(&redis.Options{Addr: address, Username: "web", Password: "pass of web"}))
 	defer web.Close()
 	var connections sync.WaitGroup // that authenticate at once, with a password that the node has not seen yet
 	for i := range 50 {
@@ -50,7 +48,7 @@ func TestClientsWithPasswords(t *testing.T) {
 		{"", "", "NOAUTH", "NOAUTH"}, {"web", "x", "WRONGPASS", "WRONGPASS"}, {"", "pass of default", "", ""},
 		{"reader", "pass of reader", "", "NOPERM User reader has no permissions to run the 'set' command"},
 	} {
-		db := redis.NewClient(&redis.Options{Addr: address, Username: c.user, Password: c.password})
+		db := redis.NewClient(patient(&redis.Options{Addr: address, Username: c.user, Password: c.password}))
 		getErr, setErr := db.Get(ctx, "s1").Err(), db.Set(ctx, "s1", "w", 0).Err()
 		if !begins(getErr, c.get) || !begins(setErr, c.set) {
 			t.Errorf("as %q with %q: GET %v, SET %v", c.user, c.password, getErr, setErr)
@@ -60,8 +58,8 @@ func TestClientsWithPasswords(t *testing.T) {
 		}
 	}
 
-	db, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{address}, Username: "web",
-		Password: "pass of web"})
+	db, err := rueidis.NewClient(patientRueidis(rueidis.ClientOption{InitAddress: []string{address}, Username: "web",
+		Password: "pass of web"}))
 	if err != nil {
 		t.Fatal(err)
 	}

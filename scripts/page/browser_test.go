@@ -18,6 +18,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 // Tests run in the main module, where example/kv can be built.
@@ -28,9 +29,6 @@ func TestMain(m *testing.M) {
 	}
 	proctest.Main(m)
 }
-
-// patience is for what a browser does on a busy machine.
-const patience = time.Minute
 
 // tab is a page in a browser of its own.
 type tab struct {
@@ -48,7 +46,7 @@ func browse(t *testing.T, url string, width int64) *tab {
 	path := findBrowser(t)
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.DisableGPU,
 		chromedp.IgnoreCertErrors, chromedp.UserDataDir(t.TempDir()), chromedp.Flag("disable-quic", true),
-		chromedp.Flag("disable-component-update", true))
+		chromedp.Flag("disable-component-update", true), chromedp.StartTimeout(waittest.Max))
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // Chromium does not start as root with it
 	}
@@ -151,7 +149,7 @@ func (b *tab) shows(selector, text string) {
 	b.t.Helper()
 	has := fmt.Sprintf("(document.querySelector(%q) || {innerText: ''}).innerText", selector)
 	_, err := chromedp.Run(b.ctx, chromedp.Poll[bool](fmt.Sprintf("%s.includes(%q)", has, text),
-		chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(patience)))
+		chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(waittest.Patience)))
 	if err != nil {
 		b.t.Fatalf("%s says %q, want %q: %v", selector, eval[string](b, has), text, err)
 	}

@@ -22,7 +22,7 @@ func TestPageTellsWhoIsGone(t *testing.T) {
 	findBrowser(t)
 	c := proctest.New(t, proctest.Build(t, "./example/kv"), 3, "")
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	b := browse(t, "http://"+c.Nodes[0].Admin+"/", 1280)
 	b.shows("header", "All 3 members are healthy.")
 	b.shows("#events", "leader_changed")

@@ -40,7 +40,7 @@ func TestPictures(t *testing.T) {
 	c := proctest.NewWith(t, proctest.Build(t, "./example/kv"), "orders", members,
 		"[snapshot]\nentries = 1000\nrate = \"128KiB\"\n")
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	o := proctest.NewOperator(t, "./cmd/connect")
 	o.Run("group create 2 3 4 5 6 7 8 9 10 11 12 --admin", c.Nodes[0].Admin)
 	ctx, stop := context.WithCancel(t.Context())
