@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/internal/proctest"
 )
@@ -23,11 +22,11 @@ func TestBench(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Build(t, "../../example/counter"), 3, "")
 	config := "--config=" + filepath.Join(c.Dir, "cluster.toml")
-	c.StartAll()
-	c.Ready(time.Minute)
+	c.StartSteady()
 	bench := func(code int, args ...string) result {
 		t.Helper()
-		return expect(t, code, append([]string{"bench", config, "--warmup=0s", "--duration=300ms", "--keys=10"}, args...)...)
+		return expect(t, code, append([]string{"bench", config, "--warmup=0s", "--duration=300ms", "--keys=10",
+			"--timeout=1m"}, args...)...)
 	}
 	for _, args := range [][]string{
 		{"--protocol=native"},

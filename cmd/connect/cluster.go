@@ -49,8 +49,10 @@ type cluster struct {
 	told   map[uint64]told
 }
 
+// askTimeout is for a member to answer a question. Only tests change it.
+var askTimeout = 3 * time.Second
+
 const (
-	askTimeout  = 3 * time.Second        // for a member to answer a question
 	pollPeriod  = 250 * time.Millisecond // between two looks at what is waited for
 	tellPeriod  = time.Second            // between two lines about a step that lasts
 	sayPeriod   = 30 * time.Second       // until the same reason to wait is told again

@@ -75,8 +75,8 @@ func main() {
 }
 
 // twiceTime is how long further signals are ignored after the first. A signal often arrives twice: from the terminal and from
-// a parent process that forwards it, or from timeout(1).
-const twiceTime = time.Second
+// a parent process that forwards it, or from timeout(1). Only tests change it.
+var twiceTime = time.Second
 
 // endAtOnce restores the default handling of signals, so that the first one ends the process. Call it before work that ignores
 // the context and is safe to kill.

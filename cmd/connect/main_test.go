@@ -28,7 +28,7 @@ func connect(t testing.TB, args ...string) result {
 func connectUntil(t testing.TB, over <-chan struct{}, args ...string) result {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	cmd := exec.Command(proctest.Self(t), args...)
+	cmd := exec.Command(proctest.Self(t), proctest.Unhurried(args)...)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	cmd.Dir = t.TempDir()
 	if err := cmd.Start(); err != nil {

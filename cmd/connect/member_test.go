@@ -4,9 +4,11 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/porttest"
 )
 
 func TestMembers(t *testing.T) {
@@ -142,9 +144,6 @@ func TestChangesThatFail(t *testing.T) {
 		{1, "no group has", []string{"member", "replace", "9=" + four.self.Admin, one}},
 		{1, "is member 1 itself", []string{"member", "replace", "1=" + f.address(1), one}},
 		{1, "is member 1 already", []string{"member", "replace", "3=" + f.address(1), one}},
-		{1, "start it with join = true", []string{"member", "add", "127.0.0.1:1", "--timeout=1s", one}},
-		{1, "start it on its old directory", []string{"member", "readdress", "127.0.0.1:1", "--timeout=1s",
-			one}},
 		{1, "no member answers", []string{"member", "remove", "1", "--admin=127.0.0.1:1"}},
 		{1, "group 9 runs on no member", []string{"member", "list", "--group=9", one}},
 		{1, "group 9 runs on no member", []string{"bench", "--group=9", one}},
@@ -160,6 +159,12 @@ func TestChangesThatFail(t *testing.T) {
 	} {
 		if r := expect(t, test.code, test.args...); !strings.Contains(r.stderr, test.say) {
 			t.Errorf("connect %s says %q, want %q", strings.Join(test.args, " "), r.stderr, test.say)
+		}
+	}
+	for command, say := range map[string]string{"add": "start it with join = true", "readdress": "start it on its old directory"} {
+		r := connectUntilSaid(t, "waiting for the node", "member", command, porttest.Address(t), one)
+		if r.code != 1 || !strings.Contains(r.stderr, say) {
+			t.Errorf("member %s of a node that does not run: exit code %d; it says %q, want %q", command, r.code, r.stderr, say)
 		}
 	}
 	// The leader has asked everybody for an election timeout: that is an answer.
@@ -331,17 +336,24 @@ func TestANodeJoinsTheFirstGroupFirst(t *testing.T) {
 	expect(t, 0, "member", "add", four, "--group=2", "--admin="+f.address(1))
 }
 
-// Something else that listens there ends each connection, as the port for other members does. That is told once, not at each try.
-func TestWaitingForAWrongPortIsToldOnce(t *testing.T) {
-	t.Parallel()
-	f := newFake(t, 3, 1)
+// wrongPort ends each connection, as the port for other members does.
+type wrongPort struct {
+	address string
+	tried   chan struct{} // closed at the fourth connection, or when the test ends
+}
+
+func newWrongPort(t *testing.T) wrongPort {
+	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer listener.Close()
+	t.Cleanup(func() { _ = listener.Close() })
+	p := wrongPort{listener.Addr().String(), make(chan struct{})}
+	tried := sync.OnceFunc(func() { close(p.tried) })
 	go func() {
-		for {
+		defer tried()
+		for tries := 1; ; tries++ {
 			conn, err := listener.Accept()
 			if err != nil {
 				return
@@ -349,10 +361,20 @@ func TestWaitingForAWrongPortIsToldOnce(t *testing.T) {
 			_, _ = conn.Read(make([]byte, 1))
 			_ = conn.(*net.TCPConn).SetLinger(0) // a reset, because not all was read
 			_ = conn.Close()
+			if tries == 4 {
+				tried()
+			}
 		}
 	}()
-	r := expect(t, 1, "member", "add", listener.Addr().String(), "--timeout", "2s", "--admin", f.address(1))
-	if n := strings.Count(r.stderr, "waiting for the node"); n != 1 {
-		t.Errorf("it is told %d times: %s", n, r.stderr)
+	return p
+}
+
+// Something else listens where the node is expected. That is told once, not at each try.
+func TestWaitingForAWrongPortIsToldOnce(t *testing.T) {
+	t.Parallel()
+	f, port := newFake(t, 3, 1), newWrongPort(t)
+	r := connectUntil(t, port.tried, "member", "add", port.address, "--admin", f.address(1))
+	if n := strings.Count(r.stderr, "waiting for the node"); n != 1 || r.code != 1 {
+		t.Errorf("exit code %d, and it is told %d times: %s", r.code, n, r.stderr)
 	}
 }

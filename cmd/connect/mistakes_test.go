@@ -171,8 +171,7 @@ func TestAdditionGoesOnWithoutNodesThatDoNotCome(t *testing.T) {
 	other := httptest.NewServer(http.NotFoundHandler()) // another program has the port
 	defer other.Close()
 	address := strings.TrimPrefix(other.URL, "http://")
-	r := connectUntilSaid(t, "group 1: catching up", "member", "add", address, four.self.Admin, "--timeout=4s",
-		"--admin="+f.address(1))
+	r := connectUntilSaid(t, "group 1: catching up", "member", "add", address, four.self.Admin, "--admin="+f.address(1))
 	if r.code != 1 || f.voters(1) != "[1 2 3 4]" || !strings.Contains(r.stderr, "waiting for the node at "+address) {
 		t.Errorf("exit code %d, the voters are %s, and it says %q", r.code, f.voters(1), r.stderr)
 	}
@@ -182,8 +181,18 @@ func TestAdditionGoesOnWithoutNodesThatDoNotCome(t *testing.T) {
 func TestWaitingForSeveralNodesIsToldOnce(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
-	r := expect(t, 1, "member", "add", "127.0.0.1:1", "127.0.0.1:2", "--timeout=2s", "--admin="+f.address(1))
-	for _, node := range []string{"127.0.0.1:1: ", "127.0.0.1:2: "} {
+	first, second := newWrongPort(t), newWrongPort(t)
+	over := make(chan struct{})
+	go func() {
+		<-first.tried
+		<-second.tried
+		close(over)
+	}()
+	r := connectUntil(t, over, "member", "add", first.address, second.address, "--admin="+f.address(1))
+	if r.code != 1 {
+		t.Errorf("exit code %d, want 1", r.code)
+	}
+	for _, node := range []string{first.address + ": ", second.address + ": "} {
 		if n := strings.Count(r.stderr, "waiting for the node at "+node); n != 1 {
 			t.Errorf("%d lines about the node at %s\n%s", n, node, r.stderr)
 		}
@@ -227,12 +236,16 @@ func TestDeniedChangeIsNotRepeated(t *testing.T) {
 	for _, args := range [][]string{{"transfer", "2"}, {"group", "create", "7"}, {"group", "remove", "2"},
 		{"member", "remove", "3"}} {
 		f := newFake(t, 3, 1, 2)
-		asked := 0
+		asked, again := 0, make(chan struct{})
 		f.disturb(func(string) *admin.Error {
-			asked++
+			if asked++; asked == 2 {
+				close(again)
+			}
 			return &admin.Error{Message: "NOPERM", Kind: admin.KindDenied, Outcome: admin.NotDone}
 		}, nil)
-		expect(t, 1, append(args, "--timeout=3s", "--admin="+f.address(1))...)
+		if r := connectUntil(t, again, append(args, "--admin="+f.address(1))...); r.code != 1 {
+			t.Errorf("connect %s: exit code %d, want 1: %s", strings.Join(args, " "), r.code, r.stderr)
+		}
 		f.set(func() {
 			if asked != 1 {
 				t.Errorf("connect %s asked %d times", strings.Join(args, " "), asked)

@@ -7,15 +7,17 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 func TestMain(m *testing.M) {
+	askTimeout, twiceTime = waittest.Patience, waittest.Max // a starved machine exceeds the real ones
+	proctest.AsProgram(main)
 	for _, variable := range []string{"CONNECT_CONFIG", "CONNECT_CERTS"} {
 		if err := os.Unsetenv(variable); err != nil {
 			panic(err)
 		}
 	}
-	proctest.AsProgram(main)
 	proctest.Overlap()
 	goleak.VerifyTestMain(m)
 }

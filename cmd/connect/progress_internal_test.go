@@ -3,11 +3,16 @@ package main
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 func TestProgressOfLongReadings(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, progressOfLongReadings)
+}
+
+func progressOfLongReadings(t *testing.T) {
 	var out strings.Builder
 	p := newProgress(&out, time.Now().Add(-time.Minute))
 	p.show(1<<30, 4<<30)

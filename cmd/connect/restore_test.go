@@ -110,7 +110,7 @@ func TestRestoreGoesWhereTheNodeStarts(t *testing.T) {
 	file, data, config := filepath.Join(dir, "all.backup"), filepath.Join(dir, "data"), filepath.Join(dir, "shop.toml")
 	restorable(t, file)
 	expect(t, 0, "init", "127.0.0.1", "-o", config)
-	cmd := exec.Command(proctest.Build(t, "."), "restore", file, "--id", "1") // the tests themselves run without these variables
+	cmd := exec.Command(proctest.Self(t), "restore", file, "--id", "1")
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "CONNECT_CONFIG="+config, "CONNECT_NODE_DATA="+data)
 	if said, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, said)

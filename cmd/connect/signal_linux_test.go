@@ -20,16 +20,12 @@ func TestSignalThatComesTwice(t *testing.T) {
 	cmd := exec.Command(proctest.Self(t), "drain", "1", "--admin="+f.address(1))
 	cmd.Stderr = &stderr
 	started := make(chan struct{})
-	var first time.Time
-	var apart time.Duration
 	f.set(func() {
 		f.cut = func(string) (bool, bool) {
 			<-started
-			first = time.Now()
 			_ = cmd.Process.Signal(os.Interrupt)
 			f.nodes[1].told = func() { // the command asks whether the member still leads
 				_ = cmd.Process.Signal(os.Interrupt)
-				apart = time.Since(first)
 			}
 			return true, false
 		}
@@ -39,11 +35,6 @@ func TestSignalThatComesTwice(t *testing.T) {
 	}
 	close(started)
 	err := cmd.Wait()
-	f.set(func() { // the handler has ended
-		if apart >= time.Second {
-			t.Skipf("the signals were %v apart", apart)
-		}
-	})
 	if code := proctest.ExitCode(err); code != 1 || !strings.Contains(stderr.String(), "member 1 still leads 1 groups") {
 		t.Errorf("%v; it says %q", err, stderr.String())
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/internal/admin"
 	"github.com/connectraft/connect/internal/porttest"
@@ -181,7 +180,7 @@ func TestStatusOfCluster(t *testing.T) {
 	c := proctest.New(t, proctest.Build(t, "../../example/counter"), 3, "")
 	file := filepath.Join(c.Dir, "cluster.toml")
 	c.StartAll()
-	c.Ready(time.Minute)
+	c.Ready()
 	r := expect(t, 0, "status", "--wait", "-config", file)
 	if strings.Count(r.stdout, " follower ") != 2 || strings.Count(r.stdout, " leader ") != 1 {
 		t.Errorf("status prints %q", r.stdout)
@@ -192,7 +191,7 @@ func TestStatusOfCluster(t *testing.T) {
 	}
 	c.Kill(c.Nodes[0])
 	c.Kill(c.Nodes[1])
-	proctest.Within(t, time.Minute, "status says that there is no leader", func() bool {
+	c.Await("status says that there is no leader", func() bool {
 		r := connect(t, "status", "-config", file)
 		return r.code == 1 && strings.Count(r.stdout, "unreachable") == 2 &&
 			strings.Contains(r.stderr, "no leader serves")
