@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/connectraft/connect/internal/waittest"
 )
 
 var tutorial = flag.Bool("docs.tutorial", false, "carry out the tutorial")
@@ -121,11 +123,22 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
+// patient is added to the cluster file of the tutorial. Its commands are sent without a session, so an election that a starved
+// machine brings about, or a late answer, would make their outcome unknown. Small segments spare the disk.
+const patient = `
+[raft]
+election_ticks = 50
+[limits]
+request_timeout = "1m"
+[log]
+segment = "2MiB"
+`
+
 // TestTutorial carries out every command of the tutorial, in a directory of its own, and compares what it prints with the
 // comments after the commands.
 func TestTutorial(t *testing.T) {
 	if !*tutorial {
-		t.Skip("only with -docs.tutorial: it takes half a minute, and the ports of the tutorial")
+		t.Skip("only with -docs.tutorial: it takes a minute, and the ports of the tutorial")
 	}
 	dir := t.TempDir()
 	bin := filepath.Join(dir, "bin")
@@ -138,6 +151,12 @@ func TestTutorial(t *testing.T) {
 		script += expecting(code)
 	}
 	script = strings.ReplaceAll(script, "go install github.com/connectraft/connect/cmd/connect@latest\n", "")
+	script = strings.ReplaceAll(script, "connect status --wait", "connect status --wait --timeout "+waittest.Max.String())
+	before, after, ok := strings.Cut(script, "connect dev &\n")
+	if !ok {
+		t.Fatal("the tutorial does not start connect dev")
+	}
+	script = before + "cat >> cluster.toml <<'END'\n" + patient + "END\nconnect dev &\n" + after
 	command := exec.Command("bash", "-c", script)
 	command.Dir = dir
 	command.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))

@@ -28,7 +28,7 @@ dir=${CLUSTER_DIR:-$root/.cluster}
 nodes=${CLUSTER_NODES:-3}
 app=${CLUSTER_APP:-counter}
 base=${CLUSTER_BASE:-7000}
-seconds_to_serve=20
+patience=20 # seconds for which nothing may move before a wait fails
 
 # A program has one name from everywhere too.
 if [[ $app == */* && -e $app ]]; then
@@ -253,11 +253,26 @@ leader() {
 	return 1
 }
 
-# wait_serving waits until every node that runs is ready. At the end of the time a leader is enough;
+# begin_wait begins a wait, in which moves is asked after each try.
+begin_wait() { wait_began=$SECONDS wait_moved=$SECONDS wait_looked=$SECONDS wait_state=; }
+
+# moves fails when the roles, terms and indexes of the nodes have not changed for $patience seconds. A slow
+# machine gets as long as it needs, up to eight times that.
+moves() {
+	local state
+	((SECONDS > wait_looked + 1)) || return 0
+	state=$(status)
+	wait_looked=$SECONDS
+	[[ $state == "$wait_state" ]] || wait_state=$state wait_moved=$SECONDS
+	((SECONDS - wait_moved < patience && SECONDS - wait_began < 8 * patience))
+}
+
+# wait_serving waits until every node that runs is ready. When nothing moves any more a leader is enough;
 # when no node runs any more there is nothing to wait for.
 wait_serving() {
-	local n running waiting deadline=$((SECONDS + $1))
-	while ((SECONDS < deadline)); do
+	local n running waiting
+	begin_wait
+	while moves; do
 		running=0 waiting=0
 		for n in $(every_node); do
 			pid_of "$n" >/dev/null || continue
@@ -310,8 +325,8 @@ start() {
 			started+=("$n")
 		fi
 	done
-	if ! wait_serving "$seconds_to_serve"; then
-		local why="no leader serves within $seconds_to_serve s; the nodes are stopped again"
+	if ! wait_serving; then
+		local why="no leader serves after $((SECONDS - wait_began)) s; the nodes are stopped again"
 		some_run || why="every node has ended"
 		show_logs $(every_node)
 		for n in ${started[@]+"${started[@]}"}; do end "$n" TERM; done
@@ -359,12 +374,12 @@ kill_node() {
 restart() {
 	end "$1" TERM
 	launch "$1"
-	local deadline=$((SECONDS + seconds_to_serve))
+	begin_wait
 	until ready "$1"; do
-		if ((SECONDS >= deadline)) || ! pid_of "$1" >/dev/null; then
+		if ! moves || ! pid_of "$1" >/dev/null; then
 			show_logs "$1"
 			pid_of "$1" >/dev/null || fail "node $1 has ended"
-			fail "node $1 runs but is not ready after $seconds_to_serve s: $(http "$1" /readyz | tail -n 1)"
+			fail "node $1 runs but is not ready after $((SECONDS - wait_began)) s: $(http "$1" /readyz | tail -n 1)"
 		fi
 		sleep 0.05
 	done

@@ -6,6 +6,7 @@
 
 demo() {
 	app=counter
+	patience=60
 	[[ ${CLUSTER_NODES:-3} -ge 3 ]] || fail "the demo needs at least 3 nodes to survive the loss of one"
 	dir=$(mktemp -d "${TMPDIR:-/tmp}/connect-demo.XXXXXX")
 	began=$(now)
@@ -51,7 +52,7 @@ demo() {
 	step "restarting them on their data"
 	local n
 	for n in $(every_node); do launch "$n"; done
-	wait_serving 20 || demo_fail "no leader serves after 20 s"
+	wait_serving || demo_fail "no leader serves"
 	done_in "node $(leader || echo '?') leads"
 	for n in $(every_node); do check "$n"; done
 
@@ -87,8 +88,8 @@ demo_start() {
 		if ports_free; then
 			create
 			for n in $(every_node); do launch "$n"; done
-			wait_serving 20 && return
-			all_run && demo_fail "no leader serves after 20 s"
+			wait_serving && return
+			all_run && demo_fail "no leader serves"
 			end_all KILL # somebody else was faster to take a port
 			for n in $(every_node); do rm -rf "${dir:?}/$n"; done
 		fi
@@ -113,9 +114,9 @@ all_run() {
 }
 
 wait_leader() {
-	local deadline=$((SECONDS + 20))
+	begin_wait
 	until leader; do
-		((SECONDS < deadline)) || demo_fail "no leader serves after 20 s"
+		moves || demo_fail "no leader serves"
 		sleep 0.05
 	done
 }
@@ -147,9 +148,10 @@ unknowns() { grep -c '^?' "$dir/acks" || true; }
 
 # wait_acks waits for so many more acknowledged increments.
 wait_acks() {
-	local want=$(($(acks) + $1)) deadline=$((SECONDS + 30))
+	local want=$(($(acks) + $1))
+	begin_wait
 	until (($(acks) >= want)); do
-		((SECONDS < deadline)) || demo_fail "too few increments are acknowledged after 30 s"
+		moves || demo_fail "too few increments are acknowledged"
 		sleep 0.05
 	done
 }
@@ -157,14 +159,15 @@ wait_acks() {
 # check reads the counter, from node $1 or from any, and holds it against the answers so far: those
 # that came before the question, since the writer goes on.
 check() {
-	local answers last n reply deadline=$((SECONDS + 20))
+	local answers last n reply
+	begin_wait
 	answers=$(acks)
 	last=$(sed -n '/^[0-9]/h;${x;p;}' "$dir/acks")
 	while :; do
 		for n in ${1:-$(every_node)}; do
 			reply=$(ask "$n" get) && [[ $reply == :* ]] && break 2
 		done
-		((SECONDS < deadline)) || demo_fail "nobody tells the counter after 20 s: ${reply:-no answer}"
+		moves || demo_fail "nobody tells the counter: ${reply:-no answer}"
 		sleep 0.05
 	done
 	value=${reply#:}
