@@ -14,6 +14,7 @@ const steadyRaft = "[raft]\nelection_ticks = 200\nbalance = false\n"
 //
 // With such an election timeout the first election would take as long. So the first node begins with the default one and is
 // elected. Then it is restarted with the file of the others, and hands its leadership over when it ends.
+// If its first read is lost while it still connects, it is ready only after the retry, an election timeout later.
 func (c *Cluster) StartSteady() {
 	c.t.Helper()
 	first, steady, quick := c.Nodes[0], c.Config, filepath.Join(c.Dir, "quick.toml")
