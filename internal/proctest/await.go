@@ -2,7 +2,9 @@ package proctest
 
 import (
 	"fmt"
+	"io/fs"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -10,8 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/waittest"
 )
 
-// Await waits until condition is true. It fails the test when the roles, terms and indexes of the nodes have not changed for
-// a long time: see [waittest.Until].
+// Await waits until condition is true. It fails the test when the roles, terms, indexes and data directories of the nodes
+// have not changed for a long time: see [waittest.Until].
 func (c *Cluster) Await(what string, condition func() bool) {
 	c.t.Helper()
 	if err := waittest.Until(c.progress, condition); err != nil {
@@ -32,13 +34,21 @@ func (c *Cluster) progress() string {
 		if !n.Running() {
 			continue
 		}
-		if s, ok := n.Status(); ok {
-			fmt.Fprintf(&b, "node %d: %+v\n", n.ID, s)
-		} else {
-			fmt.Fprintf(&b, "node %d tells no status\n", n.ID)
-		}
+		s, ok := n.Status()
+		fmt.Fprintf(&b, "node %d: %d bytes on disk, answers: %t, %+v\n", n.ID, bytesIn(n.Dir), ok, s)
 	}
 	return b.String()
+}
+
+// bytesIn adds up the files below a directory. A snapshot that arrives shows there, and in no index.
+func bytesIn(dir string) (sum int64) {
+	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil { // the node may remove a file at any moment
+			sum += info.Size()
+		}
+		return nil
+	})
+	return sum
 }
 
 // Ready waits until every running node says that it serves. A limit is ignored: see Await.
