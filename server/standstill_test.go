@@ -52,7 +52,7 @@ func TestSnapshotsStopNoService(t *testing.T) {
 	const entries, electionTimeout = "400", time.Second // the default
 	c := proctest.New(t, program, 3, "[snapshot]\nentries = "+entries+"\n")
 	c.StartAll()
-	c.Ready(waitMax)
+	c.Ready()
 
 	ctx, stop := context.WithCancel(t.Context())
 	var work sync.WaitGroup

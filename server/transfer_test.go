@@ -158,7 +158,7 @@ func (r *transferRound) arrived() (size int64) {
 // in the buffers of the connection. From then on nothing may be sent that it has.
 func (r *transferRound) end(sent, has int64) {
 	r.Helper()
-	r.Ready(transferWait)
+	r.Ready()
 	const others = 2 << 20 // raft's own messages
 	size, after := r.largest(r.receiver), r.link.passed.Load()-sent
 	r.Logf("writes %v: %.1f of %.1f MiB had arrived, and %.1f MiB were sent after that", r.writes, mib(has), mib(size), mib(after))

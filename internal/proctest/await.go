@@ -51,8 +51,8 @@ func bytesIn(dir string) (sum int64) {
 	return sum
 }
 
-// Ready waits until every running node says that it serves. A limit is ignored: see Await.
-func (c *Cluster) Ready(...time.Duration) {
+// Ready waits until every running node says that it serves.
+func (c *Cluster) Ready() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
 		if !n.Running() {
@@ -69,8 +69,8 @@ func (c *Cluster) Ready(...time.Duration) {
 }
 
 // AwaitLeader waits until one of the running nodes leads, and returns it. That every node has been ready
-// is not enough: a leadership may pass on at any moment, and on a busy machine it does. A limit is ignored.
-func (c *Cluster) AwaitLeader(...time.Duration) (leader *Node) {
+// is not enough: a leadership may pass on at any moment, and on a busy machine it does.
+func (c *Cluster) AwaitLeader() (leader *Node) {
 	c.t.Helper()
 	c.Await("one of the nodes leads", func() bool {
 		leader = c.Leader()
@@ -79,8 +79,8 @@ func (c *Cluster) AwaitLeader(...time.Duration) (leader *Node) {
 	return leader
 }
 
-// Wait waits until the process ends by itself and returns its exit code. A limit is ignored.
-func (c *Cluster) Wait(n *Node, _ ...time.Duration) int {
+// Wait waits until the process ends by itself and returns its exit code.
+func (c *Cluster) Wait(n *Node) int {
 	c.t.Helper()
 	c.Await(fmt.Sprintf("node %d ends", n.ID), n.hasEnded)
 	n.cmd = nil
