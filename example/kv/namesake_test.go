@@ -60,7 +60,7 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	production := proctest.New(t, proctest.Self(t), 3, "")
 	production.StartAll()
-	production.Ready(time.Minute)
+	production.Ready()
 	awaitDirectories(t, production)
 	for name, keep := range map[string]func(copied, original []*proctest.Node){
 		"one member":  func(copied, original []*proctest.Node) { copied[2] = original[2] },
@@ -95,7 +95,7 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 			}
 		})
 	}
-	production.Ready(time.Minute)
+	production.Ready()
 	if reply := replyOf(t, production.Nodes[0], "EXISTS written"); reply != ":0" {
 		t.Errorf("a write has reached the original: %s", reply)
 	}
@@ -109,7 +109,7 @@ func TestLostDirectoryWithAddressesOfANamesake(t *testing.T) {
 	production.StartAll()
 	staging.StartAll()
 	for _, c := range []*proctest.Cluster{production, staging} {
-		c.Ready(time.Minute)
+		c.Ready()
 		awaitDirectories(t, c)
 	}
 	lost, right, wrong := staging.Nodes[0], staging.Nodes[1], production.Nodes[1]
@@ -137,7 +137,7 @@ func TestNodesThatBeganAloneSaySo(t *testing.T) {
 		self.Dir = n.Dir
 		alone.Forget(alone.Nodes[(i+1)%3], alone.Nodes[(i+2)%3])
 		alone.StartAll()
-		alone.Ready(time.Minute)
+		alone.Ready()
 		alone.Kill(self)
 	}
 	c.StartAll()
