@@ -92,3 +92,22 @@ func TestReadsAtAnIndexLeaveWithTheirWaiters(t *testing.T) {
 		c.within("nothing is in flight", func() bool { return g.Status().Inflight == 0 })
 	})
 }
+
+// A follower whose question to the leader was lost with a connection asks again soon, not after an election timeout.
+func TestReadIsAskedAgainWhenItsConnectionBroke(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newLinkedCluster(t, 1, 100*time.Millisecond)
+		c.rest()
+		leader := c.nodes[1].Group(1).Leader()
+		follower := leader%3 + 1
+		g, cable := c.nodes[follower].Group(1), c.links[[2]uint64{follower, leader}]
+		cable.set(true)
+		read := g.GoRead(nil, node.Linearizable)
+		c.pass(1)
+		cable.set(false)
+		mended := time.Now()
+		if _, err := read.Wait(background(t)); err != nil || time.Since(mended) > 3*c.tick {
+			t.Errorf("the read ends %v after the connection broke: %v", time.Since(mended), err)
+		}
+	})
+}

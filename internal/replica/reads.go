@@ -96,6 +96,13 @@ func (r *reads) tick(limit int) {
 	}
 }
 
+// lose has the next tick retry the round if it has asked this peer. A retry at once could be lost at once, again and again.
+func (r *reads) lose(peer uint64, limit int) {
+	if r.open && r.round.leader == peer {
+		r.ticks = limit
+	}
+}
+
 // observe retries the round when another leader answers now.
 func (r *reads) observe(leader uint64) {
 	if r.open && r.round.leader != leader {

@@ -404,7 +404,10 @@ func (r *Replica) Return(unsent []Proposal) {
 func (r *Replica) Read(arrived []Read) { r.reads.arrived = append(r.reads.arrived, arrived...) }
 
 // Unreachable says that messages to a peer were lost.
-func (r *Replica) Unreachable(peer uint64) { r.rn.ReportUnreachable(peer) }
+func (r *Replica) Unreachable(peer uint64) {
+	r.rn.ReportUnreachable(peer)
+	r.reads.lose(peer, r.config.ElectionTicks)
+}
 
 // SnapshotSent says how the transfer of a snapshot to a peer ended. Every MsgSnap among the
 // effects must be answered by one call, or raft waits for ever (etcd issue 10225).
