@@ -33,7 +33,8 @@ const (
 	timeFormat  = "20060102150405"
 	randomBytes = 8
 
-	fileName = "generation"
+	// FileName is the file of a data directory that has its generation.
+	FileName = "generation"
 	tempName = "generation.new"
 	nextName = "generation.next" // see Prepare
 	// separator comes in no name of a cluster that a cluster file may have.
@@ -158,7 +159,7 @@ func Prepare(dir string, g ID) error {
 // Commit gives a directory the generation that it was prepared for, in one step.
 func Commit(dir string) error {
 	files := vfs.OS{}
-	err := files.Rename(filepath.Join(dir, nextName), filepath.Join(dir, fileName))
+	err := files.Rename(filepath.Join(dir, nextName), filepath.Join(dir, FileName))
 	if err == nil {
 		err = files.SyncDir(dir)
 	}
@@ -178,7 +179,7 @@ func Write(dir string, g ID) error { return write(vfs.OS{}, dir, g) }
 // The file has the generation, a space, the CRC-32C of the generation in 8 hexadecimal digits, and a newline.
 
 func read(files vfs.FS, dir string) (ID, error) {
-	path := filepath.Join(dir, fileName)
+	path := filepath.Join(dir, FileName)
 	f, err := files.OpenFile(path, os.O_RDONLY)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -207,7 +208,7 @@ func write(files vfs.FS, dir string, g ID) error {
 	}
 	err := files.MkdirAll(dir)
 	if err == nil {
-		err = replace(files, filepath.Join(dir, tempName), filepath.Join(dir, fileName), encode(g))
+		err = replace(files, filepath.Join(dir, tempName), filepath.Join(dir, FileName), encode(g))
 	}
 	if err == nil {
 		err = files.SyncDir(dir)

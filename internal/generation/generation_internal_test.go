@@ -68,7 +68,7 @@ func TestADamagedGenerationIsNotZero(t *testing.T) {
 	for _, content := range []string{"", "\n", whole[:20], whole + "x", strings.Replace(whole, "2", "3", 1),
 		strings.Repeat("x", 2000)} {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, fileName), []byte(content), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, FileName), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if g, err := Read(dir); err == nil {

@@ -67,28 +67,39 @@ func setAside(dir string, g generation.ID) (to string, err error) {
 	return inside, moveInto(dir, inside)
 }
 
-// moveInto moves the content of a data directory to a directory inside it. The log goes last, so after a crash the
-// directory still counts as a survivor, and a repetition moves the rest. After an error the parts are moved back.
+// moveInto moves the content of a data directory to a directory inside it. The log goes after the other data, so
+// after a crash the directory still counts as a survivor, and a repetition moves the rest. The generation goes last, so that no
+// node starts on that log in generation zero. After an error the parts are moved back.
 func moveInto(dir, inside string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	var parts []string
+	last := []string{logDir}
 	for _, entry := range entries {
-		if name := entry.Name(); name != logDir && name != "lost+found" && !IsAside(name) {
+		switch name := entry.Name(); {
+		case name == generation.FileName:
+			last = append(last, name)
+		case name != logDir && name != "lost+found" && !IsAside(name):
 			parts = append(parts, name)
 		}
 	}
-	parts = append(parts, logDir)
+	parts = append(parts, last...)
 	files := vfs.OS{}
 	if err := files.MkdirAll(inside); err != nil {
 		return err
 	}
+	moved := map[string]string{}
 	for i, name := range parts {
-		if err := files.Rename(filepath.Join(dir, name), filepath.Join(inside, name)); err != nil {
+		to := filepath.Join(inside, name)
+		for name != logDir && !isMissing(to) { // a node that was started after a crash has made this part anew
+			to += ".again"
+		}
+		moved[name] = to
+		if err := files.Rename(filepath.Join(dir, name), to); err != nil {
 			for _, name := range slices.Backward(parts[:i]) {
-				err = errors.Join(err, files.Rename(filepath.Join(inside, name), filepath.Join(dir, name)))
+				err = errors.Join(err, files.Rename(moved[name], filepath.Join(dir, name)))
 			}
 			_ = os.Remove(inside) // which spares a directory that has something in it
 			return err

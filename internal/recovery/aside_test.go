@@ -10,7 +10,7 @@ import (
 )
 
 // A directory that cannot be renamed, as a mount point cannot, is emptied into a directory inside it. Here a file has its new
-// name. An earlier attempt may have moved a part already.
+// name. An earlier attempt may have moved a part already, and a node that was started since has made that part anew.
 func TestDirectoryThatCannotBeRenamed(t *testing.T) {
 	t.Parallel()
 	for name, moved := range map[string][]string{"at once": nil, "after an interruption": {"snap"}} {
@@ -28,6 +28,7 @@ func TestDirectoryThatCannotBeRenamed(t *testing.T) {
 			for _, part := range moved {
 				two.must(os.MkdirAll(inside, 0o700))
 				two.must(os.Rename(filepath.Join(two.dir, part), filepath.Join(inside, part)))
+				two.must(os.Mkdir(filepath.Join(two.dir, part), 0o700))
 			}
 			if to := recovery.AsideOf(two.dir); to != "" {
 				t.Errorf("the directory still has its log, and counts as moved to %s", to)
