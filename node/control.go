@@ -269,7 +269,7 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 	switch r.Ask {
 	case askMembers:
 		now := g.Membership()
-		return controlAnswer{Now: &now, Leader: g.Leader(), Passes: true,
+		return controlAnswer{Now: &now, Leader: g.Leader(), Passes: true, Unplaced: g.unplaced(),
 			Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
 	case askOffer, askSend, askSending:
 		return g.snapshots.errands.serve(g, r)

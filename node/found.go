@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"github.com/connectraft/connect/internal/drive"
 )
 
@@ -88,21 +86,18 @@ func (g *Group) contradiction() string {
 			if err := n.transport.Send(id, g.id, drive.KindAskTerm, nil); err != nil {
 				g.log.Debug("peer not asked", "peer", id, "err", err)
 			}
-		case len(p.Members.GetVoters()) > 0 && !drive.IsMember(p.Members, n.options.ID) && g.mayHaveBeenIn(id, p.Members):
+		case len(p.Members.GetVoters()) > 0 && !drive.IsMember(p.Members, n.options.ID) && g.mayHaveBeenIn(id):
 			return fmt.Sprintf("node %d tells that the voters are %s", id, listed(p.Members.GetVoters()))
 		}
 	}
 	return ""
 }
 
-// mayHaveBeenIn reports whether this node can be a former member of the cluster of a stranger, which has told these members.
-// A node that began alone and stayed so is no reason to stop.
-func (g *Group) mayHaveBeenIn(stranger uint64, members *pb.ConfState) bool {
-	if len(drive.AllIDs(members)) > 1 {
-		return true
-	}
+// mayHaveBeenIn reports whether this node can be a former member of the cluster of a stranger. A cluster that has only first
+// members, and remembers no removal, began apart from this one and is no reason to stop.
+func (g *Group) mayHaveBeenIn(stranger uint64) bool {
 	a, ok := g.membersAt(stranger)
-	return ok && !a.Now.neverGrew()
+	return ok && !a.Now.neverGrew() && (len(a.Unplaced) < len(a.Now.all()) || len(a.Now.Removed) > 0)
 }
 
 // giveUp stops a group that was begun by mistake.

@@ -70,7 +70,7 @@ func (s *steward) findNamesakes() {
 		why := g.namesakeAt(m, &own)
 		switch {
 		case why == "":
-		case !n.options.isDescribed(&own):
+		case !g.isDescribed(&own):
 			why = fmt.Sprintf("there are two clusters named %q: this node is in one with the voters %s, and %s; %s",
 				n.options.ClusterID, listed(idsOf(own.Voters)), why, namesakeAdvice)
 			n.log.Error("this node serves no more", "reason", why)
@@ -118,11 +118,12 @@ func (g *Group) membersAt(peer uint64) (a controlAnswer, ok bool) {
 	return a, err == nil && a.Now != nil
 }
 
-// isDescribed reports whether a cluster that has this node is the one that the options describe: most of their first members
-// are, or were, in it. A node that was to join is in the right cluster if anybody has added it.
-func (o Options) isDescribed(m *Membership) bool {
-	if o.Join {
-		return !m.neverGrew()
+// isDescribed reports whether this node's cluster is the one that the options describe: most of their first members are, or
+// were, in it. A node that was to join is in the right cluster if a change has added it, which puts its address into the membership.
+func (g *Group) isDescribed(m *Membership) bool {
+	o := &g.node.options
+	if o.Join && !slices.Contains(g.unplaced(), o.ID) {
+		return true
 	}
 	in := 0
 	for _, first := range o.Members {

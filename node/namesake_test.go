@@ -122,6 +122,8 @@ func TestClustersThatBeganApartGetOneFile(t *testing.T) {
 		"two and two":            {began: []ids{{1, 2}, {3, 4}}, first: ids{1, 2, 3, 4}},
 		"one that is to join":    {began: []ids{{1, 2, 3}, {4}}, first: ids{1, 2, 3}, joining: ids{4}, serve: ids{1, 2, 3}},
 		"two that are to join 1": {began: []ids{{1}, {2}, {3}}, first: ids{1}, joining: ids{2, 3}, serve: ids{1}},
+		"a pair that is to join": {began: []ids{{1, 2, 3}, {4, 5}}, first: ids{1, 2, 3}, joining: ids{4, 5}, serve: ids{1, 2, 3}},
+		"half a pair is to join": {began: []ids{{1, 2, 3}, {4, 5}}, first: ids{1, 2, 3, 5}, joining: ids{4}, serve: ids{1, 2, 3}},
 	} {
 		t.Run(name, virtually(func(t *testing.T) {
 			s, all := newSite(t), slices.Concat(test.began...)
@@ -163,19 +165,45 @@ func TestOneOfTwoClustersIsKept(t *testing.T) {
 	})
 }
 
-// A node that began alone gets the addresses of a cluster that does not name it, and has just begun. Only that node stops.
-func TestLoneStrangerStopsNoCluster(t *testing.T) {
-	for _, cluster := range [][]uint64{{1}, {1, 2, 3}} {
-		t.Run(fmt.Sprint(cluster), virtually(func(t *testing.T) {
+// Nodes that began apart get the addresses of a cluster that does not name them, and has just begun. Only these nodes stop.
+func TestStrangersStopNoCluster(t *testing.T) {
+	for _, test := range []struct{ cluster, strangers []uint64 }{
+		{[]uint64{1}, []uint64{4}},
+		{[]uint64{1, 2, 3}, []uint64{4}},
+		{[]uint64{1, 2, 3}, []uint64{4, 5}},
+	} {
+		t.Run(fmt.Sprint(test), virtually(func(t *testing.T) {
 			s := newSite(t)
-			s.begin(cluster...)
-			s.begin(4)
-			s.start(4, append(slices.Clone(cluster), 4))
+			s.begin(test.cluster...)
+			s.begin(test.strangers...)
+			for _, id := range test.strangers {
+				s.start(id, slices.Concat(test.cluster, test.strangers))
+			}
 			time.Sleep(longEnough)
-			s.serve(cluster...)
-			s.refuse("two clusters", 4)
+			s.refuse("two clusters", test.strangers...)
+			s.stop(test.strangers...)
+			time.Sleep(longEnough)
+			s.serve(test.cluster...)
 		}))
 	}
+}
+
+// Only the leader has a file that describes another cluster. It refuses its own clients, and still serves the other members.
+func TestLeaderWithAWrongFileStopsNoOtherMember(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := newSite(t)
+		s.begin(1, 2, 3)
+		s.begin(4, 5)
+		s.stop(4, 5)
+		s.start(1, []uint64{1, 4, 5})
+		time.Sleep(longEnough)
+		if err := s.nodes[2].Group(1).Transfer(background(t), 1); err != nil {
+			t.Fatal(err)
+		}
+		s.begin(4, 5)
+		s.refuse("two clusters", 1)
+		s.serve(2, 3)
+	})
 }
 
 // A member loses its directory, begins alone, and gets the file of the cluster again.

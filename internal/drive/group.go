@@ -137,7 +137,11 @@ func (g *Group) Check(c *Call, command bool) error {
 	if g.Node.Closing.Load() {
 		return ErrClosed
 	}
-	if err := g.Absence(); err != nil {
+	absence := g.Absence
+	if c.frame != nil {
+		absence = g.absenceForPeers
+	}
+	if err := absence(); err != nil {
 		return err
 	}
 	if !g.Begun.Load() {

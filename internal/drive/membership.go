@@ -227,8 +227,19 @@ func (g *Group) MissesLeader(mayAsk bool) (others []uint64) {
 }
 
 // Absence says why this node has no part in the group when that is not an election's doing: it was removed, it is
-// refused, or it was never added. nil when none of these is known.
+// refused, it was never added, or it is in another cluster than its options describe. nil when none of these is known.
 func (g *Group) Absence() error {
+	if err := g.absenceForPeers(); err != nil {
+		return err
+	}
+	if why := g.Node.Namesake.Load(); why != nil {
+		return fmt.Errorf("%w: %s", ErrRefused, *why)
+	}
+	return nil
+}
+
+// absenceForPeers is Absence for calls that other members forward. A mistake in this node's options does not concern those.
+func (g *Group) absenceForPeers() error {
 	self := g.Node.ID
 	if gone := g.gone.Load(); gone != nil {
 		return fmt.Errorf("%w: group %d: %s", ErrRemoved, g.ID, gone.How)
@@ -236,9 +247,6 @@ func (g *Group) Absence() error {
 	if g.Leaving() {
 		return fmt.Errorf("%w: group %d has removed node %d, and no remaining member has confirmed it yet: "+
 			"keep this node running", ErrNoLeader, g.ID, self)
-	}
-	if why := g.Node.Namesake.Load(); why != nil {
-		return fmt.Errorf("%w: %s", ErrRefused, *why)
 	}
 	if g.Leader.Load() != 0 {
 		return nil
