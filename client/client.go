@@ -37,6 +37,15 @@ type Options struct {
 	// User and Password are for a cluster with users; without a User the password is that of "default". A cluster
 	// without users takes any.
 	User, Password string
+	// Dialer opens the connections to nodes; nil = TCP. TLS is spoken over what it returns.
+	Dialer Dialer
+}
+
+// Dialer opens connections, as a [net.Dialer] does. Another one puts a client on another network, such as one in memory for a
+// test on the virtual clock of testing/synctest. It is called from several goroutines, and has to return when ctx ends. Its
+// connections have to support deadlines.
+type Dialer interface {
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Result is the answer to a request.

@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"net"
 	"time"
+
+	"github.com/connectraft/connect/internal/dial"
 )
 
 // secureSocket is a connection with TLS that ends at once: a farewell would wait for a node that hangs.
@@ -14,11 +16,13 @@ func (s secureSocket) Close() error { return s.NetConn().Close() }
 
 // dial connects to a node, with TLS if the options say so.
 func (o *Options) dial(ctx context.Context, address string, limit time.Duration) (net.Conn, error) {
-	dialer := &net.Dialer{Timeout: limit}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	dialer := dial.Or(o.Dialer)
 	if o.TLS == nil {
 		return dialer.DialContext(ctx, "tcp", address)
 	}
-	conn, err := (&tls.Dialer{NetDialer: dialer, Config: o.TLS}).DialContext(ctx, "tcp", address)
+	conn, err := dial.TLS(ctx, dialer, address, o.TLS)
 	if err != nil {
 		return nil, err
 	}

@@ -163,8 +163,7 @@ func (s *Server) askMember(ctx context.Context, m admin.Member, r *http.Request)
 		return nil, err
 	}
 	s.guard.sign(request, r)
-	transport := &http.Transport{DisableKeepAlives: true, DialTLSContext: overview.DialTLS(config)}
-	response, err := transport.RoundTrip(request)
+	response, err := s.security.toAdmin(config).RoundTrip(request)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, errors.New("no answer in time")

@@ -78,7 +78,7 @@ func (s *Server) isMemberWithData(ctx context.Context, m config.Member, incarnat
 		return false
 	}
 	s.guard.sign(request, nil)
-	response, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: config}).RoundTrip(request)
+	response, err := s.security.toAdmin(config).RoundTrip(request)
 	if err != nil {
 		return false
 	}

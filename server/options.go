@@ -24,6 +24,16 @@ type Options struct {
 	// Listeners to serve at, instead of ones at the addresses of the configuration. The server closes them, also when it
 	// does not open.
 	PeerListener, ClientListener, AdminListener, HTTPListener net.Listener
+	// Dialer opens the connections to the peer, client and admin ports of other members; nil = TCP. TLS is spoken over what
+	// it returns.
+	Dialer Dialer
+}
+
+// Dialer opens connections, as a [net.Dialer] does. Together with the listeners of [Options] another one puts a server on another
+// network, such as one in memory for a test on the virtual clock of testing/synctest. It is called from several goroutines, and
+// has to return when ctx ends. Its connections have to support deadlines.
+type Dialer interface {
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // OpenWith is [Open] with options.

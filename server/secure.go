@@ -4,9 +4,12 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"net"
+	"net/http"
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/dial"
+	"github.com/connectraft/connect/internal/overview"
 	"github.com/connectraft/connect/node"
 )
 
@@ -15,6 +18,7 @@ type security struct {
 	config.TLS // as they are for this node
 	cluster    string
 	keeper     *certs.Keeper
+	dialer     Dialer // to other members
 }
 
 // What [tls] asks of those who connect; the fourth word is tls.
@@ -25,8 +29,8 @@ const (
 )
 
 // openSecurity reads the certificates, if there are any, and says in the log what is open to everyone.
-func openSecurity(c *config.Config, logger *slog.Logger) (*security, error) {
-	s := &security{TLS: c.TLS.Of(c.Node.ID), cluster: c.Cluster.ID}
+func openSecurity(c *config.Config, dialer Dialer, logger *slog.Logger) (*security, error) {
+	s := &security{TLS: c.TLS.Of(c.Node.ID), cluster: c.Cluster.ID, dialer: dial.Or(dialer)}
 	if !s.Enabled() {
 		s.Peers, s.Clients, s.Operators = tlsOff, tlsOff, tlsOff
 		if c.Listen.Public {
@@ -91,6 +95,12 @@ func (s *security) wayToAdmin(id uint64) (string, *tls.Config) {
 		return "http://", nil
 	}
 	return "https://", s.toNode(id)
+}
+
+// toAdmin returns the transport for one request to the admin port of a node. config is from wayToAdmin.
+func (s *security) toAdmin(config *tls.Config) *http.Transport {
+	return &http.Transport{DisableKeepAlives: true, DialContext: s.dialer.DialContext,
+		DialTLSContext: overview.DialTLS(s.dialer, config)}
 }
 
 // socketOf returns the TCP connection under what else a connection is.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/dial"
 )
 
 // tlsTime is how long a client may take for the handshake of TLS.
@@ -94,9 +95,10 @@ func (l *clientListener) dismissRefused(conn net.Conn) {
 
 // dialClient connects to the client port of another node.
 func (s *security) dialClient(ctx context.Context, id uint64, address string) (net.Conn, error) {
-	dialer := &net.Dialer{Timeout: memberTime}
+	ctx, cancel := context.WithTimeout(ctx, memberTime)
+	defer cancel()
 	if s.Clients == tlsOff || s.Clients == tlsOptional {
-		return dialer.DialContext(ctx, "tcp", address)
+		return s.dialer.DialContext(ctx, "tcp", address)
 	}
-	return (&tls.Dialer{NetDialer: dialer, Config: s.toNode(id)}).DialContext(ctx, "tcp", address)
+	return dial.TLS(ctx, s.dialer, address, s.toNode(id))
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -135,7 +136,7 @@ func (s *Server) open(ctx context.Context) error {
 		return err
 	}
 	var err error
-	if s.security, err = openSecurity(s.config, s.logger); err != nil {
+	if s.security, err = openSecurity(s.config, s.options.Dialer, s.logger); err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	if s.options.ClientListener == nil {
@@ -201,6 +202,9 @@ func (s *Server) recover(ctx context.Context) error {
 	options.Machines = s.alarms.watch(s.service.machines)
 	options.Observer = writeObserver{&s.metrics.stages, &s.slow}
 	s.security.addTo(&options)
+	if d := s.options.Dialer; d != nil {
+		options.PeerDial = func(ctx context.Context, address string) (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }
+	}
 	var err error
 	options.PeerListener, err = s.listenOr(s.options.PeerListener, "peer", self.Peer, self.ListenPeer)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -69,7 +70,7 @@ func secureRoute(dir, cluster string) (route, error) {
 	}
 	a := plainRoute()
 	a.scheme, a.certs = "https", dir
-	a.http.Transport.(*http.Transport).DialTLSContext = overview.DialTLS(config)
+	a.http.Transport.(*http.Transport).DialTLSContext = overview.DialTLS(new(net.Dialer), config)
 	return a, nil
 }
 

@@ -10,7 +10,7 @@ type edge struct{ from, to, reason string }
 // At the bottom, without a line of their own, are the packages that import nothing of the module:
 // internal/admin, internal/balance, internal/children, internal/clocks, internal/load, internal/logqueue,
 // internal/deadline, internal/page, internal/porttest, internal/memnet, internal/disktest, internal/codec, internal/positions,
-// internal/resp, internal/vfs and internal/waittest.
+// internal/dial, internal/resp, internal/vfs and internal/waittest.
 func edges() []edge {
 	return []edge{
 		{"config", "internal/positions", "a problem of the file names its line"},
@@ -118,6 +118,12 @@ func edges() []edge {
 		{"internal/restore", "wal", "and with the log after it"},
 		{"client", "statemachine", "a client carries typed commands"},
 		{"client", "internal/wire", "server and client meet in the frames alone"},
+		{"client", "internal/dial", "TLS is spoken over the dialer of the options"},
+		{"server", "internal/dial", "TLS is spoken over the dialer of the options"},
+		{"internal/overview", "internal/dial", "members are asked over TLS"},
+		{"internal/nettest", "internal/dial", "a test gives its dialer to clients and servers"},
+		{"internal/nettest", "internal/memnet", "a test on the virtual clock has a network in memory"},
+		{"internal/nettest", "internal/porttest", "any other test has ports of loopback"},
 		{"client", "internal/deadline", "a request needs no timer of its own"},
 		{"server", "internal/deadline", "a request needs no timer of its own"},
 		{"server", "internal/logqueue", "whoever reads the log must not hold up a client"},

@@ -6,6 +6,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+
+	"github.com/connectraft/connect/internal/dial"
 )
 
 // TLSError says that a node runs, and that it and the one that asks cannot agree on TLS.
@@ -15,10 +17,9 @@ func (e *TLSError) Error() string { return e.Err.Error() }
 func (e *TLSError) Unwrap() error { return e.Err }
 
 // DialTLS returns what connects with TLS. When the other side is there and TLS with it fails, the error has a [TLSError].
-func DialTLS(config *tls.Config) func(ctx context.Context, network, address string) (net.Conn, error) {
-	dialer := &tls.Dialer{Config: config}
+func DialTLS(dialer dial.Dialer, config *tls.Config) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := dialer.DialContext(ctx, network, address)
+		conn, err := dial.TLS(ctx, dialer, address, config)
 		if _, ok := errors.AsType[*net.OpError](err); err != nil && !ok {
 			err = &net.OpError{Op: "dial", Net: network, Err: &TLSError{Err: err}} // nothing was sent
 		}

@@ -1,0 +1,40 @@
+// Package dial opens connections with TLS over any dialer. The Dialer of crypto/tls takes only a [net.Dialer].
+package dial
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+)
+
+// Dialer opens connections, as a [net.Dialer] does.
+type Dialer interface {
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// Or returns d, or the dialer of the operating system if d is nil.
+func Or(d Dialer) Dialer {
+	if d == nil {
+		return new(net.Dialer)
+	}
+	return d
+}
+
+// TLS connects to host:port and completes the handshake before ctx ends. If config has no ServerName, the other side has to
+// prove that it is the host. config must not be nil.
+func TLS(ctx context.Context, d Dialer, address string, config *tls.Config) (net.Conn, error) {
+	socket, err := d.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	if config.ServerName == "" {
+		config = config.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(address) // without a host the handshake fails
+	}
+	conn := tls.Client(socket, config)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = socket.Close()
+		return nil, err
+	}
+	return conn, nil
+}
