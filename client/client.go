@@ -204,13 +204,15 @@ func (c *Client) forgetLocked() {
 // hintsMax bounds the nodes that are known from hints alone; a cluster has a few.
 const hintsMax = 64
 
-// sleep reports whether it slept to the end.
-func sleep(ctx context.Context, d time.Duration) bool {
+// sleep waits for d or until the client is closed, and reports false if ctx ends first.
+func (c *Client) sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 		return true
+	case <-c.ended.Done():
+		return true // the next attempt ends with ErrClosed
 	case <-ctx.Done():
 		return false
 	}

@@ -13,12 +13,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// waitMax bounds every wait of these tests; it is only reached when something is broken.
+// waitMax bounds every wait of these tests, in virtual time; it is only reached when something is broken.
 const waitMax = time.Minute
 
 // hangUp is the status of an answer that is none: the connection breaks.
@@ -40,10 +41,7 @@ func (n *node) requests() []string {
 // serve starts a node; it ends with the test. answer gets the number of the request, from 1.
 func serve(t *testing.T, answer func(number int, request wire.Frame) wire.Frame) *node {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := nettest.Listen(t)
 	n := &node{address: l.Addr().String()}
 	var served sync.WaitGroup
 	served.Go(func() {
@@ -101,6 +99,15 @@ func open(t *testing.T, nodes ...*node) *client.Client {
 	for _, n := range nodes {
 		o.Addresses = append(o.Addresses, n.address)
 	}
+	return openWith(t, o)
+}
+
+// openWith is open with options. Without a dialer the client gets that of the test.
+func openWith(t *testing.T, o client.Options) *client.Client {
+	t.Helper()
+	if o.Dialer == nil {
+		o.Dialer = nettest.Dialer(t)
+	}
 	c, err := client.Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -114,36 +121,40 @@ func echo(_ int, request wire.Frame) wire.Frame {
 }
 
 func TestTheHintOfARefusalIsFollowed(t *testing.T) {
-	leader := serve(t, echo)
-	follower := serve(t, func(int, wire.Frame) wire.Frame {
-		return wire.Frame{Status: wire.NotLeader, Leader: leader.address}
-	})
-	c := open(t, follower) // the leader is not among the addresses
-	for i := range 3 {
-		r, err := c.Write(t.Context(), fmt.Append(nil, i))
-		if err != nil || r.Index != 7 || string(r.Answer) != fmt.Sprint(i) {
-			t.Fatalf("write %d: %+v, %v", i, r, err)
+	nettest.Virtual(t, func(t *testing.T) {
+		leader := serve(t, echo)
+		follower := serve(t, func(int, wire.Frame) wire.Frame {
+			return wire.Frame{Status: wire.NotLeader, Leader: leader.address}
+		})
+		c := open(t, follower) // the leader is not among the addresses
+		for i := range 3 {
+			r, err := c.Write(t.Context(), fmt.Append(nil, i))
+			if err != nil || r.Index != 7 || string(r.Answer) != fmt.Sprint(i) {
+				t.Fatalf("write %d: %+v, %v", i, r, err)
+			}
 		}
-	}
-	if got := follower.requests(); !slices.Equal(got, []string{"0"}) {
-		t.Errorf("the follower got %q, want the first request only", got)
-	}
+		if got := follower.requests(); !slices.Equal(got, []string{"0"}) {
+			t.Errorf("the follower got %q, want the first request only", got)
+		}
+	})
 }
 
 func TestTheHintOfAnAnswerIsFollowed(t *testing.T) {
-	leader := serve(t, echo)
-	follower := serve(t, func(number int, request wire.Frame) wire.Frame {
-		return wire.Frame{Leader: leader.address, Payload: request.Payload}
-	})
-	c := open(t, follower)
-	for _, payload := range []string{"a", "b", "c"} {
-		if _, err := c.Read(t.Context(), []byte(payload)); err != nil {
-			t.Fatal(err)
+	nettest.Virtual(t, func(t *testing.T) {
+		leader := serve(t, echo)
+		follower := serve(t, func(number int, request wire.Frame) wire.Frame {
+			return wire.Frame{Leader: leader.address, Payload: request.Payload}
+		})
+		c := open(t, follower)
+		for _, payload := range []string{"a", "b", "c"} {
+			if _, err := c.Read(t.Context(), []byte(payload)); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if got := leader.requests(); !slices.Equal(got, []string{"b", "c"}) {
-		t.Errorf("the leader got %q, want b and c", got)
-	}
+		if got := leader.requests(); !slices.Equal(got, []string{"b", "c"}) {
+			t.Errorf("the leader got %q, want b and c", got)
+		}
+	})
 }
 
 func TestWhatIsSentAgain(t *testing.T) {
@@ -170,190 +181,186 @@ func TestWhatIsSentAgain(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(fmt.Sprint(test.kind, test.status), func(t *testing.T) {
-			n := serve(t, func(number int, request wire.Frame) wire.Frame {
-				if number == 1 {
-					return wire.Frame{Status: test.status, Payload: []byte("why")}
+			nettest.Virtual(t, func(t *testing.T) {
+				n := serve(t, func(number int, request wire.Frame) wire.Frame {
+					if number == 1 {
+						return wire.Frame{Status: test.status, Payload: []byte("why")}
+					}
+					return echo(number, request)
+				})
+				c := open(t, n)
+				do := c.Write
+				if test.kind == wire.Read {
+					do = c.Read
 				}
-				return echo(number, request)
+				_, err := do(t.Context(), []byte("x"))
+				if !errors.Is(err, test.wantErr) || errors.Is(err, client.ErrUnknown) != test.wantUnknown {
+					t.Errorf("got %v, want %v", err, test.wantErr)
+				}
+				want := 2
+				if test.wantErr != nil {
+					want = 1
+				}
+				if got := len(n.requests()); got != want {
+					t.Errorf("the request was sent %d times, want %d", got, want)
+				}
 			})
-			c := open(t, n)
-			do := c.Write
-			if test.kind == wire.Read {
-				do = c.Read
-			}
-			_, err := do(t.Context(), []byte("x"))
-			if !errors.Is(err, test.wantErr) || errors.Is(err, client.ErrUnknown) != test.wantUnknown {
-				t.Errorf("got %v, want %v", err, test.wantErr)
-			}
-			want := 2
-			if test.wantErr != nil {
-				want = 1
-			}
-			if got := len(n.requests()); got != want {
-				t.Errorf("the request was sent %d times, want %d", got, want)
-			}
 		})
 	}
 }
 
 func TestRefusalsUntilTheContextEndsAreDefinite(t *testing.T) {
-	n := serve(t, func(int, wire.Frame) wire.Frame {
-		return wire.Frame{Status: wire.NoLeader, Payload: []byte("nobody leads")}
+	nettest.Virtual(t, func(t *testing.T) {
+		n := serve(t, func(int, wire.Frame) wire.Frame {
+			return wire.Frame{Status: wire.NoLeader, Payload: []byte("nobody leads")}
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		_, err := open(t, n).Write(ctx, []byte("x"))
+		// A timeout that ends the wait for a reply leaves the write unknown; one between two attempts
+		// does not. Both may happen here, but the one must never be called the other.
+		unavailable, unknown := errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrUnknown)
+		if unavailable == unknown {
+			t.Fatalf("got %v", err)
+		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	_, err := open(t, n).Write(ctx, []byte("x"))
-	// A timeout that ends the wait for a reply leaves the write unknown; one between two attempts
-	// does not. Both may happen here, but the one must never be called the other.
-	unavailable, unknown := errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrUnknown)
-	if unavailable == unknown {
-		t.Fatalf("got %v", err)
-	}
 }
 
 // TestNodeWithoutALeaderIsLeft asks a node that is cut off from the others, which have a leader.
 func TestNodeWithoutALeaderIsLeft(t *testing.T) {
-	cutOff := serve(t, func(int, wire.Frame) wire.Frame { return wire.Frame{Status: wire.NoLeader} })
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
-	defer cancel()
-	if _, err := open(t, cutOff, serve(t, echo)).Write(ctx, []byte("x")); err != nil {
-		t.Error(err)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		cutOff := serve(t, func(int, wire.Frame) wire.Frame { return wire.Frame{Status: wire.NoLeader} })
+		ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+		defer cancel()
+		if _, err := open(t, cutOff, serve(t, echo)).Write(ctx, []byte("x")); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestRepliesMayComeInAnyOrder(t *testing.T) {
-	const requests = 8
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	var served sync.WaitGroup
-	served.Go(func() { // answers the requests of one connection in reverse
-		conn, err := l.Accept()
-		if err != nil || wire.ReadPreamble(conn) != nil {
-			return
-		}
-		defer conn.Close()
-		var out []byte
-		for range requests {
-			f, err := wire.ReadFrame(conn, 1<<20)
-			if err != nil {
+	nettest.Virtual(t, func(t *testing.T) {
+		const requests = 8
+		l := nettest.Listen(t)
+		defer l.Close()
+		var served sync.WaitGroup
+		served.Go(func() { // answers the requests of one connection in reverse
+			conn, err := l.Accept()
+			if err != nil || wire.ReadPreamble(conn) != nil {
 				return
 			}
-			reply := wire.Frame{ID: f.ID, Kind: wire.Reply, Payload: f.Payload}
-			out = append(wire.AppendFrame(nil, reply), out...)
-		}
-		_, _ = conn.Write(out)
-	})
-	c := open(t, &node{address: l.Addr().String()})
-	var all sync.WaitGroup
-	for i := range requests {
-		all.Go(func() {
-			r, err := c.Read(t.Context(), fmt.Append(nil, i))
-			if err != nil || string(r.Answer) != fmt.Sprint(i) {
-				t.Errorf("request %d: %q, %v", i, r.Answer, err)
+			defer conn.Close()
+			var out []byte
+			for range requests {
+				f, err := wire.ReadFrame(conn, 1<<20)
+				if err != nil {
+					return
+				}
+				reply := wire.Frame{ID: f.ID, Kind: wire.Reply, Payload: f.Payload}
+				out = append(wire.AppendFrame(nil, reply), out...)
 			}
+			_, _ = conn.Write(out)
 		})
-	}
-	all.Wait()
-	served.Wait()
+		c := open(t, &node{address: l.Addr().String()})
+		var all sync.WaitGroup
+		for i := range requests {
+			all.Go(func() {
+				r, err := c.Read(t.Context(), fmt.Append(nil, i))
+				if err != nil || string(r.Answer) != fmt.Sprint(i) {
+					t.Errorf("request %d: %q, %v", i, r.Answer, err)
+				}
+			})
+		}
+		all.Wait()
+		served.Wait()
+	})
 }
 
 // TestLeadersThatMoveAreFollowed has the leader move more often than a client remembers nodes, as in a
 // cluster whose members get another address with every start.
 func TestLeadersThatMoveAreFollowed(t *testing.T) {
-	const moves = 80
-	leader := serve(t, echo)
-	follower := serve(t, func(number int, request wire.Frame) wire.Frame {
-		reply := wire.Frame{Leader: fmt.Sprintf("127.0.0.%d:1", 1+number)} // no node is there any more
-		if number > moves {
-			reply.Leader = leader.address
+	nettest.Virtual(t, func(t *testing.T) {
+		const moves = 80
+		leader := serve(t, echo)
+		follower := serve(t, func(number int, request wire.Frame) wire.Frame {
+			reply := wire.Frame{Leader: fmt.Sprintf("127.0.0.%d:1", 1+number)} // no node is there any more
+			if number > moves {
+				reply.Leader = leader.address
+			}
+			return reply
+		})
+		c := open(t, follower)
+		for range moves + 2 {
+			if _, err := c.Write(t.Context(), nil); err != nil {
+				t.Fatal(err)
+			}
 		}
-		return reply
+		if len(leader.requests()) == 0 {
+			t.Errorf("after %d moves the leader is not asked any more", moves)
+		}
 	})
-	c := open(t, follower)
-	for range moves + 2 {
-		if _, err := c.Write(t.Context(), nil); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if len(leader.requests()) == 0 {
-		t.Errorf("after %d moves the leader is not asked any more", moves)
-	}
 }
 
 // TestTooLargeAnswerEndsItsRequestAlone has a read answered with more than the client takes while a write is
 // under way on the same connection.
 func TestTooLargeAnswerEndsItsRequestAlone(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var served sync.WaitGroup
-	served.Go(func() { // answers the write after the read
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			if wire.ReadPreamble(conn) != nil {
-				_ = conn.Close()
-				continue
-			}
-			requests := map[wire.Kind]wire.Frame{}
-			for len(requests) < 2 {
-				f, err := wire.ReadFrame(conn, 1<<20)
+	nettest.Virtual(t, func(t *testing.T) {
+		l := nettest.Listen(t)
+		var served sync.WaitGroup
+		served.Go(func() { // answers the write after the read
+			for {
+				conn, err := l.Accept()
 				if err != nil {
-					break
+					return
 				}
-				if f.Group == wire.ProbeGroup { // the second request is late
-					_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply, Status: wire.NoGroup}))
+				if wire.ReadPreamble(conn) != nil {
+					_ = conn.Close()
 					continue
 				}
-				requests[f.Kind] = f
+				requests := map[wire.Kind]wire.Frame{}
+				for len(requests) < 2 {
+					f, err := wire.ReadFrame(conn, 1<<20)
+					if err != nil {
+						break
+					}
+					requests[f.Kind] = f
+				}
+				large := wire.Frame{ID: requests[wire.Read].ID, Kind: wire.Reply, Payload: make([]byte, 100_000)}
+				_, _ = conn.Write(wire.AppendFrame(nil, large))
+				_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: requests[wire.Write].ID, Kind: wire.Reply}))
+				defer conn.Close()
 			}
-			large := wire.Frame{ID: requests[wire.Read].ID, Kind: wire.Reply, Payload: make([]byte, 100_000)}
-			_, _ = conn.Write(wire.AppendFrame(nil, large))
-			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: requests[wire.Write].ID, Kind: wire.Reply}))
-			defer conn.Close()
+		})
+		defer served.Wait()
+		defer l.Close()
+		c := openWith(t, client.Options{Addresses: []string{l.Addr().String()}, ReplyBytes: 50_000,
+			Timeout: waitMax})
+		var write sync.WaitGroup
+		write.Go(func() {
+			if _, err := c.Write(t.Context(), []byte("x")); err != nil {
+				t.Errorf("the write: %v", err)
+			}
+		})
+		if _, err := c.Read(t.Context(), []byte("x")); !errors.Is(err, client.ErrTooLarge) {
+			t.Errorf("the read: %v, want ErrTooLarge", err)
 		}
+		write.Wait()
 	})
-	defer served.Wait()
-	defer l.Close()
-	c, err := client.Open(client.Options{Addresses: []string{l.Addr().String()}, ReplyBytes: 50_000,
-		Timeout: waitMax})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	var write sync.WaitGroup
-	write.Go(func() {
-		if _, err := c.Write(t.Context(), []byte("x")); err != nil {
-			t.Errorf("the write: %v", err)
-		}
-	})
-	if _, err := c.Read(t.Context(), []byte("x")); !errors.Is(err, client.ErrTooLarge) {
-		t.Errorf("the read: %v, want ErrTooLarge", err)
-	}
-	write.Wait()
 }
 
 // TestAddressesBelongToTheCaller changes the list of addresses after Open. A program may reorder one list for each
 // of its clients.
 func TestAddressesBelongToTheCaller(t *testing.T) {
-	first := serve(t, func(int, wire.Frame) wire.Frame { return wire.Frame{Status: wire.NoLeader} })
-	second := serve(t, echo)
-	addresses := []string{first.address, second.address}
-	c, err := client.Open(client.Options{Addresses: addresses})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	addresses[1] = first.address
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
-	defer cancel()
-	if _, err := c.Write(ctx, []byte("x")); err != nil {
-		t.Errorf("the second node is not asked: %v", err)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		first := serve(t, func(int, wire.Frame) wire.Frame { return wire.Frame{Status: wire.NoLeader} })
+		second := serve(t, echo)
+		addresses := []string{first.address, second.address}
+		c := openWith(t, client.Options{Addresses: addresses})
+		addresses[1] = first.address
+		ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+		defer cancel()
+		if _, err := c.Write(ctx, []byte("x")); err != nil {
+			t.Errorf("the second node is not asked: %v", err)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 )
 
@@ -68,94 +69,88 @@ func TestNothingIsSentAfterAFailedWrite(t *testing.T) {
 // TestRoomForNodesEndsNoRequest has the client learn of so many nodes that it drops those without a connection. A stopping node
 // that still works on a request must not be dropped.
 func TestRoomForNodesEndsNoRequest(t *testing.T) {
-	var begun uint64
-	reply := func(conn net.Conn, id uint64, status wire.Status) {
-		_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: id, Kind: wire.Reply, Status: status}))
-	}
-	more := make(chan struct{})
-	address := answerOne(t, func(conn net.Conn, f wire.Frame) {
-		if begun == 0 {
-			begun = f.ID
-			return
+	nettest.Virtual(t, func(t *testing.T) {
+		var begun uint64
+		reply := func(conn net.Conn, id uint64, status wire.Status) {
+			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: id, Kind: wire.Reply, Status: status}))
 		}
-		reply(conn, f.ID, wire.Closed)
-		<-more
-		reply(conn, begun, wire.OK)
-	})
-	c, err := Open(Options{Addresses: []string{address}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	p, err := c.node(address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, err := p.send(t.Context(), wire.Frame{Kind: wire.Write})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r, err := p.roundTrip(t.Context(), wire.Frame{Kind: wire.Write}); err != nil || r.Status != wire.Closed {
-		t.Fatal(r.Status, err)
-	}
-	for i := range hintsMax + 1 {
-		if _, err := c.node(fmt.Sprintf("hint:%d", i)); err != nil {
+		more := make(chan struct{})
+		address := answerOne(t, func(conn net.Conn, f wire.Frame) {
+			if begun == 0 {
+				begun = f.ID
+				return
+			}
+			reply(conn, f.ID, wire.Closed)
+			<-more
+			reply(conn, begun, wire.OK)
+		})
+		c := open(t, Options{Addresses: []string{address}})
+		p, err := c.node(address)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	close(more)
-	if r, err := p.wait(t.Context(), f, nil); err != nil || r.Status != wire.OK {
-		t.Errorf("the request in flight: %v, %v", r.Status, err)
-	}
+		f, err := p.send(t.Context(), wire.Frame{Kind: wire.Write})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r, err := p.roundTrip(t.Context(), wire.Frame{Kind: wire.Write}); err != nil || r.Status != wire.Closed {
+			t.Fatal(r.Status, err)
+		}
+		for i := range hintsMax + 1 {
+			if _, err := c.node(fmt.Sprintf("hint:%d", i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		close(more)
+		if r, err := p.wait(t.Context(), f, nil); err != nil || r.Status != wire.OK {
+			t.Errorf("the request in flight: %v, %v", r.Status, err)
+		}
+	})
 }
 
 // TestNewLoginStaysAtTheNode has the nearest node forget the client's login. The node accepts a new login, so reads stay there.
 func TestNewLoginStaysAtTheNode(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var served sync.WaitGroup
-	defer served.Wait()
-	defer l.Close()
-	served.Go(func() {
-		for logins := 0; ; logins++ {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			served.Go(func() {
-				defer conn.Close()
-				if wire.ReadPreamble(conn) != nil {
+	nettest.Virtual(t, func(t *testing.T) {
+		l := nettest.Listen(t)
+		var served sync.WaitGroup
+		defer served.Wait()
+		defer l.Close()
+		served.Go(func() {
+			for logins := 0; ; logins++ {
+				conn, err := l.Accept()
+				if err != nil {
 					return
 				}
-				for {
-					f, err := wire.ReadFrame(conn, 1<<20)
-					if err != nil {
+				served.Go(func() {
+					defer conn.Close()
+					if wire.ReadPreamble(conn) != nil {
 						return
 					}
-					r := wire.Frame{ID: f.ID, Kind: wire.Reply}
-					if !f.IsLogin() && logins == 0 {
-						r.Status, r.Payload = wire.Refused, []byte("NOAUTH Authentication required.")
+					for {
+						f, err := wire.ReadFrame(conn, 1<<20)
+						if err != nil {
+							return
+						}
+						r := wire.Frame{ID: f.ID, Kind: wire.Reply}
+						if !f.IsLogin() && logins == 0 {
+							r.Status, r.Payload = wire.Refused, []byte("NOAUTH Authentication required.")
+						}
+						_, _ = conn.Write(wire.AppendFrame(nil, r))
 					}
-					_, _ = conn.Write(wire.AppendFrame(nil, r))
-				}
-			})
+				})
+			}
+		})
+		near := l.Addr().String()
+		far := answerOne(t, func(conn net.Conn, f wire.Frame) {
+			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
+		})
+		c := open(t, Options{Addresses: []string{near, far}, Password: "x"})
+		defer c.Close() // before the node ends
+		if _, err := c.first.Read(t.Context(), nil, Stale(0)); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.first.near.next(); got != near {
+			t.Error("reads moved away from the nearest node, which accepts the login")
 		}
 	})
-	near := l.Addr().String()
-	far := answerOne(t, func(conn net.Conn, f wire.Frame) {
-		_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
-	})
-	c, err := Open(Options{Addresses: []string{near, far}, Password: "x"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	if _, err := c.first.Read(t.Context(), nil, Stale(0)); err != nil {
-		t.Fatal(err)
-	}
-	if got := c.first.near.next(); got != near {
-		t.Error("reads moved away from the nearest node, which accepts the login")
-	}
 }

@@ -126,7 +126,7 @@ func (g *Group) repeat(ctx context.Context, a attempts, first attempt) (Result, 
 			return result, err
 		}
 		try = g.attempt
-		if !sleep(ctx, pause/2+rand.N(pause)) {
+		if !g.client.sleep(ctx, pause/2+rand.N(pause)) {
 			return Result{}, a.end(ErrUnavailable, errors.Join(context.Cause(ctx), a.last))
 		}
 	}

@@ -8,16 +8,26 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/deadline"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 )
+
+// open opens a client on the network of the test, until the test ends.
+func open(t *testing.T, o Options) *Client {
+	t.Helper()
+	o.Dialer = nettest.Dialer(t)
+	c, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
 
 // answerOne accepts one connection and calls answer for each request that is not a probe.
 func answerOne(t *testing.T, answer func(conn net.Conn, request wire.Frame)) (address string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := nettest.Listen(t)
 	ended := make(chan struct{})
 	t.Cleanup(func() {
 		_ = l.Close()
@@ -49,33 +59,31 @@ func answerOne(t *testing.T, answer func(conn net.Conn, request wire.Frame)) (ad
 // TestRefusalDoesNotSpeakForTheSecondNode has the first node refuse a session write that the second node has received too. The
 // second node may have applied the write, so its outcome is unknown.
 func TestRefusalDoesNotSpeakForTheSecondNode(t *testing.T) {
-	second := make(chan struct{})
-	reply := func(conn net.Conn, f wire.Frame, status wire.Status) {
-		_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply, Status: status}))
-	}
-	first := answerOne(t, func(conn net.Conn, f wire.Frame) {
-		if f.Kind == wire.Read {
-			reply(conn, f, wire.OK)
-			return
+	nettest.Virtual(t, func(t *testing.T) {
+		second := make(chan struct{})
+		reply := func(conn net.Conn, f wire.Frame, status wire.Status) {
+			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply, Status: status}))
 		}
-		<-second
-		reply(conn, f, wire.Refused)
+		first := answerOne(t, func(conn net.Conn, f wire.Frame) {
+			if f.Kind == wire.Read {
+				reply(conn, f, wire.OK)
+				return
+			}
+			<-second
+			reply(conn, f, wire.Refused)
+		})
+		other := answerOne(t, func(net.Conn, wire.Frame) { close(second) }) // applies the write, and the answer is lost
+		c := open(t, Options{Addresses: []string{first, other}})
+		c.hedges = deadline.Between(0, time.Millisecond)
+		if _, err := c.Read(t.Context(), nil); err != nil { // opens the connection to the first node
+			t.Fatal(err)
+		}
+		s := &Session{group: c.first, id: 1}
+		s.mu.next, s.mu.ended = 1, map[uint64]struct{}{}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := s.Do(ctx, []byte("x")); !errors.Is(err, ErrUnknown) {
+			t.Errorf("%v, want ErrUnknown: the second node may have applied it", err)
+		}
 	})
-	other := answerOne(t, func(net.Conn, wire.Frame) { close(second) }) // applies the write, and the answer is lost
-	c, err := Open(Options{Addresses: []string{first, other}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	c.hedges = deadline.Between(0, time.Millisecond)
-	if _, err := c.Read(t.Context(), nil); err != nil { // opens the connection to the first node
-		t.Fatal(err)
-	}
-	s := &Session{group: c.first, id: 1}
-	s.mu.next, s.mu.ended = 1, map[uint64]struct{}{}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if _, err := s.Do(ctx, []byte("x")); !errors.Is(err, ErrUnknown) {
-		t.Errorf("%v, want ErrUnknown: the second node may have applied it", err)
-	}
 }

@@ -2,10 +2,11 @@ package client_test
 
 import (
 	"context"
-	"net"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 )
 
@@ -13,49 +14,48 @@ import (
 // writes of sessions are answered by another node, long before the first one gives them up.
 func TestNodeThatIsCutOffFromTheOthers(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var served sync.WaitGroup
-	served.Go(func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			served.Go(func() {
-				defer conn.Close()
-				_ = wire.ReadPreamble(conn)
-				for {
-					f, err := wire.ReadFrame(conn, 1<<20)
-					if err != nil {
-						return
-					}
-					if f.Group == wire.ProbeGroup {
-						f = wire.Frame{ID: f.ID, Kind: wire.Reply, Status: wire.NoGroup}
-						_, _ = conn.Write(wire.AppendFrame(nil, f))
-					}
+	nettest.Virtual(t, func(t *testing.T) {
+		l := nettest.Listen(t)
+		var served sync.WaitGroup
+		served.Go(func() {
+			for {
+				conn, err := l.Accept()
+				if err != nil {
+					return
 				}
-			})
+				served.Go(func() {
+					defer conn.Close()
+					_ = wire.ReadPreamble(conn)
+					for {
+						f, err := wire.ReadFrame(conn, 1<<20)
+						if err != nil {
+							return
+						}
+						if f.Group == wire.ProbeGroup {
+							f = wire.Frame{ID: f.ID, Kind: wire.Reply, Status: wire.NoGroup}
+							_, _ = conn.Write(wire.AppendFrame(nil, f))
+						}
+					}
+				})
+			}
+		})
+		t.Cleanup(func() {
+			_ = l.Close()
+			served.Wait()
+		})
+		table := &sessions{answer: echo}
+		c := open(t, &node{address: l.Addr().String()}, serve(t, table.serve))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // the first node has waitMax
+		defer cancel()
+		s, err := c.OpenSession(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Do(ctx, []byte("x")); err != nil {
+			t.Error(err)
+		}
+		if _, err := c.Read(ctx, []byte("x")); err != nil {
+			t.Error(err)
 		}
 	})
-	t.Cleanup(func() {
-		_ = l.Close()
-		served.Wait()
-	})
-	table := &sessions{answer: echo}
-	c := open(t, &node{address: l.Addr().String()}, serve(t, table.serve))
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax/2) // the first node has waitMax
-	defer cancel()
-	s, err := c.OpenSession(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.Do(ctx, []byte("x")); err != nil {
-		t.Error(err)
-	}
-	if _, err := c.Read(ctx, []byte("x")); err != nil {
-		t.Error(err)
-	}
 }

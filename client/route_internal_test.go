@@ -8,76 +8,66 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 )
 
 // TestRouteReturnsToTheNearestNode checks that reads that any node can answer go back to the first address once that node works
 // again. Writes stay with the leader.
 func TestRouteReturnsToTheNearestNode(t *testing.T) {
-	answer := func(conn net.Conn, f wire.Frame) {
-		_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
-	}
-	first, second := answerOne(t, answer), answerOne(t, answer)
-	c, err := Open(Options{Addresses: []string{first, second, "127.0.0.1:3"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	near, leader := &c.first.near, &c.first.leader
-	for _, r := range []*route{near, leader} {
-		r.leave(first)
-		if got := r.next(); got != second {
-			t.Errorf("the next request goes to %s, which is not the next address", got)
+	nettest.Virtual(t, func(t *testing.T) {
+		answer := func(conn net.Conn, f wire.Frame) {
+			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
 		}
-		r.mu.left = r.mu.left.Add(-returnAfter - time.Second)
-	}
-	for _, level := range []ReadLevel{Stale(0), Linearizable} {
-		if _, err := c.first.Read(t.Context(), nil, level); err != nil {
-			t.Fatal(err)
+		first, second := answerOne(t, answer), answerOne(t, answer)
+		c := open(t, Options{Addresses: []string{first, second, nettest.Address(t)}})
+		near, leader := &c.first.near, &c.first.leader
+		for _, r := range []*route{near, leader} {
+			r.leave(first)
+			if got := r.next(); got != second {
+				t.Errorf("the next request goes to %s, which is not the next address", got)
+			}
+			r.mu.left = r.mu.left.Add(-returnAfter - time.Second)
 		}
-	}
-	c.goroutines.Wait()
-	if got := near.next(); got != first {
-		t.Errorf("after a while a near read goes to %s", got)
-	}
-	if got := leader.next(); got != second {
-		t.Errorf("after a while a write goes to %s, and the leader has not moved", got)
-	}
+		for _, level := range []ReadLevel{Stale(0), Linearizable} {
+			if _, err := c.first.Read(t.Context(), nil, level); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.goroutines.Wait()
+		if got := near.next(); got != first {
+			t.Errorf("after a while a near read goes to %s", got)
+		}
+		if got := leader.next(); got != second {
+			t.Errorf("after a while a write goes to %s, and the leader has not moved", got)
+		}
+	})
 }
 
 // TestReturnCostsNoRead has the nearest node unreachable for good. Retrying that node must not delay a read.
 func TestReturnCostsNoRead(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, and nothing answers
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	other := answerOne(t, func(conn net.Conn, f wire.Frame) {
-		_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
+	nettest.Virtual(t, func(t *testing.T) {
+		silent := nettest.Listen(t) // connections are made, and nothing answers
+		defer silent.Close()
+		other := answerOne(t, func(conn net.Conn, f wire.Frame) {
+			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
+		})
+		c := open(t, Options{Addresses: []string{silent.Addr().String(), other}})
+		near := &c.first.near
+		near.leave(silent.Addr().String())
+		near.mu.left = near.mu.left.Add(-returnAfter)
+		ctx, cancel := context.WithTimeout(t.Context(), silenceStep/10) // a few round trips
+		defer cancel()
+		if _, err := c.first.Read(ctx, nil, Stale(0)); err != nil {
+			t.Errorf("the second node answers at once, and the read ended with %v", err)
+		}
 	})
-	c, err := Open(Options{Addresses: []string{silent.Addr().String(), other}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	near := &c.first.near
-	near.leave(silent.Addr().String())
-	near.mu.left = near.mu.left.Add(-returnAfter)
-	ctx, cancel := context.WithTimeout(t.Context(), (silenceMax-2)*silenceStep) // less than a silent node costs
-	defer cancel()
-	if _, err := c.first.Read(ctx, nil, Stale(0)); err != nil {
-		t.Errorf("the second node answers at once, and the read ended with %v", err)
-	}
 }
 
 // TestEndedContextHidesNoReason checks that a request that runs out of time reports the last real failure, and not just the
 // ended context.
 func TestEndedContextHidesNoReason(t *testing.T) {
-	c, err := Open(Options{Addresses: []string{"127.0.0.1:1"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := open(t, Options{Addresses: []string{"127.0.0.1:1"}})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	reason := errors.New("unknown authority")
@@ -95,11 +85,7 @@ func TestEndedContextHidesNoReason(t *testing.T) {
 func TestRouteLeavesANodeThatKnowsNeitherOutcomeNorLeader(t *testing.T) {
 	const cutOff, second, leader = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"
 	for _, test := range []struct{ named, next string }{{"", second}, {leader, leader}} {
-		c, err := Open(Options{Addresses: []string{cutOff, second, leader}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
+		c := open(t, Options{Addresses: []string{cutOff, second, leader}})
 		a := attempts{route: &c.first.leader, request: wire.Frame{Kind: wire.Write}}
 		reply := wire.Frame{Kind: wire.Reply, Status: wire.Unknown, Leader: test.named}
 		if _, done, err := c.first.judge(&a, cutOff, reply, nil); !done || !errors.Is(err, ErrUnknown) {

@@ -4,22 +4,16 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/nettest"
 )
 
 // TestWaitForTheWindowCountsAsTimeOfTheWrite has a session without room for a write until half of its time is over. No node
 // runs.
 func TestWaitForTheWindowCountsAsTimeOfTheWrite(t *testing.T) {
-	address := porttest.Address(t)
-	synctest.Test(t, func(t *testing.T) {
-		c, err := Open(Options{Addresses: []string{address}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := open(t, Options{Addresses: []string{nettest.Address(t)}})
 		s := &Session{group: c.first, id: 1}
 		s.mu.next, s.mu.ended = sessionWindow+1, map[uint64]struct{}{}
 		begun, limit := time.Now(), c.options.Timeout

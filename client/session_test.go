@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/apply"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/replica"
 	"github.com/connectraft/connect/internal/wire"
 	"github.com/connectraft/connect/statemachine"
@@ -76,215 +77,224 @@ func openSession(t *testing.T, nodes int, answer func(int, wire.Frame) wire.Fram
 // TestSessionRepeatsWhatIsNotKnown breaks the connection of the first attempt, answers the second
 // with an unknown outcome and the third that there is no leader: each attempt says the same.
 func TestSessionRepeatsWhatIsNotKnown(t *testing.T) {
-	s, table := openSession(t, 2, func(number int, request wire.Frame) wire.Frame {
-		switch number {
-		case 1:
-			return wire.Frame{Status: hangUp}
-		case 2:
-			return wire.Frame{Status: wire.Unknown, Payload: []byte("why")}
-		case 3:
-			return wire.Frame{Status: wire.NoLeader}
+	nettest.Virtual(t, func(t *testing.T) {
+		s, table := openSession(t, 2, func(number int, request wire.Frame) wire.Frame {
+			switch number {
+			case 1:
+				return wire.Frame{Status: hangUp}
+			case 2:
+				return wire.Frame{Status: wire.Unknown, Payload: []byte("why")}
+			case 3:
+				return wire.Frame{Status: wire.NoLeader}
+			}
+			return echo(number, request)
+		})
+		r, err := s.Do(t.Context(), []byte("x"))
+		if err != nil || string(r.Answer) != "x" || r.Index != 7 {
+			t.Fatalf("got %+v, %v", r, err)
 		}
-		return echo(number, request)
+		same := wire.Request{Group: 9, Session: 41, Sequence: 1}
+		if got := table.got(); !slices.Equal(got, []wire.Request{same, same, same, same}) {
+			t.Errorf("the attempts were %+v, want four of %+v", got, same)
+		}
+		if err := s.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if !slices.Equal(table.closed, []uint64{41}) {
+			t.Errorf("closed %v, want session 41 once", table.closed)
+		}
+		if _, err := s.Do(t.Context(), nil); !errors.Is(err, client.ErrSessionExpired) {
+			t.Errorf("a write after Close: %v", err)
+		}
 	})
-	r, err := s.Do(t.Context(), []byte("x"))
-	if err != nil || string(r.Answer) != "x" || r.Index != 7 {
-		t.Fatalf("got %+v, %v", r, err)
-	}
-	same := wire.Request{Group: 9, Session: 41, Sequence: 1}
-	if got := table.got(); !slices.Equal(got, []wire.Request{same, same, same, same}) {
-		t.Errorf("the attempts were %+v, want four of %+v", got, same)
-	}
-	if err := s.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if !slices.Equal(table.closed, []uint64{41}) {
-		t.Errorf("closed %v, want session 41 once", table.closed)
-	}
-	if _, err := s.Do(t.Context(), nil); !errors.Is(err, client.ErrSessionExpired) {
-		t.Errorf("a write after Close: %v", err)
-	}
 }
 
 // TestSessionAcknowledgesWhatHasEnded holds the first of three writes back: nothing is acknowledged
 // until it has its answer.
 func TestSessionAcknowledgesWhatHasEnded(t *testing.T) {
-	held := make(chan struct{})
-	s, table := openSession(t, 1, func(number int, request wire.Frame) wire.Frame {
-		if string(request.Payload) == "held" {
-			select {
-			case <-held:
-			default:
-				return wire.Frame{Status: wire.SessionFull} // comes again
+	nettest.Virtual(t, func(t *testing.T) {
+		held := make(chan struct{})
+		s, table := openSession(t, 1, func(number int, request wire.Frame) wire.Frame {
+			if string(request.Payload) == "held" {
+				select {
+				case <-held:
+				default:
+					return wire.Frame{Status: wire.SessionFull} // comes again
+				}
+			}
+			return echo(number, request)
+		})
+		var first sync.WaitGroup
+		first.Go(func() {
+			if _, err := s.Do(t.Context(), []byte("held")); err != nil {
+				t.Error(err)
+			}
+		})
+		time.Sleep(time.Second) // the write is refused again and again
+		do := func() wire.Request {
+			t.Helper()
+			if _, err := s.Do(t.Context(), nil); err != nil {
+				t.Fatal(err)
+			}
+			var last wire.Request
+			for _, r := range table.got() {
+				if r.Sequence > last.Sequence {
+					last = r
+				}
+			}
+			return last
+		}
+		for want := uint64(2); want <= 3; want++ {
+			if r := do(); r.Sequence != want || r.Acked != 0 {
+				t.Errorf("%+v, want sequence %d and nothing acknowledged", r, want)
 			}
 		}
-		return echo(number, request)
-	})
-	var first sync.WaitGroup
-	first.Go(func() {
-		if _, err := s.Do(t.Context(), []byte("held")); err != nil {
-			t.Error(err)
+		close(held)
+		first.Wait()
+		if r := do(); r.Sequence != 4 || r.Acked != 3 {
+			t.Errorf("%+v, want sequence 4, with 3 acknowledged", r)
 		}
 	})
-	for len(table.got()) == 0 {
-		time.Sleep(time.Millisecond) // the pace of the poll, not the wait itself
-	}
-	do := func() wire.Request {
-		t.Helper()
-		if _, err := s.Do(t.Context(), nil); err != nil {
-			t.Fatal(err)
-		}
-		var last wire.Request
-		for _, r := range table.got() {
-			if r.Sequence > last.Sequence {
-				last = r
-			}
-		}
-		return last
-	}
-	for want := uint64(2); want <= 3; want++ {
-		if r := do(); r.Sequence != want || r.Acked != 0 {
-			t.Errorf("%+v, want sequence %d and nothing acknowledged", r, want)
-		}
-	}
-	close(held)
-	first.Wait()
-	if r := do(); r.Sequence != 4 || r.Acked != 3 {
-		t.Errorf("%+v, want sequence 4, with 3 acknowledged", r)
-	}
 }
 
 // TestExpiredSessionTellsWhatItKnows: a write that was never sent before is surely not applied; one
 // whose first attempt had no answer may have been.
 func TestExpiredSessionTellsWhatItKnows(t *testing.T) {
-	for _, lost := range []bool{false, true} {
-		s, _ := openSession(t, 1, func(number int, _ wire.Frame) wire.Frame {
-			if lost && number == 1 {
-				return wire.Frame{Status: hangUp}
+	nettest.Virtual(t, func(t *testing.T) {
+		for _, lost := range []bool{false, true} {
+			s, _ := openSession(t, 1, func(number int, _ wire.Frame) wire.Frame {
+				if lost && number == 1 {
+					return wire.Frame{Status: hangUp}
+				}
+				return wire.Frame{Status: wire.SessionExpired}
+			})
+			_, err := s.Do(t.Context(), nil)
+			if !errors.Is(err, client.ErrSessionExpired) || errors.Is(err, client.ErrUnknown) != lost {
+				t.Errorf("an attempt was lost: %v; the error is %v", lost, err)
 			}
-			return wire.Frame{Status: wire.SessionExpired}
-		})
-		_, err := s.Do(t.Context(), nil)
-		if !errors.Is(err, client.ErrSessionExpired) || errors.Is(err, client.ErrUnknown) != lost {
-			t.Errorf("an attempt was lost: %v; the error is %v", lost, err)
 		}
-	}
+	})
 }
 
 // TestSessionWindowIsBounded has no write answered: of 1,100 at once 1,024 are sent.
 func TestSessionWindowIsBounded(t *testing.T) {
-	s, table := openSession(t, 1, func(int, wire.Frame) wire.Frame {
-		return wire.Frame{Status: wire.Overloaded}
-	})
-	ctx, cancel := context.WithCancel(t.Context())
-	var writes sync.WaitGroup
-	for range 1100 {
-		writes.Go(func() {
-			if _, err := s.Do(ctx, nil); err == nil {
-				t.Error("a write was answered")
-			}
+	nettest.Virtual(t, func(t *testing.T) {
+		s, table := openSession(t, 1, func(int, wire.Frame) wire.Frame {
+			return wire.Frame{Status: wire.Overloaded}
 		})
-	}
-	sequences := func() map[uint64]bool {
-		seen := map[uint64]bool{}
-		for _, r := range table.got() {
-			seen[r.Sequence] = true
+		ctx, cancel := context.WithCancel(t.Context())
+		var writes sync.WaitGroup
+		for range 1100 {
+			writes.Go(func() {
+				if _, err := s.Do(ctx, nil); err == nil {
+					t.Error("a write was answered")
+				}
+			})
 		}
-		return seen
-	}
-	deadline := time.Now().Add(waitMax)
-	for len(sequences()) < 1024 && time.Now().Before(deadline) {
-		time.Sleep(5 * time.Millisecond) // the pace of the poll
-	}
-	for sequence := range sequences() {
-		if sequence > 1024 {
-			t.Errorf("sequence %d was sent", sequence)
+		sequences := func() map[uint64]bool {
+			seen := map[uint64]bool{}
+			for _, r := range table.got() {
+				seen[r.Sequence] = true
+			}
+			return seen
 		}
-	}
-	if n := len(sequences()); n != 1024 {
-		t.Errorf("%d sequences were sent, want 1,024", n)
-	}
-	cancel()
-	writes.Wait()
+		time.Sleep(100 * time.Millisecond) // each write is refused several times
+		for sequence := range sequences() {
+			if sequence > 1024 {
+				t.Errorf("sequence %d was sent", sequence)
+			}
+		}
+		if n := len(sequences()); n != 1024 {
+			t.Errorf("%d sequences were sent, want 1,024", n)
+		}
+		cancel()
+		writes.Wait()
+	})
 }
 
 // TestReadLevelsReachTheNode checks what a node is asked, and that what any node can answer does
 // not follow the leader.
 func TestReadLevelsReachTheNode(t *testing.T) {
-	var mu sync.Mutex
-	var got []string
-	leader := serve(t, echo)
-	near := serve(t, func(number int, request wire.Frame) wire.Frame {
+	nettest.Virtual(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var got []string
+		leader := serve(t, echo)
+		near := serve(t, func(number int, request wire.Frame) wire.Frame {
+			mu.Lock()
+			defer mu.Unlock()
+			got = append(got, fmt.Sprint(request.Group, request.Level, request.Bound))
+			return wire.Frame{Leader: leader.address, Payload: request.Payload}
+		})
+		g := open(t, near).Group(3)
+		for _, level := range []client.ReadLevel{client.AtLeast(77), client.Stale(0),
+			client.Stale(3 * time.Millisecond), client.Stale(1), client.Linearizable, client.Lease} {
+			if _, err := g.Read(t.Context(), nil, level); err != nil {
+				t.Fatal(err)
+			}
+		}
 		mu.Lock()
 		defer mu.Unlock()
-		got = append(got, fmt.Sprint(request.Group, request.Level, request.Bound))
-		return wire.Frame{Leader: leader.address, Payload: request.Payload}
-	})
-	g := open(t, near).Group(3)
-	for _, level := range []client.ReadLevel{client.AtLeast(77), client.Stale(0),
-		client.Stale(3 * time.Millisecond), client.Stale(1), client.Linearizable, client.Lease} {
-		if _, err := g.Read(t.Context(), nil, level); err != nil {
-			t.Fatal(err)
+		want := []string{"3 2 77", "3 3 0", "3 3 3000", "3 3 1", "3 0 0"}
+		if !slices.Equal(got, want) {
+			t.Errorf("the near node was asked %q, want %q", got, want)
 		}
-	}
-	mu.Lock()
-	defer mu.Unlock()
-	want := []string{"3 2 77", "3 3 0", "3 3 3000", "3 3 1", "3 0 0"}
-	if !slices.Equal(got, want) {
-		t.Errorf("the near node was asked %q, want %q", got, want)
-	}
-	if n := len(leader.requests()); n != 1 {
-		t.Errorf("the leader was asked %d times, want once", n)
-	}
+		if n := len(leader.requests()); n != 1 {
+			t.Errorf("the leader was asked %d times, want once", n)
+		}
+	})
 }
 
 // TestEndedContextSendsNothing writes with a context that has ended: none of the writes is sent, and the error says so.
 func TestEndedContextSendsNothing(t *testing.T) {
-	table := &sessions{answer: echo}
-	c := open(t, serve(t, table.serve), serve(t, table.serve))
-	s, err := c.OpenSession(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	before := len(table.got())
-	for range 50 {
-		_, inSession := s.Do(ctx, []byte("x"))
-		_, plain := c.Write(ctx, []byte("x"))
-		for _, err := range []error{inSession, plain} {
-			if !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown) {
-				t.Fatalf("%v, want one that is definite", err)
+	nettest.Virtual(t, func(t *testing.T) {
+		table := &sessions{answer: echo}
+		c := open(t, serve(t, table.serve), serve(t, table.serve))
+		s, err := c.OpenSession(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		before := len(table.got())
+		for range 50 {
+			_, inSession := s.Do(ctx, []byte("x"))
+			_, plain := c.Write(ctx, []byte("x"))
+			for _, err := range []error{inSession, plain} {
+				if !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown) {
+					t.Fatalf("%v, want one that is definite", err)
+				}
 			}
 		}
-	}
-	if _, err := s.Do(t.Context(), []byte("last")); err != nil {
-		t.Fatal(err)
-	}
-	if n := len(table.got()) - before; n != 1 {
-		t.Errorf("%d writes were sent, want the last one alone", n)
-	}
+		if _, err := s.Do(t.Context(), []byte("last")); err != nil {
+			t.Fatal(err)
+		}
+		if n := len(table.got()) - before; n != 1 {
+			t.Errorf("%d writes were sent, want the last one alone", n)
+		}
+	})
 }
 
 // TestCloseOfASessionCanBeRepeated closes a session with an ended context, which reaches no node, and then closes it again.
 func TestCloseOfASessionCanBeRepeated(t *testing.T) {
-	s, table := openSession(t, 1, echo)
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := s.Close(ended); !errors.Is(err, client.ErrUnavailable) {
-		t.Fatalf("%v, want ErrUnavailable", err)
-	}
-	for range 2 {
-		if err := s.Close(t.Context()); err != nil {
-			t.Fatal(err)
+	nettest.Virtual(t, func(t *testing.T) {
+		s, table := openSession(t, 1, echo)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := s.Close(ended); !errors.Is(err, client.ErrUnavailable) {
+			t.Fatalf("%v, want ErrUnavailable", err)
 		}
-	}
-	if !slices.Equal(table.closed, []uint64{41}) {
-		t.Errorf("closed %v, want session 41 once", table.closed)
-	}
+		for range 2 {
+			if err := s.Close(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !slices.Equal(table.closed, []uint64{41}) {
+			t.Errorf("closed %v, want session 41 once", table.closed)
+		}
+	})
 }
 
 // echoes answers each command with itself, and keeps it.
@@ -301,64 +311,66 @@ func (m *echoes) Apply(_ statemachine.Meta, command []byte) ([]byte, error) {
 // TestSessionWithTheIDOfAForgottenOne has a cluster that was recovered give a new session the id of one that it has lost. The
 // client of that one still writes.
 func TestSessionWithTheIDOfAForgottenOne(t *testing.T) {
-	machine := &echoes{}
-	stage := apply.New(machine)
-	stage.Begin(apply.Position{Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
-	enter := func(c replica.Command) (reply wire.Frame) {
-		var scratch []byte
-		scratch = append(scratch, 2)                  // the format of an entry
-		scratch = append(scratch, make([]byte, 8)...) // its time
-		scratch = append(scratch, 1, 0, 0, 0)         // commands
-		scratch = replica.AppendCommand(scratch, c)
-		err := stage.Entry(&pb.Entry{Index: new(stage.Index() + 1), Data: scratch}, nil, func(_ int, answer []byte, refusal error) {
-			reply.Payload = answer
-			if errors.Is(refusal, apply.ErrSequenceTooOld) {
-				reply.Status = wire.SequenceTooOld
-			} else if refusal != nil {
-				t.Error(refusal)
+	nettest.Virtual(t, func(t *testing.T) {
+		machine := &echoes{}
+		stage := apply.New(machine)
+		stage.Begin(apply.Position{Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
+		enter := func(c replica.Command) (reply wire.Frame) {
+			var scratch []byte
+			scratch = append(scratch, 2)                  // the format of an entry
+			scratch = append(scratch, make([]byte, 8)...) // its time
+			scratch = append(scratch, 1, 0, 0, 0)         // commands
+			scratch = replica.AppendCommand(scratch, c)
+			err := stage.Entry(&pb.Entry{Index: new(stage.Index() + 1), Data: scratch}, nil, func(_ int, answer []byte, refusal error) {
+				reply.Payload = answer
+				if errors.Is(refusal, apply.ErrSequenceTooOld) {
+					reply.Status = wire.SequenceTooOld
+				} else if refusal != nil {
+					t.Error(refusal)
+				}
+			})
+			if err != nil {
+				t.Error(err)
 			}
-		})
-		if err != nil {
+			return reply
+		}
+		enter(replica.Command{System: true, Data: apply.OpenSession()})
+		c := open(t, serve(t, func(_ int, request wire.Frame) wire.Frame {
+			switch request.Kind {
+			case wire.OpenSession:
+				return wire.Frame{Payload: wire.AppendSession(nil, 1)}
+			case wire.CloseSession:
+				return enter(replica.Command{System: true, Data: apply.CloseSession(request.Session)})
+			}
+			return enter(replica.Command{Session: request.Session, Sequence: request.Sequence, Acked: request.Acked,
+				Data: request.Payload})
+		}))
+		var sessions [2]*client.Session
+		for i := range sessions {
+			s, err := c.OpenSession(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			sessions[i] = s
+		}
+		forgotten, present := sessions[0], sessions[1]
+		write := func(s *client.Session, command string) {
+			t.Helper()
+			if r, err := s.Do(t.Context(), []byte(command)); err != nil || string(r.Answer) != command {
+				t.Errorf("%s is answered with %q, %v", command, r.Answer, err)
+			}
+		}
+		write(forgotten, "a")
+		write(present, "b")
+		if _, err := forgotten.Do(t.Context(), []byte("c")); !errors.Is(err, client.ErrSessionExpired) {
+			t.Errorf("the forgotten session: %v", err)
+		}
+		if err := forgotten.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		return reply
-	}
-	enter(replica.Command{System: true, Data: apply.OpenSession()})
-	c := open(t, serve(t, func(_ int, request wire.Frame) wire.Frame {
-		switch request.Kind {
-		case wire.OpenSession:
-			return wire.Frame{Payload: wire.AppendSession(nil, 1)}
-		case wire.CloseSession:
-			return enter(replica.Command{System: true, Data: apply.CloseSession(request.Session)})
+		write(present, "d")
+		if want := []string{"a", "b", "d"}; !slices.Equal(machine.applied, want) {
+			t.Errorf("applied %q, want %q", machine.applied, want)
 		}
-		return enter(replica.Command{Session: request.Session, Sequence: request.Sequence, Acked: request.Acked,
-			Data: request.Payload})
-	}))
-	var sessions [2]*client.Session
-	for i := range sessions {
-		s, err := c.OpenSession(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		sessions[i] = s
-	}
-	forgotten, present := sessions[0], sessions[1]
-	write := func(s *client.Session, command string) {
-		t.Helper()
-		if r, err := s.Do(t.Context(), []byte(command)); err != nil || string(r.Answer) != command {
-			t.Errorf("%s is answered with %q, %v", command, r.Answer, err)
-		}
-	}
-	write(forgotten, "a")
-	write(present, "b")
-	if _, err := forgotten.Do(t.Context(), []byte("c")); !errors.Is(err, client.ErrSessionExpired) {
-		t.Errorf("the forgotten session: %v", err)
-	}
-	if err := forgotten.Close(t.Context()); err != nil {
-		t.Error(err)
-	}
-	write(present, "d")
-	if want := []string{"a", "b", "d"}; !slices.Equal(machine.applied, want) {
-		t.Errorf("applied %q, want %q", machine.applied, want)
-	}
+	})
 }

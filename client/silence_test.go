@@ -3,12 +3,12 @@ package client_test
 import (
 	"context"
 	"errors"
-	"net"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 )
 
@@ -16,72 +16,73 @@ import (
 // next write, whose caller would wait for a minute too, goes to another node.
 func TestWriteToASilentNodeEndsSoon(t *testing.T) {
 	t.Parallel()
-	held := make(chan struct{})
-	silent := serve(t, func(int, wire.Frame) wire.Frame {
-		<-held
-		return wire.Frame{Status: hangUp}
-	})
-	other := serve(t, func(_ int, request wire.Frame) wire.Frame {
-		return wire.Frame{Leader: silent.address, Payload: request.Payload} // it has not noticed yet
-	})
-	defer close(held)
-	c := open(t, silent, other)
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
-	defer cancel()
-	begun := time.Now()
-	if _, err := c.Write(ctx, []byte("x")); !errors.Is(err, client.ErrUnknown) {
-		t.Errorf("the write that the node has: %v, want ErrUnknown", err)
-	}
-	for range 10 {
-		if _, err := c.Write(ctx, []byte("y")); err != nil {
-			t.Errorf("a write after it: %v", err)
+	nettest.Virtual(t, func(t *testing.T) {
+		held := make(chan struct{})
+		silent := serve(t, func(int, wire.Frame) wire.Frame {
+			<-held
+			return wire.Frame{Status: hangUp}
+		})
+		other := serve(t, func(_ int, request wire.Frame) wire.Frame {
+			return wire.Frame{Leader: silent.address, Payload: request.Payload} // it has not noticed yet
+		})
+		defer close(held)
+		c := open(t, silent, other)
+		ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+		defer cancel()
+		begun := time.Now()
+		if _, err := c.Write(ctx, []byte("x")); !errors.Is(err, client.ErrUnknown) {
+			t.Errorf("the write that the node has: %v, want ErrUnknown", err)
 		}
-	}
-	if took := time.Since(begun); took > waitMax/2 {
-		t.Errorf("it took %v", took)
-	}
-	if n := len(other.requests()); n != 10 {
-		t.Errorf("%d of 10 writes went to the other node", n)
-	}
+		for range 10 {
+			if _, err := c.Write(ctx, []byte("y")); err != nil {
+				t.Errorf("a write after it: %v", err)
+			}
+		}
+		if took := time.Since(begun); took > 1500*time.Millisecond {
+			t.Errorf("it took %v", took)
+		}
+		if n := len(other.requests()); n != 10 {
+			t.Errorf("%d of 10 writes went to the other node", n)
+		}
+	})
 }
 
 // TestNodeThatWaitsIsNotSilent has a node that answers other requests while a write takes it longer than a
 // silent node is waited for, and then sends an answer slowly.
 func TestNodeThatWaitsIsNotSilent(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	var served sync.WaitGroup
-	served.Go(func() {
-		conn, err := l.Accept()
-		if err != nil || wire.ReadPreamble(conn) != nil {
-			return
-		}
-		defer conn.Close()
-		write, err := wire.ReadFrame(conn, 1<<20)
-		for probes := 0; probes < 3; probes++ {
-			probe, err := wire.ReadFrame(conn, 1<<20)
-			if err != nil || probe.Group != wire.ProbeGroup {
-				t.Errorf("a frame of kind %v for group %d, %v; want a probe", probe.Kind, probe.Group, err)
+	nettest.Virtual(t, func(t *testing.T) {
+		l := nettest.Listen(t)
+		defer l.Close()
+		var served sync.WaitGroup
+		served.Go(func() {
+			conn, err := l.Accept()
+			if err != nil || wire.ReadPreamble(conn) != nil {
 				return
 			}
-			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: probe.ID, Kind: wire.Reply, Status: wire.NoGroup}))
+			defer conn.Close()
+			write, err := wire.ReadFrame(conn, 1<<20)
+			for probes := 0; probes < 3; probes++ {
+				probe, err := wire.ReadFrame(conn, 1<<20)
+				if err != nil || probe.Group != wire.ProbeGroup {
+					t.Errorf("a frame of kind %v for group %d, %v; want a probe", probe.Kind, probe.Group, err)
+					return
+				}
+				_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: probe.ID, Kind: wire.Reply, Status: wire.NoGroup}))
+			}
+			if err != nil {
+				return
+			}
+			answer := wire.AppendFrame(nil, wire.Frame{ID: write.ID, Kind: wire.Reply, Payload: make([]byte, 20)})
+			for i := range answer {
+				_, _ = conn.Write(answer[i : i+1])
+				time.Sleep(50 * time.Millisecond) // the link is slow
+			}
+		})
+		c := open(t, &node{address: l.Addr().String()})
+		if _, err := c.Write(t.Context(), []byte("x")); err != nil {
+			t.Error(err)
 		}
-		if err != nil {
-			return
-		}
-		answer := wire.AppendFrame(nil, wire.Frame{ID: write.ID, Kind: wire.Reply, Payload: make([]byte, 20)})
-		for i := range answer {
-			_, _ = conn.Write(answer[i : i+1])
-			time.Sleep(50 * time.Millisecond) // the link is slow
-		}
+		served.Wait()
 	})
-	c := open(t, &node{address: l.Addr().String()})
-	if _, err := c.Write(t.Context(), []byte("x")); err != nil {
-		t.Error(err)
-	}
-	served.Wait()
 }

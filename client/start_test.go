@@ -8,77 +8,80 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 	"github.com/connectraft/connect/statemachine"
 )
 
 // TestOneGoroutineStartsMoreThanTheWindow and waits for the answers afterwards.
 func TestOneGoroutineStartsMoreThanTheWindow(t *testing.T) {
-	n := serve(t, echo)
-	c, err := client.Open(client.Options{Addresses: []string{n.address}, Inflight: 4, Timeout: waitMax})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
-	defer cancel()
-	var started []statemachine.Pending
-	for range 20 {
-		started = append(started, c.Start(ctx, statemachine.Request{Command: []byte("x")}))
-	}
-	for i, p := range started {
-		if answer, err := p.Wait(ctx); err != nil || string(answer) != "x" {
-			t.Fatalf("request %d: %q, %v", i+1, answer, err)
+	nettest.Virtual(t, func(t *testing.T) {
+		n := serve(t, echo)
+		c := openWith(t, client.Options{Addresses: []string{n.address}, Inflight: 4, Timeout: waitMax})
+		ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+		defer cancel()
+		var started []statemachine.Pending
+		for range 20 {
+			started = append(started, c.Start(ctx, statemachine.Request{Command: []byte("x")}))
 		}
-	}
+		for i, p := range started {
+			if answer, err := p.Wait(ctx); err != nil || string(answer) != "x" {
+				t.Fatalf("request %d: %q, %v", i+1, answer, err)
+			}
+		}
+	})
 }
 
 // TestSessionThatNobodyWaitsFor refuses a write when the session has no room for another, and says why.
 func TestSessionThatNobodyWaitsFor(t *testing.T) {
-	s, _ := openSession(t, 1, echo)
-	var first statemachine.Pending
-	for range 1024 {
-		if p := s.Start(t.Context(), statemachine.Request{Command: []byte("x")}); first == nil {
-			first = p
+	nettest.Virtual(t, func(t *testing.T) {
+		s, _ := openSession(t, 1, echo)
+		var first statemachine.Pending
+		for range 1024 {
+			if p := s.Start(t.Context(), statemachine.Request{Command: []byte("x")}); first == nil {
+				first = p
+			}
 		}
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	_, err := s.Start(ctx, statemachine.Request{Command: []byte("x")}).Wait(t.Context())
-	if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "was not waited for") {
-		t.Errorf("%v, want one that tells", err)
-	}
-	if _, err := first.Wait(t.Context()); err != nil {
-		t.Error(err)
-	}
-	if _, err := s.Start(t.Context(), statemachine.Request{Command: []byte("x")}).Wait(t.Context()); err != nil {
-		t.Errorf("the session has room again: %v", err)
-	}
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		_, err := s.Start(ctx, statemachine.Request{Command: []byte("x")}).Wait(t.Context())
+		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "was not waited for") {
+			t.Errorf("%v, want one that tells", err)
+		}
+		if _, err := first.Wait(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if _, err := s.Start(t.Context(), statemachine.Request{Command: []byte("x")}).Wait(t.Context()); err != nil {
+			t.Errorf("the session has room again: %v", err)
+		}
+	})
 }
 
 // TestWaitIsForOnce calls Wait again, after an answer and after a deadline.
 func TestWaitIsForOnce(t *testing.T) {
-	held := make(chan struct{})
-	c := open(t, serve(t, func(number int, request wire.Frame) wire.Frame {
-		if string(request.Payload) == "late" {
-			<-held
-		}
-		return echo(number, request)
-	}))
-	for _, text := range []string{"soon", "late"} {
-		p := c.Start(t.Context(), statemachine.Request{Command: []byte(text)})
-		ctx, cancel := context.WithCancel(t.Context())
-		if text == "late" {
+	nettest.Virtual(t, func(t *testing.T) {
+		held := make(chan struct{})
+		c := open(t, serve(t, func(number int, request wire.Frame) wire.Frame {
+			if string(request.Payload) == "late" {
+				<-held
+			}
+			return echo(number, request)
+		}))
+		for _, text := range []string{"soon", "late"} {
+			p := c.Start(t.Context(), statemachine.Request{Command: []byte(text)})
+			ctx, cancel := context.WithCancel(t.Context())
+			if text == "late" {
+				cancel()
+			}
+			_, err := p.Wait(ctx)
 			cancel()
+			if (err == nil) != (text == "soon") {
+				t.Errorf("%s: %v", text, err)
+			}
+			if _, err := p.Wait(t.Context()); !errors.Is(err, client.ErrUnknown) || !strings.Contains(err.Error(), "before") {
+				t.Errorf("%s: the second Wait ends with %v, want one that tells", text, err)
+			}
 		}
-		_, err := p.Wait(ctx)
-		cancel()
-		if (err == nil) != (text == "soon") {
-			t.Errorf("%s: %v", text, err)
-		}
-		if _, err := p.Wait(t.Context()); !errors.Is(err, client.ErrUnknown) || !strings.Contains(err.Error(), "before") {
-			t.Errorf("%s: the second Wait ends with %v, want one that tells", text, err)
-		}
-	}
-	close(held)
+		close(held)
+	})
 }
