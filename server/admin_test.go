@@ -1,10 +1,10 @@
 package server_test
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/memnet"
+	"github.com/connectraft/connect/internal/nettest"
 )
 
 // get asks the admin listener as a browser or a probe does.
@@ -24,11 +26,19 @@ func get(t *testing.T, cfg *config.Config, path string) (status int, body string
 	return do(t, request)
 }
 
+// webClient returns a client that opens a connection for each request, on the network of the test. who is for HTTPS.
+func webClient(t *testing.T, who *tls.Config) *http.Client {
+	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: who}
+	if d := nettest.Dialer(t); d != nil {
+		transport.DialContext = d.DialContext
+	}
+	return &http.Client{Timeout: waitMax, Transport: transport}
+}
+
 // do sends a request over a connection of its own.
 func do(t *testing.T, request *http.Request) (status int, body string) {
 	t.Helper()
-	client := http.Client{Timeout: waitMax, Transport: &http.Transport{DisableKeepAlives: true}}
-	response, err := client.Do(request)
+	response, err := webClient(t, nil).Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +54,7 @@ func do(t *testing.T, request *http.Request) (status int, body string) {
 func waitReady(t *testing.T, cfg *config.Config) {
 	t.Helper()
 	var body string
-	for deadline := time.Now().Add(waitMax); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(waitMax); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		var status int
 		if status, body = get(t, cfg, "/readyz"); status == http.StatusOK {
 			return
@@ -128,20 +138,25 @@ func TestStatus(t *testing.T) {
 
 func TestCloseDoesNotWaitForSilentAdminConnections(t *testing.T) {
 	t.Parallel()
-	s, cfg := open(t, counterService, "")
-	conn, err := net.Dial("tcp", cfg.Self().Admin)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	get(t, cfg, "/healthz") // the connection before this one was accepted, too
-	closeServer(t, s)
-	if err := conn.SetDeadline(time.Now().Add(waitMax)); err != nil {
-		t.Fatal(err)
-	}
-	if rest, err := io.ReadAll(conn); len(rest) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("want the end of the connection, got %q, %v", rest, err)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		s, cfg := open(t, counterService, "")
+		conn, err := nettest.Dial(t, cfg.Self().Admin)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		get(t, cfg, "/healthz") // the connection before this one was accepted, too
+		begun := time.Now()
+		if closeServer(t, s); time.Since(begun) > 2*time.Second { // net/http would wait for 5 s
+			t.Errorf("Close took %v", time.Since(begun))
+		}
+		if err := conn.SetDeadline(time.Now().Add(waitMax)); err != nil {
+			t.Fatal(err)
+		}
+		if rest, err := io.ReadAll(conn); len(rest) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("want the end of the connection, got %q, %v", rest, err)
+		}
+	})
 }
 
 // aloneConfig adds two members that do not run, so that there is never a leader.
@@ -161,70 +176,76 @@ admin = "127.0.0.1:6"
 
 func TestWithoutALeader(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, counterService, aloneConfig)
-	status, body := get(t, cfg, "/readyz")
-	if status != http.StatusServiceUnavailable || !strings.Contains(body, "other members") {
-		t.Errorf("/readyz: %d %q, want 503 and the reason", status, body)
-	}
-	if _, body := get(t, cfg, "/status"); !strings.Contains(body, `"not_ready": "`) {
-		t.Errorf("/status gives no reason: %s", body)
-	}
-	if status, _ := get(t, cfg, "/healthz"); status != http.StatusOK {
-		t.Errorf("/healthz: %d, want 200: the process itself is well", status)
-	}
-	c := dial(t, cfg)
-	for _, send := range []string{"incr\r\n", "get\r\n", "incr\r\nget\r\n"} {
-		c.send(send)
-		for range strings.Count(send, "\n") {
-			if got := c.line(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
-				t.Errorf("%q: got %q", send, got)
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, counterService, aloneConfig)
+		status, body := get(t, cfg, "/readyz")
+		if status != http.StatusServiceUnavailable || !strings.Contains(body, "other members") {
+			t.Errorf("/readyz: %d %q, want 503 and the reason", status, body)
+		}
+		if _, body := get(t, cfg, "/status"); !strings.Contains(body, `"not_ready": "`) {
+			t.Errorf("/status gives no reason: %s", body)
+		}
+		if status, _ := get(t, cfg, "/healthz"); status != http.StatusOK {
+			t.Errorf("/healthz: %d, want 200: the process itself is well", status)
+		}
+		c := dial(t, cfg)
+		for _, send := range []string{"incr\r\n", "get\r\n", "incr\r\nget\r\n"} {
+			c.send(send)
+			for range strings.Count(send, "\n") {
+				if got := c.line(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
+					t.Errorf("%q: got %q", send, got)
+				}
 			}
 		}
-	}
-	c.expect("ping\r\n", "+PONG")
-	_, metrics := get(t, cfg, "/metrics")
-	for _, want := range []string{`connect_peer_connected{peer="2"} 0`,
-		`connect_commands_total{kind="write",outcome="not_applied"} 2`} {
-		if !strings.Contains(metrics, want+"\n") {
-			t.Errorf("no %s in /metrics", want)
+		c.expect("ping\r\n", "+PONG")
+		_, metrics := get(t, cfg, "/metrics")
+		for _, want := range []string{`connect_peer_connected{peer="2"} 0`,
+			`connect_commands_total{kind="write",outcome="not_applied"} 2`} {
+			if !strings.Contains(metrics, want+"\n") {
+				t.Errorf("no %s in /metrics", want)
+			}
 		}
-	}
+	})
 }
 
 // One connection too many ends a quiet one at once, long before its time to send a request has passed.
 func TestAdminConnectionsAreLimited(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, counterService, "")
-	const limit, readTime = 128, 10 * time.Second
-	begun, ended := time.Now(), make(chan error, limit+1)
-	for range limit + 1 {
-		conn, err := net.Dial("tcp", cfg.Self().Admin)
-		if err != nil {
-			t.Fatal(err)
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, counterService, "")
+		const limit = 128
+		begun, ended := time.Now(), make(chan error, limit+1)
+		for range limit + 1 {
+			conn, err := nettest.Dial(t, cfg.Self().Admin)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			go func() {
+				_, err := conn.Read(make([]byte, 1))
+				ended <- err
+			}()
 		}
-		defer conn.Close()
-		go func() {
-			_, err := conn.Read(make([]byte, 1))
-			ended <- err
-		}()
-	}
-	if err := <-ended; err == nil || time.Since(begun) > readTime/2 {
-		t.Errorf("of %d connections the first ended after %v with %v, want at once", limit+1, time.Since(begun), err)
-	}
+		if err := <-ended; err == nil || time.Since(begun) > 2*limit*memnet.Latency {
+			t.Errorf("of %d connections the first ended after %v with %v, want at once", limit+1, time.Since(begun), err)
+		}
+	})
 }
 
 // Connections that carry no request do not keep a probe out.
 func TestProbeBesideQuietConnections(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, counterService, "")
-	for range 150 {
-		conn, err := net.Dial("tcp", cfg.Self().Admin)
-		if err != nil {
-			t.Fatal(err)
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, counterService, "")
+		for range 150 {
+			conn, err := nettest.Dial(t, cfg.Self().Admin)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
 		}
-		defer conn.Close()
-	}
-	if code, text := get(t, cfg, "/healthz"); code != http.StatusOK {
-		t.Errorf("/healthz answers %d: %s", code, text)
-	}
+		if code, text := get(t, cfg, "/healthz"); code != http.StatusOK {
+			t.Errorf("/healthz answers %d: %s", code, text)
+		}
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/typed"
@@ -20,7 +19,6 @@ type alarms struct {
 	ctx    context.Context // until stop
 	cancel context.CancelFunc
 	ended  sync.WaitGroup
-	limit  atomic.Int64 // for a tick: alarmTime, unless a test changes it
 	mu     struct {
 		sync.Mutex
 		due   map[uint64]time.Time // of each group, by the clock of this machine
@@ -37,7 +35,6 @@ func newAlarms(s *Server) *alarms {
 	a := &alarms{server: s, kick: make(chan struct{}, 1)}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	a.mu.due = map[uint64]time.Time{}
-	a.limit.Store(int64(alarmTime))
 	return a
 }
 
@@ -186,7 +183,7 @@ func (a *alarms) tick(ctx context.Context, groups []*node.Group) {
 	if len(a.server.node.KnownElsewhere(a.server.noWait, tickCommand)) > 0 {
 		return // some member has yet to be upgraded, and a tick would stop its group
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(a.limit.Load()))
+	ctx, cancel := context.WithTimeout(ctx, alarmTime)
 	defer cancel()
 	calls := make([]node.Call, len(groups))
 	for i, g := range groups {

@@ -3,11 +3,11 @@ package server_test
 import (
 	"net/http"
 	"slices"
-	"strings"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/server"
 )
 
@@ -27,37 +27,34 @@ func TestLeadershipsAreSpread(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			configs := threeConfigs(t)
-			for _, cfg := range configs {
-				for member, leads := range test.leads {
-					cfg.Members[member].Leads = leads
+			nettest.Virtual(t, func(t *testing.T) {
+				configs := threeConfigs(t)
+				for _, cfg := range configs {
+					for member, leads := range test.leads {
+						cfg.Members[member].Leads = leads
+					}
 				}
-			}
-			servers := openAll(t, configs, groupsService)
-			const groups = 6
-			for id := range uint64(groups) {
-				if id > 0 {
-					if err := servers[0].CreateGroup(t.Context(), id+1); err != nil {
+				servers := openAll(t, configs, groupsService)
+				const groups = 6
+				for id := uint64(2); id <= groups; id++ { // they elect side by side, long before the first balancing
+					if err := servers[0].CreateGroup(t.Context(), id); err != nil {
 						t.Fatal(err)
 					}
 				}
-				// A transfer is given up after an election timeout, within which a slow disk may not store a vote.
-				proctest.Within(t, waitMax, "node 1 leads the group", func() bool {
-					return servers[0].Node().Group(id+1).Transfer(t.Context(), 1) == nil
-				})
-			}
-			if test.drained >= 0 {
-				drain(t, configs[test.drained])
-			}
-			proctest.Within(t, waitMax, "the leaderships are spread", func() bool {
-				var leading []int
-				for _, s := range servers {
-					s.TakeLeaderships(t.Context())
+				for id := range uint64(groups) {
+					if err := servers[0].Node().Group(id+1).Transfer(t.Context(), 1); err != nil {
+						t.Fatal(err)
+					}
 				}
-				for _, s := range servers {
-					leading = append(leading, led(s))
+				if test.drained >= 0 {
+					drain(t, configs[test.drained])
 				}
-				return slices.Equal(leading, test.want)
+				for range 2 { // they stay where they are
+					time.Sleep(server.BalancePeriod + time.Second)
+					if leading := []int{led(servers[0]), led(servers[1]), led(servers[2])}; !slices.Equal(leading, test.want) {
+						t.Errorf("after %v the members lead %v groups, want %v", time.Since(servers[0].Begun()), leading, test.want)
+					}
+				}
 			})
 		})
 	}
@@ -75,12 +72,7 @@ func led(s *server.Server) (n int) {
 
 func drain(t *testing.T, cfg *config.Config) {
 	t.Helper()
-	response, err := http.Post("http://"+cfg.Self().Admin+"/v1/drain", "application/json", strings.NewReader("{}"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		t.Fatal(response.Status)
+	if status, body := operate(t, cfg, "POST", "/v1/drain", "{}"); status != http.StatusOK {
+		t.Fatalf("drain: %d %s", status, body)
 	}
 }

@@ -12,13 +12,20 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 )
 
 func openClient(t *testing.T, addresses ...string) *client.Client {
 	t.Helper()
-	c, err := client.Open(client.Options{Addresses: addresses, Timeout: waitMax})
+	return openClientWith(t, client.Options{Addresses: addresses, Timeout: waitMax})
+}
+
+// openClientWith opens a client on the network of the test, until the test ends.
+func openClientWith(t *testing.T, o client.Options) *client.Client {
+	t.Helper()
+	o.Dialer = nettest.Dialer(t)
+	c, err := client.Open(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,42 +35,46 @@ func openClient(t *testing.T, addresses ...string) *client.Client {
 
 func TestBinaryProtocol(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, counterService, "")
-	ctx := t.Context()
-	c := openClient(t, cfg.Self().Client)
-	written, err := c.Write(ctx, client.Command("incr"))
-	if err != nil || string(written.Answer) != ":1\r\n" || written.Index == 0 {
-		t.Fatalf("write: %+v, %v", written, err)
-	}
-	read, err := c.Read(ctx, client.Command("get"))
-	if err != nil || string(read.Answer) != ":1\r\n" || read.Index < written.Index {
-		t.Fatalf("read: %+v, %v", read, err)
-	}
-	if _, err = c.Write(ctx, client.Command("size", strings.Repeat("x", 500_000))); err != nil {
-		t.Fatal(err)
-	}
-	for _, payload := range [][]byte{nil, []byte("garbage"), client.Command("nope"),
-		client.Command("get"), client.Command("incr", "more"), wire.AppendCommand(nil, "INCR", nil)} {
-		if _, err = c.Write(ctx, payload); !errors.Is(err, client.ErrRefused) {
-			t.Errorf("%q: %v, want ErrRefused", payload, err)
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, counterService, "")
+		ctx := t.Context()
+		c := openClient(t, cfg.Self().Client)
+		written, err := c.Write(ctx, client.Command("incr"))
+		if err != nil || string(written.Answer) != ":1\r\n" || written.Index == 0 {
+			t.Fatalf("write: %+v, %v", written, err)
 		}
-	}
-	if _, err = c.Read(ctx, client.Command("incr")); !errors.Is(err, client.ErrRefused) {
-		t.Errorf("incr as a read: %v, want ErrRefused", err)
-	}
-	// None of that stopped the service. A name counts in any case, as in RESP.
-	if read, err = c.Read(ctx, client.Command("GET")); string(read.Answer) != ":1\r\n" {
-		t.Fatalf("read: %+v, %v", read, err)
-	}
+		read, err := c.Read(ctx, client.Command("get"))
+		if err != nil || string(read.Answer) != ":1\r\n" || read.Index < written.Index {
+			t.Fatalf("read: %+v, %v", read, err)
+		}
+		if _, err = c.Write(ctx, client.Command("size", strings.Repeat("x", 500_000))); err != nil {
+			t.Fatal(err)
+		}
+		for _, payload := range [][]byte{nil, []byte("garbage"), client.Command("nope"),
+			client.Command("get"), client.Command("incr", "more"), wire.AppendCommand(nil, "INCR", nil)} {
+			if _, err = c.Write(ctx, payload); !errors.Is(err, client.ErrRefused) {
+				t.Errorf("%q: %v, want ErrRefused", payload, err)
+			}
+		}
+		if _, err = c.Read(ctx, client.Command("incr")); !errors.Is(err, client.ErrRefused) {
+			t.Errorf("incr as a read: %v, want ErrRefused", err)
+		}
+		// None of that stopped the service. A name counts in any case, as in RESP.
+		if read, err = c.Read(ctx, client.Command("GET")); string(read.Answer) != ":1\r\n" {
+			t.Fatalf("read: %+v, %v", read, err)
+		}
+	})
 }
 
 func TestClientGoesOnToANodeThatRuns(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, counterService, "")
-	c := openClient(t, porttest.Address(t), cfg.Self().Client)
-	if r, err := c.Write(t.Context(), client.Command("incr")); err != nil {
-		t.Fatalf("%+v, %v", r, err)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, counterService, "")
+		c := openClient(t, nettest.Address(t), cfg.Self().Client)
+		if r, err := c.Write(t.Context(), client.Command("incr")); err != nil {
+			t.Fatalf("%+v, %v", r, err)
+		}
+	})
 }
 
 // increments has goroutines increment at once, and expects no answer twice.
@@ -88,19 +99,18 @@ func increments(t *testing.T, goroutines, each int,
 
 func TestManyGoroutinesShareOneClient(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, counterService, "")
-	c := openClient(t, cfg.Self().Client)
-	increments(t, 20, 50, c.Write)
-	dial(t, cfg).expect("get\r\n", ":1000")
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, counterService, "")
+		c := openClient(t, cfg.Self().Client)
+		increments(t, 20, 50, c.Write)
+		dial(t, cfg).expect("get\r\n", ":1000")
+	})
 }
 
 // silentServer takes connections and requests and never answers.
 func silentServer(t *testing.T) (address string, gotRequest <-chan net.Conn) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := nettest.Listen(t)
 	got := make(chan net.Conn, 10)
 	var served sync.WaitGroup
 	served.Go(func() {
@@ -128,52 +138,58 @@ func silentServer(t *testing.T) (address string, gotRequest <-chan net.Conn) {
 
 func TestLostConnectionLeavesAWriteUnknown(t *testing.T) {
 	t.Parallel()
-	address, got := silentServer(t)
-	c := openClient(t, address)
-	done := make(chan error, 1)
-	go func() {
-		_, err := c.Write(t.Context(), client.Command("incr"))
-		done <- err
-	}()
-	_ = (<-got).Close()
-	if err := <-done; !errors.Is(err, client.ErrUnknown) {
-		t.Fatalf("got %v, want ErrUnknown", err)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		address, got := silentServer(t)
+		c := openClient(t, address)
+		done := make(chan error, 1)
+		go func() {
+			_, err := c.Write(t.Context(), client.Command("incr"))
+			done <- err
+		}()
+		_ = (<-got).Close()
+		if err := <-done; !errors.Is(err, client.ErrUnknown) {
+			t.Fatalf("got %v, want ErrUnknown", err)
+		}
+	})
 }
 
 func TestTimeoutLeavesAWriteUnknown(t *testing.T) {
 	t.Parallel()
-	address, got := silentServer(t)
-	c := openClient(t, address)
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() {
-		_, err := c.Write(ctx, client.Command("incr"))
-		done <- err
-	}()
-	conn := <-got
-	cancel()
-	if err := <-done; !errors.Is(err, client.ErrUnknown) || !errors.Is(err, context.Canceled) {
-		t.Fatalf("got %v, want ErrUnknown and Canceled", err)
-	}
-	_ = conn.Close()
+	nettest.Virtual(t, func(t *testing.T) {
+		address, got := silentServer(t)
+		c := openClient(t, address)
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() {
+			_, err := c.Write(ctx, client.Command("incr"))
+			done <- err
+		}()
+		conn := <-got
+		cancel()
+		if err := <-done; !errors.Is(err, client.ErrUnknown) || !errors.Is(err, context.Canceled) {
+			t.Fatalf("got %v, want ErrUnknown and Canceled", err)
+		}
+		_ = conn.Close()
+	})
 }
 
 func TestNoServerLeavesAWriteNotApplied(t *testing.T) {
 	t.Parallel()
-	c := openClient(t, porttest.Address(t))
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	_, err := c.Write(ctx, client.Command("incr"))
-	if !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown) {
-		t.Fatalf("got %v, want ErrUnavailable", err)
-	}
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err = c.Write(t.Context(), nil); !errors.Is(err, client.ErrClosed) {
-		t.Fatalf("after Close: %v", err)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		c := openClient(t, nettest.Address(t))
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		_, err := c.Write(ctx, client.Command("incr"))
+		if !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown) {
+			t.Fatalf("got %v, want ErrUnavailable", err)
+		}
+		if err := c.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err = c.Write(t.Context(), nil); !errors.Is(err, client.ErrClosed) {
+			t.Fatalf("after Close: %v", err)
+		}
+	})
 }
 
 func TestClientOptions(t *testing.T) {
@@ -218,31 +234,34 @@ func TestBrokenFramesEndTheirConnectionOnly(t *testing.T) {
 // so, and the other requests of the connection go on.
 func TestCommandBeyondTheLimitOfTheClusterOnly(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, counterService, "[limits]\ncommand = \"64KiB\"\n")
-	c := openClient(t, cfg.Self().Client)
-	var others sync.WaitGroup
-	defer others.Wait()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	for range 4 {
-		others.Go(func() {
-			for ctx.Err() == nil {
-				if _, err := c.Write(t.Context(), client.Command("incr")); err != nil {
-					t.Errorf("another request: %v", err)
-					return
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, counterService, "[limits]\ncommand = \"64KiB\"\n")
+		c := openClient(t, cfg.Self().Client)
+		var others sync.WaitGroup
+		defer others.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		for range 4 {
+			others.Go(func() {
+				for ctx.Err() == nil {
+					if _, err := c.Write(t.Context(), client.Command("incr")); err != nil {
+						t.Errorf("another request: %v", err)
+						return
+					}
 				}
-			}
-		})
-	}
-	for range 5 {
-		_, err := c.Write(t.Context(), client.Command("size", strings.Repeat("x", 500_000)))
-		if !errors.Is(err, client.ErrTooLarge) {
-			t.Errorf("got %v, want ErrTooLarge", err)
+			})
 		}
-	}
+		for range 5 {
+			_, err := c.Write(t.Context(), client.Command("size", strings.Repeat("x", 500_000)))
+			if !errors.Is(err, client.ErrTooLarge) {
+				t.Errorf("got %v, want ErrTooLarge", err)
+			}
+		}
+	})
 }
 
 // TestFullNodeLeavesNothingOpen writes to a node at its connection limit. The client must go on to a node that has room.
+// The sockets are real: the kernel resets a connection that is closed with unread input.
 func TestFullNodeLeavesNothingOpen(t *testing.T) {
 	t.Parallel()
 	_, full := open(t, counterService, "[limits]\nconnections = 1\n")
@@ -254,15 +273,20 @@ func TestFullNodeLeavesNothingOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, password := range []string{"", "any"} { // with a password the client logs in first
-		c, err := client.Open(client.Options{Addresses: []string{full.Self().Client}, Password: password, Timeout: time.Second})
-		if err != nil {
-			t.Fatal(err)
+}
+
+// TestFullNodeSaysSo has a client that knows no other node.
+func TestFullNodeSaysSo(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		_, full := open(t, counterService, "[limits]\nconnections = 1\n")
+		dial(t, full).expect("ping\r\n", "+PONG")
+		for _, password := range []string{"", "any"} { // with a password the client logs in first
+			c := openClientWith(t, client.Options{Addresses: []string{full.Self().Client}, Password: password, Timeout: time.Second})
+			_, err := c.Write(t.Context(), client.Command("incr"))
+			if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "max number of clients reached") {
+				t.Errorf("password %q: %v", password, err)
+			}
 		}
-		t.Cleanup(func() { _ = c.Close() })
-		_, err = c.Write(t.Context(), client.Command("incr"))
-		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "max number of clients reached") {
-			t.Errorf("password %q: %v", password, err)
-		}
-	}
+	})
 }

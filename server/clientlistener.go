@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -39,8 +38,6 @@ type clientListener struct {
 	beats  beats
 	// patience is how long clients of the Redis protocol wait for answers.
 	patience *deadline.Shared
-	// farewell is farewellTime, unless a test changes it.
-	farewell atomic.Int64
 
 	mu struct {
 		sync.Mutex
@@ -66,7 +63,6 @@ func newClientListener(s *Server, l net.Listener) *clientListener {
 		memory:   semaphore.NewWeighted(limits.InflightBytes + 4*limits.Command),
 		patience: deadline.Between(patience-patience/16, patience)}
 	c.mu.connections = make(map[net.Conn]struct{})
-	c.farewell.Store(int64(farewellTime))
 	return c
 }
 
@@ -198,7 +194,7 @@ func (l *clientListener) deliver(socket net.Conn) {
 
 // lastDeadline returns when a server that stops now ends reading requests.
 func (l *clientListener) lastDeadline() time.Time {
-	return time.Now().Add(time.Duration(l.farewell.Load()))
+	return time.Now().Add(farewellTime)
 }
 
 // stopping reports whether drain was called.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/overview"
 )
 
@@ -32,65 +33,62 @@ func viewOf(t *testing.T, cfg *config.Config) (c overview.Cluster) {
 // Every node tells of all, and of one that is gone for how long.
 func TestClusterView(t *testing.T) {
 	t.Parallel()
-	servers, configs := openThree(t, counterService)
-	for i, cfg := range configs {
-		c := viewOf(t, cfg)
-		for deadline := time.Now().Add(waitMax); time.Now().Before(deadline) && c.Verdict != ""; {
-			c = viewOf(t, cfg) // a slow disk may have cost the group its leader for a moment
-		}
-		if c.Verdict != "" || !c.Serves || c.Spare != 1 || c.Self != uint64(i+1) || len(c.Members) != 3 ||
-			len(c.Advice) != 0 ||
-			c.Groups.Found != 1 || len(c.Groups.Shown[0].Members) != 3 || len(c.Events) == 0 {
-			t.Errorf("node %d tells %+v", i+1, c)
-		}
-		for _, m := range c.Members {
-			if !m.Healthy || m.Figures == nil || m.Silent != 0 {
-				t.Errorf("node %d tells of a member %+v", i+1, m)
+	nettest.Virtual(t, func(t *testing.T) {
+		servers, configs := openThree(t, counterService)
+		settle()
+		for i, cfg := range configs {
+			c := viewOf(t, cfg)
+			if c.Verdict != "" || !c.Serves || c.Spare != 1 || c.Self != uint64(i+1) || len(c.Members) != 3 ||
+				len(c.Advice) != 0 ||
+				c.Groups.Found != 1 || len(c.Groups.Shown[0].Members) != 3 || len(c.Events) == 0 {
+				t.Errorf("node %d tells %+v", i+1, c)
+			}
+			for _, m := range c.Members {
+				if !m.Healthy || m.Figures == nil || m.Silent != 0 {
+					t.Errorf("node %d tells of a member %+v", i+1, m)
+				}
 			}
 		}
-	}
-	if err := servers[2].Close(); err != nil {
-		t.Fatal(err)
-	}
-	var c overview.Cluster
-	for deadline := time.Now().Add(waitMax); time.Now().Before(deadline); {
-		c = viewOf(t, configs[0])
-		if c.Serves && c.Members[0].Healthy && c.Members[1].Healthy && c.Members[2].Silent > 0 {
-			break
+		if err := servers[2].Close(); err != nil {
+			t.Fatal(err)
 		}
-	}
-	m := c.Members[2]
-	if m.Role != overview.RoleUnreachable || m.Silent <= 0 || m.Figures != nil || c.Spare != 0 || len(c.Advice) != 1 ||
-		c.Advice[0].Member != 3 {
-		t.Errorf("without node 3 node 1 tells %+v", c)
-	}
+		time.Sleep(2 * time.Second) // a node keeps its view for a second
+		c := viewOf(t, configs[0])
+		m := c.Members[2]
+		if !c.Serves || !c.Members[0].Healthy || !c.Members[1].Healthy ||
+			m.Role != overview.RoleUnreachable || m.Silent <= 0 || m.Figures != nil || c.Spare != 0 || len(c.Advice) != 1 ||
+			c.Advice[0].Member != 3 {
+			t.Errorf("without node 3 node 1 tells %+v", c)
+		}
+	})
 }
 
 // A member whose certificate is not believed runs, and so does one that speaks TLS when this node does not.
 func TestClusterViewOfMembersWithOtherTLS(t *testing.T) {
 	t.Parallel()
-	other := httptest.NewUnstartedServer(http.NotFoundHandler())
-	other.Config.ErrorLog = log.New(io.Discard, "", 0)
-	other.StartTLS()
-	t.Cleanup(other.Close)
-	files, known := writeCertificates(t)
-	for _, operators := range []string{"mutual", "optional"} {
-		cfg := threeConfigs(t)[0]
-		cfg.TLS, cfg.Members[1].Admin = files, other.Listener.Addr().String()
-		cfg.TLS.Operators = operators
-		serve(t, cfg, counterService)
-		var c overview.Cluster
-		browser := &http.Client{Transport: &http.Transport{TLSClientConfig: known["operator"], DisableKeepAlives: true}}
-		response, err := browser.Get("https://" + cfg.Self().Admin + "/v1/cluster")
-		if err == nil {
-			err = errors.Join(json.NewDecoder(response.Body).Decode(&c), response.Body.Close())
+	nettest.Virtual(t, func(t *testing.T) {
+		other := &httptest.Server{Listener: nettest.Listen(t),
+			Config: &http.Server{Handler: http.NotFoundHandler(), ErrorLog: log.New(io.Discard, "", 0)}}
+		other.StartTLS()
+		t.Cleanup(other.Close)
+		files, known := writeCertificates(t)
+		for _, operators := range []string{"mutual", "optional"} {
+			cfg := threeConfigs(t)[0]
+			cfg.TLS, cfg.Members[1].Admin = files, other.Listener.Addr().String()
+			cfg.TLS.Operators = operators
+			serve(t, cfg, counterService)
+			var c overview.Cluster
+			response, err := webClient(t, known["operator"]).Get("https://" + cfg.Self().Admin + "/v1/cluster")
+			if err == nil {
+				err = errors.Join(json.NewDecoder(response.Body).Decode(&c), response.Body.Close())
+			}
+			if err != nil || !slices.ContainsFunc(c.Advice, func(a overview.Advice) bool {
+				return a.Member == 2 && strings.HasPrefix(a.Text, "Member 2 runs, and TLS with it fails")
+			}) {
+				t.Errorf("operators = %q: %v, the advice is %+v", operators, err, c.Advice)
+			}
 		}
-		if err != nil || !slices.ContainsFunc(c.Advice, func(a overview.Advice) bool {
-			return a.Member == 2 && strings.HasPrefix(a.Text, "Member 2 runs, and TLS with it fails")
-		}) {
-			t.Errorf("operators = %q: %v, the advice is %+v", operators, err, c.Advice)
-		}
-	}
+	})
 }
 
 func TestPage(t *testing.T) {

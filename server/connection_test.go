@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -42,34 +43,36 @@ func tenantsService() server.Service {
 // TestStateOfConnections has a service keep the tenant of each connection.
 func TestStateOfConnections(t *testing.T) {
 	t.Parallel()
-	s, cfg := open(t, tenantsService, "")
-	steps(t, cfg, []step{
-		{"set", "-NOTENANT use a tenant first"},
-		{"get", "$0 _"},
-		{"use ann", "$0 _"},
-		{"set", "$3 ann"},
-		{"use nobody", "-ERR no such tenant"},
-		{"use panic", "-ERR the service panicked on 'use': as asked"},
-		{"use", "-ERR wrong number of arguments for 'use' command"},
-		{"use " + strings.Repeat("x", 1025), "-ERR the state of a connection has at most 1024 bytes"},
-		{"get", "$3 ann"},
-		{"multi", "+OK"},
-		{"use bob", "-ERR Command not allowed inside a transaction"},
-		{"discard", "+OK"},
-		{"multi", "+OK"},
-		{"set", "+QUEUED"},
-		{"exec", "*1 $3 ann"},
-		{"use bob", "$3 ann"},
-		{"get", "$3 bob"},
-		{"reset", "+RESET"},
-		{"get", "$0 _"},
+	nettest.Virtual(t, func(t *testing.T) {
+		s, cfg := open(t, tenantsService, "")
+		steps(t, cfg, []step{
+			{"set", "-NOTENANT use a tenant first"},
+			{"get", "$0 _"},
+			{"use ann", "$0 _"},
+			{"set", "$3 ann"},
+			{"use nobody", "-ERR no such tenant"},
+			{"use panic", "-ERR the service panicked on 'use': as asked"},
+			{"use", "-ERR wrong number of arguments for 'use' command"},
+			{"use " + strings.Repeat("x", 1025), "-ERR the state of a connection has at most 1024 bytes"},
+			{"get", "$3 ann"},
+			{"multi", "+OK"},
+			{"use bob", "-ERR Command not allowed inside a transaction"},
+			{"discard", "+OK"},
+			{"multi", "+OK"},
+			{"set", "+QUEUED"},
+			{"exec", "*1 $3 ann"},
+			{"use bob", "$3 ann"},
+			{"get", "$3 bob"},
+			{"reset", "+RESET"},
+			{"get", "$0 _"},
+		})
+		c := openClient(t, s.ClientAddr().String())
+		if _, err := c.Write(t.Context(), client.Command("use", "ann")); !errors.Is(err, client.ErrRefused) {
+			t.Errorf("a client without connections of its own: %v", err)
+		}
+		forged := wire.AppendCommandWith(nil, wire.Setting{Text: "ann"}, "set", nil)
+		if r, err := c.Write(t.Context(), forged); !errors.Is(err, client.ErrRefused) {
+			t.Errorf("a state that no connection has: %q, %v", r.Answer, err)
+		}
 	})
-	c := openClient(t, s.ClientAddr().String())
-	if _, err := c.Write(t.Context(), client.Command("use", "ann")); !errors.Is(err, client.ErrRefused) {
-		t.Errorf("a client without connections of its own: %v", err)
-	}
-	forged := wire.AppendCommandWith(nil, wire.Setting{Text: "ann"}, "set", nil)
-	if r, err := c.Write(t.Context(), forged); !errors.Is(err, client.ErrRefused) {
-		t.Errorf("a state that no connection has: %q, %v", r.Answer, err)
-	}
 }

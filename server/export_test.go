@@ -35,8 +35,8 @@ func (s Service) WithoutBlocks() Service {
 	return s
 }
 
-// TakeLeaderships has the server ask now for the leaderships that it should have, instead of from time to time.
-func (s *Server) TakeLeaderships(ctx context.Context) { s.balancer.look(ctx) }
+// BalancePeriod is how often a server asks for the leaderships that it should have.
+const BalancePeriod = balancePeriod
 
 // WaitsToWake reports whether an alarm is set for a group.
 func (s *Server) WaitsToWake(group uint64) bool {
@@ -46,11 +46,5 @@ func (s *Server) WaitsToWake(group uint64) bool {
 	return waits
 }
 
-// TickFor sets the timeout of a tick.
-func (s *Server) TickFor(d time.Duration) { s.alarms.limit.Store(int64(d)) }
-
-// StopPatiently makes a stopping server read requests for d. The channel is closed when the server begins to stop.
-func (s *Server) StopPatiently(d time.Duration) (stopping <-chan struct{}) {
-	s.clients.farewell.Store(int64(d))
-	return s.clients.stop
-}
+// Stopping is closed when the server begins to stop.
+func (s *Server) Stopping() <-chan struct{} { return s.clients.stop }

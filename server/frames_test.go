@@ -6,7 +6,9 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 )
 
@@ -30,6 +32,7 @@ func frames(t *testing.T, address string) *frameClient {
 
 func (c *frameClient) send(f wire.Frame) {
 	c.t.Helper()
+	_ = c.conn.SetWriteDeadline(time.Now().Add(waitMax)) // the write tells when the connection is closed
 	if _, err := c.conn.Write(wire.AppendFrame(nil, f)); err != nil {
 		c.t.Fatal(err)
 	}
@@ -60,10 +63,7 @@ func (c *frameClient) do(f wire.Frame) wire.Frame {
 // breaking returns the address of a proxy whose connections break when so many bytes came back.
 func breaking(t *testing.T, to string, bytes int64) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := nettest.Listen(t)
 	var served sync.WaitGroup
 	served.Go(func() {
 		for {
@@ -71,7 +71,7 @@ func breaking(t *testing.T, to string, bytes int64) string {
 			if err != nil {
 				return
 			}
-			far, err := net.Dial("tcp", to)
+			far, err := nettest.Dial(t, to)
 			if err != nil {
 				_ = near.Close()
 				continue

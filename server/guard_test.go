@@ -17,8 +17,8 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/example/seats/seats"
 	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/overview"
-	"github.com/connectraft/connect/internal/proctest"
 	"github.com/connectraft/connect/internal/wire"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -33,6 +33,9 @@ var testUsers = map[string]string{
 	"ops": user("ops", "admin", "c2FsdCBvZiBvcHMuLi4uLg$u9PYv4RpJF9x3aJVmPEynXOWwSfOyVS+gBDArPeS3dI") +
 		"token = \"sha256:06c8db7124765a9300d9f8d517f3704b8e12ff779f4f4eb4ec4008dd37597650\"\n",
 }
+
+// usersTime is within which a server notices that its file of users has changed.
+const usersTime = time.Second + time.Millisecond
 
 const opsToken = "token of ops"
 
@@ -113,70 +116,65 @@ func TestRedisClientsAuthenticate(t *testing.T) {
 // The binary protocol has no word for a stranger's request but "refused".
 func TestBinaryClientsAuthenticate(t *testing.T) {
 	t.Parallel()
-	cfg, _ := guarded(t, counterService)
-	address := cfg.Self().Client
-	as := func(user, password string) *client.Client {
-		c, err := client.Open(client.Options{Addresses: []string{address}, User: user, Password: password, Timeout: waitMax})
-		if err != nil {
-			t.Fatal(err)
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg, _ := guarded(t, counterService)
+		address := cfg.Self().Client
+		as := func(user, password string) *client.Client {
+			return openClientWith(t, client.Options{Addresses: []string{address}, User: user, Password: password, Timeout: waitMax})
 		}
-		t.Cleanup(func() { _ = c.Close() })
-		return c
-	}
-	for _, c := range []struct{ user, password, read, write string }{
-		{"", "", "NOAUTH", "NOAUTH"}, {"web", "x", "WRONGPASS", "WRONGPASS"}, {"", "x", "WRONGPASS", "WRONGPASS"},
-		{"reader", "pass of reader", "", "NOPERM"}, {"", "pass of default", "", ""}, {"web", "pass of web", "", ""},
-	} {
-		as := as(c.user, c.password)
-		_, readErr := as.Read(t.Context(), client.Command("get"))
-		_, writeErr := as.Write(t.Context(), client.Command("incr"))
-		session, sessionErr := as.OpenSession(t.Context())
-		if sessionErr == nil {
-			sessionErr = session.Close(t.Context())
-		}
-		for _, got := range []struct {
-			what string
-			err  error
-			want string
-		}{{"read", readErr, c.read}, {"write", writeErr, c.write}, {"session", sessionErr, c.write}} {
-			code := ""
-			if e, ok := errors.AsType[*statemachine.Error](got.err); ok {
-				code = e.Code()
+		for _, c := range []struct{ user, password, read, write string }{
+			{"", "", "NOAUTH", "NOAUTH"}, {"web", "x", "WRONGPASS", "WRONGPASS"}, {"", "x", "WRONGPASS", "WRONGPASS"},
+			{"reader", "pass of reader", "", "NOPERM"}, {"", "pass of default", "", ""}, {"web", "pass of web", "", ""},
+		} {
+			as := as(c.user, c.password)
+			_, readErr := as.Read(t.Context(), client.Command("get"))
+			_, writeErr := as.Write(t.Context(), client.Command("incr"))
+			session, sessionErr := as.OpenSession(t.Context())
+			if sessionErr == nil {
+				sessionErr = session.Close(t.Context())
 			}
-			if code != got.want || errors.Is(got.err, client.ErrRefused) != (got.want != "") {
-				t.Errorf("%s as %q with %q: %v, want %q", got.what, c.user, c.password, got.err, got.want)
+			for _, got := range []struct {
+				what string
+				err  error
+				want string
+			}{{"read", readErr, c.read}, {"write", writeErr, c.write}, {"session", sessionErr, c.write}} {
+				code := ""
+				if e, ok := errors.AsType[*statemachine.Error](got.err); ok {
+					code = e.Code()
+				}
+				if code != got.want || errors.Is(got.err, client.ErrRefused) != (got.want != "") {
+					t.Errorf("%s as %q with %q: %v, want %q", got.what, c.user, c.password, got.err, got.want)
+				}
 			}
 		}
-	}
 
-	// A client that does not wait for the answer to its login is told why everything is refused.
-	f := frames(t, address)
-	for range 5 {
-		f.send(wire.Login(1, "web", "x"))
-		f.send(wire.Frame{ID: 2, Kind: wire.Write, Payload: client.Command("incr")})
-	}
-	for i := range 9 {
-		if r := f.receive(); r.Status != wire.Refused || !strings.HasPrefix(string(r.Payload), "WRONGPASS") {
-			t.Errorf("answer %d: %v %s", i, r.Status, r.Payload)
+		// A client that does not wait for the answer to its login is told why everything is refused.
+		f := frames(t, address)
+		for range 5 {
+			f.send(wire.Login(1, "web", "x"))
+			f.send(wire.Frame{ID: 2, Kind: wire.Write, Payload: client.Command("incr")})
 		}
-	}
-	if _, err := f.in.ReadByte(); err == nil {
-		t.Error("the connection goes on after five wrong passwords")
-	}
+		for i := range 9 {
+			if r := f.receive(); r.Status != wire.Refused || !strings.HasPrefix(string(r.Payload), "WRONGPASS") {
+				t.Errorf("answer %d: %v %s", i, r.Status, r.Payload)
+			}
+		}
+		if _, err := f.in.ReadByte(); err == nil {
+			t.Error("the connection goes on after five wrong passwords")
+		}
+	})
 }
 
 // A client may have a password before the servers want one.
 func TestAPasswordForAServerWithoutUsers(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, counterService, "")
-	c, err := client.Open(client.Options{Addresses: []string{cfg.Self().Client}, Password: "x", Timeout: waitMax})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	if r, err := c.Write(t.Context(), client.Command("incr")); string(r.Answer) != ":1\r\n" || err != nil {
-		t.Errorf("%q, %v", r.Answer, err)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, counterService, "")
+		c := openClientWith(t, client.Options{Addresses: []string{cfg.Self().Client}, Password: "x", Timeout: waitMax})
+		if r, err := c.Write(t.Context(), client.Command("incr")); string(r.Answer) != ":1\r\n" || err != nil {
+			t.Errorf("%q, %v", r.Answer, err)
+		}
+	})
 }
 
 // logBuffer takes a log while a test reads it.
@@ -199,155 +197,154 @@ func (b *logBuffer) String() string {
 
 func TestAccessOverHTTP(t *testing.T) {
 	t.Parallel()
-	cfg, log := anyPort(t), new(logBuffer)
-	cfg.Access.Users = filepath.Join(t.TempDir(), "users.toml")
-	writeUsers(t, cfg.Access.Users, "reader", "web", "ops")
-	s := openWith(t, cfg, seatsService(), server.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
-	admin, typed := "http://"+s.AdminAddr().String(), "http://"+s.HTTPAddr().String()
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg, log := anyPort(t), new(logBuffer)
+		cfg.Access.Users = filepath.Join(t.TempDir(), "users.toml")
+		writeUsers(t, cfg.Access.Users, "reader", "web", "ops")
+		s := openWith(t, cfg, seatsService(), server.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
+		admin, typed := "http://"+s.AdminAddr().String(), "http://"+s.HTTPAddr().String()
 
-	const nobody, wrong, token = "", "web:x", "Bearer"
-	type codes = map[string]int // by who asks
-	for _, c := range []struct {
-		method, url, body string
-		codes             codes
-	}{
-		{"GET", admin + "/healthz", "", codes{nobody: 200, wrong: 200}},
-		{"GET", admin + "/readyz", "", codes{nobody: 200}},
-		{"GET", admin + "/status", "", codes{nobody: 401, wrong: 401, "reader": 200, "web": 200, "ops": 200, token: 200}},
-		{"GET", admin + "/metrics", "", codes{nobody: 401, wrong: 401, "reader": 200}},
-		{"GET", admin + "/v1/status", "", codes{nobody: 401, wrong: 401, "reader": 200}},
-		{"GET", admin + "/debug/pprof/cmdline", "", codes{nobody: 401, "reader": 200}},
-		{"GET", admin + "/nothing", "", codes{nobody: 401, "reader": 404}},
-		{"POST", admin + "/healthz", "", codes{nobody: 401, "web": 403}},
-		{"POST", admin + "/v1/snapshots", "{}",
-			codes{nobody: 401, wrong: 401, "reader": 403, "web": 403, "ops": 200, token: 200}},
-		{"POST", typed + "/reserve", `{"seat": "1A", "who": "ann", "for": "1m"}`,
-			codes{nobody: 401, wrong: 401, "reader": 403, "web": 200, token: 200}},
-		{"GET", typed + "/holder?seat=1A", "", codes{nobody: 401, "reader": 200, "web": 200}},
-		{"GET", typed + "/nothing", "", codes{nobody: 401, "reader": 404}},
-	} {
-		for who, want := range c.codes {
-			request, err := http.NewRequest(c.method, c.url, strings.NewReader(c.body))
-			if err != nil {
-				t.Fatal(err)
-			}
-			request.Header.Set("Content-Type", "application/json")
-			switch who {
-			case nobody:
-			case wrong:
-				request.SetBasicAuth("web", "x")
-			case token:
-				request.Header.Set("Authorization", "Bearer "+opsToken)
-			default:
-				request.SetBasicAuth(who, "pass of "+who)
-			}
-			if status, body := do(t, request); status != want {
-				t.Errorf("%s %s as %q: %d, want %d: %s", c.method, c.url, who, status, want, body)
+		const nobody, wrong, token = "", "web:x", "Bearer"
+		type codes = map[string]int // by who asks
+		for _, c := range []struct {
+			method, url, body string
+			codes             codes
+		}{
+			{"GET", admin + "/healthz", "", codes{nobody: 200, wrong: 200}},
+			{"GET", admin + "/readyz", "", codes{nobody: 200}},
+			{"GET", admin + "/status", "", codes{nobody: 401, wrong: 401, "reader": 200, "web": 200, "ops": 200, token: 200}},
+			{"GET", admin + "/metrics", "", codes{nobody: 401, wrong: 401, "reader": 200}},
+			{"GET", admin + "/v1/status", "", codes{nobody: 401, wrong: 401, "reader": 200}},
+			{"GET", admin + "/debug/pprof/cmdline", "", codes{nobody: 401, "reader": 200}},
+			{"GET", admin + "/nothing", "", codes{nobody: 401, "reader": 404}},
+			{"POST", admin + "/healthz", "", codes{nobody: 401, "web": 403}},
+			{"POST", admin + "/v1/snapshots", "{}",
+				codes{nobody: 401, wrong: 401, "reader": 403, "web": 403, "ops": 200, token: 200}},
+			{"POST", typed + "/reserve", `{"seat": "1A", "who": "ann", "for": "1m"}`,
+				codes{nobody: 401, wrong: 401, "reader": 403, "web": 200, token: 200}},
+			{"GET", typed + "/holder?seat=1A", "", codes{nobody: 401, "reader": 200, "web": 200}},
+			{"GET", typed + "/nothing", "", codes{nobody: 401, "reader": 404}},
+		} {
+			for who, want := range c.codes {
+				request, err := http.NewRequest(c.method, c.url, strings.NewReader(c.body))
+				if err != nil {
+					t.Fatal(err)
+				}
+				request.Header.Set("Content-Type", "application/json")
+				switch who {
+				case nobody:
+				case wrong:
+					request.SetBasicAuth("web", "x")
+				case token:
+					request.Header.Set("Authorization", "Bearer "+opsToken)
+				default:
+					request.SetBasicAuth(who, "pass of "+who)
+				}
+				if status, body := do(t, request); status != want {
+					t.Errorf("%s %s as %q: %d, want %d: %s", c.method, c.url, who, status, want, body)
+				}
 			}
 		}
-	}
 
-	request, err := http.NewRequest("GET", admin+"/metrics", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	request.Header.Set("Authorization", "Bearer "+opsToken)
-	_, metrics := do(t, request)
-	for _, want := range []string{`{port="admin",reason="unauthenticated"} 7`, `{port="admin",reason="wrong_secret"} 4`,
-		`{port="admin",reason="role"} 3`, `{port="http",reason="role"} 1`} {
-		if !strings.Contains(metrics, "\nconnect_access_denied_total"+want+"\n") {
-			t.Errorf("no %s in /metrics", want)
+		request, err := http.NewRequest("GET", admin+"/metrics", nil)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	for _, secret := range []string{"pass of", opsToken, "pbkdf2", "sha256:"} {
-		if strings.Contains(log.String()+metrics, secret) {
-			t.Errorf("%q is in the log or in the metrics:\n%s", secret, log)
+		request.Header.Set("Authorization", "Bearer "+opsToken)
+		_, metrics := do(t, request)
+		for _, want := range []string{`{port="admin",reason="unauthenticated"} 7`, `{port="admin",reason="wrong_secret"} 4`,
+			`{port="admin",reason="role"} 3`, `{port="http",reason="role"} 1`} {
+			if !strings.Contains(metrics, "\nconnect_access_denied_total"+want+"\n") {
+				t.Errorf("no %s in /metrics", want)
+			}
 		}
-	}
-	if n := strings.Count(log.String(), "access refused"); n == 0 || n > 1+int(time.Since(s.Begun()).Seconds()) {
-		t.Errorf("the log has %d refusals:\n%s", n, log)
-	}
-	if _, err := seats.Holder.Call(t.Context(), s, "1A"); err != nil {
-		t.Errorf("a call in the process: %v", err)
-	}
+		for _, secret := range []string{"pass of", opsToken, "pbkdf2", "sha256:"} {
+			if strings.Contains(log.String()+metrics, secret) {
+				t.Errorf("%q is in the log or in the metrics:\n%s", secret, log)
+			}
+		}
+		if n := strings.Count(log.String(), "access refused"); n == 0 || n > 1+int(time.Since(s.Begun()).Seconds()) {
+			t.Errorf("the log has %d refusals:\n%s", n, log)
+		}
+		if _, err := seats.Holder.Call(t.Context(), s, "1A"); err != nil {
+			t.Errorf("a call in the process: %v", err)
+		}
+	})
 }
 
 // What a user may do changes on open connections as soon as the file does.
 func TestUsersChangeWhileClientsAreConnected(t *testing.T) {
 	t.Parallel()
-	cfg, path := guarded(t, counterService)
-	web, ops := dial(t, cfg), dial(t, cfg)
-	web.expect("auth web \"pass of web\"\r\nincr\r\n", "+OK", ":1")
-	ops.expect("auth ops \"pass of ops\"\r\nget\r\n", "+OK", ":1")
-	web.expect("multi\r\nincr\r\n", "+OK", "+QUEUED")
-	stranger, other := dial(t, cfg), dial(t, cfg)
-	other.expect("auth web \"pass of web\"\r\n", "+OK")
-	writeUsers(t, path, "ops")
-	for deadline := time.Now().Add(waitMax); time.Now().Before(deadline); {
-		if other.send("ping\r\n"); other.line() != "+PONG" {
-			break
-		}
-	}
-	web.expect("exec\r\nauth ops \"pass of ops\"\r\nexec\r\nget\r\n", "-NOAUTH Authentication required.", "+OK",
-		"-ERR EXEC without MULTI", ":1")
-	ops.expect("get\r\n", ":1")
-	stranger.expect("auth web \"pass of web\"\r\n", "-WRONGPASS invalid username-password pair or user is disabled.")
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg, path := guarded(t, counterService)
+		web, ops := dial(t, cfg), dial(t, cfg)
+		web.expect("auth web \"pass of web\"\r\nincr\r\n", "+OK", ":1")
+		ops.expect("auth ops \"pass of ops\"\r\nget\r\n", "+OK", ":1")
+		web.expect("multi\r\nincr\r\n", "+OK", "+QUEUED")
+		stranger, other := dial(t, cfg), dial(t, cfg)
+		other.expect("auth web \"pass of web\"\r\n", "+OK")
+		writeUsers(t, path, "ops")
+		time.Sleep(usersTime)
+		other.expect("ping\r\n", "-NOAUTH Authentication required.")
+		web.expect("exec\r\nauth ops \"pass of ops\"\r\nexec\r\nget\r\n", "-NOAUTH Authentication required.", "+OK",
+			"-ERR EXEC without MULTI", ":1")
+		ops.expect("get\r\n", ":1")
+		stranger.expect("auth web \"pass of web\"\r\n", "-WRONGPASS invalid username-password pair or user is disabled.")
+	})
 }
 
 // guardedClient opens a server with users, and a client of the user web. path is the file of users.
 func guardedClient(t *testing.T) (c *client.Client, path string) {
 	t.Helper()
 	cfg, path := guarded(t, counterService)
-	c, err := client.Open(client.Options{Addresses: []string{cfg.Self().Client}, User: "web", Password: "pass of web",
+	c = openClientWith(t, client.Options{Addresses: []string{cfg.Self().Client}, User: "web", Password: "pass of web",
 		Timeout: waitMax})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
 	return c, path
 }
 
 // TestBinaryClientsLogInAgain removes a user and adds it again. The client must log in again by itself.
 func TestBinaryClientsLogInAgain(t *testing.T) {
 	t.Parallel()
-	c, path := guardedClient(t)
-	for _, users := range [][]string{{"ops", "web"}, {"ops"}, {"ops", "web"}} {
-		writeUsers(t, path, users...)
-		for deadline := time.Now().Add(waitMax); ; {
+	nettest.Virtual(t, func(t *testing.T) {
+		c, path := guardedClient(t)
+		for _, users := range [][]string{{"ops", "web"}, {"ops"}, {"ops", "web"}} {
+			writeUsers(t, path, users...)
+			time.Sleep(usersTime)
 			_, err := c.Write(t.Context(), client.Command("incr"))
-			if isThere := len(users) == 2; isThere && err == nil || !isThere && errors.Is(err, client.ErrRefused) {
-				break
-			}
-			if time.Now().After(deadline) {
+			if isThere := len(users) == 2; isThere && err != nil || !isThere && !errors.Is(err, client.ErrRefused) {
 				t.Fatalf("with the users %v: %v", users, err)
 			}
 		}
-	}
+	})
 }
 
 // TestRefusedWritesAreDefinite removes a user during concurrent writes. They must end as refused, not as unknown.
 func TestRefusedWritesAreDefinite(t *testing.T) {
 	t.Parallel()
-	c, path := guardedClient(t)
-	if _, err := c.Write(t.Context(), client.Command("incr")); err != nil {
-		t.Fatal(err)
-	}
-	writeUsers(t, path, "ops")
-	var writers sync.WaitGroup
-	for range 20 {
-		writers.Go(func() {
-			for refused := 0; refused < 10; {
-				_, err := c.Write(t.Context(), client.Command("incr"))
-				if errors.Is(err, client.ErrRefused) {
-					refused++
-				} else if err != nil {
-					t.Errorf("after %d refusals: %v", refused, err)
-					return
+	nettest.Virtual(t, func(t *testing.T) {
+		c, path := guardedClient(t)
+		if _, err := c.Write(t.Context(), client.Command("incr")); err != nil {
+			t.Fatal(err)
+		}
+		writeUsers(t, path, "ops")
+		var writers sync.WaitGroup
+		for range 20 {
+			writers.Go(func() {
+				for refused := 0; refused < 10; {
+					_, err := c.Write(t.Context(), client.Command("incr"))
+					if errors.Is(err, client.ErrRefused) {
+						refused++
+					} else if err != nil {
+						t.Errorf("after %d refusals: %v", refused, err)
+						return
+					} else {
+						time.Sleep(20 * time.Millisecond) // each write costs a real sync
+					}
 				}
-			}
-		})
-	}
-	writers.Wait()
+			})
+		}
+		writers.Wait()
+	})
 }
 
 func TestNothingStartsWithoutItsUsers(t *testing.T) {
@@ -365,54 +362,56 @@ func TestNothingStartsWithoutItsUsers(t *testing.T) {
 
 // Nodes ask each other for the page, and for a node that has lost its directory.
 func TestNodesShowWhoTheyAre(t *testing.T) {
-	configs := threeConfigs(t)
-	path := filepath.Join(t.TempDir(), "users.toml")
-	writeUsers(t, path, "reader", "web", "ops")
-	var servers []*server.Server
-	for _, cfg := range configs {
-		cfg.Access.Users = path
-		servers = append(servers, serve(t, cfg, counterService))
-	}
-	for _, s := range servers {
-		awaitReady(t, s)
-	}
-	// as asks a node with a password.
-	as := func(user string, cfg *config.Config, path string, into any) {
-		t.Helper()
-		request, err := http.NewRequest("GET", "http://"+cfg.Self().Admin+path, nil)
-		if err != nil {
+	nettest.Virtual(t, func(t *testing.T) {
+		configs := threeConfigs(t)
+		path := filepath.Join(t.TempDir(), "users.toml")
+		writeUsers(t, path, "reader", "web", "ops")
+		var servers []*server.Server
+		for _, cfg := range configs {
+			cfg.Access.Users = path
+			servers = append(servers, serve(t, cfg, counterService))
+		}
+		for _, s := range servers {
+			awaitReady(t, s)
+		}
+		// as asks a node with a password.
+		as := func(user string, cfg *config.Config, path string, into any) {
+			t.Helper()
+			request, err := http.NewRequest("GET", "http://"+cfg.Self().Admin+path, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			request.SetBasicAuth(user, "pass of "+user)
+			if status, body := do(t, request); status != http.StatusOK || json.Unmarshal([]byte(body), into) != nil {
+				t.Fatalf("%s: %d %s", path, status, body)
+			}
+		}
+		settle()
+		var seen overview.Cluster
+		if as("reader", configs[0], "/v1/cluster", &seen); len(seen.Members) != len(configs) || seen.Verdict != "" {
+			t.Errorf("node 1 does not see that every member is healthy: %+v", seen)
+		}
+
+		lost := configs[2]
+		await(t, "the cluster knows the directories", func() bool {
+			var status admin.Status
+			as("reader", configs[0], "/v1/status", &status)
+			m, _ := status.Groups[0].Membership.Find(lost.Node.ID)
+			return m.Incarnation != 0
+		})
+		closeServer(t, servers[2])
+		if err := os.RemoveAll(lost.Node.Data); err != nil {
 			t.Fatal(err)
 		}
-		request.SetBasicAuth(user, "pass of "+user)
-		if status, body := do(t, request); status != http.StatusOK || json.Unmarshal([]byte(body), into) != nil {
-			t.Fatalf("%s: %d %s", path, status, body)
-		}
-	}
-	proctest.Within(t, waitMax, "node 1 sees that every member is healthy", func() bool {
-		var seen overview.Cluster // a member that takes more than a second to answer is shown as unreachable
-		as("reader", configs[0], "/v1/cluster", &seen)
-		return len(seen.Members) == len(configs) && seen.Verdict == ""
+		t.Setenv("CONNECT_TOKEN", opsToken)
+		serve(t, lost, counterService)
+		var c *rawClient
+		await(t, "a member serves the client", func() bool {
+			c = dial(t, lost)
+			c.expect("auth web \"pass of web\"\r\n", "+OK")
+			c.send("get\r\n")
+			return c.line() == ":0"
+		})
+		c.expect("incr\r\n", ":1") // only once: after an unknown outcome another one would count on
 	})
-
-	lost := configs[2]
-	proctest.Within(t, waitMax, "the cluster knows the directories", func() bool {
-		var status admin.Status
-		as("reader", configs[0], "/v1/status", &status)
-		m, _ := status.Groups[0].Membership.Find(lost.Node.ID)
-		return m.Incarnation != 0
-	})
-	closeServer(t, servers[2])
-	if err := os.RemoveAll(lost.Node.Data); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("CONNECT_TOKEN", opsToken)
-	serve(t, lost, counterService)
-	var c *rawClient
-	proctest.Within(t, waitMax, "a member serves the client", func() bool {
-		c = dial(t, lost)
-		c.expect("auth web \"pass of web\"\r\n", "+OK")
-		c.send("get\r\n")
-		return c.line() == ":0"
-	})
-	c.expect("incr\r\n", ":1") // only once: after an unknown outcome another one would count on
 }

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/proctest"
 	"github.com/connectraft/connect/server"
 )
@@ -34,26 +35,28 @@ type exported struct {
 // The page about monitoring lists every metric of a node with its type and its labels, and none that there is not.
 func TestThePageListsEveryMetric(t *testing.T) {
 	t.Parallel()
-	configs := threeConfigs(t)
-	files, _ := writeCertificates(t) // one metric is about the certificate
-	files.Peers, files.Clients, files.Operators = "optional", "off", "off"
-	configs[0].TLS = files
-	openAll(t, configs, counterService)
-	if _, err := openClient(t, configs[0].Self().Client).Write(t.Context(), client.Command("incr")); err != nil {
-		t.Fatal(err)
-	}
-	there, listed := metricsIn(metricsText(t, configs[0], "/metrics")), metricsOnThePage(t)
-	for _, name := range slices.Sorted(maps.Keys(there)) {
-		if page, ok := listed[name]; !ok {
-			t.Errorf("%s lacks %s, %+v", monitoringPage, name, there[name])
-		} else if page != there[name] {
-			t.Errorf("%s lists %s as %+v, and it is %+v", monitoringPage, name, page, there[name])
+	nettest.Virtual(t, func(t *testing.T) {
+		configs := threeConfigs(t)
+		files, _ := writeCertificates(t) // one metric is about the certificate
+		files.Peers, files.Clients, files.Operators = "optional", "off", "off"
+		configs[0].TLS = files
+		openAll(t, configs, counterService)
+		if _, err := openClient(t, configs[0].Self().Client).Write(t.Context(), client.Command("incr")); err != nil {
+			t.Fatal(err)
 		}
-		delete(listed, name)
-	}
-	for name := range listed {
-		t.Errorf("%s lists %s, which /metrics does not have", monitoringPage, name)
-	}
+		there, listed := metricsIn(metricsText(t, configs[0], "/metrics")), metricsOnThePage(t)
+		for _, name := range slices.Sorted(maps.Keys(there)) {
+			if page, ok := listed[name]; !ok {
+				t.Errorf("%s lacks %s, %+v", monitoringPage, name, there[name])
+			} else if page != there[name] {
+				t.Errorf("%s lists %s as %+v, and it is %+v", monitoringPage, name, page, there[name])
+			}
+			delete(listed, name)
+		}
+		for name := range listed {
+			t.Errorf("%s lists %s, which /metrics does not have", monitoringPage, name)
+		}
+	})
 }
 
 // The rules and the dashboard ask for nothing that there is not.
@@ -113,9 +116,7 @@ func (r *restoring) Restore(in io.Reader) error {
 func TestANodeThatRecoversHasMetrics(t *testing.T) {
 	t.Parallel()
 	s, cfg := open(t, counterService, "")
-	if _, err := openClient(t, cfg.Self().Client).Write(t.Context(), client.Command("incr")); err != nil {
-		t.Fatal(err)
-	}
+	dial(t, cfg).expect("incr\r\n", ":1")
 	if code, text := operate(t, cfg, "POST", "/v1/snapshots", "{}"); code != http.StatusOK {
 		t.Fatalf("snapshot: %d %s", code, text)
 	}

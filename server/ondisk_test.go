@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -37,75 +38,79 @@ func openNotes(t *testing.T, cfg *config.Config, more ...statemachine.On[*bbolt.
 // A read of a state on disk may take long. Commands, commits and other reads go on, and it sees nothing of them.
 func TestLongReadsHoldNothingUp(t *testing.T) {
 	t.Parallel()
-	begun, end := make(chan struct{}), make(chan struct{})
-	long := statemachine.Read("long", func(tx *bbolt.Tx, _ struct{}) (uint64, error) {
-		close(begun)
-		<-end
-		return tx.Bucket([]byte("notes")).Sequence(), nil
-	})
-	s, ctx := openNotes(t, anyPort(t), long), t.Context()
-	if _, err := note.Call(ctx, s, "first"); err != nil {
-		t.Fatal(err)
-	}
-	answer := make(chan uint64, 1)
-	go func() {
-		n, err := long.Call(ctx, s, struct{}{})
-		if err != nil {
-			t.Error(err)
-		}
-		answer <- n
-	}()
-	<-begun
-	var written []func(context.Context) (uint64, error)
-	for range 300 { // so much that there are several commits; all at once, because a slow disk takes long for each sync
-		written = append(written, note.Start(ctx, s, strings.Repeat("x", 100_000)))
-	}
-	for _, wait := range written {
-		if _, err := wait(ctx); err != nil {
+	nettest.Virtual(t, func(t *testing.T) {
+		begun, end := make(chan struct{}), make(chan struct{})
+		long := statemachine.Read("long", func(tx *bbolt.Tx, _ struct{}) (uint64, error) {
+			close(begun)
+			<-end
+			return tx.Bucket([]byte("notes")).Sequence(), nil
+		})
+		s, ctx := openNotes(t, anyPort(t), long), t.Context()
+		if _, err := note.Call(ctx, s, "first"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if n, err := notes.Call(ctx, s, struct{}{}); err != nil || n != 301 {
-		t.Errorf("another read finds %d notes, %v, want 301", n, err)
-	}
-	close(end)
-	if n := <-answer; n != 1 {
-		t.Errorf("the long read has seen %d notes, want 1", n)
-	}
+		answer := make(chan uint64, 1)
+		go func() {
+			n, err := long.Call(ctx, s, struct{}{})
+			if err != nil {
+				t.Error(err)
+			}
+			answer <- n
+		}()
+		<-begun
+		var written []func(context.Context) (uint64, error)
+		for range 300 { // so much that there are several commits; all at once, because a slow disk takes long for each sync
+			written = append(written, note.Start(ctx, s, strings.Repeat("x", 100_000)))
+		}
+		for _, wait := range written {
+			if _, err := wait(ctx); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n, err := notes.Call(ctx, s, struct{}{}); err != nil || n != 301 {
+			t.Errorf("another read finds %d notes, %v, want 301", n, err)
+		}
+		close(end)
+		if n := <-answer; n != 1 {
+			t.Errorf("the long read has seen %d notes, want 1", n)
+		}
+	})
 }
 
 // Each group has a state of its own, which goes with the group, and none is read anew when the node starts again.
 func TestGroupsOnDisk(t *testing.T) {
 	t.Parallel()
-	cfg := anyPort(t)
-	s := openNotes(t, cfg)
-	c := openClient(t, s.ClientAddr().String())
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
-	defer cancel()
-	for id := range uint64(3) {
-		if id > 0 {
-			if err := s.CreateGroup(ctx, id+1); err != nil {
-				t.Fatal(err)
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg := anyPort(t)
+		s := openNotes(t, cfg)
+		c := openClient(t, s.ClientAddr().String())
+		ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+		defer cancel()
+		for id := range uint64(3) {
+			if id > 0 {
+				if err := s.CreateGroup(ctx, id+1); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for range id + 1 {
+				if _, err := note.Call(ctx, c.Group(id+1), "a"); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-		for range id + 1 {
-			if _, err := note.Call(ctx, c.Group(id+1), "a"); err != nil {
-				t.Fatal(err)
+		if err := s.Node().RemoveGroup(ctx, 2); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(filepath.Join(cfg.Node.Data, "state", "2")); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the state of a group that was removed: %v", err)
+		}
+		closeServer(t, s)
+		s = openNotes(t, cfg)
+		c = openClient(t, s.ClientAddr().String())
+		for _, id := range []uint64{1, 3} {
+			if n, err := notes.Call(ctx, c.Group(id), struct{}{}); err != nil || n != id {
+				t.Errorf("group %d has %d notes, %v", id, n, err)
 			}
 		}
-	}
-	if err := s.Node().RemoveGroup(ctx, 2); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(filepath.Join(cfg.Node.Data, "state", "2")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the state of a group that was removed: %v", err)
-	}
-	closeServer(t, s)
-	s = openNotes(t, cfg)
-	c = openClient(t, s.ClientAddr().String())
-	for _, id := range []uint64{1, 3} {
-		if n, err := notes.Call(ctx, c.Group(id), struct{}{}); err != nil || n != id {
-			t.Errorf("group %d has %d notes, %v", id, n, err)
-		}
-	}
+	})
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/server"
 )
 
@@ -46,7 +46,6 @@ func openJoining(t *testing.T, id uint64) (*server.Server, *config.Config) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Raft = config.Default().Raft // as in threeConfigs
 	return serve(t, cfg, counterService), cfg
 }
 
@@ -121,169 +120,171 @@ func TestRefusedOperations(t *testing.T) {
 // removes it.
 func TestOperations(t *testing.T) {
 	t.Parallel()
-	cfg, err := config.Load(writeConfig(t, t.TempDir(), ""), config.Overrides{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg.Raft = config.Default().Raft // as in threeConfigs
-	serve(t, cfg, counterService)
-	_, joining := openJoining(t, 2)
-	waitReady(t, cfg)
-	dial(t, cfg).expect("incr\r\nincr\r\n", ":1", ":2")
-	two := statusOf(t, joining)
-	if two.State != admin.StateWaiting || two.Self.Peer != joining.Self().Peer ||
-		two.Self.Incarnation == 0 || !strings.Contains(two.NotReady, "connect member add") {
-		t.Errorf("the node that waits says %+v", two)
-	}
-	if code, body := get(t, joining, "/readyz"); code != http.StatusServiceUnavailable ||
-		!strings.Contains(body, "connect member add") {
-		t.Errorf("/readyz of the node that waits: %d %s", code, body)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg, err := config.Load(writeConfig(t, t.TempDir(), ""), config.Overrides{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		serve(t, cfg, counterService)
+		_, joining := openJoining(t, 2)
+		waitReady(t, cfg)
+		dial(t, cfg).expect("incr\r\nincr\r\n", ":1", ":2")
+		two := statusOf(t, joining)
+		if two.State != admin.StateWaiting || two.Self.Peer != joining.Self().Peer ||
+			two.Self.Incarnation == 0 || !strings.Contains(two.NotReady, "connect member add") {
+			t.Errorf("the node that waits says %+v", two)
+		}
+		if code, body := get(t, joining, "/readyz"); code != http.StatusServiceUnavailable ||
+			!strings.Contains(body, "connect member add") {
+			t.Errorf("/readyz of the node that waits: %d %s", code, body)
+		}
 
-	add, err := json.Marshal(admin.Change{Add: []admin.Member{two.Self}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	code, body := operate(t, cfg, "POST", "/v1/members", string(add))
-	if code != http.StatusOK {
-		t.Fatalf("add: %d %s", code, body)
-	}
-	var last admin.Line
-	steps := 0
-	for line := range strings.Lines(body) {
-		if strings.TrimSpace(line) == "" {
-			continue
+		add, err := json.Marshal(admin.Change{Add: []admin.Member{two.Self}})
+		if err != nil {
+			t.Fatal(err)
 		}
-		last = admin.Line{}
-		if err := json.Unmarshal([]byte(line), &last); err != nil {
-			t.Fatalf("%v in %q", err, line)
+		code, body := operate(t, cfg, "POST", "/v1/members", string(add))
+		if code != http.StatusOK {
+			t.Fatalf("add: %d %s", code, body)
 		}
-		if last.Progress != nil {
-			steps++
+		var last admin.Line
+		steps := 0
+		for line := range strings.Lines(body) {
+			if strings.TrimSpace(line) == "" {
+				continue
+			}
+			last = admin.Line{}
+			if err := json.Unmarshal([]byte(line), &last); err != nil {
+				t.Fatalf("%v in %q", err, line)
+			}
+			if last.Progress != nil {
+				steps++
+			}
 		}
-	}
-	if m := last.Membership; steps == 0 || m == nil || len(m.Voters) != 2 || m.Voters[1] != two.Self ||
-		m.Group != 1 || m.Version == 0 {
-		t.Fatalf("add ends with %s", body)
-	}
-	proctest.Within(t, waitMax, "node 2 serves", func() bool {
-		return statusOf(t, joining).State == admin.StateServing
-	})
-	dial(t, joining).expect("get\r\n", ":2")
+		if m := last.Membership; steps == 0 || m == nil || len(m.Voters) != 2 || m.Voters[1] != two.Self ||
+			m.Group != 1 || m.Version == 0 {
+			t.Fatalf("add ends with %s", body)
+		}
+		await(t, "node 2 serves", func() bool {
+			return statusOf(t, joining).State == admin.StateServing
+		})
+		dial(t, joining).expect("get\r\n", ":2")
 
-	for _, c := range []*config.Config{joining, cfg} { // each asks the other to give it away
-		if code, body := operate(t, c, "POST", "/v1/transfer", `{"to":2}`); code != http.StatusOK {
-			t.Fatalf("transfer: %d %s", code, body)
+		for _, c := range []*config.Config{joining, cfg} { // each asks the other to give it away
+			if code, body := operate(t, c, "POST", "/v1/transfer", `{"to":2}`); code != http.StatusOK {
+				t.Fatalf("transfer: %d %s", code, body)
+			}
 		}
-	}
-	if s := statusOf(t, joining); s.Summary.Leading != 1 || s.Groups[0].Role != "leader" ||
-		s.Groups[0].LogBytes == 0 || len(s.Peers) != 1 || !s.Peers[0].Connected || s.Log.DiskBytes == 0 ||
-		s.Disk.FreeBytes == 0 || len(s.Groups[0].Membership.Voters) != 2 {
-		t.Errorf("status of the leader: %+v", s)
-	}
-	if code, body := operate(t, joining, "POST", "/v1/drain", `{}`); code != http.StatusOK {
-		t.Fatalf("drain: %d %s", code, body)
-	}
-	proctest.Within(t, waitMax, "node 1 leads", func() bool {
-		return statusOf(t, cfg).Summary.Leading == 1
-	})
+		if s := statusOf(t, joining); s.Summary.Leading != 1 || s.Groups[0].Role != "leader" ||
+			s.Groups[0].LogBytes == 0 || len(s.Peers) != 1 || !s.Peers[0].Connected || s.Log.DiskBytes == 0 ||
+			s.Disk.FreeBytes == 0 || len(s.Groups[0].Membership.Voters) != 2 {
+			t.Errorf("status of the leader: %+v", s)
+		}
+		if code, body := operate(t, joining, "POST", "/v1/drain", `{}`); code != http.StatusOK {
+			t.Fatalf("drain: %d %s", code, body)
+		}
+		await(t, "node 1 leads", func() bool {
+			return statusOf(t, cfg).Summary.Leading == 1
+		})
 
-	code, body = operate(t, joining, "POST", "/v1/members", `{"version":1,"remove":[2]}`)
-	if !strings.Contains(body, `"kind":"conflict"`) {
-		t.Errorf("a change of another version: %d %s", code, body)
-	}
-	code, body = operate(t, cfg, "POST", "/v1/members", `{"remove":[2]}`)
-	if code != http.StatusOK || !strings.Contains(body, `{"membership":`) {
-		t.Fatalf("remove: %d %s", code, body)
-	}
-	proctest.Within(t, waitMax, "node 2 knows that it was removed", func() bool {
-		return statusOf(t, joining).State == admin.StateRemoved
+		code, body = operate(t, joining, "POST", "/v1/members", `{"version":1,"remove":[2]}`)
+		if !strings.Contains(body, `"kind":"conflict"`) {
+			t.Errorf("a change of another version: %d %s", code, body)
+		}
+		code, body = operate(t, cfg, "POST", "/v1/members", `{"remove":[2]}`)
+		if code != http.StatusOK || !strings.Contains(body, `{"membership":`) {
+			t.Fatalf("remove: %d %s", code, body)
+		}
+		await(t, "node 2 knows that it was removed", func() bool {
+			return statusOf(t, joining).State == admin.StateRemoved
+		})
+		c := dial(t, joining)
+		if c.send("incr\r\n"); !strings.HasPrefix(c.line(), "-CLOSED ") {
+			t.Error("a node that was removed does not send its clients away")
+		}
+		dial(t, cfg).expect("incr\r\n", ":3")
 	})
-	c := dial(t, joining)
-	if c.send("incr\r\n"); !strings.HasPrefix(c.line(), "-CLOSED ") {
-		t.Error("a node that was removed does not send its clients away")
-	}
-	dial(t, cfg).expect("incr\r\n", ":3")
 }
 
 // TestEventStream reads events until the server closes, which does not wait for the reader.
 func TestEventStream(t *testing.T) {
 	t.Parallel()
-	s, cfg := open(t, counterService, "[snapshot]\nentries = 1\n")
-	waitReady(t, cfg)
-	transport := &http.Transport{DisableKeepAlives: true}
-	defer transport.CloseIdleConnections()
-	client := &http.Client{Transport: transport}
-	response, err := client.Get("http://" + cfg.Self().Admin + "/v1/events")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
-	dial(t, cfg).expect("incr\r\n", ":1") // and a snapshot of it is cut
-	lines := bufio.NewScanner(response.Body)
-	var e admin.Event
-	for e.Kind != "snapshot_cut" && lines.Scan() {
-		if len(lines.Bytes()) == 0 {
-			continue
+	nettest.Virtual(t, func(t *testing.T) {
+		s, cfg := open(t, counterService, "[snapshot]\nentries = 1\n")
+		waitReady(t, cfg)
+		response, err := webClient(t, nil).Get("http://" + cfg.Self().Admin + "/v1/events")
+		if err != nil {
+			t.Fatal(err)
 		}
-		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			t.Fatalf("%v in %q", err, lines.Text())
+		defer response.Body.Close()
+		dial(t, cfg).expect("incr\r\n", ":1") // and a snapshot of it is cut
+		lines := bufio.NewScanner(response.Body)
+		var e admin.Event
+		for e.Kind != "snapshot_cut" && lines.Scan() {
+			if len(lines.Bytes()) == 0 {
+				continue
+			}
+			if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
+				t.Fatalf("%v in %q", err, lines.Text())
+			}
 		}
-	}
-	if e.Kind != "snapshot_cut" || e.Node != 1 || e.Group != 1 || e.Index == 0 || e.Time.IsZero() {
-		t.Errorf("got %+v", e)
-	}
-	closed := make(chan struct{})
-	go func() {
-		defer close(closed)
-		for lines.Scan() {
+		if e.Kind != "snapshot_cut" || e.Node != 1 || e.Group != 1 || e.Index == 0 || e.Time.IsZero() {
+			t.Errorf("got %+v", e)
 		}
-	}()
-	closeServer(t, s)
-	select {
-	case <-closed:
-	case <-time.After(waitMax):
-		t.Error("the stream goes on after the server has closed")
-	}
+		closed := make(chan struct{})
+		go func() {
+			defer close(closed)
+			for lines.Scan() {
+			}
+		}()
+		closeServer(t, s)
+		select {
+		case <-closed:
+		case <-time.After(time.Second):
+			t.Error("the stream goes on after the server has closed")
+		}
+	})
 }
 
 func TestStreamsAreLimited(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, counterService, "")
-	waitReady(t, cfg)
-	const limit = 48
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	for i := range limit + 1 {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet,
-			"http://"+cfg.Self().Admin+"/v1/events", nil)
-		if err != nil {
-			t.Fatal(err)
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, counterService, "")
+		waitReady(t, cfg)
+		const limit = 48
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		client := webClient(t, nil)
+		for i := range limit + 1 {
+			request, err := http.NewRequestWithContext(ctx, http.MethodGet,
+				"http://"+cfg.Self().Admin+"/v1/events", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response, err := client.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer response.Body.Close()
+			want := http.StatusOK
+			if i == limit {
+				want = http.StatusServiceUnavailable
+			}
+			if response.StatusCode != want {
+				t.Errorf("stream %d: %s", i, response.Status)
+			}
 		}
-		response, err := client.Do(request)
-		if err != nil {
-			t.Fatal(err)
+		if code, _ := get(t, cfg, "/healthz"); code != http.StatusOK {
+			t.Errorf("/healthz: %d while all streams are taken", code)
 		}
-		defer response.Body.Close()
-		want := http.StatusOK
-		if i == limit {
-			want = http.StatusServiceUnavailable
-		}
-		if response.StatusCode != want {
-			t.Errorf("stream %d: %s", i, response.Status)
-		}
-	}
-	if code, _ := get(t, cfg, "/healthz"); code != http.StatusOK {
-		t.Errorf("/healthz: %d while all streams are taken", code)
-	}
-	cancel() // the places come back
-	proctest.Within(t, waitMax, "another stream is taken", func() bool {
-		response, err := client.Get("http://" + cfg.Self().Admin + "/v1/events")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer response.Body.Close()
-		return response.StatusCode == http.StatusOK
+		cancel() // the places come back
+		await(t, "another stream is taken", func() bool {
+			response, err := client.Get("http://" + cfg.Self().Admin + "/v1/events")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer response.Body.Close()
+			return response.StatusCode == http.StatusOK
+		})
 	})
 }

@@ -1,11 +1,11 @@
 package server_test
 
 import (
-	"net"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/example/seats/seats"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/wire"
 )
 
@@ -13,35 +13,37 @@ import (
 // other members are down. The write must not delay the probe: clients give up on a silent node after a second.
 func TestProbeBehindAWriteAfterAStart(t *testing.T) {
 	t.Parallel()
-	cfg := threeConfigs(t)[0]
-	cfg.Raft.Tick = 10 * time.Second // the node waits for other members for a number of ticks
-	serve(t, cfg, seatsService)
-	conn, err := net.Dial("tcp", cfg.Self().Client)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	command, err := seats.Reserve.With(seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
-	out := wire.AppendFrame(wire.AppendPreamble(nil), wire.Frame{ID: 1, Kind: wire.Write, Payload: command.Command})
-	if _, err := conn.Write(wire.AppendFrame(out, wire.Probe(2))); err != nil {
-		t.Fatal(err)
-	}
-	if err := conn.SetReadDeadline(time.Now().Add(waitMax)); err != nil { // the node would wait for 200 s
-		t.Fatal(err)
-	}
-	for {
-		reply, err := wire.ReadFrame(conn, 1<<20)
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg := threeConfigs(t)[0]
+		cfg.Raft.Tick = 10 * time.Second // the node waits for other members for a number of ticks
+		serve(t, cfg, seatsService)
+		conn, err := nettest.Dial(t, cfg.Self().Client)
 		if err != nil {
-			t.Fatalf("no sign of life: %v", err)
+			t.Fatal(err)
 		}
-		if reply.ID == 2 {
-			return
+		defer conn.Close()
+		command, err := seats.Reserve.With(seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Minute})
+		if err != nil {
+			t.Fatal(err)
 		}
-		if reply.Status != wire.NoLeader {
-			t.Errorf("the write: %v %s, want one that can be sent again", reply.Status, reply.Payload)
+		out := wire.AppendFrame(wire.AppendPreamble(nil), wire.Frame{ID: 1, Kind: wire.Write, Payload: command.Command})
+		if _, err := conn.Write(wire.AppendFrame(out, wire.Probe(2))); err != nil {
+			t.Fatal(err)
 		}
-	}
+		if err := conn.SetReadDeadline(time.Now().Add(time.Second)); err != nil { // the node would wait for 200 s
+			t.Fatal(err)
+		}
+		for {
+			reply, err := wire.ReadFrame(conn, 1<<20)
+			if err != nil {
+				t.Fatalf("no sign of life: %v", err)
+			}
+			if reply.ID == 2 {
+				return
+			}
+			if reply.Status != wire.NoLeader {
+				t.Errorf("the write: %v %s, want one that can be sent again", reply.Status, reply.Payload)
+			}
+		}
+	})
 }

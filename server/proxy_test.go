@@ -1,13 +1,13 @@
 package server_test
 
 import (
-	"net"
 	"net/http"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/proctest"
 	"github.com/connectraft/connect/internal/wire"
 )
@@ -21,6 +21,10 @@ const (
 // also on connections that were opened when no member ran.
 func TestANodeWithoutDataIsAProxy(t *testing.T) {
 	t.Parallel()
+	nettest.Virtual(t, testANodeWithoutDataIsAProxy)
+}
+
+func testANodeWithoutDataIsAProxy(t *testing.T) {
 	servers, configs := openThree(t, groupsService)
 	dial(t, configs[0]).expect("incr\r\n", ":1")
 	createGroup(t, servers[0], openClient(t, configs[0].Self().Client), 2)
@@ -55,9 +59,7 @@ func TestANodeWithoutDataIsAProxy(t *testing.T) {
 	}
 	half := dial(t, lost)
 	half.send("get\r\nget\r\n")
-	if err := half.conn.(*net.TCPConn).CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
+	half.closeWrite()
 	if first, second := half.line(), half.line(); first != ":3" || second != ":3" {
 		t.Errorf("answers after the end of the requests: %q %q", first, second)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/seats/seats"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -203,25 +204,27 @@ func TestDatabases(t *testing.T) {
 // TestCheckBeforeTheLog has a service look at arguments before they get into the log.
 func TestCheckBeforeTheLog(t *testing.T) {
 	t.Parallel()
-	s, cfg := open(t, func() server.Service {
-		return server.RESP(new(counter), server.Write("size", 2).Check(func(c server.Command) error {
-			if c.Arg(0) == "panic" {
-				panic("as asked")
-			}
-			if c.Arg(0) != "good" {
-				return statemachine.NewError("BAD", "want good")
-			}
-			return nil
-		}))
-	}, "")
-	dial(t, cfg).expect("size bad\r\nsize panic\r\nsize good\r\nmulti\r\nsize bad\r\nexec\r\n", "-BAD want good",
-		"-ERR the service panicked when it looked at the arguments of 'size': as asked", ":4",
-		"+OK", "-BAD want good", aborted)
-	c := openClient(t, s.ClientAddr().String())
-	_, err := c.Write(t.Context(), client.Command("size", "bad"))
-	if err == nil || !strings.Contains(err.Error(), "want good") {
-		t.Errorf("a command of package client: %v", err)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		s, cfg := open(t, func() server.Service {
+			return server.RESP(new(counter), server.Write("size", 2).Check(func(c server.Command) error {
+				if c.Arg(0) == "panic" {
+					panic("as asked")
+				}
+				if c.Arg(0) != "good" {
+					return statemachine.NewError("BAD", "want good")
+				}
+				return nil
+			}))
+		}, "")
+		dial(t, cfg).expect("size bad\r\nsize panic\r\nsize good\r\nmulti\r\nsize bad\r\nexec\r\n", "-BAD want good",
+			"-ERR the service panicked when it looked at the arguments of 'size': as asked", ":4",
+			"+OK", "-BAD want good", aborted)
+		c := openClient(t, s.ClientAddr().String())
+		_, err := c.Write(t.Context(), client.Command("size", "bad"))
+		if err == nil || !strings.Contains(err.Error(), "want good") {
+			t.Errorf("a command of package client: %v", err)
+		}
+	})
 }
 
 // TestManyWords deletes 70,000 keys with one command.

@@ -9,99 +9,104 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/server"
 )
 
 // TestReadsAndWritesInTurn sends commands of both kinds without waiting, and expects what they answer one after the other.
 func TestReadsAndWritesInTurn(t *testing.T) {
 	t.Parallel()
-	s, cfg := open(t, namedCounters, "")
-	var all sync.WaitGroup
-	for seed := range uint64(4) {
-		c := dial(t, cfg)
-		all.Go(func() {
-			r, counts := rand.New(rand.NewPCG(seed, 1)), map[string]int{}
-			for range 40 {
-				var sent strings.Builder
-				var want []string
-				share := r.IntN(11) // of writes, in tenths
-				for range 1 + r.IntN(300) {
-					name := fmt.Sprintf("c%d-%d", seed, r.IntN(3))
-					switch n := r.IntN(100); {
-					case n == 0:
-						sent.WriteString("ping\r\n")
-						want = append(want, "+PONG")
-					case n == 1:
-						sent.WriteString("get\r\n")
-						want = append(want, "-ERR wrong number of arguments for 'get' command")
-					case n == 2:
-						sent.WriteString("multi\r\nget " + name + "\r\nincr " + name + "\r\nexec\r\n")
-						want = append(want, "+OK", "+QUEUED", "+QUEUED", "*2", fmt.Sprint(":", counts[name]),
-							fmt.Sprint(":", counts[name]+1))
-						counts[name]++
-					case n%10 < share:
-						counts[name]++
-						sent.WriteString("incr " + name + "\r\n")
-						want = append(want, fmt.Sprint(":", counts[name]))
-					default:
-						sent.WriteString("get " + name + "\r\n")
-						want = append(want, fmt.Sprint(":", counts[name]))
+	nettest.Virtual(t, func(t *testing.T) {
+		s, cfg := open(t, namedCounters, "")
+		var all sync.WaitGroup
+		for seed := range uint64(4) {
+			c := dial(t, cfg)
+			all.Go(func() {
+				r, counts := rand.New(rand.NewPCG(seed, 1)), map[string]int{}
+				for range 40 {
+					var sent strings.Builder
+					var want []string
+					share := r.IntN(11) // of writes, in tenths
+					for range 1 + r.IntN(300) {
+						name := fmt.Sprintf("c%d-%d", seed, r.IntN(3))
+						switch n := r.IntN(100); {
+						case n == 0:
+							sent.WriteString("ping\r\n")
+							want = append(want, "+PONG")
+						case n == 1:
+							sent.WriteString("get\r\n")
+							want = append(want, "-ERR wrong number of arguments for 'get' command")
+						case n == 2:
+							sent.WriteString("multi\r\nget " + name + "\r\nincr " + name + "\r\nexec\r\n")
+							want = append(want, "+OK", "+QUEUED", "+QUEUED", "*2", fmt.Sprint(":", counts[name]),
+								fmt.Sprint(":", counts[name]+1))
+							counts[name]++
+						case n%10 < share:
+							counts[name]++
+							sent.WriteString("incr " + name + "\r\n")
+							want = append(want, fmt.Sprint(":", counts[name]))
+						default:
+							sent.WriteString("get " + name + "\r\n")
+							want = append(want, fmt.Sprint(":", counts[name]))
+						}
 					}
+					c.expect(sent.String(), want...)
 				}
-				c.expect(sent.String(), want...)
-			}
-		})
-	}
-	all.Wait()
-	before := s.Node().Group(1).Status().Applied
-	const pairs = 500
-	want := make([]string, 0, 2*pairs)
-	for i := range pairs {
-		want = append(want, fmt.Sprint(":", i+1), fmt.Sprint(":", i+1))
-	}
-	dial(t, cfg).expect(strings.Repeat("incr n\r\nget n\r\n", pairs), want...)
-	if entries := s.Node().Group(1).Status().Applied - before; entries > pairs/2 {
-		t.Errorf("%d pairs of a write and a read took %d entries of the log, so each read waited for the write before it",
-			pairs, entries)
-	}
+			})
+		}
+		all.Wait()
+		before := s.Node().Group(1).Status().Applied
+		const pairs = 500
+		want := make([]string, 0, 2*pairs)
+		for i := range pairs {
+			want = append(want, fmt.Sprint(":", i+1), fmt.Sprint(":", i+1))
+		}
+		dial(t, cfg).expect(strings.Repeat("incr n\r\nget n\r\n", pairs), want...)
+		if entries := s.Node().Group(1).Status().Applied - before; entries > pairs/2 {
+			t.Errorf("%d pairs of a write and a read took %d entries of the log, so each read waited for the write before it",
+				pairs, entries)
+		}
+	})
 }
 
 // TestReadsBetweenRefusedWrites has a server refuse some of the writes, for want of room. Each read must see the writes before it
 // that were applied, and none after it.
 func TestReadsBetweenRefusedWrites(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, namedCounters, "[limits]\ninflight_commands = 2\ncommand = \"200B\"\nentry = \"1KiB\"\n")
-	var all sync.WaitGroup
-	for seed := range uint64(4) {
-		c := dial(t, cfg)
-		all.Go(func() {
-			r, count := rand.New(rand.NewPCG(seed, 2)), 0
-			for range 100 {
-				writes := make([]bool, 1+r.IntN(60))
-				var sent strings.Builder
-				for i := range writes {
-					writes[i] = r.IntN(2) == 0
-					sent.WriteString(map[bool]string{true: "incr", false: "get"}[writes[i]])
-					fmt.Fprintf(&sent, " c%d\r\n", seed)
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, namedCounters, "[limits]\ninflight_commands = 2\ncommand = \"200B\"\nentry = \"1KiB\"\n")
+		var all sync.WaitGroup
+		for seed := range uint64(4) {
+			c := dial(t, cfg)
+			all.Go(func() {
+				r, count := rand.New(rand.NewPCG(seed, 2)), 0
+				for range 100 {
+					writes := make([]bool, 1+r.IntN(60))
+					var sent strings.Builder
+					for i := range writes {
+						writes[i] = r.IntN(2) == 0
+						sent.WriteString(map[bool]string{true: "incr", false: "get"}[writes[i]])
+						fmt.Fprintf(&sent, " c%d\r\n", seed)
+					}
+					c.send(sent.String())
+					for i, isWrite := range writes {
+						answer := c.line()
+						if strings.HasPrefix(answer, "-OVERLOADED") {
+							continue
+						}
+						if isWrite {
+							count++
+						}
+						if want := fmt.Sprint(":", count); answer != want {
+							t.Errorf("command %d of %v: got %q, want %q", i, writes, answer, want)
+							return
+						}
+					}
 				}
-				c.send(sent.String())
-				for i, isWrite := range writes {
-					answer := c.line()
-					if strings.HasPrefix(answer, "-OVERLOADED") {
-						continue
-					}
-					if isWrite {
-						count++
-					}
-					if want := fmt.Sprint(":", count); answer != want {
-						t.Errorf("command %d of %v: got %q, want %q", i, writes, answer, want)
-						return
-					}
-				}
-			}
-		})
-	}
-	all.Wait()
+			})
+		}
+		all.Wait()
+	})
 }
 
 // shelf is a counter with a read that takes long, and one with a large answer.
@@ -127,34 +132,38 @@ func shelfService() server.Service {
 // TestSlowReadsBetweenWrites sends slow reads only between writes. In the log they would hold up all members.
 func TestSlowReadsBetweenWrites(t *testing.T) {
 	t.Parallel()
-	s, cfg := open(t, shelfService, "")
-	c := dial(t, cfg)
-	c.expect("get\r\n", ":0")
-	before := s.Node().Group(1).Status().Applied
-	c.expect(strings.Repeat("incr\r\nslow\r\n", 4), ":1", ":1", ":2", ":2", ":3", ":3", ":4", ":4")
-	if entries := s.Node().Group(1).Status().Applied - before; entries < 4 {
-		t.Errorf("4 writes with slow reads in between took %d entries, so the reads went into the log", entries)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		s, cfg := open(t, shelfService, "")
+		c := dial(t, cfg)
+		c.expect("get\r\n", ":0")
+		before := s.Node().Group(1).Status().Applied
+		c.expect(strings.Repeat("incr\r\nslow\r\n", 4), ":1", ":1", ":2", ":2", ":3", ":3", ":4", ":4")
+		if entries := s.Node().Group(1).Status().Applied - before; entries < 4 {
+			t.Errorf("4 writes with slow reads in between took %d entries, so the reads went into the log", entries)
+		}
+	})
 }
 
 // TestLargeReadsBetweenWrites reads much between writes after it has read little. The answers to one block have less
 // room than all of them need.
 func TestLargeReadsBetweenWrites(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, shelfService, "")
-	c := dial(t, cfg)
-	c.expect("get\r\n", ":0") // a moment after the start
-	c.expect("large\r\n", "$1048576")
-	c.line()
-	c.expect(strings.Repeat("get\r\n", 500), slices.Repeat([]string{":0"}, 500)...)
-	const pairs = 60
-	c.send(strings.Repeat("incr\r\nlarge\r\n", pairs))
-	for i := range pairs {
-		if count, size := c.line(), c.line(); count != fmt.Sprint(":", i+1) || size != "$1048576" {
-			t.Fatalf("write and read %d: %s, %s", i+1, count, size)
-		}
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, shelfService, "")
+		c := dial(t, cfg)
+		c.expect("get\r\n", ":0") // a moment after the start
+		c.expect("large\r\n", "$1048576")
 		c.line()
-	}
+		c.expect(strings.Repeat("get\r\n", 500), slices.Repeat([]string{":0"}, 500)...)
+		const pairs = 60
+		c.send(strings.Repeat("incr\r\nlarge\r\n", pairs))
+		for i := range pairs {
+			if count, size := c.line(), c.line(); count != fmt.Sprint(":", i+1) || size != "$1048576" {
+				t.Fatalf("write and read %d: %s, %s", i+1, count, size)
+			}
+			c.line()
+		}
+	})
 }
 
 // BenchmarkReadsAndWrites sends 1,000 reads and 1,000 writes at once: all of one kind first, or in turn.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -13,34 +14,39 @@ import (
 // more. That one is answered, and its connection goes on.
 func TestCommandsWithoutMemory(t *testing.T) {
 	t.Parallel()
-	const size = 900 << 10
-	_, cfg := open(t, counterService, "[limits]\ninflight_bytes = \"1MiB\"\n")
-	waitReady(t, cfg)
-	begin := fmt.Sprintf("*2\r\n$4\r\nsize\r\n$%d\r\n%s", size, strings.Repeat("x", size-1))
-	for range 20 {
-		dial(t, cfg).send(begin)
-	}
-	c := dial(t, cfg)
-	c.send(begin)
-	c.expect("x\r\nincr\r\n", "-OVERLOADED too many large commands are arriving; not applied, try again later", ":1")
+	nettest.Virtual(t, func(t *testing.T) {
+		const size = 900 << 10
+		_, cfg := open(t, counterService, "[limits]\ninflight_bytes = \"1MiB\"\n")
+		waitReady(t, cfg)
+		begin := fmt.Sprintf("*2\r\n$4\r\nsize\r\n$%d\r\n%s", size, strings.Repeat("x", size-1))
+		for range 20 {
+			dial(t, cfg).send(begin)
+		}
+		settle()
+		c := dial(t, cfg)
+		c.send(begin)
+		c.expect("x\r\nincr\r\n", "-OVERLOADED too many large commands are arriving; not applied, try again later", ":1")
+	})
 }
 
 // TestTransactionsOfOneGroup refuses those that have to do with two groups, before anything is applied.
 func TestTransactionsOfOneGroup(t *testing.T) {
 	t.Parallel()
-	s, cfg := open(t, func() server.Service {
-		return server.RESPGroups(
-			func(uint64) (statemachine.StateMachine[server.Command, any], error) { return new(counter), nil },
-			server.Write("incr", 1), server.Read("get", 1))
-	}, "")
-	createGroup(t, s, openClient(t, cfg.Self().Client), 2)
-	const refused = "-ERR a transaction has commands and watched keys of one group; not applied"
-	c := dial(t, cfg)
-	c.expect("multi\r\nincr\r\nselect 2\r\nincr\r\nexec\r\nget\r\n", "+OK", "+QUEUED", refused, "+QUEUED", aborted, ":0")
-	c.expect("watch n\r\nselect 2\r\nwatch n\r\nmulti\r\nincr\r\nexec\r\nget\r\n",
-		"+OK", "+OK", refused, "+OK", "+QUEUED", refused, ":0")
-	c.expect("multi\r\nincr\r\nselect 2\r\nexec\r\nselect 1\r\nget\r\n",
-		"+OK", "+QUEUED", "+QUEUED", "*2", ":1", "+OK", "+OK", ":0")
+	nettest.Virtual(t, func(t *testing.T) {
+		s, cfg := open(t, func() server.Service {
+			return server.RESPGroups(
+				func(uint64) (statemachine.StateMachine[server.Command, any], error) { return new(counter), nil },
+				server.Write("incr", 1), server.Read("get", 1))
+		}, "")
+		createGroup(t, s, openClient(t, cfg.Self().Client), 2)
+		const refused = "-ERR a transaction has commands and watched keys of one group; not applied"
+		c := dial(t, cfg)
+		c.expect("multi\r\nincr\r\nselect 2\r\nincr\r\nexec\r\nget\r\n", "+OK", "+QUEUED", refused, "+QUEUED", aborted, ":0")
+		c.expect("watch n\r\nselect 2\r\nwatch n\r\nmulti\r\nincr\r\nexec\r\nget\r\n",
+			"+OK", "+OK", refused, "+OK", "+QUEUED", refused, ":0")
+		c.expect("multi\r\nincr\r\nselect 2\r\nexec\r\nselect 1\r\nget\r\n",
+			"+OK", "+QUEUED", "+QUEUED", "*2", ":1", "+OK", "+OK", ":0")
+	})
 }
 
 // TestAbortedTransactionTakesNoMemory queues large commands after one that was refused. EXEC will apply none of them, so

@@ -2,14 +2,12 @@ package server_test
 
 import (
 	"bufio"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -21,6 +19,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/example/seats/seats"
 	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/server"
 )
 
@@ -66,19 +65,19 @@ func writeCertificates(t *testing.T) (config.TLS, identities) {
 }
 
 // knock asks a port of a server something, with the certificate of who, and returns why not.
-func knock(ctx context.Context, s *server.Server, port string, who *tls.Config) error {
+func knock(t *testing.T, s *server.Server, port string, who *tls.Config) error {
 	switch port {
 	case "RESP":
-		dialer := &net.Dialer{}
-		dial := dialer.DialContext
-		if who != nil {
-			dial = (&tls.Dialer{NetDialer: dialer, Config: who}).DialContext
-		}
-		conn, err := dial(ctx, "tcp", s.ClientAddr().String())
+		conn, err := nettest.Dial(t, s.ClientAddr().String())
 		if err != nil {
 			return err
 		}
 		defer conn.Close()
+		if who != nil {
+			who = who.Clone()
+			who.ServerName = "127.0.0.1"
+			conn = tls.Client(conn, who)
+		}
 		_ = conn.SetDeadline(time.Now().Add(waitMax))
 		if _, err := io.WriteString(conn, "ping\r\n"); err != nil {
 			return err
@@ -89,12 +88,8 @@ func knock(ctx context.Context, s *server.Server, port string, who *tls.Config) 
 		}
 		return err
 	case "binary":
-		c, err := client.Open(client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: who})
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		_, err = seats.Holder.Call(ctx, c, "12A")
+		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: who, Timeout: refusalTime})
+		_, err := seats.Holder.Call(t.Context(), c, "12A")
 		return err
 	}
 	address, path := s.HTTPAddr(), "/holder?seat=12A"
@@ -105,12 +100,7 @@ func knock(ctx context.Context, s *server.Server, port string, who *tls.Config) 
 	if who != nil {
 		scheme = "https"
 	}
-	transport := &http.Transport{TLSClientConfig: who, DisableKeepAlives: true}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+address.String()+path, nil)
-	if err != nil {
-		return err
-	}
-	response, err := transport.RoundTrip(request)
+	response, err := webClient(t, who).Get(scheme + "://" + address.String() + path)
 	if err != nil {
 		return err
 	}
@@ -128,7 +118,6 @@ const refusalTime = 200 * time.Millisecond
 // TestWhoMayConnect tries each port with everything that it may ask for, and every kind of caller.
 func TestWhoMayConnect(t *testing.T) {
 	t.Parallel()
-	files, known := writeCertificates(t)
 	callers := []string{"no TLS", "TLS", "client of another cluster", "client", "operator"}
 	for _, test := range []struct {
 		asks               string
@@ -141,28 +130,25 @@ func TestWhoMayConnect(t *testing.T) {
 	} {
 		t.Run(test.asks, func(t *testing.T) {
 			t.Parallel()
-			cfg := anyPort(t)
-			cfg.TLS = files
-			cfg.TLS.Clients, cfg.TLS.Operators = test.asks, test.asks
-			s := openWith(t, cfg, seatsService(), server.Options{})
-			for _, port := range []string{"RESP", "binary", "HTTP", "admin"} {
-				served := test.atClients
-				if port == "admin" {
-					served = test.atAdmin
-				}
-				for i, who := range callers {
-					want, limit := served[i] == 'y', waitMax
-					if !want {
-						limit = refusalTime
+			nettest.Virtual(t, func(t *testing.T) {
+				files, known := writeCertificates(t)
+				cfg := anyPort(t)
+				cfg.TLS = files
+				cfg.TLS.Clients, cfg.TLS.Operators = test.asks, test.asks
+				s := openWith(t, cfg, seatsService(), server.Options{})
+				for _, port := range []string{"RESP", "binary", "HTTP", "admin"} {
+					served := test.atClients
+					if port == "admin" {
+						served = test.atAdmin
 					}
-					ctx, cancel := context.WithTimeout(t.Context(), limit)
-					err := knock(ctx, s, port, known[who])
-					cancel()
-					if want != (err == nil) {
-						t.Errorf("%s, %s: %v; want it served: %v", port, who, err, want)
+					for i, who := range callers {
+						err := knock(t, s, port, known[who])
+						if want := served[i] == 'y'; want != (err == nil) {
+							t.Errorf("%s, %s: %v; want it served: %v", port, who, err, want)
+						}
 					}
 				}
-			}
+			})
 		})
 	}
 }
@@ -170,59 +156,52 @@ func TestWhoMayConnect(t *testing.T) {
 // TestPublicWithoutTLSIsToldOnce starts a server that can be reached from elsewhere.
 func TestPublicWithoutTLSIsToldOnce(t *testing.T) {
 	t.Parallel()
-	files, _ := writeCertificates(t)
-	for _, test := range []struct {
-		name  string
-		tls   config.TLS
-		lines int
-	}{{"without TLS", config.TLS{}, 1}, {"with TLS", files, 0}} {
-		cfg := anyPort(t) // at loopback all the same
-		cfg.Listen.Public, cfg.TLS = true, test.tls
-		cfg.Limits.Connections = 100 // so many files may be open anywhere
-		var log strings.Builder
-		s, err := server.OpenWith(cfg, seatsService(), server.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		if err != nil {
-			t.Fatal(err)
+	nettest.Virtual(t, func(t *testing.T) {
+		files, _ := writeCertificates(t)
+		for _, test := range []struct {
+			name  string
+			tls   config.TLS
+			lines int
+		}{{"without TLS", config.TLS{}, 1}, {"with TLS", files, 0}} {
+			cfg := anyPort(t) // at loopback all the same
+			cfg.Listen.Public, cfg.TLS = true, test.tls
+			cfg.Limits.Connections = 100 // so many files may be open anywhere
+			var log strings.Builder
+			closeServer(t, serveWith(t, cfg, seatsService(), server.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}))
+			n := strings.Count(log.String(), "level=WARN")
+			if n != test.lines || n > 0 && !strings.Contains(log.String(), "there is no TLS") {
+				t.Errorf("%s: %d warnings:\n%s", test.name, n, log.String())
+			}
 		}
-		closeServer(t, s)
-		n := strings.Count(log.String(), "level=WARN")
-		if n != test.lines || n > 0 && !strings.Contains(log.String(), "there is no TLS") {
-			t.Errorf("%s: %d warnings:\n%s", test.name, n, log.String())
-		}
-	}
+	})
 }
 
 // TestTheGoClientSaysWhyItIsRefused has a client without a certificate write something, which surely was not done,
 // one that trusts another CA, and one without TLS.
 func TestTheGoClientSaysWhyItIsRefused(t *testing.T) {
 	t.Parallel()
-	files, known := writeCertificates(t)
-	cfg := anyPort(t)
-	cfg.TLS = files
-	cfg.TLS.Clients = "mutual"
-	s := openWith(t, cfg, seatsService(), server.Options{})
-	for name, test := range map[string]struct {
-		who  *tls.Config
-		kind error
-		says string
-	}{
-		"without a certificate":   {known["TLS"], client.ErrRefused, "certificate required"},
-		"of another cluster":      {known["client of another cluster"], client.ErrRefused, "bad certificate"},
-		"without a trusted CA":    {&tls.Config{RootCAs: x509.NewCertPool()}, client.ErrUnavailable, "unknown authority"},
-		"that does not speak TLS": {nil, client.ErrUnavailable, "this port speaks TLS only"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c, err := client.Open(client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: test.who,
+	nettest.Virtual(t, func(t *testing.T) {
+		files, known := writeCertificates(t)
+		cfg := anyPort(t)
+		cfg.TLS = files
+		cfg.TLS.Clients = "mutual"
+		s := openWith(t, cfg, seatsService(), server.Options{})
+		for name, test := range map[string]struct {
+			who  *tls.Config
+			kind error
+			says string
+		}{
+			"without a certificate":   {known["TLS"], client.ErrRefused, "certificate required"},
+			"of another cluster":      {known["client of another cluster"], client.ErrRefused, "bad certificate"},
+			"without a trusted CA":    {&tls.Config{RootCAs: x509.NewCertPool()}, client.ErrUnavailable, "unknown authority"},
+			"that does not speak TLS": {nil, client.ErrUnavailable, "this port speaks TLS only"},
+		} {
+			c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: test.who,
 				Timeout: 2 * time.Second})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer c.Close()
-			_, err = seats.Reserve.Call(t.Context(), c, seats.ReserveArgs{Seat: "12A", Who: "ann", For: time.Minute})
+			_, err := seats.Reserve.Call(t.Context(), c, seats.ReserveArgs{Seat: "12A", Who: "ann", For: time.Minute})
 			if !errors.Is(err, test.kind) || errors.Is(err, client.ErrUnknown) || !strings.Contains(err.Error(), test.says) {
-				t.Errorf("%v; want %v that says %q", err, test.kind, test.says)
+				t.Errorf("a client %s: %v; want %v that says %q", name, err, test.kind, test.says)
 			}
-		})
-	}
+		}
+	})
 }

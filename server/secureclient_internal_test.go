@@ -7,41 +7,44 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/nettest"
 )
 
 // TestSlowReaderWithTLS has a client with TLS read an answer for much longer than the time in which it has to take
 // some of it: a write of TLS cannot go on after it has timed out.
 func TestSlowReaderWithTLS(t *testing.T) {
 	t.Parallel()
-	ca, _, err := certs.NewAuthority("test")
-	if err != nil {
-		t.Fatal(err)
-	}
-	made, err := ca.Issue(certs.NodeName("test", 1), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	own, err := tls.X509KeyPair(made.Cert, made.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	socket, other := pair(t)
-	const period = slowPeriod / 4
-	ours := tls.Server(&patientConn{socket, period}, &tls.Config{Certificates: []tls.Certificate{own}})
-	client := tls.Client(other, &tls.Config{InsecureSkipVerify: true})
-	written := make(chan error, 1)
-	go func() { written <- writePatiently(ours, make([]byte, largeAnswer), period) }()
-	begun := time.Now()
-	if err := other.SetDeadline(begun.Add(time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-	for read := 0; read < largeAnswer; read += 1 << 20 {
-		if _, err := io.CopyN(io.Discard, client, 1<<20); err != nil {
-			t.Fatalf("after %d bytes and %v: %v, %v", read, time.Since(begun), err, <-written)
+	nettest.Virtual(t, func(t *testing.T) {
+		ca, _, err := certs.NewAuthority("test")
+		if err != nil {
+			t.Fatal(err)
 		}
-		time.Sleep(period / 8) // this is what a slow reader is
-	}
-	if err := <-written; err != nil || time.Since(begun) < 2*period {
-		t.Errorf("after %v: %v", time.Since(begun), err)
-	}
+		made, err := ca.Issue(certs.NodeName("test", 1), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		own, err := tls.X509KeyPair(made.Cert, made.Key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		socket, other := pair(t)
+		const period = slowPeriod / 4
+		ours := tls.Server(&patientConn{socket, period}, &tls.Config{Certificates: []tls.Certificate{own}})
+		client := tls.Client(other, &tls.Config{InsecureSkipVerify: true})
+		written := make(chan error, 1)
+		go func() { written <- writePatiently(ours, make([]byte, largeAnswer), period) }()
+		begun := time.Now()
+		if err := other.SetDeadline(begun.Add(time.Minute)); err != nil {
+			t.Fatal(err)
+		}
+		for read := 0; read < largeAnswer; read += 1 << 20 {
+			if _, err := io.CopyN(io.Discard, client, 1<<20); err != nil {
+				t.Fatalf("after %d bytes and %v: %v, %v", read, time.Since(begun), err, <-written)
+			}
+			time.Sleep(period / 8) // this is what a slow reader is
+		}
+		if err := <-written; err != nil || time.Since(begun) < 2*period {
+			t.Errorf("after %v: %v", time.Since(begun), err)
+		}
+	})
 }

@@ -18,14 +18,14 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/memnet"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
 func TestMain(m *testing.M) {
-	serveSlow()
 	switch os.Getenv(asProgram) { // Main exits
 	case "":
 	case asBulk:
@@ -38,8 +38,24 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// waitMax bounds every wait of these tests; it is only reached when something is broken.
+// Tests in which time matters run inside of nettest.Virtual: those of several nodes, of a timeout, and of the Go client, which
+// gives up on a node that is silent for a second. The others use real sockets. The helpers work for both.
+
+// waitMax bounds every single wait of these tests; it is only reached when something is broken.
 const waitMax = time.Minute
+
+// await waits until a condition holds. It pauses between two looks, or a virtual clock would never advance.
+func await(t testing.TB, what string, condition func() bool) {
+	t.Helper()
+	for begun := time.Now(); !condition(); time.Sleep(10 * time.Millisecond) {
+		if time.Since(begun) > waitMax {
+			t.Fatalf("not within %v: %s", waitMax, what)
+		}
+	}
+}
+
+// settle lets a virtual clock advance until what was sent has arrived and was dealt with.
+func settle() { time.Sleep(100 * memnet.Latency) }
 
 // patient gives requests waitMax in the text of a cluster file that does not say how long they have. By default a client of
 // the Redis protocol is told after 2.5 s that the outcome is unknown, and a slow disk may take longer for a few writes.
@@ -85,7 +101,7 @@ func counterService() server.Service {
 // log are small, because a node fills several with zeros when it starts.
 func writeConfig(t testing.TB, dir, more string) (path string) {
 	t.Helper()
-	free := porttest.Addresses(t, 3)
+	free := []string{nettest.Address(t), nettest.Address(t), nettest.Address(t)}
 	text := fmt.Sprintf(`[cluster]
 id = "test"
 [node]
@@ -123,7 +139,20 @@ func open(t testing.TB, service func() server.Service, more string) (
 // serve opens a server until the test ends.
 func serve(t testing.TB, cfg *config.Config, service func() server.Service) *server.Server {
 	t.Helper()
-	s, err := server.Open(cfg, service(), slog.New(slog.DiscardHandler))
+	return serveWith(t, cfg, service(), server.Options{})
+}
+
+// serveWith is serve with options, to which it adds the network of the test.
+func serveWith(t testing.TB, cfg *config.Config, service server.Service, o server.Options) *server.Server {
+	t.Helper()
+	if self := cfg.Self(); nettest.IsVirtual(t) {
+		o.Dialer, o.PeerListener = nettest.Dialer(t), nettest.ListenAt(t, self.Peer)
+		o.ClientListener, o.AdminListener = nettest.ListenAt(t, self.Client), nettest.ListenAt(t, self.Admin)
+		if self.HTTP != "" {
+			o.HTTPListener = nettest.ListenAt(t, self.HTTP)
+		}
+	}
+	s, err := server.OpenWith(cfg, service, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,20 +181,34 @@ func dial(t testing.TB, cfg *config.Config) *rawClient {
 
 func dialAt(t testing.TB, address string) *rawClient {
 	t.Helper()
-	conn, err := net.Dial("tcp", address)
+	conn, err := nettest.Dial(t, address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(waitMax)); err != nil {
-		t.Fatal(err)
-	}
-	return &rawClient{t: t, conn: conn, in: bufio.NewReader(conn)}
+	return &rawClient{t: t, conn: conn, in: bufio.NewReader(watchedConn{conn})}
+}
+
+// watchedConn fails when nothing arrives for waitMax, however long the whole test takes.
+type watchedConn struct{ net.Conn }
+
+func (c watchedConn) Read(b []byte) (int, error) {
+	_ = c.SetReadDeadline(time.Now().Add(waitMax)) // Read tells when the connection is closed
+	return c.Conn.Read(b)
 }
 
 func (c *rawClient) send(text string) {
 	c.t.Helper()
+	_ = c.conn.SetWriteDeadline(time.Now().Add(waitMax)) // the write tells when the connection is closed
 	if _, err := io.WriteString(c.conn, text); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// closeWrite ends what the client sends. It can still read.
+func (c *rawClient) closeWrite() {
+	c.t.Helper()
+	if err := c.conn.(interface{ CloseWrite() error }).CloseWrite(); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -377,15 +420,11 @@ func TestConnectionLimit(t *testing.T) {
 	third.expectEnd()
 	first.expect("quit\r\n", "+OK")
 	first.expectEnd()
-	deadline := time.Now().Add(waitMax)
-	for time.Now().Before(deadline) { // the server gives the place back a moment later
+	await(t, "the place of the client that left is free", func() bool { // the server gives it back a moment later
 		c := dial(t, cfg)
 		c.send("incr\r\n")
-		if c.line() == ":3" {
-			return
-		}
-	}
-	t.Fatal("no place after a client left")
+		return c.line() == ":3"
+	})
 }
 
 func TestCloseEndsIdleConnections(t *testing.T) {
@@ -452,16 +491,18 @@ func TestServiceIsForOneServer(t *testing.T) {
 // A read that panics is answered, and stops nothing: its client would ask the next node.
 func TestReadThatPanics(t *testing.T) {
 	t.Parallel()
-	_, cfg := open(t, func() server.Service {
-		return server.RESP(panicking{}, server.Write("set", 1), server.Read("get", 1))
-	}, "")
-	c := openClient(t, cfg.Self().Client)
-	if _, err := c.Read(t.Context(), client.Command("get")); !errors.Is(err, client.ErrRefused) {
-		t.Errorf("the read: %v, want ErrRefused", err)
-	}
-	if _, err := c.Write(t.Context(), client.Command("set")); err != nil {
-		t.Errorf("a write behind it: %v", err)
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, func() server.Service {
+			return server.RESP(panicking{}, server.Write("set", 1), server.Read("get", 1))
+		}, "")
+		c := openClient(t, cfg.Self().Client)
+		if _, err := c.Read(t.Context(), client.Command("get")); !errors.Is(err, client.ErrRefused) {
+			t.Errorf("the read: %v, want ErrRefused", err)
+		}
+		if _, err := c.Write(t.Context(), client.Command("set")); err != nil {
+			t.Errorf("a write behind it: %v", err)
+		}
+	})
 }
 
 type panicking struct{ answering[int] }

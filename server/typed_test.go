@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/example/seats/seats"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -30,8 +30,11 @@ func anyPort(t *testing.T) *config.Config {
 	t.Helper()
 	c := config.Default()
 	c.Cluster.ID, c.Node = "test", config.Node{ID: 1, Data: t.TempDir()}
-	c.Members = []config.Member{{ID: 1, Peer: "127.0.0.1:0", Client: "127.0.0.1:0", Admin: "127.0.0.1:0",
-		HTTP: "127.0.0.1:0"}}
+	free := func() string { return "127.0.0.1:0" }
+	if nettest.IsVirtual(t) {
+		free = func() string { return nettest.Address(t) }
+	}
+	c.Members = []config.Member{{ID: 1, Peer: free(), Client: free(), Admin: free(), HTTP: free()}}
 	c.Raft.Tick, c.Log.Segment = 10*time.Millisecond, 2<<20
 	c.Limits.RequestTimeout = waitMax // see patient
 	return c
@@ -49,11 +52,7 @@ func openTyped(t *testing.T, service server.Service, o server.Options) *server.S
 // openWith opens a server until the test ends, and waits until it is ready.
 func openWith(t *testing.T, cfg *config.Config, service server.Service, o server.Options) *server.Server {
 	t.Helper()
-	s, err := server.OpenWith(cfg, service, o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { closeServer(t, s) })
+	s := serveWith(t, cfg, service, o)
 	awaitReady(t, s)
 	return s
 }
@@ -62,38 +61,40 @@ func openWith(t *testing.T, cfg *config.Config, service server.Service, o server
 // HTTP.
 func TestTypedCommandsFromEverywhere(t *testing.T) {
 	t.Parallel()
-	s := openTyped(t, seatsService(), server.Options{})
-	c := openClient(t, s.ClientAddr().String())
-	session, err := c.OpenSession(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, caller := range map[string]statemachine.Starter{"server": s, "client": c, "session": session,
-		"group": c.Group(1)} {
-		seat := "of " + name
-		h, err := seats.Reserve.Call(t.Context(), caller, seats.ReserveArgs{Seat: seat, Who: "ann", For: time.Hour})
-		if err != nil || h.Who != "ann" {
-			t.Errorf("%s: %v, %v", name, h, err)
+	nettest.Virtual(t, func(t *testing.T) {
+		s := openTyped(t, seatsService(), server.Options{})
+		c := openClient(t, s.ClientAddr().String())
+		session, err := c.OpenSession(t.Context())
+		if err != nil {
+			t.Fatal(err)
 		}
-		h, err = seats.Reserve.Start(t.Context(), caller, seats.ReserveArgs{Seat: seat, Who: "bob", For: 1})(t.Context())
-		if !errors.Is(err, seats.ErrTaken) || h.Who != "ann" {
-			t.Errorf("%s: %v, %v, want ann and %v", name, h, err, seats.ErrTaken)
+		for name, caller := range map[string]statemachine.Starter{"server": s, "client": c, "session": session,
+			"group": c.Group(1)} {
+			seat := "of " + name
+			h, err := seats.Reserve.Call(t.Context(), caller, seats.ReserveArgs{Seat: seat, Who: "ann", For: time.Hour})
+			if err != nil || h.Who != "ann" {
+				t.Errorf("%s: %v, %v", name, h, err)
+			}
+			h, err = seats.Reserve.Start(t.Context(), caller, seats.ReserveArgs{Seat: seat, Who: "bob", For: 1})(t.Context())
+			if !errors.Is(err, seats.ErrTaken) || h.Who != "ann" {
+				t.Errorf("%s: %v, %v, want ann and %v", name, h, err, seats.ErrTaken)
+			}
+			if h, err := seats.Holder.Call(t.Context(), caller, seat); err != nil || h.Who != "ann" {
+				t.Errorf("%s: %v, %v", name, h, err)
+			}
 		}
-		if h, err := seats.Holder.Call(t.Context(), caller, seat); err != nil || h.Who != "ann" {
-			t.Errorf("%s: %v, %v", name, h, err)
+		if h, err := seats.Holder.Call(t.Context(), c.Group(1).At(client.Lease), "of server"); err != nil || h.Who != "ann" {
+			t.Errorf("at a level: %v, %v", h, err)
 		}
-	}
-	if h, err := seats.Holder.Call(t.Context(), c.Group(1).At(client.Lease), "of server"); err != nil || h.Who != "ann" {
-		t.Errorf("at a level: %v, %v", h, err)
-	}
-	r, err := c.Write(t.Context(), client.Command("reserve", "of client", "bob", "1m"))
-	if want := "-TAKEN somebody else holds the seat\r\n"; err != nil || string(r.Answer) != want {
-		t.Errorf("words: %q, %v, want %q", r.Answer, err, want)
-	}
-	_, err = c.Write(t.Context(), client.Command("reserve", "2B", "bob", "soon"))
-	if !errors.Is(err, client.ErrRefused) || !strings.Contains(err.Error(), `for = "soon": want a duration`) {
-		t.Errorf("bad words: %v", err)
-	}
+		r, err := c.Write(t.Context(), client.Command("reserve", "of client", "bob", "1m"))
+		if want := "-TAKEN somebody else holds the seat\r\n"; err != nil || string(r.Answer) != want {
+			t.Errorf("words: %q, %v, want %q", r.Answer, err, want)
+		}
+		_, err = c.Write(t.Context(), client.Command("reserve", "2B", "bob", "soon"))
+		if !errors.Is(err, client.ErrRefused) || !strings.Contains(err.Error(), `for = "soon": want a duration`) {
+			t.Errorf("bad words: %v", err)
+		}
+	})
 }
 
 func TestTypedCommandsAsWords(t *testing.T) {
@@ -189,44 +190,36 @@ func (l *leases) Wake(statemachine.Meta) {
 // TestLeasesEndWithoutClients waits for the end of a lease that no command comes after.
 func TestLeasesEndWithoutClients(t *testing.T) {
 	t.Parallel()
-	take, ended := statemachine.Write("take", (*leases).take), statemachine.Read("ended", (*leases).ended)
-	s := openTyped(t, server.Typed(func() *leases { return new(leases) }, take, ended), server.Options{})
-	for round := range 3 {
-		if n, err := take.Call(t.Context(), s, 20*time.Millisecond); err != nil || n != round {
-			t.Fatalf("take: %d, %v, want %d", n, err, round)
-		}
-		for begun := time.Now(); ; {
-			n, err := ended.Call(t.Context(), s, struct{}{})
-			if err != nil {
-				t.Fatal(err)
+	nettest.Virtual(t, func(t *testing.T) {
+		take, ended := statemachine.Write("take", (*leases).take), statemachine.Read("ended", (*leases).ended)
+		s := openTyped(t, server.Typed(func() *leases { return new(leases) }, take, ended), server.Options{})
+		for round := range 3 {
+			if n, err := take.Call(t.Context(), s, time.Second); err != nil || n != round {
+				t.Fatalf("take: %d, %v, want %d", n, err, round)
 			}
-			if n == round+1 {
-				break
-			}
-			if time.Since(begun) > waitMax {
-				t.Fatal("the lease has not ended")
+			begun := time.Now()
+			for i, after := range []time.Duration{990 * time.Millisecond, 1010 * time.Millisecond} {
+				time.Sleep(after - time.Since(begun))
+				if n, err := ended.Call(t.Context(), s, struct{}{}); err != nil || n != round+i {
+					t.Fatalf("after %v, %d leases have ended, %v, want %d", after, n, err, round+i)
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestFirstWakeNeedsNoCommand begins with a state that wants to be called.
 func TestFirstWakeNeedsNoCommand(t *testing.T) {
 	t.Parallel()
-	ended := statemachine.Read("ended", (*leases).ended)
-	begun := func() *leases { return &leases{Until: time.Unix(1, 0)} }
-	s := openTyped(t, server.Typed(begun, ended), server.Options{})
-	for begun := time.Now(); ; time.Sleep(time.Millisecond) {
-		if n, err := ended.Call(t.Context(), s, struct{}{}); err != nil || n > 0 {
-			if err != nil {
-				t.Error(err)
-			}
-			return
+	nettest.Virtual(t, func(t *testing.T) {
+		ended := statemachine.Read("ended", (*leases).ended)
+		begun := func() *leases { return &leases{Until: time.Unix(1, 0)} }
+		s := openTyped(t, server.Typed(begun, ended), server.Options{})
+		time.Sleep(time.Second)
+		if n, err := ended.Call(t.Context(), s, struct{}{}); err != nil || n != 1 {
+			t.Errorf("the state was called %d times, %v, want once", n, err)
 		}
-		if time.Since(begun) > waitMax {
-			t.Fatal("the state was not called")
-		}
-	}
+	})
 }
 
 // TestLeasesOfAGroupThatIsCreatedAgain tries to create an existing group with an open lease. The alarm of the lease must stay.
@@ -253,38 +246,36 @@ func TestLeasesOfAGroupThatIsCreatedAgain(t *testing.T) {
 // TestLeasesBesideAGroupThatIsBusy checks that leases expire on time while another group with an expired lease is blocked.
 func TestLeasesBesideAGroupThatIsBusy(t *testing.T) {
 	t.Parallel()
-	begun, release := make(chan struct{}), make(chan struct{})
-	take, ended := statemachine.Write("take", (*leases).take), statemachine.Read("ended", (*leases).ended)
-	hold := statemachine.Write("hold", func(*leases, statemachine.Meta, struct{}) (int, error) {
-		close(begun)
-		<-release
-		return 0, nil
-	})
-	s := openTyped(t, server.Typed(func() *leases { return new(leases) }, take, ended, hold), server.Options{})
-	s.TickFor(2 * waitMax) // the tick of the blocked group outlasts the test
-	if err := s.CreateGroup(t.Context(), 7); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := take.Call(t.Context(), s.Group(7), time.Nanosecond); err != nil {
-		t.Fatal(err)
-	}
-	var held sync.WaitGroup
-	held.Go(func() { _, _ = hold.Call(t.Context(), s.Group(7), struct{}{}) })
-	defer held.Wait()
-	defer close(release)
-	<-begun
-	for round := range 3 {
-		if _, err := take.Call(t.Context(), s, time.Nanosecond); err != nil {
+	nettest.Virtual(t, func(t *testing.T) {
+		begun, release := make(chan struct{}), make(chan struct{})
+		take, ended := statemachine.Write("take", (*leases).take), statemachine.Read("ended", (*leases).ended)
+		hold := statemachine.Write("hold", func(*leases, statemachine.Meta, struct{}) (int, error) {
+			close(begun)
+			<-release
+			return 0, nil
+		})
+		s := openTyped(t, server.Typed(func() *leases { return new(leases) }, take, ended, hold), server.Options{})
+		if err := s.CreateGroup(t.Context(), 7); err != nil {
 			t.Fatal(err)
 		}
-		proctest.Within(t, waitMax, "the lease ends", func() bool {
-			n, err := ended.Call(t.Context(), s, struct{}{})
-			if err != nil {
+		if _, err := take.Call(t.Context(), s.Group(7), time.Nanosecond); err != nil {
+			t.Fatal(err)
+		}
+		var held sync.WaitGroup
+		held.Go(func() { _, _ = hold.Call(t.Context(), s.Group(7), struct{}{}) })
+		defer held.Wait()
+		defer close(release)
+		<-begun
+		for round := range 3 {
+			if _, err := take.Call(t.Context(), s, time.Nanosecond); err != nil {
 				t.Fatal(err)
 			}
-			return n > round
-		})
-	}
+			time.Sleep(200 * time.Millisecond) // a tick of the blocked group is given up after 5 s
+			if n, err := ended.Call(t.Context(), s, struct{}{}); err != nil || n != round+1 {
+				t.Fatalf("%d leases have ended, %v, want %d", n, err, round+1)
+			}
+		}
+	})
 }
 
 // TestWaitReadyEnds when the server is closed meanwhile, and when the service has stopped.

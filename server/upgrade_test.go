@@ -3,6 +3,7 @@ package server_test
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -56,38 +58,40 @@ func accountAfter() server.Service  { return server.Typed(newAccount, payAfter, 
 // is refused until every node knows it, and stops none.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	servers, configs := openThreeOf(t, accountBefore)
-	for i, cfg := range configs {
-		if err := servers[i].Close(); err != nil {
-			t.Fatal(err)
-		}
-		servers[i] = serve(t, cfg, accountAfter)
-		awaitReady(t, servers[i])
-		isLast := i == len(configs)-1
-		for j, at := range servers[:i+1] {
-			_, err := clearAll.Call(t.Context(), at, struct{}{})
-			if isUpgrading := err != nil && strings.Contains(err.Error(), "does not know 'clear' yet"); isUpgrading == isLast ||
-				isLast && err != nil {
-				t.Errorf("%d of 3 nodes are upgraded, node %d: the new command: %v", i+1, j+1, err)
+	nettest.Virtual(t, func(t *testing.T) {
+		servers, configs := openThreeOf(t, accountBefore)
+		for i, cfg := range configs {
+			if err := servers[i].Close(); err != nil {
+				t.Fatal(err)
 			}
-			_, err = payAfter.Call(t.Context(), at, payNew{Amount: 1, Fee: 1})
-			if isUpgrading := err != nil && strings.Contains(err.Error(), "does not know all arguments of 'pay'"); isUpgrading ==
-				isLast || isLast && err != nil {
-				t.Errorf("%d of 3 nodes are upgraded, node %d: the new argument: %v", i+1, j+1, err)
+			servers[i] = serve(t, cfg, accountAfter)
+			awaitReady(t, servers[i])
+			isLast := i == len(configs)-1
+			for j, at := range servers[:i+1] {
+				_, err := clearAll.Call(t.Context(), at, struct{}{})
+				if isUpgrading := err != nil && strings.Contains(err.Error(), "does not know 'clear' yet"); isUpgrading == isLast ||
+					isLast && err != nil {
+					t.Errorf("%d of 3 nodes are upgraded, node %d: the new command: %v", i+1, j+1, err)
+				}
+				_, err = payAfter.Call(t.Context(), at, payNew{Amount: 1, Fee: 1})
+				if isUpgrading := err != nil && strings.Contains(err.Error(), "does not know all arguments of 'pay'"); isUpgrading ==
+					isLast || isLast && err != nil {
+					t.Errorf("%d of 3 nodes are upgraded, node %d: the new argument: %v", i+1, j+1, err)
+				}
+				if _, err := payAfter.Call(t.Context(), at, payNew{Amount: 1}); err != nil {
+					t.Errorf("%d of 3 nodes are upgraded, node %d: the old command: %v", i+1, j+1, err)
+				}
 			}
-			if _, err := payAfter.Call(t.Context(), at, payNew{Amount: 1}); err != nil {
-				t.Errorf("%d of 3 nodes are upgraded, node %d: the old command: %v", i+1, j+1, err)
+			for _, old := range servers[i+1:] {
+				awaitUpgrading(t, func() error { _, err := clearAll.Call(t.Context(), old, struct{}{}); return err })
+				awaitUpgrading(t, func() error { _, err := payAfter.Call(t.Context(), old, payNew{1, 1}); return err })
+			}
+			c := openClient(t, cfg.Self().Client)
+			if _, err := clearAll.Call(t.Context(), c, struct{}{}); !isLast && !errors.Is(err, client.ErrRefused) {
+				t.Errorf("%d of 3 nodes are upgraded: a client gets %v", i+1, err)
 			}
 		}
-		for _, old := range servers[i+1:] {
-			awaitUpgrading(t, func() error { _, err := clearAll.Call(t.Context(), old, struct{}{}); return err })
-			awaitUpgrading(t, func() error { _, err := payAfter.Call(t.Context(), old, payNew{1, 1}); return err })
-		}
-		c := openClient(t, cfg.Self().Client)
-		if _, err := clearAll.Call(t.Context(), c, struct{}{}); !isLast && !errors.Is(err, client.ErrRefused) {
-			t.Errorf("%d of 3 nodes are upgraded: a client gets %v", i+1, err)
-		}
-	}
+	})
 }
 
 // awaitUpgrading calls what an old node does not know until it has heard that a new one does.
@@ -107,15 +111,10 @@ func awaitUpgrading(t *testing.T, call func() error) {
 func openThreeOf(t *testing.T, service func() server.Service) ([]*server.Server, []*config.Config) {
 	t.Helper()
 	configs := threeConfigs(t)
-	var servers []*server.Server
 	for _, cfg := range configs {
 		cfg.Limits.Command, cfg.Limits.Entry = entryBytes, entryBytes
-		servers = append(servers, serve(t, cfg, service))
 	}
-	for _, s := range servers {
-		awaitReady(t, s)
-	}
-	return servers, configs
+	return serveAll(t, configs, service), configs
 }
 
 // entryBytes is the size of an entry of the log in the clusters of openThreeOf.
@@ -159,21 +158,23 @@ func awaitReady(t *testing.T, s *server.Server) {
 // at once: the leader, whose program is older, could not. As a part of a transaction the read is refused.
 func TestNewReadDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
-	servers, configs := openThreeOf(t, accountBefore)
-	follower := int(servers[0].Node().Group(1).Leader() % 3)
-	closeServer(t, servers[follower])
-	show := statemachine.Read("show", func(a *account, _ struct{}) (int, error) { return a.Balance, nil })
-	s := serve(t, configs[follower], func() server.Service { return server.Typed(newAccount, payBefore, show) })
-	awaitReady(t, s)
-	c := dialAt(t, s.ClientAddr().String())
-	c.expect("show\r\npay 1\r\n", ":0", ":1")
-	c.expect("pay 1\r\nshow\r\npay 1\r\nshow\r\n", ":2", ":2", ":3", ":3")
-	c.expect("multi\r\npay 1\r\n", "+OK", "+QUEUED")
-	c.send("show\r\n")
-	if answer := c.line(); !strings.HasPrefix(answer, "-UPGRADING") {
-		t.Errorf("as a part of a transaction: %s", answer)
-	}
-	c.expect("exec\r\nshow\r\n", aborted, ":3")
+	nettest.Virtual(t, func(t *testing.T) {
+		servers, configs := openThreeOf(t, accountBefore)
+		follower := int(servers[0].Node().Group(1).Leader() % 3)
+		closeServer(t, servers[follower])
+		show := statemachine.Read("show", func(a *account, _ struct{}) (int, error) { return a.Balance, nil })
+		s := serve(t, configs[follower], func() server.Service { return server.Typed(newAccount, payBefore, show) })
+		awaitReady(t, s)
+		c := dialAt(t, s.ClientAddr().String())
+		c.expect("show\r\npay 1\r\n", ":0", ":1")
+		c.expect("pay 1\r\nshow\r\npay 1\r\nshow\r\n", ":2", ":2", ":3", ":3")
+		c.expect("multi\r\npay 1\r\n", "+OK", "+QUEUED")
+		c.send("show\r\n")
+		if answer := c.line(); !strings.HasPrefix(answer, "-UPGRADING") {
+			t.Errorf("as a part of a transaction: %s", answer)
+		}
+		c.expect("exec\r\nshow\r\n", aborted, ":3")
+	})
 }
 
 // random is a state machine that is none: each replica has a state of its own.
@@ -182,7 +183,7 @@ type random struct{ Count int }
 func (r *random) roll(statemachine.Meta, string) (int64, error) {
 	r.Count++
 	if r.Count >= 500 {
-		return time.Now().UnixNano(), nil
+		return rand.Int64(), nil
 	}
 	return 0, nil
 }
@@ -190,25 +191,28 @@ func (r *random) roll(statemachine.Meta, string) (int64, error) {
 // TestReplicasThatDiffer are noticed by their answers.
 func TestReplicasThatDiffer(t *testing.T) {
 	t.Parallel()
-	roll := statemachine.Write("roll", (*random).roll)
-	servers, _ := openThreeOf(t, func() server.Service {
-		return server.Typed(func() *random { return new(random) }, roll)
-	})
-	event := servers[0].Node().Subscribe(1000)
-	defer event.Close()
-	fillABlock(t, func(int) error {
-		_, err := roll.Call(t.Context(), servers[0], halfAnEntry)
-		return err
-	})
-	for e := range event.C {
-		if e.Kind == "replicas_differ" {
-			if e.Index != 1024 || !strings.Contains(e.Detail, "time.Now") {
-				t.Errorf("%+v", e)
+	nettest.Virtual(t, func(t *testing.T) {
+		roll := statemachine.Write("roll", (*random).roll)
+		servers, _ := openThreeOf(t, func() server.Service {
+			return server.Typed(func() *random { return new(random) }, roll)
+		})
+		event := servers[0].Node().Subscribe(1000)
+		defer event.Close()
+		fillABlock(t, func(int) error {
+			_, err := roll.Call(t.Context(), servers[0], halfAnEntry)
+			return err
+		})
+		time.Sleep(time.Second) // the sums of a block are told after its end
+		for len(event.C) > 0 {
+			if e := <-event.C; e.Kind == node.ReplicasDiffer {
+				if e.Index != 1024 || !strings.Contains(e.Detail, "time.Now") {
+					t.Errorf("%+v", e)
+				}
+				return
 			}
-			return
 		}
-	}
-	t.Error("the node has closed")
+		t.Error("nothing says that the replicas differ")
+	})
 }
 
 // balance is an answer that gets another field.
@@ -232,31 +236,33 @@ func TestUpgradeOfAnswers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			servers, configs := openThreeOf(t, func() server.Service { return services[0] })
-			if err := servers[0].Close(); err != nil {
-				t.Fatal(err)
-			}
-			servers[0] = serve(t, configs[0], func() server.Service { return services[1] })
-			awaitReady(t, servers[0])
-			events := servers[1].Node().Subscribe(1000)
-			defer events.Close()
-			failing := fail("")
-			fillABlock(t, func(i int) error {
-				if name == "text" && i%2 == 0 {
-					if _, err := failing.Call(t.Context(), servers[1], halfAnEntry); err == nil {
-						return errors.New("no error")
+			nettest.Virtual(t, func(t *testing.T) {
+				servers, configs := openThreeOf(t, func() server.Service { return services[0] })
+				if err := servers[0].Close(); err != nil {
+					t.Fatal(err)
+				}
+				servers[0] = serve(t, configs[0], func() server.Service { return services[1] })
+				awaitReady(t, servers[0])
+				events := servers[1].Node().Subscribe(1000)
+				defer events.Close()
+				failing := fail("")
+				fillABlock(t, func(i int) error {
+					if name == "text" && i%2 == 0 {
+						if _, err := failing.Call(t.Context(), servers[1], halfAnEntry); err == nil {
+							return errors.New("no error")
+						}
+						return nil
 					}
-					return nil
+					_, err := pay.Call(t.Context(), servers[1], halfAnEntry)
+					return err
+				})
+				time.Sleep(time.Second) // the sums of a block are told after its end
+				for len(events.C) > 0 {
+					if e := <-events.C; e.Kind == node.ReplicasDiffer {
+						t.Errorf("%s", e.Detail)
+					}
 				}
-				_, err := pay.Call(t.Context(), servers[1], halfAnEntry)
-				return err
 			})
-			time.Sleep(100 * time.Millisecond) // the sums of a block are told after its end
-			for len(events.C) > 0 {
-				if e := <-events.C; e.Kind == node.ReplicasDiffer {
-					t.Errorf("%s", e.Detail)
-				}
-			}
 		})
 	}
 }
@@ -265,37 +271,39 @@ func TestUpgradeOfAnswers(t *testing.T) {
 // them.
 func TestTransactionsDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
-	configs := threeConfigs(t)
-	old := func() server.Service { return shapesService().WithoutBlocks() }
-	var servers []*server.Server
-	for i, cfg := range configs {
-		service := shapesService
-		if i == 2 {
-			service = old
+	nettest.Virtual(t, func(t *testing.T) {
+		configs := threeConfigs(t)
+		old := func() server.Service { return shapesService().WithoutBlocks() }
+		var servers []*server.Server
+		for i, cfg := range configs {
+			service := shapesService
+			if i == 2 {
+				service = old
+			}
+			servers = append(servers, serve(t, cfg, service))
 		}
-		servers = append(servers, serve(t, cfg, service))
-	}
-	for _, s := range servers {
-		awaitReady(t, s)
-	}
-	transaction := "multi\r\nmake double\r\nexec\r\n"
-	upgrading := "-UPGRADING the program of node 3 does not know transactions yet; not applied, start the new one there first"
-	c := dialAt(t, servers[0].ClientAddr().String())
-	c.send("hello 3\r\nclient setname x\r\n")
-	for c.line() != "+OK" {
-	}
-	c.expect("make double\r\n"+transaction+"watch a\r\n", "$3", "0.5", "+OK", "+QUEUED", upgrading, upgrading)
-	closeServer(t, servers[2])
-	awaitReady(t, serve(t, configs[2], shapesService))
-	for begun := time.Now(); ; time.Sleep(time.Millisecond) { // until node 1 has heard of it
-		c.send(transaction)
-		c.line()
-		c.line()
-		if answer := c.line(); answer == "*1" {
-			break
-		} else if answer != upgrading || time.Since(begun) > waitMax {
-			t.Fatal(answer)
+		for _, s := range servers {
+			awaitReady(t, s)
 		}
-	}
-	c.expect("make double\r\n", ",0.5", ",0.5")
+		transaction := "multi\r\nmake double\r\nexec\r\n"
+		upgrading := "-UPGRADING the program of node 3 does not know transactions yet; not applied, start the new one there first"
+		c := dialAt(t, servers[0].ClientAddr().String())
+		c.send("hello 3\r\nclient setname x\r\n")
+		for c.line() != "+OK" {
+		}
+		c.expect("make double\r\n"+transaction+"watch a\r\n", "$3", "0.5", "+OK", "+QUEUED", upgrading, upgrading)
+		closeServer(t, servers[2])
+		awaitReady(t, serve(t, configs[2], shapesService))
+		for begun := time.Now(); ; time.Sleep(time.Millisecond) { // until node 1 has heard of it
+			c.send(transaction)
+			c.line()
+			c.line()
+			if answer := c.line(); answer == "*1" {
+				break
+			} else if answer != upgrading || time.Since(begun) > waitMax {
+				t.Fatal(answer)
+			}
+		}
+		c.expect("make double\r\n", ",0.5", ",0.5")
+	})
 }

@@ -6,40 +6,43 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/nettest"
 )
 
 // A write is timed at every stage, on the leader and on the node that has passed it on.
 func TestStagesOfAWriteAreTimed(t *testing.T) {
 	t.Parallel()
-	_, configs := openThree(t, counterService)
-	const writes = 20
-	for _, cfg := range configs {
-		c := openClient(t, cfg.Self().Client)
-		for range writes {
-			if _, err := c.Write(t.Context(), client.Command("incr")); err != nil {
-				t.Fatal(err)
+	nettest.Virtual(t, func(t *testing.T) {
+		_, configs := openThree(t, counterService)
+		const writes = 20
+		for _, cfg := range configs {
+			c := openClient(t, cfg.Self().Client)
+			for range writes {
+				if _, err := c.Write(t.Context(), client.Command("incr")); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	timed := map[string]float64{}
-	for i, cfg := range configs {
-		figures := figuresOf(metricsText(t, cfg, "/metrics"))
-		if figures[`connect_write_stage_seconds_count{stage="answer"}`] == 0 {
-			t.Errorf("node %d: no answer was timed", i+1)
-		}
-		for _, stage := range []string{"queue", "log", "replicate", "apply"} {
-			timed[stage] += figures[`connect_write_stage_seconds_count{stage="`+stage+`"}`]
-			took := figures[`connect_write_stage_seconds_sum{stage="`+stage+`"}`]
-			if took < 0 || took > waitMax.Seconds() {
-				t.Errorf("node %d: %s took %v s", i+1, stage, took)
+		timed := map[string]float64{}
+		for i, cfg := range configs {
+			figures := figuresOf(metricsText(t, cfg, "/metrics"))
+			if figures[`connect_write_stage_seconds_count{stage="answer"}`] == 0 {
+				t.Errorf("node %d: no answer was timed", i+1)
+			}
+			for _, stage := range []string{"queue", "log", "replicate", "apply"} {
+				timed[stage] += figures[`connect_write_stage_seconds_count{stage="`+stage+`"}`]
+				took := figures[`connect_write_stage_seconds_sum{stage="`+stage+`"}`]
+				if took < 0 || took > 1 {
+					t.Errorf("node %d: %s took %v s", i+1, stage, took)
+				}
 			}
 		}
-	}
-	for stage, n := range timed {
-		if n < writes { // usually all, but for what a change of leader has ended
-			t.Errorf("%s was timed for %v writes, want %d or more", stage, n, writes)
+		for stage, n := range timed {
+			if n < 3*writes {
+				t.Errorf("%s was timed for %v writes, want %d or more", stage, n, 3*writes)
+			}
 		}
-	}
+	})
 }
 
 // figuresOf returns the samples of an answer of /metrics, by name and labels.
