@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The long proofs, for a change of the core, the driver, the log or the membership. What every change must pass is .ci/run.
 #
-#   scripts/prove.sh             all of them: about an hour on 2 cores
+#   scripts/prove.sh             all of them
 #   scripts/prove.sh PATTERN...  the steps whose names match one of these regular expressions
 #
 # Like .ci/run it runs every step even if an earlier one has failed, and ends with "N passed, N failed".
