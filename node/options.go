@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"time"
@@ -109,8 +110,9 @@ type Options struct {
 // commandBytesMax keeps an entry well within a frame of the transport.
 const commandBytesMax = 32 << 20
 
-// withDefaults returns the options with every default filled in.
+// withDefaults returns the options with every default filled in. Their lists are copies: the caller may change its own.
 func (o Options) withDefaults() Options {
+	o.Members, o.Others, o.Commands = slices.Clone(o.Members), slices.Clone(o.Others), maps.Clone(o.Commands)
 	o.Tick = cmp.Or(o.Tick, 100*time.Millisecond)
 	o.ElectionTicks = cmp.Or(o.ElectionTicks, 10)
 	o.HeartbeatTicks = cmp.Or(o.HeartbeatTicks, 1)
