@@ -185,6 +185,8 @@ end() {
 		fi
 		sleep 0.05
 	done
+	# On Linux a process that ends loses its command line first. It has its ports until its last thread has ended.
+	while grep -qs '^State:[[:space:]]*[^ZX[:space:]]' "/proc/$pid/task/"*/status; do sleep 0.01; done
 	rm -f "$dir/$1.pid"
 }
 

@@ -53,6 +53,7 @@ demo() {
 	local n
 	for n in $(every_node); do launch "$n"; done
 	wait_serving || demo_fail "no leader serves"
+	all_run || demo_fail "a node has ended"
 	done_in "node $(leader || echo '?') leads"
 	for n in $(every_node); do check "$n"; done
 
