@@ -24,7 +24,9 @@ func openClient(t *testing.T, addresses ...string) *client.Client {
 // openClientWith opens a client on the network of the test, until the test ends.
 func openClientWith(t *testing.T, o client.Options) *client.Client {
 	t.Helper()
-	o.Dialer = nettest.Dialer(t)
+	if o.Dialer == nil {
+		o.Dialer = nettest.Dialer(t)
+	}
 	c, err := client.Open(o)
 	if err != nil {
 		t.Fatal(err)

@@ -2,12 +2,14 @@ package server_test
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -197,11 +199,26 @@ func TestTheGoClientSaysWhyItIsRefused(t *testing.T) {
 			"that does not speak TLS": {nil, client.ErrUnavailable, "this port speaks TLS only"},
 		} {
 			c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: test.who,
-				Timeout: 2 * time.Second})
+				Timeout: 2 * time.Second, Dialer: stallingDialer{nettest.Dialer(t), time.Now().Add(time.Second)}})
 			_, err := seats.Reserve.Call(t.Context(), c, seats.ReserveArgs{Seat: "12A", Who: "ann", For: time.Minute})
 			if !errors.Is(err, test.kind) || errors.Is(err, client.ErrUnknown) || !strings.Contains(err.Error(), test.says) {
 				t.Errorf("a client %s: %v; want %v that says %q", name, err, test.kind, test.says)
 			}
 		}
 	})
+}
+
+// stallingDialer connects nothing from some time on. So the deadline of a client that tries again after random pauses never falls
+// into an attempt that has sent its write, whose outcome would rightly be unknown.
+type stallingDialer struct {
+	client.Dialer
+	from time.Time
+}
+
+func (d stallingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	if time.Now().Before(d.from) {
+		return d.Dialer.DialContext(ctx, network, address)
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
 }
