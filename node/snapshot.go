@@ -6,9 +6,13 @@ import (
 )
 
 // Snapshot has this node write a snapshot of the group now, with everything that is applied here, and returns the index that it
-// reaches when it is on disk. No command is applied while the state machine writes. If it writes one already, the call waits.
+// reaches when it is on disk. No command is applied while the state machine writes. If it writes one already, the call waits. So it
+// does on a node that has just started, until that has caught up.
 func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
-	if err := g.Ready(); err != nil && !errors.Is(err, errStandsStill) {
+	if err = g.Ready(); errors.Is(err, errCatchingUp) {
+		err = g.CatchUp(ctx)
+	}
+	if err != nil && !errors.Is(err, errStandsStill) {
 		return 0, err
 	}
 	type end struct {

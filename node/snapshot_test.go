@@ -1,6 +1,12 @@
 package node_test
 
-import "testing"
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/statemachine"
+)
 
 // TestSnapshotOnDemand writes a snapshot although little was applied, and none when nothing was since.
 func TestSnapshotOnDemand(t *testing.T) {
@@ -23,6 +29,40 @@ func TestSnapshotOnDemand(t *testing.T) {
 		index, err := c.groups[1].Snapshot(t.Context())
 		if again := len(c.snapshotFiles(1, firstGroup)); err != nil || again > files+1 || index != c.groups[1].Status().Applied {
 			t.Errorf("%d files after %d, up to %d, %v", again, files, index, err)
+		}
+	})
+}
+
+// slowStart is a state machine that applies nothing until goOn is closed.
+type slowStart struct {
+	sum
+	goOn chan struct{}
+}
+
+func (s *slowStart) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+	<-s.goOn
+	return s.sum.Apply(meta, command)
+}
+
+// A node answers its first writes a moment before it counts as caught up. A snapshot that is asked for then is not refused.
+func TestSnapshotWaitsUntilTheNodeHasCaughtUp(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		leader, late := c.leader(), c.follower()
+		c.stop(late)
+		c.add(leader, 1)
+		acknowledged := c.groups[leader].Status().Applied
+
+		machine := &slowStart{goOn: make(chan struct{})}
+		g, err := c.open(late).StartGroup(1, machine)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.within("the node catches up", func() bool { return strings.Contains(g.Ready().Error(), "catching up") })
+		time.AfterFunc(tick, func() { close(machine.goOn) })
+		if index, err := g.Snapshot(background(t)); err != nil || index < acknowledged {
+			t.Errorf("snapshot up to %d, %v; want at least %d", index, err, acknowledged)
 		}
 	})
 }

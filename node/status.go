@@ -68,8 +68,11 @@ func (g *Group) Status() Status {
 	return s
 }
 
-// errStandsStill is why a group does not serve on a node that will do so again by itself.
-var errStandsStill = errors.New("the state machine writes a snapshot, and answers nothing meanwhile")
+// These are why a group does not serve on a node that will do so by itself.
+var (
+	errStandsStill = errors.New("the state machine writes a snapshot, and answers nothing meanwhile")
+	errCatchingUp  = errors.New("catching up")
+)
 
 // Ready returns nil when the group serves on this node, else what it waits for. A change of leader does not interrupt
 // that, because calls wait for the next one. A node does not serve when it has had no leader for an election timeout,
@@ -107,8 +110,7 @@ func (g *Group) Ready() error {
 		return fmt.Errorf("group %d: %w%s", g.id, ErrNoLeader, g.node.apart())
 	}
 	if !d.CaughtUp.Load() {
-		return fmt.Errorf("group %d: catching up: applied %d of at least %d", g.id, d.Applier.Applied(),
-			d.Commit.Load())
+		return fmt.Errorf("group %d: %w: applied %d of at least %d", g.id, errCatchingUp, d.Applier.Applied(), d.Commit.Load())
 	}
 	return nil
 }
