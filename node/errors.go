@@ -76,9 +76,13 @@ var (
 	// ErrRemoved: this node was a member of the group and is none any more; it can be stopped when the change that removed it
 	// has returned.
 	ErrRemoved = drive.ErrRemoved
-	// ErrRefused: the others know this node with another data directory. It must be replaced by a
-	// node with a new id, unless they are another cluster with the same id: see [Node.MeetsNamesake].
+	// ErrRefused: the others know this member with another data directory. They may be another cluster with the same id: see
+	// [Node.MeetsNamesake].
 	ErrRefused = drive.ErrRefused
+	// ErrNewDisk: this node has lost its log, or the end of it, and does not have its member's part in the group again yet. It
+	// gets there by itself, unless the text says what a person has to do. Until the group has taken the node in as a learner the
+	// error is ErrRefused too; from then on calls are served, and only Ready returns it.
+	ErrNewDisk = drive.ErrNewDisk
 )
 
 // NotLeaderError says that a node that was asked as the leader is not. Not applied.

@@ -23,6 +23,9 @@ type Membership struct {
 	// Removed has the ids of those that were members and have left; of many only the last ones, and none of
 	// those that left while the leader ran a program that does not keep them.
 	Removed []uint64 `json:"removed,omitempty"`
+	// NewDisks has the members whose node has lost its log and catches up with a new one. Such a member keeps its part in the
+	// lists above, but gives no vote until it has caught up.
+	NewDisks []uint64 `json:"new_disks,omitempty"`
 
 	unplaced []uint64 // for a change under way: see controlAnswer
 }

@@ -72,6 +72,10 @@ type Options struct {
 	// for no election until the sync returns; default one election timeout.
 	SyncTimeout time.Duration
 
+	// ReplaceAfter is for how long the leaders must not have heard this member's former log before a node that has lost it
+	// takes its place by itself; default one minute, negative = only [Group.Change] puts it there.
+	ReplaceAfter time.Duration
+
 	// A step of a stage that takes longer is told to the subscribers of events; default one tick,
 	// because that is what the timers of raft are counted in.
 	SlowStage time.Duration
@@ -117,6 +121,7 @@ func (o Options) withDefaults() Options {
 	o.ElectionTicks = cmp.Or(o.ElectionTicks, 10)
 	o.HeartbeatTicks = cmp.Or(o.HeartbeatTicks, 1)
 	o.SyncTimeout = cmp.Or(o.SyncTimeout, time.Duration(o.ElectionTicks)*o.Tick)
+	o.ReplaceAfter = cmp.Or(o.ReplaceAfter, time.Minute)
 	o.SlowStage = cmp.Or(o.SlowStage, o.Tick)
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, 64<<20)
 	o.CacheBytes = cmp.Or(o.CacheBytes, 32<<20)

@@ -27,6 +27,7 @@ var (
 	ErrNotAdded       = errors.New("node: waits to be added")
 	ErrRemoved        = errors.New("node: removed")
 	ErrRefused        = errors.New("node: refused by the others")
+	ErrNewDisk        = errors.New("node: new disk")
 )
 
 // Errors of requests between nodes that users do not see: the request is made again.
