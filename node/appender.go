@@ -82,7 +82,7 @@ func (a *appender) append(updates []wal.Update) error {
 	}
 	for {
 		begun := time.Now()
-		err := a.node.wal.Append(updates, true)
+		err := a.node.wal().Append(updates, true)
 		a.node.slow(StageLog, 0, begun)
 		if !errors.Is(err, wal.ErrDiskFull) {
 			a.node.drive.SetStopped(false)
@@ -127,7 +127,7 @@ func (a *appender) finish() {
 	if len(updates) == 0 {
 		return
 	}
-	if err := a.node.wal.Append(updates, true); err != nil {
+	if err := a.node.wal().Append(updates, true); err != nil {
 		a.node.log.Warn("commit index not written at the end", "err", err)
 	}
 }

@@ -125,7 +125,7 @@ type LogEntry struct {
 // OpenLog returns a reader of the entries after one that the caller knows to be committed. The log keeps these and later
 // entries for a while, so that the caller can ask again.
 func (g *Group) OpenLog(index, term uint64) (*LogReader, error) {
-	last, log := g.drive.Applier.Applied(), g.drive.Wal
+	last, log := g.drive.Applier.Applied(), g.drive.Wal()
 	// KeepLog comes before any read, because the log may be truncated at any moment.
 	g.drive.KeepLog(index)
 	if last <= index { // this node may be behind the one that the caller has asked before
@@ -149,7 +149,7 @@ func (r *LogReader) Read(bytes int) ([]LogEntry, error) {
 	if r.next > r.last {
 		return nil, io.EOF
 	}
-	entries, err := r.group.drive.Wal.Entries(r.next, r.last+1, uint64(bytes))
+	entries, err := r.group.drive.Wal().Entries(r.next, r.last+1, uint64(bytes))
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d, index %d: %w", ErrTruncated, r.group.id, r.next-1, err)
 	}

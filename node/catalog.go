@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/apply"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -32,7 +33,7 @@ import (
 //     even when it has lost it (wal.Group.Damage). So the group begins at once. The entry names the
 //     incarnations of the founders' directories, which the node that created the group has from
 //     their handshakes.
-//   - Any other founder may have lost the group with its directory, and asks the others (package drive, repair.go).
+//   - Any other founder may have had another directory then. It asks the others, and begins empty if they have begun.
 //   - A node that is no founder waits to be added, as it does to any group.
 //
 // A removed group is stopped and forgotten (stop.go). A crash in the midst leaves it in the log;
@@ -173,7 +174,7 @@ func (k *keeper) sweep(c *apply.Catalog) {
 		return
 	}
 	k.swept = k.caughtUp() && k.wanted.Load() == c
-	ids := slices.Concat(k.node.wal.Groups(), k.node.snaps.Groups(), k.node.snaps.PartialGroups(), k.node.statesOnDisk())
+	ids := slices.Concat(k.node.wal().Groups(), k.node.snaps.Groups(), k.node.snaps.PartialGroups(), k.node.statesOnDisk())
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		switch {
@@ -198,7 +199,7 @@ func (k *keeper) isBusy(group uint64) bool {
 // it must be sure that the catalog is not an old one. The one that it was found in may have been
 // read before group 1 had caught up, so the newest one counts.
 func (k *keeper) mayStart(created apply.CreatedGroup) bool {
-	log := k.node.wal.Group(created.ID)
+	log := k.node.wal().Group(created.ID)
 	return log.LastIndex() > 0 || log.Damage() != nil ||
 		k.caughtUp() && !k.wanted.Load().Removed(created.ID)
 }
@@ -280,7 +281,7 @@ func (n *Node) startCreated(created apply.CreatedGroup) error {
 	isNew := false
 	for _, f := range created.Founders {
 		first = append(first, f.ID)
-		isNew = isNew || f.ID == n.options.ID && f.Incarnation == n.Incarnation()
+		isNew = isNew || f.ID == n.id() && (f.Incarnation == n.Incarnation() || lifeid.IsLater(f.ID))
 	}
 	g := n.newGroup(created.ID, machine, first)
 	g.drive.Created = true
@@ -415,7 +416,7 @@ func (g *Group) changeCatalog(ctx context.Context, command []byte) error {
 
 // founders returns the incarnations of the voters of group 1, as far as they are known.
 func (n *Node) founders(first *Group) []apply.Founder {
-	connected := map[uint64]uint64{n.options.ID: n.Incarnation()}
+	connected := map[uint64]uint64{n.id(): n.Incarnation()}
 	for _, peer := range n.transport.Stats() {
 		connected[peer.ID] = peer.Incarnation
 	}

@@ -7,10 +7,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // Change is everything that is to become different in the membership of a group. To replace a node
-// is to Add the new one and to Remove the old one in one Change.
+// is to Add the new one and to Remove the old one in one Change. With the same id in both, a member's node that has lost
+// its log gets its place back without waiting for Options.ReplaceAfter.
 type Change struct {
 	// Version is that of the Membership the change was decided on; 0 = whatever it is now.
 	Version uint64
@@ -103,19 +106,20 @@ func (e *ChangeError) Unwrap() error { return e.Err }
 // ErrConflict as well.
 func (g *Group) Change(ctx context.Context, c Change, progress func(ChangeProgress)) (Membership,
 	error) {
-	o := &operation{group: g, change: c, report: progress, seen: map[uint64]bool{},
+	o := &operation{group: g, asked: c, report: progress, seen: map[uint64]bool{}, runs: map[uint64]uint64{},
 		close: map[uint64]time.Time{}}
 	err := c.check()
 	if err == nil {
+		_ = o.resolve() // for a node that has left, and finds no leader; the first look decides
 		err = o.run(ctx)
 	}
 	if err == nil {
-		return o.now, nil
+		return o.now.public(), nil
 	}
 	if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
 		err = fmt.Errorf("%w, last: %w", context.Cause(ctx), err)
 	}
-	return o.now, &ChangeError{Phase: o.phase, Now: o.now, Members: o.behind, Done: o.standing(),
+	return o.now.public(), &ChangeError{Phase: o.phase, Now: o.now.public(), Members: o.behind, Done: o.standing(),
 		Begun: o.begun, Err: err}
 }
 
@@ -127,13 +131,10 @@ func (c *Change) check() error {
 	used := map[uint64]string{}
 	for _, part := range c.parts() {
 		for _, id := range part.ids {
-			if id == 0 || id > 1<<63 {
-				return bad("%s node %d: ids are 1 to 2^63", part.name, id)
+			if id == 0 || id > lifeid.MemberMax {
+				return bad("%s node %d: ids are 1 to 2^62-1", part.name, id)
 			}
-			if before := used[id]; before == "add" && part.name == "remove" {
-				return bad("node %d cannot be replaced by itself: an id is never used again, so "+
-					"give the new node another one", id)
-			} else if before != "" {
+			if before := used[id]; before != "" && (before != "add" || part.name != "remove") {
 				return bad("node %d appears twice: %s and %s", id, before, part.name)
 			}
 			used[id] = part.name

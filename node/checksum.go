@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -94,7 +95,7 @@ type checks struct {
 // checked makes a machine whose answers are compared with those of the other members.
 func (g *Group) checked(machine statemachine.Machine) *checkedMachine {
 	return &checkedMachine{Machine: machine, report: func(index, sum uint64) {
-		g.compare(g.node.options.ID, index, sum)
+		g.compare(g.node.id(), index, sum)
 		for _, id := range g.node.registry.members() {
 			r := controlRequest{Ask: askSum, Version: index, Sum: sum}
 			if err := g.node.control.send(id, g.id, kindControl, 0, r); err != nil {
@@ -106,7 +107,7 @@ func (g *Group) checked(machine statemachine.Machine) *checkedMachine {
 
 // compare takes the sum of a member for the block that ends at an index.
 func (g *Group) compare(member, index, sum uint64) {
-	self := g.node.options.ID
+	self := g.node.id()
 	g.checks.mu.Lock()
 	if g.node.programs.differ() { // and so may answers, which get another field in an upgrade
 		clear(g.checks.mu.sums)
@@ -121,7 +122,7 @@ func (g *Group) compare(member, index, sum uint64) {
 	g.checks.mu.Unlock()
 	for _, peer := range news {
 		detail := fmt.Sprintf("the state machines of nodes %d and %d have answered the same commands in different ways "+
-			"between index %d and %d: %s", self, peer, index-checkEntries+1, index, differenceAdvice)
+			"between index %d and %d: %s", g.node.options.ID, lifeid.Member(peer), index-checkEntries+1, index, differenceAdvice)
 		g.log.Error("replicas differ", "peer", peer, "detail", detail)
 		g.emit(Event{Kind: ReplicasDiffer, Peer: peer, Index: index, Detail: detail})
 	}
@@ -180,7 +181,7 @@ func (g *Group) differing() string {
 	}
 	var parts []string
 	for _, id := range slices.Sorted(maps.Keys(g.checks.mu.differs)) {
-		parts = append(parts, fmt.Sprintf("node %d since index %d", id, g.checks.mu.differs[id]))
+		parts = append(parts, fmt.Sprintf("node %d since index %d", lifeid.Member(id), g.checks.mu.differs[id]))
 	}
 	return "its state differs from that of " + strings.Join(parts, " and ") + ": " + differenceAdvice
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -92,6 +93,8 @@ type controlAnswer struct {
 	// Applied is how far the state machine of the node that answers is. Earlier releases do not tell: 0.
 	Applied   uint64 `json:"applied,omitempty"`
 	Restoring bool   `json:"restoring,omitempty"` // it is reading a snapshot
+	// GroupRemoved: the catalog says so. Earlier releases do not tell.
+	GroupRemoved bool `json:"group_removed,omitempty"`
 }
 
 // memberPosition is how far a leader knows a member to be.
@@ -104,6 +107,11 @@ type memberPosition struct {
 	Replicating bool   `json:"replicating"` // neither probed nor sent a snapshot
 	Snapshot    uint64 `json:"snapshot,omitempty"`
 	Restoring   bool   `json:"restoring,omitempty"`
+}
+
+// isNear reports whether a member is close enough behind the leader to get a vote.
+func (p memberPosition) isNear() bool {
+	return p.Entries <= closeEntries && p.Bytes <= closeBytes && p.Connected && p.Replicating && !p.Restoring
 }
 
 // control is the requests under way, of this node and to it.
@@ -133,23 +141,35 @@ func (c *control) ask(ctx context.Context, g *Group, to uint64, r controlRequest
 	error) {
 	ctx, cancel := context.WithTimeout(ctx, c.patience())
 	defer cancel()
-	if to == c.node.options.ID {
+	if to == c.node.id() {
 		return c.serve(ctx, g, r)
 	}
+	return c.askPeer(ctx, g.id, to, r)
+}
+
+// askSoon asks a peer what it knows of a group, which need not run here, and waits a few ticks for the answer.
+func (c *control) askSoon(group, to uint64, r controlRequest) (controlAnswer, error) {
+	ctx, cancel := context.WithTimeout(c.node.ctx, 5*c.node.options.Tick)
+	defer cancel()
+	return c.askPeer(ctx, group, to, r)
+}
+
+func (c *control) askPeer(ctx context.Context, group, to uint64, r controlRequest) (controlAnswer, error) {
+	member := lifeid.Member(to)
 	answered := make(chan controlAnswer, 1)
 	id := c.out.Add(asked{to, answered})
 	defer c.out.Take(id, func(asked) bool { return true })
-	if err := c.send(to, g.id, kindControl, id, r); err != nil {
-		return controlAnswer{}, fmt.Errorf("%w: node %d cannot be asked: %w", drive.ErrNotLeader, to, err)
+	if err := c.send(to, group, kindControl, id, r); err != nil {
+		return controlAnswer{}, fmt.Errorf("%w: node %d cannot be asked: %w", drive.ErrNotLeader, member, err)
 	}
 	select {
 	case a, ok := <-answered:
 		if !ok {
-			return a, drive.UnknownFor(fmt.Sprintf("the connection to node %d broke", to))
+			return a, drive.UnknownFor(fmt.Sprintf("the connection to node %d broke", member))
 		}
-		return a, a.err(to)
+		return a, a.err(member)
 	case <-ctx.Done():
-		return controlAnswer{}, drive.UnknownFor(fmt.Sprintf("node %d did not answer", to))
+		return controlAnswer{}, drive.UnknownFor(fmt.Sprintf("node %d did not answer", member))
 	case <-c.node.stopping:
 		return controlAnswer{}, drive.UnknownFor("this node is closing")
 	}
@@ -183,7 +203,7 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 // tellGone tells a node that it is not a member any more. It is a courtesy: the transport refuses
 // the node afterwards, which tells it the same.
 func (c *control) tellGone(g *Group, id uint64, now Membership) {
-	if id == c.node.options.ID {
+	if id == c.node.id() {
 		return
 	}
 	if err := c.send(id, g.id, kindControl, 0, controlRequest{Ask: askGone, Now: &now}); err != nil {
@@ -233,6 +253,7 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 		ctx, cancel := context.WithTimeout(c.node.ctx, c.patience())
 		defer cancel()
 		a, err := c.serve(ctx, g, r)
+		a.GroupRemoved = c.node.keeper.wanted.Load().Removed(group)
 		if err := c.send(from, group, kindAnswer, id, controlAnswerOf(a, err)); err != nil {
 			c.node.log.Debug("control request not answered", "to", from, "err", err)
 		}
@@ -268,8 +289,8 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 	var err error
 	switch r.Ask {
 	case askMembers:
-		now := g.Membership()
-		return controlAnswer{Now: &now, Leader: g.Leader(), Passes: true, Unplaced: g.unplaced(),
+		now := g.membership()
+		return controlAnswer{Now: &now, Leader: g.leader(), Passes: true, Unplaced: g.unplaced(),
 			Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
 	case askOffer, askSend, askSending:
 		return g.snapshots.errands.serve(g, r)
@@ -286,7 +307,7 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 			ErrInvalidChange, c.node.options.ID, r.Ask)
 	}
 	if err != nil {
-		return controlAnswer{Leader: g.Leader()}, err
+		return controlAnswer{Leader: g.leader()}, err
 	}
 	a, err := g.look(ctx, r.Joining)
 	a.Unplaced = g.unplaced()

@@ -132,7 +132,7 @@ func (s *snapshots) awaitReceiver(to uint64, m *pb.Message) bool {
 			return false
 		}
 		switch {
-		case s.group.Leader() != m.GetFrom() || s.group.drive.Term.Load() != m.GetTerm():
+		case s.group.leader() != m.GetFrom() || s.group.drive.Term.Load() != m.GetTerm():
 			return false
 		case slices.Contains(n.transport.Peers(), to):
 			return true

@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // Errors of commands and reads. [AdviceOf] tells whether the command may have been applied, whether
@@ -98,7 +99,7 @@ func (e *NotLeaderError) Unwrap() error { return &drive.NotLeaderError{Leader: e
 // public returns an error of the driver as callers of this package know it.
 func public(err error) error {
 	if e, ok := errors.AsType[*drive.NotLeaderError](err); ok && !errors.Is(err, ErrUnknown) {
-		return &NotLeaderError{Leader: e.Leader}
+		return &NotLeaderError{Leader: lifeid.Member(e.Leader)}
 	}
 	return err
 }
@@ -201,7 +202,7 @@ func AdviceOf(err error) Advice {
 		return Advice{Outcome: NotApplied, RetrySafe: true}
 	}
 	fate, leader := drive.FateOf(err)
-	return Advice{Outcome(fate.Outcome), fate.RetrySafe, Ask(fate.Ask), leader}
+	return Advice{Outcome(fate.Outcome), fate.RetrySafe, Ask(fate.Ask), lifeid.Member(leader)}
 }
 
 // OutcomeOf says what the error of Wait, Propose or Read means for the command; it is a part of

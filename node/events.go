@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // EventKind names what has happened. The values are part of the interface: they appear in JSON.
@@ -33,11 +35,12 @@ const (
 	DamageFound EventKind = "damage_found"
 	// DamageMended: what was missing in the log up to Index came from Peer.
 	DamageMended EventKind = "damage_mended"
-	// GroupFenced: the log has lost its end, so the group does not vote until it is whole.
+	// LogRenewed: this node has begun a new log, and takes its member's place again as a learner first; Detail says why.
+	LogRenewed EventKind = "log_renewed"
+	// GroupFenced is not reported any more: see LogRenewed.
 	GroupFenced EventKind = "group_fenced"
-	// GroupUnfenced: the log is whole again.
+	// GroupUnfenced is not reported any more.
 	GroupUnfenced EventKind = "group_unfenced"
-
 	// DiskFull: this node takes no commands until there is room.
 	DiskFull EventKind = "disk_full"
 	// DiskRoom: there is room again.
@@ -177,7 +180,7 @@ func (v *events) emit(e Event) {
 	if subscriptions == nil {
 		return
 	}
-	e.Time = time.Now()
+	e.Time, e.Peer = time.Now(), lifeid.Member(e.Peer)
 	for _, s := range *subscriptions {
 		s.offer(e)
 	}

@@ -1,12 +1,12 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // Whether a first member with an empty directory begins a new cluster.
@@ -16,7 +16,7 @@ import (
 // begins only when
 //
 //  1. no node refuses it, as removed or for its other directory, and none says that anything has happened;
-//  2. the other first members say that nothing has (quorum.go of package drive has how many of them must);
+//  2. the other first members say that nothing has (founding.go of package drive has why all of them must);
 //  3. each of Options.Others, the nodes that joined or are to join, says the same, or was out of reach for
 //     joinTimeouts.
 //
@@ -35,8 +35,7 @@ const joinTimeouts = 15
 // All nodes that know better may have been out of reach, or in no file that this node has. They find it once they
 // run: they dial the members of their own cluster and the nodes of their options. So for doubtTime after this node
 // has begun a new cluster it listens to nodes that are no members of it. When one refuses this node, or tells of
-// members without it, the group stops here, and is fenced, so that it asks before it begins the next time. What was
-// written to it stays on the disk.
+// members without it, the life of this node is over. What was written here stays on the disk, beside the next log.
 //
 // A member of an old cluster does not go by this: a stranger with a wrong address in its file must not stop it. Nor
 // does one that was just removed and has not applied that: such a node has no leader for long, and hears of it otherwise
@@ -68,7 +67,7 @@ func (s *steward) doubt() {
 // those that have said nothing yet.
 func (g *Group) contradiction() string {
 	n, begun := g.node, g.founded.Load()
-	if begun == nil || time.Since(*begun) > doubtTime || g.Leader() == 0 || g.drive.Outside() ||
+	if begun == nil || time.Since(*begun) > doubtTime || g.leader() == 0 || g.drive.Outside() ||
 		g.drive.Failure() != nil {
 		return ""
 	}
@@ -86,8 +85,8 @@ func (g *Group) contradiction() string {
 			if err := n.transport.Send(id, g.id, drive.KindAskTerm, nil); err != nil {
 				g.log.Debug("peer not asked", "peer", id, "err", err)
 			}
-		case len(p.Members.GetVoters()) > 0 && !drive.IsMember(p.Members, n.options.ID) && g.mayHaveBeenIn(id):
-			return fmt.Sprintf("node %d tells that the voters are %s", id, listed(p.Members.GetVoters()))
+		case len(p.Members.GetVoters()) > 0 && !drive.IsMember(p.Members, n.id()) && g.mayHaveBeenIn(id):
+			return fmt.Sprintf("node %d tells that the voters are %s", lifeid.Member(id), listed(p.Members.GetVoters()))
 		}
 	}
 	return ""
@@ -102,10 +101,6 @@ func (g *Group) mayHaveBeenIn(stranger uint64) bool {
 
 // giveUp stops a group that was begun by mistake.
 func (g *Group) giveUp(why string) {
-	err := g.node.onLog(func() error { return g.node.wal.Fence(g.id) })
-	if errors.Is(err, ErrClosed) {
-		return
-	}
-	g.drive.Fail(errors.Join(fmt.Errorf("this node began a new cluster while another one of this name lives, "+
-		"and what was written here is not there: %s", why), err))
+	g.drive.Fail(g.node.drive.EndLife(g.id, fmt.Errorf("this node began a new cluster while another one of this name lives, "+
+		"and what was written here is not there: %s", why)))
 }

@@ -51,7 +51,7 @@ func (h handler) AdoptCluster(identity string) bool {
 		return false
 	}
 	err := n.onLog(func() error {
-		if len(n.wal.Groups()) > 0 || len(n.snaps.Groups()) > 0 || len(n.snaps.PartialGroups()) > 0 {
+		if len(n.wal().Groups()) > 0 || len(n.snaps.Groups()) > 0 || len(n.snaps.PartialGroups()) > 0 {
 			return errHasData
 		}
 		return generation.Write(n.options.Dir, g)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -52,7 +53,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64)
 	g := &Group{id: id, node: n, worker: w, log: n.log.With("group", id), repairs: make(chan struct{}, 1)}
 	g.snapshots.group = g
 	g.timer.observation, g.timer.group = &n.observation, id
-	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, Wal: n.wal.Group(id), Shell: groupShell{g}, First: first}
+	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, Shell: groupShell{g}, First: first}
 	shared.Snapshots.Store = &g.snapshots
 	checked := g.checked(machine)
 	stage := apply.New(checked)
@@ -93,7 +94,10 @@ func (g *Group) closeApply() {
 func (g *Group) ID() uint64 { return g.id }
 
 // Leader returns the node that leads the group as far as this node knows, 0 = none.
-func (g *Group) Leader() uint64 { return g.drive.Leader.Load() }
+func (g *Group) Leader() uint64 { return lifeid.Member(g.leader()) }
+
+// leader returns the life that leads.
+func (g *Group) leader() uint64 { return g.drive.Leader.Load() }
 
 // Go queues a command for the log and returns at once. The command's memory passes to the node.
 // What cannot be admitted is finished at once, with the reason.

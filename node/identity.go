@@ -12,13 +12,11 @@ import (
 	"github.com/connectraft/connect/internal/drive"
 )
 
-// A node is its id and its incarnation: the number drawn when its data directory was made. The
-// lowest group's leader registers in the membership which incarnation each member has, and
-// AdmitPeer refuses a member that comes with another one: its directory was lost, and with it what
-// it has promised, so only a new member under a new id can take its place. A voter that was added
-// is registered in the entry that gives it its vote. One of the first members is registered as
-// soon as it is connected; until then, what cannot be known here is left to the newcomer's
-// questions (package drive, repair.go).
+// The id of a first life is the member's number, which an empty directory has too. So a life also has an incarnation: the number
+// drawn when its log was made. The lowest group's leader registers in the membership which incarnation each member has, and
+// AdmitPeer refuses a node that comes with another one: that node goes on as a later life. A voter that was added is registered in
+// the entry that gives it its vote. One of the first members is registered as soon as it is connected; until then, what cannot be
+// known here is left to the newcomer's questions (package drive, founding.go).
 
 // refusals are the peers that do not take this node, and why.
 type refusals struct {
@@ -79,6 +77,20 @@ func (r *refusals) isGone(peer uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.mu.gone[peer] != ""
+}
+
+// has reports whether a peer refuses this node, for whatever reason.
+func (r *refusals) has(peer uint64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.gone[peer] != "" || r.mu.texts[peer].text != ""
+}
+
+// clear forgets what was said of the life before.
+func (r *refusals) clear() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.texts, r.mu.gone = nil, nil
 }
 
 // lifted notes that a peer has taken this node after all.
@@ -224,7 +236,7 @@ func (s *steward) register() {
 		return
 	}
 	r.Steps = []memberStep{{r.Members[0].ID, becomesKnown}}
-	if _, err := s.node.control.ask(s.node.ctx, g, s.node.options.ID, r); err != nil {
+	if _, err := s.node.control.ask(s.node.ctx, g, s.node.id(), r); err != nil {
 		g.log.Debug("incarnations not registered yet", "err", err)
 		return
 	}
@@ -282,10 +294,10 @@ func (s *steward) askWhetherGone() {
 // applied, because the peer tells what is committed. A node that has applied its own removal takes a member's word
 // that it has done so too.
 func (g *Group) hearGone(from uint64, now *Membership) {
-	self := g.node.options.ID
+	self := g.node.id()
 	if now == nil || !g.drive.HearMembers(from, now.Version, now.has(self)) {
 		return
 	}
 	g.log.Info("a peer tells that this node is no member", "from", from)
-	g.learnGone(fmt.Sprintf("node %d is no member any more: %s", self, now), now)
+	g.learnGone(fmt.Sprintf("node %d is no member any more: %s", g.node.options.ID, now), now)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // Membership is the members of a group, as of one entry of its log.
@@ -68,7 +69,7 @@ func (m *Membership) String() string {
 		}
 		fmt.Fprintf(&b, ", %s", part.name)
 		for _, m := range part.list {
-			fmt.Fprintf(&b, " %d", m.ID)
+			fmt.Fprintf(&b, " %d", lifeid.Member(m.ID))
 		}
 	}
 	return b.String()
@@ -77,6 +78,12 @@ func (m *Membership) String() string {
 // Membership returns the members as of the last entry applied on this node; a node that waits to be
 // added knows of none.
 func (g *Group) Membership() Membership {
+	m := g.membership()
+	return m.public()
+}
+
+// membership is Membership with lives, as peers are told.
+func (g *Group) membership() Membership {
 	d := g.drive.Applier.Membership()
 	m := g.node.registry.membership(d)
 	m.Removed = d.Removed
@@ -98,10 +105,12 @@ func (g *Group) unplaced() (list []uint64) {
 func (g *Group) Member(id uint64) (Member, bool) {
 	d := g.drive.Applier.Membership()
 	s := d.State
-	for _, part := range [][]uint64{s.GetVoters(), s.GetLearners(), s.GetVotersOutgoing()} {
-		if slices.Contains(part, id) {
-			m, _ := d.Member(id)
-			return g.node.registry.fill(m, id), true
+	for _, part := range [][]uint64{s.GetVoters(), s.GetVotersOutgoing(), s.GetLearners()} {
+		if i := slices.IndexFunc(part, func(life uint64) bool { return lifeid.Member(life) == id }); i >= 0 {
+			stored, _ := d.Member(part[i])
+			m := g.node.registry.fill(stored, part[i])
+			m.ID = id
+			return m, true
 		}
 	}
 	return Member{}, false

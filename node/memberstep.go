@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 )
 
@@ -74,17 +75,22 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	return g.await(ctx, c.done)
 }
 
+// becomings has what a member becomes, by raft's type of the change.
+func becomings() []string {
+	return []string{pb.ConfChangeAddNode: becomesVoter, pb.ConfChangeAddLearnerNode: becomesLearner,
+		pb.ConfChangeRemoveNode: becomesNothing, pb.ConfChangeUpdateNode: becomesKnown}
+}
+
+func stepOf(s *pb.ConfChangeSingle) memberStep {
+	return memberStep{s.GetNodeId(), becomings()[s.GetType()]}
+}
+
 func (s memberStep) single() (*pb.ConfChangeSingle, error) {
-	types := map[string]*pb.ConfChangeType{
-		becomesVoter:   pb.ConfChangeAddNode.Enum(),
-		becomesLearner: pb.ConfChangeAddLearnerNode.Enum(),
-		becomesNothing: pb.ConfChangeRemoveNode.Enum(),
-		becomesKnown:   pb.ConfChangeUpdateNode.Enum(),
+	kind := slices.Index(becomings(), s.Becomes)
+	if kind < 0 {
+		return nil, fmt.Errorf("%w: node %d cannot become %q", ErrInvalidChange, lifeid.Member(s.ID), s.Becomes)
 	}
-	if types[s.Becomes] == nil {
-		return nil, fmt.Errorf("%w: node %d cannot become %q", ErrInvalidChange, s.ID, s.Becomes)
-	}
-	return &pb.ConfChangeSingle{Type: types[s.Becomes], NodeId: new(s.ID)}, nil
+	return &pb.ConfChangeSingle{Type: new(pb.ConfChangeType(kind)), NodeId: new(s.ID)}, nil
 }
 
 // identify adds the incarnation of a member to what a change says. A voter gets its vote together
@@ -98,7 +104,7 @@ func (g *Group) identify(members []apply.Member, id uint64) ([]apply.Member, err
 	}
 	incarnation := g.node.incarnationOf(id)
 	if incarnation == 0 {
-		return nil, fmt.Errorf("%w: node %d is not connected", ErrChangePending, id)
+		return nil, fmt.Errorf("%w: node %d is not connected", ErrChangePending, lifeid.Member(id))
 	}
 	members[i].Incarnation = incarnation
 	return members, nil
@@ -132,7 +138,7 @@ func (g *Group) look(ctx context.Context, joining []uint64) (controlAnswer, erro
 	}
 	select {
 	case v := <-seen:
-		now := g.Membership()
+		now := g.membership()
 		a := controlAnswer{Leader: v.status.Leader, Now: &now, Leads: v.status.Current,
 			Since: min(g.drive.Applier.Since(), now.Version)}
 		connected := g.node.connected()
@@ -162,7 +168,7 @@ func (g *Group) confirm(ctx context.Context) error {
 
 // connected returns the incarnations of the peers that are connected now, and of this node.
 func (n *Node) connected() map[uint64]uint64 {
-	list := map[uint64]uint64{n.options.ID: n.wal.Identity().Incarnation}
+	list := map[uint64]uint64{n.id(): n.Incarnation()}
 	for _, s := range n.transport.Stats() {
 		if s.Connected {
 			list[s.ID] = s.Incarnation
@@ -187,8 +193,8 @@ func (g *Group) position(p replica.Progress, last uint64,
 }
 
 // askApplied asks joining members how far their state machines are. The leader only knows how far their logs are, and
-// a member acknowledges entries while its state machine is still restoring the snapshot before them. A new member is
-// fenced until then, so it does not answer the poll before a change (internal/replica/poll.go).
+// a member acknowledges entries while its state machine is still restoring the snapshot before them. Until
+// then a new member does not answer the poll before a change (internal/replica/poll.go).
 func (g *Group) askApplied(ctx context.Context, members []memberPosition, joining []uint64, commit uint64) {
 	ctx, cancel := context.WithTimeout(ctx, g.node.drive.ElectionTimeout())
 	defer cancel()
@@ -217,7 +223,7 @@ func (g *Group) askApplied(ctx context.Context, members []memberPosition, joinin
 // bytesAfter returns how many bytes the entries after match have. Those that the log has no more
 // are not counted: a snapshot takes their place.
 func (g *Group) bytesAfter(match, last uint64) int64 {
-	from, end := max(match+1, g.drive.Wal.FirstIndex()), min(last, g.drive.Wal.LastIndex())
+	from, end := max(match+1, g.drive.Wal().FirstIndex()), min(last, g.drive.Wal().LastIndex())
 	if from > end {
 		return 0
 	}
@@ -225,7 +231,7 @@ func (g *Group) bytesAfter(match, last uint64) int64 {
 	sample := min(count, exactEntriesMax) // the newest, which are in memory
 	bytes := int64(0)
 	for next := end + 1 - sample; next <= end; {
-		entries, err := g.drive.Wal.Entries(next, end+1, 4<<20)
+		entries, err := g.drive.Wal().Entries(next, end+1, 4<<20)
 		if err != nil || len(entries) == 0 {
 			return bytes // truncated meanwhile
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/transport"
 )
@@ -61,7 +62,7 @@ func (t *transfers) list() (list []SnapshotTransfer) {
 	defer t.mu.Unlock()
 	for _, m := range t.all {
 		one := m.SnapshotTransfer
-		one.Done = m.done.Load()
+		one.Peer, one.Done = lifeid.Member(m.Peer), m.done.Load()
 		list = append(list, one)
 	}
 	return list

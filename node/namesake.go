@@ -2,10 +2,10 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -30,7 +30,7 @@ func (n *Node) MeetsNamesake() bool {
 		return true
 	}
 	r, g := n.refusals.best(), n.registry.lowest()
-	return r.text != "" && !r.dials && (g == nil || g.Leader() == 0)
+	return r.text != "" && !r.dials && (g == nil || g.leader() == 0)
 }
 
 // peer returns what the transport knows of a peer.
@@ -53,13 +53,13 @@ func (n *Node) refusalBy(peer uint64, text string) refusal {
 	return refusal{text: fmt.Sprintf("node %d at %s is in a cluster %q that knows member %d with another data directory, and has "+
 		"not dialled this node: if that is another cluster, correct the addresses in the cluster file and give this cluster an id "+
 		"of its own; if it is this one, and member %d has moved without its data, see: connect status --admin %s",
-		peer, p.Address, n.options.ClusterID, self, self, cmp.Or(named.adminAddress(), "HOST:PORT"))}
+		lifeid.Member(peer), p.Address, n.options.ClusterID, self, self, cmp.Or(named.adminAddress(), "HOST:PORT"))}
 }
 
 // findNamesakes asks the nodes of the options that are not members of this cluster whether they are in another one.
 func (s *steward) findNamesakes() {
 	n, g := s.node, s.node.registry.lowest()
-	if g == nil || n.drive.Namesake.Load() != nil || g.Leader() == 0 || !g.drive.CaughtUp.Load() || g.drive.Outside() {
+	if g == nil || n.drive.Namesake.Load() != nil || g.leader() == 0 || !g.drive.CaughtUp.Load() || g.drive.Outside() {
 		return
 	}
 	own := g.Membership()
@@ -104,7 +104,7 @@ func (g *Group) namesakeAt(m Member, own *Membership) string {
 	}
 	a, ok := g.membersAt(m.ID)
 	// Without a leader the peer may be a former member that has missed its removal.
-	if !ok || !a.Now.has(m.ID) || a.Now.has(n.options.ID) || a.Leader == 0 && !own.neverGrew() {
+	if !ok || !a.Now.has(m.ID) || a.Now.has(n.id()) || a.Leader == 0 && !own.neverGrew() {
 		return ""
 	}
 	return fmt.Sprintf("node %d at %s is in one with the voters %s", m.ID, m.Address, listed(idsOf(a.Now.Voters)))
@@ -112,9 +112,7 @@ func (g *Group) namesakeAt(m Member, own *Membership) string {
 
 // membersAt asks a peer for the members that it knows, and waits a few ticks for the answer.
 func (g *Group) membersAt(peer uint64) (a controlAnswer, ok bool) {
-	ctx, cancel := context.WithTimeout(g.node.ctx, 5*g.node.options.Tick)
-	defer cancel()
-	a, err := g.node.control.ask(ctx, g, peer, controlRequest{Ask: askMembers})
+	a, err := g.node.control.askSoon(g.id, peer, controlRequest{Ask: askMembers})
 	return a, err == nil && a.Now != nil
 }
 
@@ -122,7 +120,7 @@ func (g *Group) membersAt(peer uint64) (a controlAnswer, ok bool) {
 // were, in it. A node that was to join is in the right cluster if a change has added it, which puts its address into the membership.
 func (g *Group) isDescribed(m *Membership) bool {
 	o := &g.node.options
-	if o.Join && !slices.Contains(g.unplaced(), o.ID) {
+	if o.Join && !slices.Contains(g.unplaced(), g.node.id()) {
 		return true
 	}
 	in := 0

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,8 +17,8 @@ import (
 	"github.com/connectraft/connect/internal/clocks"
 	"github.com/connectraft/connect/internal/drive"
 	"github.com/connectraft/connect/internal/generation"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/logqueue"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/transport"
@@ -33,8 +32,7 @@ const readyChannelSize = 4096
 type Node struct {
 	options   Options
 	log       *slog.Logger
-	endLog    func() // writes what waits in the log
-	wal       *wal.Log
+	flushLog  func() // writes what waits in the log
 	snaps     *snap.Store
 	transport *transport.Transport
 	drive     *drive.Node
@@ -42,6 +40,8 @@ type Node struct {
 	together  together
 	control   *control
 	keeper    *keeper
+	door      *door
+	renewal   renewal
 	events    events
 	groups    groupTable
 
@@ -88,7 +88,7 @@ type spares struct {
 type lifecycle struct {
 	// claims is held while a group is taken in, so that none is once the node closes.
 	claims     sync.Mutex
-	starting   sync.WaitGroup // groups that begin
+	starting   sync.WaitGroup // groups that begin, and the door: they need the log writer
 	background sync.WaitGroup // transfers and snapshots
 	ctx        context.Context
 	cancel     context.CancelFunc
@@ -115,31 +115,36 @@ func Open(options Options) (*Node, error) {
 		endLog()
 		return nil, err
 	}
-	n.endLog = endLog
+	n.flushLog = endLog
 	return n, nil
 }
 
 // open is Open with options that are complete.
 func open(o Options) (*Node, error) {
-	n := &Node{options: o, log: o.Logger.With("node", o.ID), fetches: make(chan struct{}, fetchesAtOnce),
+	n := &Node{options: o, log: lifeid.Logger(o.Logger).With("node", o.ID), fetches: make(chan struct{}, fetchesAtOnce),
 		observation: observe(o.Observer)}
 	n.ready, n.pool = make(chan drive.Ready, readyChannelSize), newPool()
 	n.stopping, n.done = make(chan struct{}), make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	if err := n.openStorage(); err != nil {
+	log, err := n.openStorage()
+	if err != nil {
 		n.cancel()
-		return nil, errors.Join(err, o.closeListener())
+		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, err), o.closeListener())
 	}
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.forwarded.limit(o.NodeInflightCommands, o.NodeInflightBytes)
-	n.drive = &drive.Node{Options: n.driveOptions(), Log: n.log, Wal: n.wal, Clock: clocks.New(o.readClocks),
+	n.drive = &drive.Node{Options: n.driveOptions(), Log: n.log, Clock: clocks.New(o.readClocks),
 		Process: process{n}, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.Forward]()}
+	n.drive.BeginLife(log)
+	if lost := n.renewal.lostLog; lost != nil {
+		_ = n.drive.EndLife(0, lost)
+	}
 	n.control, n.registry, n.steward, n.keeper = newControl(n), newRegistry(n), newSteward(n), newKeeper(n)
-	n.programs = newPrograms(n)
+	n.programs, n.door = newPrograms(n), newDoor(n)
 	n.workers = newWorkers(n)
 	n.appender = newAppender(n)
 	if err := n.openTransport(); err != nil {
-		return nil, errors.Join(err, n.wal.Close(), n.snaps.Close())
+		return nil, errors.Join(err, n.wal().Close(), n.snaps.Close())
 	}
 	n.drive.Network = n.transport
 	for _, w := range n.workers {
@@ -149,65 +154,9 @@ func open(o Options) (*Node, error) {
 	go n.keeper.run()
 	n.background.Go(n.steward.run)
 	n.transport.Start()
+	n.starting.Go(n.door.run)
 	n.background.Go(func() { n.programs.wait(context.Background()) }) // start to wait now, not at the first command
 	return n, nil
-}
-
-func (n *Node) openStorage() error {
-	// What is only half restored or recovered stays as it is.
-	_, err := generation.Read(n.options.Dir)
-	if err != nil {
-		return fmt.Errorf("node %d: %w", n.options.ID, err)
-	}
-	n.snaps, err = snap.Open(filepath.Join(n.options.Dir, "snap"), snap.Options{Logger: n.log})
-	if err != nil {
-		return fmt.Errorf("node %d: open the snapshots: %w", n.options.ID, err)
-	}
-	o := wal.Options{
-		FS:           vfs.OS{},
-		Dir:          filepath.Join(n.options.Dir, "wal"),
-		Identity:     wal.Identity{ClusterID: n.options.ClusterID, NodeID: n.options.ID},
-		SegmentBytes: n.options.SegmentBytes,
-		CacheBytes:   n.options.CacheBytes,
-		Repair:       n.hasPeers(),
-		// A new log would be taken for that of these snapshots or states as soon as it is as long.
-		Existing:  len(n.snaps.Groups()) > 0 || n.hasStates(),
-		Snapshots: n.intactSnapshots,
-		Unreadable: func(group uint64) {
-			if g := n.driven(group); g != nil {
-				g.GiveUpLog()
-			}
-		},
-		Logger: n.log,
-	}
-	n.wal, err = wal.Open(o)
-	if damage, ok := errors.AsType[*wal.DamageError](err); ok && drive.IsOwnFence(damage) {
-		o.Repair = true
-		n.wal, err = wal.Open(o)
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("node %d: open the log: %w", n.options.ID, n.options.withoutLog(err)),
-			n.snaps.Close())
-	}
-	// The log has locked itself, so whoever wrote these snapshots is gone.
-	if err := n.snaps.RemoveUnfinished(); err != nil {
-		return errors.Join(fmt.Errorf("node %d: %w", n.options.ID, err), n.snaps.Close(), n.wal.Close())
-	}
-	return nil
-}
-
-// intactSnapshots reads all snapshots of a group, and returns the ends of those that are whole.
-func (n *Node) intactSnapshots(group uint64) (ends []wal.Mark) {
-	for _, m := range n.snaps.List(group) {
-		r, err := n.snaps.Load(group, m.Index)
-		if err == nil {
-			err = r.Close()
-		}
-		if err == nil {
-			ends = append(ends, wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState})
-		}
-	}
-	return ends
 }
 
 func (n *Node) openTransport() error {
@@ -224,8 +173,8 @@ func (n *Node) openTransport() error {
 	}
 	t, err := transport.New(transport.Options{
 		ClusterID:   n.generation.Load().Identity(n.options.ClusterID),
-		NodeID:      n.options.ID,
-		Incarnation: n.wal.Identity().Incarnation,
+		NodeID:      n.id(),
+		Incarnation: n.wal().Identity().Incarnation,
 		Address:     self.Address,
 		Listener:    listener,
 		Dial:        n.options.PeerDial,
@@ -321,16 +270,16 @@ func (n *Node) Groups() []*Group { return n.groups.list() }
 
 // Incarnation is the number that was drawn when this node's data directory was made. It tells the
 // node from others that came under its id.
-func (n *Node) Incarnation() uint64 { return n.wal.Identity().Incarnation }
+func (n *Node) Incarnation() uint64 { return n.wal().Identity().Incarnation }
+
+// wal returns the log of this node's life.
+func (n *Node) wal() *wal.Log { return n.drive.Wal() }
 
 // LogStats returns figures of the log.
-func (n *Node) LogStats() wal.Stats { return n.wal.Stats() }
+func (n *Node) LogStats() wal.Stats { return n.wal().Stats() }
 
 // DiskFull reports whether this node takes no commands, and leads no group if another one can, because its disk is full.
 func (n *Node) DiskFull() bool { return n.drive.Disk.Refuses() }
-
-// Peers returns figures of the connections to the other nodes.
-func (n *Node) Peers() []transport.PeerStats { return n.transport.Stats() }
 
 // Done is closed when the node cannot go on; Err says why.
 func (n *Node) Done() <-chan struct{} { return n.done }
@@ -398,8 +347,8 @@ func (n *Node) close() error {
 	for _, g := range n.Groups() {
 		err = errors.Join(err, g.closeState())
 	}
-	err = errors.Join(err, n.snaps.Close(), n.wal.Close())
-	n.endLog()
+	err = errors.Join(err, n.snaps.Close(), n.wal().Close())
+	n.flushLog()
 	return err
 }
 
@@ -408,6 +357,7 @@ type handler struct{ node *Node }
 
 var (
 	_ transport.Handler        = handler{}
+	_ transport.LifeHandler    = handler{}
 	_ transport.Admitter       = handler{}
 	_ transport.RefusalHandler = handler{}
 )

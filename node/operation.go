@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 const (
@@ -26,7 +27,9 @@ const (
 // that was lost with a leader is found done, or is done again.
 type operation struct {
 	group  *Group
-	change Change
+	asked  Change            // names members
+	change Change            // names their lives: see resolve
+	runs   map[uint64]uint64 // by member that is added: the life that was connected last
 	report func(ChangeProgress)
 
 	phase     Phase
@@ -93,7 +96,7 @@ func (o *operation) run(ctx context.Context) error {
 // may have left before the change was asked for.
 func (o *operation) lags() bool {
 	v := o.change.Version
-	if v <= o.now.Version || v > o.group.Membership().Version {
+	if v <= o.now.Version || v > o.group.membership().Version {
 		return false
 	}
 	if !o.begun {
@@ -105,6 +108,9 @@ func (o *operation) lags() bool {
 
 // decide finds the next step, or what in the membership is against the change.
 func (o *operation) decide() (step, error) {
+	if err := o.resolve(); err != nil {
+		return step{}, err
+	}
 	if v := o.change.Version; v != 0 && !o.begun && (v < o.since || v > o.now.Version) {
 		return step{}, fmt.Errorf("%w: it is at version %d (%s); look at it again and decide anew",
 			ErrConflict, o.now.Version, o.now.String())
@@ -125,7 +131,7 @@ func (o *operation) isKnown(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	n, version, voters := o.group.node, o.now.Version, idsOf(o.now.Voters)
-	isLeft := slices.Contains(o.change.Remove, n.options.ID)
+	isLeft := slices.Contains(o.change.Remove, n.id())
 	answers := make(chan bool, len(voters))
 	for _, id := range voters {
 		asking.Go(func() {
@@ -162,13 +168,13 @@ func (o *operation) awaitKnown(ctx context.Context) error {
 // began when the node was gone already it knows nothing but that: what became of the others since
 // then it has not seen.
 func (o *operation) leftBehind() bool {
-	if !slices.Contains(o.change.Remove, o.group.node.options.ID) {
+	if !slices.Contains(o.change.Remove, o.group.node.id()) {
 		return false
 	}
-	if o.now.Version == 0 && o.change.size() > 1 {
+	if o.now.Version == 0 && o.asked.size() > 1 {
 		return false
 	}
-	now := o.group.Membership()
+	now := o.group.membership()
 	if gone := o.group.drive.Gone(); gone != nil && gone.Told {
 		now = *o.group.now.Load()
 	}
@@ -217,8 +223,7 @@ func (o *operation) notice() {
 		}
 	}
 	for _, p := range o.positions {
-		near := p.Entries <= closeEntries && p.Bytes <= closeBytes && p.Connected && p.Replicating && !p.Restoring
-		if !near {
+		if !p.isNear() {
 			delete(o.close, p.ID)
 		} else if o.close[p.ID].IsZero() {
 			o.close[p.ID] = time.Now()
@@ -244,10 +249,11 @@ func (o *operation) tell(s step) {
 					Bytes: p.Bytes, Snapshot: p.Snapshot, Restoring: p.Restoring}
 			}
 		}
+		m.ID = lifeid.Member(id)
 		o.behind = append(o.behind, m)
 	}
 	if o.report != nil {
-		o.report(ChangeProgress{Phase: o.phase, Members: o.behind, Now: o.now})
+		o.report(ChangeProgress{Phase: o.phase, Members: o.behind, Now: o.now.public()})
 	}
 }
 
@@ -293,12 +299,12 @@ func (o *operation) transfer(ctx context.Context) error {
 			return errChanged // connections may come back
 		}
 		return fmt.Errorf("%w: no voter that stays answers the leader, node %d, which is to be "+
-			"removed", ErrNoQuorum, o.leader)
+			"removed", ErrNoQuorum, lifeid.Member(o.leader))
 	}
 	o.silent = time.Time{}
 	if o.transfers++; o.transfers > transfersMax {
 		return fmt.Errorf("%w: from node %d, which is to be removed: remove the others first, or "+
-			"transfer by hand: connect transfer", ErrTransferFailed, o.leader)
+			"transfer by hand: connect transfer", ErrTransferFailed, lifeid.Member(o.leader))
 	}
 	slices.SortFunc(stays, func(a, b memberPosition) int { return cmp.Compare(b.Match, a.Match) })
 	to := stays[(o.transfers-1)%len(stays)].ID
@@ -354,9 +360,9 @@ func (o *operation) standing() string {
 		return ""
 	}
 	var parts []string
-	for _, part := range o.change.parts() {
+	for _, part := range o.asked.parts() {
 		for _, id := range part.ids {
-			parts = append(parts, fmt.Sprintf("node %d is %s", id, o.now.part(id)))
+			parts = append(parts, fmt.Sprintf("node %d is %s", id, o.now.part(o.now.lifeOf(id))))
 		}
 	}
 	return fmt.Sprintf("%s (version %d)", strings.Join(parts, ", "), o.now.Version)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/clocks"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -158,14 +159,14 @@ func (o Options) validate() error {
 	}
 	seen := map[uint64]bool{}
 	for _, m := range o.Members {
-		if m.ID == 0 || m.ID > 1<<63 || seen[m.ID] {
-			bad("Members", m.ID, "distinct ids from 1 to 2^63")
+		if m.ID == 0 || m.ID > lifeid.MemberMax || seen[m.ID] {
+			bad("Members", m.ID, "distinct ids from 1 to 2^62-1")
 		}
 		seen[m.ID] = true
 	}
 	for _, m := range o.Others {
-		if m.ID == 0 || m.ID > 1<<63 || seen[m.ID] && m.ID != o.ID {
-			bad("Others", m.ID, "distinct ids from 1 to 2^63 that are none of Members")
+		if m.ID == 0 || m.ID > lifeid.MemberMax || seen[m.ID] && m.ID != o.ID {
+			bad("Others", m.ID, "distinct ids from 1 to 2^62-1 that are none of Members")
 		}
 		seen[m.ID] = true
 	}
@@ -210,6 +211,7 @@ func (o Options) member(id uint64) (Member, bool) { return find(o.Members, id) }
 
 // named returns a node that the options name, whatever its part.
 func (o Options) named(id uint64) Member {
+	id = lifeid.Member(id)
 	if m, ok := find(o.Members, id); ok {
 		return m
 	}

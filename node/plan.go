@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // step is what a change does next: one change of the configuration, one transfer, a wait, or
@@ -61,28 +63,28 @@ func (c *Change) contradicts(now *Membership, seen map[uint64]bool) error {
 		is, ok := now.Member(m.ID)
 		switch {
 		case !ok && seen[m.ID]:
-			return fmt.Errorf("%w: another change has removed node %d meanwhile", ErrConflict, m.ID)
+			return fmt.Errorf("%w: another change has removed node %d meanwhile", ErrConflict, lifeid.Member(m.ID))
 		case ok && is.Address != "" && is.Address != m.Address:
 			return fmt.Errorf("%w: node %d is a member already, at %s: readdress it, or give the "+
-				"new node another id", ErrInvalidChange, m.ID, is.Address)
+				"new node another id", ErrInvalidChange, lifeid.Member(m.ID), is.Address)
 		}
 		for _, other := range now.all() {
 			if other.ID != m.ID && other.Address == m.Address &&
 				!slices.Contains(c.Remove, other.ID) {
 				return fmt.Errorf("%w: node %d is at %s already; to put node %d in its place: connect member "+
-					"replace %d=%s", ErrInvalidChange, other.ID, m.Address, m.ID, other.ID,
+					"replace %d=%s", ErrInvalidChange, lifeid.Member(other.ID), m.Address, lifeid.Member(m.ID), lifeid.Member(other.ID),
 					cmp.Or(m.adminAddress(), "HOST:PORT"))
 			}
 		}
 	}
 	for _, m := range c.Learn {
 		if now.votes(m.ID) {
-			return fmt.Errorf("%w: node %d is a voter; remove it instead", ErrInvalidChange, m.ID)
+			return fmt.Errorf("%w: node %d is a voter; remove it instead", ErrInvalidChange, lifeid.Member(m.ID))
 		}
 	}
 	for _, id := range slices.Concat(c.Promote, idsOf(c.Readdress)) {
 		if !now.has(id) {
-			return fmt.Errorf("%w: node %d is no member; add it first", ErrInvalidChange, id)
+			return fmt.Errorf("%w: node %d is no member; add it first", ErrInvalidChange, lifeid.Member(id))
 		}
 	}
 	for _, m := range now.Voters {

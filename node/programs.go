@@ -3,9 +3,12 @@ package node
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // programs is which commands the services of the other members know: while a cluster is upgraded, not all know the same,
@@ -64,10 +67,9 @@ func (p *programs) hear(peer uint64, commands map[string]string) {
 	p.mu.Lock()
 	life, _ := p.node.drive.Peers.Life(peer)
 	p.mu.told[peer] = told{life, commands}
-	isLast := true
+	isLast, tellers := true, lifeid.Members(slices.Collect(maps.Keys(p.mu.told)))
 	for _, m := range p.node.options.Members {
-		_, hasTold := p.mu.told[m.ID]
-		isLast = isLast && (hasTold || m.ID == p.node.options.ID)
+		isLast = isLast && (slices.Contains(tellers, m.ID) || m.ID == p.node.options.ID)
 	}
 	p.mu.Unlock()
 	p.update()
@@ -100,14 +102,14 @@ func (p *programs) update() {
 				continue // an old version that knows the command, or not heard since this node started
 			}
 			if form, ok := t.commands[name]; !ok || form != own {
-				elsewhere[name] = append(elsewhere[name], Program{id, ok, form})
+				elsewhere[name] = append(elsewhere[name], Program{lifeid.Member(id), ok, form})
 			}
 		}
 	}
 	for _, id := range members {
 		for name, form := range p.mu.told[id].commands {
 			if _, known := p.node.options.Commands[name]; !known {
-				elsewhere[name] = append(elsewhere[name], Program{id, true, form})
+				elsewhere[name] = append(elsewhere[name], Program{lifeid.Member(id), true, form})
 			}
 		}
 	}

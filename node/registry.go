@@ -7,13 +7,13 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // registry is the members of all groups of this node: what the transport's peers
@@ -91,6 +91,9 @@ func (r *registry) placeLocked(d *apply.Membership) {
 		} else {
 			r.node.transport.Readmit(id) // it may have left another group before this one began
 		}
+		if first := lifeid.Member(id); r.mu.counts[first] == 0 && r.mu.leaving[first].IsZero() {
+			r.node.transport.ForgetPeer(first) // the options name it
+		}
 	}
 }
 
@@ -125,7 +128,7 @@ func (r *registry) replaceLocked(group uint64, d *apply.Membership) (left []uint
 	}
 	for _, id := range after {
 		delete(r.mu.leaving, id)
-		delete(r.mu.left, id)
+		maps.DeleteFunc(r.mu.left, func(life uint64, _ bool) bool { return lifeid.Same(life, id) })
 		if !slices.Contains(before, id) {
 			r.mu.counts[id]++
 		}
@@ -166,11 +169,34 @@ func (r *registry) members() []uint64 {
 	defer r.mu.Unlock()
 	list := make([]uint64, 0, len(r.mu.counts))
 	for id := range r.mu.counts {
-		if id != r.node.options.ID {
+		if !lifeid.Same(id, r.node.options.ID) {
 			list = append(list, id)
 		}
 	}
 	return list
+}
+
+// hasOtherLife reports whether a group has another life of the same member.
+func (r *registry) hasOtherLife(id uint64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.hasOtherLifeLocked(id)
+}
+
+func (r *registry) hasOtherLifeLocked(id uint64) bool {
+	for other := range r.mu.counts {
+		if other != id && lifeid.Same(other, id) {
+			return true
+		}
+	}
+	return false
+}
+
+// isReplaced reports whether the groups have a later life in the place of a first one.
+func (r *registry) isReplaced(id uint64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !lifeid.IsLater(id) && r.mu.counts[id] == 0 && r.hasOtherLifeLocked(id)
 }
 
 // forget drops a group that is no more. Its members stay peers.
@@ -204,7 +230,7 @@ func (r *registry) sweep() {
 		if time.Now().After(until) {
 			delete(r.mu.leaving, id)
 			r.node.transport.RemovePeer(id)
-			if id != r.node.options.ID && r.node.options.named(id).Address != "" {
+			if !lifeid.Same(id, r.node.options.ID) && r.node.options.named(id).Address != "" && !r.hasOtherLifeLocked(id) {
 				r.mu.left[id] = true
 			}
 		}
@@ -236,17 +262,18 @@ func (r *registry) lowest() *Group {
 // with. What the lost directory had acknowledged and voted may still be counted on, and the new one
 // does not know it.
 func (r *registry) admit(peer, incarnation uint64) error {
-	m := (*r.known.Load())[peer]
-	if m.Incarnation == 0 || m.Incarnation == incarnation {
+	m, member := (*r.known.Load())[peer], lifeid.Member(peer)
+	if (m.Incarnation == 0 || m.Incarnation == incarnation) && !r.isReplaced(peer) {
 		return nil
 	}
-	err := fmt.Errorf("the data directory of node %d is not the one that the cluster knows "+
-		"(incarnation %x, not %x): it was lost, and its promises with it, or it is a copy's; "+
-		"stop the node, start it with an empty directory, with join = true and an id that was never "+
-		"used, and run: %s", peer, incarnation, m.Incarnation, r.replacing(peer))
+	err := fmt.Errorf("the data directory of node %d is not the one that the cluster knows: that one was lost, and its promises with "+
+		"it, or this one is a copy's; a node with an empty directory takes the member's place by itself", member)
+	if member > lifeid.RenewableMax {
+		err = fmt.Errorf("the data directory of node %d is not the one that the cluster knows: %s", member, r.replacing(member))
+	}
 	if p := r.node.peer(peer); p.Connected && p.Incarnation == m.Incarnation {
 		err = fmt.Errorf("member %d runs at %s, and a second node (incarnation %x, not %x) has its id: if that one is of another "+
-			"cluster, correct the addresses in its cluster file and give its cluster an id of its own", peer, p.Address, incarnation,
+			"cluster, correct the addresses in its cluster file and give its cluster an id of its own", member, p.Address, incarnation,
 			m.Incarnation)
 	}
 	r.mu.Lock()
@@ -273,30 +300,11 @@ func (r *registry) refusing() (ids []uint64) {
 	return ids
 }
 
-// replacing is the command that puts a new node, at the same addresses, in the place of a member.
-func (r *registry) replacing(peer uint64) string {
-	at := r.fill((*r.known.Load())[peer], peer)
-	own, _ := r.node.options.member(r.node.options.ID)
-	return fmt.Sprintf("connect member replace %d=%s --admin %s", peer,
-		cmp.Or(at.adminAddress(), "HOST:PORT"), cmp.Or(own.adminAddress(), "HOST:PORT"))
-}
-
-// replacingSelf is what to do when this node cannot go on with its directory: the command puts a new
-// node, at the same addresses, in its place, and asks these members.
-func (r *registry) replacingSelf(ask []uint64) string {
-	self := r.node.options.ID
-	var addresses []string
-	for _, id := range ask {
-		at := r.fill((*r.known.Load())[id], id)
-		if address := at.adminAddress(); address != "" {
-			addresses = append(addresses, address)
-		}
-	}
-	via := strings.Join(addresses, ",")
-	own, _ := r.node.options.member(self)
-	return fmt.Sprintf("stop this node, start it with an empty directory, with join = true and an id that "+
-		"was never used, and run: connect member replace %d=%s --admin %s", self,
-		cmp.Or(own.adminAddress(), "HOST:PORT"), cmp.Or(via, "HOST:PORT"))
+// replacing is what a person does about a member that cannot come back by itself.
+func (r *registry) replacing(member uint64) string {
+	at := r.fill(apply.Member{}, member)
+	return fmt.Sprintf("stop the node, start it with an empty directory, with join = true and an id that was never used, and run: "+
+		"connect member replace %d=%s --admin HOST:PORT of a member", member, cmp.Or(at.adminAddress(), "HOST:PORT"))
 }
 
 // adminAddress is where operators reach a member, "" when it is not known. One that listens on

@@ -3,16 +3,18 @@ package node
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // launch begins a group. One whose log is damaged or empty, or that lacks the snapshot before it, begins
 // when the peers have told what is missing.
 func (g *Group) launch() error {
+	g.node.renewal.swap.RLock()
+	defer g.node.renewal.swap.RUnlock()
 	asks, err := g.drive.Start()
 	if err != nil {
 		g.node.registry.forget(g.id) // the group may have registered its members before it failed
@@ -39,7 +41,10 @@ func (g *Group) repair(r *drive.Repair) error {
 	ticker := time.NewTicker(g.node.options.Tick)
 	defer ticker.Stop()
 	for {
-		if done, err := r.Step(); done || err != nil {
+		g.node.renewal.swap.RLock()
+		done, err := r.Step()
+		g.node.renewal.swap.RUnlock()
+		if done || err != nil {
 			return err
 		}
 		select {
@@ -68,14 +73,13 @@ func (g *Group) waitsFor() error {
 	if r != nil {
 		members = g.waitsForMembers(r.Waits(), r.PatienceTicks())
 	}
-	if damage := g.drive.Wal.Damage(); damage != nil {
+	if damage := g.drive.Wal().Damage(); damage != nil {
 		return fmt.Errorf("the log is damaged, asking the other members%s: %w", members, damage)
 	}
 	return fmt.Errorf("the data directory is new, asking the other members how far they are%s", members)
 }
 
 func (g *Group) waitsForMembers(w drive.Waits, patience int64) string {
-	isNew := g.drive.New.Load() && !w.Begun
 	switch {
 	case len(w.Unheard) > 0:
 		hint := "they run but have not answered"
@@ -87,41 +91,13 @@ func (g *Group) waitsForMembers(w drive.Waits, patience int64) string {
 		return " (no answer from " + listed(w.Unheard) + ", which may know a cluster that lives; " + hint + ")"
 	case len(w.Missing) > 0 && len(w.Answered) == 0:
 		return " (none of " + listed(w.Missing) + " has answered)"
-	case len(w.Missing) > 0 && isNew:
+	case len(w.Missing) > 0 && g.drive.New.Load():
 		return " (no answer from " + listed(w.Missing) + "; a new cluster begins when all its first members run)"
 	case len(w.Missing) > 0:
-		return fmt.Sprintf(" (%s; when these do not come back: %s)", g.lacking(w), g.node.registry.replacingSelf(w.Answered))
-	case w.OnlyVoter:
-		return " (this node is the only voter; if the others do not have what is missing, see \"What to do about damage\" in " +
-			"docs/operations.md)"
-	case len(w.Answered) == 0:
-		return " (nobody has answered)"
+		return " (no answer from " + listed(w.Missing) + "; if no majority comes back, see: connect recover)"
 	}
-	return ""
+	return " (if the others do not have what is missing, see \"What to do about damage\" in docs/operations.md)"
 }
 
-// lacking tells why members do not help: some are silent, and some have no data either.
-func (g *Group) lacking(w drive.Waits) string {
-	var silent, empty []uint64
-	for _, id := range w.Missing {
-		if slices.Contains(w.Answered, id) {
-			empty = append(empty, id)
-		} else {
-			silent = append(silent, id)
-		}
-	}
-	var reasons []string
-	if g.drive.New.Load() && g.node.Generation() != "" {
-		reasons = append(reasons, "if the cluster was just restored, restore this node from the same backup too")
-	}
-	if len(silent) > 0 {
-		reasons = append(reasons, "no answer from "+listed(silent))
-	}
-	if len(empty) > 0 {
-		reasons = append(reasons, "no data on "+listed(empty))
-	}
-	return strings.Join(reasons, "; ")
-}
-
-// listed writes ids as errors show them.
-func listed(ids []uint64) string { return strings.Trim(fmt.Sprint(ids), "[]") }
+// listed writes the members of some lives as errors show them.
+func listed(ids []uint64) string { return strings.Trim(fmt.Sprint(lifeid.Members(ids)), "[]") }

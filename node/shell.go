@@ -114,11 +114,15 @@ func (p process) Read(work func())              { p.beside(work) }
 
 func (p process) Random() uint64             { return rand.Uint64() }
 func (p process) Emit(e drive.Event)         { p.emit(eventOf(e)) }
-func (p process) Refusal() string            { return p.refusals.best().text }
 func (p process) Follow(c *apply.Catalog)    { p.keeper.observe(c) }
 func (p process) Members() []uint64          { return p.registry.members() }
 func (p process) Yield()                     { runtime.Gosched() }
 func (p process) Each(do func(*drive.Group)) { p.groups.each(func(g *Group) { do(g.drive.Group) }) }
+
+func (p process) Refusal() (why string, dials bool) {
+	r := p.refusals.best()
+	return r.text, r.dials
+}
 
 // driven returns what package drive sees of a running group, nil when there is none.
 func (n *Node) driven(id uint64) *drive.Group {
@@ -143,6 +147,8 @@ func (n *Node) beside(work func()) {
 	}
 	n.background.Go(func() {
 		defer func() { <-n.fetches }()
+		n.renewal.swap.RLock()
+		defer n.renewal.swap.RUnlock()
 		work()
 	})
 }
@@ -154,7 +160,7 @@ const fetchesAtOnce = 2
 func (n *Node) driveOptions() drive.Options {
 	o := &n.options
 	own, _ := o.member(o.ID)
-	d := drive.Options{ID: o.ID, Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
+	d := drive.Options{ReplaceAfter: o.ReplaceAfter, Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
 		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
 		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
 		AdminAddress: own.adminAddress(), NamesOthers: n.namesOthers(), JoinTimeouts: joinTimeouts}

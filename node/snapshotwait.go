@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/snap"
 )
 
@@ -57,7 +58,7 @@ func (s *snapshots) waitsFor() error {
 	}
 	if u := s.unstored.Load(); u != nil && s.group.drive.Applier.Applied() < u.index {
 		return fmt.Errorf("catching up needs the snapshot at index %d, and what node %d has sent could not "+
-			"be stored: %w", u.index, u.from, u.err)
+			"be stored: %w", u.index, lifeid.Member(u.from), u.err)
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func (n *Node) removeState(group uint64) error {
 // Open opens the state. A directory with something in it but no commit is that of a state that was not finished.
 func (s *diskState) Open() (found bool, err error) {
 	s.aside = true
-	if err := (vfs.OS{}).MkdirAll(s.dir); err != nil {
+	if err := errors.Join(s.close(), (vfs.OS{}).MkdirAll(s.dir)); err != nil { // the life before may have opened it
 		return false, err
 	}
 	entries, err := os.ReadDir(s.dir)

@@ -43,15 +43,15 @@ func (g *Group) Status() Status {
 		Group:    g.id,
 		ID:       g.node.options.ID,
 		Role:     g.roleHere(),
-		Leader:   d.Leader.Load(),
+		Leader:   g.Leader(),
 		Term:     d.Term.Load(),
 		Commit:   d.Commit.Load(),
 		Applied:  d.Applier.Applied(),
 		Inflight: g.admission.group.commands() + g.forwarded.group.commands(),
 		Resting:  d.Quiesced.Load(),
 	}
-	s.FirstIndex, s.LastIndex = d.Wal.FirstIndex(), d.Wal.LastIndex()
-	if term, err := d.Wal.Term(s.LastIndex); err == nil { // it may have been truncated meanwhile
+	s.FirstIndex, s.LastIndex = d.Wal().FirstIndex(), d.Wal().LastIndex()
+	if term, err := d.Wal().Term(s.LastIndex); err == nil { // it may have been truncated meanwhile
 		s.LastTerm = term
 	}
 	if m := d.Snapshots.Newest(); m != nil {
@@ -85,14 +85,20 @@ func (g *Group) Ready() error {
 	if err := d.Absence(); err != nil {
 		return err
 	}
-	if err := g.snapshots.waitsFor(); err != nil {
-		return fmt.Errorf("group %d: %w", g.id, err)
+	if err := g.node.whyOver(); err != nil {
+		return err
+	}
+	restoring := g.snapshots.waitsFor()
+	if err := d.AtDoor(); err != nil && restoring != nil {
+		return fmt.Errorf("%w: %w", err, restoring)
+	} else if err != nil {
+		return err
+	}
+	if restoring != nil {
+		return fmt.Errorf("group %d: %w", g.id, restoring)
 	}
 	if !d.Begun.Load() {
 		return fmt.Errorf("group %d: %w", g.id, g.waitsFor())
-	}
-	if d.Fenced.Load() {
-		return fmt.Errorf("group %d: the log has lost its end and is being fetched again", g.id)
 	}
 	if since := g.node.syncing(); since > g.node.options.SyncTimeout {
 		return fmt.Errorf("group %d: a sync of the log has been under way for %v", g.id, since)

@@ -49,10 +49,10 @@ func (n *Node) appendTogether() {
 		for i := range some {
 			updates[i] = some[i].update
 		}
-		err := n.wal.Append(updates, true)
+		err := n.wal().Append(updates, true)
 		for i := range some {
 			if err != nil && len(some) > 1 {
-				some[i].result <- n.wal.Append(updates[i:i+1], true)
+				some[i].result <- n.wal().Append(updates[i:i+1], true)
 			} else {
 				some[i].result <- err
 			}

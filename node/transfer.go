@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 )
 
@@ -54,7 +55,7 @@ func (g *Group) Transfer(ctx context.Context, to uint64) error {
 	for {
 		a, leader, err := g.askLeader(ctx, controlRequest{Ask: askLook, Confirm: confirm})
 		answers := err == nil && a.Leader == leader
-		if answers && leader == to {
+		if answers && lifeid.Member(leader) == to {
 			if confirm || handed { // the leader before has said so
 				return nil
 			}
@@ -63,11 +64,12 @@ func (g *Group) Transfer(ctx context.Context, to uint64) error {
 		}
 		confirm = false
 		if answers {
-			if a.Leads && !a.Now.votes(to) {
+			life := a.Now.lifeOf(to)
+			if a.Leads && !a.Now.votes(life) {
 				return fmt.Errorf("%w: node %d has no vote in group %d: %s", ErrInvalidChange, to,
 					g.id, a.Now)
 			}
-			_, err = g.node.control.ask(ctx, g, leader, controlRequest{Ask: askTransfer, To: to})
+			_, err = g.node.control.ask(ctx, g, leader, controlRequest{Ask: askTransfer, To: life})
 			if isAny(err, ErrTransferFailed, ErrInvalidChange) {
 				return err
 			}
@@ -83,7 +85,7 @@ func (g *Group) Transfer(ctx context.Context, to uint64) error {
 // askLeader asks the node that this one takes for the leader.
 func (g *Group) askLeader(ctx context.Context, r controlRequest) (a controlAnswer, leader uint64,
 	err error) {
-	leader = g.Leader()
+	leader = g.leader()
 	if leader == raft.None {
 		return a, leader, ErrNoLeader
 	}

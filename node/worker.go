@@ -111,7 +111,7 @@ func (w *worker) run() {
 		if ticked {
 			if w.first {
 				w.node.checkLog()
-				w.node.drive.OnTick(w.node.wal.Full(), w.node.syncing())
+				w.node.drive.OnTick(w.node.wal().Full(), w.node.syncing())
 			}
 			w.loop.Tick()
 		}
@@ -128,14 +128,14 @@ func (w *worker) run() {
 
 // checkLog stops the node when its log has failed, also while no group appends.
 func (n *Node) checkLog() {
-	if err := n.wal.Err(); err != nil {
+	if err := n.wal().Err(); err != nil {
 		n.fail(err)
 	}
 }
 
 // syncing returns for how long the sync of the log under way has taken, 0 when there is none.
 func (n *Node) syncing() time.Duration {
-	if begun := n.wal.SyncStarted(); !begun.IsZero() {
+	if begun := n.wal().SyncStarted(); !begun.IsZero() {
 		return time.Since(begun)
 	}
 	return 0

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"net"
 	"time"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 const (
@@ -116,6 +118,10 @@ func (t *Transport) welcome(conn net.Conn) (net.Conn, hello, *peer, error) {
 	switch reason {
 	case accepted:
 		p, reason, text = t.learn(h)
+	case wrongNode:
+		if lifeid.Same(h.target, t.options.NodeID) {
+			p = t.meet(h)
+		}
 	case notAdmitted:
 		p = (*t.peers.Load())[h.node]
 	}
@@ -133,7 +139,8 @@ func (t *Transport) refuse(conn net.Conn, h hello, reason refusalReason, text st
 	w := t.reply()
 	w.reason, w.text = reason, text
 	_, err := conn.Write(w.encode())
-	if t.said.news(fmt.Sprintf("refusal %d %s", h.node, h.address), text) {
+	isUsual := reason == wrongNode && lifeid.Same(h.target, t.options.NodeID)
+	if !isUsual && t.said.news(fmt.Sprintf("refusal %d %s", h.node, h.address), text) {
 		t.logger.Warn("peer refused", "node", t.options.NodeID, "address", t.options.Address,
 			"peer", h.node, "peer_address", h.address, "remote", conn.RemoteAddr().String(),
 			"reason", reason.String(), "detail", text)
@@ -142,9 +149,10 @@ func (t *Transport) refuse(conn net.Conn, h hello, reason refusalReason, text st
 }
 
 func (t *Transport) reply() welcome {
+	self := t.self.Load()
 	return welcome{
-		version: protocolVersion, node: t.options.NodeID,
-		incarnation: t.options.Incarnation, cluster: t.identity(),
+		version: protocolVersion, node: self.id,
+		incarnation: self.incarnation, cluster: t.identity(),
 		features: featureResume | featureDelegated,
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"github.com/connectraft/connect/internal/generation"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // otherCluster tells why two nodes whose identities differ do not talk. Of two generations of a cluster only the
@@ -29,7 +30,7 @@ func (t *Transport) identity() string { return *t.cluster.Load() }
 // belongs reports whether a peer that means to reach this node is of its cluster and generation. It is also when this
 // node takes on the identity of the peer.
 func (t *Transport) belongs(h hello) bool {
-	return h.cluster == t.identity() || h.target == t.options.NodeID && t.adopt(h.node, h.cluster)
+	return h.cluster == t.identity() || lifeid.Same(h.target, t.options.NodeID) && t.adopt(h.node, h.cluster)
 }
 
 // adopt asks the handler whether this node goes over to another identity. If it does, whatever was agreed under the one
@@ -65,7 +66,7 @@ func (t *Transport) adopt(peer uint64, identity string) bool {
 
 // hearRefusal takes on the identity of a peer that has refused this node for its own, if that is allowed.
 func (t *Transport) hearRefusal(w welcome, target uint64) {
-	if w.reason == wrongCluster && w.node == target {
+	if w.reason == wrongCluster && lifeid.Same(w.node, target) {
 		t.adopt(w.node, w.cluster)
 	}
 }

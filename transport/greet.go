@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // strangerError tells that the other side does not speak the peer protocol at all.
@@ -43,7 +44,7 @@ type refusedError struct {
 }
 
 func (e *refusedError) Error() string {
-	return fmt.Sprintf("refused by node %d: %s: %s", e.node, e.reason, e.text)
+	return fmt.Sprintf("refused by node %d: %s: %s", lifeid.Member(e.node), e.reason, e.text)
 }
 
 // tellRefusal tells the handler of a refusal that concerns this node itself, if it wants to know.
@@ -65,9 +66,10 @@ func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, er
 	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return welcome{}, err
 	}
+	self := t.self.Load()
 	h := hello{
 		versionMin: protocolVersion, versionMax: protocolVersion,
-		node: t.options.NodeID, target: target, incarnation: t.options.Incarnation,
+		node: self.id, target: target, incarnation: self.incarnation,
 		lane: lane, cluster: t.identity(), address: t.options.Address,
 	}
 	if _, err := conn.Write(h.encode()); err != nil {
@@ -103,26 +105,26 @@ func (t *Transport) checkWelcome(w welcome, target uint64) error {
 
 // judge is the acceptor's decision on a hello. The text completes the line that both sides log.
 func (t *Transport) judge(h hello) (refusalReason, string) {
-	o := &t.options
+	o, self := &t.options, t.self.Load()
+	from, to := lifeid.Member(h.node), lifeid.Member(h.target)
 	switch {
 	case h.versionMin > protocolVersion || h.versionMax < protocolVersion:
 		return unsupportedVersion, fmt.Sprintf(
 			"node %d speaks peer protocol %d to %d, node %d speaks %d: upgrade the older one",
-			h.node, h.versionMin, h.versionMax, o.NodeID, protocolVersion)
+			from, h.versionMin, h.versionMax, o.NodeID, protocolVersion)
 	case !t.belongs(h):
-		return wrongCluster, otherCluster(h.node, h.cluster, o.NodeID, t.identity())
-	case h.node == o.NodeID && h.incarnation == o.Incarnation && h.address == o.Address:
-		return ownID, fmt.Sprintf("node %d reached itself at the address it has for node %d",
-			h.node, h.target)
-	case h.node == o.NodeID:
+		return wrongCluster, otherCluster(from, h.cluster, o.NodeID, t.identity())
+	case h.node == self.id && h.incarnation == self.incarnation && h.address == o.Address:
+		return ownID, fmt.Sprintf("node %d reached itself at the address it has for node %d", from, to)
+	case from == o.NodeID:
 		return ownID, fmt.Sprintf("the node at %s and the node at %s both have id %d",
 			h.address, o.Address, o.NodeID)
-	case h.target != o.NodeID:
-		return wrongNode, fmt.Sprintf("node %d dialled node %d, but this is node %d at %s",
-			h.node, h.target, o.NodeID, o.Address)
+	case to != o.NodeID:
+		return wrongNode, fmt.Sprintf("node %d dialled node %d, but this is node %d at %s", from, to, o.NodeID, o.Address)
+	case h.target != self.id:
+		return wrongNode, fmt.Sprintf("node %d runs with another data directory", to)
 	case h.node == 0 || h.lane > laneSnapshot || h.address == "":
-		return malformedHello, fmt.Sprintf("node id %d, lane %d, address %q",
-			h.node, h.lane, h.address)
+		return malformedHello, fmt.Sprintf("node id %d, lane %d, address %q", from, h.lane, h.address)
 	}
 	if err := t.admit(h.node, h.incarnation, h.address); err != nil {
 		return notAdmitted, err.Error()

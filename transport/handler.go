@@ -76,3 +76,9 @@ type Adopter interface {
 type ClusterHandler interface {
 	PeerOfCluster(peer uint64, identity string)
 }
+
+// LifeHandler is an optional capability of a Handler. PeerSeeks tells that a peer, with this incarnation, has dialled this node
+// for another life of its member: see [Transport.BeginLife]. It is called at every such attempt, concurrently, and must not block.
+type LifeHandler interface {
+	PeerSeeks(peer, incarnation, life uint64)
+}

@@ -79,9 +79,10 @@ func (l *lane) run() {
 			return
 		}
 		l.transport.tellRefusal(l.peer, err)
+		isOtherLife := l.transport.isOtherLife(l.peer, err)
 		if l.peer.broken(l.number, l.dialled, err) {
 			level := slog.LevelWarn
-			if err == errGivenUp { // as each node does when it starts
+			if err == errGivenUp || isOtherLife { // as when a node starts
 				level = slog.LevelInfo
 			}
 			l.transport.logPeer(level, "peer not connected", l.peer, "reason", reasonOf(err))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/internal/certs"
 	"github.com/connectraft/connect/internal/generation"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // With TLS both sides prove who they are: a certificate is for one node of one cluster (see internal/certs). The
@@ -76,7 +77,7 @@ func (t *Transport) encrypt(ctx context.Context, conn net.Conn, target uint64) (
 	config.InsecureSkipVerify = true
 	config.VerifyConnection = func(s tls.ConnectionState) error {
 		if err := t.checkNode(s.PeerCertificates, config.RootCAs, target); err != nil {
-			return &certificateError{fmt.Errorf("node %d does not prove who it is: %w", target, err)}
+			return &certificateError{fmt.Errorf("node %d does not prove who it is: %w", lifeid.Member(target), err)}
 		}
 		return nil
 	}
@@ -90,14 +91,14 @@ func (t *Transport) encrypt(ctx context.Context, conn net.Conn, target uint64) (
 	if ctx.Err() != nil {
 		return nil, err
 	}
-	return nil, fmt.Errorf("TLS with node %d: %s; perhaps it has no [tls] in its configuration", target, reasonOf(err))
+	return nil, fmt.Errorf("TLS with node %d: %s; perhaps it has no [tls] in its configuration", lifeid.Member(target), reasonOf(err))
 }
 
 // checkNode checks that a certificate belongs to a node of this cluster. A certificate names the cluster without its
 // generation, and so stays valid after a recovery.
 func (t *Transport) checkNode(chain []*x509.Certificate, roots certs.Roots, id uint64) error {
 	cluster, _ := generation.Split(t.options.ClusterID)
-	return certs.CheckNode(chain, roots, cluster, id)
+	return certs.CheckNode(chain, roots, cluster, lifeid.Member(id))
 }
 
 // begin is the acceptor's side of the TLS handshake, if there is one. A peer without TLS is told in the welcome that it
@@ -136,10 +137,10 @@ func (t *Transport) identify(conn net.Conn, h hello) (refusalReason, string) {
 		return accepted, ""
 	} else {
 		return unproven, fmt.Sprintf("node %d takes peers with TLS only: node %d needs [tls] in its configuration",
-			t.options.NodeID, h.node)
+			t.options.NodeID, lifeid.Member(h.node))
 	}
 	if err := t.checkNode(chain, roots, h.node); err != nil {
-		return unproven, fmt.Sprintf("node %d does not prove who it is: %v", h.node, err)
+		return unproven, fmt.Sprintf("node %d does not prove who it is: %v", lifeid.Member(h.node), err)
 	}
 	return accepted, ""
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // snapshotChunkBytes is large enough for the frame around a chunk to cost nothing, and small
@@ -45,7 +47,7 @@ func (t *Transport) SendSnapshot(
 		return fmt.Errorf("transport: snapshot to node %d: size %d is negative", to, size)
 	}
 	if err := checkMessage(m); err != nil {
-		return fmt.Errorf("transport: snapshot to node %d: %w", to, err)
+		return fmt.Errorf("transport: snapshot to node %d: %w", lifeid.Member(to), err)
 	}
 	if err := t.sendSnapshot(ctx, p, group, m, size, body); err != nil {
 		switch {
@@ -56,7 +58,7 @@ func (t *Transport) SendSnapshot(
 		case p.ctx.Err() != nil:
 			err = errRemoved
 		}
-		return fmt.Errorf("transport: snapshot to node %d: %w", to, err)
+		return fmt.Errorf("transport: snapshot to node %d: %w", lifeid.Member(to), err)
 	}
 	return nil
 }
@@ -73,7 +75,7 @@ func (t *Transport) sendSnapshot(
 		return err
 	}
 	defer conn.Close()
-	if m.GetFrom() != t.options.NodeID && w.features&featureDelegated == 0 {
+	if m.GetFrom() != t.self.Load().id && w.features&featureDelegated == 0 {
 		return errOldPeer
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // learnedMax bounds the peers that are known only because they dialled this node.
@@ -18,7 +20,7 @@ const learnedMax = 1024
 // Transport is a node's end of all its peer connections. Its methods are safe for concurrent
 // use.
 type Transport struct {
-	options    Options
+	options    Options // its NodeID is that of the member, whichever life this is
 	logger     *slog.Logger
 	notifier   *notifier
 	said       changes
@@ -29,6 +31,8 @@ type Transport struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	group  sync.WaitGroup
+
+	self atomic.Pointer[self] // see BeginLife
 
 	// cluster is Options.ClusterID, or what the handler has adopted since: one at a time, hence adopting.
 	cluster  atomic.Pointer[string]
@@ -55,11 +59,13 @@ func New(o Options) (*Transport, error) {
 	}
 	t := &Transport{
 		options:    o,
-		logger:     o.Logger,
+		logger:     lifeid.Logger(o.Logger),
 		notifier:   newNotifier(o.Handler),
 		handshakes: make(chan struct{}, handshakesMax),
 		snapshots:  make(chan struct{}, snapshotsMax),
 	}
+	t.self.Store(&self{o.NodeID, o.Incarnation})
+	t.options.NodeID = lifeid.Member(o.NodeID)
 	t.pacer.rate = o.SnapshotRate
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.peers.Store(&map[uint64]*peer{})
@@ -88,7 +94,7 @@ func (t *Transport) Start() {
 // SetPeer adds a peer or gives it another address, in which case its connections are made
 // anew. It does not wait for connections. This node's own id is ignored.
 func (t *Transport) SetPeer(id uint64, address string) {
-	if id == t.options.NodeID {
+	if lifeid.Same(id, t.options.NodeID) {
 		return
 	}
 	t.mu.Lock()
@@ -110,16 +116,8 @@ func (t *Transport) SetPeer(id uint64, address string) {
 func (t *Transport) RemovePeer(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.mu.learned, id)
 	t.mu.removed[id] = true
-	p := (*t.peers.Load())[id]
-	if p == nil {
-		return
-	}
-	peers := maps.Clone(*t.peers.Load())
-	delete(peers, id)
-	t.peers.Store(&peers)
-	p.remove()
+	t.forgetLocked(id)
 }
 
 // Readmit ends the refusal of a peer that RemovePeer has ruled out. Unlike SetPeer it needs no address: the peer brings it.
@@ -165,7 +163,7 @@ func (t *Transport) learn(h hello) (*peer, refusalReason, string) {
 func (t *Transport) learnLocked(h hello) (*peer, refusalReason, string) {
 	if t.mu.removed[h.node] {
 		return nil, removedNode, fmt.Sprintf("node %d was removed from the cluster, says node %d",
-			h.node, t.options.NodeID)
+			lifeid.Member(h.node), t.options.NodeID)
 	}
 	if p := (*t.peers.Load())[h.node]; p != nil {
 		return p, accepted, ""

@@ -235,7 +235,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 			return err
 		}
 	}
-	a.group.Wal.Applied(a.Applied(), task.Shared)
+	a.group.Wal().Applied(a.Applied(), task.Shared)
 	return nil
 }
 

@@ -9,109 +9,74 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/apply"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
 
-// Start begins the group if this node alone knows enough for that. Otherwise it reports that the others have to be
-// asked first, with a Repair. A group of which no other node can know anything does not start without its log.
+// Start begins the group if this node alone knows enough for that. Otherwise it reports that the group has to wait, with a
+// Repair. A group of which no other node can know anything does not start without its log.
 func (d *Driver) Start() (asks bool, err error) {
+	n := d.Node
+	d.life = n.ID()
+	d.wal.Store(n.Wal().Group(d.ID))
+	d.gone.Store(nil) // of the life before
 	lostEnd, err := d.openState()
 	if err != nil {
 		return false, err
 	}
-	alone, damage := d.alone(), d.Wal.Damage()
-	if lostEnd && (alone || !d.knowsLostEnd(damage)) {
-		if err := d.fenceEnd(alone); err != nil {
-			return false, err
+	alone, damage := d.alone(), d.Wal().Damage()
+	// A hole may be all that the log lacks.
+	if lostEnd && (damage == nil || d.committed.Load().Index > damage.Floor) {
+		err := fmt.Errorf("the log ends at index %d and lacks index %d, which the state on disk has: the log has lost its end",
+			d.Wal().LastIndex(), d.committed.Load().Index)
+		d.Shell.Emit(Event{Kind: DamageFound, Index: d.committed.Load().Index, Detail: err.Error()})
+		if !alone || n.NamesOthers { // the other groups may lack something too
+			err = n.EndLife(d.ID, err)
 		}
-		damage = d.Wal.Damage()
-	}
-	if damage != nil && damage.Rejoined != 0 { // no other node needs to be asked again, nor the leader to step down
-		if err := d.begin(0); !errors.Is(err, errNoSnapshot) {
-			return false, err
+		if alone {
+			return false, OnlyVoterError(err)
 		}
 		return true, nil
 	}
 	if damage != nil && alone && !IsOwnFence(damage) {
 		return false, OnlyVoterError(damage)
 	}
-	if d.waitsToBeAdded() {
-		d.New.Store(false)
+	if d.beginsEmpty() && (lifeid.IsLater(n.ID()) || n.life.Load().end.Load() == speaking) {
+		d.New.Store(false) // there is nothing to find out
 	}
 	if damage != nil || d.New.Load() && !alone {
 		return true, nil
 	}
-	err = d.begin(0)
-	if !alone && errors.Is(err, errNoSnapshot) {
+	err = d.begin()
+	if errors.Is(err, errLifeOver) || !alone && errors.Is(err, errNoSnapshot) {
 		return true, nil
 	}
 	return false, err
 }
 
-// knowsLostEnd reports whether this start, or one before it, has found already that the log lacks what the state on
-// disk has. The damage that the log knows of may be all that is missing.
-func (d *Driver) knowsLostEnd(damage *wal.DamageError) bool {
-	if damage == nil || damage.Rejoined != 0 {
-		return false
-	}
-	return damage.OpenEnd || d.committed.Load().Index <= damage.Floor
-}
+// errLifeOver is why a group does not begin before the node has a new log.
+var errLifeOver = errors.New("the life of the node is over")
 
-// begin brings the group to life: from its log and its newest snapshot, or as a new one. A fence that is not 0 is the
-// highest term that the others know; far above it the group must start, fenced. That happens once for each loss: a member
-// that starts again and again would cost the group its leader each time.
-func (d *Driver) begin(fence uint64) error {
-	n := d.Node
-	if fence != 0 {
-		fence += unseenTerms
-		// Over restarts too, until the group is whole: a lost data directory does not show any more once there is
-		// something in it.
-		if err := n.Process.OnLog(func() error { return n.Wal.Fence(d.ID) }); err != nil {
-			return err
-		}
+// begin starts the group: from its log and its newest snapshot, or as a new one.
+func (d *Driver) begin() error {
+	if !d.Node.speak() {
+		return errLifeOver
 	}
-	asked, damage := fence != 0, d.Wal.Damage()
-	if covered := d.Wal.Covered(); covered != nil { // whose repair is done, but the disk may damage more
+	if covered := d.Wal().Covered(); covered != nil { // whose repair is done, but the disk may damage more
 		d.Shell.Emit(Event{Kind: DamageFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
 	}
-	empty, begins := d.beginsEmpty(), d.IsNew()
+	begins := d.IsNew() && !d.beginsEmpty()
 	if err := d.bootstrap(); err != nil {
 		return err
 	}
 	if err := d.recoverState(); err != nil {
 		return err
 	}
-	state, applied := d.Wal.State(), d.Applier.Applied()
-	state.Commit = min(max(state.Commit, applied), d.Wal.LastIndex())
-	if fence != 0 {
-		// The others go on while this node waits for a snapshot of theirs, which may be of a higher term than they had
-		// told.
-		fence = max(fence, state.Term)
-		state.Term, state.Vote = fence+1, 0
-		if err := n.Process.Append(wal.Update{Group: d.ID, State: &state}); err != nil {
-			return err
-		}
-		if d.Wal.Damage().Resume == 0 { // else the next start asks again who has what is missing
-			if err := n.Process.OnLog(func() error { return n.Wal.Rejoin(d.ID, fence) }); err != nil {
-				return err
-			}
-		}
-	} else if damage != nil {
-		fence = damage.Rejoined
-	}
-	if fence != 0 {
-		d.Log.Warn("the log has lost its end; the group is fenced", "above_term", fence)
-		d.Fenced.Store(true)
-		d.Shell.Emit(Event{Kind: GroupFenced, Term: fence})
-	}
-	if empty {
-		// A vote of this node would be that of an earlier life that no member knows of; see fence.go of the core. The
-		// first snapshot lifts it.
-		fence = max(fence, bootstrapTerm)
-	}
-	core, err := d.newCore(state, fence, begins && fence == 0)
+	state, applied := d.Wal().State(), d.Applier.Applied()
+	state.Commit = min(max(state.Commit, applied), d.Wal().LastIndex())
+	core, err := d.newCore(state, begins)
 	if err != nil {
 		return err
 	}
@@ -119,16 +84,12 @@ func (d *Driver) begin(fence uint64) error {
 	d.Commit.Store(state.Commit)
 	d.compactable.Store(applied)
 	d.Log.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
-		"last", d.Wal.LastIndex())
+		"last", d.Wal().LastIndex())
 	d.Shell.Emit(Event{Kind: GroupStarted, Term: state.Term, Index: applied})
 	d.publishMembers(core)
-	d.Shell.Started(begins && fence == 0)
+	d.Shell.Started(begins)
 	d.Shell.Post(Mail{Kind: MailStart, Core: core})
 	d.markBegun()
-	if damage := d.Wal.Damage(); !asked && damage != nil && damage.Rejoined == 0 {
-		// It was fenced meanwhile, by another group that did not see this one; see fenceEnd. Nothing has its vote yet.
-		_ = n.loseEnd(d.ID, errors.New("the log lacks entries that the state of another group has"))
-	}
 	return nil
 }
 
@@ -140,14 +101,14 @@ func (g *Group) markBegun() {
 }
 
 // newCore makes the core of the group on its log. begins says that this is the first life of the group.
-func (d *Driver) newCore(state wal.State, fence uint64, begins bool) (*replica.Replica, error) {
+func (d *Driver) newCore(state wal.State, begins bool) (*replica.Replica, error) {
 	o, members := &d.Node.Options, d.Applier.Membership()
 	return replica.New(replica.Config{
 		Group:          d.ID,
-		ID:             o.ID,
+		ID:             d.Node.ID(),
 		ElectionTicks:  o.ElectionTicks,
 		HeartbeatTicks: o.HeartbeatTicks,
-		Storage:        &storage{Group: d.Wal, driver: d, hardState: state, confState: members.State},
+		Storage:        &storage{Group: d.Wal(), driver: d, hardState: state, confState: members.State},
 		Applied:        d.Applier.Applied(),
 		Version:        members.Version,
 		Lease:          o.Lease,
@@ -157,7 +118,6 @@ func (d *Driver) newCore(state wal.State, fence uint64, begins bool) (*replica.R
 		AppendsAhead:   appendsAhead,
 		ReadSeed:       d.Node.Process.Random(),
 		Scratch:        &d.loop.scratch,
-		Fence:          fence,
 		Logger:         raftLogger{d.Log},
 	})
 }
@@ -169,11 +129,11 @@ const appendsAhead = 1
 // bootstrapTerm is the term of the imaginary snapshot.
 const bootstrapTerm = 1
 
-// bootstrap gives a group that is new to the log, or lost from it as a whole, its beginning: each of the first members
+// bootstrap gives a group that is new to the log its beginning: each of the first members
 // starts from the same imaginary snapshot at index 1 that holds the membership and an empty state machine. Any other
 // node begins with nothing, until a leader sends it a snapshot.
 func (g *Group) bootstrap() error {
-	if g.Wal.LastIndex() > 0 || g.Wal.State() != (wal.State{}) || g.beginsEmpty() {
+	if g.Wal().LastIndex() > 0 || g.Wal().State() != (wal.State{}) || g.beginsEmpty() {
 		return nil
 	}
 	return g.Node.Process.Append(wal.Update{
@@ -190,45 +150,48 @@ func (g *Group) firstVoters() *pb.ConfState {
 
 // IsNew reports whether the log has nothing of the group, and knows of nothing that it has lost.
 func (g *Group) IsNew() bool {
-	return g.Wal.LastIndex() == 0 && g.Wal.State() == (wal.State{}) && g.Wal.Damage() == nil
+	return g.Wal().LastIndex() == 0 && g.Wal().State() == (wal.State{}) && g.Wal().Damage() == nil
 }
-
-// waitsToBeAdded reports whether this node has no part in the group yet: it begins empty, and nothing was lost.
-func (g *Group) waitsToBeAdded() bool { return g.beginsEmpty() && g.Wal.Damage() == nil }
 
 // beginsEmpty reports whether the group has nothing here before a leader sends it a snapshot: nothing is in the log, or
 // left of it, and this node is not one of the first members. It does not know the first ones either, so it must not
 // begin with them: to apply changes to an empty membership would make members of its own.
 func (g *Group) beginsEmpty() bool {
-	return g.Wal.LastIndex() == 0 && !slices.Contains(g.First, g.Node.ID)
+	isFirst := slices.Contains(g.First, g.Node.ID()) && !g.latecomer.Load() && g.Wal().State() == (wal.State{})
+	return g.Wal().LastIndex() == 0 && !isFirst
+}
+
+// inherits reports whether the life before has left a snapshot or a state, and this one has nothing yet. The group begins with
+// that: it holds only what was committed.
+func (g *Group) inherits(m *snap.Manifest) bool {
+	self := g.Node.ID()
+	return lifeid.IsLater(self) && g.Wal().LastIndex() == 0 && !IsMember(m.ConfState, self)
 }
 
 // alone reports whether no other node can know anything of a group that has not begun. A node that learned at the newest
 // snapshot may vote since. Without a snapshot it is known only how the group began.
 func (g *Group) alone() bool {
-	members, _ := g.knownMembers()
-	known := slices.Equal(AllIDs(members), []uint64{g.Node.ID})
+	known := slices.Equal(AllIDs(g.knownMembers()), []uint64{g.Node.ID()})
 	return known && (len(g.Snapshots.Store.List()) > 0 || g.committed.Load() != nil || !g.Node.NamesOthers)
 }
 
-// knownMembers are the members that a group which has not begun knows of, and the index as of which they are; 0 = that is not
-// known.
-func (g *Group) knownMembers() (members *pb.ConfState, index uint64) {
-	snapshots, mark := g.Snapshots.Store.List(), g.Wal.Mark()
+// knownMembers are the members that a group which has not begun knows of.
+func (g *Group) knownMembers() *pb.ConfState {
+	snapshots, mark := g.Snapshots.Store.List(), g.Wal().Mark()
 	if m := g.committed.Load(); m != nil && m.Index >= mark.Index && (len(snapshots) == 0 || m.Index >= snapshots[0].Index) {
-		return m.ConfState, m.Index
+		return m.ConfState
 	}
 	switch {
 	case len(snapshots) > 0 && snapshots[0].Index >= mark.Index: // the newest
-		return snapshots[0].ConfState, snapshots[0].Index
+		return snapshots[0].ConfState
 	case mark.ConfState != nil: // which does not move on with the mark
-		return mark.ConfState, 0
+		return mark.ConfState
 	}
-	return g.firstVoters(), 0
+	return g.firstVoters()
 }
 
-// IsOwnFence reports whether a group has lost nothing, and is fenced because it was begun by mistake or since an earlier
-// start. There are others to ask then, although neither the options nor a snapshot may name them.
+// IsOwnFence reports whether damage is only the mark that EndLife has left in the log, or an earlier release.
+// There are others to ask then, although neither the options nor a snapshot may name them.
 func IsOwnFence(d *wal.DamageError) bool { return d.File == "" && d.Group != 0 }
 
 // errNoSnapshot is why a group does not begin whose log begins after a snapshot that is gone, or cannot be read.
@@ -237,7 +200,7 @@ var errNoSnapshot = errors.New("no usable snapshot reaches it")
 // recoverState loads the newest snapshot that the group can go on from. Entries after it are applied again when raft
 // hands them out.
 func (g *Group) recoverState() error {
-	mark, a := g.Wal.Mark(), g.Applier
+	mark, a := g.Wal().Mark(), g.Applier
 	if taken, err := g.takeCommitted(mark); taken || err != nil {
 		return err
 	}
@@ -276,11 +239,8 @@ func (g *Group) recoverState() error {
 			cmp.Or(errors.Join(failures...), errors.New("there is none")))
 	}
 	first := mark.ConfState
-	switch {
-	case g.beginsEmpty():
+	if g.beginsEmpty() {
 		first = &pb.ConfState{}
-	case first == nil: // lost to damage, with everything after it
-		first = g.firstVoters()
 	}
 	// The addresses of the first members is empty: each node has them in its own options, which may differ, and the
 	// membership may not.
@@ -290,21 +250,18 @@ func (g *Group) recoverState() error {
 }
 
 // usable returns the snapshots that the group can go on from, the best first. One that replaces the log came from a
-// peer, and the node stopped before the log was told. Raft decides about it again, unless the log has lost its end or is
+// peer, and the node stopped before the log was told. Raft decides about it again, unless the log is
 // of no use without it.
 func (g *Group) usable(mark wal.Mark) []snap.Manifest {
 	var fit, replace []snap.Manifest
 	for _, m := range g.Snapshots.Store.List() {
-		if g.replaces(&m) {
+		if g.replaces(&m) && !g.inherits(&m) {
 			replace = append(replace, m)
-		} else if g.fits(&m, mark) {
+		} else if g.fits(&m, mark) || g.inherits(&m) {
 			fit = append(fit, m)
 		}
 	}
-	switch {
-	case g.Wal.Damage() != nil:
-		return append(replace, fit...)
-	case mark.Index > 1:
+	if mark.Index > 1 {
 		return append(fit, replace...)
 	}
 	return fit
@@ -312,20 +269,20 @@ func (g *Group) usable(mark wal.Mark) []snap.Manifest {
 
 // fits reports whether the log goes on where a snapshot ends.
 func (g *Group) fits(m *snap.Manifest, mark wal.Mark) bool {
-	if m.Index < mark.Index || m.Index > g.Wal.LastIndex() {
+	if m.Index < mark.Index || m.Index > g.Wal().LastIndex() {
 		return false
 	}
-	term, err := g.Wal.Term(m.Index)
+	term, err := g.Wal().Term(m.Index)
 	return err == nil && term == m.Term
 }
 
 // replaces reports whether a snapshot ends beyond the log, or where that has another entry. What it holds was committed,
 // so the log may begin after it.
 func (g *Group) replaces(m *snap.Manifest) bool {
-	if m.Index > g.Wal.LastIndex() {
+	if m.Index > g.Wal().LastIndex() {
 		return true
 	}
-	term, err := g.Wal.Term(m.Index)
+	term, err := g.Wal().Term(m.Index)
 	return err == nil && term != m.Term
 }
 
@@ -334,7 +291,7 @@ func (g *Group) resetAfter(m *snap.Manifest) error {
 	if !g.replaces(m) {
 		return nil
 	}
-	state := g.Wal.State()
+	state := g.Wal().State()
 	if m.Term > state.Term {
 		state.Term, state.Vote = m.Term, 0
 	}

@@ -36,7 +36,7 @@ func TestFencedMemberRaisesItsTermOnce(t *testing.T) {
 	if err := d.begin(highest); err != nil {
 		t.Fatal(err)
 	}
-	raised := d.Wal.State().Term
+	raised := d.Wal().State().Term
 	if raised <= highest+unseenTerms {
 		t.Fatalf("the group starts in term %d", raised)
 	}
@@ -45,7 +45,7 @@ func TestFencedMemberRaisesItsTermOnce(t *testing.T) {
 	if asks || err != nil {
 		t.Fatalf("asks the others again: %v, %v", asks, err)
 	}
-	if term := d.Wal.State().Term; term != raised || !d.Fenced.Load() {
+	if term := d.Wal().State().Term; term != raised || !d.Fenced.Load() {
 		t.Errorf("term %d after another start, want %d; fenced: %v", term, raised, d.Fenced.Load())
 	}
 	if core := f.inbox.Close().start; core == nil || !core.Status().Fenced {
@@ -56,7 +56,7 @@ func TestFencedMemberRaisesItsTermOnce(t *testing.T) {
 // A node that dies between the two steps of that has to do both again.
 func TestFenceWithoutARaisedTerm(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
-	if err := d.Node.Wal.Fence(1); err != nil {
+	if err := d.Node.Wal().Fence(1); err != nil {
 		t.Fatal(err)
 	}
 	if asks, err := f.start(d.Node, 1, 2, 3).Start(); !asks || err != nil {
@@ -72,7 +72,7 @@ func TestRestoredSnapshotLiftsTheFenceAtTheNextStart(t *testing.T) {
 	if err := d.begin(7); err != nil {
 		t.Fatal(err)
 	}
-	term := d.Wal.State().Term // the others have heard of it, and elected a leader
+	term := d.Wal().State().Term // the others have heard of it, and elected a leader
 	if err := f.Append(wal.Update{Group: 1, State: &wal.State{Term: term + 1, Vote: 3, Commit: 9},
 		Mark: &wal.Mark{Index: 9, Term: term, ConfState: &pb.ConfState{Voters: []uint64{1, 2, 3}}}}); err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestFenceOfANewLossStands(t *testing.T) {
 	w := NewWriter(d.Node)
 	w.Collect(Ready{Driver: d, Unfence: true}, func() (Ready, bool) { return Ready{}, false })
 	w.Deliver()
-	if d.Wal.Damage() == nil {
+	if d.Wal().Damage() == nil {
 		t.Error("the next start takes the group for whole")
 	}
 }

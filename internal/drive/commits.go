@@ -36,7 +36,7 @@ type commits struct {
 
 // beginCommits notes that the state is committed up to an index, from which the group goes on.
 func (a *Applier) beginCommits(index uint64) {
-	c, mark := &a.commits, a.group.Wal.Mark().Index
+	c, mark := &a.commits, a.group.Wal().Mark().Index
 	c.index.Store(index)
 	c.first.Store(0)
 	c.bytes, c.tail, a.entriesSince, a.bytesSince = 0, mark, 0, 0

@@ -86,7 +86,7 @@ func (d *Driver) spare() int {
 		}
 		silent := 0
 		for _, id := range voters {
-			if id != d.Node.ID && !d.Node.Peers.Alive(id) {
+			if id != d.Node.ID() && !d.Node.Peers.Alive(id) {
 				silent++
 			}
 		}
@@ -113,7 +113,7 @@ func (d *Driver) tellCut(to uint64, kind string, asked int64) {
 
 func (d *Driver) tellOthers(kind string) {
 	for _, id := range AllIDs(d.core.Members()) {
-		if id != d.Node.ID {
+		if id != d.Node.ID() {
 			d.tellCut(id, kind, d.Node.Clock.Now().Elapsed)
 		}
 	}
@@ -122,7 +122,7 @@ func (d *Driver) tellOthers(kind string) {
 // tellHold extends the permit of this node.
 func (d *Driver) tellHold() {
 	d.cutting.told = true
-	if leader := d.Leader.Load(); leader != raft.None && leader != d.Node.ID {
+	if leader := d.Leader.Load(); leader != raft.None && leader != d.Node.ID() {
 		d.tellCut(leader, cutHolds, d.Node.Clock.Now().Elapsed)
 	}
 }

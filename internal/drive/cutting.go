@@ -109,7 +109,7 @@ func (d *Driver) seekPermit(now int64) {
 	c := &d.cutting
 	leader := d.Leader.Load()
 	switch {
-	case d.Outside() || leader == d.Node.ID && d.isOnlyVoter(): // no other member could go on meanwhile
+	case d.Outside() || leader == d.Node.ID() && d.isOnlyVoter(): // no other member could go on meanwhile
 		d.standstill.forced.Store(true)
 		d.beginCut()
 	case d.isOverdue(now):
@@ -117,7 +117,7 @@ func (d *Driver) seekPermit(now int64) {
 			"for", time.Duration(now-c.wanted)*d.Node.Tick)
 		d.standstill.forced.Store(true)
 		d.beginCut()
-	case leader == d.Node.ID:
+	case leader == d.Node.ID():
 		d.dropPermit()
 		d.makeWay(now)
 	case c.held != 0 && now-c.answered >= int64(d.Node.ElectionTicks)/2:
@@ -173,7 +173,7 @@ func (d *Driver) canLeadOn() bool {
 	return d.Leads() && !s.called.Load() && s.budgets.Load() < budgetsLeading && !d.isOnlyVoter()
 }
 
-func (d *Driver) isOnlyVoter() bool { return len(OtherVoters(d.core.Members(), d.Node.ID)) == 0 }
+func (d *Driver) isOnlyVoter() bool { return len(OtherVoters(d.core.Members(), d.Node.ID())) == 0 }
 
 func (d *Driver) whyPutOff(now int64) string {
 	switch answered := d.cutting.answered; {

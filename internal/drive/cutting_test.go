@@ -180,7 +180,7 @@ func (c *cutter) persist() {
 		c.readys = c.readys[1:]
 		w.Collect(first, func() (Ready, bool) { return Ready{}, false })
 		if updates := w.Updates(); updates != nil {
-			if err := c.Node.Wal.Append(updates, true); err != nil {
+			if err := c.Node.Wal().Append(updates, true); err != nil {
 				c.t.Fatal(err)
 			}
 		}

@@ -25,7 +25,7 @@ func (g *Group) Delegated(m *pb.Message, theirs snap.Manifest) *pb.Message {
 		!covers(theirs.ConfState, g.conf.Load()) {
 		return nil
 	}
-	if term, err := g.Wal.Term(theirs.Index); err != nil || term != theirs.Term {
+	if term, err := g.Wal().Term(theirs.Index); err != nil || term != theirs.Term {
 		return nil
 	}
 	snapshot, err := snapshotOf(&theirs)
@@ -41,7 +41,7 @@ func (g *Group) Delegated(m *pb.Message, theirs snap.Manifest) *pb.Message {
 func (g *Group) Delegates(to uint64) []uint64 {
 	connected := g.Node.Network.Peers()
 	return slices.DeleteFunc(AllIDs(g.conf.Load()), func(id uint64) bool {
-		return id == to || id == g.Node.ID || !slices.Contains(connected, id)
+		return id == to || id == g.Node.ID() || !slices.Contains(connected, id)
 	})
 }
 

@@ -67,7 +67,7 @@ func (d *Driver) takeDetour() {
 // Detours returns the members that may reach the leader, for FindDetour to ask them.
 func (g *Group) Detours() (peers []uint64) {
 	for _, peer := range AllIDs(g.Applier.Membership().State) {
-		if peer != g.Node.ID && g.Node.Peers.Alive(peer) && !g.Node.Lags(peer) {
+		if peer != g.Node.ID() && g.Node.Peers.Alive(peer) && !g.Node.Lags(peer) {
 			peers = append(peers, peer)
 		}
 	}
@@ -76,7 +76,7 @@ func (g *Group) Detours() (peers []uint64) {
 
 // TakeDetour goes through a member that takes the commands of other nodes, if it has a leader.
 func (g *Group) TakeDetour(via, leader uint64) bool {
-	if leader == raft.None || leader == g.Node.ID {
+	if leader == raft.None || leader == g.Node.ID() {
 		return false
 	}
 	g.Log.Info("the leader is out of reach, going through another member", "leader", leader, "via", via)

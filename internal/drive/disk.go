@@ -38,7 +38,7 @@ func (n *Node) watchDisk(full bool, syncing time.Duration) {
 		if refused {
 			n.Log.Error("disk full: new commands are refused until there is room")
 			n.Process.Emit(Event{Kind: DiskFull})
-			n.wake((*Group).Leads, n.ID)
+			n.wake((*Group).Leads, n.ID())
 		} else {
 			n.Log.Info("disk has room again")
 			n.Process.Emit(Event{Kind: DiskRoom})
@@ -49,7 +49,7 @@ func (n *Node) watchDisk(full bool, syncing time.Duration) {
 	case hangs && !was:
 		n.Log.Error("the disk hangs: a sync of the log does not return", "for", syncing, "limit", n.SyncTimeout)
 		n.Process.Emit(Event{Kind: DiskHung, Took: syncing})
-		n.wake((*Group).Leads, n.ID)
+		n.wake((*Group).Leads, n.ID())
 	case !hangs && was:
 		n.Log.Info("the disk answers again")
 		n.Process.Emit(Event{Kind: DiskReturned})

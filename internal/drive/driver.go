@@ -17,6 +17,7 @@ import (
 type Driver struct {
 	*Group
 	loop *Loop
+	life uint64           // the id of the node when Start was called last
 	core *replica.Replica // nil before the group has begun, and after it was removed
 
 	retries []replica.Proposal // go to the core again at the next tick
@@ -40,6 +41,7 @@ type Driver struct {
 
 // NewDriver makes the driver of a group that belongs to an event loop.
 func NewDriver(g *Group, l *Loop) *Driver {
+	g.wal.Store(g.Node.Wal().Group(g.ID))
 	g.New.Store(g.IsNew())
 	return &Driver{Group: g, loop: l}
 }
@@ -61,6 +63,9 @@ func (d *Driver) Turn(in *Input) {
 		return
 	}
 	if d.core == nil {
+		if r := d.Repair.Load(); r != nil && len(in.messages) > 0 && !r.called.Swap(true) {
+			d.Shell.Answered()
+		}
 		return // a group that has not begun has admitted nothing, and messages are sent again
 	}
 	defer d.recover()
@@ -124,7 +129,7 @@ func (d *Driver) drop(r received, err error) {
 	}
 	if fault := d.core.Status().Fault; fault != nil {
 		if errors.Is(fault, replica.ErrLogLost) {
-			fault = d.Node.loseEnd(d.ID, fault)
+			fault = d.Node.EndLife(d.ID, fault)
 		}
 		d.Fail(fault)
 		return
@@ -268,9 +273,6 @@ func (d *Driver) carry(rd *replica.Ready, now clocks.Moment) {
 	d.observe(rd.Changed) // first: a peer that asks for the term must not hear an older one
 	d.publishMembers(d.core)
 	d.send(rd.Messages)
-	if rd.Unfenced {
-		d.Fenced.Store(false)
-	}
 	d.endChanges(rd.Changes)
 	if rd.Transferred != nil {
 		d.endTransfer(rd.Transferred)
@@ -279,8 +281,8 @@ func (d *Driver) carry(rd *replica.Ready, now clocks.Moment) {
 		d.Shell.Apply(Task{apply: rd.Apply, came: now, Reads: rd.Reads})
 	}
 	// The log writer is woken last: then it runs first, and the callers that wait for the disk wait the longest.
-	if rd.Append != nil || rd.Unfenced {
-		d.loop.put(Ready{Driver: d, Append: rd.Append, Unfence: rd.Unfenced})
+	if rd.Append != nil {
+		d.loop.put(Ready{Driver: d, Append: rd.Append})
 	}
 	d.passOn(rd, d.core.Status().Leader)
 }
@@ -327,10 +329,10 @@ func (d *Driver) observeLeader(s *replica.Status) {
 			d.Node.endForwards()
 		}
 	}
-	if s.Leader == raft.None && before != raft.None && before != d.Node.ID {
+	if s.Leader == raft.None && before != raft.None && before != d.Node.ID() {
 		d.loop.tellWake(before, d.ID) // it may be quiesced, and a learner stands for no election that would wake it
 	}
-	if before != s.Leader || s.Leader == d.Node.ID {
+	if before != s.Leader || s.Leader == d.Node.ID() {
 		d.Log.Info("leader changed", "leader", s.Leader, "term", s.Term, "role", RoleName(s.Role))
 		d.Shell.Emit(Event{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
 	}

@@ -1,10 +1,6 @@
 package drive
 
-import (
-	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/quorum"
-	pb "go.etcd.io/raft/v3/raftpb"
-)
+import "go.etcd.io/raft/v3"
 
 // Leaderless reports whether the group has no leader and does not count on one. It counts on one, and this node still serves,
 // when the leadership was just handed over or the leader has just died: calls wait for the next leader. An election takes a
@@ -15,17 +11,5 @@ func (g *Group) Leaderless() bool {
 		return false
 	}
 	return !g.CaughtUp.Load() || g.Node.Peers.Ticks()-g.LeaderSince.Load() >= int64(g.Node.ElectionTicks) ||
-		!g.hearsMajority(g.Applier.Membership().State)
-}
-
-// hearsMajority reports whether the voters that were heard within the last election timeout can elect a leader.
-func (g *Group) hearsMajority(members *pb.ConfState) bool {
-	voters, heard := quorum.JointConfig{{}, {}}, make(map[uint64]bool)
-	for half, ids := range [][]uint64{members.GetVoters(), members.GetVotersOutgoing()} {
-		for _, id := range ids {
-			voters[half][id] = struct{}{}
-			heard[id] = id == g.Node.ID || g.Node.Peers.Alive(id)
-		}
-	}
-	return voters.VoteResult(heard) == quorum.VoteWon
+		!isMajority(g.Applier.Membership().State, func(id uint64) bool { return id == g.Node.ID() || g.Node.Peers.Alive(id) })
 }

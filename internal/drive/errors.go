@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/connectraft/connect/internal/apply"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 )
 
@@ -55,7 +56,7 @@ func (e *NotLeaderError) Error() string {
 	if e.Leader == 0 {
 		return "node: not the leader, and the leader is not known"
 	}
-	return fmt.Sprintf("node: not the leader; ask node %d", e.Leader)
+	return fmt.Sprintf("node: not the leader; ask node %d", lifeid.Member(e.Leader))
 }
 
 // Outcome is what became of a command. The numbers are those of node.Outcome.

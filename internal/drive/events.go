@@ -12,8 +12,6 @@ const (
 	SnapshotFailed    = "snapshot_failed"
 	DamageFound       = "damage_found"
 	DamageRepaired    = "damage_mended"
-	GroupFenced       = "group_fenced"
-	GroupUnfenced     = "group_unfenced"
 	GroupStarted      = "group_started"
 	GroupFailed       = "group_failed"
 	DiskFull          = "disk_full"

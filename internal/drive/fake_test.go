@@ -80,7 +80,7 @@ func (f *fake) openLog() *wal.Log {
 
 // start makes a driver of group 1, as each start of the node does.
 func (f *fake) start(n *Node, first ...uint64) *Driver {
-	g := &Group{ID: 1, Node: n, Log: n.Log, Wal: n.Wal.Group(1), Shell: f, First: first}
+	g := &Group{ID: 1, Node: n, Log: n.Log, Wal: n.Wal().Group(1), Shell: f, First: first}
 	g.Snapshots.Store = noSnapshots{}
 	g.Applier = NewApplier(g, apply.New(silent{}))
 	f.group = g
@@ -142,7 +142,7 @@ func (f *fake) Append(u wal.Update) error {
 	if f.full {
 		return fmt.Errorf("append: %w", wal.ErrDiskFull)
 	}
-	return f.group.Node.Wal.Append([]wal.Update{u}, true)
+	return f.group.Node.Wal().Append([]wal.Update{u}, true)
 }
 
 func (f *fake) Read(work func())                                          { work() }

@@ -152,7 +152,7 @@ func (n *Node) endForwards() {
 		}
 		leader, since := f.group.Leader.Load(), now-f.group.LeaderSince.Load()
 		switch {
-		case f.kind == KindPass && leader != raft.None && (leader == n.ID || since >= timeout): // newer commands wait (detour.go)
+		case f.kind == KindPass && leader != raft.None && (leader == n.ID() || since >= timeout): // newer commands wait (detour.go)
 			return true
 		case leader == raft.None || leader == f.to,
 			now-f.since < since: // sent to a newer leader, which the group cannot publish while the disk hangs: see redirect

@@ -21,7 +21,6 @@ type Group struct {
 	ID        uint64
 	Node      *Node
 	Log       *slog.Logger
-	Wal       *wal.Group
 	Shell     Shell
 	First     []uint64 // the members that the group begins with; without this node it waits to be added
 	Created   bool     // the log of the first group says who begins with it
@@ -30,11 +29,17 @@ type Group struct {
 	State     StateStore                    // nil = the machine has its state in memory
 	committed atomic.Pointer[snap.Manifest] // what the state on disk was committed with when it was opened; nil = there is none
 	Repair    atomic.Pointer[Repair]        // nil for a group that has begun without one
+	wal       atomic.Pointer[wal.Group]
+	knock     atomic.Pointer[knock] // nil until the door has looked at the leader
+	latecomer atomic.Bool           // the group has begun without this node, although First names it
 	View
 	Life
 	time       clocks.Replicated
 	standstill standstill
 }
+
+// Wal returns the group's part of the node's log.
+func (g *Group) Wal() *wal.Group { return g.wal.Load() }
 
 // View is what the event loop of a group lets others see.
 type View struct {
@@ -58,9 +63,8 @@ type View struct {
 
 // Life is how far a group has come, from its beginning to its end.
 type Life struct {
-	New      atomic.Bool // the log is empty, and whether it was lost is not known yet
+	New      atomic.Bool // the log is empty, and the group waits to hear what that means
 	Begun    atomic.Bool // core and state machine are there
-	Fenced   atomic.Bool // the log has lost its end, and the fence stands
 	CaughtUp atomic.Bool // this life of the node has served a linearizable read
 	Removed  atomic.Bool // the group is no more
 	failed   atomic.Pointer[string]

@@ -5,6 +5,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 )
 
@@ -88,7 +89,7 @@ func (d *Driver) endTransfer(ended *replica.TransferEnd) {
 	for _, w := range d.transfers {
 		switch {
 		case w.to != ended.To:
-			w.end(fmt.Errorf("%w: node %d was asked", ErrTransferFailed, ended.To))
+			w.end(fmt.Errorf("%w: node %d was asked", ErrTransferFailed, lifeid.Member(ended.To)))
 		case ended.Err != nil:
 			w.end(FromCore(ended.Err))
 		default:

@@ -4,8 +4,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"regexp"
+	"strconv"
 
 	"go.etcd.io/raft/v3"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // raftLogger gives raft's messages to slog. What raft calls information is a line per message of an election, so it goes
@@ -22,8 +26,19 @@ func (l raftLogger) print(level slog.Level, v ...any) {
 
 func (l raftLogger) printf(level slog.Level, format string, v ...any) {
 	if l.log.Enabled(context.Background(), level) {
-		l.log.Log(context.Background(), level, fmt.Sprintf(format, v...))
+		l.log.Log(context.Background(), level, lifeInText.ReplaceAllStringFunc(fmt.Sprintf(format, v...), memberInText))
 	}
+}
+
+// lifeInText matches the id of a later life, which raft writes in hex or, in a configuration, in decimal.
+var lifeInText = regexp.MustCompile(`\b([4-7][0-9a-f]{15}|[4-9][0-9]{18})\b`)
+
+func memberInText(text string) string {
+	if len(text) == 16 {
+		text = "0x" + text
+	}
+	id, _ := strconv.ParseUint(text, 0, 64)
+	return strconv.FormatUint(lifeid.Member(id), 10)
 }
 
 func (l raftLogger) Debug(v ...any)                   { l.print(slog.LevelDebug, v...) }

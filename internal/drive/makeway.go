@@ -17,14 +17,14 @@ func (d *Driver) makeWay(now int64) {
 	if to == 0 {
 		return
 	}
-	delete(p.asks, d.Node.ID)
+	delete(p.asks, d.Node.ID())
 	c.handed, c.answered = now, now
 	d.Log.Info("a snapshot is due, and nothing is applied while it is written: handing the leadership over", "to", to)
 }
 
 // comesNow reports whether it is the turn of the leader itself.
 func (d *Driver) comesNow(p *permits, now int64) bool {
-	c, self, since := &d.cutting, d.Node.ID, d.standstill.newest.Load()
+	c, self, since := &d.cutting, d.Node.ID(), d.standstill.newest.Load()
 	p.asks[self] = ask{now, since}
 	d.tellOthers(cutAsks) // their answers tell how long it takes, and which snapshots they have
 	if p.comesFirst(self, since, now, int64(d.Node.ElectionTicks)) {

@@ -1,14 +1,15 @@
 package drive
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
+	"go.etcd.io/raft/v3/quorum"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/connectraft/connect/internal/apply"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 )
 
@@ -38,6 +39,24 @@ func AllIDs(state *pb.ConfState) []uint64 {
 func IsMember(state *pb.ConfState, id uint64) bool {
 	return slices.Contains(state.GetVoters(), id) || slices.Contains(state.GetLearners(), id) ||
 		slices.Contains(state.GetVotersOutgoing(), id) || slices.Contains(state.GetLearnersNext(), id)
+}
+
+// OtherVoters returns the voters of both halves of a configuration but for the lives of self's member.
+func OtherVoters(c *pb.ConfState, self uint64) []uint64 {
+	list := slices.Concat(c.GetVoters(), c.GetVotersOutgoing())
+	slices.Sort(list)
+	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return lifeid.Same(id, self) })
+}
+
+// isMajority reports whether the voters that has says yes to are a majority in both halves of a configuration.
+func isMajority(c *pb.ConfState, has func(id uint64) bool) bool {
+	voters, yes := quorum.JointConfig{{}, {}}, make(map[uint64]bool)
+	for half, ids := range [][]uint64{c.GetVoters(), c.GetVotersOutgoing()} {
+		for _, id := range ids {
+			voters[half][id], yes[id] = struct{}{}, has(id)
+		}
+	}
+	return len(c.GetVoters()) > 0 && voters.VoteResult(yes) == quorum.VoteWon
 }
 
 // publishMembers shows what the core knows of the members. It comes before any peer can hear of the same Ready: a peer that
@@ -112,9 +131,11 @@ func sameMembers(a, b *apply.Membership) bool {
 
 // follow notes what a new membership says about this node.
 func (a *Applier) follow(d *apply.Membership, same bool) {
-	g, isOne := a.group, IsMember(d.State, a.group.Node.ID)
-	a.out.Store(len(d.State.GetVoters()) > 0 && !isOne)
-	a.learner.Store(slices.Contains(d.State.GetLearners(), g.Node.ID))
+	g, self := a.group, a.group.Node.ID()
+	isOne := IsMember(d.State, self)
+	toCome := lifeid.IsLater(self) && !slices.Contains(d.Removed, self) // these are the members of the life before
+	a.out.Store(len(d.State.GetVoters()) > 0 && !isOne && !toCome)
+	a.learner.Store(slices.Contains(d.State.GetLearners(), g.Node.ID()))
 	g.Shell.FollowMembers(d, same)
 	if isOne {
 		g.gone.Store(nil)
@@ -131,7 +152,7 @@ func (g *Group) Outside() bool { return g.gone.Load() != nil || g.Applier.out.Lo
 
 // VotesAlone reports whether this node is the only voter, which no other one can replace as the leader without it.
 func (g *Group) VotesAlone() bool {
-	return g.MembersSettled() && len(OtherVoters(g.conf.Load(), g.Node.ID)) == 0
+	return g.MembersSettled() && len(OtherVoters(g.conf.Load(), g.Node.ID())) == 0
 }
 
 // onlyRefused reports whether a peer's refusal is the only sign that this node was removed. The node still stands for election:
@@ -171,7 +192,7 @@ func (g *Group) outdated(gone *Departure) bool {
 		return g.Leader.Load() != 0 && !g.Applier.out.Load()
 	}
 	d := g.Applier.Membership()
-	return d.Version > gone.Version && IsMember(d.State, g.Node.ID)
+	return d.Version > gone.Version && IsMember(d.State, g.Node.ID())
 }
 
 // HearMembers takes a peer's word of what the members are. It counts when it is newer than what this node has applied,
@@ -186,7 +207,7 @@ func (g *Group) HearMembers(from, version uint64, has bool) bool {
 		}
 		return false
 	}
-	missed := version > d.Version && IsMember(d.State, g.Node.ID)
+	missed := version > d.Version && IsMember(d.State, g.Node.ID())
 	confirmed := version >= d.Version && IsMember(d.State, from) && g.Leaving()
 	return missed || confirmed
 }
@@ -199,10 +220,13 @@ func (g *Group) HearMembers(from, version uint64, has bool) bool {
 // only voter, without which no member can be removed, does not believe it, and any other node goes on asking the members: see
 // MissesLeader. The peer may take its connections again, and another one may never have refused them.
 func (g *Group) HearRefusal(peer uint64, text string) {
+	if g.New.Load() && g.beginsEmpty() {
+		return // it is to join
+	}
 	asks := g.New.Load() || !g.Begun.Load() && g.Repair.Load() != nil
 	alone := g.Leader.Load() == 0 || g.Leaving()
 	members := g.Applier.Membership().State
-	if asks || g.Begun.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID)) > 0 {
+	if asks || g.Begun.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID())) > 0 {
 		g.LearnGone(Departure{How: text, By: peer})
 	}
 }
@@ -223,7 +247,7 @@ func (g *Group) MissesLeader(mayAsk bool) (others []uint64) {
 		return nil
 	}
 	g.lone = 0
-	return slices.DeleteFunc(AllIDs(g.Applier.Membership().State), func(id uint64) bool { return id == g.Node.ID })
+	return slices.DeleteFunc(AllIDs(g.Applier.Membership().State), func(id uint64) bool { return id == g.Node.ID() })
 }
 
 // Absence says why this node has no part in the group when that is not an election's doing: it was removed, it is
@@ -240,23 +264,25 @@ func (g *Group) Absence() error {
 
 // absenceForPeers is Absence for calls that other members forward. A mistake in this node's options does not concern those.
 func (g *Group) absenceForPeers() error {
-	self := g.Node.ID
+	if e := g.Node.Ending(); e != nil && e.Next != 0 {
+		return nil // what the others say of this life does not count for the next
+	}
+	self := g.Node.ID()
 	if gone := g.gone.Load(); gone != nil {
 		return fmt.Errorf("%w: group %d: %s", ErrRemoved, g.ID, gone.How)
 	}
 	if g.Leaving() {
 		return fmt.Errorf("%w: group %d has removed node %d, and no remaining member has confirmed it yet: "+
-			"keep this node running", ErrNoLeader, g.ID, self)
+			"keep this node running", ErrNoLeader, g.ID, lifeid.Member(self))
 	}
 	if g.Leader.Load() != 0 {
 		return nil
 	}
-	if why := g.Node.Process.Refusal(); why != "" {
+	if why, _ := g.Node.Process.Refusal(); why != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, why)
 	}
-	if g.Begun.Load() && !g.Fenced.Load() && len(g.Applier.Membership().State.GetVoters()) == 0 {
-		return fmt.Errorf("%w: group %d does not have node %d yet: connect member add %s --admin "+
-			"HOST:PORT of a member", ErrNotAdded, g.ID, self, cmp.Or(g.Node.AdminAddress, "HOST:PORT"))
+	if g.Begun.Load() && !IsMember(g.Applier.Membership().State, self) || g.New.Load() && g.beginsEmpty() {
+		return g.notAdded()
 	}
 	return nil
 }

@@ -1,8 +1,6 @@
 package drive
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -17,12 +15,12 @@ import (
 
 // Options are those of package node that count here.
 type Options struct {
-	ID              uint64
 	Tick            time.Duration
 	ElectionTicks   int
 	HeartbeatTicks  int
 	Lease           time.Duration // how long a leader may answer reads after the beginning of a round
 	SyncTimeout     time.Duration // a sync that takes longer hangs
+	ReplaceAfter    time.Duration // see Door; negative = never
 	CommandBytes    int
 	EntryBytes      int
 	InflightBytes   int64
@@ -31,7 +29,7 @@ type Options struct {
 	SnapshotBytes   int64
 	AdminAddress    string // of this node, as other machines reach it; "" = not known
 	NamesOthers     bool   // the options name other nodes than this one
-	// Joining is nodes that no cluster begins with, and that may know of one: see found.go. JoinTimeouts is for how many
+	// Joining is nodes that no cluster begins with, and that may know of one: see founding.go. JoinTimeouts is for how many
 	// election timeouts a new cluster waits for those that cannot be reached.
 	Joining      []uint64
 	JoinTimeouts int
@@ -65,8 +63,9 @@ type Process interface {
 	Random() uint64
 	// Emit tells what has happened to the node as a whole.
 	Emit(Event)
-	// Refusal says why other nodes refuse this one, "" when none does.
-	Refusal() string
+	// Refusal says why another node refuses this one for its data directory, "" when none does, and whether that node also
+	// dials this one as its member.
+	Refusal() (why string, dials bool)
 	// Follow makes the groups that run those of the catalog.
 	Follow(*apply.Catalog)
 	// Members returns the other nodes that are members of a group here, connected or not.
@@ -81,7 +80,6 @@ type Process interface {
 type Node struct {
 	Options
 	Log      *slog.Logger
-	Wal      *wal.Log
 	Clock    *clocks.Clock
 	Network  Network
 	Process  Process
@@ -92,6 +90,7 @@ type Node struct {
 	Failed   atomic.Bool
 	// Namesake is why no group serves: the node is in another cluster than its options describe. nil = no such thing is known.
 	Namesake atomic.Pointer[string]
+	life     atomic.Pointer[life] // see BeginLife
 }
 
 // OnTick runs once for each tick of the clock, on the first event loop. full says that the log has no room for its next
@@ -108,45 +107,4 @@ func (n *Node) Hear(from uint64, kind transport.Kind, payload []byte, group func
 		return n.hearBeat(from, payload)
 	}
 	return hearNotes(from, kind, payload, group)
-}
-
-// loseEnd stops a node whose log lacks what it has acknowledged, as the leader or the state on disk of one of its groups has
-// shown. The log could not see that by itself: the disk has lost what was written last, or the data directory is an older
-// copy. When the node starts again its groups ask the other members, as after any damage. It returns the cause with that
-// advice. found is the group that has shown it.
-func (n *Node) loseEnd(found uint64, cause error) error {
-	cause = fmt.Errorf("%w: when this node is started again it fetches them from the other members", cause)
-	n.Process.Upkeep(func() {
-		if err := n.fenceAll(found); errors.Is(err, wal.ErrDiskFull) {
-			// Without a fence the next start finds out in the same way.
-			n.Log.Warn("groups not fenced", "err", err)
-		} else if err != nil {
-			n.Process.Fail(err)
-			return
-		}
-		n.Process.Fail(fmt.Errorf("node %d: %w", n.ID, cause))
-	})
-	return cause
-}
-
-// fenceAll fences every group on the disk. They share the log, so if it has lost its end each of them may lack something.
-// After an error of a full disk it goes on with the other groups.
-//
-// The group that has found the loss comes last, and only after all others: the next start takes its fence for a sign that
-// they have theirs.
-func (n *Node) fenceAll(found uint64) (full error) {
-	for _, id := range n.Wal.Groups() {
-		if id == found {
-			continue
-		}
-		if err := n.Wal.Fence(id); errors.Is(err, wal.ErrDiskFull) {
-			full = fmt.Errorf("fence group %d: %w", id, err)
-		} else if err != nil {
-			return err
-		}
-	}
-	if full != nil {
-		return full
-	}
-	return n.Wal.Fence(found)
 }

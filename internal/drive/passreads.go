@@ -10,7 +10,7 @@ import (
 // that stay. What another node has sent here goes no further.
 func (d *Driver) passReads(reads []replica.Read) (rest []replica.Read) {
 	leader := d.Leader.Load()
-	if !d.standsStill() || leader == raft.None || leader == d.Node.ID || d.detour.Load() != leader {
+	if !d.standsStill() || leader == raft.None || leader == d.Node.ID() || d.detour.Load() != leader {
 		return reads
 	}
 	var calls []*Call

@@ -195,7 +195,7 @@ func (d *Driver) unfinished() *pb.Snapshot {
 	for _, p := range d.pins {
 		meta := p.snapshot.GetMetadata()
 		if !p.moving && !p.sent && !p.damaged && !s.stale.Load() && p.end() != s.distrusted.Load() &&
-			p.end()+1 >= d.Wal.FirstIndex() && covers(meta.GetConfState(), now) &&
+			p.end()+1 >= d.Wal().FirstIndex() && covers(meta.GetConfState(), now) &&
 			(found == nil || p.end() < found.GetMetadata().GetIndex()) {
 			found = p.snapshot
 		}
@@ -237,7 +237,7 @@ func (g *Group) affordable(oldest uint64) []held {
 	if published := g.Snapshots.held.Load(); published != nil {
 		all = append(all, *published...)
 	}
-	first := g.Wal.FirstIndex()
+	first := g.Wal().FirstIndex()
 	all = slices.DeleteFunc(all, func(h held) bool { return h.index+1 < first })
 	slices.SortFunc(all, func(a, b held) int { return cmp.Compare(a.index, b.index) })
 	if len(all) == 0 || all[0].index >= oldest {
@@ -250,7 +250,7 @@ func (g *Group) affordable(oldest uint64) []held {
 			budget = max(budget, h.budget)
 		}
 	}
-	if size := g.Wal.Bytes(); size > budget {
+	if size := g.Wal().Bytes(); size > budget {
 		g.Log.Info("log over budget: no longer kept for the peer or backup that lags most", "index", lowest, "bytes", size,
 			"budget", budget)
 		return slices.DeleteFunc(all, func(h held) bool { return h.index == lowest })

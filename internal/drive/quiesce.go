@@ -148,7 +148,7 @@ func (d *Driver) wakeIfConcerned(in *Input) {
 	if !wakes {
 		return
 	}
-	if own && leader != raft.None && leader != d.Node.ID {
+	if own && leader != raft.None && leader != d.Node.ID() {
 		d.loop.tellWake(leader, d.ID)
 	}
 	if leader != raft.None && !d.Node.Disk.Hangs.Load() {

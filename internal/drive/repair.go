@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -9,36 +10,19 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"context"
-
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
 
-// A group whose log is damaged asks its peers before it takes part in anything.
+// A group that cannot begin by itself asks its peers. Its log is empty (founding.go), has a hole, or begins after a snapshot that is
+// lost. In the last two cases it still knows its promises, so the life goes on.
 //
 // A hole with intact entries after it is filled from any peer: two logs that have an entry of the same term at one index
 // are the same up to there (thesis section 3.5, Log Matching), so a peer's entries fit when its entry at the first
-// intact index has the term of ours.
-//
-// A log that has lost its end cannot know what it acknowledged. The group starts fenced (see internal/replica/fence.go),
-// above the terms of so many peers that every quorum this node was part of has one of them.
-//
-// An empty log of one of the first members is either that of a new cluster or one that was lost as a whole. If it was
-// lost after the others had registered its incarnation they refuse this node, and it stays here until it is replaced.
-// Until then only they can tell, and only those that have begun: another one that is empty too may have been lost with
-// it, after the two had agreed with a third one. So the cluster is new when all other first members say that nothing has
-// happened, and none of those that joined later knows better (found.go). When any node has seen a term, a member or not, the
-// log was lost, and the group starts fenced as above, or, if a node refuses this one, not at all.
-//
-// Fewer answers would not do, also if each quorum of this node had one of them. It may have voted for a member that has not
-// answered, and whose requests reach the others only now. With another vote in the same term there could be two leaders.
-//
-// Which quorums there were, and which members must have answered before this node goes on, is told in quorum.go. This
-// node asks the members that it knows, those that a peer knows, and whichever node is connected: a node that joined and
-// has lost what it was sent knows no members.
+// intact index has the term of ours. If a majority cannot fill it, the end of the log counts as lost.
 
 // Repair asks the other members on behalf of a group that cannot begin by itself. It belongs to the goroutine that begins
 // the group, and afterwards takes what other nodes say of a cluster that this node has begun.
@@ -46,22 +30,21 @@ type Repair struct {
 	driver *Driver
 	begun  int64 // when it began to ask, as Peers.Ticks
 
-	tick    int               // how many ticks the current question has taken
-	now     int64             // the tick of the last Step
-	early   bool              // that Step was not the first in its tick: an answer caused it
-	damage  *wal.DamageError  // the hole that is being filled; nil = none is
-	cannot  map[uint64]bool   // peers that cannot fill it
-	missing []uint64          // the members that the log was told to be missing
-	ends    bool              // what is after the hole is given up, or there is no hole: the end is not known
-	full    int               // for how many turns it waits for room on the disk
-	warned  bool              // that the cluster has begun and this node's log is empty
-	fence   uint64            // with which the group begins
-	known   bool              // fence is
-	wanted  atomic.Uint64     // the lowest index of a snapshot that the group needs to begin; 0 = it needs none
-	taking  atomic.Bool       // a snapshot is being received
-	term    atomic.Uint64     // the term of the peer that sent the snapshot
-	terms   answers[Position] // how far peers are
-	entries answers[fetched]  // of peers, about the present hole
+	tick     int               // how many ticks the current question has taken
+	now      int64             // the tick of the last Step
+	early    bool              // that Step was not the first in its tick: an answer caused it
+	damage   *wal.DamageError  // the hole that is being filled; nil = none is
+	cannot   map[uint64]bool   // peers that cannot fill it
+	missing  []uint64          // the members that the log was told to be missing
+	full     int               // for how many turns it waits for room on the disk
+	newUntil int64             // the last tick at which no peer had told that the cluster has begun
+	called   atomic.Bool       // a raft message has come
+	wanted   atomic.Uint64     // the lowest index of a snapshot that the group needs to begin; 0 = it needs none
+	taking   atomic.Bool       // a snapshot is being received
+	term     atomic.Uint64     // the term of the peer that sent the snapshot
+	terms    answers[Position] // how far peers are
+	wasNew   answers[bool]     // they have said that nothing has happened
+	entries  answers[fetched]  // of peers, about the present hole
 }
 
 // fetched is what a peer has of a hole.
@@ -109,7 +92,8 @@ func (a *answers[T]) take() map[uint64]T {
 
 // NewRepair begins to ask.
 func NewRepair(d *Driver) *Repair {
-	return &Repair{driver: d, begun: d.Node.Peers.Ticks()}
+	now := d.Node.Peers.Ticks()
+	return &Repair{driver: d, begun: now, newUntil: now}
 }
 
 // askAgainTicks is after how many ticks a peer that did not answer is asked again.
@@ -136,11 +120,20 @@ func (r *Repair) Step() (done bool, err error) {
 }
 
 func (r *Repair) step() (done bool, err error) {
-	if !r.known {
-		if err := r.findFence(); err != nil || !r.known {
+	d := r.driver
+	switch {
+	case d.Node.Ending() != nil || d.Node.Failed.Load():
+		return false, nil
+	case d.life != d.Node.ID():
+		asks, err := d.Start() // with the new log
+		return !asks && err == nil, err
+	case d.New.Load() && !r.found():
+		return false, nil
+	}
+	for d.Wal().Damage() != nil {
+		if filled, err := r.fill(); !filled {
 			return false, err
 		}
-		r.beginQuestion()
 	}
 	if r.wanted.Load() != 0 {
 		r.askForSnapshot()
@@ -149,12 +142,13 @@ func (r *Repair) step() (done bool, err error) {
 	if err := r.takeTerm(); err != nil {
 		return false, err
 	}
-	err = r.driver.begin(r.fence)
-	if !errors.Is(err, errNoSnapshot) {
+	switch err = d.begin(); {
+	case errors.Is(err, errNoSnapshot):
+		r.wantSnapshot()
+	case !errors.Is(err, errLifeOver):
 		r.forgetEntries()
 		return err == nil, err
 	}
-	r.wantSnapshot()
 	return false, nil
 }
 
@@ -164,43 +158,6 @@ func (r *Repair) forgetEntries() {
 	if r.driver.Begun.Load() {
 		r.entries.take()
 	}
-}
-
-// findFence fills every hole that peers can fill. If the log stays damaged it finds the term above which the group must
-// start, fenced.
-func (r *Repair) findFence() error {
-	for !r.ends && !r.driver.New.Load() {
-		if r.damage == nil && !r.nextHole() {
-			r.known = true
-			return nil
-		}
-		if r.ends {
-			break
-		}
-		filled, err := r.fill()
-		if err != nil {
-			return err
-		}
-		if !filled {
-			return nil
-		}
-	}
-	told := r.terms.get()
-	begun := r.knowsBegun(told)
-	if fence, ok := r.verdict(told, begun); ok {
-		r.fence, r.known = fence, true
-		return nil
-	}
-	if begun && r.driver.New.Load() && !r.warned {
-		r.warned = true
-		r.driver.Log.Warn("this node's data directory is empty, but the cluster has begun: waiting " +
-			"for so many of the other members that nothing acknowledged can be forgotten")
-	}
-	// Also those that have answered: they may know other members by now, or have begun.
-	r.ask(KindAskTerm, nil, none)
-	r.tellMissing()
-	r.endTurn()
-	return nil
 }
 
 func none(uint64) bool { return false }
@@ -218,24 +175,16 @@ func (r *Repair) endTurn() {
 	}
 }
 
-// nextHole looks for the next damage of the log, and reports false when there is none.
-func (r *Repair) nextHole() bool {
-	d := r.driver
-	damage := d.Wal.Damage()
-	if damage == nil {
-		return false
-	}
-	d.Log.Warn("log damaged, asking the peers", "damage", damage)
-	d.Shell.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
-	r.beginQuestion()
-	r.damage, r.cannot = damage, map[uint64]bool{}
-	r.entries.take()
-	r.ends = damage.Resume == 0
-	return true
-}
-
-// fill goes on with the present hole. It reports true when the hole is filled, or given up, and false while it waits.
+// fill goes on with the first hole of the log, and reports whether that is filled.
 func (r *Repair) fill() (bool, error) {
+	d := r.driver
+	if r.damage == nil {
+		r.damage, r.cannot = d.Wal().Damage(), map[uint64]bool{}
+		d.Log.Warn("log damaged, asking the peers", "damage", r.damage)
+		d.Shell.Emit(Event{Kind: DamageFound, Index: r.damage.FirstIndex, Detail: r.damage.Error()})
+		r.beginQuestion()
+		r.entries.take()
+	}
 	for _, peer := range slices.Sorted(maps.Keys(r.entries.get())) {
 		answer := r.entries.get()[peer]
 		if answer.first != r.damage.FirstIndex || r.cannot[peer] {
@@ -249,11 +198,9 @@ func (r *Repair) fill() (bool, error) {
 		r.cannot[peer] = true
 	}
 	cannot := func(peer uint64) bool { return r.cannot[peer] }
-	if r.enough(r.terms.get(), cannot) {
-		r.driver.Log.Warn("the peers cannot fill the hole: what is after it is given up")
-		r.ends = true
-		r.beginQuestion()
-		return true, nil
+	if !isHole(r.damage) || isMajority(r.members(), cannot) {
+		_ = d.Node.EndLife(d.ID, fmt.Errorf("the other members cannot give what is missing: %w", r.damage))
+		return false, nil
 	}
 	question := binary.LittleEndian.AppendUint64(nil, r.damage.FirstIndex)
 	question = binary.LittleEndian.AppendUint64(question, r.damage.Resume)
@@ -269,7 +216,7 @@ func (r *Repair) try(peer uint64, entries []*pb.Entry) (bool, error) {
 	if len(entries) == 0 {
 		return false, nil
 	}
-	err := d.Node.Process.OnLog(func() error { return d.Node.Wal.Mend(d.ID, entries) })
+	err := d.Node.Process.OnLog(func() error { return d.Node.Wal().Mend(d.ID, entries) })
 	switch {
 	case err == nil:
 		last := entries[len(entries)-1].GetIndex()
@@ -283,63 +230,39 @@ func (r *Repair) try(peer uint64, entries []*pb.Entry) (bool, error) {
 	return false, err
 }
 
-// verdict returns the term above which the group starts fenced, 0 when it is new everywhere, or false when these answers
-// do not tell. It goes by nothing that comes in meanwhile: an answer with a term must not complete a number of answers
-// that had none.
-func (r *Repair) verdict(told map[uint64]Position, begun bool) (fence uint64, ok bool) {
-	d := r.driver
-	highest, isNew := d.Wal.State().Term, d.New.Load()
-	for _, p := range told {
-		highest = max(highest, p.Term)
-	}
-	enough := r.enough(told, func(id uint64) bool { return told[id].hasBegun() })
-	switch {
-	case r.gone(told):
-	case isNew && d.Node.Process.Refusal() != "":
-		// Its old data directory is known, so nothing can take the place of that but a new member.
-	case isNew && !begun:
-		return 0, len(r.missingOf(told, begun)) == 0 && len(r.unheard(told)) == 0
-	case enough && isNew:
-		return max(highest, bootstrapTerm), true
-	case enough:
-		return highest, true
-	}
-	return 0, false
-}
-
-// knowsBegun reports whether another node has told this one that the cluster has begun: with an answer, or by refusing
-// it, as one that was removed or with another data directory.
-func (r *Repair) knowsBegun(told map[uint64]Position) bool {
-	if r.driver.gone.Load() != nil || r.driver.Node.Process.Refusal() != "" {
-		return true
-	}
-	for _, p := range told {
-		if !p.isNew() {
-			return true
-		}
-	}
-	return false
-}
-
-// gone reports whether the newest members that a peer has told of are without this node: it waits then for ever, or until
-// it is added again. The peer of the highest term counts. A log may be longer because its end was never committed. If it ends
-// before what this node knows by itself, the members are older: the peer lags, or was replaced.
-func (r *Repair) gone(told map[uint64]Position) bool {
-	self, newest := r.driver.Node.ID, Position{}
-	_, known := r.driver.knownMembers()
-	for _, id := range slices.Sorted(maps.Keys(told)) {
-		p := told[id]
-		if len(p.Members.GetVoters()) > 0 && p.Last >= known &&
-			(p.Term > newest.Term || p.Term == newest.Term && p.Last >= newest.Last) {
+// members are those that the peer has told which has come furthest, or else those that this node knows by itself.
+func (r *Repair) members() *pb.ConfState {
+	told, newest := r.terms.get(), Position{Members: r.driver.knownMembers()}
+	for _, id := range sortedKeys(told) {
+		if p := told[id]; len(p.Members.GetVoters()) > 0 && (p.Term > newest.Term || p.Term == newest.Term && p.Last > newest.Last) {
 			newest = p
 		}
 	}
-	if newest.Members == nil || IsMember(newest.Members, self) {
-		return false
-	}
-	r.driver.LearnGone(Departure{How: fmt.Sprintf("node %d is no member: voters %v", self, newest.Members.GetVoters())})
-	return true
+	return newest.Members
 }
+
+// Waits is whom a Repair waits for, as members.
+type Waits struct {
+	Answered, Missing []uint64
+	Unheard           []uint64 // nodes that are to join
+}
+
+// Waits returns whom the group waits for.
+func (r *Repair) Waits() Waits {
+	told := r.terms.get()
+	w := Waits{Answered: lifeid.Members(sortedKeys(told))}
+	if r.driver.New.Load() {
+		w.Missing, w.Unheard = lifeid.Members(r.unanswered()), r.unheard()
+		return w
+	}
+	w.Missing = lifeid.Members(slices.DeleteFunc(OtherVoters(r.members(), r.driver.Node.ID()), func(id uint64) bool {
+		return told[id].Members != nil
+	}))
+	return w
+}
+
+// Told returns how far each peer is that has answered.
+func (r *Repair) Told() map[uint64]Position { return r.terms.get() }
 
 // ask sends a question, every few turns, to the peers that are not done. One that is not connected is asked again the next
 // time.
@@ -361,37 +284,28 @@ func (r *Repair) send(to uint64, kind transport.Kind, question []byte) {
 }
 
 // peers are all nodes that may know something of the group.
-func (r *Repair) peers() []uint64 {
-	n := r.driver.Node
-	peers := slices.Clone(n.Network.Peers())
-	for _, c := range r.configurations(r.terms.get()) {
-		peers = append(peers, AllIDs(c)...)
-	}
-	slices.Sort(peers)
-	return slices.DeleteFunc(slices.Compact(peers), func(id uint64) bool { return id == n.ID })
-}
+func (r *Repair) peers() []uint64 { return slices.Sorted(slices.Values(r.driver.Node.Network.Peers())) }
 
 // tellMissing writes into the log which members have not answered, whenever that has changed.
 func (r *Repair) tellMissing() {
 	if r.tick == 0 || !r.isDue() {
 		return
 	}
-	told := r.terms.get()
-	if missing := r.missingOf(told, r.knowsBegun(told)); !slices.Equal(missing, r.missing) {
-		r.missing = missing
+	if w := r.Waits(); !slices.Equal(w.Missing, r.missing) {
+		r.missing = w.Missing
 		level := slog.LevelWarn
 		if r.driver.New.Load() {
 			level = slog.LevelInfo // as a rule the cluster starts for the first time
 		}
 		r.driver.Log.Log(context.Background(), level, "the group waits for members to tell how far they are",
-			"answered", slices.Sorted(maps.Keys(told)), "missing", missing)
+			"answered", w.Answered, "missing", w.Missing)
 	}
 }
 
 // A log that begins after a snapshot is of no use without one that reaches it. When those on the disk are all damaged or
 // gone, a peer sends its own before the group begins. What that holds was committed, so it is as good as the one that is
 // lost, whichever node sends it: the log goes on after it, or, if it ends before or holds another entry there, begins anew
-// after it. Nothing that this node has acknowledged is forgotten, so it needs no fence. But it takes over the term of that
+// after it. Nothing that this node has acknowledged is forgotten. But it takes over the term of that
 // peer. Otherwise an append from the leader of an earlier term, which may lack entries committed since, would look as if a disk
 // had lost them.
 //
@@ -399,7 +313,7 @@ func (r *Repair) tellMissing() {
 
 // wantSnapshot begins to ask for a snapshot.
 func (r *Repair) wantSnapshot() {
-	wanted := r.driver.Wal.Mark().Index
+	wanted := r.driver.Wal().Mark().Index
 	r.driver.Log.Warn("no usable snapshot reaches the log: asking the peers for one", "log_begins", wanted+1)
 	r.driver.Shell.Emit(Event{Kind: DamageFound, Index: wanted, Detail: "no usable snapshot reaches the log"})
 	r.beginQuestion()
@@ -438,7 +352,7 @@ func (r *Repair) StoredSnapshot(from uint64, m *pb.Message, err error) {
 // takeTerm takes over the term of the peer that sent the snapshot.
 func (r *Repair) takeTerm() error {
 	d, term := r.driver, r.term.Load()
-	state := d.Wal.State()
+	state := d.Wal().State()
 	if term <= state.Term {
 		return nil
 	}

@@ -218,7 +218,7 @@ func TestFencedGroupBeginsAboveTheTermOfItsSnapshot(t *testing.T) {
 	if err := d.begin(told); err != nil {
 		t.Fatal(err)
 	}
-	if term := d.Wal.State().Term; term <= later {
+	if term := d.Wal().State().Term; term <= later {
 		t.Errorf("begins in term %d, want one above %d", term, later)
 	}
 }
@@ -281,7 +281,7 @@ func TestOnlyVoterBesideALearner(t *testing.T) {
 		Mark: &wal.Mark{Index: 7, Term: 4, ConfState: members}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Node.Wal.Fence(1); err != nil {
+	if err := d.Node.Wal().Fence(1); err != nil {
 		t.Fatal(err)
 	}
 	if asks, err := d.Start(); err != nil || !asks {
@@ -317,7 +317,7 @@ func TestLongerLogDoesNotTellNewerMembers(t *testing.T) {
 		{"removed since", &pb.ConfState{Voters: []uint64{2, 3, 4, 5}}, Position{Term: 5, Last: 100, Members: now}, true},
 	} {
 		_, d := newFake(t, 1, 2, 3, 4, 5)
-		if err := d.Node.Wal.Fence(1); err != nil {
+		if err := d.Node.Wal().Fence(1); err != nil {
 			t.Fatal(err)
 		}
 		d.New.Store(false)

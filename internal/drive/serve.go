@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/connectraft/connect/internal/codec"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -69,30 +70,34 @@ func (r *Repair) hearTerm(from uint64, payload []byte) error {
 		}
 	}
 	if r != nil {
+		if p.isNew() {
+			r.wasNew.add(from, true, func(bool) bool { return false })
+		}
 		r.terms.add(from, p, func(before Position) bool { return p.Term >= before.Term })
 		r.driver.Shell.Answered()
 	}
 	return nil
 }
 
-// serveTerm tells a peer how far this replica has come. One that may have forgotten it does not, nor does one whose members
-// are not those that its log ends with: see quorum.go. A new one says that nothing has happened once it has heard the nodes
-// that are to join, and until it hears otherwise.
+// serveTerm tells a peer how far this replica has come. One whose log is damaged does not, and a later life never says that nothing
+// has happened. Nor does one answer whose members are not those that its log ends with: earlier releases count on that.
 func (g *Group) serveTerm(from uint64) error {
 	var p Position
-	switch {
+	switch r := g.Repair.Load(); {
 	case g.New.Load():
-		r := g.Repair.Load()
-		if r == nil {
+		if !r.saysNothingHappened() {
 			return nil
 		}
-		if told := r.terms.get(); r.knowsBegun(told) || len(r.unheard(told)) > 0 {
-			return nil
+		if !r.wasNew.get()[from] {
+			r.send(from, KindAskTerm, nil) // first: the peer may begin with this answer, and hold an election
 		}
-	case g.Begun.Load() && !g.Fenced.Load() && g.Failure() == nil && g.MembersSettled():
+	case g.Begun.Load() && g.Failure() == nil && g.MembersSettled():
 		p.Members = g.conf.Load() // first: the term must be at least that in which they were committed
-		p.Term, p.Last = g.Term.Load(), g.Wal.LastIndex()
+		p.Term, p.Last = g.Term.Load(), g.Wal().LastIndex()
 	default:
+		return nil
+	}
+	if p.isNew() && lifeid.IsLater(g.Node.ID()) && !g.Created {
 		return nil
 	}
 	payload := binary.LittleEndian.AppendUint64(nil, p.Term)
@@ -115,7 +120,7 @@ func (g *Group) serveFetch(from uint64, payload []byte) error {
 		return ErrFrame
 	}
 	g.Node.Process.Read(func() {
-		reply, err := encodeEntries(g.Wal, first, last)
+		reply, err := encodeEntries(g.Wal(), first, last)
 		if err != nil && !g.Begun.Load() {
 			return // they may be after a hole that is being filled
 		}
@@ -150,7 +155,7 @@ func (g *Group) serveSnapshot(to uint64, payload []byte) error {
 		return nil // one is being cut
 	}
 	// Without a Term the message does not count as one from a leader. LogTerm is the term of this node: see Repair.takeTerm.
-	g.Shell.SendSnapshot(to, &pb.Message{Type: pb.MsgSnap.Enum(), From: &g.Node.ID, To: &to, LogTerm: new(g.Term.Load()),
+	g.Shell.SendSnapshot(to, &pb.Message{Type: pb.MsgSnap.Enum(), From: new(g.Node.ID()), To: &to, LogTerm: new(g.Term.Load()),
 		Snapshot: snapshot}, func(error) {})
 	return nil
 }

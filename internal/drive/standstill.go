@@ -82,7 +82,7 @@ func (a *Applier) mayStandStill(called bool) bool {
 	if s.phase.CompareAndSwap(cutPermitted, cutWriting) {
 		return true
 	}
-	alone := slices.Equal(AllIDs(a.Membership().State), []uint64{g.Node.ID})
+	alone := slices.Equal(AllIDs(a.Membership().State), []uint64{g.Node.ID()})
 	switch phase := s.phase.Load(); {
 	case phase == cutCatchingUp:
 		return false // the event loop has the stage look again
@@ -95,7 +95,7 @@ func (a *Applier) mayStandStill(called bool) bool {
 	s.budgets.Store(max(int64(a.entriesSince/max(1, o.SnapshotEntries)), a.bytesSince/max(1, o.SnapshotBytes)))
 	s.called.Store(called)
 	if s.phase.CompareAndSwap(cutNone, cutWanted) {
-		g.Wake(g.Node.ID)
+		g.Wake(g.Node.ID())
 	}
 	return false
 }
@@ -121,5 +121,5 @@ func (a *Applier) endStandstill(stood time.Duration) {
 		return
 	}
 	s.phase.Store(cutCatchingUp)
-	g.Wake(g.Node.ID)
+	g.Wake(g.Node.ID())
 }

@@ -37,6 +37,7 @@ func (g *Group) openState() (lostEnd bool, err error) {
 	if g.State == nil {
 		return false, nil
 	}
+	g.committed.Store(nil)
 	found, err := g.openGuarded()
 	if errors.Is(err, statemachine.ErrDamaged) {
 		g.Log.Error("the state on disk is damaged, another one takes its place", "err", err)
@@ -51,7 +52,13 @@ func (g *Group) openState() (lostEnd bool, err error) {
 	}
 	at := g.Applier.stage.Position()
 	g.committed.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
-	return g.replaces(g.committed.Load()), nil
+	return g.replaces(g.committed.Load()) && !g.inherits(g.committed.Load()), nil
+}
+
+// HasState reports whether a group that has not begun has found a state on disk with something in it.
+func (g *Group) HasState() bool {
+	m := g.committed.Load()
+	return m != nil && m.Index > 0
 }
 
 // openGuarded opens the state, and returns a panic as an error: nothing else recovers on the goroutine that begins a group.
@@ -63,31 +70,6 @@ func (g *Group) openGuarded() (found bool, err error) {
 		}
 	}()
 	return g.State.Open()
-}
-
-// fenceEnd fences all groups of the node, because the state of this one has entries that the log lacks. If another group has begun
-// without a fence, the node has to start again. If this group has no other members, no node knows what else was in its log.
-func (d *Driver) fenceEnd(alone bool) error {
-	err := fmt.Errorf("the log ends at index %d and lacks index %d, which the state on disk has: the log has lost its end",
-		d.Wal.LastIndex(), d.committed.Load().Index)
-	onlyVoter := fmt.Errorf("%w, and this node is the only voter: no other one can tell what is missing", err)
-	if alone && (!d.Node.NamesOthers || d.knowsLostEnd(d.Wal.Damage())) {
-		return onlyVoter
-	}
-	d.Log.Error("log damaged", "err", err)
-	d.Shell.Emit(Event{Kind: DamageFound, Index: d.committed.Load().Index, Detail: err.Error()})
-	if err := d.Node.Process.OnLog(func() error { return d.Node.fenceAll(d.ID) }); err != nil {
-		return err
-	}
-	begun := false
-	d.Node.Process.Each(func(g *Group) { begun = begun || g.Begun.Load() })
-	if begun {
-		_ = d.Node.loseEnd(d.ID, err) // the same error, with advice
-	}
-	if alone {
-		return onlyVoter
-	}
-	return nil
 }
 
 // takeCommitted begins with the state on disk if the group can go on from it. What it holds was committed, so a log that ends
@@ -119,7 +101,7 @@ func (g *Group) giveUpState() error {
 	}
 	if m := g.committed.Load(); m != nil {
 		g.Applier.commits.failure = fmt.Errorf("the state on disk ends at index %d, term %d, which does not fit", m.Index, m.Term)
-		g.Log.Error("state on disk of no use", "index", m.Index, "term", m.Term, "log_begins", g.Wal.Mark().Index+1)
+		g.Log.Error("state on disk of no use", "index", m.Index, "term", m.Term, "log_begins", g.Wal().Mark().Index+1)
 	}
 	g.committed.Store(nil)
 	g.Applier.soiled = false

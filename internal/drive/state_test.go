@@ -37,7 +37,7 @@ func (aheadStage) Commit() error       { return nil }
 func TestLostEndFencesAllGroups(t *testing.T) {
 	for _, begun := range []bool{false, true} {
 		f, d := newFake(t, 1, 2, 3)
-		log := d.Node.Wal
+		log := d.Node.Wal()
 		for _, group := range []uint64{1, 2} {
 			if err := log.Append([]wal.Update{{Group: group, State: &wal.State{Term: 1}}}, true); err != nil {
 				t.Fatal(err)
@@ -67,14 +67,14 @@ func TestLostEndFencesAllGroups(t *testing.T) {
 // that, as that of any other member does.
 func TestLostEndOfARejoinedMemberFencesAllGroups(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
-	log := d.Node.Wal
+	log := d.Node.Wal()
 	if err := log.Append([]wal.Update{{Group: 2, State: &wal.State{Term: 1}}}, true); err != nil {
 		t.Fatal(err)
 	}
 	if err := d.begin(7); err != nil {
 		t.Fatal(err)
 	}
-	if d.Wal.Damage().Rejoined == 0 {
+	if d.Wal().Damage().Rejoined == 0 {
 		t.Fatal("the member has not rejoined")
 	}
 	d = f.start(d.Node, 1, 2, 3)
@@ -133,7 +133,7 @@ func testLostEndBehindDamage(t *testing.T, damaged uint64) {
 	f, d := newFake(t, 1, 2, 3)
 	o := wal.Options{FS: vfs.NewMem(), Dir: "holed", SegmentBytes: 1 << 20, Inline: true, Repair: true,
 		Identity: wal.Identity{ClusterID: "test", NodeID: 1}}
-	d.Node.Wal = openLog(t, o)
+	d.Node.Wal() = openLog(t, o)
 	const last = 8 // the state is at 9
 	var entries []*pb.Entry
 	for i := uint64(2); i <= last; i++ {
@@ -150,12 +150,12 @@ func testLostEndBehindDamage(t *testing.T, damaged uint64) {
 	if err := f.Append(wal.Update{Group: 2, State: &wal.State{Term: 1, Vote: 2}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Node.Wal.Close(); err != nil {
+	if err := d.Node.Wal().Close(); err != nil {
 		t.Fatal(err)
 	}
 	spoil(t, o, damaged)
-	d.Node.Wal = openLog(t, o)
-	if damage := d.Node.Wal.Group(1).Damage(); damage == nil || damage.FirstIndex != damaged || damage.OpenEnd {
+	d.Node.Wal() = openLog(t, o)
+	if damage := d.Node.Wal().Group(1).Damage(); damage == nil || damage.FirstIndex != damaged || damage.OpenEnd {
 		t.Fatalf("damage %+v, want only entry %d to be missing", damage, damaged)
 	}
 	d = f.start(d.Node, 1, 2, 3)
@@ -164,7 +164,7 @@ func testLostEndBehindDamage(t *testing.T, damaged uint64) {
 	if asks, err := d.Start(); !asks || err != nil {
 		t.Fatalf("the group does not ask the other members: %v", err)
 	}
-	if d.Node.Wal.Group(2).Damage() == nil {
+	if d.Node.Wal().Group(2).Damage() == nil {
 		t.Error("the other group counts as whole")
 	}
 	if fenced := fences(t, o); !slices.Equal(fenced, []uint64{2, 1}) {
@@ -173,10 +173,10 @@ func testLostEndBehindDamage(t *testing.T, damaged uint64) {
 	if damaged == last {
 		return
 	}
-	if err := d.Node.Wal.Mend(1, entries[2:4]); err != nil {
+	if err := d.Node.Wal().Mend(1, entries[2:4]); err != nil {
 		t.Fatal(err)
 	}
-	if d.Wal.Damage() == nil {
+	if d.Wal().Damage() == nil {
 		t.Error("the log counts as whole without its end")
 	}
 }
@@ -226,14 +226,14 @@ func TestLostEndOfAGroupWithOneMember(t *testing.T) {
 		if start > 0 {
 			break
 		}
-		if f.fails || d.Node.Wal.Group(2).Damage() == nil {
+		if f.fails || d.Node.Wal().Group(2).Damage() == nil {
 			t.Fatal("the node goes on with a group that has begun without a fence")
 		}
-		if err := d.Node.Wal.Unfence(2); err != nil { // it is whole again
+		if err := d.Node.Wal().Unfence(2); err != nil { // it is whole again
 			t.Fatal(err)
 		}
 	}
-	if d.Node.Wal.Group(2).Damage() != nil {
+	if d.Node.Wal().Group(2).Damage() != nil {
 		t.Error("the other group is fenced again")
 	}
 }

@@ -28,7 +28,7 @@ func TestElectionReadsNothing(t *testing.T) {
 			if err := d.begin(0); err != nil {
 				t.Fatal(err)
 			}
-			term, first := d.Wal.State().Term, d.Wal.LastIndex()+1
+			term, first := d.Wal().State().Term, d.Wal().LastIndex()+1
 			list := make([]*pb.Entry, 3001)
 			list[3000] = c.last
 			for i := range list {
@@ -39,10 +39,10 @@ func TestElectionReadsNothing(t *testing.T) {
 				State: &wal.State{Term: term, Commit: c.last.GetIndex()}}); err != nil {
 				t.Fatal(err)
 			}
-			if err := d.Node.Wal.Close(); err != nil {
+			if err := d.Node.Wal().Close(); err != nil {
 				t.Fatal(err)
 			}
-			d.Node.Wal = f.openLog() // with nothing in its cache
+			d.Node.Wal() = f.openLog() // with nothing in its cache
 			d = f.start(d.Node, 1, 2, 3)
 			if _, err := d.Start(); err != nil {
 				t.Fatal(err)

@@ -13,10 +13,9 @@ import (
 
 // Ready is one element of the Ready channel: what one group wants persisted.
 type Ready struct {
-	Driver  *Driver
-	Append  *replica.Append // nil = nothing
-	Unfence bool            // what came before in the channel makes the group's log whole
-	Last    func()          // not nil for the last one of a group: called when all are done
+	Driver *Driver
+	Append *replica.Append // nil = nothing
+	Last   func()          // not nil for the last one of a group: called when all are done
 }
 
 // One write of the log takes at most so much, but for one entry that is larger. It has to fit the cache of the log,
@@ -100,11 +99,6 @@ func markOf(s *pb.Snapshot) *wal.Mark {
 // Deliver hands out what waited for the batch to be durable, in order.
 func (w *Writer) Deliver() {
 	for _, r := range w.batch {
-		if r.Unfence && r.Driver.Wal.Damage() != nil { // else it waited to be added
-			w.node.unfence(r.Driver.Group)
-		}
-	}
-	for _, r := range w.batch {
 		if r.Append != nil {
 			r.Driver.Group.deliver(r.Append)
 		}
@@ -128,24 +122,6 @@ func (w *Writer) Drop(more ...Ready) {
 		}
 	}
 	w.batch = nil
-}
-
-// unfence removes the fence of a group from the log. While the disk is full it is tried again: until then a restart
-// finds the group fenced, which costs time and nothing else. A node that has failed may have fenced the group anew: see loseEnd.
-func (n *Node) unfence(g *Group) {
-	if g.Removed.Load() || n.Failed.Load() {
-		return
-	}
-	err := n.Wal.Unfence(g.ID)
-	switch {
-	case err == nil:
-		g.Log.Info("fence lifted: the log is whole again")
-		g.Shell.Emit(Event{Kind: GroupUnfenced})
-	case errors.Is(err, wal.ErrDiskFull):
-		n.Process.Later(func() { n.unfence(g) })
-	default:
-		n.Process.Fail(err)
-	}
 }
 
 // deliver hands out the responses of an append that is durable: those to peers to the network, those to the core into
@@ -172,8 +148,8 @@ func (g *Group) deliver(done *replica.Append) {
 // a part of the slice.
 func (g *Group) answer(responses []*pb.Message) (own []*pb.Message) {
 	for len(responses) > 0 {
-		mine, n := responses[0].GetTo() == g.Node.ID, 1
-		for n < len(responses) && (responses[n].GetTo() == g.Node.ID) == mine {
+		mine, n := responses[0].GetTo() == g.Node.ID(), 1
+		for n < len(responses) && (responses[n].GetTo() == g.Node.ID()) == mine {
 			n++
 		}
 		part := responses[:n:n]
@@ -194,7 +170,7 @@ func (g *Group) answer(responses []*pb.Message) (own []*pb.Message) {
 // start knows them then.
 func (n *Node) Commits() (updates []wal.Update) {
 	n.Process.Each(func(g *Group) {
-		state, commit := g.Wal.State(), g.Commit.Load()
+		state, commit := g.Wal().State(), g.Commit.Load()
 		if g.Begun.Load() && g.Failure() == nil && commit > state.Commit {
 			state.Commit = commit
 			updates = append(updates, wal.Update{Group: g.ID, State: &state})
@@ -215,7 +191,7 @@ func (g *Group) truncate(index uint64) {
 		if g.Begun.Load() && g.Failure() == nil {
 			upTo = min(index, g.compactable.Load())
 		}
-		err := n.Wal.Compact(g.ID, upTo)
+		err := n.Wal().Compact(g.ID, upTo)
 		if errors.Is(err, wal.ErrDiskFull) || err == nil && upTo < index {
 			n.Process.Later(func() { g.truncate(index) })
 			return

@@ -63,7 +63,7 @@ func (r *Replica) AppliedUpTo() uint64 { return r.acks.applied }
 // it does when entries are committed that are not known to be durable here, or a change of the membership waits
 // for it.
 func (r *Replica) awaitsAppended() bool {
-	return r.role != raft.StateFollower || r.commit > r.acks.stable || r.fence != 0 || r.members.unkept > 0
+	return r.role != raft.StateFollower || r.commit > r.acks.stable || r.empty || r.members.unkept > 0
 }
 
 // awaitsApplied reports whether the acknowledgement of applied entries, none of which changes the

@@ -6,6 +6,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // ErrRefused is the class of messages that the gate drops.
@@ -21,24 +23,24 @@ var ErrLogLost = errors.New("replica: this node's log lacks entries that it has 
 func (r *Replica) admit(from uint64, m *pb.Message) error {
 	err := checkEnvelope(r.config.ID, from, m)
 	if err == nil {
-		err = r.refuseFenced(m)
+		err = r.refuseEmpty(m)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: group %d: %v of node %d: %w", ErrRefused, r.config.Group,
-			m.GetType(), from, err)
+			m.GetType(), lifeid.Member(from), err)
 	}
 	// A late one may have acknowledged what a power cut has taken from this replica when it led the same term.
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetTerm() == r.term && r.role == raft.StateLeader &&
 		m.GetIndex() > r.last {
 		return fmt.Errorf("%w: group %d: node %d acknowledges entry %d, this leader's log ends at %d: %w", ErrRefused,
-			r.config.Group, from, m.GetIndex(), r.last, ErrLeaderLacks)
+			r.config.Group, lifeid.Member(from), m.GetIndex(), r.last, ErrLeaderLacks)
 	}
 	// The leader caps the commit index of a heartbeat by what this replica has acknowledged as
 	// durable, so one beyond the log proves a lost log. Raft would panic.
 	if m.GetType() == pb.MsgHeartbeat && m.GetCommit() > r.last && m.GetTerm() >= r.term {
 		r.fault = ErrLogLost
 		return fmt.Errorf("%w: group %d: commit %d of node %d is beyond the last index %d: %w",
-			ErrRefused, r.config.Group, m.GetCommit(), from, r.last, ErrLogLost)
+			ErrRefused, r.config.Group, m.GetCommit(), lifeid.Member(from), r.last, ErrLogLost)
 	}
 	return r.checkTold(m)
 }
@@ -48,10 +50,10 @@ func checkEnvelope(self, from uint64, m *pb.Message) error {
 		return errors.New("not a message between nodes")
 	}
 	if m.GetTo() != self {
-		return fmt.Errorf("meant for node %d", m.GetTo())
+		return fmt.Errorf("meant for node %d", lifeid.Member(m.GetTo()))
 	}
 	if m.GetFrom() != from || raft.IsLocalMsgTarget(from) || from == self {
-		return fmt.Errorf("claims to come from node %d", m.GetFrom())
+		return fmt.Errorf("claims to come from node %d", lifeid.Member(m.GetFrom()))
 	}
 	switch isRead := m.GetType() == pb.MsgReadIndex; {
 	case m.GetTerm() == 0 && !isRead:

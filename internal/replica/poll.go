@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // poll asks the members, before a change is proposed, whether they are there now. What raft knows of
@@ -140,11 +142,12 @@ func (r *Replica) checkQuorum(answers func(id uint64) bool, configs ...tracker.C
 			silent := slices.DeleteFunc(slices.Clone(missing), r.isThere)
 			if 2*len(silent) >= len(half) {
 				return fmt.Errorf("%w: of the voters %v these are silent: %v", ErrNoQuorum,
-					half.Slice(), silent)
+					lifeid.Members(half.Slice()), lifeid.Members(silent))
 			}
 			slow := slices.DeleteFunc(missing, func(id uint64) bool { return !r.isThere(id) })
 			return fmt.Errorf("%w: of the voters %v these are silent: %v, and these answer, but cannot vote now: %v "+
-				"(their disks are slow, or their logs are being repaired)", errSlowDisks, half.Slice(), silent, slow)
+				"(their disks are slow, or they have no log yet)", errSlowDisks, lifeid.Members(half.Slice()), lifeid.Members(silent),
+				lifeid.Members(slow))
 		}
 	}
 	return nil

@@ -58,7 +58,7 @@ func (r *Replica) still() bool {
 		len(r.reads.waiting)
 	if waiting != 0 || r.ahead != 0 || r.commit != r.last || r.HasReady() || r.Holding() ||
 		r.reads.open || r.reads.renewal || r.members.waiting != nil || isJoint(r.members.state) ||
-		r.fence != 0 || r.fault != nil {
+		r.empty || r.fault != nil {
 		return false
 	}
 	status := r.rn.BasicStatus()

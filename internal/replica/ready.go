@@ -32,8 +32,6 @@ type Ready struct {
 	Transferred *TransferEnd
 	// Changed says that leader, role or term are not what they were: see Status.
 	Changed bool
-	// Unfenced says that the fence of Config.Fence is lifted.
-	Unfenced bool
 }
 
 // Append is what the log must persist, in one atomic step. When Sync is set everything must be

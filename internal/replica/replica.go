@@ -9,6 +9,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // Errors that the effects carry for commands that were surely not applied.
@@ -58,10 +60,7 @@ type Config struct {
 	ReadSeed uint64
 	// Scratch is shared by the replicas that have one owner; nil = one of its own.
 	Scratch *Scratch
-	// Fence is not 0 for a replica that has lost part of the log it had acknowledged: the last
-	// term it knows from before the loss. See fence.go.
-	Fence  uint64
-	Logger raft.Logger
+	Logger  raft.Logger
 }
 
 // Replica is one replica of a group. It is not safe for concurrent use: one owner calls it.
@@ -111,7 +110,7 @@ type Replica struct {
 	heard   uint64 // the leader that was heard last
 	// forced is the last term in which this replica, as the leader, has forced an election.
 	forced uint64
-	fence  uint64 // as Config.Fence, 0 when it is lifted
+	empty  bool // nothing is durable in the log yet: see empty.go
 	// told is the highest commit index in heartbeats of a term: its leader knows this replica to have the log up to there.
 	told  position
 	fault error
@@ -189,14 +188,13 @@ func New(config Config) (*Replica, error) {
 		acks:    acks{stable: last, handed: position{config.Applied, appliedTerm}, applied: config.Applied},
 		members: members{state: state, version: config.Version, logged: last},
 		reads:   reads{next: config.ReadSeed},
-		fence:   config.Fence,
+		empty:   len(state.GetVoters()) == 0,
 	}
-	r.liftFence(max(r.terms.last(), appliedTerm)) // by what the life before this one has still made durable
 	return r, nil
 }
 
 // Tick tells the replica that one tick of time has passed.
-func (r *Replica) Tick() { r.tick(r.fence == 0) }
+func (r *Replica) Tick() { r.tick(!r.empty) }
 
 // TickHung is Tick for a replica whose disk hangs and that does not lead: an election, which it could not
 // win, begins with a tick of raft's. Its forwards and reads go on.
@@ -224,7 +222,7 @@ func (r *Replica) tick(raft bool) {
 	}
 }
 
-// forgetSilentLeader has a replica that stands for no election notice that its leader is gone: a learner, a fenced
+// forgetSilentLeader has a replica that stands for no election notice that its leader is gone: a learner, an empty
 // replica, one whose disk hangs, or one that was removed. Any other one notices when it stands for election. Without
 // this, reads and commands would wait for the old leader, and a node that misses its removal would never ask for it.
 //
@@ -339,7 +337,7 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 	if err := r.step(m); err != nil && !errors.Is(err, raft.ErrProposalDropped) &&
 		!errors.Is(err, raft.ErrStepPeerNotFound) {
 		return fmt.Errorf("replica: group %d: step %v of node %d: %w", r.config.Group, m.GetType(),
-			from, err)
+			lifeid.Member(from), err)
 	}
 	r.takeHint(m)
 	return nil
@@ -364,8 +362,8 @@ func (r *Replica) Ack(m *pb.Message) {
 		e := done[len(done)-1]
 		r.members.applied = position{e.GetIndex(), e.GetTerm()}
 	}
-	if m.GetType() == pb.MsgStorageAppendResp {
-		r.liftFence(max(r.terms.at(r.acks.stable), m.GetSnapshot().GetMetadata().GetTerm()))
+	if m.GetType() == pb.MsgStorageAppendResp && m.GetSnapshot() != nil {
+		r.empty = false
 	}
 }
 
@@ -420,10 +418,10 @@ func (r *Replica) SnapshotSent(peer uint64, err error) {
 }
 
 // Campaign makes the replica stand for election at once. It is refused while the leader that was
-// heard of last may hold a lease, and by a fenced replica.
+// heard of last may hold a lease, and by an empty replica.
 func (r *Replica) Campaign() error {
-	if r.fence != 0 {
-		return errFenced
+	if r.empty {
+		return errEmpty
 	}
 	if r.silence > 0 {
 		return errSilent
@@ -473,7 +471,7 @@ func (r *Replica) Waits() Waits {
 // HasReady reports whether Ready has anything to hand out.
 func (r *Replica) HasReady() bool {
 	return r.rn.HasReady() || len(r.reads.arrived) > 0 || r.roundMoves() ||
-		r.queueMoves() || r.changeMoves() || r.out.Unfenced || len(r.out.Lost) > 0 ||
+		r.queueMoves() || r.changeMoves() || len(r.out.Lost) > 0 ||
 		len(r.out.Changes) > 0 || r.out.Transferred != nil || len(r.out.Messages) > 0 ||
 		len(r.compared) > 0 || r.applies()
 }
@@ -490,7 +488,7 @@ type Status struct {
 	Learner   bool   // has no vote
 	// Current: it leads and has applied an entry of its own term, and so whatever was committed before.
 	Current bool
-	Fenced  bool  // neither votes nor campaigns: it has lost a part of its log
+	Empty   bool  // it has no log yet, and neither votes nor campaigns
 	Fault   error // why the replica cannot take part, nil when it can
 }
 
@@ -499,7 +497,7 @@ func (r *Replica) Status() Status {
 	return Status{Role: r.role, Term: r.term, Leader: r.lead, Commit: r.commit, LastIndex: r.last,
 		Queued: len(r.queue), Version: r.members.version,
 		Current: r.role == raft.StateLeader && r.members.applied.term == r.term,
-		Learner: isLearner(r.members.state, r.config.ID), Fenced: r.fence != 0, Fault: r.fault}
+		Learner: isLearner(r.members.state, r.config.ID), Empty: r.empty, Fault: r.fault}
 }
 
 // LooksForChanges is for the storage, when raft asks it for entries. It reports whether raft only looks for membership

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // The commit index of a heartbeat is at most what the leader knows this replica to have (Match, see sendHeartbeat of
@@ -45,5 +47,5 @@ func (r *Replica) checkTold(m *pb.Message) error {
 	}
 	r.fault = ErrLogLost
 	return fmt.Errorf("%w: group %d: entry %d is of term %d here and of term %d at node %d, which knows this node to have had it: %w",
-		ErrRefused, r.config.Group, ours.index, ours.term, m.GetLogTerm(), m.GetFrom(), ErrLogLost)
+		ErrRefused, r.config.Group, ours.index, ours.term, m.GetLogTerm(), lifeid.Member(m.GetFrom()), ErrLogLost)
 }

@@ -8,6 +8,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // Errors of a transfer of the leadership.
@@ -49,7 +51,7 @@ func (r *Replica) Transfer(to uint64) error {
 		return ErrTransferPending
 	}
 	if !votes || to == r.config.ID {
-		return fmt.Errorf("%w: node %d", ErrTransferTarget, to)
+		return fmt.Errorf("%w: node %d", ErrTransferTarget, lifeid.Member(to))
 	}
 	r.transfer.to, r.transfer.ticks = to, 0
 	r.reads.revoke()
@@ -105,9 +107,9 @@ func (r *Replica) endTransfer() {
 		return
 	case leader == r.config.ID:
 		end.Err = fmt.Errorf("%w: node %d did not answer within an election timeout",
-			ErrTransferFailed, to)
+			ErrTransferFailed, lifeid.Member(to))
 	case leader != raft.None:
-		end.Err = fmt.Errorf("%w: node %d leads", ErrTransferFailed, leader)
+		end.Err = fmt.Errorf("%w: node %d leads", ErrTransferFailed, lifeid.Member(leader))
 	case r.transfer.ticks >= 2*r.config.ElectionTicks:
 		end.Err = fmt.Errorf("%w: nobody leads", ErrTransferFailed)
 	default:

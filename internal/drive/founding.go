@@ -1,0 +1,116 @@
+package drive
+
+import (
+	"errors"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/lifeid"
+)
+
+// The empty log of a first member is that of a new cluster, or it was lost as a whole. Only the others can tell.
+//
+// If an earlier log of this member had voted or acknowledged, another first member would have a higher term on its disk: a candidate
+// stores its term before it asks. So the log is new when all of them have said, at any time since this process began, that nothing
+// has happened, and no other node knows better (node/found.go). Fewer answers would not do: the one that is missing may be that
+// candidate.
+//
+// Whoever hears that something has happened knows that a majority has begun, and comes in as a later life.
+
+// lateTimeouts is for how many election timeouts a first member still waits for answers when others have begun. They have heard this
+// node, so its own answers are as a rule on their way.
+const lateTimeouts = 2
+
+// Position is how far a peer has come.
+type Position struct {
+	Term, Last uint64
+	Members    *pb.ConfState // as the peer knows them, nil = it does not tell
+}
+
+// isNew reports that nothing has happened at the peer yet, not even an election.
+func (p Position) isNew() bool { return p.Term <= 1 && p.Last <= 1 }
+
+var errDirectoryLost = errors.New("the data directory is empty, and the cluster has begun")
+
+// found finds out what an empty log means, and reports whether the group can begin.
+func (r *Repair) found() bool {
+	d, n := r.driver, r.driver.Node
+	refusal, dials := n.Process.Refusal()
+	switch {
+	case refusal != "" && dials && n.life.Load().end.Load() == nil:
+		_ = n.EndLife(d.ID, errDirectoryLost)
+		return false
+	case d.beginsEmpty():
+		// It is to join. It does not begin before it is needed, so that this process can still go on with another life.
+		return r.called.Load()
+	case refusal != "":
+		// The peer does not look for this member here, so it may be of another cluster.
+	case !r.knowsBetter() && len(r.unanswered()) == 0 && len(r.unheard()) == 0:
+		return true
+	case !r.knowsBegun():
+		r.newUntil = r.now
+	case d.Created:
+		d.latecomer.Store(true) // the log of this life is whole, so an earlier one was the founder
+		return true
+	case r.now-r.newUntil >= int64(lateTimeouts*n.ElectionTicks):
+		_ = n.EndLife(d.ID, errDirectoryLost)
+		return false
+	}
+	r.ask(KindAskTerm, nil, none) // also those that have answered: they may have begun by now
+	r.tellMissing()
+	r.endTurn()
+	return false
+}
+
+// knowsBegun reports whether another node has told that the cluster has begun: with an answer, or by refusing this one.
+func (r *Repair) knowsBegun() bool {
+	for _, p := range r.terms.get() {
+		if !p.isNew() {
+			return true
+		}
+	}
+	return r.knowsBetter()
+}
+
+// knowsBetter reports whether the cluster may have begun before this process did.
+func (r *Repair) knowsBetter() bool {
+	for id, p := range r.terms.get() {
+		if !p.isNew() && !r.wasNew.get()[id] {
+			return true
+		}
+	}
+	refusal, _ := r.driver.Node.Process.Refusal()
+	return refusal != "" || r.driver.gone.Load() != nil
+}
+
+// unanswered returns the other first members that have not said that nothing has happened.
+func (r *Repair) unanswered() []uint64 {
+	return slices.DeleteFunc(OtherVoters(r.driver.firstVoters(), r.driver.Node.ID()), func(id uint64) bool { return r.wasNew.get()[id] })
+}
+
+// unheard returns those of Options.Joining whose answer a first member still waits for.
+func (r *Repair) unheard() (ids []uint64) {
+	if r.driver.Created {
+		return nil // the log of the first group says who begins with it
+	}
+	connected := lifeid.Members(r.driver.Node.Network.Peers())
+	for _, id := range r.driver.Node.Joining {
+		if !r.wasNew.get()[id] && (r.PatienceTicks() > 0 || slices.Contains(connected, id)) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// PatienceTicks returns for how many more ticks nodes are waited for that cannot be reached.
+func (r *Repair) PatienceTicks() int64 {
+	n := r.driver.Node
+	return r.begun + int64(n.JoinTimeouts*n.ElectionTicks) - n.Peers.Ticks()
+}
+
+// saysNothingHappened reports whether a group with an empty log tells a peer so. A first member does when it would begin itself, as
+// far as the nodes go that are to join: what one of them has found out counts for all.
+func (r *Repair) saysNothingHappened() bool {
+	return r != nil && r.driver.Node.Ending() == nil && (r.driver.beginsEmpty() || !r.knowsBetter() && len(r.unheard()) == 0)
+}

@@ -1,0 +1,202 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
+)
+
+// door gives this node a new log when its life is over, and has it take its member's place in each group. Package drive decides on
+// the steps (door.go). The node asks the leaders for them as Group.Change does, so the other members need to know nothing of this.
+// One goroutine runs it until the node closes.
+type door struct {
+	node  *Node
+	rules *drive.Door
+	// suspected is since when the cluster seems to have another life in the place of this one.
+	suspected time.Time
+	mu        struct {
+		sync.Mutex
+		seeks map[seek]time.Time // when each was heard last
+	}
+}
+
+// seek is a peer that dials this address for another life of this member.
+type seek struct{ peer, incarnation, life uint64 }
+
+const (
+	groupsAtOnce = 16               // that knock
+	absentRounds = 10               // between two looks at a group in which the member has no part
+	seekTime     = 10 * time.Second // for which a seek counts; peers dial about once a second
+)
+
+func newDoor(n *Node) *door {
+	d := &door{node: n, rules: drive.NewDoor(n.drive)}
+	d.mu.seeks = map[seek]time.Time{}
+	return d
+}
+
+// PeerSeeks notes that a peer has dialled another life of this member.
+func (h handler) PeerSeeks(peer, incarnation, life uint64) {
+	d := h.node.door
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.seeks[seek{peer, incarnation, life}] = time.Now()
+}
+
+// seeks returns those since a moment.
+func (d *door) seeks(since time.Time) (list []seek) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.mu.seeks, func(_ seek, at time.Time) bool { return time.Since(at) > seekTime })
+	for s, at := range d.mu.seeks {
+		if at.After(since) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+func (d *door) run() {
+	n := d.node
+	for round := 0; round == 0 || n.rest(); round++ {
+		if e := n.drive.Ending(); e != nil && e.Next != 0 {
+			n.renew(e)
+		}
+		d.findSuccessor()
+		if !lifeid.IsLater(n.id()) && !n.registry.hasOtherLife(n.id()) {
+			continue
+		}
+		var knocks errgroup.Group
+		knocks.SetLimit(groupsAtOnce)
+		for _, g := range n.Groups() {
+			if g.drive.Knocks() && (!g.drive.HasNoPart() || round%absentRounds == 0) {
+				knocks.Go(func() error { return d.knock(g) })
+			}
+		}
+		if err := knocks.Wait(); err != nil {
+			n.log.Debug("no step made at the door", "err", err)
+		}
+	}
+}
+
+// rest waits for half an election timeout, and reports whether the node goes on.
+func (n *Node) rest() bool {
+	select {
+	case <-time.After(n.drive.ElectionTimeout() / 2):
+		return true
+	case <-n.stopping:
+	case <-n.done:
+	}
+	return false
+}
+
+// knock looks at the leader of a group, and asks it for the next step if there is one.
+func (d *door) knock(g *Group) error {
+	n, self := d.node, d.node.id()
+	leader, err := d.findLeader(g)
+	if err != nil {
+		return err
+	}
+	a, err := n.control.ask(n.ctx, g, leader, controlRequest{Ask: askLook, Joining: []uint64{self}})
+	if err != nil || !a.Leads {
+		return err
+	}
+	position := func(id uint64) (at memberPosition) {
+		if i := slices.IndexFunc(a.Members, func(p memberPosition) bool { return p.ID == id }); i >= 0 {
+			at = a.Members[i]
+		}
+		return at
+	}
+	steps := d.rules.Next(g.drive.Group, drive.Look{Members: a.Now.state(), CaughtUp: position(self).isNear(),
+		Connected: func(id uint64) bool { return position(id).Connected },
+		Dialled:   func(id uint64) bool { return d.isSought(a.Now, id) }})
+	if len(steps) == 0 {
+		return nil
+	}
+	r := controlRequest{Ask: askChange, Version: a.Now.Version}
+	for _, s := range steps {
+		r.Steps = append(r.Steps, stepOf(s))
+		if s.GetType() == pb.ConfChangeAddLearnerNode {
+			m, _ := a.Now.Member(a.Now.lifeOf(n.options.ID))
+			if slices.Contains(a.Unplaced, m.ID) {
+				m.Address = "" // each node goes on with the one of its own options
+			}
+			m.ID, m.Incarnation = self, n.Incarnation()
+			r.Members = append(r.Members, m)
+		}
+	}
+	_, err = n.control.ask(n.ctx, g, leader, r)
+	return err
+}
+
+// findLeader asks a peer for the leader of a group that has not taken this node in.
+func (d *door) findLeader(g *Group) (uint64, error) {
+	n := d.node
+	if leader := g.leader(); leader != 0 {
+		return leader, nil
+	}
+	peers := n.transport.Peers()
+	if len(peers) == 0 {
+		return 0, ErrNoLeader
+	}
+	a, err := n.control.askSoon(g.id, peers[rand.IntN(len(peers))], controlRequest{Ask: askLook})
+	if err != nil {
+		return 0, err
+	}
+	if !slices.Contains(peers, a.Leader) && a.Now != nil {
+		n.dialMembers(a.Now)
+	}
+	return a.Leader, nil
+}
+
+// dialMembers dials members that the options do not name. Those of earlier releases do not come by themselves.
+func (n *Node) dialMembers(now *Membership) {
+	for _, m := range now.all() {
+		if m.Address != "" && n.peer(m.ID).ID == 0 && n.options.named(m.ID).Address == "" {
+			n.transport.SetPeer(m.ID, m.Address)
+		}
+	}
+}
+
+// isSought reports whether one of these members looks for a life at this address, or the lowest group has taken this node in.
+func (d *door) isSought(now *Membership, life uint64) bool {
+	n := d.node
+	if g := n.registry.lowest(); g != nil && drive.IsMember(g.drive.Applier.Membership().State, n.id()) {
+		return true
+	}
+	return slices.ContainsFunc(d.seeks(time.Time{}), func(s seek) bool {
+		return s.life == life && now.has(s.peer) && s.incarnation == n.incarnationOf(s.peer)
+	})
+}
+
+// findSuccessor ends this life when the cluster has put another one in its place, and goes on to look for that at this address: the
+// disk of that life is gone, and this one's has come back.
+func (d *door) findSuccessor() {
+	n := d.node
+	replaces := func(s seek) bool {
+		if g := n.registry.lowest(); g != nil && g.leader() == 0 && n.refusals.has(s.peer) {
+			return true
+		}
+		return slices.ContainsFunc(n.Groups(), func(g *Group) bool {
+			now := g.now.Load()
+			return g.drive.Outside() && now != nil && now.has(s.life)
+		})
+	}
+	switch {
+	case !slices.ContainsFunc(d.seeks(time.Time{}), replaces):
+		d.suspected = time.Time{}
+	case d.suspected.IsZero():
+		d.suspected = time.Now()
+	case slices.ContainsFunc(d.seeks(d.suspected.Add(doubtTimeouts*n.drive.ElectionTimeout())), replaces):
+		_ = n.drive.EndLife(n.Groups()[0].id, fmt.Errorf("the cluster has gone on with another data directory of member %d", n.options.ID))
+	}
+}

@@ -1,0 +1,164 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/wal"
+)
+
+// renewal takes a node from a life that is over to the next one (package drive, life.go), within the process. No group has begun,
+// so programs keep their Node and their Groups.
+type renewal struct {
+	// swap is held for writing while the log is replaced, and for reading by what begins groups or reads the log beside them.
+	swap  sync.RWMutex
+	waits atomic.Pointer[string] // what for
+	// lostLog is why a log in memory stands in for that of the data directory; nil = none does.
+	lostLog error
+}
+
+// renew returns when the next life has its log, or the node closes or has failed.
+func (n *Node) renew(e *drive.Ending) {
+	// Peers may refuse the life that is over, so the next one asks. It has nothing on the disk until they have answered.
+	incarnation := rand.Uint64() | 1
+	n.transport.BeginLife(e.Next, incarnation)
+	n.refusals.clear()
+	groups, ok := n.groupsWithData()
+	known := false
+	for i := 0; ok && i < len(groups); {
+		if now, goesOn := n.askWhetherGoesOn(groups[i]); !goesOn {
+			ok = n.rest()
+		} else if i++; i == 1 && now != nil {
+			self, _ := now.Member(n.id())
+			known = self.Incarnation == n.Incarnation()
+		}
+	}
+	if !ok {
+		return
+	}
+	n.renewal.swap.Lock()
+	defer n.renewal.swap.Unlock()
+	err := n.onLog(func() error { return n.endLog(len(groups) > 0, known) })
+	var log *wal.Log
+	for err == nil {
+		if log, err = wal.Open(n.logOptions(e.Next, incarnation)); !errors.Is(err, wal.ErrDiskFull) {
+			break
+		}
+		n.renewalWaits(fmt.Sprintf("the new log waits for room on the disk: %s.%s can be moved away", n.path(walDir), ended))
+		if err = nil; !n.rest() {
+			return
+		}
+	}
+	if err != nil {
+		n.fail(fmt.Errorf("node %d: begin a new log: %w", n.options.ID, err))
+		return
+	}
+	n.drive.BeginLife(log)
+	n.log.Info("new log begun", "old_one_kept", len(groups) > 0, "snapshots_used", known)
+	n.emit(Event{Kind: LogRenewed, Detail: e.Cause.Error()})
+	n.groups.each(func(g *Group) { signal(g.repairs) })
+}
+
+// groupsWithData returns the groups of which the disk may have something, in order. It waits until the program has started one.
+func (n *Node) groupsWithData() (ids []uint64, ok bool) {
+	for len(n.Groups()) == 0 {
+		if !n.rest() {
+			return nil, false
+		}
+	}
+	n.renewal.swap.Lock() // a group that is starting has opened its state then
+	defer n.renewal.swap.Unlock()
+	ids = slices.Concat(n.wal().Groups(), n.snaps.Groups())
+	if n.renewal.lostLog != nil {
+		ids = append(ids, n.statesOnDisk()...)
+	}
+	for _, g := range n.Groups() {
+		if n.renewal.lostLog != nil || g.drive.HasState() {
+			ids = append(ids, g.id)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), true
+}
+
+// askWhetherGoesOn asks the peers whether a group lives without this node, or was removed. now is the newest membership told.
+func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
+	told := map[uint64]drive.Report{}
+	for _, peer := range n.transport.Peers() {
+		a, err := n.control.askSoon(group, peer, controlRequest{Ask: askLook})
+		if a.GroupRemoved {
+			return nil, true
+		}
+		if err != nil || a.Now == nil {
+			continue
+		}
+		told[peer] = drive.Report{Version: a.Now.Version, Leader: a.Leader, Members: a.Now.state()}
+		if now == nil || a.Now.Version > now.Version {
+			now = a.Now
+		}
+	}
+	goesOn, silent := n.drive.GoesOnWithout(told)
+	if goesOn {
+		return now, true
+	}
+	who := "no member answers"
+	if now != nil {
+		n.dialMembers(now)
+		who = "no answer, or no leader, at " + listed(silent)
+	}
+	n.renewalWaits(fmt.Sprintf("nothing is changed until a majority of group %d goes on without this node (%s); if no majority "+
+		"comes back, see: connect recover", group, who))
+	return now, false
+}
+
+func (n *Node) renewalWaits(what string) {
+	if before := n.renewal.waits.Swap(&what); before == nil || *before != what {
+		n.log.Warn("the node waits to begin a new log", "reason", what)
+	}
+}
+
+// endLog closes the log and puts it aside. Snapshots and states hold only what was committed, so the next life begins with them, if
+// the cluster has known that very log. Otherwise they may be of another cluster with the same name, and follow the log. After a crash
+// in between the log is missing, which ends the same way.
+func (n *Node) endLog(hasData, known bool) error {
+	if err := n.wal().Close(); err != nil {
+		return err
+	}
+	if !hasData {
+		return n.discardLog()
+	}
+	err := n.putAside(walDir)
+	if err != nil || known {
+		return errors.Join(err, n.removeEnded(snapDir), n.removeEnded(stateDir))
+	}
+	for _, g := range n.Groups() {
+		err = errors.Join(err, g.closeState())
+	}
+	if err = errors.Join(err, n.putAside(snapDir), n.putAside(stateDir)); err != nil {
+		return err
+	}
+	for _, id := range slices.Concat(n.snaps.Groups(), n.snaps.PartialGroups()) {
+		err = errors.Join(err, n.snaps.RemoveGroup(id)) // the store forgets the files that have gone
+	}
+	return err
+}
+
+// whyOver says what a node waits for whose life is over; nil when it is not.
+func (n *Node) whyOver() error {
+	e, waits := n.drive.Ending(), "beginning a new log"
+	if e == nil {
+		return nil
+	}
+	if e.Next == 0 {
+		waits = fmt.Sprintf("only members up to %d come back by themselves: %s", lifeid.RenewableMax, n.registry.replacing(n.options.ID))
+	} else if w := n.renewal.waits.Load(); w != nil {
+		waits = *w
+	}
+	return fmt.Errorf("%w: %w: %s", ErrNewDisk, e.Cause, waits)
+}

@@ -1,0 +1,183 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/generation"
+	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/wal"
+)
+
+// The parts of a data directory, beside stateDir. What a life has left behind is in NAME.ended, or in NAME/ended if NAME cannot be
+// renamed.
+const (
+	walDir  = "wal"
+	snapDir = "snap"
+	ended   = "ended"
+)
+
+// openStorage opens the snapshots and the log. If the log is gone or unreadable, and there may be others that have the data, an empty
+// one in memory stands in for it, and renewal.lostLog says why.
+func (n *Node) openStorage() (log *wal.Log, err error) {
+	// What is only half restored or recovered stays as it is.
+	if _, err := generation.Read(n.options.Dir); err != nil {
+		return nil, err
+	}
+	if n.snaps, err = snap.Open(n.path(snapDir), snap.Options{Logger: n.log}); err != nil {
+		return nil, fmt.Errorf("open the snapshots: %w", err)
+	}
+	log, err = n.openLog()
+	damage, isDamage := errors.AsType[*wal.DamageError](err)
+	switch isLost := errors.Is(err, wal.ErrMissing) || isDamage && damage.Group == 0; {
+	case err == nil:
+		// The log has locked itself, so whoever wrote these snapshots is gone.
+		if err = n.snaps.RemoveUnfinished(); err != nil {
+			err = errors.Join(err, log.Close())
+		}
+	case isLost && n.hasPeers():
+		n.renewal.lostLog = err
+		log, err = wal.Open(wal.Options{FS: vfs.NewMem(), Dir: walDir, SegmentBytes: 4 << 10,
+			Identity: wal.Identity{ClusterID: n.options.ClusterID, NodeID: n.options.ID}})
+	case isLost:
+		err = fmt.Errorf("open the log: %w: put it back; if it is lost, so is what this node has stored since its newest snapshot: "+
+			"no other member is configured", err)
+	case isDamage: // a node that may have peers begins, and asks them
+		err = fmt.Errorf("open the log: %w", drive.OnlyVoterError(err))
+	default:
+		err = fmt.Errorf("open the log: %w", err)
+	}
+	if err != nil {
+		return nil, errors.Join(err, n.snaps.Close())
+	}
+	return log, nil
+}
+
+// openLog opens the log, of whichever life of this member it is.
+func (n *Node) openLog() (*wal.Log, error) {
+	o := n.logOptions(n.options.ID, 0)
+	// A new log would be taken for that of these snapshots or states as soon as it is as long.
+	o.Existing = len(n.snaps.Groups()) > 0 || n.hasStates() || n.hasEndedLog()
+	log, err := wal.Open(o)
+	if e, ok := errors.AsType[*wal.IdentityError](err); ok {
+		if !lifeid.Same(e.Found.NodeID, n.options.ID) || e.Found.ClusterID != n.options.ClusterID {
+			e.Found.NodeID = lifeid.Member(e.Found.NodeID)
+			return nil, e
+		}
+		o.Identity.NodeID = e.Found.NodeID
+		log, err = wal.Open(o)
+	}
+	if damage, ok := errors.AsType[*wal.DamageError](err); ok && drive.IsOwnFence(damage) {
+		o.Repair = true
+		log, err = wal.Open(o)
+	}
+	if err != nil || !lifeid.IsLater(o.Identity.NodeID) || len(log.Groups()) > 0 || len(n.snaps.Groups()) > 0 || n.hasEndedLog() {
+		return log, err
+	}
+	// This life has promised nothing. It may have heard of a cluster only because its file named the wrong addresses, and a
+	// later life would never begin the right one.
+	if err := errors.Join(log.Close(), n.discardLog()); err != nil {
+		return nil, err
+	}
+	return wal.Open(n.logOptions(n.options.ID, 0))
+}
+
+// logOptions are those of the log of a life. An incarnation of 0 is drawn if the log is new.
+func (n *Node) logOptions(id, incarnation uint64) wal.Options {
+	return wal.Options{
+		FS:           vfs.OS{},
+		Dir:          n.path(walDir),
+		Identity:     wal.Identity{ClusterID: n.options.ClusterID, NodeID: id, Incarnation: incarnation},
+		SegmentBytes: n.options.SegmentBytes,
+		CacheBytes:   n.options.CacheBytes,
+		Repair:       n.hasPeers(),
+		Snapshots:    n.intactSnapshots,
+		Unreadable: func(group uint64) {
+			if g := n.driven(group); g != nil {
+				g.GiveUpLog()
+			}
+		},
+		Logger: n.log,
+	}
+}
+
+// intactSnapshots reads all snapshots of a group, and returns the ends of those that are whole.
+func (n *Node) intactSnapshots(group uint64) (ends []wal.Mark) {
+	for _, m := range n.snaps.List(group) {
+		r, err := n.snaps.Load(group, m.Index)
+		if err == nil {
+			err = r.Close()
+		}
+		if err == nil {
+			ends = append(ends, wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState})
+		}
+	}
+	return ends
+}
+
+func (n *Node) path(part string) string { return filepath.Join(n.options.Dir, part) }
+
+// endedPaths returns the two places for what a life has left of a part of the data directory.
+func (n *Node) endedPaths(part string) (beside, inside string) {
+	return n.path(part + "." + ended), filepath.Join(n.path(part), ended)
+}
+
+func (n *Node) hasEndedLog() bool {
+	beside, inside := n.endedPaths(walDir)
+	return slices.ContainsFunc([]string{beside, inside}, func(path string) bool {
+		_, err := os.Lstat(path)
+		return err == nil
+	})
+}
+
+func (n *Node) removeEnded(part string) error {
+	beside, inside := n.endedPaths(part)
+	return errors.Join(os.RemoveAll(beside), os.RemoveAll(inside))
+}
+
+// discardLog removes a log that is closed and has nothing in it.
+func (n *Node) discardLog() error {
+	if err := n.putAside(walDir); err != nil {
+		return err
+	}
+	return errors.Join(n.removeEnded(walDir), vfs.OS{}.SyncDir(n.options.Dir))
+}
+
+// putAside empties a part of the data directory, unless it is empty. Its files take the place of what was put aside before. That is
+// one rename, but for a part on a disk of its own. There a crash leaves some files, and so a log that is damaged.
+func (n *Node) putAside(part string) error {
+	dir, files := n.path(part), vfs.OS{}
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		return e.Name() == ended || e.Name() == "lock" || e.Name() == "lost+found"
+	})
+	if len(entries) == 0 {
+		return nil
+	}
+	if err := n.removeEnded(part); err != nil {
+		return err
+	}
+	beside, inside := n.endedPaths(part)
+	if info, err := os.Lstat(dir); err == nil && info.IsDir() && os.Rename(dir, beside) == nil {
+		return errors.Join(files.SyncName(beside), files.MkdirAll(dir))
+	}
+	if err := files.MkdirAll(inside); err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := os.Rename(filepath.Join(dir, e.Name()), filepath.Join(inside, e.Name())); err != nil {
+			return err
+		}
+	}
+	return errors.Join(files.SyncDir(inside), files.SyncDir(dir))
+}
