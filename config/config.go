@@ -48,7 +48,7 @@ type Node struct {
 
 // Member is one node of the cluster with its three listeners, each host:port.
 type Member struct {
-	ID     uint64 // not 0; never used again for another machine
+	ID     uint64 // from 1 to 2^62-1
 	Peer   string // for the other members
 	Client string // for clients
 	Admin  string // for operators: health, status, metrics and changes over HTTP
@@ -74,12 +74,16 @@ const (
 	LeadsSpared    Leads = "spared"
 )
 
-// Raft has the timing of elections.
+// Raft has the timing of elections and replacements.
 type Raft struct {
 	Tick           time.Duration // unit of the two below
 	ElectionTicks  int           // without a leader for one to two times this, a node campaigns
 	HeartbeatTicks int           // a leader is heard at least this often
 	Balance        bool          // members spread the leaderships of the groups among them
+
+	// ReplaceAfter is how long the leaders must not have heard a member's former disk before its node, which has lost its log,
+	// takes that place by itself; 0 = a minute, negative = "never".
+	ReplaceAfter time.Duration
 }
 
 // Log bounds the write-ahead log.
@@ -137,7 +141,7 @@ func (c *Config) Validate() error {
 // id and no members.
 func Default() *Config {
 	return &Config{
-		Raft:     Raft{Tick: 100 * time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1, Balance: true},
+		Raft:     Raft{Tick: 100 * time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1, Balance: true, ReplaceAfter: time.Minute},
 		Log:      Log{Segment: 64 << 20, Cache: 32 << 20},
 		Snapshot: Snapshot{Entries: 10_000, Bytes: 64 << 20, Rate: 64 << 20},
 		Limits: Limits{

@@ -201,7 +201,7 @@ func TestProblems(t *testing.T) {
 			`command line: -id = "3": no such member; want the id of a member: 1 or 2`}},
 		{"bad environment", valid, config.Overrides{Environ: func(name string) string {
 			return map[string]string{"CONNECT_NODE_ID": "one"}[name]
-		}}, []string{`environment: CONNECT_NODE_ID = "one": want a number of 1 or more`}},
+		}}, []string{`environment: CONNECT_NODE_ID = "one": want a number of 1 or more, below 2^62`}},
 		{"bad format", valid, config.Overrides{Format: "xml"}, []string{
 			`command line: -format = "xml": want "text" or "json"`}},
 		{"bad level", valid + "[output]\nlevel = \"loud\"\n", config.Overrides{}, []string{
@@ -210,12 +210,19 @@ func TestProblems(t *testing.T) {
 			`command line: -data = "a\u0000": want a directory of this node alone, such as "data/1"`}},
 		{"no node", strings.Replace(valid, "[node]\nid = 1\ndata = \"data\"\n", "", 1),
 			config.Overrides{}, []string{
-				`cluster.toml:1: node.id: missing; want a number of 1 or more here, by --id or by ` +
+				`cluster.toml:1: node.id: missing; want a number of 1 or more, below 2^62 here, by --id or by ` +
 					`CONNECT_NODE_ID`,
 				`cluster.toml:1: node.data: missing; want a directory of this node alone, such as ` +
 					`"data/1" here, by --data or by CONNECT_NODE_DATA`}},
 		{"id out of range", line(7, `id = 0`), config.Overrides{}, []string{
-			`cluster.toml:7: member.id = 0: want a number of 1 or more`}},
+			`cluster.toml:7: member.id = 0: want a number of 1 or more, below 2^62`}},
+		{"id of a later life", line(7, `id = 4611686018427387904`), config.Overrides{ID: "4611686018427387905"}, []string{
+			`command line: -id = "4611686018427387905": want a number of 1 or more, below 2^62`,
+			`cluster.toml:7: member.id = 4611686018427387904: want a number of 1 or more, below 2^62`}},
+		{"replacement too soon", valid + "[raft]\nreplace_after = \"999ms\"\n", config.Overrides{}, []string{
+			`cluster.toml:12: raft.replace_after = "999ms": want a time from "1s" to "24h", or "never"`}},
+		{"replacement of another type", valid + "[raft]\nreplace_after = [\"never\"]\n", config.Overrides{}, []string{
+			`cluster.toml:12: raft.replace_after = ["never"]: want a time from "1s" to "24h", or "never"`}},
 		{"cluster id", line(2, `id = "Test"`), config.Overrides{}, []string{
 			`cluster.toml:2: cluster.id = "Test": want 1 to 63 characters of a-z, 0-9 and -`}},
 		{"unknown keys", valid + "colour = 'red'\n[raft]\ntik = \"1s\"\n[rafts]\na.b = 1\n",
@@ -223,7 +230,7 @@ func TestProblems(t *testing.T) {
 				`cluster.toml:11: member.colour = 'red': unknown key; want id, peer, client, admin, http, ` +
 					`join, listen_peer, listen_client, listen_admin or leads`,
 				`cluster.toml:13: raft.tik = "1s": unknown key; want tick, election_ticks, ` +
-					`heartbeat_ticks or balance`,
+					`heartbeat_ticks, balance or replace_after`,
 				`cluster.toml:14: rafts: unknown key; want [cluster], [node], [[member]], [raft], ` +
 					`[log], [snapshot], [limits], [listen], [output], [access] or [tls]`}},
 		{"dotted keys", "raft.tick = \"1h\"\nlog.\"segment\" = 7\n" + valid, config.Overrides{},
@@ -278,7 +285,7 @@ func TestProblems(t *testing.T) {
 				`cluster.toml:2: cluster.id = "A B": want 1 to 63 characters of a-z, 0-9 and -`,
 				`cluster.toml:3: node.data: missing; want a directory of this node alone, such as ` +
 					`"data/1" here, by --data or by CONNECT_NODE_DATA`,
-				`cluster.toml:4: node.id = -1: want a number of 1 or more`,
+				`cluster.toml:4: node.id = -1: want a number of 1 or more, below 2^62`,
 				`cluster.toml:6: limits.connections = 0: want a number from 1 to 1000000`}},
 	} {
 		_, err := config.Parse("cluster.toml", []byte(test.text), test.over)
@@ -321,6 +328,23 @@ func TestJoin(t *testing.T) {
 	c = parse(t, valid+"join = true\n"+second+"join = true\n", config.Overrides{})
 	if !c.Members[0].Join || !c.Members[1].Join {
 		t.Errorf("got %+v", c.Members)
+	}
+}
+
+func TestReplaceAfter(t *testing.T) {
+	for text, want := range map[string]time.Duration{"": time.Minute, `replace_after = "1s"`: time.Second, `replace_after = "never"`: -1} {
+		c := parse(t, valid+"[raft]\n"+text, config.Overrides{})
+		if back := parse(t, c.String(), config.Overrides{}); c.Raft.ReplaceAfter != want || back.Raft.ReplaceAfter != want {
+			t.Errorf("%q gives %v, and %v when printed and read again; want %v", text, c.Raft.ReplaceAfter, back.Raft.ReplaceAfter, want)
+		}
+		if strings.Contains(c.String(), "replace_after") != (text != "") {
+			t.Errorf("%q is printed as\n%s", text, c)
+		}
+	}
+	c := parse(t, valid, config.Overrides{})
+	c.Raft.ReplaceAfter = 0 // as in a program that does not know the field
+	if err := c.Validate(); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -382,7 +406,7 @@ func TestUnreadableFile(t *testing.T) {
 
 func TestStringLoadsBack(t *testing.T) {
 	c := parse(t, valid+second, config.Overrides{ID: "2", Data: "a \"b\"\\\x7f\t\u00e9"})
-	c.Raft = config.Raft{Tick: 90 * time.Second / 9, ElectionTicks: 30, HeartbeatTicks: 3}
+	c.Raft = config.Raft{Tick: 90 * time.Second / 9, ElectionTicks: 30, HeartbeatTicks: 3, ReplaceAfter: 90 * time.Second}
 	c.Log = config.Log{Segment: 3<<20 + 1, Cache: 5 << 30}
 	c.Snapshot = config.Snapshot{Entries: 77, Bytes: 1 << 40}
 	c.Limits = config.Limits{Command: 1500, Entry: 1 << 20, InflightCommands: 1,

@@ -2,10 +2,11 @@ package config
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // section is a table of the file.
@@ -26,7 +27,6 @@ const (
 	outputTable = "output"
 	accessTable = "access"
 	membersMax  = 32
-	idMax       = math.MaxInt64 // the largest integer of TOML
 )
 
 // sections returns every table but [[member]] with its keys, bound to the fields of c: the one
@@ -39,7 +39,7 @@ func (c *Config) sections() []section {
 	return []section{
 		{"cluster", []setting{{"id", clusterID{&c.Cluster.ID}}}},
 		{nodeTable, []setting{
-			{"id", number[uint64]{&c.Node.ID, 1, idMax}},
+			{"id", number[uint64]{&c.Node.ID, 1, lifeid.MemberMax}},
 			{"data", path{&c.Node.Data}},
 		}},
 		{"raft", []setting{
@@ -47,6 +47,7 @@ func (c *Config) sections() []section {
 			{"election_ticks", number[int]{&c.Raft.ElectionTicks, 2, 1000}},
 			{"heartbeat_ticks", number[int]{&c.Raft.HeartbeatTicks, 1, 100}},
 			{"balance", boolean{&c.Raft.Balance}},
+			{"replace_after", durationOrNever{duration{&c.Raft.ReplaceAfter, time.Second, 24 * time.Hour}}},
 		}},
 		{"log", []setting{
 			{"segment", size{&c.Log.Segment, 64 * kib, 1 * gib}},
@@ -80,7 +81,7 @@ func (c *Config) sections() []section {
 // settings returns the keys of [[member]]. The flag and the addresses to listen at may be left out.
 func (m *Member) settings() []setting {
 	return []setting{
-		{"id", number[uint64]{&m.ID, 1, idMax}},
+		{"id", number[uint64]{&m.ID, 1, lifeid.MemberMax}},
 		{"peer", address{&m.Peer, "127.0.0.1:7101"}},
 		{"client", address{&m.Client, "127.0.0.1:7001"}},
 		{"admin", address{&m.Admin, "127.0.0.1:7201"}},
@@ -117,12 +118,14 @@ func (s setting) unset() bool {
 		return *a.field == ""
 	case optionalFile:
 		return *a.field == ""
+	case durationOrNever: // releases that do not know the key must be able to read what String prints
+		return *a.field == 0 || *a.field == Default().Raft.ReplaceAfter
 	}
 	return false
 }
 
 // String returns the effective configuration, defaults and overrides included, as TOML that Load
-// reads as the same configuration.
+// reads as the same configuration. It leaves out [tls] and raft.replace_after while they have their defaults.
 func (c *Config) String() string {
 	var b strings.Builder
 	print := func(header string, settings []setting) {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // value is one key's way between TOML and a field of Config.
@@ -145,8 +147,8 @@ func (n number[T]) set(v any) bool {
 }
 
 func (n number[T]) want() string {
-	if uint64(n.max) == math.MaxInt64 {
-		return fmt.Sprintf("a number of %d or more", n.min)
+	if uint64(n.max) == lifeid.MemberMax {
+		return fmt.Sprintf("a number of %d or more, below 2^62", n.min)
 	}
 	return fmt.Sprintf("a number from %d to %d", n.min, n.max)
 }
@@ -177,6 +179,28 @@ func (d duration) want() string {
 }
 
 func (d duration) String() string { return quote(shortDuration(*d.field)) }
+
+// durationOrNever is a duration or the word "never", which is stored as a negative one.
+type durationOrNever struct{ duration }
+
+const never = "never"
+
+func (d durationOrNever) set(v any) bool {
+	if v == never {
+		*d.field = -1
+		return true
+	}
+	return d.duration.set(v)
+}
+
+func (d durationOrNever) want() string { return d.duration.want() + ", or " + quote(never) }
+
+func (d durationOrNever) String() string {
+	if *d.field < 0 {
+		return quote(never)
+	}
+	return d.duration.String()
+}
 
 // shortDuration drops the zero seconds and minutes that time.Duration prints.
 func shortDuration(d time.Duration) string {

@@ -29,6 +29,7 @@ func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.O
 		Tick:             c.Raft.Tick,
 		ElectionTicks:    c.Raft.ElectionTicks,
 		HeartbeatTicks:   c.Raft.HeartbeatTicks,
+		ReplaceAfter:     c.Raft.ReplaceAfter,
 		SegmentBytes:     c.Log.Segment,
 		CacheBytes:       c.Log.Cache,
 		SnapshotEntries:  c.Snapshot.Entries,

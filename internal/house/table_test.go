@@ -14,6 +14,7 @@ type edge struct{ from, to, reason string }
 func edges() []edge {
 	return []edge{
 		{"config", "internal/positions", "a problem of the file names its line"},
+		{"config", "internal/lifeid", "the ids of later lives are no numbers of members"},
 		{"internal/access", "internal/positions", "a problem of the file names its line"},
 		{"internal/access", "internal/vfs", "one place knows how a name is made durable"},
 		{"internal/access", "config", "what is wrong with a file is told in one form"},
