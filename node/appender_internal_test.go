@@ -16,10 +16,11 @@ import (
 
 // bareNode is a node that has nothing but its log.
 func bareNode(log *wal.Log) *Node {
-	n := &Node{wal: log, log: slog.New(slog.DiscardHandler), stages: stages{ready: make(chan drive.Ready)}}
+	n := &Node{log: slog.New(slog.DiscardHandler), stages: stages{ready: make(chan drive.Ready)}}
 	n.done = make(chan struct{})
-	n.drive = &drive.Node{Log: n.log, Wal: log, Process: process{n}, Peers: drive.NewPeers(1),
+	n.drive = &drive.Node{Log: n.log, Process: process{n}, Peers: drive.NewPeers(1),
 		Forwards: newRequests[drive.Forward](), Options: drive.Options{Tick: time.Second, SyncTimeout: time.Minute}}
+	n.drive.BeginLife(log)
 	return n
 }
 
@@ -30,7 +31,7 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(*Node) error{
 		"a fence": func(n *Node) error {
-			return n.onLog(func() error { return n.wal.Fence(1) })
+			return n.onLog(func() error { return n.wal().Fence(1) })
 		},
 		"an update of a group that begins": func(n *Node) error {
 			return n.appendNow(wal.Update{Group: 1, State: &wal.State{Term: 1}})
@@ -108,7 +109,7 @@ func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	n.appender = newAppender(n)
 	go n.appender.run()
 	n.fail(errors.New("the log has lost its end"))
-	d := drive.NewDriver(&drive.Group{ID: 1, Node: n.drive, Wal: log.Group(1)}, drive.NewLoop(n.drive, 8, nil))
+	d := drive.NewDriver(&drive.Group{ID: 1, Node: n.drive}, drive.NewLoop(n.drive, 8, nil))
 	ended := make(chan struct{})
 	n.ready <- drive.Ready{Driver: d, Append: &replica.Append{State: &pb.HardState{Term: new(uint64(7))}, Sync: true}}
 	n.ready <- drive.Ready{Driver: d, Last: func() { close(ended) }}

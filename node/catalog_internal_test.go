@@ -109,7 +109,7 @@ func TestRemovalLearnedLateIsCarriedOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		k.sweep(removed)
-		if slices.Contains(n.wal.Groups(), 5) {
+		if slices.Contains(n.wal().Groups(), 5) {
 			t.Error("the log of the removed group is still there")
 		}
 	})
@@ -133,7 +133,7 @@ func TestRemovalOfAGroupThatCannotStartIsCarriedOut(t *testing.T) {
 		k.note(5, errors.New("no machine"))
 		k.wanted.Store(without)
 		k.sweep(without)
-		if slices.Contains(n.wal.Groups(), 5) {
+		if slices.Contains(n.wal().Groups(), 5) {
 			t.Error("the log of the removed group is still there")
 		}
 	})
@@ -168,13 +168,13 @@ func TestSweepLeavesWhatIsBusy(t *testing.T) {
 		var jobs sync.WaitGroup
 		k.do(&jobs, 5, func() error { <-release; return nil })
 		k.sweep(removed)
-		if !slices.Contains(n.wal.Groups(), 5) {
+		if !slices.Contains(n.wal().Groups(), 5) {
 			t.Error("a group was forgotten while it was being started")
 		}
 		close(release)
 		jobs.Wait()
 		k.sweep(removed)
-		if slices.Contains(n.wal.Groups(), 5) {
+		if slices.Contains(n.wal().Groups(), 5) {
 			t.Error("the log of the removed group is still there")
 		}
 	})
@@ -217,7 +217,7 @@ func TestGroupThatIsRemovedBeforeItsTurnIsForgotten(t *testing.T) {
 		var jobs sync.WaitGroup
 		n.keeper.do(&jobs, 5, func() error { return n.startCreated(created) })
 		jobs.Wait()
-		if slices.Contains(n.wal.Groups(), 5) {
+		if slices.Contains(n.wal().Groups(), 5) {
 			t.Error("the log of the removed group is still there")
 		}
 	})

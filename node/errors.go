@@ -163,7 +163,7 @@ type Advice struct {
 //	ErrSessionExpired  no        no, not even under another sequence
 //	ErrSequenceTooOld  perhaps   no
 //	ErrSessionFull     no        yes, the same sequence   anyone, later
-//	ErrNotAdded, ErrRemoved, ErrRefused
+//	ErrNotAdded, ErrRemoved, ErrRefused, ErrNewDisk
 //	                   no        yes                      another node
 //	ErrConflict, ErrInvalidChange
 //	                   no        of no use

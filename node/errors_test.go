@@ -51,6 +51,7 @@ var advised = map[string]struct {
 	"ErrNotAdded":       {node.ErrNotAdded, elsewhere},
 	"ErrRemoved":        {node.ErrRemoved, elsewhere},
 	"ErrRefused":        {node.ErrRefused, elsewhere},
+	"ErrNewDisk":        {node.ErrNewDisk, elsewhere},
 	"ChangeError":       {&node.ChangeError{Err: node.ErrNoQuorum}, later},
 	"ErrUnknown":        {node.ErrUnknown, node.Advice{Outcome: node.Unknown}},
 	"NotLeaderError": {&node.NotLeaderError{Leader: 3},

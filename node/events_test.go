@@ -253,7 +253,7 @@ func TestMembersAreToldToSubscribers(t *testing.T) {
 			}
 		}
 		for name, s := range map[string]*node.Subscription{"a member": s, "the refused node": theirs} {
-			if e, _ := await(t, s, node.PeerRefused); !strings.Contains(e.Detail, "replace") {
+			if e, _ := await(t, s, node.PeerRefused); !strings.Contains(e.Detail, "takes the member's place") {
 				t.Errorf("%s is told %q, want what to do", name, e.Detail)
 			}
 		}
@@ -295,7 +295,7 @@ func TestDamageIsToldToSubscribers(t *testing.T) {
 	})
 }
 
-// TestFencesAreToldToSubscribers takes the end from the log of a node that is down.
+// TestNewLogIsToldToSubscribers takes the end from the log of a node that is down.
 func TestFencesAreToldToSubscribers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, smallSegments)
@@ -309,8 +309,7 @@ func TestFencesAreToldToSubscribers(t *testing.T) {
 		c.loseEndOfLog(other)
 		s := c.startWatched(other)
 		await(t, s, node.DamageFound)
-		await(t, s, node.GroupFenced)
-		await(t, s, node.GroupUnfenced)
+		await(t, s, node.LogRenewed)
 		c.ready()
 		if got := c.agree(); got != want {
 			t.Errorf("total %d, want %d", got, want)

@@ -49,7 +49,7 @@ func (s *Skew) Distort(o *Options) {
 func OpenWithDirectLog(o Options) (*Node, error) {
 	n, err := open(o.withDefaults())
 	if err == nil {
-		n.endLog = func() {}
+		n.flushLog = func() {}
 	}
 	return n, err
 }
@@ -139,14 +139,14 @@ func FillDisk(n *Node) { n.drive.SetStopped(true) }
 
 // BreakLog has every append from now on fail.
 func BreakLog(n *Node) {
-	_ = n.onLog(func() error { return n.wal.Close() })
+	_ = n.onLog(func() error { return n.wal().Close() })
 }
 
 // Ticks returns how often the clock of a node has ticked.
 func Ticks(n *Node) int64 { return n.drive.Peers.Ticks() }
 
 // LoggedGroups returns the groups that the log has something of.
-func LoggedGroups(n *Node) []uint64 { return n.wal.Groups() }
+func LoggedGroups(n *Node) []uint64 { return n.wal().Groups() }
 
 // ForgetNothing makes every further removal of a group stop before the log has forgotten it.
 func ForgetNothing(n *Node) { n.keeper.forget = func(uint64) error { return ErrClosed } }
@@ -201,7 +201,7 @@ func BeginReceiving(g *Group) (finish func() error) {
 }
 
 // DurableCommit is the commit index that the log of g begins with after a power cut.
-func DurableCommit(g *Group) uint64 { return g.drive.Wal.State().Commit }
+func DurableCommit(g *Group) uint64 { return g.drive.Wal().State().Commit }
 
 // Contradiction returns what a node that is no member says against a group that was begun by a mistake.
 func Contradiction(g *Group) string { return g.contradiction() }
@@ -241,3 +241,6 @@ func ReplaceSnapshot(g *Group) error {
 	}
 	return cmp.Or(err, old.Close())
 }
+
+// Lives returns how many lives the members of a group have in it.
+func Lives(g *Group) int { return len(drive.AllIDs(g.drive.Applier.Membership().State)) }

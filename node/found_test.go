@@ -83,12 +83,17 @@ func TestClusterBegunByMistakeIsGivenUp(t *testing.T) {
 		c.start(4)
 		c.start(5)
 		c.within("node 3 gives up", func() bool { return errors.Is(c.groups[3].Ready(), node.ErrGroupFailed) })
-		if why := c.groups[3].Ready().Error(); !strings.Contains(why, "member replace 3=") {
-			t.Errorf("node 3 says %q, want what to do", why)
+		if why := c.groups[3].Ready().Error(); !strings.Contains(why, "another one of this name lives") {
+			t.Errorf("node 3 says %q, want why", why)
 		}
+		c.within("node 3 stops", func() bool { return c.nodes[3].Err() != nil })
 		c.stop(3)
 		c.start(3)
-		c.within("node 3 is refused", func() bool { return errors.Is(c.groups[3].Ready(), node.ErrRefused) })
+		c.ready()
+		if got := c.agree(); got != 0 {
+			t.Errorf("total %d, want nothing of what was written to the other cluster", got)
+		}
+		c.wantEnded(3, "wal.ended")
 	})
 }
 

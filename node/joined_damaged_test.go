@@ -1,9 +1,9 @@
 package node_test
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,12 +12,11 @@ import (
 
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
 
 // A node that joined, and whose log is damaged before it has got a snapshot, knows no members by itself.
-// It asks whoever connects to it, and comes back without being replaced.
+// It asks whoever connects to it, and is added in its next life.
 func TestJoinedNodeWithDamagedLogComesBack(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -30,8 +29,7 @@ func TestJoinedNodeWithDamagedLogComesBack(t *testing.T) {
 		s := c.startWatched(4)
 		await(t, s, node.DamageFound)
 		c.change(leader, node.Change{Learn: []node.Member{four}})
-		await(t, s, node.GroupFenced)
-		await(t, s, node.GroupUnfenced)
+		await(t, s, node.LogRenewed)
 		c.ready()
 		if got := c.agree(); got != 3 {
 			t.Errorf("total %d, want 3", got)
@@ -102,49 +100,22 @@ func TestDamagedNodeWaitsForNoRemovedMember(t *testing.T) {
 	})
 }
 
-// A node on an empty directory says that nothing has happened, until it hears from anybody that the
-// cluster has begun: then others on empty directories must not take it for a witness.
-func TestNewNodeIsNoWitnessOnceItKnowsBetter(t *testing.T) {
+// A first member that has heard of an election does not wait for ever for one that has not answered.
+func TestFirstMemberThatIsLateWaitsForNoDeadOne(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		n, p := besideFakeLeader(t, func(o *node.Options) {
-			o.Members = append(o.Members, node.Member{ID: 3, Address: network.Address()})
+			o.Members, o.ElectionTicks = append(o.Members, node.Member{ID: 3, Address: network.Address()}), 10
 		})
-		g, err := n.StartGroup(1, &scripted{})
-		if err != nil {
+		g := startGroup(t, n)
+		time.Sleep(time.Minute)
+		if err := g.Ready(); !strings.Contains(fmt.Sprint(err), "no answer from 3;") {
+			t.Fatalf("the node says %v, want that it waits for node 3", err)
+		}
+		const kindTerm = 6
+		if err := p.Send(1, 1, kindTerm, binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, 5), 9)); err != nil {
 			t.Fatal(err)
 		}
-		const askTerm, term = 5, 6
-		send := func(kind transport.Kind, values ...uint64) {
-			var payload []byte
-			for _, v := range values {
-				payload = binary.LittleEndian.AppendUint64(payload, v)
-			}
-			if err := p.Send(1, 1, kind, payload); err != nil {
-				t.Fatal(err)
-			}
-		}
-		send(askTerm)
-		if f := p.next(t); f.kind != term || !bytes.Equal(f.payload, make([]byte, 16)) {
-			t.Fatalf("the answer is %v, want that nothing has happened", f)
-		}
-		send(term, 5, 9)
-		const want = "no answer from 3"
-		eventually(t, "the node says what to do", func() bool {
-			err := g.Ready()
-			return err != nil && strings.Contains(err.Error(), want) &&
-				strings.Contains(err.Error(), "connect member replace 1=")
-		})
-		send(askTerm)
-		for quiet := time.After(200 * time.Millisecond); ; {
-			select {
-			case f := <-p.frames:
-				if f.kind == term {
-					t.Fatalf("the answer is %v, want none", f)
-				}
-			case <-quiet:
-				return
-			}
-		}
+		eventually(t, "the node goes on as a later life", func() bool { return errors.Is(g.Ready(), node.ErrNewDisk) })
 	})
 }
 

@@ -120,7 +120,7 @@ func (o *operation) resolve() error {
 	for _, m := range c.Add {
 		if member := lifeid.Member(m.ID); slices.Contains(asked.Remove, member) && (m.ID == member || connected[m.ID] == 0 && o.runs[member] == 0) {
 			return fmt.Errorf("%w: node %d cannot be replaced by itself: no node with a new disk is connected as member %d; start it "+
-				"at the member's address, or give the new node another id", ErrInvalidChange, member, member)
+				"at the member's address, or give the new node another id: an id is never used again", ErrInvalidChange, member, member)
 		}
 	}
 	return nil

@@ -92,7 +92,7 @@ func TestDamagedMemberAsksTheMembersOfNow(t *testing.T) {
 		c.start(5)
 		c.within("node 5 waits", func() bool {
 			err := c.groups[5].Ready()
-			return err != nil && strings.Contains(err.Error(), "damaged")
+			return errors.Is(err, node.ErrNewDisk) && strings.Contains(err.Error(), "nothing is changed")
 		})
 		c.start(2)
 		c.start(3)

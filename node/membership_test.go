@@ -373,7 +373,7 @@ func TestAllVotersAreReplaced(t *testing.T) {
 
 // A node whose directory was lost is refused under its id, and says so; a new one takes its place,
 // at the same address.
-func TestWipedNodeIsRefusedAndReplaced(t *testing.T) {
+func TestWipedNodeIsReplacedUnderAnotherId(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -389,10 +389,10 @@ func TestWipedNodeIsRefusedAndReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(lost)
-		want := fmt.Sprintf("connect member replace %d=", lost)
-		c.within("the wiped node says that it is refused", func() bool {
+		const want = "connect recover"
+		c.within("the wiped node says that it finds no leader", func() bool {
 			err := c.groups[lost].Ready()
-			return errors.Is(err, node.ErrRefused) && strings.Contains(err.Error(), want)
+			return errors.Is(err, node.ErrNewDisk) && errors.Is(err, node.ErrNotAdded) && strings.Contains(err.Error(), want)
 		})
 		if s := c.groups[lost].Status(); s.Role != "absent" || !strings.Contains(s.Absent, want) {
 			t.Errorf("status %+v does not name the command", s)

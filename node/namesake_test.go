@@ -226,7 +226,7 @@ func TestMemberThatBeganAnewAloneDoesNotServe(t *testing.T) {
 
 // An empty node with the id of a member is told to replace that member only if the cluster dials it, whether the member runs
 // or not. That another node dials it under the id of the one that refuses proves nothing.
-func TestOnlyTheMachineOfAMemberIsToldToReplaceIt(t *testing.T) {
+func TestOnlyTheMachineOfAMemberTakesItsPlace(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		all := []uint64{1, 2, 3}
 		production, staging := newSite(t), newSite(t)
@@ -245,7 +245,7 @@ func TestOnlyTheMachineOfAMemberIsToldToReplaceIt(t *testing.T) {
 		production.start(1, all)
 		time.Sleep(longEnough)
 		lost := production.nodes[1]
-		if err := lost.Group(1).Ready(); !strings.Contains(fmt.Sprint(err), "member replace 1=") || lost.MeetsNamesake() {
+		if err := lost.Group(1).Ready(); !errors.Is(err, node.ErrNewDisk) || !errors.Is(err, node.ErrRefused) || lost.MeetsNamesake() {
 			t.Errorf("the member that has lost its directory says: %v", err)
 		}
 		production.serve(2, 3)

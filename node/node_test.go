@@ -29,6 +29,9 @@ const waitMax = time.Minute
 // tick is the tick of most clusters here: an election timeout lasts ten of them.
 const tick = 20 * time.Millisecond
 
+// replaceAfter is for how long a member with a new disk waits in most clusters here.
+const replaceAfter = 2 * time.Second
+
 // TestMain gives the tests more processors than a small machine has, because a goroutine that syncs a file keeps its processor
 // for a while.
 func TestMain(m *testing.M) {
@@ -95,6 +98,7 @@ type testCluster struct {
 	groups  map[uint64]*node.Group
 	joining map[uint64]node.Member // nodes that are none of the first, or have moved
 	skews   map[uint64]*node.Skew  // of the clocks of nodes; none = right
+	logTo   slog.Handler           // takes the logs of nodes that start from now on; nil = the test does
 	mu      sync.Mutex             // guards nodes and groups for goroutines beside the test
 }
 
@@ -102,7 +106,7 @@ func newTestCluster(t *testing.T, size int, change func(*node.Options)) *testClu
 	t.Helper()
 	c := &testCluster{t: t, dir: t.TempDir(), nodes: map[uint64]*node.Node{},
 		groups: map[uint64]*node.Group{}, joining: map[uint64]node.Member{}}
-	c.options = node.Options{ClusterID: "test", Tick: tick, SegmentBytes: 1 << 20}
+	c.options = node.Options{ClusterID: "test", Tick: tick, SegmentBytes: 1 << 20, ReplaceAfter: replaceAfter}
 	for id := range uint64(size) {
 		c.options.Members = append(c.options.Members,
 			node.Member{ID: id + 1, Address: network.Address()})
@@ -135,6 +139,9 @@ func (c *testCluster) nodeOptions(id uint64) node.Options {
 	}
 	o.ID, o.Dir = id, filepath.Join(c.dir, fmt.Sprint(id))
 	o.Logger = slog.New(slog.NewTextHandler(c.t.Output(), nil))
+	if c.logTo != nil {
+		o.Logger = slog.New(c.logTo)
+	}
 	if skew := c.skews[id]; skew != nil {
 		skew.Distort(&o)
 	}

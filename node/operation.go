@@ -26,11 +26,12 @@ const (
 // one step after the other, and decides each on what the leader says the membership is: so a step
 // that was lost with a leader is found done, or is done again.
 type operation struct {
-	group  *Group
-	asked  Change            // names members
-	change Change            // names their lives: see resolve
-	runs   map[uint64]uint64 // by member that is added: the life that was connected last
-	report func(ChangeProgress)
+	group   *Group
+	asked   Change            // names members
+	change  Change            // names their lives: see resolve
+	runs    map[uint64]uint64 // by member that is added: the life that was connected last
+	invalid error             // why the lives that it means were not found
+	report  func(ChangeProgress)
 
 	phase     Phase
 	now       Membership       // as the leader said last
@@ -108,8 +109,8 @@ func (o *operation) lags() bool {
 
 // decide finds the next step, or what in the membership is against the change.
 func (o *operation) decide() (step, error) {
-	if err := o.resolve(); err != nil {
-		return step{}, err
+	if o.invalid != nil {
+		return step{}, o.invalid
 	}
 	if v := o.change.Version; v != 0 && !o.begun && (v < o.since || v > o.now.Version) {
 		return step{}, fmt.Errorf("%w: it is at version %d (%s); look at it again and decide anew",
@@ -194,6 +195,7 @@ func (o *operation) look(ctx context.Context) error {
 			o.now, o.since, o.leader, o.positions = *a.Now, a.Since, leader, a.Members
 			o.now.unplaced = a.Unplaced
 			o.notice()
+			o.invalid = o.resolve()
 			return nil
 		}
 		if err != nil && !o.goesOn(err) {
@@ -365,7 +367,7 @@ func (o *operation) standing() string {
 			parts = append(parts, fmt.Sprintf("node %d is %s", id, o.now.part(o.now.lifeOf(id))))
 		}
 	}
-	return fmt.Sprintf("%s (version %d)", strings.Join(parts, ", "), o.now.Version)
+	return fmt.Sprintf("%s (version %d)", strings.Join(slices.Compact(parts), ", "), o.now.Version)
 }
 
 // part names what a node is.

@@ -45,8 +45,9 @@ func addAgainDamaged(t *testing.T, restarted bool) {
 	}
 	c.ready()
 	c.start(3)
-	c.within("node 3 knows that it was removed", func() bool {
-		return errors.Is(c.groups[3].Ready(), node.ErrRemoved)
+	c.within("node 3 waits to be added", func() bool {
+		err := c.groups[3].Ready()
+		return errors.Is(err, node.ErrNotAdded) && !errors.Is(err, node.ErrNewDisk)
 	})
 	c.change(1, node.Change{Learn: []node.Member{c.options.Members[2]}})
 	c.ready()

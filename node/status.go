@@ -82,7 +82,9 @@ func (g *Group) Ready() error {
 	if d.Failure() != nil {
 		return fmt.Errorf("group %d: %w", g.id, d.StopError())
 	}
-	if err := d.Absence(); err != nil {
+	if err := d.Absence(); errors.Is(err, ErrNewDisk) && g.node.Generation() != "" {
+		return fmt.Errorf("%w; if the cluster was just restored and has no leader, restore this node from the same backup too", err)
+	} else if err != nil {
 		return err
 	}
 	if err := g.node.whyOver(); err != nil {

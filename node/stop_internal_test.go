@@ -19,7 +19,7 @@ func TestRemovalEndsWhenTheLogFails(t *testing.T) {
 		n.appender.upkeep.put(func() {
 			close(held)
 			<-release
-			_ = n.wal.Close() // every append fails from here on
+			_ = n.wal().Close() // every append fails from here on
 		})
 		<-held
 		removed := make(chan error, 1)

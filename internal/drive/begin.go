@@ -27,6 +27,9 @@ func (d *Driver) Start() (asks bool, err error) {
 		return false, err
 	}
 	alone, damage := d.alone(), d.Wal().Damage()
+	if damage != nil && n.Ending() != nil { // else the Repair tells
+		d.Shell.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
+	}
 	// A hole may be all that the log lacks.
 	if lostEnd && (damage == nil || d.committed.Load().Index > damage.Floor) {
 		err := fmt.Errorf("the log ends at index %d and lacks index %d, which the state on disk has: the log has lost its end",

@@ -116,6 +116,7 @@ var verdicts = []struct {
 	{ErrNotAdded, replyNotLeader, "", Fate{NotApplied, true, AskAnother}},
 	{ErrRemoved, replyNotLeader, "", Fate{NotApplied, true, AskAnother}},
 	{ErrRefused, replyNotLeader, "", Fate{NotApplied, true, AskAnother}},
+	{ErrNewDisk, replyNotLeader, "", Fate{NotApplied, true, AskAnother}},
 	{ErrConflict, 0, "conflict", Fate{NotApplied, true, AskNobody}},
 	{ErrChangePending, 0, "pending", Fate{NotApplied, true, AskAnyone}},
 	{ErrNoQuorum, 0, "no quorum", Fate{NotApplied, true, AskAnyone}},

@@ -46,7 +46,6 @@ func (n *Node) BeginLife(log *wal.Log) {
 	n.life.Store(&life{id: log.Identity().NodeID, wal: log})
 	for _, id := range log.Groups() {
 		if damage := log.Group(id).Damage(); damage != nil && !isHole(damage) {
-			n.Process.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
 			_ = n.EndLife(id, damage)
 			return
 		}

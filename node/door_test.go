@@ -1,0 +1,433 @@
+package node_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// wipe stops a node and removes its data directory.
+func (c *testCluster) wipe(id uint64) {
+	c.t.Helper()
+	c.stop(id)
+	if err := os.RemoveAll(c.nodeOptions(id).Dir); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// swapDisk exchanges the data directory of a node that is down with the one at path. Either may be missing.
+func (c *testCluster) swapDisk(id uint64, path string) {
+	c.t.Helper()
+	dir := c.nodeOptions(id).Dir
+	for _, move := range [][2]string{{dir, path + ".next"}, {path, dir}, {path + ".next", path}} {
+		if err := os.Rename(move[0], move[1]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// wantEnded checks what former lives have left in the data directory of a node.
+func (c *testCluster) wantEnded(id uint64, want ...string) {
+	c.t.Helper()
+	if got, err := fs.Glob(os.DirFS(c.nodeOptions(id).Dir), "*.ended"); err != nil || !slices.Equal(got, want) {
+		c.t.Errorf("node %d has put aside %v, %v, want %v", id, got, err, want)
+	}
+}
+
+// says waits until the first group of a node is not ready for a reason with this text, and returns that.
+func (c *testCluster) says(id uint64, text string) (err error) {
+	c.t.Helper()
+	c.within(fmt.Sprintf("node %d says %q", id, text), func() bool {
+		err = c.groups[id].Ready()
+		return err != nil && strings.Contains(err.Error(), text)
+	})
+	return err
+}
+
+// needs shows that a member has its vote in the first group: of the others it leaves so few that there is no majority without it.
+func (c *testCluster) needs(id uint64, total uint64) {
+	c.t.Helper()
+	c.ready()
+	c.within("the change is complete", func() bool { m := c.groups[id].Membership(); return !m.Joint && len(m.NewDisks) == 0 })
+	for other := range c.nodes {
+		if other != id && len(c.nodes) > len(c.groups[id].Membership().Voters)/2+1 {
+			c.stop(other)
+		}
+	}
+	c.within("a command is applied", func() bool { _, err := c.groups[id].Propose(background(c.t), number(0)); return err == nil })
+	if got := c.add(id, 0); got != total {
+		c.t.Errorf("total %d, want %d", got, total)
+	}
+}
+
+func withGroups(o *node.Options) {
+	o.Machines = func(uint64) (statemachine.Machine, error) { return &sum{}, nil }
+}
+
+// Two of five members lose their directories under load. They come back in every group, and then two others can die.
+func TestLostDirectoriesHeal(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 5, func(o *node.Options) { withGroups(o); o.SnapshotEntries = 200 })
+		c.ready()
+		c.registered()
+		if err := c.nodes[1].CreateGroup(background(t), 2); err != nil {
+			t.Fatal(err)
+		}
+		c.everywhere(2, true)
+		c.addTo(1, 2, 7)
+		l := c.startLoad(2)
+		defer l.end()
+		renewed := []uint64{c.leader(), c.leader()%5 + 1}
+		for _, id := range renewed {
+			c.wipe(id)
+			c.start(id)
+		}
+		begun := time.Now()
+		c.ready()
+		if took := time.Since(begun); took < replaceAfter || took > 2*replaceAfter {
+			t.Errorf("the members are back after %v, want a little more than %v", took, replaceAfter)
+		}
+		c.everywhere(2, true)
+		for id, n := range c.nodes {
+			c.within("the other group is whole", func() bool {
+				m := n.Group(2).Membership()
+				return n.Group(2).Ready() == nil && !m.Joint && len(m.NewDisks) == 0
+			})
+			wantMembers(t, n.Group(2).Membership(), []uint64{1, 2, 3, 4, 5}, nil)
+			c.wantEnded(id)
+		}
+		least, most := l.end()
+		for id := range c.nodes {
+			if len(c.nodes) > 3 && !slices.Contains(renewed, id) {
+				c.stop(id)
+			}
+		}
+		c.within("both groups have a leader that runs", func() bool {
+			n := c.nodes[renewed[0]]
+			return c.nodes[n.Group(1).Leader()] != nil && c.nodes[n.Group(2).Leader()] != nil
+		})
+		if got, other := c.add(renewed[0], 0), c.addTo(renewed[0], 2, 0); got < least || got > most || other != 7 {
+			t.Errorf("members %v: totals %d and %d, want %d to %d, and 7", renewed, got, other, least, most)
+		}
+	})
+}
+
+// When all have lost their directories in turn, the options name no id that is in use. That happens twice, also to a member
+// that has joined, and nobody is ever shown anything but members.
+func TestAllDirectoriesAreLostInTurn(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		var log lockedBuffer
+		c := newTestCluster(t, 2, nil)
+		c.logTo = slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})
+		c.ready()
+		c.change(1, node.Change{Add: []node.Member{c.join(3)}})
+		c.add(1, 5)
+		for _, id := range []uint64{1, 2, 3, 1, 2, 3} {
+			c.registered()
+			c.wipe(id)
+			s := c.startWatched(id)
+			c.ready()
+			s.Close()
+			for e := range s.C {
+				fmt.Fprintf(&log, "%d %s\n", e.Peer, e.Detail)
+			}
+		}
+		c.restart()
+		c.ready()
+		for id, g := range c.groups {
+			if err := g.Transfer(background(t), id); err != nil {
+				t.Fatal(err)
+			}
+			c.within("the member leads", func() bool { return g.Leader() == id && g.Status().Leader == id })
+			peers := c.nodes[id].Peers()
+			m, ok := g.Member(id)
+			if len(peers) != 2 || peers[1].ID > 3 || !peers[0].Connected || !ok || m.ID != id || len(g.Membership().Removed) > 0 {
+				t.Errorf("node %d has the peers %+v, is %+v, and has seen %v leave", id, peers, m, g.Membership().Removed)
+			}
+		}
+		c.change(1, node.Change{Remove: []uint64{2}})
+		wantMembers(t, c.groups[1].Membership(), []uint64{1, 3}, nil)
+		c.says(2, "removed")
+		time.Sleep(20 * time.Second)
+		if err := c.nodes[2].Err(); err != nil {
+			t.Errorf("the node that was removed has stopped: %v", err)
+		}
+		c.stop(2)
+		c.needs(3, 5)
+		text := regexp.MustCompile(`incarnation[= ]\w+|\S+\.(snap|wal)\b`).ReplaceAllString(log.String(), "")
+		if long := regexp.MustCompile(`.*\b([0-9]{19}|[0-9a-f]{16})\b.*`).FindString(text); long != "" {
+			t.Errorf("a person is shown the id of a life: %s", long)
+		}
+	})
+}
+
+// A member that has lost the end of its log goes on from its own snapshot. Without a log nothing says whose the snapshots are.
+func TestWhatIsKeptOfALife(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		damage func(c *testCluster, log string) error
+		ended  []string
+	}{
+		"the end is lost": {func(c *testCluster, _ string) error { c.loseEndOfLog(3); return nil }, []string{"wal.ended"}},
+		"the log is gone": {func(_ *testCluster, log string) error { return os.RemoveAll(log) }, []string{"snap.ended"}},
+		"the log is unreadable": {func(c *testCluster, log string) (err error) {
+			for _, file := range append(c.segments(3), filepath.Join(log, "superblock.a"), filepath.Join(log, "superblock.b")) {
+				err = errors.Join(err, os.WriteFile(file, []byte("neither a header nor zeros"), 0o600))
+			}
+			return err
+		}, []string{"snap.ended", "wal.ended"}},
+		"the log is on a disk of its own": {func(c *testCluster, log string) error {
+			c.loseEndOfLog(3)
+			disk := filepath.Join(c.t.TempDir(), "disk")
+			return errors.Join(os.Rename(log, disk), os.Symlink(disk, log))
+		}, nil},
+	} {
+		t.Run(name, virtually(func(t *testing.T) {
+			c := newTestCluster(t, 3, smallSegments)
+			c.ready()
+			c.registered()
+			c.add(3, 3)
+			if _, err := c.groups[3].Snapshot(background(t)); err != nil {
+				t.Fatal(err)
+			}
+			c.fillSegments()
+			c.agree()
+			c.stop(3)
+			c.stop(2)
+			dir := c.nodeOptions(3).Dir
+			if err := test.damage(c, filepath.Join(dir, "wal")); err != nil {
+				t.Fatal(err)
+			}
+			s := c.startWatched(3)
+			time.Sleep(3 * replaceAfter)
+			if err := c.says(3, "no answer, or no leader, at 1 2"); !errors.Is(err, node.ErrNewDisk) {
+				t.Errorf("%v is not ErrNewDisk", err)
+			}
+			c.wantEnded(3) // without a majority
+			c.start(2)
+			c.ready()
+			c.wantEnded(3, test.ended...)
+			s.Close()
+			fetched := false
+			for e := range s.C {
+				fetched = fetched || e.Kind == node.SnapshotReceived
+			}
+			if want := slices.Contains(test.ended, "snap.ended"); fetched != want {
+				t.Errorf("a snapshot was fetched: %t, want %t", fetched, want)
+			}
+			c.stop(3)
+			c.start(3)
+			c.needs(3, 3)
+		}))
+	}
+}
+
+// A member that lost its end does not wait for a group that was removed meanwhile.
+func TestRemovedGroupHoldsNoNewLogUp(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { smallSegments(o); withGroups(o) })
+		c.ready()
+		if err := c.nodes[1].CreateGroup(background(t), 2); err != nil {
+			t.Fatal(err)
+		}
+		c.everywhere(2, true)
+		c.fillSegments()
+		c.agree()
+		c.stop(3)
+		c.loseEndOfLog(3)
+		c.within("the group is removed", func() bool { return c.nodes[1].RemoveGroup(background(t), 2) == nil })
+		c.start(3)
+		c.needs(3, 0)
+	})
+}
+
+// A node starts without its disk, which is mounted later.
+func TestOldDiskComesBack(t *testing.T) {
+	t.Parallel()
+	for _, moment := range []string{"before the door", "beside a learner", "after the door"} {
+		t.Run(moment, virtually(func(t *testing.T) {
+			c := newTestCluster(t, 3, nil)
+			c.ready()
+			c.add(1, 4)
+			before := c.registered()
+			disk := filepath.Join(t.TempDir(), "disk")
+			c.stop(3)
+			c.swapDisk(3, disk)
+			c.start(3)
+			c.says(3, "it is let in when")
+			switch moment {
+			case "beside a learner":
+				c.within("the new disk learns", func() bool { return slices.Equal(c.groups[1].Membership().NewDisks, []uint64{3}) })
+				wantMembers(t, c.groups[1].Membership(), []uint64{1, 2, 3}, nil)
+			case "after the door":
+				c.ready()
+			}
+			c.stop(3)
+			c.swapDisk(3, disk)
+			c.start(3)
+			if moment == "after the door" {
+				c.within("the old life stops", func() bool { return c.nodes[3].Err() != nil })
+				c.stop(3)
+				c.start(3)
+			}
+			c.needs(3, 4)
+			now, _ := c.groups[3].Member(3)
+			if isOld := now.Incarnation == before.Voters[2].Incarnation; isOld == (moment == "after the door") {
+				t.Errorf("the old life has the vote: %t", isOld)
+			}
+		}))
+	}
+}
+
+// A newcomer that dies while it learns leaves nothing behind.
+func TestNewcomerIsLostToo(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.registered()
+		for range 3 {
+			version := c.groups[1].Membership().Version
+			c.wipe(3)
+			c.start(3)
+			c.within("the new disk learns", func() bool { return c.groups[1].Membership().Version > version && !c.groups[1].Membership().Joint })
+		}
+		c.needs(3, 0)
+		c.within("one life of each member is left", func() bool { return node.Lives(c.groups[3]) == 3 })
+	})
+}
+
+// A learner stays one.
+func TestNewDiskGetsThePartOfItsMember(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.change(1, node.Change{Learn: []node.Member{c.join(4)}})
+		c.registered()
+		c.wipe(4)
+		c.start(4)
+		c.ready()
+		wantMembers(t, c.groups[4].Membership(), []uint64{1, 2, 3}, []uint64{4})
+		c.change(1, node.Change{Promote: []uint64{4}})
+		c.needs(4, 0)
+	})
+}
+
+func TestPersonLetsANewDiskIn(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { o.ReplaceAfter = -1 })
+		c.ready()
+		c.add(1, 2)
+		before := c.registered()
+		c.wipe(3)
+		c.start(3)
+		c.says(3, "connect member replace 3=")
+		time.Sleep(10 * time.Minute)
+		if now := c.groups[1].Membership(); now.Version != before.Version {
+			t.Errorf("without a person: %s", &now)
+		}
+		for range 2 { // it can be repeated
+			m := c.change(1, node.Change{Add: []node.Member{c.options.Members[2]}, Remove: []uint64{3}})
+			wantMembers(t, m, []uint64{1, 2, 3}, nil)
+		}
+		c.needs(3, 2)
+	})
+}
+
+// A second machine has the id of a member, another address, and nothing but a snapshot. It gets the member's place neither while
+// the member runs nor when it is down.
+func TestSecondMachineTakesNoPlace(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		before := c.registered()
+		o := c.nodeOptions(3)
+		o.Dir, o.Members = t.TempDir(), slices.Clone(o.Members)
+		o.Members[2].Address = network.Address()
+		if err := os.Mkdir(filepath.Join(o.Dir, "wal.ended"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		g := startGroup(t, openNode(t, o))
+		for _, want := range []string{"two machines have one id", "does not look for member 3 at this address"} {
+			time.Sleep(5 * replaceAfter)
+			if err := g.Ready(); !strings.Contains(fmt.Sprint(err), want) || errors.Is(err, node.ErrRefused) {
+				t.Errorf("the second machine says %v, want %q", err, want)
+			}
+			if c.nodes[3] != nil {
+				c.stop(3)
+			}
+		}
+		if now := c.groups[1].Membership(); now.Version != before.Version {
+			t.Errorf("the members have changed: %s", &now)
+		}
+	})
+}
+
+// A node whose options named a cluster that it is no member of begins its own when they are corrected.
+func TestLifeWithoutAPromiseIsForgotten(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.ready()
+		o := c.nodeOptions(2)
+		o.Members = append(slices.Clone(o.Members), node.Member{ID: 2, Address: network.Address()})
+		n := openNode(t, o)
+		g := startGroup(t, n)
+		eventually(t, "the node waits to be added", func() bool { return strings.Contains(fmt.Sprint(g.Ready()), "connect member add") })
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		o.Members = o.Members[1:]
+		g = startGroup(t, openNode(t, o))
+		eventually(t, "it serves alone", func() bool { return g.Ready() == nil })
+	})
+}
+
+// However the starts of the first members fall, none of them is taken for one that has lost its directory.
+func TestFirstMembersAllBeginAsVoters(t *testing.T) {
+	t.Parallel()
+	for _, apart := range []time.Duration{0, tick, 7 * tick, time.Second, 10 * time.Second} {
+		t.Run(apart.String(), virtually(func(t *testing.T) {
+			c := newTestCluster(t, 0, func(o *node.Options) {
+				for id := range uint64(5) {
+					o.Members = append(o.Members, node.Member{ID: id + 1, Address: network.Address()})
+				}
+				o.ReplaceAfter = -1
+			})
+			for id := range uint64(5) {
+				c.start(id + 1)
+				time.Sleep(apart)
+			}
+			c.ready()
+		}))
+	}
+}
+
+// lockedBuffer is a buffer for the logs of several nodes.
+type lockedBuffer struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (l *lockedBuffer) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(p)
+}
+
+func (l *lockedBuffer) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.String()
+}
