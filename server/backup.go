@@ -49,7 +49,7 @@ func (a *adminListener) postBackup(w http.ResponseWriter, r *http.Request) {
 		Member: a.server.config.Node.ID, Taken: time.Now().UTC().Truncate(time.Millisecond), Program: a.server.version,
 		Incarnations: a.server.incarnations()}
 	if first := a.server.node.Group(groupID); first != nil {
-		h.Applied = first.Applied()
+		h.MembersChanged, h.Applied = first.Membership().Version, first.Applied()
 	}
 	b.out, err = backup.NewWriter(backupWriter{s}, h)
 	if err != nil {

@@ -42,7 +42,8 @@ func (h *History) Add(next *Header) error {
 // the one before, because each of them refuses the other.
 //
 // If all members are new, they have either replaced the others one by one, and then the log has only grown, or they have begun
-// an empty cluster.
+// an empty cluster. The same holds if all have new directories: in a cluster that lives, each of these came in by a change of the
+// members after the backup before.
 func (h *History) isAnew(next *Header) bool {
 	hasChanged := false
 	for member, incarnation := range next.Incarnations {
@@ -51,6 +52,9 @@ func (h *History) isAnew(next *Header) bool {
 			return false
 		}
 		hasChanged = hasChanged || ok
+	}
+	if h.applied != 0 && next.MembersChanged > h.applied {
+		return false
 	}
 	return hasChanged || next.Applied != 0 && next.Applied < h.applied
 }

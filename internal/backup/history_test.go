@@ -48,3 +48,17 @@ func TestHistory(t *testing.T) {
 		}
 	}
 }
+
+// All members have other directories than in the backup before. They have rejoined one by one, or begun an empty cluster that has
+// written more than the old one since.
+func TestHistoryWithNewDisks(t *testing.T) {
+	t.Parallel()
+	for changed, want := range map[uint64]error{120: nil, 3: backup.ErrBegunAnew} {
+		var h backup.History
+		err := errors.Join(h.Add(&backup.Header{Incarnations: map[uint64]uint64{1: 10, 2: 20}, Applied: 80, MembersChanged: 3}),
+			h.Add(&backup.Header{Incarnations: map[uint64]uint64{1: 11, 2: 21}, Applied: 200, MembersChanged: changed}))
+		if !errors.Is(err, want) {
+			t.Errorf("the members changed last at index %d: %v, want %v", changed, err, want)
+		}
+	}
+}

@@ -41,6 +41,8 @@ type Header struct {
 	Incarnations map[uint64]uint64 `json:"incarnations,omitempty"`
 	// Applied is the index up to which that member had applied the log of the first group when the backup was begun.
 	Applied uint64 `json:"applied,omitempty"`
+	// MembersChanged is the index in that log of the last change of the members.
+	MembersChanged uint64 `json:"members_changed,omitempty"`
 }
 
 // Position is a place in the log of a group.
