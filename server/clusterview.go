@@ -192,5 +192,6 @@ func (s *Server) askMember(ctx context.Context, m admin.Member, r *http.Request)
 	if err := overview.Check(status, m.ID, s.config.Cluster.ID); err != nil {
 		return nil, err
 	}
+	status.ToMembers()
 	return status, nil
 }

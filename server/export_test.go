@@ -48,3 +48,6 @@ func (s *Server) WaitsToWake(group uint64) bool {
 
 // Stopping is closed when the server begins to stop.
 func (s *Server) Stopping() <-chan struct{} { return s.clients.stop }
+
+// ReplayLog is what -replay does.
+var ReplayLog = replayLog

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/node"
 )
 
@@ -147,8 +148,8 @@ func endOf(group uint64, e *changeEnd) admin.Line {
 func (a *adminListener) postTransfer(w http.ResponseWriter, r *http.Request) {
 	var wanted admin.Transfer
 	err := decode(w, r, &wanted)
-	if err == nil && wanted.To == 0 {
-		err = invalid("to = 0: want the id of a member")
+	if err == nil && (wanted.To == 0 || wanted.To > lifeid.MemberMax) {
+		err = invalid("to = %d: want the id of a member", wanted.To)
 	}
 	var g *node.Group
 	if err == nil {
@@ -198,8 +199,8 @@ func checkChange(c *admin.Change) error {
 	}{{"promote", c.Promote}, {"remove", c.Remove}} {
 		named += len(list.ids)
 		for i, id := range list.ids {
-			if id == 0 {
-				bad("%s[%d] = 0: want the id of a member", list.name, i)
+			if id == 0 || id > lifeid.MemberMax {
+				bad("%s[%d] = %d: want the id of a member", list.name, i, id)
 			}
 		}
 	}
@@ -213,8 +214,8 @@ func checkChange(c *admin.Change) error {
 }
 
 func checkMember(where string, m *admin.Member, bad func(format string, args ...any)) {
-	if m.ID == 0 || m.ID > 1<<63-1 {
-		bad("%s.id = %d: want a number from 1 to 2^63-1", where, m.ID)
+	if m.ID == 0 || m.ID > lifeid.MemberMax {
+		bad("%s.id = %d: want a number from 1 to 2^62-1", where, m.ID)
 	}
 	for _, a := range []struct{ name, address string }{{"peer", m.Peer}, {"client", m.Client},
 		{"admin", m.Admin}} {
@@ -255,7 +256,7 @@ func nodeMembers(list []admin.Member) []node.Member {
 func membershipOf(group uint64, m node.Membership) admin.Membership {
 	return admin.Membership{Group: group, Version: m.Version, Joint: m.Joint,
 		Voters: adminMembers(m.Voters), Learners: adminMembers(m.Learners),
-		Leaving: adminMembers(m.Leaving)}
+		Leaving: adminMembers(m.Leaving), NewDisks: m.NewDisks}
 }
 
 // fullMembershipOf adds former members.

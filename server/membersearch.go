@@ -93,6 +93,6 @@ func (s *Server) isMemberWithData(ctx context.Context, m config.Member, incarnat
 	}
 	group := &status.Groups[0]
 	self, _ := group.Membership.Find(s.config.Node.ID)
-	return group.Role != "absent" && group.Role != "failed" &&
+	return group.Role != "absent" && group.Role != "failed" && status.State != admin.StateRefused &&
 		self != nil && self.Incarnation != 0 && self.Incarnation != s.node.Incarnation()
 }

@@ -12,14 +12,13 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// A member that has lost its data directory is refused by the others, and has nothing to serve until an operator
-// replaces it. The others have everything, so meanwhile it is a proxy: it connects its clients to one of them.
+// A member that has lost its log has nothing to serve until the first group has admitted its new one. The others have
+// everything, so meanwhile it is a proxy: it connects its clients to one of them.
 //
-// No connection goes in a circle. A proxy has no data, and it only connects to nodes that have some, because they
-// know with which directory this node was a member. Such a node can only become a proxy by losing its own directory,
-// and the restart that this takes ends its connections.
+// No connection goes in a circle. A proxy only connects to nodes that take part in the first group. Such a node can only
+// become a proxy by losing its own log, and the restart that this takes ends its connections.
 //
-// A node that has data and is refused is no proxy. The others may belong to another cluster of the same name, and
+// A node that has a whole log and is refused is no proxy. The others may belong to another cluster of the same name, and
 // its clients must not write there. For the same reason a proxy only connects to members that dial it: an empty node
 // that merely has a member's id, and a member's address in its file, is not the machine that the cluster means.
 
@@ -27,10 +26,10 @@ import (
 const memberTime = time.Second
 
 // connectMember returns a connection to a member that can serve a client of this node, for proxy. It is nil unless
-// this node is refused and has no data, and when no member runs: then the client is answered here.
+// this node is refused and has no log that counts, and when no member runs: then the client is answered here.
 func (l *clientListener) connectMember() net.Conn {
 	group := l.server.group
-	if !errors.Is(group.Ready(), node.ErrRefused) || group.Status().LastIndex > 0 {
+	if err := group.Ready(); !errors.Is(err, node.ErrRefused) || !errors.Is(err, node.ErrNewDisk) && group.Status().LastIndex > 0 {
 		return nil
 	}
 	select {

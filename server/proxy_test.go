@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/nettest"
 	"github.com/connectraft/connect/internal/proctest"
 	"github.com/connectraft/connect/internal/wire"
@@ -17,7 +18,7 @@ const (
 	noGroup2 = "-NOGROUP group 2 does not run on this node; not applied"
 )
 
-// TestANodeWithoutDataIsAProxy has a node lose its data directory. Members serve its clients until it is removed,
+// TestANodeWithoutDataIsAProxy has a node lose its data directory and wait for an operator. Members serve its clients until it is removed,
 // also on connections that were opened when no member ran.
 func TestANodeWithoutDataIsAProxy(t *testing.T) {
 	t.Parallel()
@@ -28,16 +29,9 @@ func testANodeWithoutDataIsAProxy(t *testing.T) {
 	servers, configs := openThree(t, groupsService)
 	dial(t, configs[0]).expect("incr\r\n", ":1")
 	createGroup(t, servers[0], openClient(t, configs[0].Self().Client), 2)
-	proctest.Within(t, waitMax, "the cluster knows the directories", func() bool {
-		known := 0
-		for _, m := range statusOf(t, configs[0]).Groups[0].Membership.Voters {
-			if m.Incarnation != 0 {
-				known++
-			}
-		}
-		return known == 3
-	})
+	awaitRegistered(t, configs[0])
 	lost := configs[2]
+	lost.Raft.ReplaceAfter = -1
 	closeServer(t, servers[2])
 	if err := os.RemoveAll(lost.Node.Data); err != nil {
 		t.Fatal(err)
@@ -96,9 +90,23 @@ func testANodeWithoutDataIsAProxy(t *testing.T) {
 		strings.Contains(answer, `"error"`) {
 		t.Fatalf("remove: %d %s", code, answer)
 	}
-	says("removed")
+	says("connect member add")
 	dial(t, lost).expect("get\r\n", noMember)
 	c.expect("get\r\n", ":3")
 	closeServer(t, proxy)
 	c.expectEnd()
+}
+
+// awaitRegistered waits until a cluster of three knows the data directories of its members.
+func awaitRegistered(t *testing.T, cfg *config.Config) {
+	t.Helper()
+	proctest.Within(t, waitMax, "the cluster knows the directories", func() bool {
+		known := 0
+		for _, m := range statusOf(t, cfg).Groups[0].Membership.Voters {
+			if m.Incarnation != 0 {
+				known++
+			}
+		}
+		return known == 3
+	})
 }

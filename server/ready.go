@@ -82,6 +82,9 @@ func notStarted(group uint64, err error) error {
 
 // isElsewhere reports whether a group does not serve for a reason that is not this node's.
 func isElsewhere(err error) bool {
+	if errors.Is(err, node.ErrNewDisk) { // which may be ErrRefused too
+		return false
+	}
 	for _, reason := range []error{node.ErrNotAdded, node.ErrRemoved, node.ErrRefused,
 		node.ErrGroupRemoved, node.ErrNoLeader} {
 		if errors.Is(err, reason) {

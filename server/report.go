@@ -72,6 +72,9 @@ func (s *Server) report(only uint64) *admin.Status {
 	}
 	ready := s.ready(0)
 	st.State = stateOf(ready)
+	if errors.Is(ready, node.ErrNewDisk) && s.group.Ready() == nil { // only other groups have not admitted this node yet
+		st.State = admin.StateNotReady
+	}
 	if ready != nil {
 		st.NotReady = ready.Error()
 		st.Namesake = st.State == admin.StateRefused && s.node.MeetsNamesake()
@@ -79,6 +82,7 @@ func (s *Server) report(only uint64) *admin.Status {
 	for _, g := range s.node.Groups() {
 		status, notReady := g.Status(), g.Ready()
 		count(&st.Summary, &status, notReady)
+		st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrNewDisk)
 		if only != 0 && only != status.Group {
 			continue
 		}
@@ -86,6 +90,7 @@ func (s *Server) report(only uint64) *admin.Status {
 		report.LogBytes = bytes[report.Group]
 		st.Groups = append(st.Groups, report)
 	}
+	st.Manual = st.NewDisk && s.config.Raft.ReplaceAfter < 0
 	for _, p := range s.node.Peers() {
 		report := admin.Peer{ID: p.ID, Address: p.Address, Connected: p.Connected,
 			Incarnation: p.Incarnation, QueueBytes: p.QueueBytes, Dropped: p.Drops}
@@ -140,7 +145,7 @@ func stateOf(notReady error) string {
 
 // count leaves out groups that this node has no part in.
 func count(s *admin.Summary, group *node.Status, notReady error) {
-	if errors.Is(notReady, node.ErrNotAdded) || errors.Is(notReady, node.ErrRemoved) {
+	if errors.Is(notReady, node.ErrNotAdded) && !errors.Is(notReady, node.ErrNewDisk) || errors.Is(notReady, node.ErrRemoved) {
 		return
 	}
 	s.Groups++
@@ -169,7 +174,7 @@ func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
 		report.Transfers = append(report.Transfers, admin.SnapshotTransfer(t))
 	}
 	if notReady != nil {
-		report.NotReady = notReady.Error()
+		report.NotReady, report.NewDisk = notReady.Error(), errors.Is(notReady, node.ErrNewDisk)
 	}
 	return report
 }

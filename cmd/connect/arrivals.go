@@ -100,12 +100,24 @@ func (c *cluster) newcomers(ctx context.Context, addresses []string, add func([]
 	return nil
 }
 
-// fitToJoin accepts a node that waits to be added, or is a member already.
+// fitToJoin accepts a node that waits to be added or has lost its log, or is a member already.
 func (c *cluster) fitToJoin(s *admin.Status) error {
-	if s.State == admin.StateWaiting || isMember(c.members, s.Self.ID) {
+	if s.State == admin.StateWaiting || s.NewDisk || isMember(c.members, s.Self.ID) {
 		return nil
 	}
 	return fmt.Errorf("it does not wait to be added: %s", cmp.Or(s.NotReady, "it serves"))
+}
+
+// fitToReplaceItself accepts a member that has lost its log. One that has only just started may not know that yet.
+func fitToReplaceItself(s *admin.Status) error {
+	switch {
+	case s.NewDisk:
+		return nil
+	case s.State == admin.StateServing || len(s.Groups) > 0 && s.Groups[0].Term != 0:
+		return &planError{fmt.Errorf("it is member %d itself, and has its log: there is nothing to replace. To move the member to "+
+			"another node, start that with an empty directory, with join = true and an id that was never used", s.Self.ID)}
+	}
+	return fmt.Errorf("it does not wait for the place of member %d: %s", s.Self.ID, s.NotReady)
 }
 
 // checkFirst refuses nodes that are to join another group before the first one. A node learns there which others there are,
@@ -130,15 +142,17 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 			err = cmp.Or(before, err) // that a question was cut short says nothing of the node
 		}
 		if err == nil {
-			switch s.State {
-			case admin.StateRefused: // which says what to do
+			switch {
+			case s.State == admin.StateRefused && (!s.NewDisk || s.Namesake): // which says what to do
 				return nil, errors.New(s.NotReady)
-			case admin.StateRemoved:
-				return nil, fmt.Errorf("%s; to have it back: stop it, give its [[member]] an id that was never "+
-					"used, and join = true, and start it with an empty directory", s.NotReady)
+			case s.State == admin.StateRemoved && !s.NewDisk:
+				return nil, fmt.Errorf("%s; to have it back: stop it, and start it with an empty directory", s.NotReady)
 			}
 			if err = fit(s); err == nil {
 				return s, nil
+			}
+			if _, never := errors.AsType[*planError](err); never {
+				return nil, err
 			}
 		}
 		if _, stranger := errors.AsType[*overview.StrangerError](err); stranger {

@@ -181,7 +181,11 @@ func (c *cluster) membership(ctx context.Context, group uint64) (*admin.Membersh
 			defer cancel()
 			answer := new(admin.Membership)
 			path := fmt.Sprintf("/v1/members?group=%d", group)
-			if errs[i] = c.call(ctx, http.MethodGet, m.Admin, path, nil, answer); errs[i] == nil {
+			errs[i] = c.call(ctx, http.MethodGet, m.Admin, path, nil, answer)
+			if errs[i] == nil && answer.ToMembers() { // it would not find that member by its number
+				errs[i] = fmt.Errorf("%s runs a release that does not know members with a new disk", m.Admin)
+			}
+			if errs[i] == nil {
 				answers[i] = answer
 			}
 		})
@@ -249,6 +253,7 @@ func (c *cluster) change(ctx context.Context, address string, change admin.Chang
 		return nil, &wayError{address: address, sent: true,
 			err: errors.New("the answer ended before the change did")}
 	}
+	last.Membership.ToMembers()
 	return last.Membership, nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/overview"
 )
 
@@ -97,6 +98,7 @@ func (f *follower) print(line []byte) error {
 		if err := json.Unmarshal(line, &e); err != nil {
 			return err
 		}
+		e.Peer = lifeid.Member(e.Peer) // an older node reports lives
 		f.printf("%s\n", eventText(&e))
 	}
 	err := flush(f.OutOrStdout())

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/overview"
 )
 
@@ -104,7 +105,8 @@ func newMemberReplace() *cobra.Command {
 		Short: "Put new nodes in the place of members, all at once",
 		Long: `Put the node at an admin address in the place of member OLD, which may be dead. The new
 node gets what it lacks; then, in one step, it becomes a voter and OLD is removed. The new node
-has an id of its own, which no member had before.`}
+has an id of its own, which no member had before, or it is member OLD itself and has lost its log. Such
+a node needs this command only with replace_after = "never", or to rejoin before that time is over.`}
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		old, addresses, err := parsePairs(distinct(args))
 		if err == nil {
@@ -113,14 +115,12 @@ has an id of its own, which no member had before.`}
 		if err != nil {
 			return err
 		}
-		nodes, err := c.arrivals(ctx, addresses, startJoining, c.fitToJoin)
-		for i, n := range nodes {
-			if n.ID == old[i] {
-				return bad("the node at %s says that it is member %d itself: stop it, give its [[member]] an "+
-					"id that was never used, and join = true, and start it with an empty directory",
-					addresses[i], n.ID)
+		nodes, err := c.arrivals(ctx, addresses, startJoining, func(s *admin.Status) error {
+			if slices.Contains(old, s.Self.ID) {
+				return fitToReplaceItself(s)
 			}
-		}
+			return c.fitToJoin(s)
+		})
 		if err == nil {
 			err = c.checkFirst(group, nodes)
 		}
@@ -147,6 +147,9 @@ func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.
 	err := c.everyGroup(ctx, func(_ *admin.Status, g *admin.Group) {
 		m := &g.Membership
 		for i, id := range old {
+			if nodes[i].ID == id {
+				continue
+			}
 			_, both := m.Find(nodes[i].ID)
 			if found, _ := m.Find(id); found == nil {
 				begun[i] = begun[i] || both
@@ -207,7 +210,15 @@ func checkAddresses(args []string) error {
 	return nil
 }
 
-func parseIDs(args []string) ([]uint64, error) { return parseIDsOf("member", args) }
+// parseIDs reads the ids of members, each once.
+func parseIDs(args []string) ([]uint64, error) {
+	for _, arg := range args {
+		if id, _ := strconv.ParseUint(arg, 10, 64); id > lifeid.MemberMax { // also what is out of range
+			return nil, fmt.Errorf("%q: want the id of a member, a number of 1 or more, below 2^62", arg)
+		}
+	}
+	return parseIDsOf("member", args)
+}
 
 // parseIDsOf reads the ids of members or groups, each once.
 func parseIDsOf(what string, args []string) ([]uint64, error) {

@@ -136,7 +136,7 @@ func TestChangesThatFail(t *testing.T) {
 	}{
 		{1, "never like this", []string{"member", "add", four.self.Admin, one}},
 		{1, "another directory", []string{"member", "add", refused.self.Admin, one}},
-		{1, "an id that was never used", []string{"member", "add", removed.self.Admin, one}},
+		{1, "start it with an empty directory", []string{"member", "add", removed.self.Admin, one}},
 		{1, `for the cluster "another", not "test"; start it with the cluster file of this`,
 			[]string{"member", "add", stranger.address(1), one}},
 		{1, "nobody would be left", []string{"member", "remove", "1", "2", "3", one}},
@@ -151,6 +151,7 @@ func TestChangesThatFail(t *testing.T) {
 		{1, "see connect group list", []string{"status", "--group=9", one}},
 		{2, "want the id of a group", []string{"group", "create", "0", one}},
 		{2, "want the id of a member", []string{"member", "remove", "one", one}},
+		{2, "below 2^62", []string{"member", "remove", "4611686018427387904", one}},
 		{2, "such as 3=127.0.0.1:7204", []string{"member", "replace", "3", one}},
 		{2, "at least 1 arg", []string{"member", "remove", one}},
 		{2, "unknown command", []string{"member", "frobnicate"}},

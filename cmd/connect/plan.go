@@ -27,8 +27,8 @@ func addTo(change *admin.Change, m *admin.Membership, n admin.Member, learner bo
 	case found == nil:
 		change.Add = append(change.Add, n)
 	case found.Incarnation != 0 && n.Incarnation != 0 && found.Incarnation != n.Incarnation:
-		return fmt.Errorf("member %d is another node, or the same with another data directory: give the "+
-			"new node an id that was never used", n.ID)
+		return fmt.Errorf("member %d is another node, or the same with another data directory: to put this node in "+
+			"its place: connect member replace %d=%s", n.ID, n.ID, n.Admin)
 	case !votes && !learner:
 		change.Promote = append(change.Promote, n.ID)
 	}
@@ -91,6 +91,10 @@ func replacePlan(old []uint64, nodes []admin.Member) plan {
 			if found == nil {
 				continue
 			}
+			if nodes[i].ID == id {
+				renew(&change, m, nodes[i])
+				continue
+			}
 			if err := addTo(&change, m, nodes[i], !votes); err != nil {
 				return change, err
 			}
@@ -98,6 +102,20 @@ func replacePlan(old []uint64, nodes []admin.Member) plan {
 		}
 		return change, nil
 	}
+}
+
+// renew wants the new log of a member to have the part of the one that it has lost.
+func renew(change *admin.Change, m *admin.Membership, n admin.Member) {
+	found, votes := m.Find(n.ID)
+	if found.Incarnation == n.Incarnation && !slices.Contains(m.NewDisks, n.ID) {
+		return
+	}
+	if votes {
+		change.Add = append(change.Add, n)
+	} else {
+		change.Learn = append(change.Learn, n)
+	}
+	change.Remove = append(change.Remove, n.ID)
 }
 
 // substitutePlan is the first half of replacePlan: the old members stay until the other groups do not need
@@ -109,7 +127,7 @@ func substitutePlan(old []uint64, nodes []admin.Member) plan {
 		change, err := replace(m)
 		change.Remove = slices.DeleteFunc(change.Remove, func(id uint64) bool {
 			found, _ := m.Find(id)
-			return !slices.ContainsFunc(nodes, func(n admin.Member) bool { return n.Peer == found.Peer })
+			return !slices.ContainsFunc(nodes, func(n admin.Member) bool { return n.ID == id || n.Peer == found.Peer })
 		})
 		return change, err
 	}

@@ -31,7 +31,7 @@ and at the data directories of stopped nodes, which are DIR or those that the cl
 which survivor knows most, what may be missing, and the command that lets it go on. Nothing is changed.
 
 With --apply that survivor goes on alone. The cluster has a new generation then: members of the one before are
-refused, also when they come back. The other directories are renamed, and their nodes join again as new members.
+refused, also when they come back. The other directories are renamed, and their nodes join again with empty ones.
 Acknowledged writes may be lost. If a majority of the directories can be had, start those nodes instead.
 
 Exit codes: 0 done, or it can be done; 1 refused, or not done; 2 wrong command line. After an interruption, give
@@ -90,8 +90,12 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 			return bad("member %d at %s: %w", a.Member.ID, a.Member.Admin, err)
 		}
 		answered[s.Self.Incarnation] = true
-		if s.State == admin.StateServing || s.State == admin.StateNotReady {
+		switch {
+		case s.State == admin.StateServing || s.State == admin.StateNotReady:
 			r.running = append(r.running, survivorOf(s, a.Member.Admin))
+		case s.NewDisk && s.Log.LiveBytes > 0: // it does not tell what is left of its log, which may be more than the others have
+			r.unclear = append(r.unclear, fmt.Sprintf("member %d, which runs at %s, has a damaged log: stop it, and name its data "+
+				"directory too", s.Self.ID, a.Member.Admin))
 		}
 	}
 	if ctx.Err() != nil {
@@ -174,6 +178,9 @@ func survivorOf(s *admin.Status, address string) *recovery.Survivor {
 			Last: last, Term: g.Term, Commit: g.Commit, Leader: g.Leader,
 			State:  recovery.Members(idsOf(g.Membership.Voters), idsOf(g.Membership.Leaving), idsOf(g.Membership.Learners)),
 			Damage: g.Failed,
+		}
+		if g.NewDisk {
+			survivor.Groups[g.Group].Damage = "new disk, no vote yet"
 		}
 	}
 	return survivor

@@ -66,6 +66,12 @@ func (r *rescue) print(v *recovery.Verdict) error {
 	for _, why := range v.Hopeless {
 		r.printf("%s\n", why)
 	}
+	for _, s := range r.stopped {
+		if s.HasEnded && slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return !slices.Contains(c.Present, s.ID) }) {
+			r.printf("member %d has given up an earlier log, which does not count here and may have more: to compare it, copy %s "+
+				"and rename each NAME.ended in the copy to NAME\n", s.ID, s.Dir)
+		}
+	}
 	for _, s := range v.Behind {
 		r.printf("member %d at %s is of an earlier generation: the cluster was restored or recovered without it\n", s.ID,
 			cmp.Or(s.Dir, s.Admin))
@@ -140,8 +146,8 @@ func (r *rescue) report(v *recovery.Verdict, result *recovery.Result) error {
 	if i := slices.IndexFunc(r.asked, func(m admin.Member) bool { return m.ID == v.Target.ID }); i >= 0 {
 		address = r.asked[i].Admin
 	}
-	r.printf("next:\n  start member %d on %s\n  give each other node an id that was never used, join = true and an empty "+
-		"directory, start it, and run:\n    connect member add HOST:PORT... --admin %s\n", v.Target.ID, v.Target.Dir,
+	r.printf("next:\n  start member %d on %s\n  start each other node on an empty directory, and "+
+		"run:\n    connect member add HOST:PORT... --admin %s\n", v.Target.ID, v.Target.Dir,
 		strings.Join(append([]string{address}, r.reachedBy(true)...), " "))
 	return nil
 }

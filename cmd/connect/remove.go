@@ -18,7 +18,7 @@ func newMemberRemove() *cobra.Command {
 	command := &cobra.Command{Use: "remove ID...", Args: wantSome(checkIDs),
 		Short: "Take members out, all at once",
 		Long: `Take members out, all at once. A leader hands over first. A node that was removed serves
-nobody any more and can be stopped; its id is never used again.
+nobody any more and can be stopped; it can only come back with an empty directory.
 
 What would leave fewer than half of the voters has to be confirmed: on a terminal with a yes, elsewhere
 with --force.`}

@@ -17,8 +17,8 @@ func newStatus() *cobra.Command {
 		Args: cobra.NoArgs,
 		Long: `Print a line for each member of a cluster: id, role, term, the leader it knows, committed
 and applied index, what it lacks, the sizes of its log and of its newest snapshot, and its health.
-A line below tells how far each snapshot is that a member is sending to another one. One member that
-answers is enough to find the others.
+A line below tells how far each snapshot is that a member is sending to another one, and how far
+each member is that rejoins with a new disk. One member that answers is enough to find the others.
 
 Exit codes: 0 every member is healthy and a leader serves; 1 not so; 2 wrong command line or cluster
 file. With --wait it waits until it is so, at most for --timeout.`}
@@ -83,6 +83,11 @@ func (c *cluster) printRows(rows []overview.Row) error {
 		return err
 	}
 	c.printGenerations(rows)
+	for _, r := range rows {
+		if r.NewDisk != "" {
+			c.printf("member %d (%s)\n", r.ID, r.NewDisk)
+		}
+	}
 	return c.printTransfers(rows)
 }
 

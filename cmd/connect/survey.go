@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/overview"
 )
 
@@ -136,6 +137,8 @@ func (c *cluster) everyGroup(ctx context.Context, do func(on *admin.Status, g *a
 		heard = true
 		for i := range list.Groups {
 			g := &list.Groups[i]
+			g.Leader = lifeid.Member(g.Leader)
+			g.Membership.ToMembers()
 			all = append(all, found{a.Status, g})
 			if g.Group == firstGroup && g.Role == "leader" {
 				c.catalogAt = a.Member.Admin
@@ -174,6 +177,7 @@ func (c *cluster) ask(ctx context.Context, m admin.Member, group uint64) (*admin
 	if err := overview.Check(s, m.ID, c.id); err != nil {
 		return nil, err
 	}
+	s.ToMembers()
 	return s, nil
 }
 

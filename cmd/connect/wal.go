@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -78,7 +79,7 @@ func logDir(dir string) (string, error) {
 	return "", fmt.Errorf("there is no log in %s", dir)
 }
 
-// read reads the log.
+// read reads the log. The report has members where the log has their lives.
 func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
 	began := time.Now()
 	p := newProgress(n.ErrOrStderr(), began)
@@ -86,7 +87,14 @@ func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
 		Progress: p.show})
 	p.clear()
 	n.took = time.Since(began)
-	return r, err
+	if err != nil {
+		return nil, err
+	}
+	r.NodeID = lifeid.Member(r.NodeID)
+	for i := range r.Groups {
+		r.Groups[i].Vote = lifeid.Member(r.Groups[i].Vote)
+	}
+	return r, nil
 }
 
 // printJSON writes a value in one line.

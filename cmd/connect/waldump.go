@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -82,6 +83,8 @@ func (d *dump) visit(f *wal.Frame) error {
 	if !d.shown(f) {
 		return nil
 	}
+	shown := *f
+	f, shown.Vote = &shown, lifeid.Member(f.Vote)
 	if d.json {
 		return d.printJSON(d.jsonFrame(f))
 	}

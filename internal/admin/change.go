@@ -23,6 +23,8 @@ type Membership struct {
 	// Removed are the ids of members that have left, the last ones if there were many. It is a part of answers
 	// to GET /v1/members and of the end of a change; nil elsewhere, and from nodes that do not know it.
 	Removed []uint64 `json:"removed,omitzero"`
+	// NewDisks are the members that catch up with a new log. They keep their part in the lists above, and do not vote yet.
+	NewDisks []uint64 `json:"new_disks,omitempty"`
 }
 
 // Find returns the member of an id, and whether it votes; nil when it is none.

@@ -9,7 +9,7 @@ const (
 	// StateWaiting: a node without data that waits until it is added to the cluster.
 	StateWaiting = "waiting"
 	// StateRefused: the others do not take this node for the member that it says it is, because its
-	// data directory is another one; Status.NotReady has the command that helps.
+	// data directory is another one; Status.NotReady says what it waits for, or the command that helps.
 	StateRefused = "refused"
 	// StateRemoved: this node was a member and is none any more; it can be stopped.
 	StateRemoved = "removed"
@@ -28,6 +28,10 @@ type Status struct {
 	NotReady string `json:"not_ready,omitempty"` // why clients are not served here
 	// Namesake says that the cluster file of a refused node names a node that is, or may be, of another cluster with the same id.
 	Namesake bool `json:"namesake,omitempty"`
+	// NewDisk says that the node has lost its log, and lacks its member's part in some group. It rejoins by itself, unless Manual
+	// says that it is configured to wait for an operator.
+	NewDisk bool `json:"new_disk,omitempty"`
+	Manual  bool `json:"manual,omitempty"`
 	// Summary is over all groups, Groups are those asked for with ?group=N, else all.
 	Summary Summary `json:"summary"`
 	Groups  []Group `json:"groups"`
@@ -69,7 +73,8 @@ type Group struct {
 	Inflight      int64              `json:"inflight"`              // commands admitted here and not finished
 	Failed        string             `json:"failed,omitempty"`
 	NotReady      string             `json:"not_ready,omitempty"`
-	Differs       string             `json:"differs,omitempty"` // from which members, and what to do
+	NewDisk       bool               `json:"new_disk,omitempty"` // as in Status, for this group
+	Differs       string             `json:"differs,omitempty"`  // from which members, and what to do
 	Membership    Membership         `json:"membership"`
 	Transfers     []SnapshotTransfer `json:"transfers,omitempty"` // of snapshots, to this node and from it
 }

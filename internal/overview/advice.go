@@ -34,6 +34,9 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	living := livingOf(rows)
 	isFull := func(r Row) bool { return r.full && r.Role == "leader" } // a leader that refuses writes
 	m := Newest(answers, group)
+	if a := aboutLostLogs(rows, m); a != nil {
+		return a
+	}
 	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isSilent() }) {
 		return []Advice{{Text: "No member answers: " + majorityAdvice + "."}}
 	}
@@ -146,12 +149,14 @@ func (r *Row) next(ask string, known bool, living string) *Advice {
 		return &Advice{Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, unless it was removed.",
 			r.ID)}
 	case r.isSilent():
-		return &Advice{Text: fmt.Sprintf("Member %d does not answer: start it on its data directory. If that is lost, "+
-			"start a new node with join = true and an id that was never used, and put it in its place.", r.ID),
+		return &Advice{Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, or on an empty one if that is "+
+			"lost. If it cannot come back at its address, start a new node with join = true and an id that was never used, and put it in its place.", r.ID),
 			Command: fmt.Sprintf("connect member replace %d=HOST:PORT%s", r.ID, ask)}
-	case r.Role == admin.StateWaiting:
+	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member:
 		return &Advice{Text: fmt.Sprintf("Node %d waits to be added.", r.ID),
 			Command: fmt.Sprintf("connect member add %s%s", r.Admin, ask)}
+	case r.NewDisk != "" && !r.full && r.Role != "failed":
+		return r.nextOfNewDisk(ask)
 	case r.Role == admin.StateRefused:
 		return &Advice{Text: fmt.Sprintf("Node %d has come back with another data directory, and takes part in "+
 			"nothing. Stop it, start it with an empty directory, with join = true and an id that was never used, and put "+
@@ -171,9 +176,7 @@ func (r *Row) next(ask string, known bool, living string) *Advice {
 		return nil
 	case r.hasData() && r.Generation < living:
 		return &Advice{Text: fmt.Sprintf("Member %d has the data of an earlier generation, and takes part in nothing: the cluster "+
-			"was restored or recovered without it. Stop it and put its data directory aside. Then start a new node with join = true "+
-			"and an id that was never used, and put it in its place.", r.ID),
-			Command: fmt.Sprintf("connect member replace %d=HOST:PORT%s", r.ID, ask)}
+			"was restored or recovered without it. Stop it, put its data directory aside, and start it on an empty one.", r.ID)}
 	case r.hasData() && r.Generation > living:
 		return &Advice{Text: fmt.Sprintf("Member %d was restored or recovered, and the members that serve were not, or from another "+
 			"backup. Either stop these and restore them from the same backup, or stop member %d and put its data directory aside.",

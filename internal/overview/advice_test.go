@@ -74,6 +74,41 @@ func stray(answers []overview.Answer) {
 	}
 }
 
+// loseLog has members answer as they do before a group has admitted their new log.
+func loseLog(answers []overview.Answer, ids ...int) {
+	for _, id := range ids {
+		s := answers[id-1].Status
+		s.State, s.NotReady, s.NewDisk = admin.StateRefused, "node: new disk", true
+		s.Groups[0] = admin.Group{Group: 1, Role: "absent", NotReady: s.NotReady, NewDisk: true}
+	}
+}
+
+func TestRowOfANewDisk(t *testing.T) {
+	t.Parallel()
+	answers := three()
+	expect := func(want string) {
+		t.Helper()
+		for _, r := range overview.Of(answers, nil, "").Members {
+			if r.ID == 2 && r.NewDisk != want || r.ID != 2 && r.NewDisk != "" {
+				t.Errorf("member %d: %q; want %q of member 2 alone", r.ID, r.NewDisk, want)
+			}
+		}
+	}
+	expect("")
+	loseLog(answers, 2)
+	expect("new disk, not admitted yet")
+	answers[0].Status.Groups[0].Membership.NewDisks = []uint64{2}
+	s := answers[1].Status
+	s.Groups[0].Transfers = []admin.SnapshotTransfer{{Peer: 1, Done: 340<<20 + 5, Bytes: 1 << 30}}
+	expect("new disk, catching up: 340 of 1024 MiB")
+	s.State, s.Groups[0].Transfers, s.Groups[0].Applied = admin.StateNotReady, nil, 2
+	expect("new disk, catching up: 7 entries to go")
+	s.Summary = admin.Summary{Groups: 5, NotReady: 3}
+	expect("new disk, catching up: 3 of 5 groups to go")
+	silence(answers, 2)
+	expect("new disk, no answer")
+}
+
 func TestNext(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
@@ -138,10 +173,27 @@ func TestNext(t *testing.T) {
 			a[2].Status.State, a[2].Status.NotReady = admin.StateRefused, "refused by the others"
 			a[2].Status.Groups = nil
 		}, []string{"another data directory", "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
+		{"a new disk", func(a []overview.Answer) { loseLog(a, 3) },
+			[]string{"Member 3 has lost its log, and rejoins by itself", "connect status --wait --admin 127.0.0.1:7201"}},
+		{"a new disk that waits for an operator", func(a []overview.Answer) { loseLog(a, 3); a[2].Status.Manual = true },
+			[]string{`replace_after is "never"`, "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
+		{"a new disk that no member dials", func(a []overview.Answer) {
+			loseLog(a, 3)
+			a[2].Status.State, a[2].Status.Manual = admin.StateWaiting, true
+		}, []string{"check the addresses in its cluster file", "connect status --wait"}},
+		{"a new disk, and the only other voter that could make a majority is dead", func(a []overview.Answer) {
+			silence(a, 2)
+			leaderless(a)
+			loseLog(a, 3)
+		}, []string{"start the missing ones", ""}},
+		{"two of three logs are lost", func(a []overview.Answer) { leaderless(a); loseLog(a, 2, 3) },
+			[]string{"2 of the 3 voters have lost their log or its end (2 3)", "connect recover"}},
+		{"all logs are damaged", func(a []overview.Answer) { loseLog(a, 1, 2, 3) },
+			[]string{"3 of the 3 voters have lost", "connect recover"}},
 		{"one was not restored with the others", func(a []overview.Answer) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a[2:])
-		}, []string{"Member 3 has the data of an earlier generation", "connect member replace 3=HOST:PORT --admin 127.0.0.1:7201"}},
+		}, []string{"Member 3 has the data of an earlier generation", ""}},
 		{"only one was restored", func(a []overview.Answer) {
 			restored(a[2:], "20261222063105-0123456789abcdef")
 			stray(a[2:])
@@ -156,7 +208,7 @@ func TestNext(t *testing.T) {
 			stray(a[2:])
 			silence(a, 1)
 		}, []string{"A majority answers", "connect events", "Member 1 does not answer", "connect member replace 1=",
-			"Member 3 has the data of an earlier generation", "connect member replace 3="}},
+			"Member 3 has the data of an earlier generation", ""}},
 		{"one catches up, and another one is dead", func(a []overview.Answer) {
 			silence(a, 3)
 			a[1].Status.State, a[1].Status.NotReady = admin.StateNotReady, "catching up"

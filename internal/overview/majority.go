@@ -23,6 +23,8 @@ func Majority(m *admin.Membership, answers []Answer) error {
 		a := &answers[i]
 		g, err := a.Group(m.Group), a.Err
 		switch {
+		case a.hasLostLog(m.Group) && (g == nil || g.Leader == 0):
+			err = errors.New("it has lost its log")
 		case err == nil && (g == nil || len(g.Membership.Voters) == 0):
 			err = errors.New("it does not have the group")
 		case err == nil && g.Failed != "":

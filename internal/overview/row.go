@@ -35,6 +35,8 @@ type Row struct {
 	Groups    admin.Summary            `json:"groups"`
 	// Generation of the cluster that the member's data belongs to: "" until it is restored or recovered.
 	Generation string `json:"generation,omitempty"`
+	// NewDisk says how far a member is that has lost its log, such as "new disk, catching up: 340 of 1024 MiB".
+	NewDisk string `json:"new_disk,omitempty"`
 
 	member bool // counts for the health of the cluster
 	serves bool // leads the group, whatever is wrong with others
@@ -46,6 +48,9 @@ type Row struct {
 	namesake bool
 	noTLS    bool // runs, and TLS with it fails
 	starts   bool // runs, and still reads its data
+	lostLog  bool // has lost its log of the group, and does not vote yet
+	// needsReplace: has lost its log, and only an operator gets it admitted.
+	needsReplace bool
 }
 
 // The roles of members on which the group does not run. The others are states of the node, or those of admin.Group.
@@ -71,6 +76,7 @@ func Rows(answers []Answer, group uint64) []Row {
 	for i := range answers {
 		r := rowOf(&answers[i], group, commits)
 		r.member = membership == nil || r.namesake || isMember(membership, r.ID)
+		r.NewDisk, r.lostLog = newDiskOf(&answers[i], &r, membership), answers[i].hasLostLog(group)
 		if r.member || answers[i].Status != nil || r.ID == 0 {
 			rows = append(rows, r)
 		}
@@ -108,7 +114,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	}
 	s := a.Status
 	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
-	r.namesake = s.Namesake
+	r.namesake, r.needsReplace = s.Namesake, s.Manual
 	if g := a.Group(group); g != nil {
 		r.Term, r.Leader, r.Commit, r.Applied = g.Term, g.Leader, g.Commit, g.Applied
 		r.Lag = commits[s.Generation] - min(g.Applied, commits[s.Generation])

@@ -177,7 +177,8 @@ function members(c) {
     const level = m.healthy ? "good" : m.term ? "warn" : "bad";
     const name = [mark(level), h("b", {}, m.id || "?"), " ", h("span", { class: "address" }, m.id === c.self ? m.admin : link(m.admin))];
     const gone = m.role === "unreachable";
-    const why = gone && m.silent_seconds ? `No answer for ${span(m.silent_seconds)}: ${m.error}` : m.error; // some are never asked
+    const reason = gone && m.silent_seconds ? `No answer for ${span(m.silent_seconds)}: ${m.error}` : m.error; // some are never asked
+    const why = m.new_disk ? [h("b", {}, `Member ${m.id} (${m.new_disk}).`), " ", reason] : reason;
     const role = many && m.term ? `leads ${m.groups.leading || "none"} of ${m.groups.groups}` : m.role;
     const f = m.figures || {};
     const known = !gone && m.term;

@@ -76,7 +76,7 @@ func (v *Verdict) rewrite(g generation.ID) (err error) {
 	}
 	defer func() { err = errors.Join(err, t.snaps.close()) }()
 	t.log, err = wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(t.Dir, logDir), Existing: true, Repair: true,
-		Identity: wal.Identity{ClusterID: t.Cluster, NodeID: t.ID}, SegmentBytes: segmentBytes(t.Dir),
+		Identity: wal.Identity{ClusterID: t.Cluster, NodeID: t.Life}, SegmentBytes: segmentBytes(t.Dir),
 		Snapshots: t.snaps.ends})
 	if err != nil {
 		return err
@@ -128,7 +128,7 @@ func (t *target) takeAll(v *Verdict) error {
 	if err := t.log.Append(updates, true); err != nil {
 		return err
 	}
-	return t.unfence(v.Groups)
+	return t.unfence()
 }
 
 // segmentBytes returns the size of the largest log file, or 0 if it is too small for a segment because files were truncated.
@@ -188,30 +188,31 @@ func (t *target) goOnAlone(c *Choice, term uint64) (wal.Update, error) {
 		errs = append(errs, add(leave))
 	}
 	alone := &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointExplicit.Enum(),
-		Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: new(t.ID)}}}
+		Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: new(t.Life)}}}
 	isMember := false
 	for _, id := range ids(state) {
-		if id == t.ID {
+		if id == t.Life {
 			isMember = true
 			continue
 		}
 		alone.Changes = append(alone.Changes, &pb.ConfChangeSingle{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: new(id)})
 	}
 	if !isMember {
-		alone.Context = apply.AppendMembers(nil, []apply.Member{{ID: t.ID, Incarnation: t.Incarnation}})
+		alone.Context = apply.AppendMembers(nil, []apply.Member{{ID: t.Life, Incarnation: t.Incarnation}})
 	}
 	errs = append(errs, add(alone), add(leave))
-	u.State = &wal.State{Term: term, Vote: t.ID, Commit: last}
+	u.State = &wal.State{Term: term, Vote: t.Life, Commit: last}
 	return u, errors.Join(errs...)
 }
 
-// unfence lifts the fences of groups that had lost something: nobody counts on that any more.
-func (t *target) unfence(groups []Choice) error {
-	for _, c := range groups {
-		if t.log.Group(c.Group).Damage() == nil {
+// unfence lifts the fences of groups that had lost something: nobody counts on that any more. That includes groups that do not go
+// on, because one lost end would keep the whole node from taking part. A hole with entries after it does not.
+func (t *target) unfence() error {
+	for _, group := range t.log.Groups() {
+		if d := t.log.Group(group).Damage(); d == nil || d.Resume != 0 {
 			continue
 		}
-		if err := t.log.Unfence(c.Group); err != nil {
+		if err := t.log.Unfence(group); err != nil {
 			return err
 		}
 	}

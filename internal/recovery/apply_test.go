@@ -18,6 +18,7 @@ import (
 
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/generation"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/porttest"
 	"github.com/connectraft/connect/internal/proctest"
 	"github.com/connectraft/connect/internal/recovery"
@@ -166,7 +167,7 @@ func content(t *testing.T, dir string) string {
 
 // open starts a node on a directory, as one of the first members 1 to 5.
 func (d *disk) open() (*node.Node, error) {
-	o := node.Options{ClusterID: "test", ID: d.id, Dir: d.dir, Tick: 10 * time.Millisecond, SyncTimeout: time.Minute,
+	o := node.Options{ClusterID: "test", ID: lifeid.Member(d.id), Dir: d.dir, Tick: 10 * time.Millisecond, SyncTimeout: time.Minute,
 		SegmentBytes: 64 << 10}
 	for id := range uint64(5) {
 		o.Members = append(o.Members, node.Member{ID: id + 1, Address: porttest.Address(d.t)})
@@ -243,6 +244,29 @@ func TestGroupsThatDiffer(t *testing.T) {
 	}
 	if r, err := again.Apply(); err != nil || len(r.Aside) > 0 {
 		t.Errorf("directories are renamed twice: %+v, %v", r, err)
+	}
+}
+
+// A later life goes on alone, whether it had its member's vote already or not. What earlier lives have left does not count.
+func TestLaterLifeGoesOn(t *testing.T) {
+	t.Parallel()
+	two, three := lifeid.New(2, 1<<40), lifeid.New(3, 1<<41)
+	for _, voters := range [][]uint64{{1, two, three}, {1, 2, three}} {
+		d := (&disk{t: t, dir: t.TempDir(), id: two, groups: map[uint64]*history{
+			1: {terms: []uint64{1, 2, 2}, commit: 4, voters: voters, snap: 3}}}).write()
+		for _, name := range []string{"wal.ended", "snap.ended", "state.ended"} {
+			d.must(os.CopyFS(filepath.Join(d.dir, name), os.DirFS(filepath.Join(d.dir, "wal"))))
+		}
+		v := read(t, d)
+		if v.Target.ID != 2 || fmt.Sprint(v.Groups[0].Voters) != "[1 2 3]" || v.Done {
+			t.Errorf("member %d goes on, of the voters %d; done: %t", v.Target.ID, v.Groups[0].Voters, v.Done)
+		}
+		_, err := v.Apply()
+		d.must(err)
+		d.serves(map[uint64]string{1: entries(1, 1, 2, 2)})
+		if !read(t, d).Done {
+			t.Error("the recovery would be repeated")
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/generation"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
@@ -22,6 +24,7 @@ import (
 
 const (
 	logDir   = "wal"
+	endedDir = "wal.ended"
 	snapDir  = "snap"
 	stateDir = "state"
 
@@ -33,6 +36,9 @@ const (
 func Read(dir string) (*Survivor, error) {
 	s := &Survivor{Dir: dir, Groups: map[uint64]*Group{}}
 	if _, err := os.Stat(filepath.Join(dir, logDir)); err != nil {
+		if ended := filepath.Join(dir, endedDir); !isMissing(ended) {
+			return nil, fmt.Errorf("%s has only a log that its node has given up: to let that count, rename %s to %s", dir, ended, logDir)
+		}
 		return nil, fmt.Errorf("%s has no log, so it is not the data directory of a node: %w", dir, err)
 	}
 	var err error
@@ -42,12 +48,13 @@ func Read(dir string) (*Survivor, error) {
 	if _, err := generation.Read(dir); errors.Is(err, generation.ErrUnfinished) {
 		s.Interrupted = true
 	}
+	s.HasEnded = !isMissing(filepath.Join(dir, endedDir))
 	store, err := readSnapshots(dir)
 	if err != nil {
 		return nil, err
 	}
 	view := func(id wal.Identity, groups map[uint64]*wal.Group) error {
-		s.ID, s.Incarnation, s.Cluster = id.NodeID, id.Incarnation, id.ClusterID
+		s.ID, s.Life, s.Incarnation, s.Cluster = lifeid.Member(id.NodeID), id.NodeID, id.Incarnation, id.ClusterID
 		for group, log := range groups {
 			r := &reader{dir: dir, group: group, log: log, store: store}
 			if err := r.read(); err != nil {
@@ -180,6 +187,9 @@ func (r *reader) findBase(mark wal.Mark) error {
 		if at.Index >= mark.Index && r.begin(&snap.Meta{Group: r.group, Index: at.Index, Term: at.Term,
 			ConfState: at.Members, Time: at.Clock}) {
 			reached = true
+			if r.ahead != nil && r.ahead.Index == at.Index && r.base == nil { // entries are in the log before they are applied
+				r.Damage = cmp.Or(r.Damage, fmt.Sprintf("its log lacks entry %d, which its state on disk has", at.Index))
+			}
 		}
 	default:
 		if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {

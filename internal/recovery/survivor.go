@@ -28,18 +28,22 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/generation"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/snap"
 )
 
 // Survivor is what is left of a member: a data directory, a running node, or both.
 type Survivor struct {
-	ID, Incarnation uint64
-	Cluster         string
-	Generation      generation.ID // before a recovery that was interrupted
-	Dir             string        // "" = not at hand
-	Admin           string        // of a running node; "" = none runs
-	Interrupted     bool          // Dir is that of a recovery that has not ended
-	Groups          map[uint64]*Group
+	ID uint64 // of the member
+	// Life is the id in its log (package lifeid); 0 for a running node, which tells members only.
+	Life, Incarnation uint64
+	Cluster           string
+	Generation        generation.ID // before a recovery that was interrupted
+	Dir               string        // "" = not at hand
+	Admin             string        // of a running node; "" = none runs
+	Interrupted       bool          // Dir is that of a recovery that has not ended
+	HasEnded          bool          // Dir also has a log that the node has given up
+	Groups            map[uint64]*Group
 }
 
 // Position is the last entry of a log.
@@ -56,7 +60,7 @@ type Group struct {
 	Term   uint64        // the highest that it has heard of
 	Commit uint64        // up to here it knows the entries to be committed
 	Until  time.Time     // replicated time of the last of these; zero = not known
-	State  *pb.ConfState // the members after the last entry
+	State  *pb.ConfState // the members after the last entry: their lives if it was read from a log
 	Leader uint64        // that a running node knows; 0 = none
 	// Damage says what cannot be read; "" = nothing. Unusable says why the group cannot go on from here at all.
 	Damage, Unusable string
@@ -80,9 +84,20 @@ func (g *Group) termAt(index uint64) uint64 {
 	return 0
 }
 
-// votes reports whether a node has a vote in a configuration.
-func votes(state *pb.ConfState, id uint64) bool {
-	return slices.Contains(state.GetVoters(), id) || slices.Contains(state.GetVotersOutgoing(), id)
+// members returns the members of some lives, each once and in order.
+func members(lives []uint64) []uint64 {
+	list := lifeid.Members(lives)
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// isAmong reports whether a survivor is one of the ids that another one knows. Between two logs it has to be the very life: another
+// one of the same member has not made the same promises.
+func (s *Survivor) isAmong(ids []uint64, knownBy *Survivor) bool {
+	if s.Life == 0 || knownBy.Life == 0 {
+		return slices.Contains(members(ids), s.ID)
+	}
+	return slices.Contains(ids, s.Life)
 }
 
 // ids returns everybody in a configuration, in order.

@@ -15,7 +15,7 @@ import (
 type Choice struct {
 	Group    uint64
 	Best     *Survivor
-	Voters   []uint64 // as the best one knows them
+	Voters   []uint64 // members, as the best one knows them
 	Present  []uint64 // voters that are left, and have lost nothing
 	Majority bool     // these are a majority
 	// Uncertain is how many of the last entries are not known to be committed. They count from now on.
@@ -161,15 +161,16 @@ func choose(id uint64, survivors []*Survivor) (Choice, error) {
 		}
 	}
 	c.Uncertain = best.Last.Index - commit
-	c.Voters = ids(best.State)
-	c.Voters = slices.DeleteFunc(c.Voters, func(id uint64) bool { return !votes(best.State, id) })
+	voters := slices.Concat(best.State.GetVoters(), best.State.GetVotersOutgoing())
+	c.Voters = members(voters)
+	var present []*Survivor
 	for _, s := range survivors {
-		if g := s.Groups[id]; g != nil && g.Damage == "" && g.Unusable == "" && slices.Contains(c.Voters, s.ID) {
-			c.Present = append(c.Present, s.ID)
+		if g := s.Groups[id]; g != nil && g.Damage == "" && g.Unusable == "" && s.isAmong(voters, c.Best) {
+			present, c.Present = append(present, s), append(c.Present, s.ID)
 		}
 	}
 	slices.Sort(c.Present)
-	c.Majority = isMajority(best.State.GetVoters(), c.Present) && isMajority(best.State.GetVotersOutgoing(), c.Present)
+	c.Majority = c.isMajority(best.State.GetVoters(), present) && c.isMajority(best.State.GetVotersOutgoing(), present)
 	return c, nil
 }
 
@@ -188,10 +189,10 @@ func order(yes bool) int {
 }
 
 // isMajority is true for no voters: there is no outgoing configuration then.
-func isMajority(voters, present []uint64) bool {
+func (c *Choice) isMajority(voters []uint64, present []*Survivor) bool {
 	count := 0
-	for _, id := range voters {
-		if slices.Contains(present, id) {
+	for _, s := range present {
+		if s.isAmong(voters, c.Best) {
 			count++
 		}
 	}
@@ -224,12 +225,13 @@ func (v *Verdict) chooseTarget(living []*Survivor) {
 	}
 	v.Done = v.Target != nil && !v.Target.Interrupted && len(v.Groups) > 0
 	for _, c := range v.Groups {
-		v.Done = v.Done && c.Best == v.Target && slices.Equal(c.Voters, []uint64{c.Best.ID})
+		state := c.Best.Groups[c.Group].State
+		v.Done = v.Done && c.Best == v.Target && len(c.Voters) == 1 && slices.Equal(state.GetVoters(), []uint64{c.Best.Life})
 	}
 	if v.Done { // members that have joined since the recovery keep their directories
 		v.Sources = slices.DeleteFunc(v.Sources, func(s *Survivor) bool {
 			return slices.ContainsFunc(v.Groups, func(c Choice) bool {
-				return slices.Contains(ids(c.Best.Groups[c.Group].State), s.ID)
+				return s.isAmong(ids(c.Best.Groups[c.Group].State), c.Best)
 			})
 		})
 	}

@@ -1,0 +1,354 @@
+package main_test
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/example/seats/seats"
+	"github.com/connectraft/connect/internal/disktest"
+	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/wal"
+)
+
+// site is a cluster of real servers in this process, which the command line operates. It keeps all that people get to see.
+type site struct {
+	t       *testing.T
+	dir     string
+	head    string // of the cluster file, without the members
+	members map[uint64]string
+	servers map[uint64]*server.Server
+	lives   []uint64 // later ones that were seen on the disks
+	seats   []string // that were reserved
+
+	mu    sync.Mutex
+	shown bytes.Buffer
+}
+
+func newSite(t *testing.T, size uint64, replaceAfter string) *site {
+	s := &site{t: t, dir: t.TempDir(), members: map[uint64]string{}, servers: map[uint64]*server.Server{}}
+	s.head = fmt.Sprintf("[cluster]\nid = \"test\"\n[raft]\ntick = \"%v\"\nreplace_after = %q\nbalance = false\n"+
+		"[log]\nsegment = \"2MiB\"\n", disktest.Tick(50*time.Millisecond), replaceAfter)
+	for id := range size {
+		s.name(id+1, "")
+	}
+	t.Cleanup(func() {
+		for id := range s.servers {
+			s.stop(id)
+		}
+		s.checkShown()
+	})
+	return s
+}
+
+// name adds a member to the cluster file.
+func (s *site) name(id uint64, more string) {
+	a := porttest.Addresses(s.t, 3)
+	s.members[id] = fmt.Sprintf("[[member]]\nid = %d\npeer = %q\nclient = %q\nadmin = %q\n%s", id, a[0], a[1], a[2], more)
+	s.write()
+}
+
+func (s *site) write() {
+	text := s.head
+	for id := range uint64(len(s.members)) {
+		text += s.members[id+1]
+	}
+	s.must(os.WriteFile(s.file(), []byte(text), 0o600))
+}
+
+func (s *site) file() string          { return filepath.Join(s.dir, "cluster.toml") }
+func (s *site) data(id uint64) string { return filepath.Join(s.dir, "data", fmt.Sprint(id)) }
+
+func (s *site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.shown.Write(p)
+}
+
+func (s *site) config(id uint64) *config.Config {
+	cfg, err := config.Load(s.file(), config.Overrides{ID: fmt.Sprint(id), Data: s.data(id)})
+	s.must(err)
+	return cfg
+}
+
+func (s *site) admin(id uint64) string { return s.config(id).Self().Admin }
+
+func (s *site) start(ids ...uint64) {
+	s.t.Helper()
+	for _, id := range ids {
+		logger := slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", id)
+		opened, err := server.Open(s.config(id), server.Typed(seats.New, seats.Reserve, seats.Holder), logger)
+		s.must(err)
+		s.servers[id] = opened
+	}
+}
+
+// stop ends servers, and notes which lives their logs have.
+func (s *site) stop(ids ...uint64) {
+	s.t.Helper()
+	for _, id := range ids {
+		s.must(s.servers[id].Close())
+		delete(s.servers, id)
+		r, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(s.data(id), "wal")})
+		if err == nil && lifeid.IsLater(r.NodeID) {
+			s.lives = append(s.lives, r.NodeID)
+		}
+	}
+}
+
+// loseDisk starts a member again with the same file and an empty directory.
+func (s *site) loseDisk(id uint64) {
+	s.t.Helper()
+	s.stop(id)
+	s.must(os.RemoveAll(s.data(id)))
+	s.start(id)
+}
+
+// try runs the command line, with the cluster file if the command takes one.
+func (s *site) try(args ...string) result {
+	s.t.Helper()
+	args = proctest.Unhurried(args)
+	if args[0] != "wal" {
+		args = append(args, "--config="+s.file())
+	}
+	r := connect(s.t, args...)
+	fmt.Fprintf(s, "connect %s\n%s%s", strings.Join(args, " "), r.stdout, r.stderr)
+	return r
+}
+
+func (s *site) run(args ...string) string {
+	s.t.Helper()
+	r := s.try(args...)
+	if r.code != 0 {
+		s.t.Fatalf("connect %s: exit code %d\n%s%s", strings.Join(args, " "), r.code, r.stdout, r.stderr)
+	}
+	return r.stdout
+}
+
+func (s *site) get(id uint64, path string) string {
+	s.t.Helper()
+	web := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := web.Get("http://" + s.admin(id) + path)
+	s.must(err)
+	defer response.Body.Close()
+	body, err := io.ReadAll(io.TeeReader(response.Body, s))
+	s.must(err)
+	return string(body)
+}
+
+// says waits until /readyz of a node has a text.
+func (s *site) says(id uint64, text string) {
+	s.t.Helper()
+	proctest.Within(s.t, waittest.Max, fmt.Sprintf("node %d says %q", id, text), func() bool {
+		return strings.Contains(s.get(id, "/readyz"), text)
+	})
+}
+
+// look fetches all that the admin ports show.
+func (s *site) look() {
+	s.t.Helper()
+	for id := range s.servers {
+		for _, path := range []string{"/readyz", "/status", "/metrics", "/v1/cluster", "/v1/status?recent=true", "/v1/members"} {
+			s.get(id, path)
+		}
+	}
+}
+
+// serves checks that a node has all seats that were reserved, and reserves another one.
+func (s *site) serves(id uint64) {
+	s.t.Helper()
+	s.says(id, "ok\n")
+	for _, seat := range s.seats {
+		if h, err := seats.Holder.Call(s.t.Context(), s.servers[id], seat); err != nil || h.Who != "ann" {
+			s.t.Fatalf("node %d, seat %s: %+v, %v", id, seat, h, err)
+		}
+	}
+	seat := fmt.Sprint(len(s.seats))
+	_, err := seats.Reserve.Call(s.t.Context(), s.servers[id], seats.ReserveArgs{Seat: seat, Who: "ann", For: 24 * time.Hour})
+	s.must(err)
+	s.seats = append(s.seats, seat)
+}
+
+// begin starts the first members of a new cluster, and waits until it knows their directories.
+func (s *site) begin(ids ...uint64) {
+	s.t.Helper()
+	s.start(ids...)
+	s.run("status", "--wait")
+	s.serves(ids[0])
+	proctest.Within(s.t, waittest.Max, "the cluster knows the directories", func() bool {
+		return len(ids) == 1 || strings.Count(s.get(ids[0], "/v1/members"), `"incarnation"`) == len(ids)
+	})
+}
+
+func (s *site) hasVoters(want string) {
+	s.t.Helper()
+	s.run("status", "--wait")
+	var voters []string
+	for _, line := range lines(s.run("member", "list")) {
+		if words := strings.Fields(line); words[1] == "voter" {
+			voters = append(voters, words[0])
+		}
+	}
+	if got := strings.Join(voters, " "); got != want {
+		s.t.Fatalf("the voters are %s, want %s", got, want)
+	}
+}
+
+// checkShown looks for the ids of later lives in all that was printed, served and logged.
+func (s *site) checkShown() {
+	if s.t.Failed() {
+		s.t.Logf("the end of what was shown:\n%s", s.shown.Bytes()[max(0, s.shown.Len()-16<<10):])
+		return
+	}
+	if len(s.lives) == 0 {
+		s.t.Error("no member has had a later life")
+	}
+	var forms []string
+	for _, id := range s.lives {
+		forms = append(forms, fmt.Sprint(id), fmt.Sprintf("%x", id), regexp.QuoteMeta(fmt.Sprint(float64(id))))
+	}
+	long := regexp.MustCompile(`.{0,200}(` + strings.Join(forms, "|") + `).{0,100}`)
+	for line := range strings.Lines(s.shown.String()) {
+		if slices.ContainsFunc(forms, func(f string) bool { return strings.Contains(line, strings.ReplaceAll(f, `\`, "")) }) {
+			s.t.Errorf("the id of a life is shown: %s", long.FindString(line))
+		}
+	}
+}
+
+// All members lose their disks in turn, with TLS between them. Afterwards every command works as before.
+func TestMembersRejoinWithNewDisks(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 3, "1s")
+	s.head += s.run("cert", "--dir", filepath.Join(s.dir, "certs")) + "clients = \"off\"\noperators = \"off\"\n"
+	s.write()
+	s.begin(1, 2, 3)
+	backup := filepath.Join(s.dir, "backup")
+	s.run("backup", "--output", backup)
+	for _, id := range []uint64{2, 3, 1} {
+		s.loseDisk(id)
+		s.look()
+		s.serves(id)
+		s.hasVoters("1 2 3")
+		s.look()
+	}
+	s.run("transfer", "2")
+	s.look()
+	s.run("drain", "2")
+	s.run("snapshot")
+	s.run("group", "list")
+	s.run("backup", "--output", backup) // it is still the same cluster
+
+	s.run("member", "remove", "3")
+	s.hasVoters("1 2")
+	s.loseDisk(3)
+	s.says(3, "connect member add")
+	s.run("member", "add", "--learner", s.admin(3))
+	s.hasVoters("1 2")
+	s.run("member", "promote", "3")
+	s.hasVoters("1 2 3")
+
+	s.stop(1, 2, 3)
+	for _, words := range [][]string{{"stat"}, {"stat", "--json"}, {"verify", "--json"}, {"dump"}, {"dump", "--json"}} {
+		s.run(slices.Concat([]string{"wal"}, words, []string{s.data(2)})...)
+	}
+	s.must(os.RemoveAll(filepath.Join(s.dir, "data")))
+	s.run("restore", backup, "--data", filepath.Join(s.dir, "data"))
+	s.start(1, 2, 3)
+	s.hasVoters("1 2 3")
+	s.serves(3)
+}
+
+// With replace_after = "never" the node prints a command, and that command works. So does a new node with a new id.
+func TestOperatorReplacesADisk(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 3, "never")
+	s.begin(1, 2, 3)
+	for range 2 { // a first life, then a later one
+		s.loseDisk(2)
+		command := "connect member replace 2=" + s.admin(2)
+		s.says(2, command)
+		s.look()
+		if r := s.try("status"); r.code != 1 || !strings.Contains(r.stderr, command) ||
+			!strings.Contains(r.stdout, "member 2 (new disk, not admitted yet)\n") {
+			t.Errorf("status: exit code %d\n%s%s", r.code, r.stdout, r.stderr)
+		}
+		if r := s.try("member", "add", s.admin(2)); r.code != 1 || !strings.Contains(r.stderr, command) {
+			t.Errorf("member add: exit code %d\n%s", r.code, r.stderr)
+		}
+		s.run(strings.Fields(command)[1:]...)
+		s.hasVoters("1 2 3")
+		s.serves(2)
+	}
+	s.stop(2)
+	s.name(4, "join = true\n")
+	s.start(4)
+	s.run("member", "replace", "2="+s.admin(4))
+	s.hasVoters("1 3 4")
+	s.serves(4)
+}
+
+// The only survivor is in a later life. The others come back with the same file.
+func TestRecoverFromALaterLife(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 3, "1s")
+	s.begin(1, 2, 3)
+	s.loseDisk(2)
+	s.serves(2)
+	s.stop(1, 3)
+	s.must(os.RemoveAll(s.data(1)))
+	s.must(os.RemoveAll(s.data(3)))
+	s.start(1, 3)
+	proctest.Within(t, waittest.Max, "status names connect recover", func() bool {
+		return strings.Contains(s.try("status").stderr, "\n    connect recover")
+	})
+	s.look()
+	s.stop(1, 2, 3)
+	if out := s.run("recover", "--apply", s.data(2)); !strings.Contains(out, "member 2 goes on alone") {
+		t.Errorf("recover prints %q", out)
+	}
+	s.start(1, 2, 3)
+	s.serves(2)
+	s.run("member", "add", s.admin(1), s.admin(3))
+	s.hasVoters("1 2 3")
+	s.serves(1)
+}
+
+// A cluster of one grows by two more members in its file.
+func TestOneNodeBecomesThree(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1, "1s")
+	s.begin(1)
+	s.stop(1)
+	s.name(2, "")
+	s.name(3, "")
+	s.start(1, 2, 3)
+	for _, id := range []uint64{2, 3} {
+		s.says(id, "connect member add "+s.admin(id))
+	}
+	s.run("member", "add", s.admin(2), s.admin(3))
+	s.hasVoters("1 2 3")
+	s.serves(3)
+}

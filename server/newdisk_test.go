@@ -1,0 +1,113 @@
+package server_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/nettest"
+	"github.com/connectraft/connect/server"
+)
+
+// loseLog starts member 3 of a cluster with two groups again, without its log and with its snapshots. Each group has counted to 1.
+func loseLog(t *testing.T, replaceAfter time.Duration) ([]*server.Server, []*config.Config) {
+	t.Helper()
+	servers, configs := openThree(t, groupsService)
+	createGroup(t, servers[0], openClient(t, configs[0].Self().Client), 2)
+	awaitRegistered(t, configs[0])
+	lost := configs[2]
+	await(t, "member 3 has both groups", func() bool { return len(statusOf(t, lost).Groups) == 2 })
+	dial(t, lost).expect("incr\r\nselect 2\r\nincr\r\n", ":1", "+OK", ":1")
+	for _, g := range servers[2].Node().Groups() {
+		if _, err := g.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	closeServer(t, servers[2])
+	if err := os.RemoveAll(filepath.Join(lost.Node.Data, "wal")); err != nil {
+		t.Fatal(err)
+	}
+	lost.Raft.ReplaceAfter = replaceAfter
+	servers[2] = serve(t, lost, groupsService)
+	return servers, configs
+}
+
+// A node that has kept its snapshots is a proxy too while it waits. Then it serves by itself, and its log can be replayed.
+func TestNodeWithANewLogRejoins(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		const wait = 30 * time.Second
+		servers, configs := loseLog(t, wait)
+		begun, lost := time.Now(), configs[2]
+		await(t, "the node says what it waits for", func() bool {
+			s := statusOf(t, lost)
+			return s.NewDisk && !s.Manual && s.State == admin.StateRefused && strings.Contains(s.NotReady, "30s")
+		})
+		dial(t, lost).expect("incr\r\nselect 2\r\nincr\r\n", ":2", "+OK", ":2")
+		if view := viewOf(t, configs[0]); view.Members[2].NewDisk != "new disk, not admitted yet" || view.Spare != 0 ||
+			len(view.Advice) != 1 || strings.Contains(view.Advice[0].Command, "replace") {
+			t.Errorf("the page has %+v, and the advice %+v", view.Members[2].Row, view.Advice)
+		}
+		await(t, "the node is ready", func() bool {
+			code, _ := get(t, lost, "/readyz")
+			return code == http.StatusOK
+		})
+		if took := time.Since(begun); took < wait {
+			t.Errorf("ready after %v", took)
+		}
+		closeServer(t, servers[0])
+		await(t, "the node makes a majority", func() bool {
+			return servers[2].Node().Group(1).Leader() > 1 && servers[2].Node().Group(2).Leader() > 1
+		})
+		dial(t, lost).expect("incr\r\nselect 2\r\nincr\r\n", ":3", "+OK", ":3")
+		closeServer(t, servers[2])
+		var out strings.Builder
+		if err := server.ReplayLog(&out, &out, groupsService(), lost.Node.Data, 2, "0", []string{"get"}); err != nil || out.String() != ":3\r\n" {
+			t.Errorf("replay: %q, %v", &out, err)
+		}
+	})
+}
+
+// An operator has admitted the new log to the first group only.
+func TestNotReadyWhileAnyGroupLacksTheNewLog(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		_, configs := loseLog(t, -1)
+		lost := configs[2]
+		await(t, "the node waits for an operator", func() bool {
+			s := statusOf(t, lost)
+			return s.Manual && strings.Contains(s.NotReady, "connect member replace 3=")
+		})
+		replace := func(group uint64) {
+			t.Helper()
+			change, err := json.Marshal(admin.Change{Group: group, Add: []admin.Member{statusOf(t, lost).Self}, Remove: []uint64{3}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if code, answer := operate(t, configs[0], "POST", "/v1/members", string(change)); code != http.StatusOK ||
+				strings.Contains(answer, `"error"`) {
+				t.Fatalf("replace in group %d: %d %s", group, code, answer)
+			}
+			await(t, "the group serves", func() bool {
+				code, _ := get(t, lost, fmt.Sprint("/readyz?group=", group))
+				return code == http.StatusOK
+			})
+		}
+		replace(1)
+		if code, why := get(t, lost, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "new disk: group 2") {
+			t.Errorf("/readyz: %d %s", code, why)
+		}
+		if s := statusOf(t, lost); s.State != admin.StateNotReady || !s.NewDisk || s.Summary.NotReady != 1 {
+			t.Errorf("status: %+v", s)
+		}
+		replace(2)
+		waitReady(t, lost)
+	})
+}
