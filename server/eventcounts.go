@@ -21,7 +21,9 @@ func eventKinds() []node.EventKind {
 	return []node.EventKind{
 		node.LeaderChanged, node.MembershipChanged, node.SnapshotCut, node.SnapshotPutOff, node.SnapshotSent,
 		node.SnapshotReceived, node.SnapshotRestored, node.SnapshotFailed, node.DamageFound, node.DamageMended,
-		node.GroupFenced, node.GroupUnfenced, node.DiskFull, node.DiskRoom, node.DiskHung, node.DiskReturned,
+		node.LogRenewed,
+		node.GroupFenced, node.GroupUnfenced, // never counted any more, and kept for the queries that name them
+		node.DiskFull, node.DiskRoom, node.DiskHung, node.DiskReturned,
 		node.SlowStage, node.GroupStarted, node.GroupFailed, node.GroupStopped, node.ReplicasDiffer, node.PeerUp,
 		node.PeerLost, node.PeerRefused,
 	}

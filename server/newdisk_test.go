@@ -67,9 +67,11 @@ func TestNodeWithANewLogRejoins(t *testing.T) {
 			return servers[2].Node().Group(1).Leader() > 1 && servers[2].Node().Group(2).Leader() > 1
 		})
 		dial(t, lost).expect("incr\r\nselect 2\r\nincr\r\n", ":3", "+OK", ":3")
+		last := fmt.Sprint(servers[2].Node().Group(2).Applied())
 		closeServer(t, servers[2])
 		var out strings.Builder
-		if err := server.ReplayLog(&out, &out, groupsService(), lost.Node.Data, 2, "0", []string{"get"}); err != nil || out.String() != ":3\r\n" {
+		err := server.ReplayLog(&out, &out, groupsService(), lost.Node.Data, 2, last, []string{"get"})
+		if err != nil || out.String() != ":3\r\n" {
 			t.Errorf("replay: %q, %v", &out, err)
 		}
 	})

@@ -142,10 +142,11 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 			err = cmp.Or(before, err) // that a question was cut short says nothing of the node
 		}
 		if err == nil {
+			isEmpty := len(s.Groups) > 0 && s.Groups[0].LastIndex == 0 // then it is about to begin a new life
 			switch {
 			case s.State == admin.StateRefused && (!s.NewDisk || s.Namesake): // which says what to do
 				return nil, errors.New(s.NotReady)
-			case s.State == admin.StateRemoved && !s.NewDisk:
+			case s.State == admin.StateRemoved && !s.NewDisk && !isEmpty:
 				return nil, fmt.Errorf("%s; to have it back: stop it, and start it with an empty directory", s.NotReady)
 			}
 			if err = fit(s); err == nil {

@@ -127,6 +127,16 @@ func (s *site) loseDisk(id uint64) {
 	s.start(id)
 }
 
+// loseEnd zeroes the log of a stopped member from the last reservation on.
+func (s *site) loseEnd(id uint64) {
+	s.t.Helper()
+	dir := filepath.Join(s.data(id), "wal")
+	files := filesOf(s.t, dir)
+	name, _ := files.find(s.t, []byte("ann"))
+	clear(files[name][bytes.LastIndex(files[name], []byte("ann")):])
+	s.must(os.WriteFile(filepath.Join(dir, name), files[name], 0o600))
+}
+
 // try runs the command line, with the cluster file if the command takes one.
 func (s *site) try(args ...string) result {
 	s.t.Helper()
@@ -257,7 +267,7 @@ func TestMembersRejoinWithNewDisks(t *testing.T) {
 	s.run("transfer", "2")
 	s.look()
 	s.run("drain", "2")
-	s.run("snapshot")
+	s.run("snapshot", "2")
 	s.run("group", "list")
 	s.run("backup", "--output", backup) // it is still the same cluster
 
@@ -310,23 +320,36 @@ func TestOperatorReplacesADisk(t *testing.T) {
 	s.serves(4)
 }
 
-// The only survivor is in a later life. The others come back with the same file.
+// A member loses the end of its log and rejoins. Then the two others lose theirs, so that only the later life is whole. They come
+// back with the same file.
 func TestRecoverFromALaterLife(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3, "1s")
 	s.begin(1, 2, 3)
-	s.loseDisk(2)
 	s.serves(2)
-	s.stop(1, 3)
-	s.must(os.RemoveAll(s.data(1)))
-	s.must(os.RemoveAll(s.data(3)))
-	s.start(1, 3)
+	s.stop(2)
+	s.loseEnd(2)
+	s.start(2)
+	for _, id := range []uint64{2, 1, 3, 2} {
+		s.serves(id)
+	}
+	if _, err := os.Stat(filepath.Join(s.data(2), "wal.ended")); err != nil {
+		t.Error(err)
+	}
+	s.stop(1, 2, 3)
+	s.loseEnd(1)
+	s.loseEnd(3)
+	s.start(1, 2, 3)
 	proctest.Within(t, waittest.Max, "status names connect recover", func() bool {
 		return strings.Contains(s.try("status").stderr, "\n    connect recover")
 	})
 	s.look()
-	s.stop(1, 2, 3)
-	if out := s.run("recover", "--apply", s.data(2)); !strings.Contains(out, "member 2 goes on alone") {
+	s.stop(2)
+	if r := s.try("recover", "--apply", s.data(2)); r.code != 1 || !strings.Contains(r.stderr, "has a damaged log: stop it") {
+		t.Errorf("recover beside running members: exit code %d\n%s", r.code, r.stderr)
+	}
+	s.stop(1, 3)
+	if out := s.run("recover", "--apply", s.data(1), s.data(2), s.data(3)); !strings.Contains(out, "member 2 goes on alone") {
 		t.Errorf("recover prints %q", out)
 	}
 	s.start(1, 2, 3)

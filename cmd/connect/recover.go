@@ -90,12 +90,13 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 			return bad("member %d at %s: %w", a.Member.ID, a.Member.Admin, err)
 		}
 		answered[s.Self.Incarnation] = true
+		survivor := survivorOf(s, a.Member.Admin)
 		switch {
-		case s.State == admin.StateServing || s.State == admin.StateNotReady:
-			r.running = append(r.running, survivorOf(s, a.Member.Admin))
-		case s.NewDisk && s.Log.LiveBytes > 0: // it does not tell what is left of its log, which may be more than the others have
+		case s.NewDisk && len(survivor.Groups) == 0 && s.Log.LiveBytes > 0: // it does not tell what is left of its log, which may be more than the others have
 			r.unclear = append(r.unclear, fmt.Sprintf("member %d, which runs at %s, has a damaged log: stop it, and name its data "+
 				"directory too", s.Self.ID, a.Member.Admin))
+		case s.State == admin.StateServing || s.State == admin.StateNotReady:
+			r.running = append(r.running, survivor)
 		}
 	}
 	if ctx.Err() != nil {

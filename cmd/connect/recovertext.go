@@ -67,9 +67,9 @@ func (r *rescue) print(v *recovery.Verdict) error {
 		r.printf("%s\n", why)
 	}
 	for _, s := range r.stopped {
-		if s.HasEnded && slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return !slices.Contains(c.Present, s.ID) }) {
-			r.printf("member %d has given up an earlier log, which does not count here and may have more: to compare it, copy %s "+
-				"and rename each NAME.ended in the copy to NAME\n", s.ID, s.Dir)
+		if s.Ended != "" && slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return !slices.Contains(c.Present, s.ID) }) {
+			r.printf("member %d has given up the log in %s, which does not count here and may have more: to compare it, name a "+
+				"copy of %s in which what has ended is back in its place\n", s.ID, s.Ended, s.Dir)
 		}
 	}
 	for _, s := range v.Behind {

@@ -275,8 +275,8 @@ func eventsOf(answers []Answer) []Event {
 // isBad reports whether an event is one to look at when something is wrong.
 func isBad(e *admin.Event) bool {
 	switch e.Kind {
-	case "snapshot_failed", "damage_found", "group_fenced", "disk_full", "disk_hung", "slow_stage", "group_failed",
-		"replicas_differ", "peer_lost", "peer_refused":
+	case "snapshot_failed", "damage_found", "log_renewed", "group_fenced", "disk_full", "disk_hung", "slow_stage",
+		"group_failed", "replicas_differ", "peer_lost", "peer_refused":
 		return true
 	case "leader_changed":
 		return e.Peer == 0

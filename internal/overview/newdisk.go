@@ -26,7 +26,7 @@ func newDiskOf(a *Answer, r *Row, m *admin.Membership) string {
 		return "new disk, no answer"
 	case a.Status == nil || !a.Status.NewDisk:
 		return ""
-	case !isLearner && (a.Status.State == admin.StateRefused || a.Status.State == admin.StateWaiting):
+	case !isLearner && r.lostLog && r.Leader == 0:
 		return "new disk, not admitted yet"
 	}
 	const text = "new disk, catching up"

@@ -76,7 +76,8 @@ func Rows(answers []Answer, group uint64) []Row {
 	for i := range answers {
 		r := rowOf(&answers[i], group, commits)
 		r.member = membership == nil || r.namesake || isMember(membership, r.ID)
-		r.NewDisk, r.lostLog = newDiskOf(&answers[i], &r, membership), answers[i].hasLostLog(group)
+		r.lostLog = answers[i].hasLostLog(group)
+		r.NewDisk = newDiskOf(&answers[i], &r, membership)
 		if r.member || answers[i].Status != nil || r.ID == 0 {
 			rows = append(rows, r)
 		}

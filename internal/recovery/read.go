@@ -24,7 +24,6 @@ import (
 
 const (
 	logDir   = "wal"
-	endedDir = "wal.ended"
 	snapDir  = "snap"
 	stateDir = "state"
 
@@ -34,11 +33,23 @@ const (
 // Read looks at the data directory of a node that does not run, and changes nothing. The error is [wal.ErrLocked]
 // if one does.
 func Read(dir string) (*Survivor, error) {
+	s, err := read(dir)
+	for _, ended := range []string{filepath.Join(dir, logDir+".ended"), filepath.Join(dir, logDir, "ended")} {
+		switch {
+		case isMissing(ended):
+		case err == nil:
+			s.Ended = ended
+		case !errors.Is(err, wal.ErrLocked):
+			err = fmt.Errorf("%w; its node has given up the log in %s: to let that count, move it back to %s", err, ended,
+				filepath.Join(dir, logDir))
+		}
+	}
+	return s, err
+}
+
+func read(dir string) (*Survivor, error) {
 	s := &Survivor{Dir: dir, Groups: map[uint64]*Group{}}
 	if _, err := os.Stat(filepath.Join(dir, logDir)); err != nil {
-		if ended := filepath.Join(dir, endedDir); !isMissing(ended) {
-			return nil, fmt.Errorf("%s has only a log that its node has given up: to let that count, rename %s to %s", dir, ended, logDir)
-		}
 		return nil, fmt.Errorf("%s has no log, so it is not the data directory of a node: %w", dir, err)
 	}
 	var err error
@@ -48,7 +59,6 @@ func Read(dir string) (*Survivor, error) {
 	if _, err := generation.Read(dir); errors.Is(err, generation.ErrUnfinished) {
 		s.Interrupted = true
 	}
-	s.HasEnded = !isMissing(filepath.Join(dir, endedDir))
 	store, err := readSnapshots(dir)
 	if err != nil {
 		return nil, err

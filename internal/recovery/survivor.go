@@ -42,7 +42,7 @@ type Survivor struct {
 	Dir               string        // "" = not at hand
 	Admin             string        // of a running node; "" = none runs
 	Interrupted       bool          // Dir is that of a recovery that has not ended
-	HasEnded          bool          // Dir also has a log that the node has given up
+	Ended             string        // an earlier log in Dir, which the node has given up; "" = none
 	Groups            map[uint64]*Group
 }
 
