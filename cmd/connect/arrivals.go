@@ -45,10 +45,21 @@ func (c *cluster) await(ctx context.Context, addresses []string, start string,
 			if admin.Dialable(self.Admin, self.Peer) != self.Admin {
 				self.Admin = address // it listens on every address, and this is one of them
 			}
+			if isEmpty(s) && !isMember(c.members, self.ID) {
+				self.Incarnation = 0 // it draws another one if it learns that the cluster has had its id before
+			}
 			arrived <- arrival{at: i, node: self}
 		}()
 	}
 	return arrived
+}
+
+// isEmpty reports whether a node has nothing of the first group.
+func isEmpty(s *admin.Status) bool { return len(s.Groups) > 0 && s.Groups[0].LastIndex == 0 }
+
+// hasNewLog reports whether a node has lost its log and begun another one. Until then it tells the incarnation of the lost one.
+func hasNewLog(s *admin.Status) bool {
+	return s.NewDisk && (s.State == admin.StateWaiting || s.State == admin.StateRefused || len(s.Groups) > 0 && s.Groups[0].Term != 0)
 }
 
 // arrivals waits for all nodes at some addresses, and returns them in the same order.
@@ -100,18 +111,18 @@ func (c *cluster) newcomers(ctx context.Context, addresses []string, add func([]
 	return nil
 }
 
-// fitToJoin accepts a node that waits to be added or has lost its log, or is a member already.
+// fitToJoin accepts a node that waits to be added or has a new log, or is a member already.
 func (c *cluster) fitToJoin(s *admin.Status) error {
-	if s.State == admin.StateWaiting || s.NewDisk || isMember(c.members, s.Self.ID) {
+	if s.State == admin.StateWaiting || hasNewLog(s) || isMember(c.members, s.Self.ID) {
 		return nil
 	}
 	return fmt.Errorf("it does not wait to be added: %s", cmp.Or(s.NotReady, "it serves"))
 }
 
-// fitToReplaceItself accepts a member that has lost its log. One that has only just started may not know that yet.
+// fitToReplaceItself accepts a member that has a new log. One that has only just started may still be about to begin it.
 func fitToReplaceItself(s *admin.Status) error {
 	switch {
-	case s.NewDisk:
+	case hasNewLog(s):
 		return nil
 	case s.State == admin.StateServing || len(s.Groups) > 0 && s.Groups[0].Term != 0:
 		return &planError{fmt.Errorf("it is member %d itself, and has its log: there is nothing to replace. To move the member to "+
@@ -142,11 +153,10 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 			err = cmp.Or(before, err) // that a question was cut short says nothing of the node
 		}
 		if err == nil {
-			isEmpty := len(s.Groups) > 0 && s.Groups[0].LastIndex == 0 // then it is about to begin a new life
 			switch {
 			case s.State == admin.StateRefused && (!s.NewDisk || s.Namesake): // which says what to do
 				return nil, errors.New(s.NotReady)
-			case s.State == admin.StateRemoved && !s.NewDisk && !isEmpty:
+			case s.State == admin.StateRemoved && !s.NewDisk && !isEmpty(s): // an empty one is about to begin a new log
 				return nil, fmt.Errorf("%s; to have it back: stop it, and start it with an empty directory", s.NotReady)
 			}
 			if err = fit(s); err == nil {
