@@ -58,7 +58,7 @@ func (m *Membership) public() Membership {
 			if m.lifeOf(member) == one.ID {
 				one.ID = member
 				list = append(list, one)
-			} else if m.learns(one.ID) && !slices.Contains(p.NewDisks, member) {
+			} else if (m.learns(one.ID) || m.Joint) && !slices.Contains(p.NewDisks, member) {
 				p.NewDisks = append(p.NewDisks, member)
 			}
 		}

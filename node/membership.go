@@ -25,7 +25,7 @@ type Membership struct {
 	// those that left while the leader ran a program that does not keep them.
 	Removed []uint64 `json:"removed,omitempty"`
 	// NewDisks has the members whose node has lost its log and catches up with a new one. Such a member keeps its part in the
-	// lists above, but gives no vote until it has caught up.
+	// lists above, but the group cannot count on its vote yet.
 	NewDisks []uint64 `json:"new_disks,omitempty"`
 
 	unplaced []uint64 // for a change under way: see controlAnswer

@@ -144,10 +144,13 @@ func (g *Group) HasNoPart() bool {
 // AtDoor says what a later life waits for that does not have its member's part in the group yet; nil for any other.
 func (g *Group) AtDoor() error {
 	self, members := g.Node.ID(), g.Applier.Membership().State
-	if !lifeid.IsLater(self) || g.Outside() || slices.Contains(members.GetVoters(), self) {
+	if !lifeid.IsLater(self) || g.Outside() {
 		return nil
 	}
-	if IsMember(members, self) && len(OtherLives(members, self)) == 0 || !IsMember(members, self) && g.HasNoPart() {
+	// Until the joint change has ended the group needs a majority with the old life in it, so it cannot bear the next loss.
+	isOther := func(id uint64) bool { return id != self && lifeid.Same(id, self) }
+	otherVotes := slices.ContainsFunc(members.GetVoters(), isOther) || slices.ContainsFunc(members.GetVotersOutgoing(), isOther)
+	if isIn := IsMember(members, self); isIn && !otherVotes || !isIn && g.HasNoPart() {
 		return nil
 	}
 	waits := "looking for the leader; if a majority of the members is lost for good, see: connect recover"
