@@ -24,7 +24,8 @@ import (
 //
 // The commands of one connection are applied in order. Newer commands that take another route could overtake earlier ones,
 // so the earlier ones are answered first, or end with an unknown outcome, for which no order is promised. When this node
-// reaches the leader again, newer commands wait for the answers to those on the detour, for an election timeout at most.
+// reaches the leader again, newer commands wait for the answers to those on the detour, for an election timeout at most. If
+// the member on the detour is elected, there is only one route: nothing waits, and its commands are like forwarded ones.
 
 // takeDetour sends what waits for a leader to the member that has one, or looks for such a member. An election is over
 // sooner than it begins.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/transport"
 )
@@ -85,8 +86,8 @@ func TestRefusedCommandEndsTheDetour(t *testing.T) {
 	}
 }
 
-// The member on the detour is elected and stays alive, but never replies to the commands sent through it. Newer commands wait
-// for an election timeout at most, as with any other leader.
+// The member on the detour is elected and stays alive, but never replies to the commands sent through it. Newer commands do not
+// wait for that reply.
 func TestDetourThroughTheNextLeader(t *testing.T) {
 	c := newCutter(t)
 	c.detour.Store(2)
@@ -120,5 +121,46 @@ func TestLostMemberEndsTheDetour(t *testing.T) {
 	d.LosePeer(3)
 	if via := d.detour.Load(); via != raft.None {
 		t.Errorf("the next commands go through node %d, which was lost", via)
+	}
+}
+
+// The member on the detour is elected, and is slow to reply. What it was given waits as long as a forwarded command, and newer
+// commands follow at once, by the same route. Under yet another leader they wait again.
+func TestCommandPassedToTheNextLeaderIsLikeAForwardedOne(t *testing.T) {
+	pass := func() (*cutter, *ended) {
+		c, e := newCutter(t), &ended{}
+		if unsent := c.sendCalls(2, KindPass, []*Call{{Group: c.Group, Payload: []byte("first"), Waiter: e}}); len(unsent) != 0 {
+			t.Fatal("the command was not sent")
+		}
+		c.follow() // node 2
+		return c, e
+	}
+	isForwarded := func(c *cutter) bool {
+		c.sent = nil
+		c.Propose(&Call{Group: c.Group, Payload: []byte("newer"), Waiter: &ended{}})
+		c.work()
+		return slices.Contains(c.sent, KindForward)
+	}
+
+	c, first := pass()
+	if !isForwarded(c) {
+		t.Error("a newer command waits, though it cannot overtake")
+	}
+	for first.n == 0 && c.Node.Peers.Ticks() < 10*c.Node.patience() {
+		c.Node.Peers.now.Add(1)
+		c.Node.Peers.hear(2, 1)
+		c.Node.endForwards()
+	}
+	if got, want := c.Node.Peers.Ticks(), 2*c.Node.patience()+1; got != want {
+		t.Errorf("the command was given up after %d ticks, want %d", got, want)
+	}
+
+	c, first = pass()
+	c.hear(3, &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(uint64(6)), Commit: new(uint64(1))})
+	if c.Leader.Load() != 3 {
+		t.Fatal("node 3 does not lead")
+	}
+	if isForwarded(c) && first.n == 0 {
+		t.Error("a newer command goes to node 3 while node 2 may still pass the first one on")
 	}
 }

@@ -48,7 +48,7 @@ type Forwards interface {
 // forward asks the leader to propose commands. While the leader misses its beats the commands wait here: what was sent
 // to a leader that turns out to be gone has an unknown outcome.
 func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
-	if d.Node.Lags(leader) || d.passes.Load() > 0 { // earlier commands are still on a detour: see detour.go
+	if d.Node.Lags(leader) || d.passes.Load() > 0 && d.passedTo != leader { // earlier commands are on another route: see detour.go
 		d.core.Return(proposals)
 		return
 	}
@@ -117,6 +117,7 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 	// From here on the loss of the peer may end the calls, whose memory then serves others.
 	if kind == KindPass {
 		g.passes.Add(1)
+		g.passedTo = to
 	}
 	id := forwards.Add(Forward{to: to, group: g, calls: calls, since: g.Node.Peers.Ticks(), kind: kind})
 	binary.LittleEndian.PutUint64(payload, id)
@@ -152,8 +153,8 @@ func (n *Node) endForwards() {
 		}
 		leader, since := f.group.Leader.Load(), now-f.group.LeaderSince.Load()
 		switch {
-		case f.kind == KindPass && leader != raft.None && (leader == n.ID() || since >= timeout): // newer commands wait (detour.go)
-			return true
+		case f.kind == KindPass && leader != raft.None && leader != f.to && (leader == n.ID() || since >= timeout):
+			return true // newer commands wait (detour.go)
 		case leader == raft.None || leader == f.to,
 			now-f.since < since: // sent to a newer leader, which the group cannot publish while the disk hangs: see redirect
 			return n.Peers.silence(f.to) >= 2*timeout

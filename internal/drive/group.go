@@ -59,6 +59,8 @@ type View struct {
 	detour atomic.Uint64
 	// passes counts the frames of commands on a detour that are not answered yet.
 	passes atomic.Int64
+	// passedTo is the member that has all of these frames. It belongs to the event loop.
+	passedTo uint64
 }
 
 // Life is how far a group has come, from its beginning to its end.
