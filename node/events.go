@@ -45,7 +45,7 @@ const (
 	DiskFull EventKind = "disk_full"
 	// DiskRoom: there is room again.
 	DiskRoom EventKind = "disk_room"
-	// DiskHung: a sync of the log has been under way for Took; leaderships are handed over.
+	// DiskHung: a sync of the log has been under way for Took; leaderships go to members with faster disks.
 	DiskHung EventKind = "disk_hung"
 	// DiskReturned: that sync has returned.
 	DiskReturned EventKind = "disk_returned"

@@ -69,8 +69,8 @@ type Options struct {
 	ElectionTicks  int           // a follower campaigns after 1 to 2 times this; default 10
 	HeartbeatTicks int           // default 1
 
-	// A node whose log has had a sync under way for so long hands its leaderships over and stands
-	// for no election until the sync returns; default one election timeout.
+	// A node whose log has had a sync under way for so long hands its leaderships over to members with
+	// faster disks, and stands for no election until the sync returns; default one election timeout.
 	SyncTimeout time.Duration
 
 	// ReplaceAfter is for how long the leaders must not have heard this member's former log before a node that has lost it

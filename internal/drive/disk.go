@@ -15,6 +15,10 @@ type Disk struct {
 	full    atomic.Bool
 	stopped atomic.Bool // an append waits for room; the log writer says so
 	refused bool        // the first event loop's: commands were refused for want of room at the last look
+
+	// syncing is for how long the sync under way had taken at the last tick, slowest the most of that lately; both in ns.
+	syncing, slowest atomic.Int64
+	slowUntil        int64 // the first event loop's: when slowest is forgotten, as Peers.Ticks
 }
 
 // Refuses reports whether leaders take no commands for want of room.
@@ -28,6 +32,20 @@ func (d *Disk) Stopped() bool { return d.stopped.Load() }
 
 // SetStopped notes whether an append waits for room.
 func (n *Node) SetStopped(stopped bool) { n.Disk.stopped.Store(stopped) }
+
+// noteSync notes for how long the sync under way has taken. The slowest one is remembered until none has taken half as long
+// for memory ticks, so that a slow disk does not look well at the beginning of each sync.
+func (d *Disk) noteSync(syncing, now, memory int64) {
+	d.syncing.Store(syncing)
+	slowest := d.slowest.Load()
+	if now >= d.slowUntil {
+		slowest = 0
+	}
+	if 2*syncing >= slowest {
+		d.slowest.Store(max(slowest, syncing))
+		d.slowUntil = now + memory
+	}
+}
 
 // watchDisk notes whether the disk has room, and whether it hangs.
 func (n *Node) watchDisk(full bool, syncing time.Duration) {
@@ -44,6 +62,7 @@ func (n *Node) watchDisk(full bool, syncing time.Duration) {
 			n.Process.Emit(Event{Kind: DiskRoom})
 		}
 	}
+	d.noteSync(int64(syncing), n.Peers.Ticks(), n.patience())
 	hangs := syncing > n.SyncTimeout
 	switch was := d.Hangs.Swap(hangs); {
 	case hangs && !was:

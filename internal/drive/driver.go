@@ -32,6 +32,7 @@ type Driver struct {
 
 	idle       int   // ticks for which nothing was asked of the group
 	quiescedAt int64 // as Peers.Ticks
+	termSince  int64 // as Peers.Ticks
 
 	stays     stays
 	transfers []transferWait // of the leadership
@@ -159,7 +160,7 @@ func (d *Driver) tick(diskHung bool) {
 	switch {
 	case d.Outside() && !d.onlyRefused():
 		d.core.TickOutside()
-	case diskHung && !leads || d.standsBack():
+	case diskHung && !leads || d.standsBack() || d.awaitsVotes():
 		d.core.TickHung()
 	default:
 		d.core.Tick()
@@ -320,7 +321,9 @@ func (probe) Freshness() replica.Freshness { return replica.Freshness{} }
 // observeLeader publishes a new leader, role or term.
 func (d *Driver) observeLeader(s *replica.Status) {
 	d.Role.Store(uint64(s.Role))
-	d.Term.Store(s.Term)
+	if d.Term.Swap(s.Term) != s.Term {
+		d.termSince = d.Node.Peers.Ticks()
+	}
 	before := d.Leader.Load()
 	if before != s.Leader {
 		d.LeaderSince.Store(d.Node.Peers.Ticks()) // first: it must not seem older than the leader is

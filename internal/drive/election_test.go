@@ -1,6 +1,12 @@
 package drive
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+)
 
 // A node without a leader counts on an election only while there can be one, and for no longer than one takes.
 func TestLeaderless(t *testing.T) {
@@ -35,5 +41,41 @@ func TestLeaderless(t *testing.T) {
 				t.Errorf("%v, want %v", got, c.want)
 			}
 		})
+	}
+}
+
+// A candidate waits for votes as long as the disks of a majority need, and no longer.
+func TestElectionHasTheTimeOfSlowDisks(t *testing.T) {
+	const down = -1
+	for name, test := range map[string]struct {
+		syncs    [3]time.Duration // the slowest ones of the candidate and of nodes 2 and 3, in ticks
+		from, to int              // after how many ticks it gives up
+	}{
+		"all are fast":           {[3]time.Duration{2, 2, 2}, 10, 20},
+		"one voter hangs":        {[3]time.Duration{0, 1000, 0}, 10, 20},
+		"all are slow":           {[3]time.Duration{30, 30, 30}, 119, 130},
+		"the only voter is slow": {[3]time.Duration{0, 30, down}, 119, 130},
+		"no voter is there":      {[3]time.Duration{30, down, down}, 10, 20},
+	} {
+		c := newCutter(t)
+		c.follow()
+		c.hear(2, &pb.Message{Type: pb.MsgTimeoutNow.Enum(), Term: new(c.Term.Load())})
+		if c.core.Status().Role != raft.StateCandidate {
+			t.Fatalf("%s: the member does not stand: %+v", name, c.core.Status())
+		}
+		c.Node.Disk.slowest.Store(int64(test.syncs[0] * c.Node.Tick))
+		for id := uint64(2); id <= 3; id++ {
+			if test.syncs[id-1] != down {
+				c.Node.Peers.hear(id, 1)
+				(*c.Node.Peers.known.Load())[id].slowest.Store(int64(test.syncs[id-1] * c.Node.Tick))
+			}
+		}
+		ticks := 0
+		for ; ticks < 1000 && c.core.Status().Role == raft.StateCandidate; ticks++ {
+			c.tick(1)
+		}
+		if ticks < test.from || ticks > test.to {
+			t.Errorf("%s: it gives up after %d ticks, want %d to %d", name, ticks, test.from, test.to)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package drive
 
 import (
 	"fmt"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -38,8 +39,10 @@ func (s *stay) begin(now, timeout int64) {
 // others may be better off, and only the leader refuses commands, or answers them.
 func (d *Driver) handOver(diskHangs bool) {
 	now, why, again := d.Node.Peers.Ticks(), "the disk hangs", (*stay)(nil)
+	handOver := d.core.HandOver
 	switch {
 	case diskHangs:
+		handOver = d.handOverToBetterDisk
 	case d.Node.Disk.Refuses() && now >= d.stays.full.until:
 		why, again = "the disk is full", &d.stays.full
 	case now >= d.stays.hung.until && d.Applier.Hangs() != 0:
@@ -47,7 +50,7 @@ func (d *Driver) handOver(diskHangs bool) {
 	default:
 		return
 	}
-	to := d.core.HandOver()
+	to := handOver()
 	if to == 0 {
 		return
 	}
@@ -55,6 +58,29 @@ func (d *Driver) handOver(diskHangs bool) {
 		again.begin(now, int64(d.Node.ElectionTicks))
 	}
 	d.Log.Warn(why+": handing the leadership over", "to", to)
+}
+
+// stuckSyncs is after how many times SyncTimeout a leader hands over although no majority has better disks.
+const stuckSyncs = 5
+
+// handOverToBetterDisk hands over to a member whose recent syncs took at most half as long as the one that hangs here, and
+// returns it; 0 when the leader stays. The others must have a majority of such disks. Otherwise every commit needs a slow disk
+// whoever leads, and so does the election, which fails again and again when a sync outlasts an election timeout.
+//
+// That majority is not required for ever: the others may have committed a change of the membership that this node cannot apply.
+func (d *Driver) handOverToBetterDisk() (to uint64) {
+	n := d.Node
+	syncing := time.Duration(n.Disk.syncing.Load())
+	isBetter := func(id uint64) bool { return n.Peers.syncsWithin(id, syncing/2) }
+	if syncing < stuckSyncs*n.SyncTimeout && !isMajority(d.core.Members(), isBetter) {
+		return 0
+	}
+	return d.core.HandOverTo(func(id uint64) uint64 {
+		if isBetter(id) {
+			return 1
+		}
+		return 0
+	})
 }
 
 // declines reports whether m hands a leadership over to a node whose state machine writes a snapshot, or may hang too.

@@ -1,6 +1,14 @@
 package drive
 
-import "testing"
+import (
+	"encoding/binary"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/transport"
+)
 
 // A leadership that keeps coming back is handed over again soon at first, and then less and less often.
 func TestTimeBetweenHandOvers(t *testing.T) {
@@ -17,5 +25,111 @@ func TestTimeBetweenHandOvers(t *testing.T) {
 	now += stayTimeouts*timeout + 1
 	if s.begin(now, timeout); s.until-now != 50 {
 		t.Errorf("long after the last one it stays for %d ticks, want 50", s.until-now)
+	}
+}
+
+// wire is a network that keeps the last beat, and the first node that was asked to take over.
+type wire struct {
+	*fake
+	beat []byte
+	heir uint64
+}
+
+func (w *wire) SendUrgent(_, _ uint64, kind transport.Kind, payload []byte) error {
+	if kind == KindBeat {
+		w.beat = payload
+	}
+	return nil
+}
+
+func (w *wire) SendRaft(to, _ uint64, messages []*pb.Message) {
+	for _, m := range messages {
+		if m.GetType() == pb.MsgTimeoutNow && w.heir == 0 {
+			w.heir = to
+		}
+	}
+}
+
+// An election needs syncs too, so a leader whose disk hangs hands over only to a member with a better one.
+func TestLeaderHandsOverToBetterDisksOnly(t *testing.T) {
+	// Each sync of a disk takes so many ticks, and the next one follows at once. SyncTimeout is 10 ticks.
+	const (
+		fast    = 1
+		hung    = 1000
+		down    = -1 // the node is silent
+		earlier = -2 // its release does not tell
+	)
+	for name, test := range map[string]struct {
+		syncs [3]int // of the leader, and of nodes 2 and 3
+		heir  uint64 // 0 = the leader stays
+		at    int    // the tick in which it hands over
+	}{
+		"the others are well":          {[3]int{hung, fast, fast}, 2, 11},
+		"the others do not tell":       {[3]int{hung, earlier, earlier}, 2, 11},
+		"all are slow":                 {syncs: [3]int{13, 13, 13}},
+		"all are very slow":            {syncs: [3]int{70, 70, 70}},
+		"all hang":                     {syncs: [3]int{hung, hung, hung}},
+		"the others are hardly better": {syncs: [3]int{13, 9, 9}},
+		"no majority is better":        {syncs: [3]int{13, fast, 13}},
+		"the third member is down":     {syncs: [3]int{13, fast, down}},
+		"the others are only slow":     {[3]int{hung, 13, 13}, 2, 24},
+		"one other is well":            {[3]int{hung, hung, fast}, 3, 50},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCutter(t)
+			c.lead()
+			status := c.core.Status()
+			c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
+			own := &wire{fake: c.fake}
+			c.Node.Network = own
+			var beats [3]func(syncing time.Duration) []byte
+			for i := 1; i < len(beats); i++ {
+				f, d := newFake(t, 1, 2, 3)
+				w := &wire{fake: f}
+				f.peers, d.Node.Network = []uint64{1}, w
+				beats[i] = func(syncing time.Duration) []byte {
+					d.Node.OnTick(false, syncing)
+					return w.beat
+				}
+			}
+			now := 0
+			for own.heir == 0 && now < 300 {
+				now++
+				syncing := func(i int) time.Duration { return time.Duration(now%test.syncs[i]) * c.Node.Tick }
+				for i := 1; i < len(beats); i++ {
+					beat := binary.LittleEndian.AppendUint64(nil, 1)
+					if test.syncs[i] == down {
+						continue
+					} else if test.syncs[i] != earlier {
+						beat = beats[i](syncing(i))
+					}
+					if err := c.Node.hearBeat(uint64(i+1), beat); err != nil {
+						t.Fatal(err)
+					}
+					c.hear(uint64(i+1), &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
+				}
+				c.Node.OnTick(false, syncing(0))
+				c.Driver.tick(c.Node.Disk.Hangs.Load())
+			}
+			if own.heir != test.heir || own.heir != 0 && now != test.at {
+				t.Errorf("after %d ticks it has handed over to node %d, want node %d after %d", now, own.heir, test.heir, test.at)
+			}
+		})
+	}
+}
+
+// A disk counts as slow between its slow syncs, and not for ever.
+func TestSlowSyncIsForgotten(t *testing.T) {
+	_, d := newFake(t, 1, 2, 3)
+	n := d.Node
+	n.OnTick(false, time.Second)
+	for range n.patience() - 1 {
+		n.OnTick(false, 0)
+	}
+	if got := time.Duration(n.Disk.slowest.Load()); got != time.Second {
+		t.Errorf("the slowest sync took %v, want 1s", got)
+	}
+	if n.OnTick(false, 0); n.Disk.slowest.Load() != 0 {
+		t.Error("a slow sync counts for ever")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/connectraft/connect/internal/codec"
 )
@@ -22,6 +23,8 @@ type peer struct {
 	begun atomic.Int64 // when the life was heard first, as Peers.now
 	heard atomic.Int64 // as Peers.now
 	alive atomic.Bool
+	// slowest is Disk.slowest of the peer; 0 if its release does not tell.
+	slowest atomic.Int64
 }
 
 // NewPeers makes the peers of a life of a node, which has drawn the number life for itself.
@@ -57,6 +60,12 @@ func (p *Peers) silence(id uint64) int64 {
 		return 0
 	}
 	return p.now.Load() - known.heard.Load()
+}
+
+// syncsWithin reports whether a peer is alive and none of its recent syncs has taken longer than limit.
+func (p *Peers) syncsWithin(id uint64, limit time.Duration) bool {
+	known := (*p.known.Load())[id]
+	return known != nil && known.alive.Load() && known.slowest.Load() <= int64(limit)
 }
 
 // hear notes a beat, and reports whether the peer was silent, or is in another life.
@@ -118,11 +127,12 @@ func (n *Node) beatPeers() {
 	}
 }
 
-// Beat tells peers that this node is alive, and what its wall clock shows. A peer that does not hear it takes this
-// node for silent, which is what it is then.
+// Beat tells peers that this node is alive, what its wall clock shows, and how slow its disk is. A peer that does not hear
+// it takes this node for silent, which is what it is then.
 func (n *Node) Beat(peers ...uint64) {
 	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.life)
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
+	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Disk.slowest.Load()))
 	for _, peer := range peers {
 		_ = n.Network.SendUrgent(peer, 0, KindBeat, beat)
 	}
@@ -132,15 +142,20 @@ func (n *Node) Beat(peers ...uint64) {
 // nothing of what it led.
 func (n *Node) hearBeat(from uint64, payload []byte) error {
 	d := codec.NewReader(payload)
-	life, clock := d.U64(), int64(0)
+	life, clock, slowest := d.U64(), int64(0), int64(0)
 	if d.Failed() {
 		return ErrFrame
 	}
 	if len(d.Rest()) >= 8 {
 		clock = int64(d.U64())
 	}
+	if len(d.Rest()) >= 8 {
+		slowest = int64(d.U64())
+	}
 	n.Clock.Hear(from, clock)
-	if n.Peers.hear(from, life) {
+	news := n.Peers.hear(from, life)
+	(*n.Peers.known.Load())[from].slowest.Store(slowest)
+	if news {
 		n.wakeFor(from)
 	}
 	return nil

@@ -22,7 +22,8 @@ import (
 //
 //	quiesce: { uvarint group │ uvarint term │ uvarint index } × groups
 //	wake:    { uvarint group } × groups
-//	beat:    u64 life of the sender │ i64 its wall clock, ns since 1970; older nodes neither send nor read it
+//	beat:    u64 life of the sender │ i64 its wall clock, ns since 1970 │ i64 its slowest recent sync, ns
+//	         (older nodes neither send nor read the last field, or the last two)
 //
 // Waking. Whatever concerns the group wakes it on the node that learns of it: a command, a read, a message of raft
 // (but a late answer to a heartbeat), a wake frame, the loss of a connection to or from the leader's node, and the

@@ -197,7 +197,7 @@ func New(config Config) (*Replica, error) {
 func (r *Replica) Tick() { r.tick(!r.empty) }
 
 // TickHung is Tick for a replica whose disk hangs and that does not lead: an election, which it could not
-// win, begins with a tick of raft's. Its forwards and reads go on.
+// win, begins with a tick of raft's. It also serves while an election waits for slow disks. Its forwards and reads go on.
 func (r *Replica) TickHung() { r.tick(false) }
 
 func (r *Replica) tick(raft bool) {
