@@ -33,7 +33,7 @@ type registry struct {
 		groups map[uint64]*apply.Membership // of every group that has begun
 		counts map[uint64]int               // how many groups have the member
 		// leaving is members that no group has any more, until when their connections stay, so
-		// that what is on its way to them arrives.
+		// that what is on its way to them arrives. They stay in it until a group has them again.
 		leaving map[uint64]time.Time
 		refused map[uint64]uint64 // incarnation that was refused last, by id
 		// left is other nodes of the options that were members and are none any more.
@@ -222,13 +222,15 @@ func (r *registry) forget(group uint64) {
 }
 
 // sweep closes the connections of members that have left. From then on the transport refuses them,
-// which tells them that they were removed.
+// which tells them that they were removed, except while this node may have missed that they were added again.
 func (r *registry) sweep() {
+	mayRefuse := r.node.drive.MayRefuse()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, until := range r.mu.leaving {
-		if time.Now().After(until) {
-			delete(r.mu.leaving, id)
+		if !mayRefuse(id) && !r.hasOtherLifeLocked(id) { // a life that was replaced does not come back
+			r.node.transport.Readmit(id)
+		} else if time.Now().After(until) {
 			r.node.transport.RemovePeer(id)
 			if !lifeid.Same(id, r.node.options.ID) && r.node.options.named(id).Address != "" && !r.hasOtherLifeLocked(id) {
 				r.mu.left[id] = true

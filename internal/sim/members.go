@@ -60,21 +60,24 @@ func (g *group) FollowMembers(d *apply.Membership, _ bool) {
 }
 
 // memberLeft tells a member that it has left the group. When it is in no group any more its connections are refused after
-// a while.
+// a while, whenever the node may refuse them.
 func (g *group) memberLeft(id uint64, d *apply.Membership) {
 	g.tellMembers(id, d)
 	p := g.p
 	if !p.w.plan.config.refuses {
 		return
 	}
-	p.after(p.w.plan.config.electionTime(), func() {
+	var sweep func()
+	sweep = func() {
 		for _, other := range p.groups {
 			if drive.IsMember(other.drive.Applier.Membership().State, id) {
 				return
 			}
 		}
-		p.refused[id] = true
-	})
+		p.refused[id] = p.node.MayRefuse()(id)
+		p.after(p.w.plan.config.electionTime()/2, sweep)
+	}
+	p.after(p.w.plan.config.electionTime(), sweep)
 }
 
 // tellMembers tells a node the members.
