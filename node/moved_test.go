@@ -100,3 +100,96 @@ func TestMovedLeaderIsFoundByWhoWasDown(t *testing.T) {
 		}
 	})
 }
+
+// Two members swap their addresses, so each finds itself where it looks for the other one, and the third member finds the wrong one.
+func TestMembersSwapTheirAddresses(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		name       string
+		remembered bool   // the addresses are in the membership
+		files      string // which ones have the new addresses: "all", or each node its "own"
+		third      string // the member that stays "runs", "restarts" or "is down"
+	}{
+		{"first members", false, "all", "runs"},
+		{"first members", false, "all", "restarts"},
+		{"first members", false, "all", "is down"},
+		{"remembered", true, "all", "runs"},
+		{"remembered", true, "all", "restarts"},
+		{"remembered", true, "all", "is down"},
+		{"remembered", true, "own", "runs"},
+		{"remembered", true, "own", "restarts"},
+		{"remembered", true, "own", "is down"},
+	} {
+		t.Run(fmt.Sprintf("%s, %s files, the third %s", test.name, test.files, test.third), virtually(func(t *testing.T) {
+			c := newTestCluster(t, 3, nil)
+			c.ready()
+			a, b := uint64(2), uint64(3)
+			if test.files == "own" { // nodes that were added, whose options name no other node
+				a, b = 4, 5
+				c.change(1, node.Change{Add: []node.Member{c.join(a), c.join(b)}, Remove: []uint64{2, 3}})
+				c.stop(2)
+				c.stop(3)
+			} else if test.remembered {
+				c.change(1, node.Change{Readdress: c.options.Members})
+			}
+			c.ready()
+			c.registered()
+			c.add(1, 1)
+			c.agree()
+			c.connected()
+			was, _ := c.groups[1].Member(a)
+			other, _ := c.groups[1].Member(b)
+			swapped := []node.Member{{ID: a, Address: other.Address}, {ID: b, Address: was.Address}}
+			c.stop(a)
+			c.stop(b)
+			if test.files == "own" {
+				c.joining[a], c.joining[b] = swapped[0], swapped[1]
+			} else {
+				c.options.Members = append(c.options.Members[:1:1], swapped...)
+			}
+			if test.third != "runs" {
+				c.stop(1)
+			}
+			if test.third == "restarts" {
+				c.start(1)
+			}
+			c.start(a)
+			c.start(b)
+			c.connected()
+			c.ready()
+			c.add(a, 1)
+			c.change(b, node.Change{Readdress: swapped})
+			if test.third == "is down" {
+				c.start(1)
+			}
+			c.connected()
+			c.ready()
+			c.add(1, 1)
+			if got := c.agree(); got != 3 {
+				t.Errorf("total %d, want 3", got)
+			}
+		}))
+	}
+}
+
+// Each of three members takes the address of the next one.
+func TestMembersRotateTheirAddresses(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		before := c.options.Members
+		c.change(1, node.Change{Readdress: before})
+		c.add(1, 1)
+		c.agree()
+		c.options.Members = nil
+		for i, m := range before {
+			c.options.Members = append(c.options.Members, node.Member{ID: m.ID, Address: before[(i+1)%3].Address})
+		}
+		c.restart()
+		c.connected()
+		c.ready()
+		if got := c.add(2, 1); got != 2 {
+			t.Errorf("total %d, want 2", got)
+		}
+	})
+}

@@ -88,6 +88,7 @@ func (r *registry) placeLocked(d *apply.Membership) {
 		address := cmp.Or(r.mu.heard[id], (*r.known.Load())[id].Address, r.fill(m, id).Address)
 		if address != "" {
 			r.node.transport.SetPeer(id, address)
+			r.node.transport.SetFallback(id, r.fallback(id, address))
 		} else {
 			r.node.transport.Readmit(id) // it may have left another group before this one began
 		}
@@ -95,6 +96,17 @@ func (r *registry) placeLocked(d *apply.Membership) {
 			r.node.transport.ForgetPeer(first) // the options name it
 		}
 	}
+}
+
+// fallback is where to look for a member if another node answers at its address: where the options say. If they say nothing
+// else and that node is this one, the two may have swapped their addresses.
+func (r *registry) fallback(id uint64, address string) string {
+	o := &r.node.options
+	named := o.named(id).Address
+	if (named == "" || named == address) && address == o.named(o.ID).Address {
+		return (*r.known.Load())[r.node.drive.ID()].Address
+	}
+	return named
 }
 
 // hear takes a peer's word of where members are. It counts when it is newer than what this node has

@@ -88,7 +88,12 @@ func (l *lane) run() {
 			l.transport.logPeer(level, "peer not connected", l.peer, "reason", reasonOf(err))
 		}
 		if lasted == 0 && err != errGivenUp {
-			l.peer.missed(l.dialled)
+			other, isTaken := reachedAnother(err)
+			isTaken = isTaken && !isOtherLife
+			if isTaken {
+				l.transport.SetFallback(other, l.dialled)
+			}
+			l.peer.missed(l.dialled, isTaken)
 		}
 		if lasted >= steadyAfter {
 			backoff = backoffMin

@@ -34,9 +34,11 @@ type peer struct {
 		sync.Mutex
 		told string // where SetPeer, or else its first handshake, says that it is
 		said string // where its newest handshake says that it is; empty before one
+		// fallback is where SetFallback says that it may be, or where it has answered a dial for another node.
+		fallback string
 		// moved is the other address of a peer that was heard to change it: said, when it is not
 		// told. It is empty for a peer that others are told to reach elsewhere than it is, as
-		// behind a relay, because that says the same all the time.
+		// behind a relay, because that says the same all the time. It is also set when another node answers at told.
 		moved       string
 		tryMoved    bool // the next dial goes to moved
 		laneUp      [laneCount]bool
@@ -111,13 +113,34 @@ func (p *peer) heard(address string) {
 	}
 }
 
-// missed has the next dial of a peer that has moved go to the other of its addresses.
-func (p *peer) missed(address string) {
+// missed has the next dial of a peer that has moved go to the other of its addresses. A peer has also moved if another node has
+// taken its address. It is looked for where it has said that it is, and at its fallback if it has named no other address.
+func (p *peer) missed(address string, isTaken bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if isTaken && address == p.mu.told {
+		for _, other := range []string{p.mu.said, p.mu.fallback} {
+			if other != "" && other != address {
+				p.mu.moved = other
+				break
+			}
+		}
+	}
 	if p.mu.moved != "" {
 		p.mu.tryMoved = address == p.mu.told
 	}
+}
+
+// reachedAnother reports whether a dial has failed because another node of the cluster answers at the address, and returns its
+// id if that is known. With TLS its certificate shows that before any hello.
+func reachedAnother(err error) (id uint64, ok bool) {
+	if r, ok := errors.AsType[*refusedError](err); ok {
+		return r.node, r.reason == wrongNode || r.reason == ownID
+	}
+	if wrong, ok := errors.AsType[*certificateError](err); ok {
+		return wrong.peer, wrong.isOfAnother
+	}
+	return 0, false
 }
 
 // established records a lane's connection. It reports whether it completes the peer, and has

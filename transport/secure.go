@@ -66,9 +66,26 @@ func (t *Transport) dial(ctx context.Context, address string, target uint64) (ne
 }
 
 // certificateError tells that the node at an address did not prove to be the one that was dialled.
-type certificateError struct{ err error }
+type certificateError struct {
+	err         error
+	isOfAnother bool   // it has proved to be another node of this cluster
+	peer        uint64 // that node, if it is a peer
+}
 
 func (e *certificateError) Error() string { return e.err.Error() }
+
+// wrongCertificate adds to err whose certificate was shown instead.
+func (t *Transport) wrongCertificate(chain []*x509.Certificate, roots certs.Roots, err error) *certificateError {
+	cluster, _ := generation.Split(t.options.ClusterID)
+	wrong := &certificateError{err: err, isOfAnother: certs.CheckAnyNode(chain, roots, cluster) == nil}
+	for id := range *t.peers.Load() {
+		if wrong.isOfAnother && t.checkNode(chain, roots, id) == nil {
+			wrong.peer = id
+			break
+		}
+	}
+	return wrong
+}
 
 // encrypt is the dialler's side of the TLS handshake.
 func (t *Transport) encrypt(ctx context.Context, conn net.Conn, target uint64) (net.Conn, error) {
@@ -77,7 +94,8 @@ func (t *Transport) encrypt(ctx context.Context, conn net.Conn, target uint64) (
 	config.InsecureSkipVerify = true
 	config.VerifyConnection = func(s tls.ConnectionState) error {
 		if err := t.checkNode(s.PeerCertificates, config.RootCAs, target); err != nil {
-			return &certificateError{fmt.Errorf("node %d does not prove who it is: %w", lifeid.Member(target), err)}
+			err = fmt.Errorf("node %d does not prove who it is: %w", lifeid.Member(target), err)
+			return t.wrongCertificate(s.PeerCertificates, config.RootCAs, err)
 		}
 		return nil
 	}

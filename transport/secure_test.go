@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -176,5 +177,34 @@ func TestTLSComesNodeByNode(t *testing.T) {
 		waitFor(t, "the reason", func() bool {
 			return strings.Contains(statsOf(a, 2).LastError, "the certificate is for connect://test/node/3")
 		})
+	})
+}
+
+// With TLS the certificate shows that another node has the address of a peer. One that proves nothing does not.
+func TestFallbackWhenAnotherNodeHasTheAddress(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		a, b := startNode(t, 1, ca.asNode(t, 1)), startNode(t, 2, ca.asNode(t, 2))
+		stranger := startNode(t, 3, newAuthority(t).asNode(t, 3))
+		a.SetPeer(2, stranger.address)
+		a.SetFallback(2, b.address)
+		time.Sleep(10 * time.Second) // many dials, on the virtual clock
+		if s := statsOf(a, 2); s.Connected || s.Address != stranger.address {
+			t.Errorf("a stranger's certificate sends the node to the fallback: %+v", s)
+		}
+		a.SetPeer(2, startNode(t, 3, ca.asNode(t, 3)).address)
+		waitConnected(t, a, 2)
+	})
+}
+
+// Two peers have swapped their addresses, and know nothing of this node. Their certificates tell where each one is.
+func TestPeersThatSwappedAreFoundByTheirCertificates(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		a := startNode(t, 1, ca.asNode(t, 1))
+		a.SetPeer(3, startNode(t, 2, ca.asNode(t, 2)).address)
+		a.SetPeer(2, startNode(t, 3, ca.asNode(t, 3)).address)
+		waitConnected(t, a, 2)
+		waitConnected(t, a, 3)
 	})
 }

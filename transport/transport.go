@@ -110,6 +110,16 @@ func (t *Transport) SetPeer(id uint64, address string) {
 	}
 }
 
+// SetFallback names an address at which a peer is dialled if another node of the cluster answers at its own, and the peer has not
+// said where it has gone; "" = none. It has no effect on a peer that is not known.
+func (t *Transport) SetFallback(id uint64, address string) {
+	if p := (*t.peers.Load())[id]; p != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.mu.fallback = address
+	}
+}
+
 // RemovePeer closes the connections to a peer, forgets it, and refuses its handshakes, telling
 // it that it was removed, until SetPeer or Readmit names it again. It does not wait for the connections to
 // end, and PeerLost is called once they have if there were any.
