@@ -61,7 +61,10 @@ func (c *testCluster) says(id uint64, text string) (err error) {
 func (c *testCluster) needs(id uint64, total uint64) {
 	c.t.Helper()
 	c.ready()
-	c.within("the change is complete", func() bool { m := c.groups[id].Membership(); return !m.Joint && len(m.NewDisks) == 0 })
+	c.within("the change is complete", func() bool {
+		m := c.groups[id].Membership()
+		return !m.Joint && len(m.NewDisks) == 0 && slices.Contains(ids(m.Voters), id)
+	})
 	for other := range c.nodes {
 		if other != id && len(c.nodes) > len(c.groups[id].Membership().Voters)/2+1 {
 			c.stop(other)
@@ -145,7 +148,10 @@ func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 				fmt.Fprintf(&log, "%d %s\n", e.Peer, e.Detail)
 			}
 		}
-		c.restart()
+		for _, id := range []uint64{2, 3} { // node 1 has seen the lives before leave
+			c.stop(id)
+			c.start(id)
+		}
 		c.ready()
 		for id, g := range c.groups {
 			if err := g.Transfer(background(t), id); err != nil {
@@ -167,7 +173,7 @@ func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 		}
 		c.stop(2)
 		c.needs(3, 5)
-		text := regexp.MustCompile(`incarnation[= ]\w+|\S+\.(snap|wal)\b`).ReplaceAllString(log.String(), "")
+		text := regexp.MustCompile(`incarnation(=\d+| \w+, not \w+)|\S+\.(snap|wal)\b`).ReplaceAllString(log.String(), "")
 		if long := regexp.MustCompile(`.*\b([0-9]{19}|[0-9a-f]{16})\b.*`).FindString(text); long != "" {
 			t.Errorf("a person is shown the id of a life: %s", long)
 		}
@@ -213,7 +219,7 @@ func TestWhatIsKeptOfALife(t *testing.T) {
 			}
 			s := c.startWatched(3)
 			time.Sleep(3 * replaceAfter)
-			if err := c.says(3, "no answer, or no leader, at 1 2"); !errors.Is(err, node.ErrNewDisk) {
+			if err := c.says(3, "no other leader than this member, at 1 2"); !errors.Is(err, node.ErrNewDisk) {
 				t.Errorf("%v is not ErrNewDisk", err)
 			}
 			c.wantEnded(3) // without a majority
@@ -353,6 +359,9 @@ func TestSecondMachineTakesNoPlace(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
 		before := c.registered()
+		if err := c.groups[1].Transfer(background(t), 1); err != nil {
+			t.Fatal(err)
+		}
 		o := c.nodeOptions(3)
 		o.Dir, o.Members = t.TempDir(), slices.Clone(o.Members)
 		o.Members[2].Address = network.Address()

@@ -33,7 +33,7 @@ type registry struct {
 		groups map[uint64]*apply.Membership // of every group that has begun
 		counts map[uint64]int               // how many groups have the member
 		// leaving is members that no group has any more, until when their connections stay, so
-		// that what is on its way to them arrives. They stay in it until a group has them again.
+		// that what is on its way to them arrives. They stay in it until a group has their member again.
 		leaving map[uint64]time.Time
 		refused map[uint64]uint64 // incarnation that was refused last, by id
 		// left is other nodes of the options that were members and are none any more.
@@ -240,11 +240,16 @@ func (r *registry) sweep() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, until := range r.mu.leaving {
-		if !mayRefuse(id) && !r.hasOtherLifeLocked(id) { // a life that was replaced does not come back
+		switch isReplaced := r.hasOtherLifeLocked(id); {
+		case !isReplaced && !mayRefuse(id):
 			r.node.transport.Readmit(id)
-		} else if time.Now().After(until) {
+		case !time.Now().After(until):
+		case isReplaced: // it does not come back
 			r.node.transport.RemovePeer(id)
-			if !lifeid.Same(id, r.node.options.ID) && r.node.options.named(id).Address != "" && !r.hasOtherLifeLocked(id) {
+			delete(r.mu.leaving, id)
+		default:
+			r.node.transport.RemovePeer(id)
+			if !lifeid.Same(id, r.node.options.ID) && r.node.options.named(id).Address != "" {
 				r.mu.left[id] = true
 			}
 		}

@@ -110,7 +110,7 @@ func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
 	who := "no member answers"
 	if now != nil {
 		n.dialMembers(now)
-		who = "no answer, or no leader, at " + listed(silent)
+		who = "no answer, or no other leader than this member, at " + listed(silent)
 	}
 	n.renewalWaits(fmt.Sprintf("nothing is changed until a majority of group %d goes on without this node (%s); if no majority "+
 		"comes back, see: connect recover", group, who))
