@@ -276,17 +276,17 @@ func (c *checks) membersChange(h *host, m replica.Membership) {
 	}
 }
 
-// canElect checks that a change does not leave the group to members that have been fenced all the time since it was
+// canElect checks that a change does not leave the group to members that have been empty all the time since it was
 // asked for: they cannot elect a leader.
 func (c *checks) canElect(h *host, m replica.Membership) {
-	var fenced []uint64
+	var empty []uint64
 	for _, id := range m.ConfState.GetVoters() {
-		if other := h.hosts[id-1]; other.core != nil && other.core.Status().Fenced && other.began <= c.asked[m.Change] {
-			fenced = append(fenced, id)
+		if other := h.hosts[id-1]; other.core != nil && other.core.Status().Empty && other.began <= c.asked[m.Change] {
+			empty = append(empty, id)
 		}
 	}
-	if 2*len(fenced) >= len(m.ConfState.GetVoters()) {
+	if 2*len(empty) >= len(m.ConfState.GetVoters()) {
 		c.broken(h, "the change of the members at %d leaves the voters %v, of which these cannot vote: %v", m.Index,
-			m.ConfState.GetVoters(), fenced)
+			m.ConfState.GetVoters(), empty)
 	}
 }

@@ -17,9 +17,6 @@ type disk struct {
 	log                *raft.MemoryStorage // follows the oldest snapshot
 	term, vote, commit uint64
 	snapshots          []state // oldest first
-	// fence is the last term in which the member may have taken part before it lost the end of its log; 0 = it
-	// has lost nothing, or has it again.
-	fence uint64
 }
 
 func newDisk(first *pb.ConfState) disk {
@@ -57,9 +54,6 @@ func (d *disk) begins() state {
 
 // write makes an append durable.
 func (d *disk) write(h *host, rd replica.Ready) {
-	if rd.Unfenced {
-		d.fence = 0
-	}
 	a := rd.Append
 	if a == nil || !a.Sync {
 		return

@@ -75,22 +75,18 @@ func (h *host) begin() {
 	h.lives++
 	h.began = h.trial.now
 	h.state = h.disk.begins()
-	fence := h.disk.fence
-	if h.disk.last() == 0 {
-		fence = max(fence, 1)
-	}
 	core, err := replica.New(replica.Config{Group: 1, ID: h.id, ElectionTicks: h.plan.election,
 		HeartbeatTicks: h.plan.heartbeat, Storage: storage{h.disk.log, h}, Applied: h.state.index,
 		Version: h.state.version, EntryBytes: h.plan.entryBytes, InflightBytes: h.plan.inflightBytes,
 		AppendsAhead: h.plan.appendsAhead, Lease: time.Duration(int64(h.plan.election-2) * randomTick),
-		Begins: h.lives == 1 && fence == 0, ReadSeed: h.lives << 32, Fence: fence,
+		Begins: h.lives == 1 && h.disk.last() != 0, ReadSeed: h.lives << 32,
 		Logger: &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}})
 	if err != nil {
 		h.violated("node %d does not start: %v", h.id, err)
 	}
 	h.core, h.waits = core, replica.Waits{}
-	h.say("node %d starts in term %d, applied %d, log up to %d, commit %d, fence %d", h.id, h.disk.term,
-		h.state.index, h.disk.last(), h.disk.commit, fence)
+	h.say("node %d starts in term %d, applied %d, log up to %d, commit %d", h.id, h.disk.term,
+		h.state.index, h.disk.last(), h.disk.commit)
 }
 
 // loseMemory is what a power cut does.
@@ -188,7 +184,7 @@ func (h *host) ready() {
 		if rd.Apply != nil || len(rd.Reads) > 0 {
 			h.stage = append(h.stage, func() { h.apply(rd.Apply, rd.Reads) })
 		}
-		if rd.Append != nil || rd.Unfenced {
+		if rd.Append != nil {
 			h.unwritten = append(h.unwritten, rd)
 		}
 		h.checks.ended(h, rd)
@@ -210,9 +206,7 @@ func (h *host) write(count int) {
 		h.disk.write(h, rd)
 	}
 	for _, rd := range batch {
-		if rd.Append != nil {
-			h.written(rd.Append)
-		}
+		h.written(rd.Append)
 	}
 }
 

@@ -26,9 +26,8 @@ var randomMutants = []randomMutant{
 		[]mutanttest.Edit{{"hint.go", "if committed := r.acks.handed; committed.term != 0 {",
 			"if term, err := r.config.Storage.Term(r.commit); err == nil && term != 0 {\n" +
 				"		committed := position{r.commit, term}"}}},
-	{"a fenced member answers the question before a change",
-		"changes of members,lost ends of logs,long transfers", 500,
-		[]mutanttest.Edit{{"fence.go", "if pollID(m) != 0 {", "if false {"}}},
+	{"an empty member answers the question before a change", "changes of members,long transfers", 500,
+		[]mutanttest.Edit{{"empty.go", "if pollID(m) != 0 {", "if false {"}}},
 	{"a change is applied before its commit index is durable", "power cuts,changes of members", 100,
 		[]mutanttest.Edit{{"ready.go", "len(r.committed) > 0 && r.members.unkept == 0", "len(r.committed) > 0"}}},
 	{"entries are acknowledged before they are durable", "power cuts", 20, sendEarly("MsgAppResp")},
@@ -37,8 +36,6 @@ var randomMutants = []randomMutant{
 			"if r.config.Group != 0 {"}}},
 	{"the comparison with a leader is answered before the log is durable", "partitions,slow disks,transfers", 100,
 		[]mutanttest.Edit{{"compare.go", "	sendDurably(r.compared, out)", "	out.Messages = append(out.Messages, r.compared...)"}}},
-	{"any entry lifts a fence", "partitions,lost ends of logs", 50,
-		[]mutanttest.Edit{{"fence.go", "r.fence != 0 && term > r.fence", "r.fence != 0"}}},
 	{"hints about the committed membership are ignored", "changes of members,lost members", 600,
 		[]mutanttest.Edit{{"replica.go", "	r.takeHint(m)\n", ""}}},
 	{"a transfer does not end the lease", "partitions,transfers", 200, []mutanttest.Edit{

@@ -32,7 +32,6 @@ const (
 	partition                   // some links are cut until the next partition
 	lostMessages                // those on one link are lost
 	longTransfer                // a link carries no entries or snapshots for a while
-	lostLogEnd                  // a member loses the end of its log, and knows it
 	unseenLoss                  // a member loses the end of its log, and does not know it
 	memberChange
 	transfer
@@ -42,7 +41,7 @@ const (
 )
 
 var troubleNames = [troubleKinds]string{"power cuts", "slow disks", "suspensions", "partitions", "lost messages",
-	"long transfers", "lost ends of logs", "unseen losses", "changes of members", "transfers", "campaigns",
+	"long transfers", "unseen losses", "changes of members", "transfers", "campaigns",
 	"lost members"}
 
 // together are troubles that do harm when they meet, which they seldom do when all are drawn one by one.
@@ -51,7 +50,7 @@ var together = [][]trouble{
 	{partition, transfer},           // leaders that do not hear of the next one
 	{partition, suspension},         // leaders that do not notice how much time has passed
 	{powerCut, memberChange},        // removals that are told, and forgotten
-	{memberChange, lostLogEnd, longTransfer},
+	{memberChange, longTransfer},    // new members that stay empty
 	{partition, powerCut, unseenLoss},
 	{memberChange, lostMember}, // changes that the lost one alone knew to be committed
 }

@@ -157,7 +157,7 @@ func (t *trial) heal() {
 
 // mayStandStill reports whether the group has lost something that it cannot do without: a majority of the newest
 // configuration, or all members that know of it and have a vote, or had one before it. The others neither ask a learner
-// nor hear of it when they elect a leader. Members whose logs are empty or not repaired do not vote.
+// nor hear of it when they elect a leader. Members whose logs are empty do not vote.
 func (t *trial) mayStandStill() bool {
 	newest := t.checks.newest
 	for _, half := range [][]uint64{newest.ConfState.GetVoters(), newest.ConfState.GetVotersOutgoing()} {
@@ -181,8 +181,8 @@ func hasVote(members *pb.ConfState, id uint64) bool {
 	return slices.Contains(members.GetVoters(), id) || slices.Contains(members.GetVotersOutgoing(), id)
 }
 
-// whole reports whether the machine is there and its log is complete.
-func (h *host) whole() bool { return !h.off && h.disk.fence == 0 && h.disk.last() != 0 }
+// whole reports whether the machine is there and has a log.
+func (h *host) whole() bool { return !h.off && h.disk.last() != 0 }
 
 func (t *trial) everyMemberHas(leader *host, index uint64) bool {
 	if leader == nil || index == 0 {

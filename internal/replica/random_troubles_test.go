@@ -61,8 +61,8 @@ func (h *host) strike(kind trouble) {
 			h.missed += int64(ticks) * randomTick
 		}
 		h.say("node %d stands still for %d ticks", h.id, ticks)
-	case lostLogEnd, unseenLoss:
-		h.loseLogEnd(kind)
+	case unseenLoss:
+		h.loseLogEnd()
 	case campaign:
 		if !h.outside() {
 			h.giveKept()
@@ -100,20 +100,15 @@ func (h *host) cutPower() {
 	h.down = 1 + h.rng.IntN(25)
 }
 
-// loseLogEnd is a power cut after which the end of the log is missing. One member at a time may know of such a loss:
-// with two of them the group may have lost what it has acknowledged.
-func (h *host) loseLogEnd(kind trouble) {
-	damaged := slices.ContainsFunc(h.hosts, func(other *host) bool { return !other.off && other.disk.fence != 0 })
-	term, last := max(h.core.Status().Term, h.disk.term), h.disk.last()
-	if damaged || last == 0 || !h.disk.loseEnd(h.rng) {
+// loseLogEnd is a power cut after which the end of the log is missing, and the member does not know it. A member that knows
+// never starts a core on that log.
+func (h *host) loseLogEnd() {
+	last := h.disk.last()
+	if last == 0 || !h.disk.loseEnd(h.rng) {
 		return
 	}
-	h.say("node %d loses power and its log from %d to %d, %s", h.id, h.disk.last()+1, last, troubleNames[kind])
-	if kind == lostLogEnd {
-		h.disk.fence, h.disk.term, h.disk.vote = term, term+1, 0
-	} else {
-		h.checks.unseenLoss = true
-	}
+	h.say("node %d loses power and its log from %d to %d", h.id, h.disk.last()+1, last)
+	h.checks.unseenLoss = true
 	h.loseMemory()
 	h.down = 1 + h.rng.IntN(25)
 }

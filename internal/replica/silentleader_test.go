@@ -12,25 +12,25 @@ import (
 // commands would wait for that leader for ever.
 func TestSilentLeaderIsForgottenWithoutAnElection(t *testing.T) {
 	for name, test := range map[string]struct {
-		fenced bool
-		tick   func(*replica.Replica)
+		empty bool
+		tick  func(*replica.Replica)
 	}{
-		"fenced":     {true, (*replica.Replica).Tick},
+		"empty":      {true, (*replica.Replica).Tick},
 		"disk hangs": {false, (*replica.Replica).TickHung},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
-			c.elect(1)
-			if test.fenced {
-				c.lose(3, 1)
+			if test.empty {
+				c.beginEmpty(3)
 				c.hold = func(m *pb.Message) bool { // node 3 hears its leader, and does not get what it lacks
 					return m.GetTo() == 3 && (m.GetType() == pb.MsgApp || m.GetType() == pb.MsgSnap)
 				}
 			}
+			c.elect(1)
 			for range 40 {
 				c.tick()
 			}
-			if s := c.cores[3].Status(); s.Leader == 0 || s.Leader == 3 || s.Fenced != test.fenced {
+			if s := c.cores[3].Status(); s.Leader == 0 || s.Leader == 3 || s.Empty != test.empty {
 				t.Fatalf("status %+v, want another node to lead", s)
 			}
 			for range 9 {

@@ -17,9 +17,6 @@ func (s *script) write(id uint64, rd replica.Ready) {
 	if rd.Changed {
 		s.say("%d %s", id, role(s.cores[id].Status()))
 	}
-	if rd.Unfenced {
-		s.say("%d is not fenced any more", id)
-	}
 	if s.verbose {
 		if a := rd.Append; a != nil {
 			s.say("%d append%s", id, describeAppend(a))
@@ -138,8 +135,8 @@ func (s *script) doStatus(d *datadriven.TestData) {
 	if st.Queued > 0 {
 		s.say("%d commands wait", st.Queued)
 	}
-	if st.Fenced {
-		s.say("fenced")
+	if st.Empty {
+		s.say("empty")
 	}
 	if st.Fault != nil {
 		s.say("fault: %v", st.Fault)

@@ -68,7 +68,7 @@ func (s *script) run(d *datadriven.TestData) string {
 		"step": s.doStep, "cut": s.doCut, "join": s.doJoin, "ready": s.doReady,
 		"durable": s.doDurable, "applied": s.doApplied, "settle": s.doSettle,
 		"status": s.doStatus, "progress": s.doProgress, "unreachable": s.doUnreachable,
-		"snapshot": s.doSnapshot, "sweep": s.doSweep, "elect": s.doElect, "lose": s.doLose,
+		"snapshot": s.doSnapshot, "sweep": s.doSweep, "elect": s.doElect,
 	}
 	do := directives[d.Cmd]
 	if do == nil {
@@ -135,13 +135,6 @@ func (s *script) doRestart(d *datadriven.TestData) {
 	id, _ := s.node(d)
 	s.appends[id], s.applies[id] = nil, nil
 	s.cluster.restart(id)
-}
-
-// doLose takes the end of a node's log away: lose 3 last=1.
-func (s *script) doLose(d *datadriven.TestData) {
-	id, _ := s.node(d)
-	s.appends[id], s.applies[id] = nil, nil
-	s.cluster.lose(id, number(d, s.t, "last", 1))
 }
 
 func (s *script) doCampaign(d *datadriven.TestData) {

@@ -116,3 +116,19 @@ func TestTransferOfALeaderThatWasRemovedEnds(t *testing.T) {
 		t.Errorf("it still leads: %+v", s)
 	}
 }
+
+func TestHandOverMovesTheLeadership(t *testing.T) {
+	c := newCluster(t)
+	c.elect(1)
+	to := c.cores[1].HandOver()
+	if to != 2 && to != 3 {
+		t.Fatalf("handed over to %d", to)
+	}
+	c.settle()
+	if got := c.cores[1].Status().Leader; got != to {
+		t.Errorf("leader is %d, want %d", got, to)
+	}
+	if c.cores[1].HandOver() != 0 {
+		t.Error("a follower handed the leadership over")
+	}
+}
