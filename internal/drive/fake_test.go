@@ -37,9 +37,11 @@ type fake struct {
 	onPost func() // called when a mail is in the inbox
 	peers  []uint64
 	notes  []told
-	others []*Group        // of the node
 	fails  bool            // the node is to fail, and has not yet
 	delays []time.Duration // after which Flush was to be called
+
+	refusal string // why a peer refuses the node
+	dials   bool   // that peer also dials it
 }
 
 type told struct {
@@ -58,31 +60,34 @@ var (
 func newFake(t *testing.T, first ...uint64) (*fake, *Driver) {
 	t.Helper()
 	f := &fake{t: t, disk: vfs.NewMem()}
-	n := &Node{Log: slog.New(slog.DiscardHandler), Wal: f.openLog(), Network: f, Process: f, Peers: NewPeers(1),
+	n := &Node{Log: slog.New(slog.DiscardHandler), Network: f, Process: f, Peers: NewPeers(1),
 		Forwards: NewRequests[Forward](0), Clock: clocks.New(func() clocks.Reading { return clocks.Reading{} }),
-		Options: Options{ID: 1, Tick: time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1,
+		Options: Options{Tick: time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1,
 			SyncTimeout: 10 * time.Millisecond, CommandBytes: 1 << 10, EntryBytes: 1 << 10, InflightBytes: 1 << 20,
 			SnapshotEntries: 1 << 20, SnapshotBytes: 1 << 30, NamesOthers: len(first) > 1}}
+	n.BeginLife(f.openLog())
 	return f, f.start(n, first...)
 }
 
 // openLog opens the log of the node. A log that was open before must be closed.
 func (f *fake) openLog() *wal.Log {
 	f.t.Helper()
-	log, err := wal.Open(wal.Options{FS: f.disk, Dir: "wal", SegmentBytes: 1 << 20, Inline: true,
-		Identity: wal.Identity{ClusterID: "test", NodeID: 1}})
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	f.t.Cleanup(func() { _ = log.Close() })
-	return log
+	return openLog(f.t, logOptions(f.disk, 1))
+}
+
+// logOptions are those of the log of a life.
+func logOptions(disk vfs.FS, id uint64) wal.Options {
+	return wal.Options{FS: disk, Dir: "wal", SegmentBytes: 1 << 20, Inline: true, Repair: true,
+		Identity: wal.Identity{ClusterID: "test", NodeID: id}}
 }
 
 // start makes a driver of group 1, as each start of the node does.
 func (f *fake) start(n *Node, first ...uint64) *Driver {
-	g := &Group{ID: 1, Node: n, Log: n.Log, Wal: n.Wal().Group(1), Shell: f, First: first}
+	g := &Group{ID: 1, Node: n, Log: n.Log, Shell: f, First: first}
+	g.wal.Store(n.Wal().Group(1))
 	g.Snapshots.Store = noSnapshots{}
 	g.Applier = NewApplier(g, apply.New(silent{}))
+	g.New.Store(g.IsNew())
 	f.group = g
 	return NewDriver(g, NewLoop(n, 8, f))
 }
@@ -132,11 +137,7 @@ func (f *fake) Fail(err error) {
 	f.group.Node.Failed.Store(true)
 }
 
-func (f *fake) Each(visit func(*Group)) {
-	for _, g := range append([]*Group{f.group}, f.others...) {
-		visit(g)
-	}
-}
+func (f *fake) Each(visit func(*Group)) { visit(f.group) }
 
 func (f *fake) Append(u wal.Update) error {
 	if f.full {
@@ -147,7 +148,7 @@ func (f *fake) Append(u wal.Update) error {
 
 func (f *fake) Read(work func())                                          { work() }
 func (f *fake) Random() uint64                                            { return 1 }
-func (f *fake) Refusal() string                                           { return "" }
+func (f *fake) Refusal() (string, bool)                                   { return f.refusal, f.dials }
 func (f *fake) Follow(*apply.Catalog)                                     {}
 func (f *fake) Members() []uint64                                         { return f.peers }
 func (f *fake) Yield()                                                    {}

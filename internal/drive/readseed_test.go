@@ -7,16 +7,16 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// life is a process that draws a number of its own and keeps the rounds of reads that it asks for.
-type life struct {
+// run is a process that draws a number of its own and keeps the rounds of reads that it asks for.
+type run struct {
 	*fake
 	number uint64
 	asked  [][]byte
 }
 
-func (l *life) Random() uint64 { return l.number }
+func (l *run) Random() uint64 { return l.number }
 
-func (l *life) SendRaft(_, _ uint64, messages []*pb.Message) {
+func (l *run) SendRaft(_, _ uint64, messages []*pb.Message) {
 	for _, m := range messages {
 		if m.GetType() == pb.MsgReadIndex {
 			l.asked = append(l.asked, m.GetEntries()[0].GetData())
@@ -24,15 +24,15 @@ func (l *life) SendRaft(_, _ uint64, messages []*pb.Message) {
 	}
 }
 
-// A node that starts again may get the answer to a question of its life before: what was written since is not in it. So the
-// rounds of two lives have different ids.
-func TestRoundsOfTwoLivesDiffer(t *testing.T) {
+// A node that starts again may get the answer to a question from before the restart: what was written since is not in it. So the
+// rounds of two runs have different ids.
+func TestRoundsOfTwoRunsDiffer(t *testing.T) {
 	var asked [][]byte
 	for number := range uint64(2) {
 		f, d := newFake(t, 1, 2, 3)
-		l := &life{fake: f, number: 1000 * (number + 1)}
+		l := &run{fake: f, number: 1000 * (number + 1)}
 		d.Node.Process, d.Node.Network = l, l
-		if err := d.begin(0); err != nil {
+		if err := d.begin(); err != nil {
 			t.Fatal(err)
 		}
 		c := &cutter{f, d, &memSnapshots{}}
@@ -44,6 +44,6 @@ func TestRoundsOfTwoLivesDiffer(t *testing.T) {
 		asked = append(asked, l.asked[0])
 	}
 	if bytes.Equal(asked[0], asked[1]) {
-		t.Errorf("both lives ask for the round %x", asked[0])
+		t.Errorf("both runs ask for the round %x", asked[0])
 	}
 }

@@ -25,7 +25,7 @@ func TestElectionReadsNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, d := newFake(t, 1, 2, 3)
-			if err := d.begin(0); err != nil {
+			if err := d.begin(); err != nil {
 				t.Fatal(err)
 			}
 			term, first := d.Wal().State().Term, d.Wal().LastIndex()+1
@@ -42,7 +42,7 @@ func TestElectionReadsNothing(t *testing.T) {
 			if err := d.Node.Wal().Close(); err != nil {
 				t.Fatal(err)
 			}
-			d.Node.Wal() = f.openLog() // with nothing in its cache
+			d.Node.BeginLife(f.openLog()) // with nothing in its cache
 			d = f.start(d.Node, 1, 2, 3)
 			if _, err := d.Start(); err != nil {
 				t.Fatal(err)
