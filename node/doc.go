@@ -18,12 +18,17 @@
 // connections and a few event loops. An idle group sends no messages of its own and takes next to no
 // processor time.
 //
+// # A lost log
+//
+// A node whose log is gone, or may lack its end, has forgotten what it promised. If a majority goes on
+// without it, it begins a new log, and after [Options.ReplaceAfter] takes its member's place again, as a
+// learner first. Meanwhile [Group.Ready] wraps [ErrNewDisk]. Its id, as this package shows it, stays the same.
+//
 // # Duties of the caller
 //
 //  1. Give each node a directory of its own, on a disk that keeps what it has synced.
 //  2. Give each of the first members the same list of ids at its first start, and any later node
-//     [Options.Join]. Replace a node whose directory was lost by one with an id that was never used
-//     ([Group.Change]): its promises went with it, and the others refuse it.
+//     [Options.Join]. Start a node whose directory was lost on an empty one, never on an older copy.
 //  3. Keep the state machine deterministic; see package statemachine.
 //  4. Call [Call.Wait] once for each call, and ask [AdviceOf] before repeating a write: an Unknown
 //     outcome may mean that the command was applied.
