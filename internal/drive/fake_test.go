@@ -37,6 +37,7 @@ type fake struct {
 	onPost func() // called when a mail is in the inbox
 	peers  []uint64
 	notes  []told
+	others []*Group        // of the node
 	fails  bool            // the node is to fail, and has not yet
 	delays []time.Duration // after which Flush was to be called
 
@@ -137,7 +138,11 @@ func (f *fake) Fail(err error) {
 	f.group.Node.Failed.Store(true)
 }
 
-func (f *fake) Each(visit func(*Group)) { visit(f.group) }
+func (f *fake) Each(visit func(*Group)) {
+	for _, g := range append([]*Group{f.group}, f.others...) {
+		visit(g)
+	}
+}
 
 func (f *fake) Append(u wal.Update) error {
 	if f.full {
