@@ -397,6 +397,10 @@ func TestWipedNodeIsReplacedUnderAnotherId(t *testing.T) {
 		if s := c.groups[lost].Status(); s.Role != "absent" || !strings.Contains(s.Absent, want) {
 			t.Errorf("status %+v does not name the command", s)
 		}
+		c.within("the member that is left does not speak of a restore", func() bool {
+			err := c.groups[leader].Ready()
+			return errors.Is(err, node.ErrNoLeader) && !strings.Contains(err.Error(), "restore")
+		})
 		// What the lost node had acknowledged, the leader has; the late one makes the majority.
 		c.stop(lost)
 		c.start(late)

@@ -305,14 +305,14 @@ func (r *registry) admit(peer, incarnation uint64) error {
 	return err
 }
 
-// refusing returns the members that this node refuses and is not connected to.
+// refusing returns the members that this node refuses, and to no life of which it is connected.
 func (r *registry) refusing() (ids []uint64) {
-	connected := r.node.connected()
+	connected := lifeid.Members(r.node.transport.Peers())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(r.mu.refused)) {
 		known := (*r.known.Load())[id].Incarnation
-		if known != 0 && known != r.mu.refused[id] && connected[id] == 0 {
+		if known != 0 && known != r.mu.refused[id] && !slices.Contains(connected, lifeid.Member(id)) {
 			ids = append(ids, id)
 		}
 	}
