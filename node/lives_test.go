@@ -1,0 +1,415 @@
+package node_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/generation"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/transport"
+)
+
+// startOther starts one more group on some nodes, as a program does that has no use for CreateGroup.
+func (c *testCluster) startOther(group uint64, ids ...uint64) {
+	c.t.Helper()
+	for _, id := range ids {
+		if _, err := c.nodes[id].StartGroup(group, &sum{}); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// serves waits until a group is ready on some nodes, none of which may stop.
+func (c *testCluster) serves(group uint64, ids ...uint64) {
+	c.t.Helper()
+	for _, id := range ids {
+		c.within(fmt.Sprintf("group %d serves on node %d", group, id), func() bool {
+			if err := c.nodes[id].Err(); err != nil {
+				c.t.Fatalf("node %d has stopped: %v", id, err)
+			}
+			return c.nodes[id].Group(group).Ready() == nil
+		})
+	}
+}
+
+// lead makes a member the leader of the first group.
+func (c *testCluster) lead(id uint64) {
+	c.t.Helper()
+	c.within(fmt.Sprintf("node %d leads", id), func() bool { return c.groups[id].Transfer(background(c.t), id) == nil })
+}
+
+// The next version of a program starts a second group, long after a member has got a new disk.
+func TestGroupBeginsAfterANewDisk(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.registered()
+		c.wipe(3)
+		c.start(3)
+		c.ready()
+		c.startOther(2, 1, 2, 3)
+		c.serves(2, 1, 2, 3)
+	})
+}
+
+// One member is down while a second group begins, and another one starts that group late. Their logs are whole, so both go on.
+func TestMembersThatAreLateForAGroupKeepTheirLogs(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 5, nil)
+		c.ready()
+		c.registered()
+		c.startOther(2, 1, 2, 3, 5)
+		for id := range uint64(3) {
+			c.within("only the answer of node 4 is missing", func() bool {
+				return strings.Contains(fmt.Sprint(c.nodes[id+1].Group(2).Ready()), "no answer from 4;")
+			})
+		}
+		c.stop(5)
+		c.startOther(2, 4)
+		c.serves(2, 1, 2, 3, 4)
+		c.start(5)
+		c.startOther(2, 5)
+		c.serves(2, 5)
+	})
+}
+
+// A program has stopped using a group, which is still in the logs.
+func TestGroupThatNobodyRunsHoldsNoNewLogUp(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, smallSegments)
+		c.startOther(2, 1, 2, 3)
+		c.serves(2, 1, 2, 3)
+		c.restart()
+		c.ready()
+		c.fillSegments()
+		c.agree()
+		c.stop(3)
+		c.loseEndOfLog(3)
+		c.start(3)
+		c.needs(3, 0)
+	})
+}
+
+// The snapshot that a new life begins with has an address that the leader has left since.
+func TestNewLifeFindsMembersThatMovedSinceItsSnapshot(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, smallSegments)
+		c.ready()
+		c.change(1, node.Change{Readdress: c.options.Members})
+		c.registered()
+		c.grow(3)
+		if _, err := c.groups[3].Snapshot(background(t)); err != nil {
+			t.Fatal(err)
+		}
+		c.fillSegments()
+		c.stop(1)
+		c.options.Members[0].Address = network.Address()
+		c.start(1)
+		c.ready()
+		c.change(2, node.Change{Readdress: c.options.Members[:1]})
+		c.lead(1)
+		c.agree()
+		c.stop(3)
+		c.loseEndOfLog(3)
+		c.start(3)
+		c.needs(3, 0)
+	})
+}
+
+// A cluster has grown from one node, and the options of each name only itself. The first one loses the end of its log.
+func TestFirstOfAGrownClusterComesBack(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(o *node.Options) { smallSegments(o); o.ReplaceAfter = waitMax / 3 })
+		c.ready()
+		c.change(1, node.Change{Add: []node.Member{c.join(2), c.join(3)}})
+		c.registered()
+		c.fillSegments()
+		c.agree()
+		c.stop(1)
+		c.loseEndOfLog(1)
+		c.start(1)
+		c.needs(1, 0)
+	})
+}
+
+// Node 2 is down while member 3, which has had a new disk, is removed and installed anew. What node 2 remembers ends no life.
+func TestMemberThatLagsEndsNoLife(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.change(1, node.Change{Add: []node.Member{c.join(4)}})
+		c.registered()
+		c.wipe(4)
+		c.start(4)
+		c.ready()
+		c.lead(1)
+		c.agree()
+		c.stop(2)
+		gone := c.change(1, node.Change{Remove: []uint64{4}})
+		c.within("both know it", func() bool {
+			return min(c.groups[1].Membership().Version, c.groups[3].Membership().Version) >= gone.Version && c.groups[4].Ready() != nil
+		})
+		c.within("both have let go of node 4", func() bool { return len(c.nodes[1].Peers()) == 2 && len(c.nodes[3].Peers()) == 2 })
+		c.wipe(4)
+		c.start(4)
+		c.change(1, node.Change{Add: []node.Member{c.joining[4]}})
+		c.ready()
+		c.stop(1)
+		c.stop(3)
+		c.start(2)
+		time.Sleep(5 * replaceAfter)
+		if err := c.nodes[4].Err(); err != nil {
+			t.Errorf("a voter whose log is whole has stopped: %v", err)
+		}
+	})
+}
+
+// filed is a sum that keeps its state in a file.
+type filed struct {
+	sum
+	path    string
+	records map[string][]byte // by key, in hex
+}
+
+type filedState struct {
+	Total, History uint64
+	Records        map[string][]byte
+}
+
+func (f *filed) Open(dir string) (records []statemachine.Record, err error) {
+	f.path = filepath.Join(dir, "sum")
+	s := filedState{Records: map[string][]byte{}}
+	if b, err := os.ReadFile(f.path); err == nil {
+		if err := json.Unmarshal(b, &s); err != nil {
+			return nil, err
+		}
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	f.total, f.history, f.records = s.Total, s.History, s.Records
+	for text, value := range f.records {
+		r := statemachine.Record{Value: value}
+		if _, err := fmt.Sscanf(text, "%x", &r.Key); err != nil {
+			return nil, err
+		}
+		records = append(records, r)
+	}
+	return records, nil
+}
+
+func (f *filed) Commit(changed []statemachine.Record) error {
+	for _, r := range changed {
+		key := fmt.Sprintf("%x", r.Key)
+		if f.records[key] = bytes.Clone(r.Value); r.Value == nil {
+			delete(f.records, key)
+		}
+	}
+	b, err := json.Marshal(filedState{f.total, f.history, f.records})
+	return errors.Join(err, os.WriteFile(f.path, b, 0o600))
+}
+
+func (f *filed) Restore(r io.Reader) error {
+	clear(f.records)
+	return f.sum.Restore(r)
+}
+
+func (f *filed) View() func([]byte) ([]byte, error) { return new(f.sum).Query }
+func (f *filed) Close() error                       { return nil }
+
+// startFiled starts a node whose first group has its state on disk.
+func (c *testCluster) startFiled(id uint64) {
+	c.t.Helper()
+	g, err := c.open(id).StartGroup(1, &filed{})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.groups[id] = g
+}
+
+// newFiledCluster returns three such nodes that serve.
+func newFiledCluster(t *testing.T) *testCluster {
+	c := newTestCluster(t, 0, func(o *node.Options) {
+		smallSegments(o)
+		for id := range uint64(3) {
+			o.Members = append(o.Members, node.Member{ID: id + 1, Address: network.Address()})
+		}
+	})
+	for id := range uint64(3) {
+		c.startFiled(id + 1)
+	}
+	c.ready()
+	return c
+}
+
+// A node has a state on disk, and its log is mounted late. It does not go over to a cluster that was recovered without it.
+func TestStateWithoutALogKeepsItsGeneration(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newFiledCluster(t)
+		c.add(3, 1)
+		c.stopAllBut(0)
+		log, away := filepath.Join(c.nodeOptions(3).Dir, "wal"), filepath.Join(t.TempDir(), "wal")
+		if err := errors.Join(generation.Write(c.nodeOptions(1).Dir, generation.New("")), os.Rename(log, away)); err != nil {
+			t.Fatal(err)
+		}
+		c.startFiled(1)
+		c.startFiled(3)
+		time.Sleep(replaceAfter)
+		c.stop(3)
+		if err := errors.Join(os.RemoveAll(log), os.Rename(away, log)); err != nil {
+			t.Fatal(err)
+		}
+		c.startFiled(3)
+		if got := c.nodes[3].Generation(); got != "" {
+			t.Errorf("the old log and state are of generation %s now", got)
+		}
+	})
+}
+
+// A member with a state on disk comes back. If that was put aside, it stays there whichever step of the renewal was the last.
+func TestStateOnDiskAcrossARenewal(t *testing.T) {
+	t.Parallel()
+	aside := func(dir string, parts ...string) (err error) {
+		for _, part := range parts {
+			err = errors.Join(err, os.Rename(filepath.Join(dir, part), filepath.Join(dir, part+".ended")))
+		}
+		return err
+	}
+	for name, test := range map[string]struct {
+		damage  func(c *testCluster, dir string) error
+		isAside bool
+	}{
+		"the end is lost":            {func(c *testCluster, _ string) error { c.loseEndOfLog(3); return nil }, false},
+		"a crash after the log":      {func(_ *testCluster, dir string) error { return aside(dir, "wal") }, true},
+		"a crash before the new log": {func(_ *testCluster, dir string) error { return aside(dir, "wal", "state") }, true},
+	} {
+		t.Run(name, virtually(func(t *testing.T) {
+			c := newFiledCluster(t)
+			c.registered()
+			c.add(3, 6)
+			if _, err := c.groups[3].Snapshot(background(t)); err != nil {
+				t.Fatal(err)
+			}
+			c.fillSegments()
+			c.agree()
+			c.stop(3)
+			dir := c.nodeOptions(3).Dir
+			before, err := os.ReadFile(filepath.Join(dir, "state", "1", "sum"))
+			if err = errors.Join(err, test.damage(c, dir)); err != nil {
+				t.Fatal(err)
+			}
+			c.startFiled(3)
+			c.ready()
+			if kept, err := os.ReadFile(filepath.Join(dir, "state.ended", "1", "sum")); bytes.Equal(kept, before) != test.isAside {
+				t.Errorf("put aside is %q, %v; want the old state there: %t", kept, err, test.isAside)
+			}
+			c.stop(3)
+			c.startFiled(3)
+			c.needs(3, 6)
+		}))
+	}
+}
+
+// The snapshots are on a disk of their own, and the log is gone.
+func TestSnapshotsOnTheirOwnDiskArePutAside(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.registered()
+		c.add(3, 3)
+		if _, err := c.groups[3].Snapshot(background(t)); err != nil {
+			t.Fatal(err)
+		}
+		c.stop(3)
+		dir, disk := c.nodeOptions(3).Dir, filepath.Join(t.TempDir(), "disk")
+		snaps := filepath.Join(dir, "snap")
+		if err := errors.Join(os.Rename(snaps, disk), os.Symlink(disk, snaps), os.RemoveAll(filepath.Join(dir, "wal"))); err != nil {
+			t.Fatal(err)
+		}
+		c.start(3)
+		c.ready()
+		c.stop(3)
+		c.start(3)
+		c.needs(3, 3)
+	})
+}
+
+// A directory belongs to one process, also while its log is unreadable.
+func TestDirectoryWithoutALogIsLocked(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.grow(3)
+		if _, err := c.groups[3].Snapshot(background(t)); err != nil {
+			t.Fatal(err)
+		}
+		c.stopAllBut(0)
+		o := c.nodeOptions(3)
+		if err := os.RemoveAll(filepath.Join(o.Dir, "wal")); err != nil {
+			t.Fatal(err)
+		}
+		c.start(3)
+		o = c.nodeOptions(2)
+		o.Dir = c.nodeOptions(3).Dir
+		if n, err := open(o); err == nil {
+			t.Errorf("node 2 has opened the directory of node 3, which runs (close: %v)", n.Close())
+		}
+	})
+}
+
+// The first member was removed, and is installed anew with options that name the others. These stop it from beginning a second
+// cluster, whichever disks they have.
+func TestNewDisksStopASecondCluster(t *testing.T) {
+	t.Parallel()
+	for name, renewed := range map[string][]uint64{"first disks": nil, "new disks": {2, 3}} {
+		t.Run(name, virtually(func(t *testing.T) {
+			c := newTestCluster(t, 1, nil)
+			c.ready()
+			others := []node.Member{c.join(2), c.join(3)}
+			c.change(1, node.Change{Add: others})
+			for _, id := range renewed {
+				c.registered()
+				c.wipe(id)
+				c.start(id)
+				c.ready()
+			}
+			c.change(2, node.Change{Remove: []uint64{1}})
+			c.within("the others refuse node 1", func() bool {
+				return c.groups[1].Ready() != nil && !slices.ContainsFunc(c.nodes[1].Peers(), func(p transport.PeerStats) bool { return p.Connected })
+			})
+			c.wipe(1)
+			o := c.nodeOptions(1)
+			o.Others = others
+			g := startGroup(t, openNode(t, o))
+			time.Sleep(waitMax)
+			if _, err := g.Propose(background(t), number(1)); err == nil {
+				t.Error("a second cluster has acknowledged a command")
+			}
+		}))
+	}
+}
+
+// To add a member that is there changes nothing, also while a new disk waits for a person.
+func TestAddingLetsNoNewDiskIn(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { o.ReplaceAfter = -1 })
+		c.ready()
+		before := c.registered()
+		c.wipe(3)
+		c.start(3)
+		c.says(3, "connect member replace 3=")
+		if now := c.change(1, node.Change{Add: c.options.Members}); now.Version != before.Version {
+			t.Errorf("the members have changed: %s", &now)
+		}
+	})
+}
