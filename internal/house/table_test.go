@@ -61,6 +61,7 @@ func edges() []edge {
 		{"internal/sim", "internal/apply", "with its apply stages"},
 		{"internal/sim", "internal/replica", "with its cores"},
 		{"internal/sim", "internal/clocks", "in virtual time"},
+		{"internal/sim", "internal/lifeid", "hosts are members, and run their lives"},
 		{"internal/sim", "internal/vfs", "on disks in memory"},
 		{"internal/sim", "wal", "over the real log"},
 		{"internal/sim", "snap", "snapshots have the manifests of files"},

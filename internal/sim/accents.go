@@ -47,6 +47,16 @@ var accents = []accent{
 	{10, []faultKind{faultJoint, faultJoint, faultChange}, func(p *plan, _ *rand.Rand) {
 		p.config.replicas, p.config.spares = max(3, p.config.replicas), 4
 	}},
+	// Members that come back in a new life, and are disturbed at each step.
+	{20, []faultKind{faultLate, faultDoor}, func(p *plan, r *rand.Rand) {
+		p.config.replicas = max(3, p.config.replicas)
+		if r.IntN(3) > 0 { // else few get in before the faults end
+			shortElections(p)
+			p.gap, p.lasts = max(p.gap, time.Second), min(p.lasts, time.Second)
+		}
+	}},
+	// First members that lose their directories while the cluster begins.
+	{5, []faultKind{faultEarly}, func(*plan, *rand.Rand) {}},
 }
 
 func (p *plan) manyVoters(r *rand.Rand) { p.config.replicas = 5 + r.IntN(3) }

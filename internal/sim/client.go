@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 )
 
@@ -83,7 +84,7 @@ func (c *client) next() {
 func (w *world) someHost(r *rand.Rand) uint64 {
 	if w.plan.config.spares > 0 && r.IntN(10) > 0 {
 		members := drive.AllIDs(w.oracle.groups[r.IntN(len(w.oracle.groups))].now().state)
-		return members[r.IntN(len(members))]
+		return lifeid.Member(members[r.IntN(len(members))])
 	}
 	return w.hosts[r.IntN(len(w.hosts))].id
 }

@@ -13,12 +13,12 @@ type config struct {
 	rests            bool    // idle groups rest, and clients are idle at times
 	rollout          rollout // of a release with other formats
 	laggard          uint64  // host that gets it when the faults are over; some ids have no host
-	registers        bool    // a member that comes with an empty disk is refused: it is lost
+	registers        bool    // the leader registers the incarnations of the first members
 	durable          bool    // the state machines keep their state on disk
 	fewWrong         bool    // only a minority has wall clocks that are set
 	busy             bool    // one group that writes counts as many
 
-	tick                          time.Duration
+	tick, replaceAfter            time.Duration
 	electionTicks, heartbeatTicks int
 	segmentBytes, cacheBytes      int64
 	snapshotEntries               uint64
@@ -97,6 +97,7 @@ func drawConfig(r *rand.Rand) config {
 	c.registers = r.IntN(2) == 0
 	c.rollout = choose(r, readFirst, writeAtOnce, writeAtOnce)
 	c.laggard = uint64(r.IntN(2 * c.replicas))
+	c.replaceAfter = choose[time.Duration](r, 200, 1000, 2000) * time.Millisecond
 	return c
 }
 

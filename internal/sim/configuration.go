@@ -221,7 +221,7 @@ func (o *groupOracle) isSettled(c *configuration) bool {
 	for _, id := range c.state.GetVoters() {
 		h := o.w.host(id)
 		v := h.promised[o.id]
-		if !h.lost && c.index >= firstIndex && (v == nil || max(v.state.Commit, v.base) < c.index) {
+		if !h.lost && h.life == id && c.index >= firstIndex && (v == nil || max(v.state.Commit, v.base) < c.index) {
 			return false
 		}
 	}
@@ -246,11 +246,11 @@ func (o *groupOracle) pending(known []configuration, v *logView) []configuration
 	return known
 }
 
-// holds reports whether every configuration that may be in force has a majority of these.
+// holds reports whether every configuration that may be in force has a majority of these, in their present lives.
 func (w *world) holds(has func(h *host, group uint64) bool) bool {
 	for _, o := range w.oracle.groups {
 		for _, s := range o.possible() {
-			if !majority(s, func(id uint64) bool { return has(w.host(id), o.id) }) {
+			if !majority(s, func(id uint64) bool { h := w.host(id); return h.life == id && has(h, o.id) }) {
 				return false
 			}
 		}
@@ -262,7 +262,7 @@ func (w *world) holds(has func(h *host, group uint64) bool) bool {
 func (h *host) isAnywhere() bool {
 	for _, o := range h.w.oracle.groups {
 		for _, s := range o.possible() {
-			if drive.IsMember(s, h.id) {
+			if len(h.livesIn(s)) > 0 {
 				return true
 			}
 		}

@@ -55,7 +55,7 @@ const (
 	faultRead                       // a read fails, or returns something else
 	faultLie                        // a sync fails once, and its pages count as clean
 	faultFlip                       // a bit of the log is flipped while the node is down
-	faultWipe                       // the disk of a node that is down is replaced by an empty one
+	faultWipe                       // the directory of a node that is down is emptied, or its log alone
 	faultForeign                    // the disk of another cluster's node is put in
 	faultRot                        // the newest snapshot is damaged while the node is down
 	faultIsolate                    // one node is cut off
@@ -69,6 +69,9 @@ const (
 	faultWander                     // a node changes sides of a split, and its disk is slow
 	faultSetBack                    // the disk of a node is set back to an older copy
 	faultJoint                      // something happens while a change of members is half done
+	faultLate                       // a directory is away, and comes back at some step of the next life
+	faultDoor                       // a directory is lost, and the next life or a leader dies at some step of it
+	faultEarly                      // first members lose their directories while the cluster begins
 	faultKinds
 )
 
@@ -77,7 +80,7 @@ func (k faultKind) String() string {
 		"crash in recovery", "again", "pause", "rate", "jump", "stall", "full", "io", "read", "lie", "flip",
 		"wipe", "foreign disk", "rot", "isolate", "split", "one way", "partial", "clog", "change",
 		"move", "upgrade", "wander", "set back",
-		"joint"}[k]
+		"joint", "late disk", "door", "early"}[k]
 }
 
 // drawPlan draws a plan. Each run has some kinds of faults and not the others, and its own pace. If
@@ -142,9 +145,17 @@ func (p *plan) drawFaults(r *rand.Rand, kinds []faultKind) {
 		if f.kind == faultOutage {
 			f.lasts += 5 * time.Second
 		}
+		if f.kind == faultEarly {
+			f.at = p.early(r)
+		}
 		p.faults = append(p.faults, f)
 		at += time.Duration(r.Int64N(int64(2 * gap)))
 	}
+}
+
+// early draws a time until the first election, as a rule one at which the first members still ask each other.
+func (p *plan) early(r *rand.Rand) time.Duration {
+	return time.Duration(r.Int64N(int64(choose(r, 100*time.Millisecond, 3*p.config.electionTime()))))
 }
 
 // inject begins a fault.
@@ -167,6 +178,12 @@ func (w *world) inject(f fault) {
 		w.injectSetBack(f, h, r)
 	case faultJoint:
 		w.disturb(f, r)
+	case faultLate:
+		h.unmount(f, r)
+	case faultEarly:
+		h.loseEarly(f, r)
+	case faultDoor:
+		h.waylay(f, r)
 	case faultUpgrade:
 		h.injectUpgrade(f.lasts, r)
 	case faultStop:
@@ -216,7 +233,7 @@ func (w *world) injectCrash(f fault, h *host, r *rand.Rand) {
 	case faultRot:
 		h.rot(r)
 	case faultWipe:
-		h.wipe()
+		h.wipe(r)
 	case faultForeign:
 		h.swap()
 	}

@@ -66,7 +66,7 @@ func (h *host) swap() {
 	}
 	other := vfs.NewMem()
 	log, err := wal.Open(wal.Options{FS: other, Dir: walDir, Inline: true, SegmentBytes: 4 << 10,
-		Identity: wal.Identity{ClusterID: "other", NodeID: h.id, Incarnation: 1}})
+		Identity: wal.Identity{ClusterID: "other", NodeID: h.life, Incarnation: 1}})
 	if err != nil {
 		h.w.violated("recovery", "a new log is not made: %v", err)
 	}
@@ -96,26 +96,6 @@ func (h *host) cluster() string {
 		return "other"
 	}
 	return "sim"
-}
-
-// wipe makes a node that is down forget everything.
-func (h *host) wipe() {
-	if h.proc != nil || h.foreign || !h.mayWeaken() {
-		return
-	}
-	if (h.w.plan.config.registers || !h.isFirst()) && h.isAnywhere() {
-		h.lost = true // AdmitPeer refuses it until it is replaced
-		h.note("lost")
-		return
-	}
-	h.weaken()
-	h.disk = vfs.NewMem()
-	h.files.FS = h.disk
-	h.snaps, h.states = newSnapStore(), map[uint64]*savedState{}
-	h.promised, h.inFlight, h.incarnation = map[uint64]*logView{}, nil, 0
-	h.versions = nil
-	clear(h.awaited)
-	h.note("wiped")
 }
 
 // flip damages the log of a node that is down, at a place that later appends have confirmed.

@@ -29,8 +29,7 @@ type backup struct {
 	states   map[uint64]*savedState
 	promised map[uint64]*logView
 	versions []uint64 // of the members, by group from 0
-	// incarnation of the node: one that was replaced since is another one.
-	incarnation uint64
+	of       *directory
 }
 
 // injectSetBack copies a disk, and sets it back to the copy after a while. Half of the copies are those of a leader that is cut
@@ -47,7 +46,7 @@ func (w *world) injectSetBack(f fault, h *host, r *rand.Rand) {
 		}
 		b := h.backUp()
 		w.after(delay+f.lasts, func() {
-			if !w.healed && h.isSound() && h.mayWeaken() && h.incarnation == b.incarnation &&
+			if !w.healed && h.isSound() && h.mayWeaken() && h.directory == b.of &&
 				slices.Equal(b.versions, w.versions()) {
 				h.crash(true)
 				h.setBack(b, logOnly)
@@ -59,7 +58,7 @@ func (w *world) injectSetBack(f fault, h *host, r *rand.Rand) {
 
 // isSound reports whether the disk is the host's own, and has kept all that it has promised.
 func (h *host) isSound() bool {
-	return !h.foreign && !h.lost && !h.misread && !h.isWeak() && !slices.Contains(h.bare, true)
+	return !h.foreign && !h.lost && !h.isInDoubt() && !h.misread && !h.isWeak() && !slices.Contains(h.bare, true)
 }
 
 // versions are those of the members that are committed, by group from 0.
@@ -72,7 +71,7 @@ func (w *world) versions() (list []uint64) {
 
 func (h *host) backUp() *backup {
 	b := &backup{disk: h.disk.Crash(h.w.rng.disk.Uint64()), snaps: newSnapStore(), states: map[uint64]*savedState{},
-		promised: map[uint64]*logView{}, versions: h.w.versions(), incarnation: h.incarnation}
+		promised: map[uint64]*logView{}, versions: h.w.versions(), of: h.directory}
 	for _, s := range h.snaps.all {
 		b.snaps.all = append(b.snaps.all, new(*s))
 	}
@@ -93,6 +92,7 @@ func (h *host) setBack(b *backup, logOnly bool) {
 	h.w.stats.setBack++
 	h.weaken()
 	h.versions = b.versions
+	clear(h.owed)
 	clear(h.awaited)
 	for id, v := range h.promised {
 		h.forgotten[id] = place{v.last(), v.state.Term}
@@ -161,7 +161,7 @@ func (o *groupOracle) needs(h *host) string {
 	for _, c := range o.possible() {
 		if majority(c, func(id uint64) bool {
 			other := o.w.host(id)
-			return other == h || !other.counts(o.id) || !other.promised[o.id].holds(at.index, at.term)
+			return other == h || !o.w.counts(id, o.id) || !other.promised[o.id].holds(at.index, at.term)
 		}) {
 			return fmt.Sprintf("of %v a majority may lack entry %d of term %d", c, at.index, at.term)
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/drive"
 	"github.com/connectraft/connect/internal/replica"
-	"github.com/connectraft/connect/wal"
 )
 
 // group is what stands around a group of package drive. Everything that the group wants done passes here, so this is
@@ -19,7 +18,6 @@ type group struct {
 	p     *process
 	w     *world
 	id    uint64
-	wal   *wal.Group
 	drive *drive.Driver
 
 	inbox     drive.Inbox
@@ -43,9 +41,10 @@ type group struct {
 	handed       *logView          // the log as the core has handed it out
 	readBefore   uint64            // index of the last round of reads, for a mutant
 	heard        int64             // promises.heard as of the last turn
-	mayVote      []uint64          // by peer: the highest term in which it was asked for a vote that was free
+	mayVote      []uint64          // by member: the highest term in which it was asked for a vote that was free
 	coming       uint64            // the highest term of messages since the last turn
 	membership   *apply.Membership // as of the last look at removed members
+	told         *apply.Membership // the newest one without this life that a peer has told
 	wasQuiesced  bool
 	transfer     *transfer // that the operator asked for, nil = none is under way
 }
@@ -53,12 +52,12 @@ type group struct {
 var _ drive.Shell = (*group)(nil)
 
 func newGroup(p *process, id uint64) *group {
-	g := &group{p: p, w: p.w, id: id, wal: p.wal.Group(id), handed: &logView{}, machine: newMachine(p.w.plan.subject),
+	g := &group{p: p, w: p.w, id: id, handed: &logView{}, machine: newMachine(p.w.plan.subject),
 		mayVote: make([]uint64, len(p.w.hosts)+1)}
 	g.machine.slow = p.w.plan.config.standstill != 0
 	g.turns = g.applyAll
 	g.heard = p.h.promises[id].heard
-	shared := &drive.Group{ID: id, Node: p.node, Log: p.w.logger(p.h.id, id), Wal: g.wal, Shell: g}
+	shared := &drive.Group{ID: id, Node: p.node, Log: p.w.logger(p.h.id, id), Shell: g}
 	if p.h.isFirst() {
 		shared.First = p.w.voters()
 	}
@@ -108,13 +107,14 @@ func (g *group) Answered() {
 
 // Started notes that the group begins.
 func (g *group) Started(bool) {
-	fenced := g.drive.Fenced.Load()
-	g.p.h.weak[g.id], g.p.h.bare[g.id] = fenced || g.p.h.lacks(g.id), false
-	g.handed = viewOf(g.p.h, g.wal)
-	g.term, g.commit = g.drive.Term.Load(), g.drive.Commit.Load()
-	if fenced {
-		g.w.stats.fenced++
+	h := g.p.h
+	h.weak[g.id], h.bare[g.id] = h.lacks(g.id), false
+	if h.life == h.id {
+		h.founder = h.directory
 	}
+	g.handed = viewOf(g.p.h, g.drive.Wal())
+	g.term, g.commit = g.drive.Term.Load(), g.drive.Commit.Load()
+	g.checkWhole()
 }
 
 // Post puts something into the inbox.
@@ -222,13 +222,11 @@ func (g *group) Emit(e drive.Event) {
 	g.note(e.Kind, e.Peer, e.Term, e.Index)
 	g.w.trace.say("n%d g%d %s: %s", g.p.h.id, g.id, e.Kind, e.Detail)
 	switch e.Kind {
-	case drive.GroupUnfenced:
-		g.p.h.weak[g.id] = false
 	case drive.GroupFailed:
 		g.checkStopped(errors.New(e.Detail))
 	case drive.DamageRepaired:
 		g.w.stats.mended++
-		g.p.h.mended(g.id, g.wal)
+		g.p.h.mended(g.id, g.drive.Wal())
 	}
 }
 
@@ -242,7 +240,7 @@ func (g *group) FindDetour() {
 	for _, peer := range g.drive.Detours() {
 		_ = g.w.net.sendRequest(g.p, peer, func(q *process) {
 			leader := q.driven(id).Leader.Load()
-			_ = q.w.net.sendRequest(q, g.p.h.id, func(p *process) { p.driven(id).TakeDetour(peer, leader) })
+			_ = q.w.net.sendRequest(q, g.p.id, func(p *process) { p.driven(id).TakeDetour(peer, leader) })
 		})
 	}
 }

@@ -7,22 +7,18 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/clocks"
-	"github.com/connectraft/connect/internal/drive"
 	"github.com/connectraft/connect/internal/replica"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// host is a machine with a disk, a clock and a place in the network. Its process may die; the host
-// stays.
+// host is a member: a machine with a clock, a place in the network and a data directory. Its process may die, and its directory
+// may be replaced; the host stays.
 type host struct {
-	w      *world
-	id     uint64
-	disk   *vfs.Mem
-	files  *recorder              // around disk
-	snaps  *snapStore             // the snapshots that are durable
-	states map[uint64]*savedState // by group, as of their last commits
-	proc   *process               // nil while none runs
-	life   uint64                 // counts processes
+	w  *world
+	id uint64 // the number of the member
+	*directory
+	proc  *process // nil while none runs
+	boots uint64   // counts processes
 
 	// The clock: local = localBase + (now - since) * rate.
 	localBase, since int64
@@ -40,53 +36,29 @@ type host struct {
 	crashStart   int      // the next start crashes at this operation of the disk; 0 = not
 	deaths       []death  // of the present process and the next ones
 	disarm       []func() // end the faults of the disk
-	misread      bool     // its disk has misread, so groups may stop
 	misreads     []func() // end the faults that flip what is read
-	spoiled      bool     // a bit of its disk was flipped once
-	weak         []bool   // by group: it may lack what it has acknowledged, and does not vote
-	bare         []bool   // by group: it has lost the snapshots that the log goes on after
-	incarnation  uint64
 	own          *vfs.Mem // while foreign: its own disk
 	release      release
 	promises     []promises // by group
 	foreign      bool       // the disk is that of another cluster's node
-	lost         bool       // its disk is, and no member takes it with another one: it never starts again
+	lost         bool       // it never starts again
 
-	// After the disk was set back: see setBack.
-	versions  []uint64 // of the members at that time, until the host may start again
-	forgotten []place  // by group: the last entry and the term that it may have forgotten
-	awaited   []place  // by group: the entry of a leader that stands for all that
-
-	// promised is what the log has promised for each group: what a synced append returned for.
-	promised map[uint64]*logView
-	// inFlight is the append that was under way when the process died.
-	inFlight []drive.Ready
-	mending  []uint64 // groups whose holes were being filled, and may be though that failed
+	away     *directory // that was taken out and may come back; nil = there is none
+	former   []uint64   // the lives of which a log was lost, taken out or put aside
+	founder  *directory // that has begun a group under the member's number last
+	ambush   *ambush    // nil = the next life comes in undisturbed
+	followed [][]int64  // by group and member: when a replica here had that member for its leader last
 }
 
 func newHost(w *world, id uint64) *host {
-	h := &host{w: w, id: id, disk: vfs.NewMem(), snaps: newSnapStore(), rate: 1, starts: -1,
-		states:   map[uint64]*savedState{},
-		promised: map[uint64]*logView{}, weak: make([]bool, w.plan.config.groups+1),
-		bare:      make([]bool, w.plan.config.groups+1),
-		forgotten: make([]place, w.plan.config.groups+1), awaited: make([]place, w.plan.config.groups+1),
-		promises: make([]promises, w.plan.config.groups+1)}
-	if h.isFirst() {
-		h.weaken() // until it has begun for the first time
+	c := &w.plan.config
+	h := &host{w: w, id: id, rate: 1, starts: -1, promises: make([]promises, c.groups+1)}
+	for range c.groups + 1 {
+		h.followed = append(h.followed, make([]int64, c.replicas+c.spares+1))
 	}
-	h.files = &recorder{FS: h.disk}
-	h.watch()
+	h.mount(h.newDirectory(id))
 	return h
 }
-
-// weaken says that the host may lack what it has acknowledged, until its groups have begun whole.
-func (h *host) weaken() {
-	for i := range h.weak {
-		h.weak[i] = i > 0
-	}
-}
-
-func (h *host) isWeak() bool { return slices.Contains(h.weak, true) }
 
 // mayWeaken reports whether a quorum is whole in every group without this host: beyond that no node
 // promises anything.
@@ -172,8 +144,8 @@ func (h *host) start(after time.Duration) {
 
 // boot starts a process on what the disk holds. A start that fails is tried again.
 func (h *host) boot() {
-	h.life++
-	h.note("start", h.life)
+	h.boots++
+	h.note("start", h.boots, h.life)
 	for _, remove := range h.misreads {
 		remove() // a log that reads its newest bytes wrong takes them for torn, as it must
 	}

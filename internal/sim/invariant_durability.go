@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/replica"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -39,7 +40,7 @@ func (h *host) promiseBatch(batch []drive.Ready) {
 			}
 		}
 		if h.awaited[r.Driver.ID] != (place{}) && !h.lacks(r.Driver.ID) {
-			h.weak[r.Driver.ID] = h.misread || r.Driver.Wal.Damage() != nil
+			h.weak[r.Driver.ID] = h.misread || r.Driver.Wal().Damage() != nil
 		}
 	}
 }
@@ -83,9 +84,7 @@ func (h *host) mended(group uint64, log *wal.Group) {
 
 // checkRecovered holds a log that was opened again against what was promised.
 func (h *host) checkRecovered(log *wal.Log) {
-	if found := log.Identity().Incarnation; h.incarnation == 0 {
-		h.incarnation = found
-	} else if found != h.incarnation {
+	if log.Identity().Incarnation != h.incarnation {
 		h.w.violated("durability", "node %d has another incarnation after a restart", h.id)
 	}
 	for id := uint64(1); id <= uint64(h.w.plan.config.groups); id++ {
@@ -101,21 +100,24 @@ func (h *host) checkRecovered(log *wal.Log) {
 			h.w.trace.say("n%d g%d %v", h.id, id, damage)
 		}
 		h.promised[id] = found
+		if g.Damage() == nil && found.last() == 0 && h.owed[id] == nil && !h.founds() {
+			h.weak[id] = h.lacks(id) // it may not begin for long, and has nothing to lose
+		}
 	}
 	h.inFlight, h.mending = nil, nil
 }
 
 func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.DamageError) {
 	if damage != nil {
-		// The state may be older too: a damaged group asks its peers how far the terms are.
-		// So may a group whose fence stands since an earlier life.
-		if !h.spoiled && !h.misread && !h.weak[group] {
+		h.owe(group, promised)
+		if !h.spoiled && !h.misread && !h.isWeak() { // else an earlier process may have marked the end of the life
 			h.w.violated("durability", "node %d, group %d: damage without a cause: %v", h.id, group,
 				damage)
 		}
 		return
 	}
 	if h.spoiled && h.weak[group] && found.last() == 0 && found.state == (wal.State{}) {
+		h.owe(group, promised)
 		return // nothing is left that names the group: it asks the others, as a new one does
 	}
 	if h.misread {
@@ -192,11 +194,6 @@ func (h *host) checkOpenError(err error) {
 		return
 	}
 	damage, damaged := errors.AsType[*wal.DamageError](err)
-	if damaged && h.spoiled && damage.Group == 0 {
-		h.note("unreadable")
-		h.lost = true // nothing tells whose log it is: the operator replaces the node
-		return
-	}
 	if h.misread || h.refusesNext(err) {
 		h.note("cannot open")
 		return
@@ -222,7 +219,7 @@ func (h *host) checkOpenError(err error) {
 // checkStopped says which reasons a group may have to stop.
 func (g *group) checkStopped(err error) {
 	unreadable := g.p.h.misread && strings.Contains(err.Error(), "is to be applied and cannot be read")
-	if g.p.h.noticesSetBack(err) {
+	if g.p.h.noticesSetBack(err) || g.p.h.hasLost(g.p.id) && strings.Contains(err.Error(), replica.ErrLogLost.Error()) {
 		return
 	}
 	if g.p.failed == nil && !unreadable && !g.p.h.refusesNext(err) {

@@ -11,8 +11,8 @@ import (
 
 type leaders map[uint64]leadership // by term
 
-// leadership is the host that led in a term, and which of its processes.
-type leadership struct{ node, life uint64 }
+// leadership is the life that led in a term, and in which process of its host.
+type leadership struct{ node, boot uint64 }
 
 func (g *group) checkLeader(role raft.StateType, term uint64) {
 	if role == raft.StateLeader && g.noteLeader(term) {
@@ -24,7 +24,7 @@ func (g *group) checkLeader(role raft.StateType, term uint64) {
 
 // noteLeader notes that this process has led in a term, and reports whether that is new.
 func (g *group) noteLeader(term uint64) bool {
-	known, now := g.w.oracle.group(g.id).leaders, leadership{g.p.h.id, g.p.life}
+	known, now := g.w.oracle.group(g.id).leaders, leadership{g.p.id, g.p.boot}
 	switch was, ok := known[term]; {
 	case !ok:
 		known[term] = now
@@ -33,9 +33,9 @@ func (g *group) noteLeader(term uint64) bool {
 	case was.node != now.node:
 		g.w.violated("election safety", "group %d has the leaders %d and %d in term %d", g.id, was.node,
 			now.node, term)
-	case was.life != now.life:
-		g.w.violated("election safety", "node %d leads group %d in term %d in its lives %d and %d",
-			now.node, g.id, term, was.life, now.life)
+	case was.boot != now.boot:
+		g.w.violated("election safety", "node %d leads group %d in term %d in its processes %d and %d",
+			now.node, g.id, term, was.boot, now.boot)
 	}
 	return false
 }
@@ -73,7 +73,7 @@ func (g *group) checkAsks(messages []*pb.Message) {
 		}
 		v := g.p.h.promised[g.id]
 		if v == nil || v.state.Term < m.GetTerm() ||
-			v.state.Term == m.GetTerm() && v.state.Vote != g.p.h.id {
+			v.state.Term == m.GetTerm() && v.state.Vote != g.p.id {
 			g.w.violated("election safety", "node %d, group %d asks for votes in term %d before its own is "+
 				"durable", g.p.h.id, g.id, m.GetTerm())
 		}

@@ -23,6 +23,7 @@ func (o *groupOracle) commitChange(index uint64, data []byte) *pb.ConfState {
 	if err != nil {
 		return nil
 	}
+	o.noteDoorStep(o.tagOf(data), next)
 	return next
 }
 
@@ -98,11 +99,11 @@ func (g *group) checkOneChange(entries []*pb.Entry, status raft.StateType, term,
 // checkElected looks at a replica that has just become leader: a majority of each half of its
 // members, which are one of these, has voted for it, on disk (thesis section 3.4).
 func (g *group) checkElected(term uint64, members ...*pb.ConfState) {
-	self := g.p.h.id
+	self := g.p.id
 	voted := func(id uint64) bool {
 		h := g.w.host(id)
 		v := h.promised[g.id]
-		return h.isBroken(g.id) || v != nil && (v.state.Term > term || v.state.Term == term && v.state.Vote == self)
+		return h.hasLost(id) || h.isBroken(g.id) || v != nil && (v.state.Term > term || v.state.Term == term && v.state.Vote == self)
 	}
 	if !slices.ContainsFunc(members, func(s *pb.ConfState) bool { return majority(s, voted) }) {
 		g.w.violated("election safety", "node %d leads group %d in term %d without a durable majority of %v",

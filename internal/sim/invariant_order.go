@@ -4,6 +4,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 )
 
@@ -36,12 +37,13 @@ func (g *group) check() {
 		g.checkLeader(s.Role, s.Term)
 	}
 	g.checkFollows(s.Leader, s.Term)
+	g.p.h.followed[g.id][lifeid.Member(s.Leader)] = g.w.now
 	g.term, g.commit = s.Term, s.Commit
 	g.checkOrder(s)
 }
 
 func (g *group) checkOrder(s replica.Status) {
-	purged, last, applied := g.wal.Mark().Index, s.LastIndex, g.applied()
+	purged, last, applied := g.drive.Wal().Mark().Index, s.LastIndex, g.applied()
 	snapshot := uint64(0)
 	if m := g.drive.Snapshots.Newest(); m != nil {
 		snapshot = m.Index

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // The promise that leases stand on (internal/replica, lease.go): a member that has heard of a leader votes for
@@ -33,7 +35,8 @@ func (g *group) notePromises(messages []*pb.Message) {
 			silence := int64(time.Duration(c.electionTicks-2) * c.tick)
 			heard := h.promises[g.id].heard
 			if heard == 0 || h.mono()-heard >= silence || string(m.GetContext()) == "CampaignTransfer" {
-				g.mayVote[m.GetFrom()] = max(g.mayVote[m.GetFrom()], m.GetTerm())
+				from := lifeid.Member(m.GetFrom())
+				g.mayVote[from] = max(g.mayVote[from], m.GetTerm())
 			}
 		}
 		g.coming = max(g.coming, m.GetTerm())
@@ -54,7 +57,7 @@ func (g *group) checkPromise(messages []*pb.Message) {
 	for _, m := range messages {
 		switch m.GetType() {
 		case pb.MsgVoteResp, pb.MsgPreVoteResp:
-			to := m.GetTo()
+			to := lifeid.Member(m.GetTo())
 			if to == g.p.h.id || m.GetReject() || m.GetTerm() <= g.mayVote[to] {
 				continue
 			}

@@ -23,10 +23,10 @@ func (g *group) noteStandstill() (ended func()) {
 		return func() {}
 	}
 	all := g.w.oracle.group(g.id).standstills
-	all[g.p.h.id] = g.w.now
+	all[g.p.id] = g.w.now
 	return func() {
 		g.w.trace.say("n%d g%d stands still no more", g.p.h.id, g.id)
-		delete(all, g.p.h.id)
+		delete(all, g.p.id)
 	}
 }
 
@@ -55,7 +55,7 @@ func (g *group) checkStandstill() {
 	others, recent := 0, int64(g.w.plan.config.electionTime())/3
 	members := g.drive.Applier.Membership().State
 	for id, heard := range o.standstills {
-		if id != g.p.h.id && drive.IsMember(members, id) && g.w.now-heard < recent {
+		if id != g.p.id && drive.IsMember(members, id) && g.w.now-heard < recent {
 			others++
 		}
 	}

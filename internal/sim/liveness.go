@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -37,25 +38,17 @@ func (w *world) liveness() {
 	w.awaitTime()
 }
 
-// awaitConvergence waits until all are idle and equal. The operator replaces members that can never
-// come back. One that waits for a removed member, and may yet learn of it and tell how
-// far it was, gets its time before it is replaced too.
+// awaitConvergence waits until each member is back with one life, and then until all are idle and equal. The operator only removes
+// members whose hosts never start again.
 func (w *world) awaitConvergence() {
-	done := func() string {
+	w.late("completeness", w.waitFor(w.doorPatience(), w.hosts, func() string {
 		w.replaceLost()
-		if why := w.idle(); why != "" {
-			return why
-		}
-		return w.equal()
-	}
-	why := w.wait(w.hosts, done)
-	if why != "" {
-		w.impatient = true
-		if w.giveUpStuck() {
-			why = w.wait(w.hosts, done)
-		}
-	}
-	w.late("convergence", why)
+		return w.incomplete()
+	}))
+	w.late("convergence", w.wait(w.hosts, func() string {
+		w.replaceLost()
+		return cmp.Or(w.incomplete(), w.idle(), w.equal())
+	}))
 }
 
 func (w *world) stopClients() {
@@ -84,7 +77,7 @@ func (w *world) awaitProgress(core []*host) {
 func (w *world) pickCore() []*host {
 	var core []*host
 	for _, i := range w.rng.check.Perm(len(w.hosts)) {
-		if h := w.hosts[i]; !h.isWeak() && !h.lost {
+		if h := w.hosts[i]; !h.isWeak() && !h.lost && !h.isInDoubt() {
 			core = append(core, h)
 		}
 		if w.holds(func(h *host, group uint64) bool {
@@ -103,7 +96,7 @@ func (w *world) heal(hosts []*host) {
 		h.resume()
 		h.mend()
 		h.stalledUntil, h.crashStart = 0, 0
-		h.deaths = nil
+		h.deaths, h.ambush, h.away = nil, nil, nil
 		h.giveRoom()
 		h.correct()
 		h.permanent = false
@@ -152,7 +145,11 @@ func (w *world) patience() time.Duration { return 10 * 2 * w.plan.config.electio
 // wait runs until done is content, for ten election timeouts after everybody has started, and returns
 // what is still amiss.
 func (w *world) wait(hosts []*host, done func() string) (why string) {
-	deadline := w.now + int64(w.patience()+5*time.Second)
+	return w.waitFor(w.patience(), hosts, done)
+}
+
+func (w *world) waitFor(patience time.Duration, hosts []*host, done func() string) (why string) {
+	deadline := w.now + int64(patience+5*time.Second)
 	for w.now < deadline {
 		w.runUntil(w.now + int64(100*time.Millisecond))
 		if why = w.down(hosts); why == "" {
@@ -192,7 +189,7 @@ func (w *world) serves(core []*host) func() string {
 	return func() string {
 		why := w.leaderless(core)
 		for _, g := range goals {
-			if g.met || !drive.IsMember(w.oracle.group(g.group).now().state, g.host) {
+			if g.met || !drive.IsMember(w.oracle.group(g.group).now().state, w.host(g.host).life) {
 				continue
 			}
 			if why == "" {
@@ -213,7 +210,7 @@ func (w *world) leaderless(core []*host) string {
 		leader, first := uint64(raft.None), true
 		members := w.oracle.groups[id].now().state
 		for _, h := range core {
-			if h.lost || !drive.IsMember(members, h.id) {
+			if h.lost || !drive.IsMember(members, h.life) {
 				continue
 			}
 			g := h.proc.group(uint64(id + 1))
@@ -282,7 +279,7 @@ func (w *world) idle() string {
 		}
 		for _, g := range p.groups {
 			core := g.core()
-			if core == nil && !drive.IsMember(w.oracle.group(g.id).now().state, h.id) {
+			if core == nil && !drive.IsMember(w.oracle.group(g.id).now().state, h.life) {
 				continue // it waits to be added again, or to be stopped
 			}
 			if core == nil {
@@ -304,10 +301,7 @@ func (w *world) equal() string {
 	}
 	for _, o := range w.oracle.groups {
 		for _, h := range w.hosts {
-			if h.lost && drive.IsMember(o.now().state, h.id) {
-				return "group " + idString(o.id) + " still has node " + idString(h.id) + ", which is lost"
-			}
-			if !drive.IsMember(o.now().state, h.id) {
+			if h.lost || !drive.IsMember(o.now().state, h.life) {
 				continue
 			}
 			g := h.proc.group(o.id)
@@ -322,9 +316,6 @@ func (w *world) equal() string {
 			}
 			if g.drive.Outside() {
 				return fmt.Sprintf("node %d believes that it was removed from group %d", h.id, o.id)
-			}
-			if g.core().Status().Fenced {
-				return "group " + idString(o.id) + " of node " + idString(h.id) + " is fenced"
 			}
 		}
 	}

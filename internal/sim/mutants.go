@@ -125,14 +125,6 @@ func (g *group) mutateTime(e *pb.Entry) *pb.Entry {
 	return &pb.Entry{Type: e.Type, Index: e.Index, Term: e.Term, Data: data}
 }
 
-// mutateWorld sets up what a mutant needs.
-func (w *world) mutateWorld() {
-	for _, h := range w.hosts {
-		h.files.lies = w.is(skipSync)
-		h.files.dirLies = w.is(skipDirSync)
-	}
-}
-
 // mutateReads gives a round of reads the index of the round before it.
 func (g *group) mutateReads(rounds []replica.ReadRound) {
 	if !g.w.is(staleReadRound) {

@@ -3,12 +3,14 @@ package sim
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -17,7 +19,7 @@ import (
 // of the runs it is worse than TCP and drops, repeats and reorders raft messages one by one.
 type network struct {
 	w     *world
-	cut   [][]int      // from, to: how many faults let nothing pass
+	cut   [][]int      // from, to, as members: how many faults let nothing pass
 	clog  [][]int64    // from, to: nothing arrives before
 	last  [][][2]int64 // from, to, lane: when the newest frame of a stream arrives
 	quiet bool         // no loss by chance
@@ -42,11 +44,11 @@ func newNetwork(w *world, hosts int) *network {
 	return n
 }
 
-// disconnect takes the connections of a process that died.
+// disconnect takes the connections of a life whose process has died, or goes on as another one.
 func (n *network) disconnect(id uint64) {
 	for _, h := range n.w.hosts {
-		if h.id != id {
-			n.lose(h.id, id)
+		if p := h.proc; p != nil && !lifeid.Same(h.id, id) {
+			n.lose(p.id, id)
 		}
 	}
 }
@@ -55,6 +57,7 @@ func (n *network) disconnect(id uint64) {
 func (p *process) SendRaft(to, id uint64, messages []*pb.Message) {
 	g := p.group(id)
 	g.checkAsks(messages)
+	g.checkSpeaks(messages)
 	if !p.writer.delivers {
 		g.checkPromise(messages)
 		g.checkLed(messages)
@@ -78,10 +81,10 @@ func (p *process) SendUrgent(to, group uint64, kind transport.Kind, payload []by
 }
 
 func (p *process) request(to, group uint64, kind transport.Kind, payload []byte, lane int) error {
-	if p.w.host(to).proc == nil && p.w.rng.network.IntN(2) == 0 {
+	if p.w.running(to) == nil && p.w.rng.network.IntN(2) == 0 {
 		return errNotConnected
 	}
-	from := p.h.id
+	from := p.id
 	p.w.net.carry(p, to, lane, func(q *process) { q.hear(from, group, kind, payload) })
 	return nil
 }
@@ -111,8 +114,8 @@ func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) 
 func (p *process) Peers() []uint64 {
 	p.peers = p.peers[:0]
 	for _, h := range p.w.hosts {
-		if q := h.proc; q != nil && q != p && !p.refused[h.id] && !q.refused[p.h.id] {
-			p.peers = append(p.peers, h.id)
+		if q := h.proc; q != nil && q != p && p.talksTo(q) {
+			p.peers = append(p.peers, q.id)
 		}
 	}
 	return p.peers
@@ -120,13 +123,13 @@ func (p *process) Peers() []uint64 {
 
 // lose has a process learn some time later that a connection to a peer has broken.
 func (n *network) lose(at, peer uint64) {
-	p := n.w.host(at).proc
-	if p == nil || p.lost[peer] {
+	p := n.w.running(at)
+	if p == nil || slices.Contains(p.lost, peer) {
 		return
 	}
-	p.lost[peer] = true
+	p.lost = append(p.lost, peer)
 	p.after(n.w.between(0, 500*time.Millisecond), func() {
-		p.lost[peer] = false
+		p.lost = slices.DeleteFunc(p.lost, func(id uint64) bool { return id == peer })
 		p.peerLost(peer)
 	})
 }
@@ -180,7 +183,7 @@ func (n *network) sendFrame(from *process, to, group uint64, lane int, messages 
 	if err != nil {
 		n.w.violated("gate", "node %d sends what cannot be sent: %v", from.h.id, err)
 	}
-	sender := from.h.id
+	sender := from.id
 	copies := 1
 	c := &n.w.plan.config
 	if !c.streams && !n.quiet && n.w.rng.network.IntN(1000) < c.duplicates {
@@ -192,7 +195,7 @@ func (n *network) sendFrame(from *process, to, group uint64, lane int, messages 
 			continue
 		}
 		f := n.newFrame()
-		f.target, f.sender, f.group, f.payload = target, sender, group, payload
+		f.target, f.sender, f.to, f.group, f.payload = target, sender, to, group, payload
 		if copies > 1 {
 			f.payload = bytes.Clone(payload)
 		}
@@ -202,10 +205,10 @@ func (n *network) sendFrame(from *process, to, group uint64, lane int, messages 
 
 // frame is raft messages of a group on their way. Its memory is used again when it was delivered.
 type frame struct {
-	n             *network
-	target        *process
-	sender, group uint64
-	payload       []byte
+	n                 *network
+	target            *process
+	sender, to, group uint64
+	payload           []byte
 
 	arrives, delivers func() // arrive and deliver
 }
@@ -222,7 +225,7 @@ func (n *network) newFrame() *frame {
 }
 
 func (f *frame) arrive() {
-	if f.n.reaches(f.sender, f.target) {
+	if f.n.reaches(f.sender, f.to, f.target) {
 		f.target.perform(f.delivers)
 	}
 }
@@ -246,8 +249,7 @@ func (f *frame) deliver() {
 
 // sendRequest is Transport.Send: an error means that nothing was sent.
 func (n *network) sendRequest(from *process, to uint64, deliver func(*process)) error {
-	h := n.w.host(to)
-	if h.proc == nil && n.w.rng.network.IntN(2) == 0 {
+	if n.w.running(to) == nil && n.w.rng.network.IntN(2) == 0 {
 		return errNotConnected
 	}
 	n.carry(from, to, laneBulk, deliver)
@@ -256,13 +258,13 @@ func (n *network) sendRequest(from *process, to uint64, deliver func(*process)) 
 
 // carry takes a frame of a stream from one process to another, if it arrives.
 func (n *network) carry(from *process, to uint64, lane int, deliver func(*process)) {
-	sender := from.h.id
+	sender := from.id
 	target, arrival := n.route(from, to, lane, false)
 	if target == nil {
 		return
 	}
 	n.w.at(arrival, func() {
-		if n.reaches(sender, target) {
+		if n.reaches(sender, to, target) {
 			target.take(deliver)
 		}
 	})
@@ -271,13 +273,9 @@ func (n *network) carry(from *process, to uint64, lane int, deliver func(*proces
 // route returns to which process a frame goes and when it arrives there; nil when it is lost. Frames
 // of a stream arrive in order; loose ones do not, and are lost one by one.
 func (n *network) route(from *process, to uint64, lane int, loose bool) (*process, int64) {
-	target, sender := n.w.host(to).proc, from.h.id
+	target, a, b := n.w.running(to), from.h.id, lifeid.Member(to)
 	c := &n.w.plan.config
-	if from.refused[to] || target != nil && target.refused[sender] {
-		n.refuse(from, target)
-		return nil, 0
-	}
-	lost := target == nil || n.cut[sender][to] > 0
+	lost := target == nil || n.cut[a][b] > 0 || !from.talksTo(target)
 	if !lost && !n.quiet && n.w.rng.network.IntN(1000) < c.losses {
 		lost = true
 		if loose {
@@ -285,14 +283,14 @@ func (n *network) route(from *process, to uint64, lane int, loose bool) (*proces
 		}
 	}
 	if lost {
-		n.lose(sender, to)
-		n.lose(to, sender)
+		n.lose(from.id, to)
+		n.lose(to, from.id)
 		return nil, 0
 	}
-	arrival := max(n.w.now+int64(n.delay()), n.clog[sender][to])
+	arrival := max(n.w.now+int64(n.delay()), n.clog[a][b])
 	if !loose {
-		arrival = max(arrival, n.last[sender][to][lane]+1)
-		n.last[sender][to][lane] = arrival
+		arrival = max(arrival, n.last[a][b][lane]+1)
+		n.last[a][b][lane] = arrival
 	}
 	from.heardUntil = max(from.heardUntil, arrival)
 	return target, arrival
@@ -300,26 +298,13 @@ func (n *network) route(from *process, to uint64, lane int, loose bool) (*proces
 
 // reaches reports whether a frame that has crossed the network finds its process; both sides learn
 // of a frame that does not.
-func (n *network) reaches(sender uint64, target *process) bool {
-	to := target.h.id
-	if target.dead || n.cut[sender][to] > 0 {
+func (n *network) reaches(sender, to uint64, target *process) bool {
+	if target.dead || target.id != to || n.cut[lifeid.Member(sender)][target.h.id] > 0 {
 		n.lose(sender, to)
 		n.lose(to, sender)
 		return false
 	}
 	return true
-}
-
-// refuse has one of two processes that is no member any more, as the other one knows, learn of it
-// when they try to connect.
-func (n *network) refuse(a, b *process) {
-	tell := func(by, whom *process) {
-		if by != nil && whom != nil && by.refused[whom.h.id] && n.cut[by.h.id][whom.h.id] == 0 {
-			whom.after(n.delay(), func() { whom.refusedBy(by.h.id) })
-		}
-	}
-	tell(a, b)
-	tell(b, a)
 }
 
 // delay of a frame: short as a rule, sometimes long.
@@ -340,7 +325,7 @@ func (n *network) sendSnapshot(from, through *process, to, group uint64, m *pb.M
 	if err != nil {
 		n.w.violated("gate", "node %d sends what cannot be sent: %v", from.h.id, err)
 	}
-	sender, target := through.h.id, n.w.host(to).proc
+	sender, target := through.id, n.w.running(to)
 	copied := *body
 	copied.ConfState = proto.CloneOf(body.ConfState)
 	most := n.w.plan.config.transferMax
@@ -350,7 +335,7 @@ func (n *network) sendSnapshot(from, through *process, to, group uint64, m *pb.M
 	took := n.w.between(5*time.Millisecond, most)
 	var arrive func()
 	arrive = func() {
-		if target == nil || target.dead || through.dead || n.cut[sender][to]+n.cut[to][sender] > 0 ||
+		if target == nil || target.dead || through.dead || target.id != to || !through.isConnected(to) ||
 			!n.quiet && n.w.rng.network.IntN(20) == 0 {
 			from.after(n.delay(), func() { done(errNotConnected) })
 			return
@@ -365,5 +350,5 @@ func (n *network) sendSnapshot(from, through *process, to, group uint64, m *pb.M
 		}
 		from.after(n.delay(), func() { done(err) })
 	}
-	n.w.at(max(n.w.now+int64(took), n.clog[sender][to]), arrive)
+	n.w.at(max(n.w.now+int64(took), n.clog[through.h.id][lifeid.Member(to)]), arrive)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 )
 
@@ -29,6 +30,9 @@ type change struct {
 	conf    *pb.ConfChangeV2
 	data    []byte
 	at      *group // that was asked
+	// A change that a node has asked for by itself has an answer, and knocker is the life whose door has.
+	answer  func()
+	knocker uint64
 
 	ended, refused bool
 	err            error
@@ -77,12 +81,18 @@ func (c *change) applied() {
 		c.w.violated("membership", "change %d of group %d is said to be applied, the log has it at %d", c.id,
 			c.group.id, c.index)
 	}
-	c.w.deleteRemoved(c)
+	if c.answer == nil {
+		c.w.deleteRemoved(c)
+	}
 	c.w.goOn(c)
 }
 
 // goOn has the operator do something more after a change has ended, as a rule when it was refused.
 func (w *world) goOn(c *change) {
+	if c.answer != nil {
+		c.answer()
+		return
+	}
 	r := w.rng.check
 	if w.healed || r.IntN(3) == 0 {
 		return
@@ -109,7 +119,7 @@ const tagBase = 1 << 40
 // configuration.
 func (o *groupOracle) tagOf(data []byte) *change {
 	for _, m := range namedIn(data) {
-		if m.ID > tagBase {
+		if m.ID > tagBase && !lifeid.IsLater(m.ID) {
 			return o.w.changes[m.ID-tagBase-1]
 		}
 	}
@@ -146,14 +156,22 @@ func changesVoters(s *pb.ConfChangeSingle) bool {
 // decide draws what is to change.
 func (w *world) decide(o *groupOracle, s *pb.ConfState, r *rand.Rand) (steps []*pb.ConfChangeSingle) {
 	add := func(kind pb.ConfChangeType, from []uint64) {
-		if len(from) > 0 {
-			steps = append(steps, single(kind, from[r.IntN(len(from))]))
+		if len(from) == 0 {
+			return
+		}
+		id := from[r.IntN(len(from))]
+		others := drive.OtherLives(s, id)
+		if kind != pb.ConfChangeRemoveNode && len(others) > 0 {
+			return // that is left to the door
+		}
+		for _, life := range append(others, id) { // a member leaves with all its lives
+			steps = append(steps, single(kind, life))
 		}
 	}
 	var fresh []uint64
 	for _, h := range w.hosts {
 		if !o.used[h.id] && !h.lost {
-			fresh = append(fresh, h.id)
+			fresh = append(fresh, h.life)
 		}
 	}
 	voters, learners := s.GetVoters(), s.GetLearners()
@@ -189,43 +207,69 @@ func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: &kind, NodeId: &id}
 }
 
-// ask gives a change to a node, and reports whether it has.
-func (w *world) ask(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64, r *rand.Rand) bool {
-	c := &change{w: w, id: uint64(len(w.changes) + 1), group: o, version: version,
-		conf: &pb.ConfChangeV2{Changes: steps}}
-	if r.IntN(10) == 0 {
-		c.conf.Transition = pb.ConfChangeTransitionJointImplicit.Enum()
+// newChange makes a change that describes these members.
+func (w *world) newChange(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64, members ...apply.Member) *change {
+	c := &change{w: w, id: uint64(len(w.changes) + 1), group: o, version: version, conf: &pb.ConfChangeV2{Changes: steps}}
+	c.conf.Context = apply.AppendMembers(nil, append([]apply.Member{{ID: tagBase + c.id}}, members...))
+	c.encode()
+	return c
+}
+
+func (c *change) encode() {
+	var err error
+	if c.data, err = proto.Marshal(c.conf); err != nil {
+		c.w.violated("membership", "a change is not encoded: %v", err)
 	}
-	members := []apply.Member{{ID: tagBase + c.id}}
+}
+
+// submit gives the change that was made last to a replica.
+func (c *change) submit(at *group) {
+	c.at = at
+	c.w.changes = append(c.w.changes, c)
+	c.group.asked = append(c.group.asked, c)
+	c.w.trace.note("change", at.p.h.id, c.group.id, c.id, c.version)
+	c.w.trace.say("change %d, version %d: %v", c.id, c.version, c.conf.GetChanges())
+	at.drive.Do(func(core *replica.Replica) { core.ChangeMembers(c) })
+}
+
+// ask gives a change of the operator to a node, and reports whether it has.
+func (w *world) ask(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64, r *rand.Rand) bool {
+	var members []apply.Member
 	for _, s := range steps {
-		if s.GetType() != pb.ConfChangeRemoveNode {
-			members = append(members, apply.Member{ID: s.GetNodeId(),
-				Address: "host" + idString(s.GetNodeId()) + "." + idString(c.id), Incarnation: c.id})
+		if id := s.GetNodeId(); s.GetType() != pb.ConfChangeRemoveNode {
+			members = append(members, apply.Member{ID: id, Incarnation: o.incarnationOf(id),
+				Address: "host" + idString(lifeid.Member(id)) + "." + idString(uint64(len(w.changes)))})
 		}
 	}
-	c.conf.Context = apply.AppendMembers(nil, members)
-	data, err := proto.Marshal(c.conf)
-	if err != nil {
-		w.violated("membership", "a change is not encoded: %v", err)
+	c := w.newChange(o, steps, version, members...)
+	if r.IntN(10) == 0 {
+		c.conf.Transition = pb.ConfChangeTransitionJointImplicit.Enum()
+		c.encode()
 	}
-	c.data = data
 	at := w.someGroup(o.id, r)
 	if at == nil || !w.bearable(c) {
 		return false
 	}
-	c.at = at
-	w.changes = append(w.changes, c)
-	o.asked = append(o.asked, c)
-	for _, s := range steps {
-		if s.GetType() != pb.ConfChangeRemoveNode {
-			o.used[s.GetNodeId()] = true
-			w.host(s.GetNodeId()).start(w.between(0, time.Second))
+	for _, m := range members {
+		h := w.host(m.ID)
+		o.used[h.id] = true
+		h.start(w.between(0, time.Second))
+	}
+	c.submit(at)
+	return true
+}
+
+// incarnationOf is what the operator's change says of a life: what is registered, else what its node tells.
+func (o *groupOracle) incarnationOf(life uint64) uint64 {
+	for _, of := range []*groupOracle{o, o.w.oracle.groups[0]} {
+		if m, _ := of.now().membership.Member(life); m.Incarnation != 0 {
+			return m.Incarnation
 		}
 	}
-	w.trace.note("change", at.p.h.id, o.id, c.id, version)
-	w.trace.say("change %d, version %d: %v", c.id, version, steps)
-	at.drive.Do(func(core *replica.Replica) { core.ChangeMembers(c) })
-	return true
+	if h := o.w.host(life); h.life == life {
+		return h.incarnation
+	}
+	return 0
 }
 
 // bearable reports whether a majority of whole disks is left behind the change, whatever it meets.
@@ -236,26 +280,37 @@ func (w *world) bearable(c *change) bool {
 		if err != nil {
 			continue
 		}
-		if !majority(next, func(id uint64) bool { return w.host(id).counts(c.group.id) || careless && w.host(id).isFenced() }) {
+		if !majority(next, func(id uint64) bool { return w.counts(id, c.group.id) || careless && w.isMute(id, c.group.id) }) {
 			return false
 		}
 	}
 	return true
 }
 
-// isFenced reports whether the host answers no poll before a change while it is weak.
-func (h *host) isFenced() bool {
-	return !h.lost && !h.misread && !slices.Contains(h.bare, true) && !h.catchesUp()
+// isMute reports whether a life answers no poll before a change until the group can count on it: it is gone, or has no log yet.
+func (w *world) isMute(life, group uint64) bool {
+	h := w.host(life)
+	if h.life != life {
+		return h.away == nil || h.away.life != life
+	}
+	return !h.lost && !h.hasLost(life) && !h.isWeak() && h.view(group).last() == 0
 }
 
-// isBroken reports whether no member may count on what the host has promised to a group.
-func (h *host) isBroken(group uint64) bool { return h.lost || h.weak[group] || h.bare[group] }
+// isBroken reports whether no member may count on what the host has promised to a group. What ends its life in one group does so
+// in all.
+func (h *host) isBroken(group uint64) bool { return h.lost || h.isWeak() || h.bare[group] }
 
-// counts reports whether a group can count on the host: its disk is whole, and it has something. One
-// that has joined votes for no member before it has got a snapshot.
+// counts reports whether a group can count on the present life of the host: its log is whole, and has something. One that has
+// joined votes for no member before it has got a snapshot.
 func (h *host) counts(group uint64) bool {
 	v := h.promised[group]
-	return !h.isBroken(group) && (h.isFirst() || v != nil && v.last() > 0)
+	return !h.isBroken(group) && v != nil && v.last() > 0 && !h.isInDoubt()
+}
+
+// counts reports whether a group can count on a life.
+func (w *world) counts(life, group uint64) bool {
+	h := w.host(life)
+	return h.life == life && h.counts(group)
 }
 
 // someGroup is the group that the operator asks: the leader as a rule.
@@ -372,7 +427,6 @@ func (g *group) tickTransfer() {
 
 // replaceLost has the members that are lost for good removed, as an operator must.
 func (w *world) replaceLost() {
-	w.giveUpStuck()
 	for _, o := range w.oracle.groups {
 		s := o.now().state
 		if len(s.GetVotersOutgoing()) > 0 {

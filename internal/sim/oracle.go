@@ -32,10 +32,11 @@ type groupOracle struct {
 	leaders       leaders
 	places        map[place]matched
 	data          map[place]payload
-	committed     []entryID       // from firstIndex on
-	configs       []configuration // committed ones, in their order
-	asked         []*change       // by the operator
-	used          map[uint64]bool // hosts that were members, or asked to be
+	committed     []entryID             // from firstIndex on
+	configs       []configuration       // committed ones, in their order
+	asked         []*change             // by the operator, or by a node itself
+	used          map[uint64]bool       // hosts that were members, or asked to be
+	bound         map[uint64]*directory // by life: the log on which the group has counted
 	quorumChecked uint64
 	machine       *machine
 	stage         *apply.Stage    // around the machine
@@ -88,7 +89,7 @@ func newOracle(w *world, groups int) *oracle {
 	for id := range groups {
 		g := &groupOracle{w: w, id: uint64(id + 1), leaders: leaders{},
 			places: map[place]matched{}, data: map[place]payload{}, machine: newMachine(w.plan.subject),
-			cells: map[byte][]past{}, used: map[uint64]bool{}, standstills: standstills{}}
+			cells: map[byte][]past{}, used: map[uint64]bool{}, standstills: standstills{}, bound: map[uint64]*directory{}}
 		g.stage = apply.New(reference{g.machine, g})
 		g.stage.Begin(apply.Position{Index: firstIndex - 1, Term: 1, Members: w.first()}, nil)
 		g.configs = []configuration{{firstIndex - 1, w.first(), g.stage.Membership()}}

@@ -6,11 +6,13 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/apply"
 	"github.com/connectraft/connect/internal/clocks"
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/internal/replica"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
@@ -18,13 +20,15 @@ import (
 
 const walDir = "data/wal"
 
-// process is one life of a node. It runs package drive as package node does, with virtual time in the place of
+// process is a node from its start to its end. It runs package drive as package node does, with virtual time in the place of
 // goroutines.
 type process struct {
 	h    *host
 	w    *world
-	life uint64
-	dead bool
+	boot uint64 // which of the host's processes it is
+	// id and incarnation are those of the life that peers know it as. Its log may still be that of the life before.
+	id, incarnation uint64
+	dead            bool
 	// heardUntil is when the last frame that it has sent arrives.
 	heardUntil int64
 	opened     bool // its groups are there
@@ -43,9 +47,13 @@ type process struct {
 	passing  bool     // one is scheduled
 	asked    int64    // when lookForRoom asked last
 
-	lost    []bool   // by peer: the process is about to learn that a connection broke
-	refused []bool   // by peer: it is a member of no group any more
-	peers   []uint64 // the memory of Peers
+	registry registry
+	door     door
+	lostLog  bool // a log in memory stands in for that of the directory
+
+	asks  []*request // that wait for an answer
+	lost  []uint64   // peers of which the process is about to learn that a connection broke
+	peers []uint64   // the memory of Peers
 }
 
 var (
@@ -54,8 +62,7 @@ var (
 )
 
 func newProcess(h *host) *process {
-	p := &process{h: h, w: h.w, life: h.life, lost: make([]bool, len(h.w.hosts)+1),
-		refused: make([]bool, len(h.w.hosts)+1)}
+	p := &process{h: h, w: h.w, boot: h.boots, registry: newRegistry(len(h.w.hosts))}
 	p.pass = p.passOnce
 	p.forwards = drive.NewRequests[drive.Forward](p.w.rng.process.Uint64())
 	return p
@@ -64,7 +71,7 @@ func newProcess(h *host) *process {
 // options are what package node would make of the plan.
 func (p *process) options() drive.Options {
 	c := &p.w.plan.config
-	o := drive.Options{ID: p.h.id, Tick: c.tick, ElectionTicks: c.electionTicks, HeartbeatTicks: c.heartbeatTicks,
+	o := drive.Options{Tick: c.tick, ReplaceAfter: c.replaceAfter, ElectionTicks: c.electionTicks, HeartbeatTicks: c.heartbeatTicks,
 		Lease: c.lease(), SyncTimeout: c.electionTime(), CommandBytes: c.commandBytes, EntryBytes: c.entryBytes,
 		InflightBytes: int64(c.inflightBytes), SnapshotEntries: c.snapshotEntries, SnapshotBytes: c.snapshotBytes,
 		NamesOthers: p.h.namesOthers(), JoinTimeouts: p.w.joinTimeouts()}
@@ -87,7 +94,7 @@ func (p *process) options() drive.Options {
 // everything, is beyond what node promises.
 func (w *world) joinTimeouts() int {
 	for _, o := range w.oracle.groups {
-		if len(o.configs) > 1 {
+		if len(o.used) > w.plan.config.replicas && len(o.configs) > 1 {
 			return 1 << 20
 		}
 	}
@@ -132,27 +139,19 @@ func (p *process) take(deliver func(*process)) {
 // process cannot start now.
 func (p *process) open() bool {
 	c := &p.w.plan.config
-	log, err := wal.Open(wal.Options{
-		FS:           p.h.files,
-		Dir:          walDir,
-		Identity:     wal.Identity{ClusterID: p.h.cluster(), NodeID: p.h.id},
-		Rand:         randReader{p.w.rng.identity},
-		SegmentBytes: c.segmentBytes,
-		CacheBytes:   c.cacheBytes,
-		Repair:       p.h.hasPeers(),
-		Snapshots:    p.h.snaps.intact,
-		Inline:       true,
-		Now:          func() time.Time { return time.Unix(0, p.h.local()) },
-		Logger:       p.w.logger(p.h.id, 0),
-	})
+	log, err := p.openStorage()
 	if err != nil {
 		p.h.checkOpenError(err)
 		return false
 	}
-	p.wal = log
-	p.h.checkRecovered(log)
-	p.node = &drive.Node{Options: p.options(), Log: p.w.logger(p.h.id, 0), Wal: log, Clock: clocks.New(p.h.readClocks),
-		Network: p, Process: p, Peers: drive.NewPeers(p.life), Forwards: p.forwards}
+	p.wal, p.id, p.incarnation = log, log.Identity().NodeID, log.Identity().Incarnation
+	p.node = &drive.Node{Options: p.options(), Log: p.w.logger(p.h.id, 0), Clock: clocks.New(p.h.readClocks),
+		Network: p, Process: p, Peers: drive.NewPeers(p.boot), Forwards: p.forwards}
+	p.node.BeginLife(log)
+	if p.lostLog {
+		_ = p.node.EndLife(0, wal.ErrMissing)
+	}
+	p.door = newDoor(p.node)
 	p.loop = drive.NewLoop(p.node, c.readyQuota, p)
 	p.writer = newWriter(p)
 	for id := uint64(1); id <= uint64(c.groups); id++ {
@@ -175,7 +174,8 @@ func (p *process) run() {
 		return
 	}
 	p.after(p.tickPeriod(), p.tick)
-	p.after(p.w.plan.config.electionTime()/2, p.askWhetherGone)
+	p.after(0, p.tend)
+	p.after(0, p.doorRound)
 	for _, g := range p.groups {
 		if g.drive.Repair.Load() != nil {
 			g.repairAfter(0)
@@ -252,6 +252,7 @@ func (p *process) checkAll() {
 // peerLost is what package node does when something that was sent to a peer is lost.
 func (p *process) peerLost(peer uint64) {
 	p.node.LoseForwards(peer)
+	p.endAsks(peer)
 	for _, g := range p.groups {
 		g.drive.LosePeer(peer)
 	}
@@ -264,9 +265,10 @@ func (p *process) Fail(err error) {
 	}
 	p.failed = err
 	p.node.Failed.Store(true)
-	if errors.Is(err, replica.ErrLogLost) || p.h.catchesUp() { // all groups may be fenced now, whether it gets to its exit or not
+	if errors.Is(err, replica.ErrLogLost) || p.h.catchesUp() { // the life may be over now, whether it gets to its exit or not
 		p.h.weaken()
 	}
+	p.w.stats.reached.add(endedSpeaking, strings.Contains(err.Error(), "it begins a new log"))
 	p.h.note("process failed")
 	p.w.trace.say("n%d failed: %v", p.h.id, err)
 	for _, g := range p.groups {
@@ -284,7 +286,7 @@ func (p *process) Later(work func()) { p.after(p.tickPeriod(), func() { p.writer
 // OnLog does work on the log at once: a group that begins has nothing in the Ready channel.
 func (p *process) OnLog(work func() error) error {
 	for _, g := range p.groups {
-		if g.wal.Damage() != nil {
+		if g.drive.Wal().Damage() != nil {
 			p.h.mending = append(p.h.mending, g.id)
 		}
 	}
@@ -317,22 +319,12 @@ func (p *process) Random() uint64 { return p.w.rng.process.Uint64() }
 // Emit notes what has happened to the node.
 func (p *process) Emit(e drive.Event) { p.h.note(e.Kind) }
 
-// Refusal: a host that the others know with another disk is lost, and does not start.
-func (p *process) Refusal() string { return "" }
-
 // Follow is for groups that are created, which the simulation does not do.
 func (p *process) Follow(*apply.Catalog) {}
 
-// Members returns the other members of all groups.
-func (p *process) Members() (list []uint64) {
-	for _, h := range p.w.hosts {
-		if h != p.h && slices.ContainsFunc(p.groups, func(g *group) bool {
-			return drive.IsMember(g.drive.Applier.Membership().State, h.id)
-		}) {
-			list = append(list, h.id)
-		}
-	}
-	return list
+// Members returns the lives of the other members in all groups.
+func (p *process) Members() []uint64 {
+	return slices.DeleteFunc(slices.Clone(p.registry.lives), func(id uint64) bool { return lifeid.Same(id, p.id) })
 }
 
 // Yield lets nothing run: clients come by themselves.
@@ -358,7 +350,7 @@ func (p *process) die() {
 	p.dead = true
 	p.h.proc = nil
 	p.stopStanding()
-	p.w.net.disconnect(p.h.id)
+	p.w.net.disconnect(p.id)
 	p.w.oracle.processDied(p)
 }
 

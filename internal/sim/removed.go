@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // The operator deletes nodes that were removed (docs/operations.md): from then on no group may need them, whatever
@@ -58,8 +58,8 @@ func (w *world) cutPower() {
 func (w *world) isRemoved(h *host) bool {
 	for _, o := range w.oracle.groups {
 		now := o.now()
-		if drive.IsMember(now.state, h.id) || len(now.state.GetVotersOutgoing()) > 0 ||
-			!majority(now.state, func(id uint64) bool { return w.host(id).knowsMembers(o.id, now.index) }) {
+		if len(h.livesIn(now.state)) > 0 || len(now.state.GetVotersOutgoing()) > 0 ||
+			!majority(now.state, func(id uint64) bool { return w.knowsMembers(id, o.id, now.index) }) {
 			return false
 		}
 		for _, c := range o.asked {
@@ -71,15 +71,15 @@ func (w *world) isRemoved(h *host) bool {
 	return true
 }
 
-// knowsMembers reports whether the host has applied a version of the membership.
-func (h *host) knowsMembers(group, version uint64) bool {
-	p := h.proc
+// knowsMembers reports whether a life has applied a version of the membership.
+func (w *world) knowsMembers(life, group, version uint64) bool {
+	p := w.running(life)
 	return p != nil && p.opened && p.group(group).core() != nil &&
 		p.driven(group).Applier.Membership().Version >= version
 }
 
 func (c *change) adds(id uint64) bool {
 	return slices.ContainsFunc(c.conf.GetChanges(), func(s *pb.ConfChangeSingle) bool {
-		return s.GetNodeId() == id && s.GetType() != pb.ConfChangeRemoveNode
+		return lifeid.Same(s.GetNodeId(), id) && s.GetType() != pb.ConfChangeRemoveNode
 	})
 }

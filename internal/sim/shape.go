@@ -35,6 +35,15 @@ func cluster(replicas, spares, groups int) func(*plan) {
 	}
 }
 
+// lives has a cluster of so many members and groups in which a new life comes in soon, and little else happens.
+func lives(replicas, groups int) func(*plan) {
+	return func(p *plan) {
+		for _, set := range []func(*plan){cluster(replicas, 0, groups), shortElections, fastDisks, load(1, 0, 200), pace(2000, 500)} {
+			set(p)
+		}
+	}
+}
+
 // onDisk has the state machines keep their state on disk.
 func onDisk(p *plan) { p.config.durable = true }
 

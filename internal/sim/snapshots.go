@@ -157,7 +157,7 @@ func (g *group) delegate(to uint64, m *pb.Message, done func(error), own func())
 		return false
 	}
 	for _, id := range g.drive.Delegates(to) {
-		p := g.w.host(id).proc
+		p := g.w.running(id)
 		if p == nil || p.dead || p.group(g.id) == nil {
 			continue
 		}

@@ -93,7 +93,7 @@ var sourceMutants = []sourceMutant{
 		under(faultIsolate, faultKill, faultClog)},
 	{"transfer ends well whoever leads", []mutanttest.Edit{
 		{"internal/replica/transfer.go",
-			"		end.Err = fmt.Errorf(\"%w: node %d leads\", ErrTransferFailed, leader)", ""}},
+			"		end.Err = fmt.Errorf(\"%w: node %d leads\", ErrTransferFailed, lifeid.Member(leader))", ""}},
 		under(faultMove, faultMove, faultClog).with(shortElections, load(1, 20, 100),
 			pace(200, 300))},
 	{"leader that is removed goes on", []mutanttest.Edit{
@@ -167,12 +167,6 @@ var sourceMutants = []sourceMutant{
 		{"internal/drive/forward.go", "			c.Finish(Result{}, UnknownFor(why))\n",
 			"			c.Release()\n			f.group.retry([]replica.Proposal{c})\n"}},
 		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
-	{"fence ignored", []mutanttest.Edit{
-		{"internal/drive/begin.go", "	n := d.Node\n	if fence != 0 {", "	n := d.Node\n	fence = 0\n	if fence != 0 {"}},
-		under(faultFlip, faultFlip, faultIsolate, faultOneWay, faultKill).with(load(4, 20, 100), pace(500, 300))},
-	{"fence forgotten over a restart", []mutanttest.Edit{
-		{"internal/drive/begin.go", "		fence = damage.Rejoined", "		fence = 0"}},
-		under(faultFlip, faultFlip, faultIsolate, faultOneWay, faultKill, faultKill).with(load(4, 20, 100), pace(500, 300))},
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
 		{"internal/drive/snapshots.go", "	a.cutting, a.commits.cut = true, a.Applied()\n",
 			"	a.cutting, a.commits.cut = true, a.Applied()\n	g.truncate(a.Applied())\n"}}, shape{}},
@@ -198,10 +192,6 @@ var sourceMutants = []sourceMutant{
 		under(faultChange, faultChange, faultChange, faultChange, faultChange, faultCrashSome).with(
 			elections(50, 10), cluster(2, 1, 4), fastDisks, slowDisks(20, 80), patient, snapshotsOfAll,
 			load(8, 0, 20), pace(400, 100), bursts(40))},
-	{"fenced member answers the poll before a change", []mutanttest.Edit{
-		{"internal/replica/fence.go", "if pollID(m) != 0 {", "if false {"}},
-		under(faultFlip, faultChange, faultChange, faultKill).with(shortElections, cluster(3, 2, 1), fastDisks,
-			smallSnapshots, longTransfers, load(4, 0, 50), pace(500, 100), bursts(200))},
 	{"removal told before its commit index is durable", []mutanttest.Edit{
 		{"internal/replica/ready.go", "len(r.committed) > 0 && r.members.unkept == 0", "len(r.committed) > 0"}},
 		under(faultChange).with(shortElections, cluster(3, 2, 1), slowDisks(10, 60), load(4, 0, 50),
@@ -240,6 +230,76 @@ var sourceMutants = []sourceMutant{
 		{"internal/replica/told.go", "m.GetCommit() <= r.commit || m.GetTerm() == r.terms.last() {", "m != nil {"}},
 		under(faultSetBack).with(shortElections, cluster(3, 0, 2), fastDisks, smallEntries, load(2, 0, 300),
 			pace(1000, 500))},
+
+	// Lives, and the door.
+	{"life goes on without the end of its log", []mutanttest.Edit{
+		{"internal/drive/life.go", "			_ = n.EndLife(id, damage)\n			return\n", "			_ = log.Unfence(id)\n"}},
+		under(faultFlip).with(lives(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
+	{"life goes on although its state is ahead of its log", []mutanttest.Edit{
+		{"internal/drive/begin.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
+		under(faultSetBack, faultMove).with(lives(3, 1), onDisk, pace(500, 500))},
+	{"life goes on although the leader knows its log to be too short", []mutanttest.Edit{
+		{"internal/drive/driver.go", "			fault = d.Node.EndLife(d.ID, fault)\n", ""}},
+		under(faultSetBack).with(lives(3, 1), pace(1000, 500))},
+	{"life waits for ever for a hole to be filled", []mutanttest.Edit{
+		{"internal/drive/repair.go", " || isMajority(r.members(), cannot) {", " {"}},
+		under(faultFlip).with(lives(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
+	{"first member begins with the answers of a majority", []mutanttest.Edit{
+		{"internal/drive/founding.go", "len(r.unanswered()) == 0", "2*len(r.unanswered()) < len(d.First)"}},
+		under(faultEarly).with(lives(3, 1), pace(10_000, 1000))},
+	{"first member waits for ever when the cluster has begun", []mutanttest.Edit{
+		{"internal/drive/founding.go", "case r.now-r.newUntil >= int64(lateTimeouts*n.ElectionTicks):", "case false:"}},
+		under(faultWipe).with(lives(3, 1))},
+	{"node that is refused waits to be called", []mutanttest.Edit{
+		{"internal/drive/founding.go", "case refusal != \"\" && dials &&", "case false && dials &&"}},
+		under(faultWipe).with(lives(3, 1))},
+	{"later life says that nothing has happened", []mutanttest.Edit{
+		{"internal/drive/serve.go", "if p.isNew() && lifeid.IsLater(", "if false && lifeid.IsLater("}},
+		under(faultEarly, faultWipe, faultIsolate).with(lives(5, 1), pace(500, 1000))},
+	{"log put aside without a majority", []mutanttest.Edit{
+		{"internal/drive/life.go", "return isMajority(newest.Members, follows), ", "return len(told) > 0, "}},
+		under(faultFlip, faultIsolate).with(lives(3, 1), smallSegments, pace(500, 1000))},
+	{"log put aside while the others still follow this life", []mutanttest.Edit{
+		{"internal/drive/life.go", " && !lifeid.Same(told[id].Leader, n.ID())", ""}},
+		under(faultFlip).with(lives(3, 1), elections(200, 10), smallSegments, pace(1000, 50))},
+	{"life replaced although it is heard", []mutanttest.Edit{
+		{"internal/drive/door.go", "	case slices.ContainsFunc(others, l.Connected):", "	case false:"},
+		{"internal/drive/door.go", "{ return l.Connected(id) }", "{ return false }"}},
+		under(faultLate).with(lives(3, 1))},
+	{"life replaced as soon as it is silent", []mutanttest.Edit{
+		{"internal/drive/door.go", "{ return l.Connected(id) }", "{ return false }"}},
+		under(faultLate).with(lives(3, 1))},
+	{"new life votes without being a learner", []mutanttest.Edit{
+		{"internal/drive/door.go", "single(pb.ConfChangeAddLearnerNode, self))\n		others = slices.DeleteFunc(others, votes)",
+			"single(pb.ConfChangeAddNode, self))"}},
+		under(faultWipe).with(lives(3, 1))},
+	{"new life votes before it has caught up", []mutanttest.Edit{
+		{"internal/drive/door.go", "	case l.CaughtUp:", "	case true:"}},
+		under(faultWipe).with(lives(3, 1), longTransfers)},
+	{"old life loses its vote before the new one has it", []mutanttest.Edit{
+		{"internal/drive/door.go", "		others = slices.DeleteFunc(others, votes)", "		"}},
+		under(faultWipe).with(lives(3, 1))},
+	{"new life of a learner gets a vote", []mutanttest.Edit{
+		{"internal/drive/door.go", "	case !isIn:\n", "	case isIn && !votes(self) && l.CaughtUp, false:\n" +
+			"		steps = append(steps, single(pb.ConfChangeAddNode, self))\n	case !isIn:\n"},
+		{"internal/drive/door.go", "others = slices.DeleteFunc(others, votes)", "others = nil"}},
+		under(faultChange, faultWipe, faultWipe).with(lives(3, 1), cluster(3, 2, 1), pace(500, 200))},
+	{"other lives not removed", []mutanttest.Edit{
+		{"internal/drive/door.go", "	for _, id := range others {\n		steps", "	for _, id := range others[:0] {\n		steps"}},
+		under(faultWipe).with(lives(3, 1))},
+	{"voter leaves a dead learner of its member", []mutanttest.Edit{
+		{"internal/drive/door.go", "		return len(OtherLives(members, self)) > 0\n",
+			"		return len(OtherLives(members, self)) > 0 && g.Learner()\n"}},
+		under(faultLate).with(lives(3, 1))},
+	{"state that names this life inherited", []mutanttest.Edit{
+		{"internal/drive/begin.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
+		under(faultDoor, faultFlip, faultFlip, faultSetBack).with(lives(3, 2), onDisk, smallSegments, pace(500, 200))},
+	{"empty replica votes", []mutanttest.Edit{
+		{"internal/replica/empty.go", "	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:\n		return errEmpty\n", ""}},
+		under(faultChange, faultChange, faultWipe, faultIsolate).with(lives(3, 1), cluster(2, 2, 1), longTransfers, pace(300, 500))},
+	{"empty replica answers the poll before a change", []mutanttest.Edit{
+		{"internal/replica/empty.go", "if pollID(m) != 0 {", "if false {"}},
+		under(faultChange, faultChange, faultKill).with(lives(3, 1), cluster(2, 4, 1), longTransfers, pace(500, 100), bursts(200))},
 }
 
 // TestSourceMutantsFit looks for the text that each mutant replaces, without building anything.

@@ -70,7 +70,7 @@ func (s *watchedStage) Snapshot(w io.Writer) error {
 
 // TellCut sends a notice about a snapshot during which a member applies nothing.
 func (g *group) TellCut(to uint64, note drive.CutNote) {
-	id, from := g.id, g.p.h.id
+	id, from := g.id, g.p.id
 	g.w.net.carry(g.p, to, laneUrgent, func(q *process) {
 		other := q.group(id)
 		g.w.trace.say("n%d g%d <- n%d %+v", other.p.h.id, id, from, note)

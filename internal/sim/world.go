@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/cryptotest"
 	"time"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // world is one run.
@@ -27,7 +29,6 @@ type world struct {
 	healed     bool      // the faults are over
 	hastened   bool      // a clock has run at another rate
 	outvoted   bool      // most members had clocks that may be set
-	impatient  bool      // the operator does not wait for removed nodes
 	stats      stats
 	found      *violation
 }
@@ -40,12 +41,11 @@ type stats struct {
 	mended      int
 	changes     int // of members, that the node asked has seen applied
 	rests       int
-	detours     int // reads that went around a leader out of reach
-	transfers   int // of leaderships, that succeeded
-	standstills int // snapshots during which nothing was applied, and that took a while
-	unpermitted int // of these
-	judged      int // operations that porcupine has seen
-	fenced      int
+	detours     int    // reads that went around a leader out of reach
+	transfers   int    // of leaderships, that succeeded
+	standstills int    // snapshots during which nothing was applied, and that took a while
+	unpermitted int    // of these
+	judged      int    // operations that porcupine has seen
 	reopened    int    // states on disk that a group has begun with, or could have
 	refetched   int    // snapshots, by groups that needed one to begin
 	delegated   int    // snapshots that followers were to send for leaders
@@ -85,7 +85,16 @@ func (w *world) violated(invariant, format string, args ...any) {
 	panic(w.found)
 }
 
-func (w *world) host(id uint64) *host { return w.hosts[id-1] }
+// host returns the host of a member, or of any of its lives.
+func (w *world) host(id uint64) *host { return w.hosts[lifeid.Member(id)-1] }
+
+// running returns the process that peers know as this life, nil when there is none.
+func (w *world) running(life uint64) *process {
+	if p := w.host(life).proc; p != nil && p.id == life {
+		return p
+	}
+	return nil
+}
 
 // simulate runs a plan from its seed; out, if not nil, gets a readable trace.
 func simulate(t *testing.T, seed uint64, p plan, m mutant, out io.Writer) (r result) {
@@ -120,7 +129,6 @@ func simulate(t *testing.T, seed uint64, p plan, m mutant, out io.Writer) (r res
 	}
 	w.net = newNetwork(w, len(w.hosts))
 	w.drawReleases()
-	w.mutateWorld()
 	w.safety()
 	w.liveness()
 	w.oracle.checkHistory()

@@ -195,7 +195,7 @@ func (a *writer) maintain() {
 		do()
 	}
 	for _, g := range a.p.groups {
-		a.p.h.compacted(g.id, g.wal.Mark().Index)
+		a.p.h.compacted(g.id, g.drive.Wal().Mark().Index)
 	}
 }
 
@@ -208,7 +208,7 @@ func (a *writer) early() {
 		if r.Append == nil {
 			continue
 		}
-		g, isOwn := a.p.group(r.Driver.ID), func(m *pb.Message) bool { return m.GetTo() == a.p.h.id }
+		g, isOwn := a.p.group(r.Driver.ID), func(m *pb.Message) bool { return m.GetTo() == a.p.id }
 		if a.p.w.is(respondBeforeSync) {
 			others := slices.DeleteFunc(slices.Clone(r.Append.Responses), isOwn)
 			for _, m := range others {

@@ -1,0 +1,197 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/drive"
+)
+
+// doorStep is how far a new life has come in a group. The time between two steps is so short that faults which come by chance miss
+// it, so they lie in ambush.
+type doorStep int
+
+const (
+	askedToAdd     doorStep = iota // a leader is asked to add it as a learner
+	added                          // that is committed
+	askedToReplace                 // a leader is asked for the joint step
+	inJoint                        // its first half is committed
+	replaced                       // and its second half
+	doorSteps
+)
+
+func askedFor(steps []*pb.ConfChangeSingle) doorStep {
+	if steps[0].GetType() == pb.ConfChangeAddLearnerNode {
+		return askedToAdd
+	}
+	return askedToReplace
+}
+
+// ambush is a fault that waits for a step of a host's next life.
+type ambush struct {
+	step   doorStep
+	groups int // that make the step before
+	strike func(group uint64)
+}
+
+func (h *host) lieInWait(r *rand.Rand, strike func(step doorStep, group uint64)) {
+	step := doorStep(r.IntN(int(doorSteps)))
+	h.ambush = &ambush{step, r.IntN(h.w.plan.config.groups), func(group uint64) { strike(step, group) }}
+}
+
+// reach springs the ambush if it waits for this step.
+func (h *host) reach(step doorStep, group uint64) {
+	a := h.ambush
+	if a == nil || a.step != step {
+		return
+	}
+	if a.groups--; a.groups >= 0 {
+		return
+	}
+	h.ambush = nil
+	most := choose(h.w.rng.disk, 0, h.w.plan.config.diskMax+h.w.plan.config.delaySpread)
+	h.w.after(h.w.between(0, most), func() {
+		if !h.w.healed {
+			a.strike(group)
+		}
+	})
+}
+
+// mayLose reports whether the directory of the host may go: nothing depends on it, or a quorum is whole without it.
+func (h *host) mayLose() bool { return !h.foreign && !h.lost && (!h.hasPromised() || h.mayWeaken()) }
+
+// wipe empties the directory of a node that is down, or at times only its log.
+func (h *host) wipe(r *rand.Rand) {
+	if h.proc != nil || !h.mayLose() {
+		return
+	}
+	d := h.newDirectory(h.id)
+	if r.IntN(4) == 0 {
+		d.snaps, d.states, d.ended = h.snaps, h.states, h.ended
+	}
+	h.exchange(d)
+	h.note("wiped")
+}
+
+// exchange is mount for a fault.
+func (h *host) exchange(d *directory) {
+	w := h.w
+	w.stats.reached.add(lostWhileFounding, h.isFirst() && w.oracle.elections == 0)
+	w.stats.reached.add(lostSeveral, w.oracle.elections > 0 && slices.ContainsFunc(w.hosts, func(other *host) bool {
+		return other != h && slices.ContainsFunc(other.livesIn(w.oracle.groups[0].now().state), func(id uint64) bool { return id != other.life })
+	}))
+	h.mount(d)
+}
+
+// restartEmpty has a node start again with an empty directory if it may lose its own, and reports whether it does.
+func (h *host) restartEmpty(r *rand.Rand, after time.Duration) bool {
+	if !h.mayLose() {
+		return false
+	}
+	h.crash(true)
+	h.wipe(r)
+	h.start(after)
+	return true
+}
+
+// loseEarly has a node lose its directory while the cluster begins. Or another one misses the first election, and then is the only
+// one that the node reaches with its empty directory.
+func (h *host) loseEarly(f fault, r *rand.Rand) {
+	w, timeout := h.w, h.w.plan.config.electionTime()
+	laggard := w.hosts[r.IntN(w.plan.config.replicas)]
+	if laggard == h || r.IntN(2) == 0 {
+		h.restartEmpty(r, w.plan.early(r))
+		return
+	}
+	undo := w.cutOff(func(id uint64) bool { return id == laggard.id })
+	w.after(w.between(2*timeout, 4*timeout), func() {
+		if undo(); !w.healed {
+			w.after(timeout+f.lasts, w.cutOff(func(id uint64) bool { return id == laggard.id || id == h.id }))
+			h.restartEmpty(r, 0)
+		}
+	})
+}
+
+// waylay has a node lose its directory, and something die while its next life comes in.
+func (h *host) waylay(f fault, r *rand.Rand) {
+	w := h.w
+	if h.away != nil || !h.restartEmpty(r, f.lasts/4) {
+		return
+	}
+	h.lieInWait(r, func(step doorStep, id uint64) {
+		switch g, n := w.someGroup(id, r), r.IntN(6); {
+		case n < 2:
+			w.stats.reached.add(newcomerDied, h.proc != nil)
+			if h.crash(true); n == 0 {
+				h.wipe(r)
+			}
+			h.start(f.lasts / 4)
+		case g != nil:
+			w.stats.reached.add(struckAskedToAdd+situation(step), g.leads())
+			if leader := g.p.h; n == 2 {
+				w.cutPower()
+			} else {
+				leader.crash(true)
+				leader.start(f.lasts)
+			}
+		}
+	})
+}
+
+// unmount has a node start with an empty directory. Its own comes back at some step of the next life, or after a while. Until then
+// a second machine may run with it.
+func (h *host) unmount(f fault, r *rand.Rand) {
+	if h.away != nil || !h.isSound() || !h.mayLose() {
+		return
+	}
+	h.crash(true)
+	h.start(f.lasts / 4)
+	h.away = h.directory
+	h.exchange(h.newDirectory(h.id))
+	h.note("unmounted")
+	c := &h.w.plan.config
+	usual := 4*c.electionTime() + c.replaceAfter // until the next life asks to be added
+	if r.IntN(4) == 0 {
+		h.away.heardUntil = h.w.now + r.Int64N(int64(2*usual))
+	}
+	if r.IntN(4) > 0 {
+		h.lieInWait(r, func(doorStep, uint64) { h.remount() })
+		return
+	}
+	d := h.away
+	h.w.after(time.Duration(r.Int64N(int64(3*usual))), func() {
+		if !h.w.healed && h.away == d {
+			h.remount()
+		}
+	})
+}
+
+// remount gives a node the directory that was away. The one that it had meanwhile is lost.
+func (h *host) remount() {
+	d := h.away
+	h.away = nil
+	// If a new cluster has begun with another log of the first life, this one is an older copy that no node can tell from it.
+	if d == nil || !h.mayLose() || d.life == h.id && h.founder != d {
+		return
+	}
+	h.crash(true)
+	d.returned = true
+	h.mount(d)
+	h.former = slices.DeleteFunc(h.former, func(id uint64) bool { return id == d.life && id != h.id })
+	h.note("remounted", d.life)
+	h.start(h.w.between(0, 100*time.Millisecond))
+	var in, out, joint bool
+	for _, o := range h.w.oracle.groups {
+		s := o.now().state
+		isIn, hasOthers := drive.IsMember(s, d.life), len(drive.OtherLives(s, d.life)) > 0
+		in, out, joint = in || isIn, out || !isIn && hasOthers, joint || isIn && hasOthers && isHalfDone(s)
+	}
+	reached := &h.w.stats.reached
+	reached.add(backBefore, in && !out && !joint)
+	reached.add(backDuring, joint)
+	reached.add(backAfter, out && !in)
+	reached.add(backInSome, out && in)
+}
