@@ -17,6 +17,13 @@ import (
 // candidate.
 //
 // Whoever hears that something has happened knows that a majority has begun, and comes in as a later life.
+//
+// All groups share the log, so this is decided once, by the first group that begins. While the log has nothing of any group the
+// question is about all of them. After that no earlier log has promised anything, and a group that is late begins empty. Were it to end
+// the life, members that are each late in another group could end a majority.
+
+// askAboutAll is the question for the term of a node whose log is empty. Earlier releases ignore it.
+const askAboutAll = 1
 
 // lateTimeouts is for how many election timeouts a first member still waits for answers when others have begun. They have heard this
 // node, so its own answers are as a rule on their way.
@@ -50,17 +57,33 @@ func (r *Repair) found() bool {
 		return true
 	case !r.knowsBegun():
 		r.newUntil = r.now
-	case d.Created:
-		d.latecomer.Store(true) // the log of this life is whole, so an earlier one was the founder
+	case d.Created || !n.isLogEmpty():
+		d.latecomer.Store(true) // the log of this life is whole
 		return true
 	case r.now-r.newUntil >= int64(lateTimeouts*n.ElectionTicks):
 		_ = n.EndLife(d.ID, errDirectoryLost)
 		return false
 	}
-	r.ask(KindAskTerm, nil, none) // also those that have answered: they may have begun by now
+	r.ask(KindAskTerm, r.question(), none) // also those that have answered: they may have begun by now
 	r.tellMissing()
 	r.endTurn()
 	return false
+}
+
+// question is the payload with which an empty group asks for the term.
+func (r *Repair) question() []byte {
+	if r.driver.Node.isLogEmpty() {
+		return []byte{askAboutAll}
+	}
+	return nil
+}
+
+func (n *Node) isLogEmpty() bool { return len(n.Wal().Groups()) == 0 }
+
+// knowsElection reports whether the log has an election of any group.
+func (n *Node) knowsElection() bool {
+	log := n.Wal()
+	return slices.ContainsFunc(log.Groups(), func(id uint64) bool { return log.Group(id).State().Term > bootstrapTerm })
 }
 
 // knowsBegun reports whether another node has told that the cluster has begun: with an answer, or by refusing this one.

@@ -18,7 +18,7 @@ import (
 //
 //	fetch:    u64 first │ u64 last
 //	entries:  u64 first │ uvarint count │ { uvarint term │ u8 type │ uvarint length │ bytes } × count
-//	ask term: nothing
+//	ask term: nothing, or u8 askAboutAll
 //	term:     u64 term │ u64 last index │ members (protobuf of raft's ConfState, may be missing);
 //	          term and index are 0 or 1 before anything has happened
 //
@@ -37,7 +37,7 @@ func (g *Group) HearRepair(from uint64, kind transport.Kind, payload []byte) err
 	case KindAskSnapshot:
 		return g.serveSnapshot(from, payload)
 	case KindAskTerm:
-		return g.serveTerm(from)
+		return g.serveTerm(from, len(payload) > 0 && payload[0] == askAboutAll)
 	case KindEntries:
 		return g.Repair.Load().hearEntries(from, payload)
 	case KindTerm:
@@ -81,7 +81,7 @@ func (r *Repair) hearTerm(from uint64, payload []byte) error {
 
 // serveTerm tells a peer how far this replica has come. One whose log is damaged does not, and a later life never says that nothing
 // has happened. Nor does one answer whose members are not those that its log ends with: earlier releases count on that.
-func (g *Group) serveTerm(from uint64) error {
+func (g *Group) serveTerm(from uint64, aboutAll bool) error {
 	var p Position
 	switch r := g.Repair.Load(); {
 	case g.New.Load():
@@ -89,7 +89,7 @@ func (g *Group) serveTerm(from uint64) error {
 			return nil
 		}
 		if !r.wasNew.get()[from] {
-			r.send(from, KindAskTerm, nil) // first: the peer may begin with this answer, and hold an election
+			r.send(from, KindAskTerm, r.question()) // first: the peer may begin with this answer, and hold an election
 		}
 	case g.Begun.Load() && g.Failure() == nil && g.MembersSettled():
 		p.Members = g.conf.Load() // first: the term must be at least that in which they were committed
@@ -99,6 +99,9 @@ func (g *Group) serveTerm(from uint64) error {
 	}
 	if p.isNew() && lifeid.IsLater(g.Node.ID()) && !g.Created {
 		return nil
+	}
+	if p.isNew() && aboutAll && g.Node.knowsElection() {
+		return nil // the group of that election tells
 	}
 	payload := binary.LittleEndian.AppendUint64(nil, p.Term)
 	payload = binary.LittleEndian.AppendUint64(payload, p.Last)
