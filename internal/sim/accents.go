@@ -55,6 +55,8 @@ var accents = []accent{
 			p.gap, p.lasts = max(p.gap, time.Second), min(p.lasts, time.Second)
 		}
 	}},
+	// A majority that starts before its disks are there.
+	{5, []faultKind{faultMajority}, func(p *plan, _ *rand.Rand) { p.config.spares = 0 }},
 	// First members that lose their directories while the cluster begins.
 	{5, []faultKind{faultEarly}, func(*plan, *rand.Rand) {}},
 }

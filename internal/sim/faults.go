@@ -72,6 +72,7 @@ const (
 	faultLate                       // a directory is away, and comes back at some step of the next life
 	faultDoor                       // a directory is lost, and the next life or a leader dies at some step of it
 	faultEarly                      // first members lose their directories while the cluster begins
+	faultMajority                   // the directories of a majority are away for a while
 	faultKinds
 )
 
@@ -80,7 +81,7 @@ func (k faultKind) String() string {
 		"crash in recovery", "again", "pause", "rate", "jump", "stall", "full", "io", "read", "lie", "flip",
 		"wipe", "foreign disk", "rot", "isolate", "split", "one way", "partial", "clog", "change",
 		"move", "upgrade", "wander", "set back",
-		"joint", "late disk", "door", "early"}[k]
+		"joint", "late disk", "door", "early", "late majority"}[k]
 }
 
 // drawPlan draws a plan. Each run has some kinds of faults and not the others, and its own pace. If
@@ -180,6 +181,8 @@ func (w *world) inject(f fault) {
 		w.disturb(f, r)
 	case faultLate:
 		h.unmount(f, r)
+	case faultMajority:
+		w.unmountMajority(f, r)
 	case faultEarly:
 		h.loseEarly(f, r)
 	case faultDoor:

@@ -172,17 +172,15 @@ func (h *host) unmount(f fault, r *rand.Rand) {
 // remount gives a node the directory that was away. The one that it had meanwhile is lost.
 func (h *host) remount() {
 	d := h.away
+	if h.w.remount != nil {
+		return
+	}
 	h.away = nil
 	// If a new cluster has begun with another log of the first life, this one is an older copy that no node can tell from it.
 	if d == nil || !h.mayLose() || d.life == h.id && h.founder != d {
 		return
 	}
-	h.crash(true)
-	d.returned = true
-	h.mount(d)
-	h.former = slices.DeleteFunc(h.former, func(id uint64) bool { return id == d.life && id != h.id })
-	h.note("remounted", d.life)
-	h.start(h.w.between(0, 100*time.Millisecond))
+	h.giveBack(d)
 	var in, out, joint bool
 	for _, o := range h.w.oracle.groups {
 		s := o.now().state
@@ -194,4 +192,56 @@ func (h *host) remount() {
 	reached.add(backDuring, joint)
 	reached.add(backAfter, out && !in)
 	reached.add(backInSome, out && in)
+}
+
+// giveBack starts a node again with a directory that was away.
+func (h *host) giveBack(d *directory) {
+	h.crash(true)
+	if h.foreign {
+		h.putBack()
+	}
+	d.returned = true
+	h.mount(d)
+	h.note("remounted", d.life)
+	h.start(h.w.between(0, 100*time.Millisecond))
+}
+
+// unmountMajority has so many nodes start with empty directories that no group can go on, and gives all of them theirs back after a
+// while. Nothing may have changed by then. One node stays that knows of the cluster.
+func (w *world) unmountMajority(f fault, r *rand.Rand) {
+	stays := w.hosts[r.IntN(len(w.hosts))]
+	if w.remount != nil || w.plan.config.spares > 0 || !stays.isSound() || stays.view(1).state.Term <= 1 {
+		return
+	}
+	hosts := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool {
+		m, _ := w.oracle.groups[0].now().membership.Member(h.life)
+		return h == stays || h.away != nil || !h.isSound() || m.Incarnation == 0 && w.plan.config.registers || r.IntN(5) == 0
+	})
+	for _, o := range w.oracle.groups {
+		for _, s := range o.possible() {
+			if majority(s, func(id uint64) bool { return !slices.Contains(hosts, w.host(id)) }) {
+				return
+			}
+		}
+	}
+	w.stats.reached.add(majorityAway, true)
+	for _, h := range hosts {
+		h.crash(true)
+		h.away = h.directory
+		h.mount(h.newDirectory(h.id))
+		h.note("unmounted")
+		h.start(w.between(0, f.lasts/4))
+	}
+	w.remount = func() {
+		w.remount = nil
+		for _, h := range hosts {
+			h.giveBack(h.away)
+			h.away = nil
+		}
+	}
+	w.after(f.lasts+w.between(0, 4*w.plan.config.electionTime()), func() {
+		if !w.healed {
+			w.remount()
+		}
+	})
 }

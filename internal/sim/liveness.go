@@ -19,6 +19,9 @@ import (
 func (w *world) liveness() {
 	w.healed = true
 	w.trace.say("liveness")
+	if w.remount != nil {
+		w.remount()
+	}
 	core := w.pickCore()
 	w.breakRest(core)
 	w.heal(core)

@@ -99,6 +99,9 @@ func lateFrames(p *plan) {
 	c.streams, c.slowPercent, c.delaySpread = false, 15, 20*time.Millisecond
 }
 
+// lossy has many frames get lost.
+func lossy(p *plan) { p.config.losses = 200 }
+
 // patient has clients wait for long for many small entries on their way.
 func patient(p *plan) {
 	c := &p.config

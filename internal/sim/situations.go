@@ -35,6 +35,7 @@ const (
 	learnerCleared                        // the door removes a life that has died as a learner
 	lostWhileFounding                     // a first member loses its directory before the first election
 	lostSeveral                           // a directory is lost while another member is not whole
+	majorityAway                          // the directories of a majority are away
 	backBefore                            // a directory comes back before the joint step that replaces its life
 	backDuring                            // within it
 	backAfter                             // after it, in all groups
@@ -55,7 +56,8 @@ func (s situation) String() string {
 		"life ended", "life ended in a process that had begun", "hole not filled", "life ended for a successor", "log gone or unreadable",
 		"first life refused", "later life forgotten", "snapshot or state inherited", "held back for a life that is heard",
 		"learner added at the door", "voter replaced at the door", "dead learner cleared", "lost before the first election",
-		"several lost", "disk back before the joint step", "disk back during it", "disk back after it", "disk back after it in some groups",
+		"several lost", "majority away",
+		"disk back before the joint step", "disk back during it", "disk back after it", "disk back after it in some groups",
 		"newcomer died", "leader killed when asked to add", "leader killed after adding", "leader killed when asked to replace",
 		"leader killed in the joint step", "leader killed after it"}[s]
 }

@@ -250,6 +250,12 @@ var sourceMutants = []sourceMutant{
 	{"first member waits for ever when the cluster has begun", []mutanttest.Edit{
 		{"internal/drive/founding.go", "case r.now-r.newUntil >= int64(lateTimeouts*n.ElectionTicks):", "case false:"}},
 		under(faultWipe).with(lives(3, 1))},
+	{"group that is late ends a life that has begun another one", []mutanttest.Edit{
+		{"internal/drive/founding.go", "case d.Created || !n.isLogEmpty():", "case d.Created:"}},
+		under(faultKill).with(lives(3, 4), lossy)},
+	{"empty log begins one group after an election in another", []mutanttest.Edit{
+		{"internal/drive/serve.go", " && aboutAll && ", " && false && "}},
+		under(faultEarly).with(lives(3, 4), lossy, pace(5000, 1000))},
 	{"node that is refused waits to be called", []mutanttest.Edit{
 		{"internal/drive/founding.go", "case refusal != \"\" && dials &&", "case false && dials &&"}},
 		under(faultWipe).with(lives(3, 1))},

@@ -29,6 +29,7 @@ type world struct {
 	healed     bool      // the faults are over
 	hastened   bool      // a clock has run at another rate
 	outvoted   bool      // most members had clocks that may be set
+	remount    func()    // ends that the directories of a majority are away; nil = they are not
 	stats      stats
 	found      *violation
 }
