@@ -107,9 +107,14 @@ func (r *Repair) knowsBetter() bool {
 	return refusal != "" || r.driver.gone.Load() != nil
 }
 
-// unanswered returns the other first members that have not said that nothing has happened.
+// unanswered returns the other first members that have not said that nothing has happened. One that has gone on as a later life
+// never will, so a log that has another group does not wait for it.
 func (r *Repair) unanswered() []uint64 {
-	return slices.DeleteFunc(OtherVoters(r.driver.firstVoters(), r.driver.Node.ID()), func(id uint64) bool { return r.wasNew.get()[id] })
+	n := r.driver.Node
+	return slices.DeleteFunc(OtherVoters(r.driver.firstVoters(), n.ID()), func(id uint64) bool {
+		isLater := func(peer uint64) bool { return peer != id && lifeid.Same(peer, id) }
+		return r.wasNew.get()[id] || !n.isLogEmpty() && slices.ContainsFunc(n.Network.Peers(), isLater)
+	})
 }
 
 // unheard returns those of Options.Joining whose answer a first member still waits for.
