@@ -23,6 +23,7 @@ type directory struct {
 
 	misread  bool   // its disk has misread, so groups may stop
 	spoiled  bool   // a bit of its disk was flipped once
+	emptied  bool   // its log was set back to its beginning, and the states show that
 	returned bool   // it was away, and the cluster may have gone on without it
 	weak     []bool // by group: it may lack what it has acknowledged, and does not vote
 	bare     []bool // by group: it has lost the snapshots that the log goes on after

@@ -17,7 +17,8 @@ import (
 type savedState struct {
 	machine machine
 	records map[string][]byte
-	rotten  bool // it cannot be used
+	index   uint64 // of the last entry applied
+	rotten  bool   // it cannot be used
 }
 
 // isDurable reports whether machines keep their state on disk. Not drawn, so that a seed has the same faults with it and without.
@@ -70,7 +71,7 @@ func (m *lastingMachine) Commit(changed []statemachine.Record) error {
 			records[string(r.Key)] = bytes.Clone(r.Value)
 		}
 	}
-	m.g.p.h.states[m.g.id] = &savedState{machine: m.clone(), records: records}
+	m.g.p.h.states[m.g.id] = &savedState{machine: m.clone(), records: records, index: m.g.stage.Index()}
 	return nil
 }
 
@@ -79,7 +80,7 @@ func (m *lastingMachine) Restore(r io.Reader) error {
 	if m.g.w.rng.process.IntN(2) == 0 {
 		delete(m.g.p.h.states, m.g.id)
 	} else if saved := m.saved(); saved != nil {
-		m.g.p.h.states[m.g.id] = &savedState{machine: saved.machine, records: saved.records, rotten: saved.rotten}
+		m.g.p.h.states[m.g.id] = new(*saved)
 	}
 	return m.machine.Restore(r)
 }

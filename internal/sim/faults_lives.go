@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/wal"
 )
 
 // doorStep is how far a new life has come in a group. The time between two steps is so short that faults which come by chance miss
@@ -61,19 +62,59 @@ func (h *host) reach(step doorStep, group uint64) {
 }
 
 // mayLose reports whether the directory of the host may go: nothing depends on it, or a quorum is whole without it.
-func (h *host) mayLose() bool { return !h.foreign && !h.lost && (!h.hasPromised() || h.mayWeaken()) }
+func (h *host) mayLose() bool {
+	return !h.foreign && !h.lost && !h.isUnguarded() && (!h.hasPromised() || h.mayWeaken())
+}
 
-// wipe empties the directory of a node that is down, or at times only its log.
+// isUnguarded reports whether a node that has joined is in some group under its member's number, and the lowest group does not
+// have that life. Only the lowest group's incarnations count, so no peer would refuse it with an empty directory.
+func (h *host) isUnguarded() bool {
+	groups := h.w.oracle.groups
+	if h.isFirst() || !slices.ContainsFunc(groups[0].possible(), func(s *pb.ConfState) bool { return !drive.IsMember(s, h.id) }) {
+		return false
+	}
+	return slices.ContainsFunc(groups[1:], func(o *groupOracle) bool {
+		return slices.ContainsFunc(o.possible(), func(s *pb.ConfState) bool { return drive.IsMember(s, h.id) })
+	})
+}
+
+// wipe empties the directory of a node that is down. Or only its log is gone, or is set back to the moment at which it was made.
 func (h *host) wipe(r *rand.Rand) {
 	if h.proc != nil || !h.mayLose() {
 		return
 	}
 	d := h.newDirectory(h.id)
-	if r.IntN(4) == 0 {
+	if n := r.IntN(4); n == 0 || n == 1 && h.statesNameLife() {
 		d.snaps, d.states, d.ended = h.snaps, h.states, h.ended
+		if n == 1 {
+			d.life, d.incarnation = h.life, h.incarnation
+			h.makeLog(d)
+		}
 	}
 	h.exchange(d)
 	h.note("wiped")
+}
+
+// statesNameLife reports whether each group has a state on disk with the present life among its members.
+func (h *host) statesNameLife() bool {
+	return !slices.ContainsFunc(h.w.oracle.groups, func(o *groupOracle) bool {
+		s := h.states[o.id]
+		return s == nil || s.rotten || s.index < firstIndex || !drive.IsMember(o.configAt(s.index).state, h.life)
+	})
+}
+
+// makeLog gives a directory an empty log.
+func (h *host) makeLog(d *directory) {
+	log, err := wal.Open(wal.Options{FS: d.disk, Dir: walDir, Inline: true, SegmentBytes: h.w.plan.config.segmentBytes,
+		Rand: randReader{h.w.rng.identity}, Identity: wal.Identity{ClusterID: h.cluster(), NodeID: d.life, Incarnation: d.incarnation}})
+	if err == nil {
+		err = log.Close()
+	}
+	if err != nil {
+		h.w.violated("recovery", "a new log is not made: %v", err)
+	}
+	d.emptied = true
+	h.w.stats.reached.add(logEmptied, true)
 }
 
 // exchange is mount for a fault.

@@ -219,7 +219,11 @@ func (h *host) checkOpenError(err error) {
 // checkStopped says which reasons a group may have to stop.
 func (g *group) checkStopped(err error) {
 	unreadable := g.p.h.misread && strings.Contains(err.Error(), "is to be applied and cannot be read")
-	if g.p.h.noticesSetBack(err) || g.p.h.hasLost(g.p.id) && strings.Contains(err.Error(), replica.ErrLogLost.Error()) {
+	isShort := strings.Contains(err.Error(), replica.ErrLogLost.Error())
+	if isShort && !endsLife(err) {
+		g.w.violated("renewal", "the life of node %d goes on although group %d stops: %v", g.p.h.id, g.id, err)
+	}
+	if g.p.h.noticesSetBack(err) || isShort && g.p.h.hasLost(g.p.id) {
 		return
 	}
 	if g.p.failed == nil && !unreadable && !g.p.h.refusesNext(err) {

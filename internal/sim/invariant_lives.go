@@ -59,6 +59,14 @@ func (g *group) checkWhole() {
 	h := g.p.h
 	g.w.stats.reached.add(inherited, lifeid.IsLater(h.life) && g.applied() > 0 &&
 		!drive.IsMember(g.drive.Applier.Membership().State, h.life))
+	if h.emptied {
+		g.w.violated("one log", "node %d, group %d begins although the state on disk shows that the log has lost everything", h.id, g.id)
+	}
+	for _, o := range g.w.oracle.groups {
+		if bound := o.bound[h.life]; h.founds() && bound != nil && bound != h.directory {
+			g.w.violated("one log", "node %d, group %d begins with another log than group %d has counted on", h.id, g.id, o.id)
+		}
+	}
 	d := h.owed[g.id]
 	delete(h.owed, g.id)
 	if d == nil || h.misread {

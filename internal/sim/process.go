@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/apply"
@@ -268,7 +267,7 @@ func (p *process) Fail(err error) {
 	if errors.Is(err, replica.ErrLogLost) || p.h.catchesUp() { // the life may be over now, whether it gets to its exit or not
 		p.h.weaken()
 	}
-	p.w.stats.reached.add(endedSpeaking, strings.Contains(err.Error(), "it begins a new log"))
+	p.w.stats.reached.add(endedSpeaking, endsLife(err))
 	p.h.note("process failed")
 	p.w.trace.say("n%d failed: %v", p.h.id, err)
 	for _, g := range p.groups {

@@ -111,6 +111,9 @@ func (r *renewal) beginLog() {
 	p.rest(p.doorRound)
 }
 
+// endsLife reports whether an error tells that the log is marked, so that the next process goes on with another life.
+func endsLife(err error) bool { return strings.Contains(err.Error(), "it begins a new log") }
+
 // rest has the door go on after half an election timeout.
 func (p *process) rest(then func()) {
 	p.after(p.w.plan.config.electionTime()/2, func() {

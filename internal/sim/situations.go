@@ -26,6 +26,7 @@ const (
 	endedByHole                           // no peer can fill a hole
 	endedBySuccessor                      // the cluster has gone on with another life
 	logUnreadable                         // a log is gone or unreadable
+	logEmptied                            // a log is empty again under its id, and the states are not
 	refusedFirstLife                      // a first life is refused for its incarnation, or as replaced
 	lifeForgotten                         // a later life that has stored nothing is given up at the next start
 	inherited                             // a later life begins with the snapshot or state of the one before
@@ -54,7 +55,7 @@ func (s situation) String() string {
 		"transfer asked while members change", "transferred while members change", "snapshot while members change",
 		"snapshot with older members", "lost log noticed",
 		"life ended", "life ended in a process that had begun", "hole not filled", "life ended for a successor", "log gone or unreadable",
-		"first life refused", "later life forgotten", "snapshot or state inherited", "held back for a life that is heard",
+		"log emptied without its states", "first life refused", "later life forgotten", "snapshot or state inherited", "held back for a life that is heard",
 		"learner added at the door", "voter replaced at the door", "dead learner cleared", "lost before the first election",
 		"several lost", "majority away",
 		"disk back before the joint step", "disk back during it", "disk back after it", "disk back after it in some groups",

@@ -237,10 +237,10 @@ var sourceMutants = []sourceMutant{
 		under(faultFlip).with(lives(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
 	{"life goes on although its state is ahead of its log", []mutanttest.Edit{
 		{"internal/drive/begin.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
-		under(faultSetBack, faultMove).with(lives(3, 1), onDisk, pace(500, 500))},
+		under(faultWipe).with(lives(3, 1), onDisk, load(2, 20, 50))},
 	{"life goes on although the leader knows its log to be too short", []mutanttest.Edit{
 		{"internal/drive/driver.go", "			fault = d.Node.EndLife(d.ID, fault)\n", ""}},
-		under(faultSetBack).with(lives(3, 1), pace(1000, 500))},
+		under(faultSetBack).with(lives(3, 1), load(2, 0, 50), pace(1000, 500))},
 	{"life waits for ever for a hole to be filled", []mutanttest.Edit{
 		{"internal/drive/repair.go", " || isMajority(r.members(), cannot) {", " {"}},
 		under(faultFlip).with(lives(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
@@ -255,6 +255,9 @@ var sourceMutants = []sourceMutant{
 		under(faultKill).with(lives(3, 4), lossy)},
 	{"empty log begins one group after an election in another", []mutanttest.Edit{
 		{"internal/drive/serve.go", " && aboutAll && ", " && false && "}},
+		under(faultEarly).with(lives(5, 4), pace(2000, 1000))},
+	{"group waits for the answer of a first life that has ended", []mutanttest.Edit{
+		{"internal/drive/founding.go", "return peer != id && lifeid.Same(peer, id)", "return false"}},
 		under(faultEarly).with(lives(3, 4), lossy, pace(5000, 1000))},
 	{"node that is refused waits to be called", []mutanttest.Edit{
 		{"internal/drive/founding.go", "case refusal != \"\" && dials &&", "case false && dials &&"}},
@@ -299,7 +302,7 @@ var sourceMutants = []sourceMutant{
 		under(faultLate).with(lives(3, 1))},
 	{"state that names this life inherited", []mutanttest.Edit{
 		{"internal/drive/begin.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
-		under(faultDoor, faultFlip, faultFlip, faultSetBack).with(lives(3, 2), onDisk, smallSegments, pace(500, 200))},
+		under(faultWipe).with(lives(3, 1), onDisk, load(2, 20, 50))},
 	{"empty replica votes", []mutanttest.Edit{
 		{"internal/replica/empty.go", "	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:\n		return errEmpty\n", ""}},
 		under(faultChange, faultChange, faultWipe, faultIsolate).with(lives(3, 1), cluster(2, 2, 1), longTransfers, pace(300, 500))},
