@@ -67,6 +67,7 @@ func TestNodeWithANewLogRejoins(t *testing.T) {
 			return servers[2].Node().Group(1).Leader() > 1 && servers[2].Node().Group(2).Leader() > 1
 		})
 		dial(t, lost).expect("incr\r\nselect 2\r\nincr\r\n", ":3", "+OK", ":3")
+		dial(t, lost).expect("select 2\r\nget\r\n", "+OK", ":3") // the leader answers a write before this node has applied it
 		last := fmt.Sprint(servers[2].Node().Group(2).Applied())
 		closeServer(t, servers[2])
 		var out strings.Builder

@@ -90,7 +90,7 @@ func TestRefusedOperations(t *testing.T) {
 			"want add, learn, promote, remove or readdress"},
 		{"every problem", "POST", "/v1/members",
 			`{"add":[{"id":0,"peer":"0.0.0.0:1","client":"x","admin":"0.0.0.0:3"}],"remove":[0]}`, nil,
-			400, `add[0].id = 0: want a number from 1 to 2^63-1\nadd[0].peer = \"0.0.0.0:1\": want ` +
+			400, `add[0].id = 0: want a number from 1 to 2^62-1\nadd[0].peer = \"0.0.0.0:1\": want ` +
 				`host:port at which others reach the member\nadd[0].client = \"x\": want host:port at which ` +
 				`others reach the member\nremove[0] = 0: want the id of a member`},
 		{"no such group", "POST", "/v1/members", `{"group":9,"remove":[1]}`, nil, 404, "does not run"},
@@ -102,6 +102,7 @@ func TestRefusedOperations(t *testing.T) {
 		{"no voter", "POST", "/v1/transfer", `{"to":7}`, nil, 400, "node 7 has no vote"},
 		{"the first group", "DELETE", "/v1/groups/1", "", nil, 400, "cannot be removed"},
 		{"a second machine", "POST", "/v1/groups", `{"group":2}`, nil, 400, "one state machine"},
+		{"the id of a later life", "POST", "/v1/members", `{"remove":[4611686018427387905]}`, nil, 400, "want the id of a member"},
 		{"group 0", "POST", "/v1/groups", `{"group":0}`, nil, 400, "want a number of 1 or more"},
 	} {
 		status, body := operate(t, cfg, test.method, test.path, test.body, test.header...)
