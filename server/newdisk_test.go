@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -112,5 +113,41 @@ func TestNotReadyWhileAnyGroupLacksTheNewLog(t *testing.T) {
 		}
 		replace(2)
 		waitReady(t, lost)
+	})
+}
+
+// A node of one cluster loses its log, and gets a file that names the members of another one with the same id.
+func TestNodeWithANewLogIsNoProxyOfANamesake(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		others := threeConfigs(t)
+		for _, cfg := range others {
+			cfg.Raft.Balance = false
+		}
+		first := openAll(t, others, groupsService)[0]
+		createGroup(t, first, openClient(t, others[0].Self().Client), 2)
+		awaitRegistered(t, others[0])
+		for _, g := range first.Node().Groups() { // while member 3 leads, the node does not even begin a new log
+			if err := g.Transfer(t.Context(), 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		servers, configs := loseLog(t, time.Second)
+		lost := configs[2]
+		for _, s := range slices.Backward(servers) {
+			closeServer(t, s)
+		}
+		copy(lost.Members, others[0].Members[:2])
+		serve(t, lost, groupsService)
+		await(t, "the node has met the other cluster", func() bool {
+			s := statusOf(t, lost)
+			return s.NewDisk && strings.Contains(s.NotReady, "two machines have one id")
+		})
+		time.Sleep(10 * lost.Raft.ReplaceAfter)
+		dial(t, lost).expect("incr\r\n", noMember)
+		dial(t, others[0]).expect("get\r\n", ":0")
+		if m := statusOf(t, others[0]).Groups[0].Membership; len(m.NewDisks) > 0 || !slices.Contains(m.Voters, statusOf(t, others[2]).Self) {
+			t.Errorf("the members of the other cluster are %+v", m)
+		}
 	})
 }

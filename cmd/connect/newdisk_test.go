@@ -296,6 +296,7 @@ func TestOperatorReplacesADisk(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3, "never")
 	s.begin(1, 2, 3)
+	s.run("group", "create", "2")
 	for range 2 { // a first life, then a later one
 		s.loseDisk(2)
 		command := "connect member replace 2=" + s.admin(2)
@@ -318,6 +319,16 @@ func TestOperatorReplacesADisk(t *testing.T) {
 	s.run("member", "replace", "2="+s.admin(4))
 	s.hasVoters("1 3 4")
 	s.serves(4)
+
+	s.name(5, "join = true\n")
+	s.start(5)
+	s.run("member", "add", "--learner", s.admin(5))
+	s.serves(5)
+	s.loseDisk(5)
+	s.says(5, "connect member replace 5=")
+	s.run("member", "replace", "5="+s.admin(5))
+	s.hasVoters("1 3 4") // a learner stays one
+	s.serves(5)
 }
 
 // A member loses the end of its log and rejoins. Then the two others lose theirs, so that only the later life is whole. They come
@@ -326,6 +337,8 @@ func TestRecoverFromALaterLife(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3, "1s")
 	s.begin(1, 2, 3)
+	s.run("group", "create", "2")
+	s.run("status", "--wait", "--group=2")
 	s.serves(2)
 	s.stop(2)
 	s.loseEnd(2)

@@ -111,11 +111,10 @@ func renew(change *admin.Change, m *admin.Membership, n admin.Member) {
 		return
 	}
 	if votes {
-		change.Add = append(change.Add, n)
+		change.Add, change.Remove = append(change.Add, n), append(change.Remove, n.ID)
 	} else {
-		change.Learn = append(change.Learn, n)
+		change.Learn = append(change.Learn, n) // which takes the place of a learner that is gone
 	}
-	change.Remove = append(change.Remove, n.ID)
 }
 
 // substitutePlan is the first half of replacePlan: the old members stay until the other groups do not need

@@ -53,6 +53,9 @@ func TestStateOnDiskKnowsTheMembers(t *testing.T) {
 			if got := fmt.Sprint(v.Groups[0].Voters); got != fmt.Sprint(five) {
 				t.Errorf("the voters are %s", got)
 			}
+			if isWhole := len(v.Groups[0].Present) == 1; isWhole != (log.last >= committed) {
+				t.Errorf("the member counts for a majority: %t", isWhole)
+			}
 			if _, err := v.Apply(); err != nil {
 				t.Fatal(err)
 			}
@@ -69,6 +72,21 @@ func TestSnapshotThatIsAheadOfTheLog(t *testing.T) {
 	if _, err := read(t, d).Apply(); err != nil {
 		t.Fatal(err)
 	}
+	d.serves(map[uint64]string{1: "nine "})
+}
+
+// The end of a life is marked in a group of which no survivor has anything. That must not stop the other groups.
+func TestLostEndOfAGroupThatDoesNotGoOn(t *testing.T) {
+	t.Parallel()
+	d := &disk{t: t, dir: t.TempDir(), id: 1}
+	d.writeSnapshotAhead()
+	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(d.dir, "wal"), SegmentBytes: 64 << 10,
+		Identity: wal.Identity{ClusterID: "test", NodeID: d.id}})
+	d.must(err)
+	d.must(log.Fence(2))
+	d.must(log.Close())
+	_, err = read(t, d).Apply()
+	d.must(err)
 	d.serves(map[uint64]string{1: "nine "})
 }
 

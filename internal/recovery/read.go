@@ -194,10 +194,11 @@ func (r *reader) findBase(mark wal.Mark) error {
 		if err != nil {
 			return err
 		}
+		before := r.ahead
 		if at.Index >= mark.Index && r.begin(&snap.Meta{Group: r.group, Index: at.Index, Term: at.Term,
 			ConfState: at.Members, Time: at.Clock}) {
 			reached = true
-			if r.ahead != nil && r.ahead.Index == at.Index && r.base == nil { // entries are in the log before they are applied
+			if r.ahead != before { // entries are in the log before they are applied
 				r.Damage = cmp.Or(r.Damage, fmt.Sprintf("its log lacks entry %d, which its state on disk has", at.Index))
 			}
 		}
