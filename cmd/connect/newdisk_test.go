@@ -187,8 +187,8 @@ func (s *site) look() {
 	}
 }
 
-// serves checks that a node has all seats that were reserved, and reserves another one.
-func (s *site) serves(id uint64) {
+// has checks that a node has all seats that were reserved.
+func (s *site) has(id uint64) {
 	s.t.Helper()
 	s.says(id, "ok\n")
 	for _, seat := range s.seats {
@@ -196,6 +196,12 @@ func (s *site) serves(id uint64) {
 			s.t.Fatalf("node %d, seat %s: %+v, %v", id, seat, h, err)
 		}
 	}
+}
+
+// serves also reserves another seat.
+func (s *site) serves(id uint64) {
+	s.t.Helper()
+	s.has(id)
 	seat := fmt.Sprint(len(s.seats))
 	_, err := seats.Reserve.Call(s.t.Context(), s.servers[id], seats.ReserveArgs{Seat: seat, Who: "ann", For: 24 * time.Hour})
 	s.must(err)
@@ -343,8 +349,9 @@ func TestRecoverFromALaterLife(t *testing.T) {
 	s.stop(2)
 	s.loseEnd(2)
 	s.start(2)
-	for _, id := range []uint64{2, 1, 3, 2} {
-		s.serves(id)
+	s.serves(2)
+	for _, id := range []uint64{1, 2, 3} {
+		s.has(id)
 	}
 	if _, err := os.Stat(filepath.Join(s.data(2), "wal.ended")); err != nil {
 		t.Error(err)
@@ -363,7 +370,7 @@ func TestRecoverFromALaterLife(t *testing.T) {
 	}
 	s.stop(1, 3)
 	if out := s.run("recover", "--apply", s.data(1), s.data(2), s.data(3)); !strings.Contains(out, "member 2 goes on alone") {
-		t.Errorf("recover prints %q", out)
+		t.Fatalf("recover prints %q", out)
 	}
 	s.start(1, 2, 3)
 	s.serves(2)

@@ -75,10 +75,16 @@ func (v *Verdict) preferTarget() {
 			return
 		}
 		c := &v.Groups[i]
-		if g := v.Target.Groups[c.Group]; g != nil && g.Damage == "" && g.Unusable == "" && g.Last == c.Best.Groups[c.Group].Last {
+		if c.isAsGood(v.Target) {
 			c.Best = v.Target
 		}
 	}
+}
+
+// isAsGood reports whether a survivor is the best one, or has a whole log that ends where that of the best one does.
+func (c *Choice) isAsGood(s *Survivor) bool {
+	g := s.Groups[c.Group]
+	return s == c.Best || g != nil && g.Damage == "" && g.Unusable == "" && g.Last == c.Best.Groups[c.Group].Last
 }
 
 // sort checks that the survivors belong to one cluster, and sets those of earlier generations apart.
@@ -203,7 +209,7 @@ func (c *Choice) isMajority(voters []uint64, present []*Survivor) bool {
 func (v *Verdict) chooseTarget(living []*Survivor) {
 	best := func(s *Survivor) (count int) {
 		for _, c := range v.Groups {
-			if c.Best == s {
+			if c.isAsGood(s) {
 				count++
 			}
 		}
