@@ -127,7 +127,9 @@ func (d *door) knock(g *Group) error {
 		r.Steps = append(r.Steps, stepOf(s))
 		if s.GetType() == pb.ConfChangeAddLearnerNode {
 			m, _ := a.Now.Member(a.Now.lifeOf(n.options.ID))
-			if slices.Contains(a.Unplaced, m.ID) {
+			if m.Address == "" { // the leader knows it only from a handshake
+				m = n.options.named(self)
+			} else if slices.Contains(a.Unplaced, m.ID) {
 				m.Address = "" // each node goes on with the one of its own options
 			}
 			m.ID, m.Incarnation = self, n.Incarnation()
@@ -183,7 +185,7 @@ func (d *door) isSought(now *Membership, life uint64) bool {
 func (d *door) findSuccessor() {
 	n := d.node
 	replaces := func(s seek) bool {
-		if g := n.registry.lowest(); g != nil && g.leader() == 0 && n.refusals.has(s.peer) {
+		if slices.Contains(n.refusals.peers(), s.peer) && d.isShutOut() {
 			return true
 		}
 		return slices.ContainsFunc(n.Groups(), func(g *Group) bool {
@@ -199,4 +201,10 @@ func (d *door) findSuccessor() {
 	case slices.ContainsFunc(d.seeks(d.suspected.Add(doubtTimeouts*n.drive.ElectionTimeout())), replaces):
 		_ = n.drive.EndLife(n.Groups()[0].id, fmt.Errorf("the cluster has gone on with another data directory of member %d", n.options.ID))
 	}
+}
+
+// isShutOut reports whether so many voters refuse this life that it is in no majority. Fewer may only lag.
+func (d *door) isShutOut() bool {
+	g, refusing := d.node.registry.lowest(), lifeid.Members(d.node.refusals.peers())
+	return g != nil && g.leader() == 0 && !g.drive.HasMajority(func(id uint64) bool { return !slices.Contains(refusing, lifeid.Member(id)) })
 }

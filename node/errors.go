@@ -81,8 +81,8 @@ var (
 	// [Node.MeetsNamesake].
 	ErrRefused = drive.ErrRefused
 	// ErrNewDisk: this node has lost its log, or the end of it, and does not have its member's part in the group again yet. It
-	// gets there by itself, unless the text says what a person has to do. Until the group has taken the node in as a learner the
-	// error is ErrRefused too; from then on calls are served, and only Ready returns it.
+	// gets there by itself, unless the text says what a person has to do. While it waits to be a learner the error is
+	// ErrRefused too if the cluster looks for the member here, else ErrNotAdded. A learner serves calls, and only Ready returns it.
 	ErrNewDisk = drive.ErrNewDisk
 )
 

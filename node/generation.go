@@ -51,7 +51,8 @@ func (h handler) AdoptCluster(identity string) bool {
 		return false
 	}
 	err := n.onLog(func() error {
-		if len(n.wal().Groups()) > 0 || len(n.snaps.Groups()) > 0 || len(n.snaps.PartialGroups()) > 0 {
+		lostLog := n.renewal.lostLog != nil && n.drive.Ending() != nil // it may be mounted late
+		if lostLog || len(n.wal().Groups()) > 0 || len(n.snaps.Groups()) > 0 || len(n.snaps.PartialGroups()) > 0 {
 			return errHasData
 		}
 		return generation.Write(n.options.Dir, g)

@@ -79,11 +79,11 @@ func (r *refusals) isGone(peer uint64) bool {
 	return r.mu.gone[peer] != ""
 }
 
-// has reports whether a peer refuses this node, for whatever reason.
-func (r *refusals) has(peer uint64) bool {
+// peers returns those that refuse this node, for whatever reason.
+func (r *refusals) peers() []uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.mu.gone[peer] != "" || r.mu.texts[peer].text != ""
+	return slices.AppendSeq(slices.Collect(maps.Keys(r.mu.gone)), maps.Keys(r.mu.texts))
 }
 
 // clear forgets what was said of the life before.

@@ -87,11 +87,11 @@ func (o *operation) resolve() error {
 		}
 		c.Remove = append(c.Remove, member)
 	}
-	coming := func(members []Member, votes bool) (lives []Member) {
+	coming := func(members []Member) (lives []Member) {
 		for _, m := range members {
 			member := m.ID
 			m.ID = now.lifeOf(member)
-			if connected[m.ID] == 0 && (votes || !now.votes(m.ID)) {
+			if connected[m.ID] == 0 && (slices.Contains(asked.Remove, member) || !now.votes(m.ID)) {
 				for id := range connected {
 					if lifeid.Same(id, member) {
 						o.runs[member] = id
@@ -101,12 +101,15 @@ func (o *operation) resolve() error {
 					m.ID = id
 				}
 			}
-			c.Remove = slices.DeleteFunc(append(c.Remove, now.livesOf(member)...), func(id uint64) bool { return id == m.ID })
+			if !now.votes(m.ID) { // else a new disk that learns beside it stays
+				c.Remove = append(c.Remove, now.livesOf(member)...)
+			}
+			c.Remove = slices.DeleteFunc(c.Remove, func(id uint64) bool { return id == m.ID })
 			lives = append(lives, m)
 		}
 		return lives
 	}
-	c.Add, c.Learn = coming(asked.Add, true), coming(asked.Learn, false)
+	c.Add, c.Learn = coming(asked.Add), coming(asked.Learn)
 	for _, member := range asked.Promote {
 		c.Promote = append(c.Promote, now.lifeOf(member))
 	}

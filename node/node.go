@@ -144,7 +144,7 @@ func open(o Options) (*Node, error) {
 	n.workers = newWorkers(n)
 	n.appender = newAppender(n)
 	if err := n.openTransport(); err != nil {
-		return nil, errors.Join(err, n.wal().Close(), n.snaps.Close())
+		return nil, errors.Join(err, n.wal().Close(), n.renewal.unlock(), n.snaps.Close())
 	}
 	n.drive.Network = n.transport
 	for _, w := range n.workers {
@@ -199,6 +199,9 @@ func (n *Node) openTransport() error {
 // with the members of the options as its voters. The machine must be in its initial state, and
 // belongs to the node from now on. Calls before the group has begun, which can need the other
 // members, end with ErrNoLeader at once; [Group.Ready] tells when it serves.
+//
+// Those voters are the members with the logs that they first had. So once a majority of them has
+// had new disks, a further group can only be made by [Node.CreateGroup].
 func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, error) {
 	if machine == nil {
 		return nil, fmt.Errorf("node %d: start group %d: machine = nil: want a state machine",
@@ -347,7 +350,7 @@ func (n *Node) close() error {
 	for _, g := range n.Groups() {
 		err = errors.Join(err, g.closeState())
 	}
-	err = errors.Join(err, n.snaps.Close(), n.wal().Close())
+	err = errors.Join(err, n.snaps.Close(), n.wal().Close(), n.renewal.unlock())
 	n.flushLog()
 	return err
 }

@@ -83,6 +83,9 @@ func (r *registry) setLowestLocked(group uint64) {
 
 // placeLocked tells the transport where the members of a membership are.
 func (r *registry) placeLocked(d *apply.Membership) {
+	if self := r.node.id(); lifeid.IsLater(self) && !drive.IsMember(d.State, self) {
+		return // the snapshot of the life before may be old, and this one gets no entries before it has found the leader
+	}
 	for _, id := range drive.AllIDs(d.State) {
 		m, _ := d.Member(id)
 		address := cmp.Or(r.mu.heard[id], (*r.known.Load())[id].Address, r.fill(m, id).Address)

@@ -3,7 +3,9 @@ package node
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,6 +23,15 @@ type renewal struct {
 	waits atomic.Pointer[string] // what for
 	// lostLog is why a log in memory stands in for that of the data directory; nil = none does.
 	lostLog error
+	lock    io.Closer // of the directory of that log; nil = none is held
+}
+
+// unlock lets go of the directory of a lost log.
+func (r *renewal) unlock() (err error) {
+	if r.lock != nil {
+		err, r.lock = r.lock.Close(), nil
+	}
+	return err
 }
 
 // renew returns when the next life has its log, or the node closes or has failed.
@@ -87,14 +98,12 @@ func (n *Node) groupsWithData() (ids []uint64, ok bool) {
 	return slices.Compact(ids), true
 }
 
-// askWhetherGoesOn asks the peers whether a group lives without this node, or was removed. now is the newest membership told.
+// askWhetherGoesOn asks the peers whether a group lives without this node, or is used nowhere any more. now is the newest membership told.
 func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
-	told := map[uint64]drive.Report{}
+	told, isUnused := map[uint64]drive.Report{}, false
 	for _, peer := range n.transport.Peers() {
 		a, err := n.control.askSoon(group, peer, controlRequest{Ask: askLook})
-		if a.GroupRemoved {
-			return nil, true
-		}
+		isUnused = isUnused || a.Unused
 		if err != nil || a.Now == nil {
 			continue
 		}
@@ -104,7 +113,7 @@ func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
 		}
 	}
 	goesOn, silent := n.drive.GoesOnWithout(told)
-	if goesOn {
+	if goesOn || isUnused && now == nil && n.Group(group) == nil {
 		return now, true
 	}
 	who := "no member answers"
@@ -127,7 +136,7 @@ func (n *Node) renewalWaits(what string) {
 // the cluster has known that very log. Otherwise they may be of another cluster with the same name, and follow the log. After a crash
 // in between the log is missing, which ends the same way.
 func (n *Node) endLog(hasData, known bool) error {
-	if err := n.wal().Close(); err != nil {
+	if err := errors.Join(n.wal().Close(), n.renewal.unlock()); err != nil {
 		return err
 	}
 	if !hasData {
@@ -139,6 +148,9 @@ func (n *Node) endLog(hasData, known bool) error {
 	}
 	for _, g := range n.Groups() {
 		err = errors.Join(err, g.closeState())
+		if !g.drive.HasState() { // this start may have made it: it must not take the place of one that was put aside
+			err = errors.Join(err, os.RemoveAll(n.statePath(g.id)))
+		}
 	}
 	if err = errors.Join(err, n.putAside(snapDir), n.putAside(stateDir)); err != nil {
 		return err

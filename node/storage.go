@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/connectraft/connect/internal/drive"
 	"github.com/connectraft/connect/internal/generation"
@@ -44,8 +45,10 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 		}
 	case isLost && n.hasPeers():
 		n.renewal.lostLog = err
-		log, err = wal.Open(wal.Options{FS: vfs.NewMem(), Dir: walDir, SegmentBytes: 4 << 10,
-			Identity: wal.Identity{ClusterID: n.options.ClusterID, NodeID: n.options.ID}})
+		if n.renewal.lock, err = wal.Lock(vfs.OS{}, n.path(walDir)); err == nil {
+			log, err = wal.Open(wal.Options{FS: vfs.NewMem(), Dir: walDir, SegmentBytes: 4 << 10,
+				Identity: wal.Identity{ClusterID: n.options.ClusterID, NodeID: n.options.ID}})
+		}
 	case isLost:
 		err = fmt.Errorf("open the log: %w: put it back; if it is lost, so is what this node has stored since its newest snapshot: "+
 			"no other member is configured", err)
@@ -55,7 +58,7 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 		err = fmt.Errorf("open the log: %w", err)
 	}
 	if err != nil {
-		return nil, errors.Join(err, n.snaps.Close())
+		return nil, errors.Join(err, n.renewal.unlock(), n.snaps.Close())
 	}
 	return log, nil
 }
@@ -131,7 +134,7 @@ func (n *Node) endedPaths(part string) (beside, inside string) {
 
 func (n *Node) hasEndedLog() bool {
 	beside, inside := n.endedPaths(walDir)
-	return slices.ContainsFunc([]string{beside, inside}, func(path string) bool {
+	return slices.ContainsFunc([]string{beside, inside, inside + ".part"}, func(path string) bool {
 		_, err := os.Lstat(path)
 		return err == nil
 	})
@@ -159,25 +162,26 @@ func (n *Node) putAside(part string) error {
 		return err
 	}
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
-		return e.Name() == ended || e.Name() == "lock" || e.Name() == "lost+found"
+		return strings.HasPrefix(e.Name(), ended) || e.Name() == "lock" || e.Name() == "lost+found"
 	})
 	if len(entries) == 0 {
 		return nil
 	}
+	beside, inside := n.endedPaths(part)
 	if err := n.removeEnded(part); err != nil {
 		return err
 	}
-	beside, inside := n.endedPaths(part)
 	if info, err := os.Lstat(dir); err == nil && info.IsDir() && os.Rename(dir, beside) == nil {
 		return errors.Join(files.SyncName(beside), files.MkdirAll(dir))
 	}
-	if err := files.MkdirAll(inside); err != nil {
+	moving := inside + ".part" // after a crash the rest follows
+	if err := files.MkdirAll(moving); err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if err := os.Rename(filepath.Join(dir, e.Name()), filepath.Join(inside, e.Name())); err != nil {
+		if err := os.Rename(filepath.Join(dir, e.Name()), filepath.Join(moving, e.Name())); err != nil {
 			return err
 		}
 	}
-	return errors.Join(files.SyncDir(inside), files.SyncDir(dir))
+	return errors.Join(files.SyncDir(moving), os.Rename(moving, inside), files.SyncDir(dir))
 }

@@ -92,13 +92,13 @@ func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, er
 // checkWelcome guards against an acceptor that is less careful than ours.
 func (t *Transport) checkWelcome(w welcome, target uint64) error {
 	if w.version != protocolVersion {
-		return fmt.Errorf("handshake: node %d chose protocol version %d", w.node, w.version)
+		return fmt.Errorf("handshake: node %d chose protocol version %d", lifeid.Member(w.node), w.version)
 	}
 	if w.cluster != t.identity() {
-		return fmt.Errorf("handshake: node %d is of cluster %q", w.node, w.cluster)
+		return fmt.Errorf("handshake: node %d is of cluster %q", lifeid.Member(w.node), w.cluster)
 	}
 	if w.node != target {
-		return fmt.Errorf("handshake: dialled node %d, reached node %d", target, w.node)
+		return fmt.Errorf("handshake: dialled node %d, reached node %d", lifeid.Member(target), lifeid.Member(w.node))
 	}
 	return nil
 }

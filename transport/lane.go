@@ -79,7 +79,7 @@ func (l *lane) run() {
 			return
 		}
 		l.transport.tellRefusal(l.peer, err)
-		isOtherLife := l.transport.isOtherLife(l.peer, err)
+		isOtherLife := l.transport.isOtherLife(l.peer, l.dialled, err)
 		if l.peer.broken(l.number, l.dialled, err) {
 			level := slog.LevelWarn
 			if err == errGivenUp || isOtherLife { // as when a node starts

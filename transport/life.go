@@ -8,7 +8,7 @@ import (
 )
 
 // A member that has lost its log comes back at its address under a new id (package lifeid). Until the others know that id they dial
-// the old one, and are refused. The node that refuses them dials back, and so they learn of it. Lives of one member do not talk to
+// the old one, and are refused. Both sides of such a refusal learn of each other. Lives of one member do not talk to
 // each other.
 
 // self is who this node is to its peers.
@@ -53,16 +53,18 @@ func (t *Transport) meet(h hello) *peer {
 	return p
 }
 
-// isOtherLife reports whether a dial has reached another life of the peer's member. A peer that was only learned is forgotten then.
-func (t *Transport) isOtherLife(p *peer, err error) bool {
+// isOtherLife reports whether a dial has reached another life of the peer's member, which is dialled from now on. A later life that
+// was only learned is forgotten then: a node that keeps losing its disk must leave nothing behind.
+func (t *Transport) isOtherLife(p *peer, address string, err error) bool {
 	r, ok := errors.AsType[*refusedError](err)
 	if !ok || r.reason != wrongNode || !lifeid.Same(r.node, p.id) {
 		return false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.mu.learned[p.id] && (*t.peers.Load())[p.id] == p {
+	if t.mu.learned[p.id] && lifeid.IsLater(p.id) && (*t.peers.Load())[p.id] == p {
 		t.forgetLocked(p.id)
 	}
+	t.learnLocked(hello{node: r.node, address: address})
 	return true
 }

@@ -63,7 +63,7 @@ func TestBeginLife(t *testing.T) {
 	})
 }
 
-// A node that knows only the member's number is refused. The later life dials back, unless it does not admit that node.
+// A node that knows only the member's number is refused. The two connect, unless the later life does not admit that node.
 func TestDialForAnotherLife(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		var h sought
@@ -77,7 +77,8 @@ func TestDialForAnotherLife(t *testing.T) {
 		h.closed.Store(false)
 		waitConnected(t, a, newDisk)
 		waitConnected(t, b, 1)
-		if got := h.last.Load(); got == nil || *got != [3]uint64{1, 101, 2} {
+		waitFor(t, "the next dial for the first life", func() bool { return h.last.Load() != nil })
+		if got := h.last.Load(); *got != [3]uint64{1, 101, 2} {
 			t.Errorf("the handler was told %v, want that node 1 with incarnation 101 seeks life 2", got)
 		}
 	})
@@ -91,7 +92,10 @@ func TestLearnedLifeIsForgotten(t *testing.T) {
 		waitConnected(t, a, 2)
 		b.BeginLife(newDisk, 7)
 		waitConnected(t, a, newDisk)
-		waitFor(t, "the first life to be forgotten", func() bool { return !knows(a, 2) })
+		next := lifeid.New(2, 2<<20)
+		b.BeginLife(next, 9)
+		waitConnected(t, a, next)
+		waitFor(t, "the life before to be forgotten", func() bool { return !knows(a, newDisk) })
 	})
 }
 

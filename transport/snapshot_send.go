@@ -44,7 +44,7 @@ func (t *Transport) SendSnapshot(
 		return ErrFrameTooLarge
 	}
 	if size < 0 {
-		return fmt.Errorf("transport: snapshot to node %d: size %d is negative", to, size)
+		return fmt.Errorf("transport: snapshot to node %d: size %d is negative", lifeid.Member(to), size)
 	}
 	if err := checkMessage(m); err != nil {
 		return fmt.Errorf("transport: snapshot to node %d: %w", lifeid.Member(to), err)

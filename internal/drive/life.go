@@ -85,11 +85,16 @@ func (n *Node) EndLife(group uint64, cause error) error {
 	}
 	cause = fmt.Errorf("%w: when this node is started again it begins a new log, and fetches the data from the other members", cause)
 	n.Process.Upkeep(func() {
-		if err := l.wal.Fence(group); errors.Is(err, wal.ErrDiskFull) {
-			n.Log.Warn("log not marked", "err", err) // the next start finds out in the same way
-		} else if err != nil {
-			n.Process.Fail(err)
-			return
+		// One mark would do, but an earlier release goes by that of each group.
+		others := slices.DeleteFunc(l.wal.Groups(), func(id uint64) bool { return id == group })
+		for _, id := range append(others, group) {
+			if err := l.wal.Fence(id); errors.Is(err, wal.ErrDiskFull) {
+				n.Log.Warn("log not marked", "err", err) // the next start finds out in the same way
+				break
+			} else if err != nil {
+				n.Process.Fail(err)
+				return
+			}
 		}
 		n.Process.Fail(fmt.Errorf("node %d: %w", lifeid.Member(l.id), cause))
 	})

@@ -59,6 +59,11 @@ func isMajority(c *pb.ConfState, has func(id uint64) bool) bool {
 	return len(c.GetVoters()) > 0 && voters.VoteResult(yes) == quorum.VoteWon
 }
 
+// HasMajority is isMajority of the members that are applied here.
+func (g *Group) HasMajority(has func(id uint64) bool) bool {
+	return isMajority(g.Applier.Membership().State, has)
+}
+
 // publishMembers shows what the core knows of the members. It comes before any peer can hear of the same Ready: a peer that
 // repairs its log must not be told of a configuration that is over.
 func (d *Driver) publishMembers(core *replica.Replica) {
