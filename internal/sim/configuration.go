@@ -257,15 +257,3 @@ func (w *world) holds(has func(h *host, group uint64) bool) bool {
 	}
 	return true
 }
-
-// isAnywhere reports whether a host is, or may become, a member of a group.
-func (h *host) isAnywhere() bool {
-	for _, o := range h.w.oracle.groups {
-		for _, s := range o.possible() {
-			if len(h.livesIn(s)) > 0 {
-				return true
-			}
-		}
-	}
-	return false
-}

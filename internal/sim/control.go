@@ -69,8 +69,10 @@ func (p *process) endAsks(peer uint64) {
 	}
 }
 
-// soon is how long a process waits for what any peer can tell, and patience for what a leader has to do.
-func (p *process) soon() time.Duration     { return 5 * p.w.plan.config.tick }
+// soon is how long a process waits for what any peer can tell.
+func (p *process) soon() time.Duration { return 5 * p.w.plan.config.tick }
+
+// patience is how long it waits for a leader.
 func (p *process) patience() time.Duration { return 5 * p.w.plan.config.electionTime() }
 
 // look tells what the replica knows of the members, and how far they are if it leads (node/memberstep.go).

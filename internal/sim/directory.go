@@ -25,7 +25,7 @@ type directory struct {
 	spoiled  bool   // a bit of its disk was flipped once
 	emptied  bool   // its log was set back to its beginning, and the states show that
 	returned bool   // it was away, and the cluster may have gone on without it
-	weak     []bool // by group: it may lack what it has acknowledged, and does not vote
+	weak     []bool // by group: it may lack what it has acknowledged
 	bare     []bool // by group: it has lost the snapshots that the log goes on after
 	// heardUntil is until when a second machine runs with the directory while it is away. That one only keeps its connections.
 	heardUntil int64

@@ -2,8 +2,9 @@
 //
 // A cluster is the code that ships: package drive with the cores and apply stages below it, over
 // the real log on vfs.Mem, joined by the real encodings of frames, under faults that the seed draws. What package node adds
-// (goroutines, sockets, files) is virtual time here, see process.go and group.go. Snapshots are kept in memory, and
-// handshakes are not played. An operator changes the members of groups and moves leaderships meanwhile. Files named
+// (goroutines, sockets, files) is virtual time here, see process.go and group.go. Snapshots are kept in memory, and of
+// handshakes only the refusals are played (registry.go). A host is a member: when it loses its log it comes back in a new life
+// (renewal.go, door.go). An operator changes the members of groups and moves leaderships meanwhile. Files named
 // invariant_* hold what must be true after every event. The same seed gives the same run:
 //
 //	go test ./internal/sim                                  a small set of seeds

@@ -15,6 +15,7 @@ import (
 type door struct {
 	rules     *drive.Door
 	rounds    int
+	renewed   bool             // the life has begun in this process
 	seeks     map[seek]int64   // when each was heard last
 	suspected int64            // since when the cluster seems to have another life in the place of this one; 0 = it does not
 	heard     map[uint64]int64 // by other life: the tick at which a leader told that it is connected to it
@@ -105,10 +106,10 @@ func (g *group) knock(leader uint64, done func()) {
 	})
 }
 
-// hasSeek reports whether a seek since a moment is one that is.
-func (p *process) hasSeek(since int64, is func(seek) bool) bool {
+// hasSeek reports whether a peer has dialled since a moment with a seek that fits.
+func (p *process) hasSeek(since int64, fits func(seek) bool) bool {
 	for s, at := range p.door.seeks {
-		if at > since && p.w.now-at <= int64(seekTime) && is(s) {
+		if at > since && p.w.now-at <= int64(seekTime) && fits(s) {
 			return true
 		}
 	}

@@ -115,6 +115,7 @@ func (g *group) Started(bool) {
 	g.handed = viewOf(g.p.h, g.drive.Wal())
 	g.term, g.commit = g.drive.Term.Load(), g.drive.Commit.Load()
 	g.checkWhole()
+	g.w.stats.reached.add(inherited, g.p.door.renewed && g.applied() > 0)
 }
 
 // Post puts something into the inbox.

@@ -8,7 +8,6 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -57,8 +56,6 @@ func (h *host) owe(group uint64, promised *logView) {
 // checkWhole looks at a group that begins: a life goes on after damage only with all that it has promised.
 func (g *group) checkWhole() {
 	h := g.p.h
-	g.w.stats.reached.add(inherited, lifeid.IsLater(h.life) && g.applied() > 0 &&
-		!drive.IsMember(g.drive.Applier.Membership().State, h.life))
 	if h.emptied {
 		g.w.violated("one log", "node %d, group %d begins although the state on disk shows that the log has lost everything", h.id, g.id)
 	}

@@ -44,12 +44,15 @@ func (w *world) liveness() {
 // awaitConvergence waits until each member is back with one life, and then until all are idle and equal. The operator only removes
 // members whose hosts never start again.
 func (w *world) awaitConvergence() {
-	w.late("completeness", w.waitFor(w.doorPatience(), w.hosts, func() string {
-		w.replaceLost()
+	why := w.waitFor(w.doorPatience(), w.hosts, func() string {
+		w.removeLost()
 		return w.incomplete()
-	}))
+	})
+	if why != "" {
+		w.violated("completeness", "%v after healing: %s", w.doorPatience(), why)
+	}
 	w.late("convergence", w.wait(w.hosts, func() string {
-		w.replaceLost()
+		w.removeLost()
 		return cmp.Or(w.incomplete(), w.idle(), w.equal())
 	}))
 }

@@ -425,8 +425,8 @@ func (g *group) tickTransfer() {
 	}
 }
 
-// replaceLost has the members that are lost for good removed, as an operator must.
-func (w *world) replaceLost() {
+// removeLost has the members that are lost for good removed, as an operator must.
+func (w *world) removeLost() {
 	for _, o := range w.oracle.groups {
 		s := o.now().state
 		if len(s.GetVotersOutgoing()) > 0 {

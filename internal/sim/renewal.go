@@ -103,7 +103,7 @@ func (r *renewal) beginLog() {
 		p.Fail(err)
 		return
 	}
-	p.wal, p.lostLog = log, false
+	p.wal, p.lostLog, p.door.renewed = log, false, true
 	p.node.BeginLife(log)
 	for _, g := range p.groups {
 		g.repairAfter(0)
