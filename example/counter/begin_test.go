@@ -2,9 +2,7 @@ package main_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,7 +21,7 @@ func replaced(t *testing.T, o proctest.Operator, binary string, replacements int
 	joined []*proctest.Node, counted *count) {
 	t.Helper()
 	o.T = t
-	c = proctest.New(t, binary, 3, shortLog)
+	c = proctest.New(t, binary, 3, shortLog+proctest.QuickReturn)
 	first = slices.Clone(c.Nodes)
 	joined = slices.Clone(c.Add(replacements))
 	for _, n := range first {
@@ -53,30 +51,27 @@ func grow(t *testing.T, n *proctest.Node, counted *count) {
 	}
 }
 
-// beginsNothing starts nodes on empty directories and waits until each says that it takes no part, in these
-// words. The others go on with what they have.
-func beginsNothing(t *testing.T, c *proctest.Cluster, nodes []*proctest.Node, words string, others []*proctest.Node,
-	counted *count) {
+// installAnew starts nodes on empty directories.
+func installAnew(t *testing.T, c *proctest.Cluster, nodes ...*proctest.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		c.Kill(n)
-		if err := errors.Join(os.RemoveAll(n.Dir), os.RemoveAll(n.Log)); err != nil {
-			t.Fatal(err)
-		}
+		c.Wipe(n)
+		remove(t, n.Log)
 	}
 	for _, n := range nodes {
 		c.Start(n)
 	}
+}
+
+// beginsNothing starts nodes that were removed on empty directories, and waits until each says that it has to be added. The others
+// go on with what they have.
+func beginsNothing(t *testing.T, c *proctest.Cluster, nodes, others []*proctest.Node, counted *count) {
+	t.Helper()
+	installAnew(t, c, nodes...)
 	for _, n := range nodes {
-		c.Await(fmt.Sprintf("node %d says that it takes no part", n.ID), func() bool {
-			code, body := n.Get("/readyz")
-			if code == http.StatusOK {
-				t.Fatalf("node %d has begun a cluster of its own", n.ID)
-			}
-			return strings.Contains(string(body), words)
-		})
-		if says(t, n, "group started") {
-			t.Errorf("node %d had begun a cluster of its own before", n.ID)
+		n.AwaitNotReady("connect member add " + n.Admin)
+		if s, ok := n.Status(); !ok || s.LastIndex != 0 {
+			t.Errorf("node %d has begun a cluster of its own: %+v", n.ID, s)
 		}
 	}
 	counted.add(t, others[0], 1)
@@ -89,7 +84,7 @@ func TestFirstNodesAfterOthersHaveJoined(t *testing.T) {
 	o, binary := proctest.NewOperator(t, "../../cmd/connect"), proctest.Self(t)
 	for name, test := range map[string]func(*testing.T, proctest.Operator, string){
 		"all were replaced and are installed anew":     replacedNodesBeginNothing,
-		"the last one in the file loses its directory": lastFirstNodeBeginsNothing,
+		"the last one in the file loses its directory": lastFirstNodeRejoins,
 		"the last one in the file has a damaged log":   lastFirstNodeIsMended,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -101,7 +96,7 @@ func TestFirstNodesAfterOthersHaveJoined(t *testing.T) {
 
 func replacedNodesBeginNothing(t *testing.T, o proctest.Operator, binary string) {
 	c, first, joined, counted := replaced(t, o, binary, 3)
-	beginsNothing(t, c, first, "removed", joined, counted)
+	beginsNothing(t, c, first, joined, counted)
 	// Members that start from a snapshot do not know which members were removed before it.
 	grow(t, joined[0], counted)
 	for _, n := range slices.Concat(first, joined) {
@@ -111,14 +106,17 @@ func replacedNodesBeginNothing(t *testing.T, o proctest.Operator, binary string)
 		c.Start(n)
 	}
 	c.Ready()
-	beginsNothing(t, c, first, "removed", joined, counted)
+	beginsNothing(t, c, first, joined, counted)
 }
 
 // Two of three first nodes were replaced and taken out of the file: the last one is the only one there without join.
-func lastFirstNodeBeginsNothing(t *testing.T, o proctest.Operator, binary string) {
+func lastFirstNodeRejoins(t *testing.T, o proctest.Operator, binary string) {
 	c, first, joined, counted := replaced(t, o, binary, 2)
 	c.Forget(first[:2]...)
-	beginsNothing(t, c, first[2:], "member replace 3=", joined, counted)
+	installAnew(t, c, first[2])
+	c.AwaitReturn(first[2], 1)
+	counted.add(t, first[2], 1)
+	counted.add(t, joined[0], 1)
 }
 
 // As before, but the node has lost only its snapshots and a byte of its log.

@@ -17,7 +17,8 @@ import (
 // every node has several segments.
 func damagedCluster(t *testing.T) (c *proctest.Cluster, k *count) {
 	t.Helper()
-	c = proctest.New(t, proctest.Self(t), 3, "[log]\nsegment = \"64KiB\"\n[limits]\nentry = \"16KiB\"\ncommand = \"16KiB\"\n")
+	c = proctest.New(t, proctest.Self(t), 3,
+		proctest.QuickReturn+"[log]\nsegment = \"64KiB\"\n[limits]\nentry = \"16KiB\"\ncommand = \"16KiB\"\n")
 	c.StartAll()
 	c.Ready()
 	var done, tried atomic.Int64
@@ -84,12 +85,12 @@ func flip(t *testing.T, file string) {
 	}
 }
 
-// wholeAgain starts the stopped nodes and checks that they serve with nothing lost, that the damaged ones log some words, and
+// wholeAgain starts the stopped nodes and checks that they vote and serve with nothing lost, that the damaged ones log some words, and
 // that the cluster still takes commands.
 func wholeAgain(t *testing.T, c *proctest.Cluster, k *count, words string, damaged ...*proctest.Node) {
 	t.Helper()
 	c.StartAll()
-	c.Ready()
+	c.AwaitVoters()
 	k.check(t, agree(t, c))
 	for _, n := range c.Nodes {
 		k.add(t, n, 1)
@@ -121,6 +122,16 @@ func says(t *testing.T, n *proctest.Node, words string) bool {
 	return bytes.Contains(log, []byte(words))
 }
 
+// hasEndedLog reports whether a node has put a log aside.
+func hasEndedLog(t *testing.T, n *proctest.Node) bool {
+	t.Helper()
+	_, err := os.Stat(filepath.Join(n.Dir, "wal.ended"))
+	if err != nil && !os.IsNotExist(err) {
+		t.Fatal(err)
+	}
+	return err == nil
+}
+
 func TestFlippedBitIsMendedFromPeers(t *testing.T) {
 	t.Parallel()
 	c, k := damagedCluster(t)
@@ -129,6 +140,9 @@ func TestFlippedBitIsMendedFromPeers(t *testing.T) {
 	file := segments(t, n)[1]
 	flip(t, file)
 	wholeAgain(t, c, k, "log repaired", n)
+	if hasEndedLog(t, n) {
+		t.Error("the node has given up a log that its peers could repair")
+	}
 }
 
 func TestMissingSegmentIsFetchedFromPeers(t *testing.T) {
@@ -144,7 +158,7 @@ func TestMissingSegmentIsFetchedFromPeers(t *testing.T) {
 	if err := os.Remove(files[len(files)-1]); err != nil {
 		t.Fatal(err)
 	}
-	wholeAgain(t, c, k, "fenced", n)
+	wholeAgain(t, c, k, "new log begun", n)
 }
 
 func TestTwoNodesDamagedInDifferentPlaces(t *testing.T) {

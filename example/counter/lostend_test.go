@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/proctest"
@@ -12,6 +11,7 @@ import (
 
 // Two of three nodes acknowledge increments and lose power, and the disk of one of them loses the end of its log.
 // That node must not elect a leader with the third one, which lacks the same increments, before the other comes back.
+// Until then it keeps what is left of its log, and afterwards it rejoins with a new one.
 func TestNodeWithoutTheEndOfItsLogWaits(t *testing.T) {
 	proctest.Long(t)
 	cases := map[string]func(t *testing.T, dir, newest string){
@@ -44,16 +44,14 @@ func TestNodeWithoutTheEndOfItsLogWaits(t *testing.T) {
 			spoil(t, filepath.Join(damaged.Dir, "wal"), files[len(files)-1])
 			c.Start(damaged)
 			c.Start(behind)
-			var ready string
-			c.Await("the node serves, or says why not", func() bool {
-				code, body := damaged.Get("/readyz")
-				ready = string(body)
-				return code == 200 || strings.Contains(ready, "the log is damaged")
-			})
-			if !strings.Contains(ready, "asking the other members") {
-				t.Errorf("the damaged node says %q, and must wait for the others", ready)
+			mustSay(t, damaged.AwaitNotReady("no answer, or no leader"), "nothing is changed", "connect recover")
+			if hasEndedLog(t, damaged) {
+				t.Error("the node has put its log aside while no majority goes on without it")
 			}
-			wholeAgain(t, c, k, "")
+			wholeAgain(t, c, k, "new log begun", damaged)
+			if !hasEndedLog(t, damaged) {
+				t.Error("the node has not kept the log that it gave up")
+			}
 		})
 	}
 }

@@ -173,30 +173,31 @@ func admins(nodes []*proctest.Node) []string {
 	return addresses
 }
 
-// TestLostDirectory starts a node under its old id on an empty directory. It is refused, and its
-// log and /readyz name the command that replaces it, which is then given as it stands there.
+// TestLostDirectory starts a node again on an empty directory, in a cluster that leaves the rest to an operator. Its log and /readyz
+// name the command that lets it in, which is then given.
 func TestLostDirectory(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	o := proctest.NewOperator(t, "../../cmd/connect")
-	c := proctest.New(t, proctest.Self(t), 3, smallSnapshots)
+	c := proctest.New(t, proctest.Self(t), 3, smallSnapshots+"[raft]\nreplace_after = \"never\"\n")
 	c.StartAll()
 	c.Ready()
 	l := startLoad(2, c.Nodes[:2])
 	l.progressed(t, c)
 	lost := c.Nodes[2]
-	command := c.LoseDirectory(o, lost, c.Nodes[0])
+	c.LoseDirectory(lost)
+	c.Start(lost)
+	command := fmt.Sprintf("member replace 3=%s --admin", lost.Admin)
+	lost.AwaitNotReady("connect " + command)
 	awaitLog(t, lost, command)
 	if code, said := o.Try("member add", lost.Admin, "--admin", c.Nodes[0].Admin); code != 1 {
 		t.Errorf("the node is added as it is, exit code %d: %s", code, said)
 	}
-	stop(t, c, lost)
-	c.Become(lost, 4)
-	c.Start(lost)
-	o.Run(command)
+	o.Run(command, c.Nodes[0].Admin)
 	said := o.Run("status --wait --admin", lost.Admin)
 	if strings.Count(said, " ok\n") != 3 {
 		t.Errorf("the status is\n%s", said)
 	}
+	c.AwaitVoters()
 	l.end(t, c.Nodes)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/internal/proctest"
 )
 
-// TestLostDirectoryWithGroups replaces a node that has lost its data directory by one at the same addresses, with
-// the command that the node names, in a cluster of several groups.
+// TestLostDirectoryWithGroups has an operator replace a node that has lost its data directory by one with a new id at the same
+// addresses, in a cluster of several groups.
 func TestLostDirectoryWithGroups(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
@@ -20,18 +20,21 @@ func TestLostDirectoryWithGroups(t *testing.T) {
 	c.Ready()
 	o.Run("group create 2 --admin", c.Nodes[0].Admin)
 	lost := c.Nodes[2]
-	command := c.LoseDirectory(o, lost, c.Nodes[0])
+	c.LoseDirectory(lost)
+	c.Start(lost)
+	lost.AwaitNotReady("it is let in when") // the operator does not wait for that
 	c.Kill(lost)
 	c.Become(lost, 4)
 	c.Start(lost)
 	for range 2 { // what is done already is left as it is
-		said := o.Run(command)
+		said := o.Run("member replace 3="+lost.Admin, "--admin", c.Nodes[0].Admin)
 		for _, want := range []string{"group 1: voters 1 2 4\n", "group 2: voters 1 2 4\n"} {
 			if !strings.Contains(said, want) {
 				t.Errorf("replace says\n%s\nwant %q", said, want)
 			}
 		}
 	}
+	c.AwaitVoters()
 }
 
 // TestAddGoesOnInAllGroups cuts an addition off after the first group, and gives the command again while only

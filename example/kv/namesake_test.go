@@ -101,26 +101,29 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 	}
 }
 
-// TestLostDirectoryWithAddressesOfANamesake has a member come back empty, with a file in which its only other member has admin
+// TestLostDirectoryWithAddressesOfANamesake has a member come back empty, with a file in which the other members have admin
 // or client addresses of another cluster with the same id. Its clients must not get there.
 func TestLostDirectoryWithAddressesOfANamesake(t *testing.T) {
 	t.Parallel()
-	production, staging := proctest.New(t, proctest.Self(t), 2, ""), proctest.New(t, proctest.Self(t), 2, "")
+	production, staging := proctest.New(t, proctest.Self(t), 3, ""), proctest.New(t, proctest.Self(t), 3, "")
 	production.StartAll()
 	staging.StartAll()
 	for _, c := range []*proctest.Cluster{production, staging} {
 		c.Ready()
 		awaitDirectories(t, c)
 	}
-	lost, right, wrong := staging.Nodes[0], staging.Nodes[1], production.Nodes[1]
+	lost := staging.Nodes[0]
 	staging.Kill(lost)
-	for _, admin := range []string{wrong.Admin, right.Admin} {
-		c := proctest.NewWith(t, proctest.Self(t), "test",
-			[]*proctest.Node{lost, {Peer: right.Peer, Client: wrong.Client, Admin: admin}}, "")
+	for name, admins := range map[string]*proctest.Cluster{"wrong": production, "right": staging} {
+		nodes := []*proctest.Node{lost}
+		for i := 1; i < 3; i++ {
+			nodes = append(nodes, &proctest.Node{Peer: staging.Nodes[i].Peer, Client: production.Nodes[i].Client, Admin: admins.Nodes[i].Admin})
+		}
+		c := proctest.NewWith(t, proctest.Self(t), "test", nodes, "[raft]\nreplace_after = \"never\"\n")
 		c.Start(c.Nodes[0])
-		awaitRefusal(t, lost, "member replace 1=")
+		c.Nodes[0].AwaitNotReady(`replace_after is "never"`) // from now on it looks for a member for its clients
 		if reply := replyOf(t, lost, "SET written here"); !strings.HasPrefix(reply, "-CLOSED") {
-			t.Errorf("with the admin address %s: %s", admin, reply)
+			t.Errorf("with the %s admin addresses: %s", name, reply)
 		}
 		c.Kill(c.Nodes[0])
 	}

@@ -31,12 +31,12 @@ func TestLostMajority(t *testing.T) {
 		s := *seed + uint64(i)
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) {
 			t.Parallel()
-			newDrill(t, s).run()
+			drawDrill(t, s).run()
 		})
 	}
 }
 
-// drill is one cluster that loses its majority.
+// drill is one cluster of three groups that loses disks.
 type drill struct {
 	*testing.T
 	*proctest.Cluster
@@ -51,12 +51,17 @@ type drill struct {
 	acked map[uint64]map[string]time.Time // by group and key
 }
 
-func newDrill(t *testing.T, seed uint64) *drill {
-	d := &drill{T: t, operator: proctest.NewOperator(t, "../../cmd/connect"), random: rand.New(rand.NewPCG(seed, 0)),
-		acked: map[uint64]map[string]time.Time{}}
-	size := 3 + 2*int(seed%2)
+func drawDrill(t *testing.T, seed uint64) *drill {
+	random := rand.New(rand.NewPCG(seed, 0))
 	// Some survivors have snapshots, and others the whole log.
-	extra := fmt.Sprintf("[snapshot]\nentries = %d\n", []int{20, 60, 10_000}[d.random.IntN(3)])
+	d := newDrill(t, 3+2*int(seed%2), fmt.Sprintf("[snapshot]\nentries = %d\n", []int{20, 60, 10_000}[random.IntN(3)]))
+	d.random = random
+	return d
+}
+
+// newDrill starts a cluster; extra is appended to its configuration.
+func newDrill(t *testing.T, size int, extra string) *drill {
+	d := &drill{T: t, operator: proctest.NewOperator(t, "../../cmd/connect"), acked: map[uint64]map[string]time.Time{}}
 	d.Cluster = proctest.New(t, proctest.Self(t), size, extra)
 	d.StartAll()
 	d.Ready()
@@ -270,6 +275,14 @@ func (d *drill) check(n *proctest.Node, untils map[uint64]time.Time) {
 
 // get returns the values of keys.
 func (d *drill) get(g *client.Group, keys []string) (values []any) {
+	d.Helper()
+	for some := range slices.Chunk(keys, 5000) {
+		values = append(values, d.mget(g, some)...)
+	}
+	return values
+}
+
+func (d *drill) mget(g *client.Group, keys []string) (values []any) {
 	d.Helper()
 	d.Await("the group answers", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), waittest.Patience)

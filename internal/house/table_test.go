@@ -165,6 +165,8 @@ func edges() []edge {
 		{"internal/torture", "internal/admin", "who the members are is asked as the command line does"},
 		{"internal/torture", "internal/wire", "a client sends again what package client would not"},
 		{"internal/torture", "internal/children", "nodes end with the torture"},
+		{"internal/torture", "internal/lifeid", "a node keeps its links when it has a new log"},
+		{"internal/proctest", "internal/admin", "who the members are is asked as the command line does"},
 		{"internal/proctest", "internal/children", "nodes end with a test that is killed"},
 		{"internal/proctest", "internal/waittest", "a slow machine fails no test"},
 		{"internal/proctest", "internal/porttest", "nobody takes the port of a killed node"},

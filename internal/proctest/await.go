@@ -55,17 +55,21 @@ func bytesIn(dir string) (sum int64) {
 func (c *Cluster) Ready() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
-		if !n.Running() {
-			continue
+		if n.Running() {
+			c.ready(n)
 		}
-		c.Await(fmt.Sprintf("node %d is ready", n.ID), func() bool {
-			if n.hasEnded() {
-				c.t.Fatalf("node %d has ended with exit code %d, and was to become ready", n.ID, c.Wait(n))
-			}
-			code, _ := n.Get("/readyz")
-			return code == http.StatusOK
-		})
 	}
+}
+
+func (c *Cluster) ready(n *Node) {
+	c.t.Helper()
+	c.Await(fmt.Sprintf("node %d is ready", n.ID), func() bool {
+		if n.hasEnded() {
+			c.t.Fatalf("node %d has ended with exit code %d, and was to become ready", n.ID, c.Wait(n))
+		}
+		code, _ := n.Get("/readyz")
+		return code == http.StatusOK
+	})
 }
 
 // AwaitLeader waits until one of the running nodes leads, and returns it. That every node has been ready

@@ -47,6 +47,7 @@ type Node struct {
 	Dir                 string // data directory
 	Log                 string // file with everything the process has said, over all its lives
 	Program             string // another binary than that of the cluster
+	Config              string // another file than that of the cluster
 	cluster             *Cluster
 	cmd                 *exec.Cmd
 	stopped             bool // by SIGSTOP
@@ -168,7 +169,8 @@ func (c *Cluster) write() {
 
 // Command returns the command that runs a node, not started.
 func (c *Cluster) Command(n *Node) *exec.Cmd {
-	return exec.Command(cmp.Or(n.Program, c.binary), "-config", c.Config, "-id", fmt.Sprint(n.ID), "-data", n.Dir)
+	return exec.Command(cmp.Or(n.Program, c.binary), "-config", cmp.Or(n.Config, c.Config), "-id", fmt.Sprint(n.ID),
+		"-data", n.Dir)
 }
 
 // Start starts a node's process.
