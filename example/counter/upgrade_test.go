@@ -2,40 +2,43 @@ package main_test
 
 import (
 	"flag"
-	"syscall"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/proctest"
 )
 
-var released = flag.String("released", "", "the counter as a release of Connect has it, for TestUpgradeAndBack")
+var released = flag.String("released", "", "the counter as a release of Connect has it, for the tests of upgrades")
 
-// TestUpgradeAndBack replaces the program of a cluster that a release has begun, one node after the other, and goes
-// back to it in the same way. There is load all the time, and snapshots of either program go to the other. One client keeps its
-// session.
-func TestUpgradeAndBack(t *testing.T) {
+// releasedCluster starts three nodes of the release.
+func releasedCluster(t *testing.T) *proctest.Cluster {
+	t.Helper()
 	if *released == "" {
 		t.Skip("needs a build of a release: see .ci/run")
 	}
-	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "[snapshot]\nentries = 200\n")
 	for _, n := range c.Nodes {
 		n.Program = *released
 	}
 	c.StartAll()
 	c.Ready()
+	return c
+}
+
+// TestUpgradeAndBack replaces the program of a cluster that a release has begun, one node after the other, and goes
+// back to it in the same way. There is load all the time, and snapshots of either program go to the other. One client keeps its
+// session.
+func TestUpgradeAndBack(t *testing.T) {
+	t.Parallel()
+	c := releasedCluster(t)
 	l := startLoad(8, c.Nodes)
 	l.progressed(t, c)
 	session := openSession(t, c.Nodes)
 	for _, program := range []string{proctest.Self(t), *released} {
 		for _, n := range c.Nodes {
-			if err := n.Signal(syscall.SIGTERM); err != nil {
-				t.Fatal(err)
-			}
-			if code := c.Wait(n); code != 0 {
-				t.Errorf("node %d ended with exit code %d", n.ID, code)
-			}
+			stop(t, c, n)
 			n.Program = program
 			l.progressed(t, c)
 			l.attempted.Add(1)
@@ -49,4 +52,60 @@ func TestUpgradeAndBack(t *testing.T) {
 		}
 	}
 	l.end(t, c.Nodes)
+}
+
+// TestUpgradeWithAnEmptyDisk upgrades a cluster of the release under load while a member has lost its directory, which the release
+// leaves to an operator. The member rejoins as soon as it is upgraded, whatever program the others run.
+func TestUpgradeWithAnEmptyDisk(t *testing.T) {
+	t.Parallel()
+	for turn, name := range []string{"upgraded first", "upgraded second", "upgraded last"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			upgradeWithAnEmptyDisk(t, turn)
+		})
+	}
+}
+
+// upgradeWithAnEmptyDisk upgrades the nodes in their order. The one whose turn is given has lost its directory.
+func upgradeWithAnEmptyDisk(t *testing.T, turn int) {
+	c := releasedCluster(t)
+	l := startLoad(4, c.Nodes)
+	l.progressed(t, c)
+	empty := c.Nodes[turn]
+	c.LoseDirectory(empty)
+	c.Start(empty)
+	empty.AwaitNotReady("member replace")
+	l.progressed(t, c)
+	quick := withQuickReturn(t, c)
+	for _, n := range c.Nodes {
+		stop(t, c, n)
+		n.Program, n.Config = proctest.Self(t), quick
+		c.Start(n)
+		c.AwaitReturn(n, 1)
+		l.progressed(t, c)
+	}
+	c.AwaitVoters()
+	// Each of the others goes back to the release. While it is down no write is acknowledged without the new disk.
+	for _, n := range without(c.Nodes, empty) {
+		stop(t, c, n)
+		l.progressed(t, c)
+		n.Program, n.Config = *released, ""
+		c.Start(n)
+		c.AwaitVoters()
+	}
+	l.end(t, c.Nodes)
+}
+
+// withQuickReturn writes a copy of the cluster file with a key that the releases do not know, and returns its path.
+func withQuickReturn(t *testing.T, c *proctest.Cluster) string {
+	t.Helper()
+	text, err := os.ReadFile(c.Config)
+	path := filepath.Join(c.Dir, "upgraded.toml")
+	if err == nil {
+		err = os.WriteFile(path, append(text, proctest.QuickReturn...), 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
