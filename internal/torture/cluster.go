@@ -81,7 +81,7 @@ func (c *cluster) name(p *process) {
 func drawSizes(random *rand.Rand) string {
 	var b strings.Builder
 	segment := []string{"128KiB", "256KiB", "1MiB"}[random.IntN(3)]
-	fmt.Fprintf(&b, "[raft]\ntick = \"%v\"\nelection_ticks = 10\n", electionTimeout/10)
+	fmt.Fprintf(&b, "[raft]\ntick = \"%v\"\nelection_ticks = 10\nreplace_after = \"1s\"\n", electionTimeout/10)
 	fmt.Fprintf(&b, "[log]\nsegment = %q\ncache = \"1MiB\"\n", segment)
 	fmt.Fprintf(&b, "[snapshot]\nentries = %d\n", 50+random.IntN(400))
 	fmt.Fprintf(&b, "[limits]\ncommand = \"16KiB\"\nentry = \"32KiB\"\nrequest_timeout = \"%v\"\n",

@@ -75,7 +75,7 @@ func (r *run) amidKills(ctx context.Context, give func() *order) (met int, _ err
 	for attempt := 0; ; attempt++ {
 		c := give()
 		for met < killsMax && c.running() {
-			n, err := r.killAmid(ctx, c)
+			n, err := r.killAmid(ctx, c.running)
 			met += n
 			if err != nil {
 				<-c.ended
@@ -90,20 +90,20 @@ func (r *run) amidKills(ctx context.Context, give func() *order) (met int, _ err
 	}
 }
 
-// killAmid waits a moment and kills a node, the leader half of the time, if the command is still
+// killAmid waits a moment and kills a node, the leader half of the time, if a change is still
 // under way, and starts it again.
-func (r *run) killAmid(ctx context.Context, c *order) (met int, _ error) {
+func (r *run) killAmid(ctx context.Context, goesOn func() bool) (met int, _ error) {
 	p := r.some(1)[0]
 	if leader, _ := r.cluster.leader(ctx); leader != nil && r.random.IntN(2) == 0 {
 		p = leader
 	}
 	Sleep(ctx, r.between(time.Millisecond, 300*time.Millisecond))
-	if !c.running() {
+	if !goesOn() {
 		return 0, nil
 	}
 	r.kills = append(r.kills, r.clock.now())
 	p.kill()
-	if c.running() {
+	if goesOn() {
 		met = 1
 	}
 	Sleep(ctx, r.between(10*time.Millisecond, 2*electionTimeout))
@@ -151,4 +151,39 @@ func (r *run) dismiss(ctx context.Context, p *process) error {
 	}
 	r.awaitEnd(p, p.terminate())
 	return os.RemoveAll(p.dir)
+}
+
+// servesNobody returns an error when a node answers a read.
+func servesNobody(p *process) error {
+	conn, err := dialRESP(p.client, time.Second)
+	if err != nil {
+		return nil
+	}
+	defer conn.close()
+	r, err := conn.do(100*time.Millisecond, string(get), "nobody")
+	if err == nil && r.failed == "" {
+		return fmt.Errorf("it answers a read: %+v", r)
+	}
+	return nil
+}
+
+// newcomer starts a node with a new id and an empty directory, which is to join; it is among the
+// nodes already. The cluster knows it by an alias, which the caller closes.
+func (r *run) newcomer(p *process) (*alias, error) {
+	if err := os.RemoveAll(p.dir); err != nil {
+		return nil, err
+	}
+	r.cluster.name(p)
+	if err := r.cluster.configure(p, true); err != nil {
+		return nil, err
+	}
+	a, err := newAlias(r.cluster, p)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.start(); err != nil {
+		a.close()
+		return nil, err
+	}
+	return a, nil
 }

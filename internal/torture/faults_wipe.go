@@ -6,21 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/admin"
 )
 
-// wipeOne takes the disk of a running member and starts the node again under its id. The others have
-// to refuse it, and it has to say by which command it is replaced; that is then done.
+// wipeOne takes the disk of a running member and starts the node again as it was. It has to become a voter by itself. Half of the
+// time nodes are killed meanwhile.
 func (r *run) wipeOne(ctx context.Context) (string, error) {
 	p := r.some(1)[0]
 	if err := within(ctx, 10*time.Second, func() error { return r.registered(ctx) }); err != nil {
 		return "", not("%v", err)
 	}
-	old := p.id()
 	if err := mark(p); err != nil {
 		return "", not("%v", err)
 	}
@@ -28,28 +25,35 @@ func (r *run) wipeOne(ctx context.Context) (string, error) {
 	if err := os.RemoveAll(p.dir); err != nil {
 		return "", err
 	}
+	old := r.directories[p.id()]
+	delete(r.directories, p.id())
 	if err := p.start(); err != nil {
 		return "", err
 	}
 	began := time.Now()
-	words, err := r.refused(ctx, p)
+	kills, err := r.killUntilReady(ctx, p, r.random.IntN(2)*killsMax)
 	if err != nil {
-		if ctx.Err() == nil {
-			r.findings.violation("node %d with a wiped disk: %v", old, err)
-		}
-		return "", not("%v", err)
+		return "", err
 	}
-	noticed := time.Since(began)
-	r.awaitEnd(p, p.terminate())
-	kills, err := r.replace(ctx, p, words)
-	if err != nil {
-		if ctx.Err() == nil {
-			r.findings.violation("node %d is not replaced: %v", old, err)
-		}
-		return "", not("%v", err)
+	if err := r.rejoins(ctx, p, old); err != nil {
+		return "", r.stuck(ctx, fmt.Sprintf("node %d with a wiped disk", p.id()), err)
 	}
-	return fmt.Sprintf("node %d, refused after %v, replaced by node %d after %v and %d kills", old,
-		round(noticed), p.id(), round(time.Since(began)), kills), nil
+	return fmt.Sprintf("node %d, a voter again after %v and %d kills", p.id(), round(time.Since(began)), kills), nil
+}
+
+// killUntilReady kills nodes and starts them again, until it has killed so many or a wiped node is ready.
+func (r *run) killUntilReady(ctx context.Context, wiped *process, most int) (kills int, _ error) {
+	goesOn := func() bool { return ctx.Err() == nil && wiped.ready(ctx) != nil }
+	if most > 0 {
+		Sleep(ctx, r.between(electionTimeout, 4*electionTimeout)) // nothing changes before replace_after is over
+	}
+	for kills < most && goesOn() {
+		met, err := r.killAmid(ctx, goesOn)
+		if kills += met; err != nil {
+			return kills, err
+		}
+	}
+	return kills, nil
 }
 
 // members asks the leader for the members of the first group.
@@ -58,7 +62,12 @@ func (r *run) members(ctx context.Context) (m admin.Membership, _ error) {
 	if leader == nil {
 		return m, errors.New("nobody leads")
 	}
-	body, err := leader.get(ctx, "/v1/members?group=1")
+	return leader.members(ctx)
+}
+
+// members asks a node for the members of the first group.
+func (p *process) members(ctx context.Context) (m admin.Membership, _ error) {
+	body, err := p.get(ctx, "/v1/members?group=1")
 	if err == nil {
 		err = json.Unmarshal(body, &m)
 	}
@@ -66,7 +75,7 @@ func (r *run) members(ctx context.Context) (m admin.Membership, _ error) {
 }
 
 // registered returns nil when the cluster knows the directories of all nodes: before that it could
-// not tell that one was wiped. What it knows of a directory must never change.
+// not tell that one was wiped. What it knows of a directory must not change unless that was wiped.
 func (r *run) registered(ctx context.Context) error {
 	m, err := r.members(ctx)
 	if err != nil {
@@ -89,38 +98,38 @@ func (r *run) registered(ctx context.Context) error {
 	return nil
 }
 
-var replacement = regexp.MustCompile(`connect (member replace (\d+)=(\S+) --admin \S+)`)
-
-// refused waits until a wiped node says that it is refused and which command helps, and returns its
-// words. Until then and for a while afterwards it must not answer from the state that it does not have.
-func (r *run) refused(ctx context.Context, p *process) (words []string, _ error) {
-	deadline := time.Now().Add(unavailableMax)
-	var last error
-	for said := 0; said < 5; {
-		body, err := p.get(ctx, "/readyz")
-		if err == nil {
-			return nil, fmt.Errorf("it is ready: %s", body)
+// rejoins waits until a wiped node is ready, by when its new directory must have the vote of the old one. It must never answer from
+// the state that it does not have.
+func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
+	var wrong error
+	err := within(ctx, unavailableMax, func() error {
+		if wrong = answersAsMember(p); wrong != nil {
+			return nil
 		}
-		if err := answersAsMember(p); err != nil {
-			return nil, err
-		}
-		last = err
-		if found := replacement.FindStringSubmatch(err.Error()); found != nil {
-			if found[2] != fmt.Sprint(p.id()) || found[3] != p.admin {
-				return nil, fmt.Errorf("it names the wrong command: %w", err)
-			}
-			words = strings.Fields(found[1])
-			said++
-		}
-		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("it does not say within %v that it is refused: %w", unavailableMax,
-				last)
-		}
-		if !Sleep(ctx, 50*time.Millisecond) {
-			return nil, context.Cause(ctx)
-		}
+		return p.ready(ctx)
+	})
+	if err = errors.Join(wrong, err); err != nil {
+		return err
 	}
-	return words, nil
+	var own admin.Membership
+	err = within(ctx, unavailableMax, func() (err error) {
+		own, err = p.members(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if found, votes := own.Find(p.id()); !votes || found.Incarnation == old {
+		return fmt.Errorf("it is ready, and its new directory has no vote: %+v", own)
+	}
+	// The next fault counts on a change that has ended.
+	return within(ctx, unavailableMax, func() error {
+		m, err := r.members(ctx)
+		if err == nil && (m.Joint || len(m.NewDisks) > 0 || m.Version < own.Version) {
+			err = fmt.Errorf("the leader's members are %+v", m)
+		}
+		return err
+	})
 }
 
 // markKey is a key that every member has.
@@ -153,58 +162,4 @@ func answersAsMember(p *process) error {
 		return fmt.Errorf("it answers a read from an empty state: %+v", r)
 	}
 	return nil
-}
-
-// servesNobody returns an error when a node answers a read.
-func servesNobody(p *process) error {
-	conn, err := dialRESP(p.client, time.Second)
-	if err != nil {
-		return nil
-	}
-	defer conn.close()
-	r, err := conn.do(100*time.Millisecond, string(get), "nobody")
-	if err == nil && r.failed == "" {
-		return fmt.Errorf("it answers a read: %+v", r)
-	}
-	return nil
-}
-
-// replace does what a refused node says: it starts a new one with an empty directory in its place,
-// and gives the command, until it is done. Half of the time it kills nodes in the middle.
-func (r *run) replace(ctx context.Context, p *process, words []string) (kills int, _ error) {
-	a, err := r.newcomer(p)
-	if err != nil {
-		return 0, err
-	}
-	defer a.close()
-	for i, word := range words {
-		words[i] = strings.Replace(word, "="+p.admin, "="+a.address(), 1)
-	}
-	words = append(words, "--timeout", commandMax.String())
-	give := func() *order { return r.operator.exec(ctx, words) }
-	if r.random.IntN(2) == 0 {
-		return r.amidKills(ctx, give)
-	}
-	return 0, within(ctx, commandMax, func() error { return give().err() })
-}
-
-// newcomer starts a node with a new id and an empty directory, which is to join; it is among the
-// nodes already. The cluster knows it by an alias, which the caller closes.
-func (r *run) newcomer(p *process) (*alias, error) {
-	if err := os.RemoveAll(p.dir); err != nil {
-		return nil, err
-	}
-	r.cluster.name(p)
-	if err := r.cluster.configure(p, true); err != nil {
-		return nil, err
-	}
-	a, err := newAlias(r.cluster, p)
-	if err != nil {
-		return nil, err
-	}
-	if err := p.start(); err != nil {
-		a.close()
-		return nil, err
-	}
-	return a, nil
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // network is all ways between the nodes of a cluster. The places of nodes are numbered from 0; which
@@ -56,10 +58,11 @@ func (n *network) settle(id uint64, place int) {
 	n.mu.places[id] = place
 }
 
+// place finds a node by the id that its peers know, which is that of its life.
 func (n *network) place(id uint64) (place int, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	place, ok = n.mu.places[id]
+	place, ok = n.mu.places[lifeid.Member(id)]
 	return place, ok
 }
 
