@@ -42,6 +42,7 @@ type report struct {
 	violation    error
 	doubt        error // why the round proves nothing
 	diary        []string
+	met          []stage
 	kept         string // where its files are
 }
 
@@ -116,7 +117,7 @@ func one(ctx context.Context, o Options, s *store, seed uint64, host string) rep
 	}
 	kill(r.cluster.machines...)
 	result.violation = errors.Join(result.violation, r.scan())
-	result.diary = r.diary
+	result.diary, result.met = r.diary, r.met
 	if result.violation != nil || result.doubt != nil {
 		result.kept = filepath.Join(o.Dir, filepath.Base(dir))
 		result.doubt = errors.Join(result.doubt, r.keep(result.kept))
@@ -143,7 +144,8 @@ func (r *round) whole(ctx context.Context) (outcome, error) {
 		return end, err
 	}
 	r.note("healthy after %.1f s", end.took.Seconds())
-	return end, r.verify(ctx)
+	end.renewed, err = r.renewed(ctx)
+	return end, errors.Join(err, r.verify(ctx))
 }
 
 // keep copies the files of a round out of the disks that go with it.

@@ -117,6 +117,14 @@ func (d *disk) cutPower() error {
 	return d.mount()
 }
 
+// sync makes durable what this program has done to the disk, so that a power cut does not take a part of it back.
+func (d *disk) sync() error {
+	if !d.mounted {
+		return nil
+	}
+	return run("sync", "-f", d.dir)
+}
+
 // close unmounts the disk. A process that this program starts just now still has copies of its open files, until it runs
 // its own binary; so the disk may be busy for a moment.
 func (d *disk) close() error {

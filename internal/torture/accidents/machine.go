@@ -3,6 +3,7 @@ package accidents
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,10 +14,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/internal/admin"
 	"github.com/connectraft/connect/internal/children"
 )
 
-// machine has a node, its disk and its addresses. A node that is replaced on the same machine has another id.
+// machine has a node, its disk and its addresses.
 // Only the goroutine of the round uses it, but for the addresses.
 type machine struct {
 	name                string // A, B, C, …
@@ -30,10 +32,11 @@ type machine struct {
 	command *exec.Cmd
 	ended   chan struct{} // closed when the process is gone
 	started time.Time
+	paused  bool
 
-	// While the cluster recovers:
-	said    string    // what the node said last
-	advises time.Time // since when it has said what the operator should do; zero if it does not
+	incarnation uint64 // of its log when the accidents began; 0 if it was no member then
+	harmed      bool   // its log has lost something since
+	said        string // what the node said last, while the cluster recovers
 }
 
 // cluster is the machines and the file that their nodes share.
@@ -103,7 +106,7 @@ func (c *cluster) start(m *machine) error {
 		return harness(err)
 	}
 	ended := make(chan struct{})
-	m.command, m.ended, m.started = command, ended, time.Now()
+	m.command, m.ended, m.started, m.paused = command, ended, time.Now(), false
 	go func() { // ends with the process, which kill waits for
 		defer close(ended)
 		_ = command.Wait() // how it ended stands in its log
@@ -173,15 +176,12 @@ func without(list []*machine, m *machine) []*machine {
 	return rest
 }
 
-// renew makes the machine one with an empty disk and a node that never was a member.
-func (c *cluster) renew(m *machine) error {
-	kill(m)
-	if err := os.RemoveAll(m.disk.data()); err != nil {
+// setBack puts a copy in the place of the data directory of a machine that is off.
+func (m *machine) setBack(backup string) error {
+	if err := errors.Join(os.RemoveAll(m.disk.data()), os.CopyFS(m.disk.data(), os.DirFS(backup))); err != nil {
 		return err
 	}
-	c.newest++
-	m.id, m.join = c.newest, true
-	return errors.Join(c.write(), c.start(m))
+	return m.disk.sync()
 }
 
 // close ends all processes and unmounts the disks.
@@ -216,6 +216,15 @@ func (m *machine) get(ctx context.Context, path string) ([]byte, error) {
 		err = errors.New(string(bytes.TrimSpace(body)))
 	}
 	return body, err
+}
+
+func (m *machine) status(ctx context.Context) (*admin.Status, error) {
+	body, err := m.get(ctx, "/v1/status")
+	if err != nil {
+		return nil, err
+	}
+	s := new(admin.Status)
+	return s, json.Unmarshal(body, s)
 }
 
 // says is what the node says of itself: "ok", why it is not ready, or its last words.

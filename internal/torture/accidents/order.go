@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -42,11 +43,7 @@ const attemptMax = 10 * time.Second
 
 // start begins a command. With lines above 0 it is killed when it has printed as many, unless it has ended.
 func (o *operator) start(ctx context.Context, given *order, lines int) (*attempt, error) {
-	words := append([]string{}, given.words...)
-	if !strings.Contains(strings.Join(words, " "), "--admin") {
-		words = append(words, "--config", o.file)
-	}
-	words = append(words, "--timeout", attemptMax.String())
+	words := slices.Concat(given.words, []string{"--config", o.file, "--timeout", attemptMax.String()})
 	a := &attempt{order: given, command: exec.CommandContext(ctx, o.binary, words...), ended: make(chan struct{})}
 	a.command.Stdout, a.command.Stderr = &a.output, &a.output
 	shield(a.command)

@@ -15,6 +15,7 @@ const (
 	powerCut    kind = "power cut"
 	damage      kind = "damage"        // of the disk of a machine that is down
 	restore     kind = "restored disk" // set back to a copy made a moment before
+	rejoin      kind = "rejoin"        // a lost log, and a setback while its member comes back
 	pause       kind = "pause"
 	add         kind = "member add"
 	remove      kind = "member remove"
@@ -34,6 +35,12 @@ type accident struct {
 	where      float64 // which place of a file is damaged, from 0 to 1
 	lines      int     // of output, after which a command is killed; it is given again at the end
 	group      uint64  // of a change of groups or a transfer
+
+	// Of a rejoin, whose machine starts again at end:
+	setback setback
+	stage   stage         // at which that happens
+	delay   time.Duration // after the start, before which it does not
+	off     time.Duration // for how long it keeps a machine off
 }
 
 func (a *accident) String() string {
@@ -43,13 +50,16 @@ func (a *accident) String() string {
 	}
 	what := string(a.kind)
 	switch a.kind {
-	case damage:
+	case damage, rejoin:
 		what = string(a.damage)
 	case createGroup, removeGroup, transfer:
 		what = fmt.Sprintf("%s (group %d)", a.kind, a.group)
 	}
 	if len(victims) > 0 {
 		what += " of " + strings.Join(victims, "")
+	}
+	if a.kind == rejoin {
+		what += fmt.Sprintf(", then %v %s", a.stage, a.setback)
 	}
 	if a.lines > 0 {
 		what += fmt.Sprintf(", killed after %d lines", a.lines)
@@ -59,7 +69,7 @@ func (a *accident) String() string {
 
 // away reports whether the accident keeps its victims from answering.
 func (a *accident) away() bool {
-	return slices.Contains([]kind{powerCut, damage, restore, pause}, a.kind)
+	return slices.Contains([]kind{powerCut, damage, restore, rejoin, pause}, a.kind)
 }
 
 // plan is all that the seed of a round decides. When exactly the processes get how far is not among it.
@@ -88,11 +98,13 @@ func draw(seed uint64) plan {
 	default:
 		d.fresh = random.Perm(p.size)
 	}
-	switch scene := random.IntN(20); {
+	switch scene := random.IntN(30); {
 	case scene < 8:
 		d.darkness()
 	case scene < 11:
 		d.change()
+	case scene >= 20:
+		d.rejoin()
 	default:
 		for range 2 + random.IntN(2) {
 			d.accident()
@@ -223,6 +235,27 @@ func (d *drawer) change() {
 	d.plan.accidents = append(d.plan.accidents, a, cut)
 }
 
+// rejoin takes the log of a member, which meets a setback on its way back. In half of the rounds another accident happens meanwhile,
+// one that the cluster must survive.
+func (d *drawer) rejoin() {
+	a := accident{kind: rejoin, victims: d.victims(1), damage: losses[d.IntN(len(losses))], where: d.Float64(),
+		end: d.between(1, 300), setback: setbacks[d.IntN(len(setbacks))], stage: stage(d.IntN(int(stages))),
+		delay: d.between(0, 1000), off: d.between(1, 900)}
+	d.plan.accidents = []accident{a}
+	for another := d.IntN(2) == 0; another; another = !d.plan.guaranteed() {
+		d.plan.accidents = []accident{a}
+		d.accident()
+		d.plan.accidents[1].postpone(d.between(0, 1200))
+	}
+}
+
+func (a *accident) postpone(by time.Duration) {
+	a.begin, a.end = a.begin+by, a.end+by
+	for i := range a.returns {
+		a.returns[i] += by
+	}
+}
+
 // changes are those of members.
 var changes = []kind{add, remove, replace}
 
@@ -239,11 +272,14 @@ func (d *drawer) victims(count int) []int {
 	return victims
 }
 
-// guaranteed reports whether the cluster must come back, with everything that it has acknowledged: at
+// guaranteed reports whether the cluster must come back by itself, with everything that it has acknowledged: at
 // every moment a majority of the voters have disks that keep what they have synced. A disk that has lost
 // something counts as lost until the end, although its node may have mended it long before. While the
 // members change either configuration may be in force.
-func (p *plan) guaranteed() bool {
+func (p *plan) guaranteed() bool { return p.keepsMajority(func(int) bool { return false }) }
+
+// keepsMajority is guaranteed, but for the victims that are known to be whole all the same.
+func (p *plan) keepsMajority(whole func(victim int) bool) bool {
 	voters, lost := map[int]bool{}, map[int]bool{}
 	for i := range p.size {
 		voters[i] = true
@@ -251,8 +287,8 @@ func (p *plan) guaranteed() bool {
 	configurations := []map[int]bool{voters}
 	for _, a := range p.accidents {
 		switch a.kind {
-		case damage, restore:
-			lost[a.victims[0]] = true
+		case damage, restore, rejoin:
+			lost[a.victims[0]] = !whole(a.victims[0])
 		case add, remove, replace:
 			configurations = append(configurations, p.changed(a))
 		}

@@ -4,19 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/torture"
-)
-
-// How long a node gives an advice until it is followed.
-const (
-	adviceAfter = 500 * time.Millisecond
-	lastAdvice  = 3 * time.Second // one for the case that members do not come back
 )
 
 // How long the cluster may stand still, with the same words from everybody, until something follows.
@@ -30,10 +22,11 @@ const (
 type outcome struct {
 	refuses string // the cluster says that it cannot serve, and why; empty if it came back
 	took    time.Duration
+	renewed int // members that came back with a new log
 }
 
-// recover starts every machine and does what the nodes advise, until the cluster is healthy or says for good that it
-// cannot serve. An error is a violation.
+// recover starts every machine and finishes the changes that were cut off, until the cluster is healthy or says for good that it
+// cannot serve. The operator does nothing about damage: members rejoin by themselves. An error is a violation.
 func (r *round) recover(ctx context.Context) (outcome, error) {
 	begin := time.Now()
 	r.note("recovery begins")
@@ -52,12 +45,12 @@ func (r *round) recover(ctx context.Context) (outcome, error) {
 			return outcome{took: time.Since(begin)}, nil
 		}
 		still := time.Since(since)
-		over := time.Since(begin) > recoveryMax
-		if !r.plan.guaranteed() && (over || still > refusalAfter && len(r.attempts) == 0) {
+		stuck := time.Since(begin) > recoveryMax || still > standstillMax
+		if r.mayRefuse() && (stuck || still > refusalAfter && len(r.attempts) == 0 && namesRecover(says)) {
 			return r.refusal(ctx, says, err)
 		}
-		if over || still > standstillMax {
-			return outcome{}, fmt.Errorf("the cluster does not come back, although a majority of the disks kept "+
+		if stuck {
+			return outcome{}, fmt.Errorf("the cluster does not come back by itself, although a majority of the disks kept "+
 				"everything: %w\n%s", err, strings.Join(append(says, r.undone()...), "\n"))
 		}
 		if err := r.operate(ctx); err != nil {
@@ -91,10 +84,27 @@ func (r *round) health(ctx context.Context) error {
 	return r.operator.run(ctx, "status")
 }
 
-// refusal takes the cluster at its word that it cannot serve; that must be plain to see.
+// mayRefuse reports whether the cluster may need an operator: the members that still lack something leave no majority. A damaged one
+// that is ready, or only waits for a leader, has been repaired or has rejoined.
+func (r *round) mayRefuse() bool {
+	return !r.plan.keepsMajority(func(victim int) bool {
+		m := r.first[victim]
+		return m.off == 0 && (m.said == ready || strings.HasSuffix(m.said, "no leader"))
+	})
+}
+
+func namesRecover(says []string) bool {
+	return slices.ContainsFunc(says, func(s string) bool { return strings.Contains(s, "connect recover") })
+}
+
+// refusal takes the cluster at its word that it cannot serve; that must be plain to see, and a node must name the way out.
 func (r *round) refusal(ctx context.Context, says []string, why error) (outcome, error) {
 	if status := r.operator.run(ctx, "status"); status == nil {
 		return outcome{}, fmt.Errorf("connect status says that all is well, but %w\n%s", why,
+			strings.Join(append(says, r.undone()...), "\n"))
+	}
+	if !namesRecover(says) {
+		return outcome{}, fmt.Errorf("the cluster needs an operator, and no node names connect recover: %w\n%s", why,
 			strings.Join(append(says, r.undone()...), "\n"))
 	}
 	return outcome{refuses: why.Error()}, nil
@@ -120,11 +130,6 @@ func (r *round) words(ctx context.Context) (list []string) {
 			says = m.said
 		}
 		m.said = says
-		if !replaceAdvice.MatchString(says) && !emptyAdvice.MatchString(says) {
-			m.advises = time.Time{}
-		} else if m.advises.IsZero() {
-			m.advises = time.Now()
-		}
 		list = append(list, fmt.Sprintf("%s (node %d): %s", m.name, m.id, says))
 	}
 	return list
@@ -138,24 +143,13 @@ func (r *round) undone() (list []string) {
 	return list
 }
 
-var (
-	replaceAdvice = regexp.MustCompile(`connect (member replace \d+=\S+ --admin [^\s);"]+)`)
-	emptyAdvice   = regexp.MustCompile(`start with an empty data directory`)
-)
-
-// operate does one thing that is to be done: a change that was not tried again yet, what a node advises, or a change
-// that has failed before, because the advice may be what it lacked.
+// operate gives one order again: one that was not tried again yet, or else one that has failed before.
 func (r *round) operate(ctx context.Context) error {
 	if len(r.attempts) > 0 {
 		return nil
 	}
 	if i := slices.IndexFunc(r.orders, func(o *order) bool { return o.last == "" }); i >= 0 {
 		return r.again(ctx, r.orders[i])
-	}
-	for _, m := range r.cluster.members {
-		if done, err := r.heed(ctx, m); done || err != nil {
-			return err
-		}
 	}
 	i := slices.IndexFunc(r.orders, func(o *order) bool { return time.Now().After(o.next) })
 	if i < 0 {
@@ -164,46 +158,4 @@ func (r *round) operate(ctx context.Context) error {
 	o := r.orders[i]
 	r.orders = append(slices.Delete(r.orders, i, i+1), o) // the others have their turn first
 	return r.again(ctx, o)
-}
-
-// heed does what a node advises, if it has said so for long enough.
-func (r *round) heed(ctx context.Context, m *machine) (done bool, _ error) {
-	patience := adviceAfter
-	if strings.Contains(m.said, "do not come back") {
-		patience = lastAdvice
-	}
-	if m.advises.IsZero() || time.Since(m.advises) < patience {
-		return false, nil
-	}
-	if emptyAdvice.MatchString(m.said) {
-		r.note("%s says: %s", m.name, m.said)
-		kill(m)
-		m.said, m.advises = "", time.Time{}
-		return true, errors.Join(os.RemoveAll(m.disk.data()), r.cluster.start(m))
-	}
-	found := replaceAdvice.FindStringSubmatch(m.said)
-	m.advises = time.Time{}
-	r.note("%s says: %s", m.name, m.said)
-	old := m.id
-	if err := r.cluster.renew(m); err != nil {
-		return true, err
-	}
-	r.rename(old, m.id)
-	o := &order{words: strings.Fields(found[1])}
-	r.orders = append(r.orders, o)
-	return true, r.again(ctx, o)
-}
-
-// rename has the orders that are not done speak of the node that has taken the place of another one.
-func (r *round) rename(old, id uint64) {
-	for _, o := range r.orders {
-		for i, word := range o.words {
-			if name, address, pair := strings.Cut(word, "="); name == fmt.Sprint(old) && o.words[0] == "member" {
-				o.words[i] = fmt.Sprint(id)
-				if pair {
-					o.words[i] += "=" + address
-				}
-			}
-		}
-	}
 }

@@ -1,10 +1,12 @@
 package accidents
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,6 +31,9 @@ type round struct {
 	attempts []*attempt
 	diary    []string // what was done, with times
 	shaken   time.Time
+	first    []*machine // the members at that time
+	agenda   []step     // what is still to happen, the next one first
+	met      []stage    // at which setbacks happened
 }
 
 // step is one moment of an accident.
@@ -40,10 +45,10 @@ type step struct {
 func newRound(p plan, o Options, s *store, dir, host string) (*round, error) {
 	r := &round{plan: p, began: time.Now(), groups: []uint64{1}}
 	r.cluster = &cluster{program: o.Program, dir: dir, host: host, store: s, starter: children.New(),
-		settings: fmt.Sprintf("[raft]\ntick = \"%v\"\nelection_ticks = 10\n"+
+		settings: fmt.Sprintf("[raft]\ntick = \"%v\"\nelection_ticks = 10\nreplace_after = \"%v\"\n"+
 			"[log]\nsegment = \"64KiB\"\ncache = \"1MiB\"\n[snapshot]\nentries = %d\n"+
 			"[limits]\ncommand = \"8KiB\"\nentry = \"16KiB\"\nrequest_timeout = \"2s\"\n",
-			disktest.Tick(30*time.Millisecond), p.entries)}
+			disktest.Tick(30*time.Millisecond), replaceAfter, p.entries)}
 	r.operator = newOperator(o.Command, r.cluster, r.began)
 	for range p.size {
 		if _, err := r.cluster.newMachine(false); err != nil {
@@ -91,6 +96,13 @@ func (r *round) prepare(ctx context.Context) error {
 	if err := r.awaitHealth(ctx); err != nil {
 		return err
 	}
+	for _, m := range r.cluster.members {
+		s, err := m.status(ctx)
+		if err != nil {
+			return err
+		}
+		m.incarnation = s.Self.Incarnation
+	}
 	r.note("%d members, %d groups, %d of the first members were replaced", len(r.cluster.members),
 		len(r.groups), r.plan.replaced)
 	return nil
@@ -122,33 +134,32 @@ func (r *round) awaitHealth(ctx context.Context) error {
 	}
 }
 
-// healthy returns nil when every member is ready, and every group has just these members as its voters.
+// healthy returns nil when every member is ready, and every group has just these members as its voters, with the logs that they
+// have now.
 func (r *round) healthy(ctx context.Context) error {
+	want := map[uint64]uint64{} // incarnations by id
 	for _, m := range r.cluster.members {
 		if says := m.says(ctx); says != ready {
 			return fmt.Errorf("%s (node %d): %s", m.name, m.id, says)
 		}
+		s, err := m.status(ctx)
+		if err != nil {
+			return err
+		}
+		want[m.id] = s.Self.Incarnation
 	}
 	for _, group := range r.groups {
 		members, err := r.membership(ctx, group)
 		if err != nil {
 			return err
 		}
-		var voters, want []uint64
+		voters := map[uint64]uint64{}
 		for _, v := range members.Voters {
-			voters = append(voters, v.ID)
-			if v.Incarnation == 0 {
-				return fmt.Errorf("group %d: the directory of node %d is not registered", group, v.ID)
-			}
+			voters[v.ID] = v.Incarnation
 		}
-		for _, m := range r.cluster.members {
-			want = append(want, m.id)
-		}
-		slices.Sort(voters)
-		slices.Sort(want)
-		if !slices.Equal(voters, want) || members.Joint || len(members.Learners) > 0 {
-			return fmt.Errorf("group %d has voters %v and %d learners, want %v", group, voters,
-				len(members.Learners), want)
+		if learners := len(members.Learners) + len(members.NewDisks); !maps.Equal(voters, want) || members.Joint || learners > 0 {
+			return fmt.Errorf("group %d has the voters and incarnations %v, joint: %t, and %d learners, want %v", group, voters,
+				members.Joint, learners, want)
 		}
 	}
 	return nil
@@ -175,18 +186,18 @@ func (r *round) membership(ctx context.Context, group uint64) (newest admin.Memb
 // shake has the accidents happen.
 func (r *round) shake(ctx context.Context) error {
 	r.shaken = time.Now()
-	stage := slices.Clone(r.cluster.members)
-	var steps []step
+	r.first = slices.Clone(r.cluster.members)
 	for i := range r.plan.accidents {
 		a := &r.plan.accidents[i]
 		var victims []*machine
 		for _, v := range a.victims {
-			victims = append(victims, stage[v])
+			victims = append(victims, r.first[v])
 		}
-		steps = append(steps, r.steps(a, victims)...)
+		r.schedule(r.steps(a, victims)...)
 	}
-	slices.SortStableFunc(steps, func(a, b step) int { return int(a.at - b.at) })
-	for _, s := range steps {
+	for len(r.agenda) > 0 {
+		s := r.agenda[0]
+		r.agenda = r.agenda[1:]
 		if !torture.Sleep(ctx, time.Until(r.shaken.Add(s.at))) {
 			return context.Cause(ctx)
 		}
@@ -195,6 +206,16 @@ func (r *round) shake(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (r *round) schedule(steps ...step) {
+	r.agenda = append(r.agenda, steps...)
+	slices.SortStableFunc(r.agenda, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+}
+
+// later schedules a step for some time from now.
+func (r *round) later(after time.Duration, do func(ctx context.Context) error) {
+	r.schedule(step{time.Since(r.shaken) + after, do})
 }
 
 // steps says what happens when in an accident.
@@ -206,6 +227,8 @@ func (r *round) steps(a *accident, victims []*machine) []step {
 		return r.damage(a, victims[0])
 	case restore:
 		return r.restore(a, victims[0])
+	case rejoin:
+		return r.rejoin(a, victims[0])
 	case pause:
 		return r.pause(a, victims)
 	case transfer:
@@ -252,14 +275,21 @@ func (r *round) damage(a *accident, m *machine) []step {
 		if err := switchOff(m); err != nil {
 			return err
 		}
-		s := &spoiler{r.operator.binary, m.disk.data(), a.where}
-		what, err := s.spoil(a.damage)
-		if errors.Is(err, errNothing) {
-			what, err = "nothing: "+err.Error(), nil
-		}
-		r.note("power cut and damage: %s: %s (%s)", m.name, a.damage, what)
-		return err
+		return r.spoil(m, a.damage, a.where)
 	}}, r.back(a.end, m)}
+}
+
+// spoil damages the disk of a machine that is off.
+func (r *round) spoil(m *machine, kind damageKind, where float64) error {
+	s := &spoiler{r.operator.binary, m.disk.data(), where}
+	what, err := s.spoil(kind)
+	if errors.Is(err, errNothing) {
+		what, err = "nothing: "+err.Error(), nil
+	} else if kind != snapshotsLost && kind != snapshotsFlipped {
+		m.harmed = true
+	}
+	r.note("power cut and damage: %s: %s (%s)", m.name, kind, what)
+	return errors.Join(err, m.disk.sync())
 }
 
 // restoreAfter is how long after the copy a disk is set back to it, and how long its machine then stays off:
@@ -281,7 +311,8 @@ func (r *round) restore(a *accident, m *machine) []step {
 		if err := switchOff(m); err != nil {
 			return err
 		}
-		return errors.Join(os.RemoveAll(m.disk.data()), os.CopyFS(m.disk.data(), os.DirFS(backup)))
+		m.harmed = true
+		return m.setBack(backup)
 	}}, r.back(max(a.end, a.begin+restoreAfter+restoreOff), m)}
 }
 
@@ -290,7 +321,7 @@ func (r *round) pause(a *accident, victims []*machine) []step {
 	return []step{{a.begin, func(context.Context) error {
 		for _, m := range victims {
 			if m.running() && pauseProcess(m.command) == nil {
-				paused = append(paused, m)
+				paused, m.paused = append(paused, m), true
 			}
 		}
 		r.note("paused: %s", names(paused))
@@ -300,6 +331,7 @@ func (r *round) pause(a *accident, victims []*machine) []step {
 			if m.running() {
 				_ = resumeProcess(m.command) // it may have ended just now
 			}
+			m.paused = false
 		}
 		r.note("resumed: %s", names(paused))
 		return nil
@@ -397,9 +429,6 @@ func (r *round) again(ctx context.Context, o *order) error {
 	}
 	if slices.ContainsFunc(r.attempts, func(a *attempt) bool { return a.order == o }) {
 		return nil
-	}
-	if i := slices.Index(o.words, "--admin"); i >= 0 && strings.Contains(o.last, "name one that runs") {
-		o.words = slices.Delete(o.words, i, i+2) // the member is gone; the cluster file has the others
 	}
 	if o.last != o.told {
 		r.note("again: connect %s: %s", strings.Join(o.words, " "), o.last)

@@ -19,6 +19,8 @@ type summary struct {
 		sync.Mutex
 		rounds, back, refused, violations, doubts, acknowledged int
 		seeds                                                   []string // of the violations
+		renewed                                                 int
+		met                                                     stageCounts
 	}
 }
 
@@ -27,6 +29,10 @@ func (s *summary) add(r report) {
 	defer s.mu.Unlock()
 	s.mu.rounds++
 	s.mu.acknowledged += r.acknowledged
+	s.mu.renewed += r.outcome.renewed
+	for _, reached := range r.met {
+		s.mu.met[reached]++
+	}
 	var accidents []string
 	for i := range r.plan.accidents {
 		accidents = append(accidents, r.plan.accidents[i].String())
@@ -55,6 +61,7 @@ func (s *summary) add(r report) {
 func (s *summary) end(interrupted error) torture.Verdict {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	fmt.Fprintf(s.out, "%d members rejoined with a new log; setbacks met them %v\n", s.mu.renewed, s.mu.met)
 	fmt.Fprintf(s.out, "%d rounds in %.0f s, %d acknowledged writes: %d clusters came back, %d said that they "+
 		"cannot, %d violations, %d not conclusive\n", s.mu.rounds, time.Since(s.began).Seconds(), s.mu.acknowledged,
 		s.mu.back, s.mu.refused, s.mu.violations, s.mu.doubts)

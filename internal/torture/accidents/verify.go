@@ -99,6 +99,24 @@ func ends(list []string) string {
 	return list[0] + " … " + list[len(list)-1]
 }
 
+// renewed counts the members that have a new log. A member may have one only if its log was harmed: a power cut, a pause or the loss of
+// snapshots takes no promise away.
+func (r *round) renewed(ctx context.Context) (count int, _ error) {
+	for _, m := range r.cluster.members {
+		s, err := m.status(ctx)
+		if err != nil {
+			return count, fmt.Errorf("%s (node %d) was ready and does not answer: %w", m.name, m.id, err)
+		}
+		if m.incarnation == 0 || m.incarnation == s.Self.Incarnation {
+			continue
+		}
+		if count++; !m.harmed {
+			return count, fmt.Errorf("%s (node %d) has given up a log that had lost nothing", m.name, m.id)
+		}
+	}
+	return count, nil
+}
+
 // scan looks for what must not stand in the log of any node.
 func (r *round) scan() error {
 	var errs []error
