@@ -389,7 +389,13 @@ func TestOneNodeBecomesThree(t *testing.T) {
 	s.name(3, "")
 	s.start(1, 2, 3)
 	for _, id := range []uint64{2, 3} {
-		s.says(id, "connect member add "+s.admin(id))
+		proctest.Within(t, waittest.Max, "the node waits to be added", func() bool {
+			why := s.get(id, "/readyz")
+			if strings.Contains(why, "removed") {
+				t.Fatalf("node %d never was a member, and says: %s", id, why)
+			}
+			return strings.Contains(why, "connect member add "+s.admin(id))
+		})
 	}
 	s.run("member", "add", s.admin(2), s.admin(3))
 	s.hasVoters("1 2 3")
