@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/clocks"
+	"github.com/connectraft/connect/internal/lifeid"
 )
 
 // machineClocks returns how the clocks of this machine are read, at the price of one time.Now. No other call
@@ -19,4 +20,12 @@ func machineClocks() func() clocks.Reading {
 
 // ClockOffsets returns how far the wall clock of each other member is ahead of that of this node, less the time that its last
 // message took. A member that was not heard yet is missing.
-func (n *Node) ClockOffsets() map[uint64]time.Duration { return n.drive.Clock.Offsets() }
+func (n *Node) ClockOffsets() map[uint64]time.Duration {
+	offsets := map[uint64]time.Duration{}
+	for id, offset := range n.drive.Clock.Offsets() {
+		if _, known := offsets[lifeid.Member(id)]; !known || n.drive.Peers.Alive(id) {
+			offsets[lifeid.Member(id)] = offset
+		}
+	}
+	return offsets
+}

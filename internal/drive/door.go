@@ -107,7 +107,8 @@ func (d *Door) holdsBack(l Look, others []uint64, dialled bool) string {
 	case len(others) == 0:
 		return ""
 	case slices.ContainsFunc(others, l.Connected):
-		return fmt.Sprintf("member %d also runs with another data directory: two machines have one id; stop the wrong one", member)
+		return fmt.Sprintf("member %d also runs with another data directory: two machines have one id; "+
+			"if this node is of another cluster, correct the addresses in its cluster file", member)
 	case !dialled:
 		return fmt.Sprintf("the cluster does not look for member %d at this address: if this node is of another cluster, correct "+
 			"the addresses in its cluster file; if the member has moved, run: %s", member, n.replacing())
