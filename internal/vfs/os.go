@@ -119,8 +119,14 @@ func (OS) Lock(name string) (io.Closer, error) {
 	if err := lockFile(f); err != nil {
 		return nil, errors.Join(&fs.PathError{Op: "lock", Path: name, Err: err}, f.Close())
 	}
-	return f, nil
+	return heldLock{f}, nil
 }
+
+// heldLock is a file that is locked.
+type heldLock struct{ *os.File }
+
+// Close unlocks before it closes. A process that is being started has a copy of the descriptor, which would keep the lock.
+func (l heldLock) Close() error { return errors.Join(unlockFile(l.File), l.File.Close()) }
 
 // osFile is a file of the host.
 type osFile struct{ f *os.File }

@@ -34,6 +34,8 @@ func lockFile(f *os.File) error {
 	}
 }
 
+func unlockFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_UN) }
+
 // syncDir makes the names in a directory durable as far as its file system can. Some cannot sync a
 // directory at all and answer EINVAL or EBADF, such as squashfs or the shared folders of VirtualBox: they
 // keep their names in order by themselves, or nothing that a program does keeps them. Any other error, and

@@ -40,6 +40,9 @@ func lockFile(f *os.File) error {
 	return err
 }
 
+// unlockFile does nothing: no other process inherits the handle.
+func unlockFile(*os.File) error { return nil }
+
 // syncDir only checks that the directory is there. Windows has no call that flushes the names in a
 // directory; NTFS logs them in order, and FlushFileBuffers on a file forces the log up to its name.
 func syncDir(dir string) error {
