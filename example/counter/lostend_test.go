@@ -44,7 +44,8 @@ func TestNodeWithoutTheEndOfItsLogWaits(t *testing.T) {
 			spoil(t, filepath.Join(damaged.Dir, "wal"), files[len(files)-1])
 			c.Start(damaged)
 			c.Start(behind)
-			mustSay(t, damaged.AwaitNotReady("no answer, or no leader"), "nothing is changed", "connect recover")
+			// It names the members that it waits for once the third one has answered.
+			mustSay(t, damaged.AwaitNotReady("without this node (no answer"), "nothing is changed", "connect recover")
 			if hasEndedLog(t, damaged) {
 				t.Error("the node has put its log aside while no majority goes on without it")
 			}
