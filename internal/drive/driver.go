@@ -153,6 +153,9 @@ func (d *Driver) tick(diskHung bool) {
 		return
 	}
 	defer d.recover()
+	if d.endsRefused() {
+		return
+	}
 	leads := d.Leads()
 	if leads {
 		d.handOver(diskHung)

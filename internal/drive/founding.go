@@ -70,6 +70,20 @@ func (r *Repair) found() bool {
 	return false
 }
 
+// endsRefused ends the life, and reports that, if the group has begun empty and the cluster knows this member with another
+// directory. A leader may call a node just before it refuses it, and no snapshot ever comes then.
+func (d *Driver) endsRefused() bool {
+	if !d.core.Status().Empty {
+		return false
+	}
+	refusal, dials := d.Node.Process.Refusal()
+	if refusal == "" || !dials {
+		return false
+	}
+	d.Fail(d.Node.EndLife(d.ID, errDirectoryLost))
+	return true
+}
+
 // question is the payload with which an empty group asks for the term.
 func (r *Repair) question() []byte {
 	if r.driver.Node.isLogEmpty() {
