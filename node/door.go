@@ -189,8 +189,8 @@ func (d *door) findSuccessor() {
 			return true
 		}
 		return slices.ContainsFunc(n.Groups(), func(g *Group) bool {
-			now := g.now.Load()
-			return g.drive.Outside() && now != nil && now.has(s.life)
+			now := g.now.Load() // a life that leaves together with this one is no successor
+			return g.drive.Outside() && now != nil && (now.votes(s.life) || now.learns(s.life))
 		})
 	}
 	switch {
