@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -184,6 +185,10 @@ func (o *groupOracle) possible() (list []*pb.ConfState) {
 		}
 		for _, v := range views {
 			known = o.pending(known, v)
+		}
+		attempted, _ := h.attempted(o.id) // a process that has died may have written these
+		for _, index := range slices.Sorted(maps.Keys(attempted)) {
+			known = o.pending(known, &logView{base: index - 1, entries: []entryID{attempted[index]}})
 		}
 	}
 	for _, c := range o.awaited(known) {

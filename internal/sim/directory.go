@@ -94,13 +94,10 @@ func (h *host) hasLost(life uint64) bool { return h.life != life || slices.Conta
 
 // isInDoubt reports whether the cluster may refuse the present life or go on with another one, although its log is whole.
 func (h *host) isInDoubt() bool {
-	if !h.returned && len(h.former) == 0 {
-		return false
-	}
 	if m, _ := h.w.oracle.groups[0].now().membership.Member(h.life); m.Incarnation != 0 && m.Incarnation != h.incarnation {
 		return true
 	}
-	if !h.returned && lifeid.IsLater(h.life) {
+	if !h.returned && (lifeid.IsLater(h.life) || len(h.former) == 0) {
 		return false
 	}
 	for _, o := range h.w.oracle.groups {

@@ -143,7 +143,11 @@ func (h *host) restartEmpty(r *rand.Rand, after time.Duration) bool {
 func (h *host) loseEarly(f fault, r *rand.Rand) {
 	w, timeout := h.w, h.w.plan.config.electionTime()
 	laggard := w.hosts[r.IntN(w.plan.config.replicas)]
-	if laggard == h || r.IntN(2) == 0 {
+	switch n := r.IntN(3); {
+	case n == 0:
+		h.loseWhenBound(r)
+		return
+	case n == 1 || laggard == h:
 		h.restartEmpty(r, w.plan.early(r))
 		return
 	}
@@ -156,9 +160,25 @@ func (h *host) loseEarly(f fault, r *rand.Rand) {
 	})
 }
 
+// loseWhenBound has a node lose its directory as soon as one group counts on its log. The others may have had no election yet.
+func (h *host) loseWhenBound(r *rand.Rand) {
+	switch {
+	case h.w.healed || !h.founds():
+	case slices.ContainsFunc(h.w.oracle.groups, func(o *groupOracle) bool { return o.bound[h.life] != nil }):
+		h.restartEmpty(r, 0)
+	default:
+		h.w.after(10*time.Millisecond, func() { h.loseWhenBound(r) })
+	}
+}
+
 // waylay has a node lose its directory, and something die while its next life comes in.
 func (h *host) waylay(f fault, r *rand.Rand) {
 	w := h.w
+	if o := w.oracle.groups[0]; !o.used[h.id] && !h.lost { // it loses its directory while the operator adds it
+		w.ask(o, []*pb.ConfChangeSingle{single(pb.ConfChangeAddLearnerNode, h.life)}, o.now().index, r)
+		h.restartEmpty(r, 0)
+		return
+	}
 	if h.away != nil || !h.restartEmpty(r, f.lasts/4) {
 		return
 	}

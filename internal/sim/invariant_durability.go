@@ -223,6 +223,11 @@ func (g *group) checkStopped(err error) {
 	if isShort && !endsLife(err) {
 		g.w.violated("renewal", "the life of node %d goes on although group %d stops: %v", g.p.h.id, g.id, err)
 	}
+	if why, _ := g.p.Refusal(); why != "" && endsLife(err) {
+		g.p.checkEnds(err)
+		g.p.h.weaken()
+		return
+	}
 	if g.p.h.noticesSetBack(err) || isShort && g.p.h.hasLost(g.p.id) {
 		return
 	}

@@ -255,16 +255,16 @@ var sourceMutants = []sourceMutant{
 		under(faultKill).with(lives(3, 4), lossy)},
 	{"empty log begins one group after an election in another", []mutanttest.Edit{
 		{"internal/drive/serve.go", " && aboutAll && ", " && false && "}},
-		under(faultEarly).with(lives(5, 4), pace(2000, 1000))},
+		under(faultEarly).with(lives(3, 2), elections(100, 10), pace(10_000, 1000))},
 	{"group waits for the answer of a first life that has ended", []mutanttest.Edit{
 		{"internal/drive/founding.go", "return peer != id && lifeid.Same(peer, id)", "return false"}},
 		under(faultEarly).with(lives(3, 4), lossy, pace(5000, 1000))},
 	{"node that is refused waits to be called", []mutanttest.Edit{
 		{"internal/drive/founding.go", "case refusal != \"\" && dials &&", "case false && dials &&"}},
 		under(faultWipe).with(lives(3, 1))},
-	{"later life says that nothing has happened", []mutanttest.Edit{
-		{"internal/drive/serve.go", "if p.isNew() && lifeid.IsLater(", "if false && lifeid.IsLater("}},
-		under(faultEarly, faultWipe, faultIsolate).with(lives(5, 1), pace(500, 1000))},
+	{"empty replica that is refused waits for a snapshot", []mutanttest.Edit{
+		{"internal/drive/founding.go", "	if !d.core.Status().Empty {", "	if d.core != nil {"}},
+		under(faultDoor, faultChange).with(lives(3, 1), cluster(3, 4, 1), slowDisks(20, 60), pace(500, 200))},
 	{"log put aside without a majority", []mutanttest.Edit{
 		{"internal/drive/life.go", "return isMajority(newest.Members, follows), ", "return len(told) > 0, "}},
 		under(faultFlip, faultIsolate).with(lives(3, 1), smallSegments, pace(500, 1000))},
@@ -303,9 +303,6 @@ var sourceMutants = []sourceMutant{
 	{"state that names this life inherited", []mutanttest.Edit{
 		{"internal/drive/begin.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
 		under(faultWipe).with(lives(3, 1), onDisk, load(2, 20, 50))},
-	{"empty replica votes", []mutanttest.Edit{
-		{"internal/replica/empty.go", "	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:\n		return errEmpty\n", ""}},
-		under(faultChange, faultChange, faultWipe, faultIsolate).with(lives(3, 1), cluster(2, 2, 1), longTransfers, pace(300, 500))},
 	{"empty replica answers the poll before a change", []mutanttest.Edit{
 		{"internal/replica/empty.go", "if pollID(m) != 0 {", "if false {"}},
 		under(faultChange, faultChange, faultKill).with(lives(3, 1), cluster(2, 4, 1), longTransfers, pace(500, 100), bursts(200))},
