@@ -68,8 +68,8 @@ func (m *Membership) String() string {
 			continue
 		}
 		fmt.Fprintf(&b, ", %s", part.name)
-		for _, m := range part.list {
-			fmt.Fprintf(&b, " %d", lifeid.Member(m.ID))
+		for _, id := range slices.Sorted(slices.Values(lifeid.Members(idsOf(part.list)))) {
+			fmt.Fprintf(&b, " %d", id)
 		}
 	}
 	return b.String()

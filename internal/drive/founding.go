@@ -73,11 +73,13 @@ func (r *Repair) found() bool {
 // endsRefused ends the life, and reports that, if the group has begun empty and the cluster knows this member with another
 // directory. A leader may call a node just before it refuses it, and no snapshot ever comes then.
 func (d *Driver) endsRefused() bool {
-	if !d.core.Status().Empty {
+	if d.Applier.Applied() > 0 {
 		return false
 	}
-	refusal, dials := d.Node.Process.Refusal()
-	if refusal == "" || !dials {
+	log := d.Node.Wal()
+	// A log with entries of another group is not the empty one of a lost directory, and the peer may only lag.
+	hasEntries := func(id uint64) bool { return log.Group(id).LastIndex() > 0 }
+	if refusal, dials := d.Node.Process.Refusal(); refusal == "" || !dials || slices.ContainsFunc(log.Groups(), hasEntries) {
 		return false
 	}
 	d.Fail(d.Node.EndLife(d.ID, errDirectoryLost))

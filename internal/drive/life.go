@@ -46,11 +46,17 @@ func (n *Node) BeginLife(log *wal.Log) {
 	n.life.Store(&life{id: log.Identity().NodeID, wal: log})
 	for _, id := range log.Groups() {
 		if damage := log.Group(id).Damage(); damage != nil && !isHole(damage) {
-			_ = n.EndLife(id, damage)
+			var cause error = damage
+			if IsOwnFence(damage) {
+				cause = errMarked
+			}
+			_ = n.EndLife(id, cause)
 			return
 		}
 	}
 }
+
+var errMarked = errors.New("an earlier start has found that the log is damaged or out of date")
 
 // isHole reports whether intact entries follow the damage, and nothing says that the end is lost too.
 func isHole(d *wal.DamageError) bool { return d.Resume != 0 && !d.OpenEnd && d.Rejoined == 0 }

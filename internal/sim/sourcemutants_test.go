@@ -233,7 +233,7 @@ var sourceMutants = []sourceMutant{
 
 	// Lives, and the door.
 	{"life goes on without the end of its log", []mutanttest.Edit{
-		{"internal/drive/life.go", "			_ = n.EndLife(id, damage)\n			return\n", "			_ = log.Unfence(id)\n"}},
+		{"internal/drive/life.go", "			_ = n.EndLife(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"}},
 		under(faultFlip).with(lives(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
 	{"life goes on although its state is ahead of its log", []mutanttest.Edit{
 		{"internal/drive/begin.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
@@ -263,7 +263,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/drive/founding.go", "case refusal != \"\" && dials &&", "case false && dials &&"}},
 		under(faultWipe).with(lives(3, 1))},
 	{"empty replica that is refused waits for a snapshot", []mutanttest.Edit{
-		{"internal/drive/founding.go", "	if !d.core.Status().Empty {", "	if d.core != nil {"}},
+		{"internal/drive/founding.go", "	if d.Applier.Applied() > 0 {", "	if d.core != nil {"}},
 		under(faultDoor, faultChange).with(lives(3, 1), cluster(3, 4, 1), slowDisks(20, 60), pace(500, 200))},
 	{"log put aside without a majority", []mutanttest.Edit{
 		{"internal/drive/life.go", "return isMajority(newest.Members, follows), ", "return len(told) > 0, "}},
