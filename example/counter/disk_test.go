@@ -103,16 +103,16 @@ func fill(t *testing.T, name string) string {
 }
 
 // inject attaches to a running node and has its fdatasync calls behave as told, until the returned
-// function is called or the node ends.
-func inject(t *testing.T, n *proctest.Node, how string) (stop func()) {
+// function is called or the node ends. more are further arguments of strace.
+func inject(t *testing.T, n *proctest.Node, how string, more ...string) (stop func()) {
 	t.Helper()
 	strace, err := exec.LookPath("strace")
 	if err != nil {
 		t.Skip("faults are injected into system calls with strace, which is not installed")
 	}
 	said := filepath.Join(t.TempDir(), "strace")
-	cmd := exec.Command(strace, "-f", "-p", fmt.Sprint(n.PID()), "-e", "trace=fdatasync", "-e",
-		"inject=fdatasync:"+how, "-o", said)
+	cmd := exec.Command(strace, append(more, "-f", "-p", fmt.Sprint(n.PID()), "-e", "trace=fdatasync", "-e",
+		"inject=fdatasync:"+how, "-o", said)...)
 	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -146,7 +146,8 @@ func TestFailedSyncEndsTheNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	stop := inject(t, victim, "error=EIO:when=1")
+	// Only in the segment that has the commands: a node bears a superblock that is not written.
+	stop := inject(t, victim, "error=EIO:when=1", "-P", filepath.Join(victim.Dir, "wal", "0000000000000001.wal"))
 	defer stop()
 	k.most++
 	if reply, err := conn.Do("incr", waittest.Patience); err == nil && strings.HasPrefix(reply, ":") {
