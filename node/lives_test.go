@@ -413,3 +413,29 @@ func TestAddingLetsNoNewDiskIn(t *testing.T) {
 		}
 	})
 }
+
+// A node that has joined votes in a second group only. With an empty directory it does not go on under its old id.
+func TestVoterOfAHigherGroupGetsANewLife(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		four := c.join(4)
+		c.startOther(2, 1, 2, 3, 4)
+		c.serves(2, 1, 2, 3)
+		changeMembers(t, c.nodes[1].Group(2), node.Change{Add: []node.Member{four}})
+		for id := range c.nodes {
+			c.within("all know the voter", func() bool { return len(c.nodes[id].Group(2).Membership().Voters) == 4 })
+		}
+		c.stopAllBut(0) // so that no leader remembers how far node 4 was
+		if err := os.RemoveAll(c.nodeOptions(4).Dir); err != nil {
+			t.Fatal(err)
+		}
+		for id := range uint64(4) {
+			c.start(id + 1)
+			c.startOther(2, id+1)
+		}
+		c.serves(2, 4)
+		if m, _ := c.nodes[4].Group(2).Member(4); m.Incarnation != c.nodes[4].Incarnation() {
+			t.Errorf("node 4 votes with another log than the one that the group knows: %+v", m)
+		}
+	})
+}

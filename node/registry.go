@@ -280,11 +280,26 @@ func (r *registry) lowest() *Group {
 	return r.node.Group(id)
 }
 
+// registered returns a life as the lowest group has it that knows its incarnation.
+func (r *registry) registered(id uint64) apply.Member {
+	if m := (*r.known.Load())[id]; m.Incarnation != 0 {
+		return m
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, group := range slices.Sorted(maps.Keys(r.mu.groups)) {
+		if m, _ := r.mu.groups[group].Member(id); m.Incarnation != 0 {
+			return m
+		}
+	}
+	return apply.Member{}
+}
+
 // admit refuses a node that comes under a known id with another directory than the one it is known
 // with. What the lost directory had acknowledged and voted may still be counted on, and the new one
 // does not know it.
 func (r *registry) admit(peer, incarnation uint64) error {
-	m, member := (*r.known.Load())[peer], lifeid.Member(peer)
+	m, member := r.registered(peer), lifeid.Member(peer)
 	if (m.Incarnation == 0 || m.Incarnation == incarnation) && !r.isReplaced(peer) {
 		return nil
 	}

@@ -63,19 +63,7 @@ func (h *host) reach(step doorStep, group uint64) {
 
 // mayLose reports whether the directory of the host may go: nothing depends on it, or a quorum is whole without it.
 func (h *host) mayLose() bool {
-	return !h.foreign && !h.lost && !h.isUnguarded() && (!h.hasPromised() || h.mayWeaken())
-}
-
-// isUnguarded reports whether a node that has joined is in some group under its member's number, and the lowest group does not
-// have that life. Only the lowest group's incarnations count, so no peer would refuse it with an empty directory.
-func (h *host) isUnguarded() bool {
-	groups := h.w.oracle.groups
-	if h.isFirst() || !slices.ContainsFunc(groups[0].possible(), func(s *pb.ConfState) bool { return !drive.IsMember(s, h.id) }) {
-		return false
-	}
-	return slices.ContainsFunc(groups[1:], func(o *groupOracle) bool {
-		return slices.ContainsFunc(o.possible(), func(s *pb.ConfState) bool { return drive.IsMember(s, h.id) })
-	})
+	return !h.foreign && !h.lost && (!h.hasPromised() || h.mayWeaken())
 }
 
 // wipe empties the directory of a node that is down. Or only its log is gone, or is set back to the moment at which it was made.

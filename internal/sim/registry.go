@@ -52,8 +52,13 @@ func (p *process) register() {
 		r.replaced[member] = !slices.Contains(r.lives, member)
 	}
 	for _, h := range p.w.hosts {
-		m, _ := r.lowest.membership.Member(h.id)
-		r.incarnations[h.id] = m.Incarnation
+		r.incarnations[h.id] = 0
+		for _, g := range p.groups {
+			if g.membership != nil && r.incarnations[h.id] == 0 {
+				m, _ := g.membership.Member(h.id)
+				r.incarnations[h.id] = m.Incarnation
+			}
+		}
 	}
 	r.removed = slices.DeleteFunc(r.removed, func(id uint64) bool { return slices.Contains(r.lives, id) })
 }
