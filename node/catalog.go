@@ -210,11 +210,6 @@ func (k *keeper) caughtUp() bool {
 	return first != nil && first.drive.CaughtUp.Load()
 }
 
-// lacks reports whether the cluster has no such group in its catalog.
-func (k *keeper) lacks(group uint64) bool {
-	return k.caughtUp() && !slices.Contains(k.node.KnownGroups(), group)
-}
-
 // note remembers why a group could not be started or removed, and logs it once.
 func (k *keeper) note(group uint64, err error) {
 	k.mu.Lock()

@@ -93,8 +93,8 @@ type controlAnswer struct {
 	// Applied is how far the state machine of the node that answers is. Earlier releases do not tell: 0.
 	Applied   uint64 `json:"applied,omitempty"`
 	Restoring bool   `json:"restoring,omitempty"` // it is reading a snapshot
-	// Unused: the group does not run there, and is not in the catalog. Earlier releases do not tell.
-	Unused bool `json:"unused,omitempty"`
+	// GroupRemoved: the catalog says so. Earlier releases do not tell.
+	GroupRemoved bool `json:"group_removed,omitempty"`
 }
 
 // memberPosition is how far a leader knows a member to be.
@@ -253,7 +253,7 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 		ctx, cancel := context.WithTimeout(c.node.ctx, c.patience())
 		defer cancel()
 		a, err := c.serve(ctx, g, r)
-		a.Unused = g == nil && c.node.keeper.lacks(group)
+		a.GroupRemoved = c.node.keeper.wanted.Load().Removed(group)
 		if err := c.send(from, group, kindAnswer, id, controlAnswerOf(a, err)); err != nil {
 			c.node.log.Debug("control request not answered", "to", from, "err", err)
 		}

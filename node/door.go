@@ -206,5 +206,6 @@ func (d *door) findSuccessor() {
 // isShutOut reports whether so many voters refuse this life that it is in no majority. Fewer may only lag.
 func (d *door) isShutOut() bool {
 	g, refusing := d.node.registry.lowest(), lifeid.Members(d.node.refusals.peers())
-	return g != nil && g.leader() == 0 && !g.drive.HasMajority(func(id uint64) bool { return !slices.Contains(refusing, lifeid.Member(id)) })
+	admits := func(id uint64) bool { return !slices.Contains(refusing, lifeid.Member(id)) }
+	return g != nil && g.leader() == 0 && !drive.IsMajority(g.drive.Applier.Membership().State, admits)
 }

@@ -426,16 +426,43 @@ func TestVoterOfAHigherGroupGetsANewLife(t *testing.T) {
 			c.within("all know the voter", func() bool { return len(c.nodes[id].Group(2).Membership().Voters) == 4 })
 		}
 		c.stopAllBut(0) // so that no leader remembers how far node 4 was
+		c.options.Others = []node.Member{four}
 		if err := os.RemoveAll(c.nodeOptions(4).Dir); err != nil {
 			t.Fatal(err)
 		}
 		for id := range uint64(4) {
 			c.start(id + 1)
-			c.startOther(2, id+1)
 		}
+		c.startOther(2, 4)
+		c.serves(1, 1, 2, 3) // they admit node 4 before they know of its vote
+		c.startOther(2, 1, 2, 3)
 		c.serves(2, 4)
 		if m, _ := c.nodes[4].Group(2).Member(4); m.Incarnation != c.nodes[4].Incarnation() {
 			t.Errorf("node 4 votes with another log than the one that the group knows: %+v", m)
 		}
+	})
+}
+
+// The only voter of a second group has lost the end of its log. That the others do not run the group is no reason to give it up.
+func TestOnlyCopyOfAGroupIsNotPutAside(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, smallSegments)
+		c.startOther(2, 1, 2, 3)
+		c.serves(2, 1, 2, 3)
+		g := c.nodes[3].Group(2)
+		changeMembers(t, g, node.Change{Remove: []uint64{1, 2}})
+		if _, err := g.Snapshot(background(t)); err != nil {
+			t.Fatal(err)
+		}
+		c.restart()
+		c.ready()
+		c.fillSegments()
+		c.agree()
+		c.stop(3)
+		c.loseEndOfLog(3)
+		c.start(3)
+		time.Sleep(5 * replaceAfter)
+		c.wantEnded(3)
+		c.says(3, "a majority of group 2")
 	})
 }

@@ -65,6 +65,13 @@ func (r *registry) update(group uint64, d *apply.Membership) (left []uint64) {
 		r.setLowestLocked(group)
 	}
 	left = r.replaceLocked(group, d)
+	for _, m := range d.Members {
+		// As learnLocked, for a peer of which only this group knows. It may have been admitted before the group began.
+		if group != r.mu.lowest && m.Incarnation != 0 && (*r.known.Load())[m.ID].Incarnation == 0 &&
+			r.node.peer(m.ID).Incarnation != m.Incarnation {
+			r.node.transport.Reconnect(m.ID)
+		}
+	}
 	if group == r.mu.lowest {
 		r.learnLocked(d)
 		if d.Version >= r.mu.heardVersion {

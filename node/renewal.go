@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/connectraft/connect/internal/drive"
 	"github.com/connectraft/connect/internal/lifeid"
 	"github.com/connectraft/connect/wal"
@@ -100,10 +102,13 @@ func (n *Node) groupsWithData() (ids []uint64, ok bool) {
 
 // askWhetherGoesOn asks the peers whether a group lives without this node, or is used nowhere any more. now is the newest membership told.
 func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
-	told, isUnused := map[uint64]drive.Report{}, false
+	told, unused := map[uint64]drive.Report{}, map[uint64]bool{}
 	for _, peer := range n.transport.Peers() {
 		a, err := n.control.askSoon(group, peer, controlRequest{Ask: askLook})
-		isUnused = isUnused || a.Unused
+		if a.GroupRemoved {
+			return nil, true
+		}
+		unused[peer] = errors.Is(err, drive.ErrNotHere)
 		if err != nil || a.Now == nil {
 			continue
 		}
@@ -113,7 +118,8 @@ func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
 		}
 	}
 	goesOn, silent := n.drive.GoesOnWithout(told)
-	if goesOn || isUnused && now == nil && n.Group(group) == nil {
+	// Voters that do not run the group have their logs of it all the same.
+	if goesOn || now == nil && n.Group(group) == nil && drive.IsMajority(n.storedMembers(group), func(id uint64) bool { return unused[id] }) {
 		return now, true
 	}
 	who := "no member answers"
@@ -124,6 +130,14 @@ func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
 	n.renewalWaits(fmt.Sprintf("nothing is changed until a majority of group %d goes on without this node (%s); if no majority "+
 		"comes back, see: connect recover", group, who))
 	return now, false
+}
+
+// storedMembers returns the members of a group that does not run, as far as the disk tells.
+func (n *Node) storedMembers(group uint64) *pb.ConfState {
+	if snapshots := n.snaps.List(group); len(snapshots) > 0 {
+		return snapshots[0].ConfState
+	}
+	return n.wal().Group(group).Mark().ConfState
 }
 
 func (n *Node) renewalWaits(what string) {
@@ -147,8 +161,8 @@ func (n *Node) endLog(hasData, known bool) error {
 		return errors.Join(err, n.removeEnded(snapDir), n.removeEnded(stateDir))
 	}
 	for _, g := range n.Groups() {
-		err = errors.Join(err, g.closeState())
-		if !g.drive.HasState() { // this start may have made it: it must not take the place of one that was put aside
+		isEmpty := g.state != nil && g.state.opened && !g.drive.HasState()
+		if err = errors.Join(err, g.closeState()); isEmpty { // this start may have made it: it must not take the place of one that was put aside
 			err = errors.Join(err, os.RemoveAll(n.statePath(g.id)))
 		}
 	}

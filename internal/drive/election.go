@@ -21,7 +21,7 @@ func (g *Group) Leaderless() bool {
 
 // hearsMajority reports whether the voters that were heard within the last election timeout can elect a leader.
 func (g *Group) hearsMajority(members *pb.ConfState) bool {
-	return isMajority(members, func(id uint64) bool { return id == g.Node.ID() || g.Node.Peers.Alive(id) })
+	return IsMajority(members, func(id uint64) bool { return id == g.Node.ID() || g.Node.Peers.Alive(id) })
 }
 
 // electionSyncs is how many syncs an election may take. The candidate stores its vote before it asks, and a voter before it
@@ -46,5 +46,5 @@ func (d *Driver) awaitsVotes() bool {
 		}
 		return n.Peers.syncsWithin(id, limit)
 	}
-	return !isMajority(members, hadTime) && d.hearsMajority(members)
+	return !IsMajority(members, hadTime) && d.hearsMajority(members)
 }

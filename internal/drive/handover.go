@@ -72,7 +72,7 @@ func (d *Driver) handOverToBetterDisk() (to uint64) {
 	n := d.Node
 	syncing := time.Duration(n.Disk.syncing.Load())
 	isBetter := func(id uint64) bool { return n.Peers.syncsWithin(id, syncing/2) }
-	if syncing < stuckSyncs*n.SyncTimeout && !isMajority(d.core.Members(), isBetter) {
+	if syncing < stuckSyncs*n.SyncTimeout && !IsMajority(d.core.Members(), isBetter) {
 		return 0
 	}
 	return d.core.HandOverTo(func(id uint64) uint64 {

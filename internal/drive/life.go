@@ -123,5 +123,5 @@ func (n *Node) GoesOnWithout(told map[uint64]Report) (goesOn bool, silent []uint
 		}
 	}
 	follows := func(id uint64) bool { return told[id].Leader != 0 && !lifeid.Same(told[id].Leader, n.ID()) }
-	return isMajority(newest.Members, follows), slices.DeleteFunc(OtherVoters(newest.Members, n.ID()), follows)
+	return IsMajority(newest.Members, follows), slices.DeleteFunc(OtherVoters(newest.Members, n.ID()), follows)
 }

@@ -48,8 +48,8 @@ func OtherVoters(c *pb.ConfState, self uint64) []uint64 {
 	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return lifeid.Same(id, self) })
 }
 
-// isMajority reports whether the voters that has says yes to are a majority in both halves of a configuration.
-func isMajority(c *pb.ConfState, has func(id uint64) bool) bool {
+// IsMajority reports whether the voters that has says yes to are a majority in both halves of a configuration.
+func IsMajority(c *pb.ConfState, has func(id uint64) bool) bool {
 	voters, yes := quorum.JointConfig{{}, {}}, make(map[uint64]bool)
 	for half, ids := range [][]uint64{c.GetVoters(), c.GetVotersOutgoing()} {
 		for _, id := range ids {
@@ -57,11 +57,6 @@ func isMajority(c *pb.ConfState, has func(id uint64) bool) bool {
 		}
 	}
 	return len(c.GetVoters()) > 0 && voters.VoteResult(yes) == quorum.VoteWon
-}
-
-// HasMajority is isMajority of the members that are applied here.
-func (g *Group) HasMajority(has func(id uint64) bool) bool {
-	return isMajority(g.Applier.Membership().State, has)
 }
 
 // publishMembers shows what the core knows of the members. It comes before any peer can hear of the same Ready: a peer that

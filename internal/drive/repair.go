@@ -198,7 +198,7 @@ func (r *Repair) fill() (bool, error) {
 		r.cannot[peer] = true
 	}
 	cannot := func(peer uint64) bool { return r.cannot[peer] }
-	if !isHole(r.damage) || isMajority(r.members(), cannot) {
+	if !isHole(r.damage) || IsMajority(r.members(), cannot) {
 		_ = d.Node.EndLife(d.ID, fmt.Errorf("the other members cannot give what is missing: %w", r.damage))
 		return false, nil
 	}

@@ -242,7 +242,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/drive/driver.go", "			fault = d.Node.EndLife(d.ID, fault)\n", ""}},
 		under(faultSetBack).with(lives(3, 1), load(2, 0, 50), pace(1000, 500))},
 	{"life waits for ever for a hole to be filled", []mutanttest.Edit{
-		{"internal/drive/repair.go", " || isMajority(r.members(), cannot) {", " {"}},
+		{"internal/drive/repair.go", " || IsMajority(r.members(), cannot) {", " {"}},
 		under(faultFlip).with(lives(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
 	{"first member begins with the answers of a majority", []mutanttest.Edit{
 		{"internal/drive/founding.go", "len(r.unanswered()) == 0", "2*len(r.unanswered()) < len(d.First)"}},
@@ -266,7 +266,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/drive/founding.go", "	if d.Applier.Applied() > 0 {", "	if d.core != nil {"}},
 		under(faultDoor, faultChange).with(lives(3, 1), cluster(3, 4, 1), slowDisks(20, 60), pace(500, 200))},
 	{"log put aside without a majority", []mutanttest.Edit{
-		{"internal/drive/life.go", "return isMajority(newest.Members, follows), ", "return len(told) > 0, "}},
+		{"internal/drive/life.go", "return IsMajority(newest.Members, follows), ", "return len(told) > 0, "}},
 		under(faultFlip, faultIsolate).with(lives(3, 1), smallSegments, pace(500, 1000))},
 	{"log put aside while the others still follow this life", []mutanttest.Edit{
 		{"internal/drive/life.go", " && !lifeid.Same(told[id].Leader, n.ID())", ""}},
