@@ -23,6 +23,8 @@ type life struct {
 	id  uint64
 	wal *wal.Log
 	end atomic.Pointer[Ending] // nil until a group begins or the life is over, whichever is first
+	// fails says that the life is over although a group has begun, so that the node is about to fail.
+	fails atomic.Bool
 }
 
 // Ending is the end of a life in which no group has begun since the process did. The process can go on with the next life.
@@ -71,8 +73,9 @@ func (n *Node) Ending() *Ending {
 
 // speak reports whether a group may begin.
 func (n *Node) speak() bool {
-	n.life.Load().end.CompareAndSwap(nil, speaking)
-	return n.Ending() == nil
+	l := n.life.Load()
+	l.end.CompareAndSwap(nil, speaking)
+	return l.end.Load() == speaking && !l.fails.Load()
 }
 
 // EndLife ends the node's life, for a cause that a group has found. Once a group has begun, its state machine cannot begin again in
@@ -90,6 +93,7 @@ func (n *Node) EndLife(group uint64, cause error) error {
 		return cause
 	}
 	cause = fmt.Errorf("%w: when this node is started again it begins a new log, and fetches the data from the other members", cause)
+	l.fails.Store(true)
 	n.Process.Upkeep(func() {
 		// One mark would do, but an earlier release goes by that of each group.
 		others := slices.DeleteFunc(l.wal.Groups(), func(id uint64) bool { return id == group })
