@@ -205,4 +205,12 @@ func (w *world) incomplete() string {
 }
 
 // doorPatience is how long a member may take to be back. A life may have to find out first that the cluster has gone on without it.
-func (w *world) doorPatience() time.Duration { return 2 * (w.patience() + w.plan.config.replaceAfter) }
+func (w *world) doorPatience() time.Duration {
+	return 2*(w.patience()+w.plan.config.replaceAfter) + w.copyTime()
+}
+
+// copyTime is how long a newcomer may wait for its snapshot. State machines that stand still while they write one take turns, and
+// the leader comes last.
+func (w *world) copyTime() time.Duration {
+	return time.Duration(len(w.hosts)) * w.plan.config.standstill
+}

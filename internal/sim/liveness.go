@@ -66,14 +66,14 @@ func (w *world) stopClients() {
 // awaitProgress waits until every node of the core serves. Where one small entry takes the time of
 // several round trips, the clients may keep so many commands waiting that a node's own one is always
 // after more than can be done before its deadline, with a leader that all follow. That is load and no
-// group that stands still: then the clients stop, and there is as much time again.
+// group that stands still: then the clients stop, and there is as much time again, and that of a copy.
 func (w *world) awaitProgress(core []*host) {
 	serves := w.serves(core)
 	why := w.wait(core, serves)
 	if why != "" && w.down(core) == "" && w.leaderless(core) == "" {
 		w.trace.say("the clients stop: %s", why)
 		w.stopClients()
-		why = w.wait(core, serves)
+		why = w.waitFor(w.patience()+w.copyTime(), core, serves)
 	}
 	w.late("progress", why)
 }
