@@ -44,7 +44,12 @@ func (r *round) read(ctx context.Context, m *machine, group uint64, writes []wri
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	if _, err := c.do(limit, []string{"set", "last", m.name}); err != nil {
+	_, err = c.do(limit, []string{"set", "last", m.name})
+	if err != nil && strings.Contains(err.Error(), "-UNKNOWN") {
+		// The members still spread the leaderships, and a write that meets a change of leader may rightly end so.
+		_, err = c.do(limit, []string{"set", "last", m.name})
+	}
+	if err != nil {
 		return nil, err
 	}
 	commands := make([][]string, len(writes))
