@@ -5,7 +5,7 @@ import (
 
 	"github.com/connectraft/connect/bench/report"
 	"github.com/connectraft/connect/bench/trial"
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 // usual is the work that one thing at a time is changed of.

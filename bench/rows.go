@@ -2,7 +2,7 @@ package main
 
 import (
 	"github.com/connectraft/connect/bench/trial"
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 // Names of rows that the headlines use.

@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/statemachine"
 )
 

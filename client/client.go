@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/deadline"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/deadline"
 )
 
 // Options say which nodes a client talks to. A zero value of any field but Addresses means its default.

@@ -13,8 +13,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/nettest"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // TestCloseEndsThePauseBetweenAttempts closes a client whose write has found no node for some time.

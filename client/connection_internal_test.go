@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // halfBroken is a socket whose writes fail while a read still blocks, so the connection ends some time after the failed write.

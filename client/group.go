@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/deadline"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/deadline"
 )
 
 // Group is one raft group of the cluster. Its methods may be called from any goroutine.

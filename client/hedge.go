@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
 // A node may live and answer nothing that needs the others, as a leader does that was cut off from them. So a

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/deadline"
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/deadline"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // open opens a client on the network of the test, until the test ends.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // TestNodeThatIsCutOffFromTheOthers asks a node that lives and answers nothing that needs the others: reads and

@@ -3,7 +3,7 @@ package client
 import (
 	"time"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
 // ReadLevel says how fresh the answer to a read must be.

@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
 // defaultUser is whose password one without a name is.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
 // errNotSent marks an attempt that cannot have been applied: the request was not sent, or the node refused it before it looked

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // TestRouteReturnsToTheNearestNode checks that reads that any node can answer go back to the first address once that node works

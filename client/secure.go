@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/connectraft/connect/internal/dial"
+	"github.com/connectraft/connect/internal/system/dial"
 )
 
 // secureSocket is a connection with TLS that ends at once: a farewell would wait for a node that hangs.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
 // Session makes writes exactly-once: the cluster remembers the answers to what a session has sent,

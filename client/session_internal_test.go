@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/nettest"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // TestWaitForTheWindowCountsAsTimeOfTheWrite has a session without room for a write until half of its time is over. No node

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
 // A node that was stopped or cut off breaks no connection for many minutes. So while a node owes answers

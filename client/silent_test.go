@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // TestSilentNodeIsLeft asks a node that takes requests and never answers, as one does that was stopped

@@ -10,7 +10,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
-	"github.com/connectraft/connect/internal/positions"
+	"github.com/connectraft/connect/internal/system/positions"
 )
 
 // Parse is [Load] for bytes, without a look at the files of [tls]; file is the name used in problems. It never panics,

@@ -1,6 +1,6 @@
 package config
 
-import "github.com/connectraft/connect/internal/positions"
+import "github.com/connectraft/connect/internal/system/positions"
 
 // child names a key of a table; the root is the empty path.
 func child(path, key string) string { return positions.Child(path, key) }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // section is a table of the file.

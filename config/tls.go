@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/security/certs"
 )
 
 // TLS configures encryption, and which clients and nodes need a certificate. It is off unless all three files are set.

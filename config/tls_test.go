@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/security/certs"
 )
 
 // TestCertificatesAreChecked holds Load to the files that [tls] names: those of the node, not of the one that a

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 var tutorial = flag.Bool("docs.tutorial", false, "carry out the tutorial")

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // Result is the answer to a command or a read.

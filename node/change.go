@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // Change is everything that is to become different in the membership of a group. To replace a node

@@ -9,9 +9,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/apply"
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/replica"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/replica"
 )
 
 // A caller that asks for something impossible is not told to ask again.

@@ -3,8 +3,8 @@ package node
 import (
 	"time"
 
-	"github.com/connectraft/connect/internal/clocks"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // machineClocks returns how the clocks of this machine are read, at the price of one time.Now. No other call

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/transport"
 )
 

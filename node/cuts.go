@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // TellCut sends a notice about a snapshot during which a member applies nothing. Notices may be lost, and nodes that do not

@@ -16,7 +16,7 @@ const delegatedBytesMin = 16 << 20
 
 // delegate has a follower send a snapshot for this leader, so that the leader's disk and network are spared. It reports
 // false when none has one that fits, or the transfer has failed: then the leader sends its own. Why this is no concern of
-// raft is in internal/drive/delegate.go.
+// raft is in internal/raft/drive/delegate.go.
 func (s *snapshots) delegate(ctx context.Context, to uint64, m *pb.Message) bool {
 	own, err := snap.ParseManifest(m.GetSnapshot().GetData())
 	if err != nil || own.Size < delegatedBytesMin || m.GetTerm() == 0 {

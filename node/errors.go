@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/connectraft/connect/internal/apply"
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // Errors of commands and reads. [AdviceOf] tells whether the command may have been applied, whether

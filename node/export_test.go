@@ -13,9 +13,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/clocks"
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/replica"
+	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/replica"
 )
 
 // Virtual runs the body of a test on a virtual clock, in parallel with other tests.

@@ -14,7 +14,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/replica"
+	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/transport"
 )
@@ -180,7 +180,7 @@ func (p *fakePeer) lead(t *testing.T, g *node.Group) {
 	})
 }
 
-// packed is an entry with one command, as internal/replica packs it.
+// packed is an entry with one command, as internal/raft/replica packs it.
 func packed(index uint64, command string) *pb.Entry {
 	data := append([]byte{2}, make([]byte, 8)...)
 	data = binary.LittleEndian.AppendUint32(data, 1)

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // Whether a first member with an empty directory begins a new cluster.

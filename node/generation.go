@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/connectraft/connect/internal/generation"
+	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/transport"
 )
 

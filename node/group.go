@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/apply"
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // The id of a first life is the member's number, which an empty directory has too. So a life also has an incarnation: the number

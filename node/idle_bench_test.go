@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/node"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"go.etcd.io/raft/v3"
 
-	"github.com/connectraft/connect/internal/apply"
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // Membership is the members of a group, as of one entry of its log.

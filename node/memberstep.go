@@ -9,10 +9,10 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
-	"github.com/connectraft/connect/internal/apply"
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/lifeid"
-	"github.com/connectraft/connect/internal/replica"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replica"
 )
 
 // memberChange is one change of the configuration on its way through the core.
@@ -194,7 +194,7 @@ func (g *Group) position(p replica.Progress, last uint64,
 
 // askApplied asks joining members how far their state machines are. The leader only knows how far their logs are, and
 // a member acknowledges entries while its state machine is still restoring the snapshot before them. Until
-// then a new member does not answer the poll before a change (internal/replica/poll.go).
+// then a new member does not answer the poll before a change (internal/raft/replica/poll.go).
 func (g *Group) askApplied(ctx context.Context, members []memberPosition, joining []uint64, commit uint64) {
 	ctx, cancel := context.WithTimeout(ctx, g.node.drive.ElectionTimeout())
 	defer cancel()

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/transport"
 )

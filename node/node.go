@@ -14,11 +14,11 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/clocks"
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/generation"
-	"github.com/connectraft/connect/internal/lifeid"
-	"github.com/connectraft/connect/internal/logqueue"
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/transport"

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/clocks"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/replica"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/replica"
 )
 
 // ReadLevel says how fresh a read must be. Every level may be asked on every node, learners included.

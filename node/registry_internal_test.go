@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/apply"
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/statemachine"
 )
 

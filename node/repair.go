@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // launch begins a group. One whose log is damaged or empty, or that lacks the snapshot before it, begins

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/apply"
-	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // Session makes commands apply exactly once: the group keeps the answers to its commands until the

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/replica"
+	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/node"
 )
 

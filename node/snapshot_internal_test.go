@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/connectraft/connect/internal/apply"
+	"github.com/connectraft/connect/internal/raft/apply"
 )
 
 // A caller waits for a snapshot of its own node. What becomes of one that is on its way to a peer is nothing to it, and the end

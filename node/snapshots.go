@@ -11,7 +11,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/transport"
 )

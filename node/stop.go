@@ -3,7 +3,7 @@ package node
 import (
 	"fmt"
 
-	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // removeGroup stops a group for good and forgets its log and its snapshots, while the others go on.

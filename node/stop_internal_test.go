@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/apply"
+	"github.com/connectraft/connect/internal/raft/apply"
 )
 
 // The removal of a group ends although the log fails with the write that the end of the group is in:

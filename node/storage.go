@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/connectraft/connect/internal/drive"
-	"github.com/connectraft/connect/internal/generation"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/transport"
 )

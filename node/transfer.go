@@ -8,8 +8,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 
-	"github.com/connectraft/connect/internal/lifeid"
-	"github.com/connectraft/connect/internal/replica"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replica"
 )
 
 // Drain hands over every leadership of this node, each to the voter that lags least, and

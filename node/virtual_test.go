@@ -3,7 +3,7 @@ package node_test
 import (
 	"flag"
 
-	"github.com/connectraft/connect/internal/memnet"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/node"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/drive"
+	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // worker runs an event loop. It alone calls the cores of its groups. It never touches a disk or user code, and waits for

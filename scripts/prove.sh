@@ -48,11 +48,11 @@ prove "broken transfers of snapshots, 4 rounds" ./server -run 'TransfersThatBrea
 prove "lost majorities, 6 rounds" ./example/kv -run 'TestLostMajority$' -recover.rounds=6
 prove "crash images, 20,000 of them, and a fault in every operation" ./wal -run 'TestCrashEnumeration|TestFault' \
 	-wal.images=20000 -wal.faults=1
-prove "random trials, 300 seeds, and their mutants" ./internal/replica -run 'TestRandom$|Mutants' \
+prove "random trials, 300 seeds, and their mutants" ./internal/raft/replica -run 'TestRandom$|Mutants' \
 	-random.seeds=300 -random.mutants
 # Seeds that go test ./... has not run.
-prove "simulation, 3,000 seeds" ./internal/sim -run 'TestSeeds$' -sim.seed=1000 -sim.seeds=3000
-prove "simulation, mutants" ./internal/sim -run 'TestSourceMutantsAreCaught$' -sim.mutants
+prove "simulation, 3,000 seeds" ./internal/test/sim -run 'TestSeeds$' -sim.seed=1000 -sim.seeds=3000
+prove "simulation, mutants" ./internal/test/sim -run 'TestSourceMutantsAreCaught$' -sim.mutants
 # In the foreground, or Ctrl-C would not reach it.
 prove_by "torture, 3 minutes" timeout --foreground "$limit" scripts/torture.sh -duration 3m
 prove_by "torture, 40 rounds of accidents" timeout --foreground "$limit" scripts/torture.sh -rounds 40

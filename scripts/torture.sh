@@ -19,7 +19,7 @@ trap 'rm -rf "$work"' EXIT
 # One signal is enough: a second one ends the program at once, and leaves the disks that it has mounted.
 trap 'trap "" INT TERM; [[ -z $pid ]] || kill -TERM "$pid" 2>/dev/null' INT TERM
 
-go build -o "$work/" ./internal/cmd/torture ./example/kv ./cmd/connect || exit 2
+go build -o "$work/" ./internal/test/cmd/torture ./example/kv ./cmd/connect || exit 2
 # In a mount namespace of its own nothing stays mounted, however the program ends.
 alone=()
 ! unshare --mount true 2>/dev/null || alone=(unshare --mount)

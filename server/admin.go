@@ -8,8 +8,8 @@ import (
 	"net/http/pprof"
 	"time"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/page"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/server/internal/page"
 )
 
 // adminListener serves operators and their tools over HTTP.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/memnet"
-	"github.com/connectraft/connect/internal/nettest"
+	"github.com/connectraft/connect/internal/test/memnet"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // get asks the admin listener as a browser or a probe does.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
-	"github.com/connectraft/connect/internal/wire"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )

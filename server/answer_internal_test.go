@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/statemachine"
 )
 

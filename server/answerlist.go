@@ -1,6 +1,6 @@
 package server
 
-import "github.com/connectraft/connect/internal/resp"
+import "github.com/connectraft/connect/internal/protocol/resp"
 
 // Map is an answer that is a map: its keys, each followed by its value, in this order.
 type Map []any

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/value"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/balance"
+	"github.com/connectraft/connect/server/internal/balance"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 func openClient(t *testing.T, addresses ...string) *client.Client {

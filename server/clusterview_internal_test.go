@@ -3,8 +3,8 @@ package server
 import (
 	"testing"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // A node that lags in the membership shows a newer member as one that it has not heard of, and does not ask it.

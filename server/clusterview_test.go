@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // viewOf asks a node for the whole cluster, as its page does.

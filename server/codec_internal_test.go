@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )

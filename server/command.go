@@ -4,7 +4,7 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
 // Command is one request of a client: the name of a declared command and its arguments. Its

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
 // commandTable holds the commands of a service by name. It never changes once it is made.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/wire"
 )
 
 type commandKind uint8

@@ -3,7 +3,7 @@ package server
 import (
 	"fmt"
 
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
 )
 
 // changeConnection is what [Connection] declares.

@@ -2,7 +2,7 @@
 
 package server
 
-import "github.com/connectraft/connect/internal/admin"
+import "github.com/connectraft/connect/internal/operate/admin"
 
 // diskOf does not know the room on the file system.
 func diskOf(dir string) admin.Disk {

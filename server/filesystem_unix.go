@@ -5,7 +5,7 @@ package server
 import (
 	"syscall"
 
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 // diskOf asks for the room on the file system of a directory.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/connectraft/connect/internal/access"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/security/access"
 )
 
 // frameLogin is who the client of a connection of the binary protocol is.

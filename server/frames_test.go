@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // frameClient is a connection that speaks frames.

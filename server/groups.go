@@ -3,7 +3,7 @@ package server
 import (
 	"net/http"
 
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 // postGroups creates a group.

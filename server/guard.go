@@ -13,7 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/connectraft/connect/internal/access"
+	"github.com/connectraft/connect/internal/security/access"
 )
 
 // guard has clients and operators do what their roles allow. It is nil if the configuration has no [access]: then

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/access"
+	"github.com/connectraft/connect/internal/security/access"
 )
 
 // Requests whose passwords wait do not take the admin port from probes, nor from those whose password is known.

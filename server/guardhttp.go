@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/connectraft/connect/internal/access"
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/security/access"
 )
 
 // httpAddr is where a request comes from.

@@ -14,8 +14,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/value"
-	"github.com/connectraft/connect/internal/wire"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 // TestNoKeyIsNamedThatIsNotThere listens at an address of another machine. The error must not suggest a key that does not

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 // newLogHandler writes a log as the configuration wants it, from a level on that may change.

@@ -11,7 +11,7 @@ import (
 	"os"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/logqueue"
+	"github.com/connectraft/connect/internal/system/logqueue"
 )
 
 // Exit codes of a program that calls Main.

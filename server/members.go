@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/node"
 )
 

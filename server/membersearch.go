@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 // memberSearch finds a member for the clients of a node that is a proxy. However many of them come at once, the other

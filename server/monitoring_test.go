@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 )
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
 )
 

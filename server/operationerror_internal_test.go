@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 const (

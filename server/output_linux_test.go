@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // fullPipe returns a pipe that has no room. Only the test reads from it.

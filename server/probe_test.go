@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/example/seats/seats"
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // TestProbeBehindAWriteAfterAStart sends a typed write and then a liveness probe to a node that has just started, while the

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/connectraft/connect/internal/replay"
+	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )

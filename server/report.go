@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/connectraft/connect/internal/access"
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/security/access"
 )
 
 const (

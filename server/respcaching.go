@@ -1,7 +1,7 @@
 package server
 
 import (
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
 )
 
 // caching is how far a client keeps answers itself. Redis tells such a client when a key has changed; this server does

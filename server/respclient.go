@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/access"
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/node"
 )
 

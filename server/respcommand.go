@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
 )
 
 // command answers COMMAND: which commands there are, those of the service and those of the server, as redis-cli and

@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/node"
 )
 

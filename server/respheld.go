@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/connectraft/connect/internal/block"
+	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/node"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
 )
 
 // infoSection is a part of the answer to INFO. Client libraries and exporters know the names of Redis.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/connectraft/connect/internal/resp"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
 )
 

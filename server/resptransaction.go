@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/connectraft/connect/internal/block"
-	"github.com/connectraft/connect/internal/resp"
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/node"
 )
 

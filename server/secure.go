@@ -7,9 +7,9 @@ import (
 	"net/http"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/certs"
-	"github.com/connectraft/connect/internal/dial"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/system/dial"
 	"github.com/connectraft/connect/node"
 )
 

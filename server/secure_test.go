@@ -20,8 +20,8 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/example/seats/seats"
-	"github.com/connectraft/connect/internal/certs"
-	"github.com/connectraft/connect/internal/nettest"
+	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 )
 

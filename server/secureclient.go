@@ -8,8 +8,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/connectraft/connect/internal/certs"
-	"github.com/connectraft/connect/internal/dial"
+	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/system/dial"
 )
 
 // tlsTime is how long a client may take for the handshake of TLS.

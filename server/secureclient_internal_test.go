@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/certs"
-	"github.com/connectraft/connect/internal/nettest"
+	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // TestSlowReaderWithTLS has a client with TLS read an answer for much longer than the time in which it has to take

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/security/certs"
 )
 
 // listener returns a listener for HTTP that asks for TLS as a key of [tls] says.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/logqueue"
+	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/node"
 )
 

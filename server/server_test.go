@@ -18,9 +18,9 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/memnet"
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/memnet"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"sync/atomic"
 
-	"github.com/connectraft/connect/internal/resp"
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/nettest"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // pair returns the two ends of a connection.

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/disktest"
-	"github.com/connectraft/connect/internal/nettest"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/test/disktest"
+	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/nettest"
+	"github.com/connectraft/connect/internal/test/nettest"
 )
 
 // A write is timed at every stage, on the leader and on the node that has passed it on.

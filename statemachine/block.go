@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/connectraft/connect/internal/block"
+	"github.com/connectraft/connect/internal/typed/block"
 )
 
 // Versioner is an optional capability of a state, or of a [StateMachine]: it tells whether what is stored under a key

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/block"
+	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/statemachine"
 )
 

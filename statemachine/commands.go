@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/connectraft/connect/internal/block"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/block"
 )
 
 // Commands carries out typed commands on a state that its caller keeps. A [Machine] with a store of its own, such as a

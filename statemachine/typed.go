@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/connectraft/connect/internal/block"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/block"
 )
 
 // ErrNoQuery is the answer to a read of a machine that is no [Querier].

@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 const (

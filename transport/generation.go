@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/connectraft/connect/internal/generation"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // otherCluster tells why two nodes whose identities differ do not talk. Of two generations of a cluster only the

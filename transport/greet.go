@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/certs"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/security/certs"
 )
 
 // strangerError tells that the other side does not speak the peer protocol at all.

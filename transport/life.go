@@ -4,7 +4,7 @@ import (
 	"errors"
 	"maps"
 
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // A member that has lost its log comes back at its address under a new id (package lifeid). Until the others know that id they dial

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/connectraft/connect/internal/memnet"
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/test/memnet"
+	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 // nowhere is an address at which every dial of these tests is refused, without a packet being sent.

@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/transport"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 // A dial of a port at which nothing listens yet has reached itself. The node whose port that is can listen there

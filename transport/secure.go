@@ -10,12 +10,12 @@ import (
 	"net"
 	"time"
 
-	"github.com/connectraft/connect/internal/certs"
-	"github.com/connectraft/connect/internal/generation"
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/security/certs"
 )
 
-// With TLS both sides prove who they are: a certificate is for one node of one cluster (see internal/certs). The
+// With TLS both sides prove who they are: a certificate is for one node of one cluster (see internal/security/certs). The
 // dialler checks that of the acceptor within the TLS handshake. The acceptor checks that of the dialler against its
 // hello, and refuses it in the welcome, which can say why. Before that it reads nothing but the hello.
 

@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/transport"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/lifeid"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // snapshotChunkBytes is large enough for the frame around a chunk to cost nothing, and small

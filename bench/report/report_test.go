@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/bench/machine"
 	"github.com/connectraft/connect/bench/report"
 	"github.com/connectraft/connect/bench/trial"
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 // measured is a report of two systems, of which one has not done the second row.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/connectraft/connect/internal/children"
+	"github.com/connectraft/connect/internal/system/children"
 )
 
 // Group is the servers of one system. They end with this process, however it ends.

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/connectraft/connect/bench/trial"
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 // State is one replica. Its methods may be called from any goroutine.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/connectraft/connect/bench/state"
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 // Replicas that have applied the same commands in another order are found.

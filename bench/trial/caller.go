@@ -3,7 +3,7 @@ package trial
 import (
 	"context"
 
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 // Caller is the connection of a client that calls a function and waits for its answer. The rows that it serves have a

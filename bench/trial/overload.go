@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 // Refuser is a [System] that refuses at once what it has no room for.

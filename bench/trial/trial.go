@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 // System is something that holds values by keys, three times unless it says otherwise.

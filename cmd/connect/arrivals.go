@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // companionWait is how long nodes that can be added wait for those that are named with them, to become voters

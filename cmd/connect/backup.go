@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/backup"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/vfs"
 )
 

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/connectraft/connect/internal/generation"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // A backup must not take the place of a device or a pipe, such as /dev/null, which root may rename.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/backup"
+	"github.com/connectraft/connect/internal/operate/backup"
 )
 
 // smallBackup makes a backup of two groups, each with a frame of data.

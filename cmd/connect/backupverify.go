@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/connectraft/connect/internal/backup"
+	"github.com/connectraft/connect/internal/operate/backup"
 )
 
 func newBackupVerify() *cobra.Command {

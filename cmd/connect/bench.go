@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/load"
-	"github.com/connectraft/connect/internal/load/caller"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/load"
+	"github.com/connectraft/connect/internal/operate/load/caller"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // benchmark is what the flags of connect bench say. It is printed with the result.

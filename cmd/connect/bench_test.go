@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // measured is what the tests read of bench --json.

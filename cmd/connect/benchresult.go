@@ -3,8 +3,8 @@ package main
 import (
 	"fmt"
 
-	"github.com/connectraft/connect/internal/load"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/load"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // tellSecond tells on stderr how a load goes.

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/vfs"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/certs"
+	"github.com/connectraft/connect/internal/security/certs"
 )
 
 // appendTo adds text to a file.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // plan says what a membership still lacks; an empty change says nothing. An error says that it can

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // course is what a command does to all groups. The log of the first group says which others there are, so a

@@ -21,7 +21,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/children"
+	"github.com/connectraft/connect/internal/system/children"
 )
 
 // devDir has the program, the logs and the data of connect dev.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // TestFilesOutliveAPowerCut traces the commands that write files. Each file must be synced, and so must the directory after a

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/backup"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/vfs"
 )
 

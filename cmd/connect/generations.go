@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // printGenerations prints which members are of which generation of the cluster, unless it is zero everywhere.

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 func TestLogLevel(t *testing.T) {

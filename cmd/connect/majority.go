@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 type majorityError = overview.MajorityError

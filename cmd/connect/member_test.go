@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 func TestMembers(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/porttest"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // connectUntilSaid runs the program and interrupts it when its stderr has a word.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 // runIn runs the command line in a directory.

@@ -17,12 +17,12 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/example/seats/seats"
-	"github.com/connectraft/connect/internal/disktest"
-	"github.com/connectraft/connect/internal/lifeid"
-	"github.com/connectraft/connect/internal/porttest"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/test/disktest"
+	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/internal/vfs"
-	"github.com/connectraft/connect/internal/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/wal"
 )

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 func TestTransferAndDrain(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 // addPlan wants nodes to be voters, or at least learners.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // progress tells on stderr how far a long reading is: on a terminal in one line that is written

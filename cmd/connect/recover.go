@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/generation"
-	"github.com/connectraft/connect/internal/overview"
-	"github.com/connectraft/connect/internal/recovery"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )

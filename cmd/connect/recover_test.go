@@ -11,8 +11,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/backup"
-	"github.com/connectraft/connect/internal/porttest"
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/connectraft/connect/internal/recovery"
+	"github.com/connectraft/connect/internal/operate/recovery"
 )
 
 // compareBackup says of which groups a backup has more than all survivors. What is in a backup was committed.

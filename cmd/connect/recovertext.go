@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/recovery"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/recovery"
 )
 
 // survivorRow is what a survivor has of a group, one line of the output.

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/generation"
-	"github.com/connectraft/connect/internal/restore"
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/operate/restore"
 )
 
 func newRestore() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/apply"
-	"github.com/connectraft/connect/internal/backup"
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/raft/apply"
 )
 
 // followedFile writes the file of a followed directory that was begun at the hour of its number. It has the state of each

@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/certs"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/security/certs"
 )
 
 // The names of the files that connect cert writes.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // timeout(1) sends its signal twice. The command must still report how far it got.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/spf13/cobra"
 )
 

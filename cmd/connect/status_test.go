@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/porttest"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // row is what the tests read of a line of status --json.

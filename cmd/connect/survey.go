@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/lifeid"
-	"github.com/connectraft/connect/internal/overview"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 type answer = overview.Answer

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/backup"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/backup"
 )
 
 // backupSilence is after what time a member that sends nothing is given up. While it prepares something it says so

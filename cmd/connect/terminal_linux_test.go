@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // terminal opens a pseudo terminal: what a program gets as one, and the side of whoever sits at it.

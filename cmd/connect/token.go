@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/connectraft/connect/internal/access"
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/security/access"
 )
 
 // Variables of the environment that say who a client is.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/connectraft/connect/internal/access"
+	"github.com/connectraft/connect/internal/security/access"
 )
 
 // defaultUsers is the file of users when no flag names one.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/connectraft/connect/internal/wire"
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 // count is what the clients know of the counter. The two bounds differ only by increments whose outcome is unknown, as when

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 // BenchmarkFailover measures how long clients of the other nodes miss a leader that ends (kill -9) or
@@ -153,7 +153,7 @@ func goWrites(tb testing.TB, n *proctest.Node) func(context.Context) bool {
 
 // TestSilentLeaderIsReplaced has the leader stand still while the clients of the other nodes write. They get
 // answers although it never goes on. BenchmarkFailover measures how soon, and TestSilentLeaderIsReplacedSoon in
-// internal/replica bounds the election in virtual time.
+// internal/raft/replica bounds the election in virtual time.
 func TestSilentLeaderIsReplaced(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()

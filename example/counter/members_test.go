@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // smallSnapshots makes sure that new members get a snapshot and the log behind it.

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/disktest"
-	"github.com/connectraft/connect/internal/porttest"
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/disktest"
+	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 func TestMain(m *testing.M) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 // openSession opens a session with a client of its own, which ends with the test.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 var released = flag.String("released", "", "the counter as a release of Connect has it, for the tests of upgrades")

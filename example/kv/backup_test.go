@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 // counting increments a key in a session for as long as the test wants, and knows the last answer.

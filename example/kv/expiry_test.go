@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )

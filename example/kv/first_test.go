@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/porttest"
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 // TestFirstRelease starts a node on the data of one of the first release: a snapshot, and a log with commands that

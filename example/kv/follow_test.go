@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // words is what a process has said so far.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 var patiently = flag.Bool("lost.default", false, "TestTwoLostDirectoriesOfFive waits for the default of replace_after")

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 func TestMain(m *testing.M) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // TestLostDirectoryWithGroups has an operator replace a node that has lost its data directory by one with a new id at the same

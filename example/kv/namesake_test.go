@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // replyOf returns the first line of a node's reply to a command, on a new connection.

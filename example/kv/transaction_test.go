@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/disktest"
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/disktest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 // TestTransactions has clients take a transaction back, have one applied, and let one go ahead that a watched key

@@ -7,8 +7,8 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/stock/stock"
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 // A state on disk is in the backup with everything that was acknowledged before it.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/stock/stock"
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 var gigabytes = flag.Float64("stock.gigabytes", 0, "the size of the state for TestLargeState and TestLargeStateJoins")

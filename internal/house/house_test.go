@@ -149,7 +149,7 @@ func TestImportsOfOthers(t *testing.T) {
 func TestNothingHappensByItself(t *testing.T) {
 	impure := []string{"io/fs", "log", "math/rand", "math/rand/v2", "net", "os", "crypto/rand", "sync", "syscall"}
 	core := append([]string{"context", "log/slog", "sync/atomic"}, impure...)
-	banned := map[string][]string{"internal/replica": core, "internal/apply": core, "internal/drive": impure}
+	banned := map[string][]string{"internal/raft/replica": core, "internal/raft/apply": core, "internal/raft/drive": impure}
 	clocks := []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTicker",
 		"NewTimer"}
 	for _, s := range sources(t) {
@@ -211,7 +211,7 @@ func TestNoInitAndNoTestHelpersInProduction(t *testing.T) {
 		if s.test {
 			continue
 		}
-		if slices.Contains(s.imports(), "testing") && !strings.HasSuffix(s.dir, "test") && s.dir != "internal/sim" {
+		if slices.Contains(s.imports(), "testing") && !strings.HasSuffix(s.dir, "test") && s.dir != "internal/test/sim" {
 			t.Errorf("%s imports testing: helpers of tests live in *_test.go or in a package ...test",
 				s.path)
 		}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/connectraft/connect/internal/block"
-	"github.com/connectraft/connect/internal/codec"
+	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/typed/block"
 )
 
 // A typed command, as it stands in the log and in the payload of a frame:

@@ -12,8 +12,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
 
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 // Tests run in the main module, where example/kv can be built.

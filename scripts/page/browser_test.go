@@ -17,8 +17,8 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
-	"github.com/connectraft/connect/internal/proctest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 // Tests run in the main module, where example/kv can be built.

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/access"
-	"github.com/connectraft/connect/internal/admin"
-	"github.com/connectraft/connect/internal/overview"
-	"github.com/connectraft/connect/internal/page"
-	"github.com/connectraft/connect/internal/proctest"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/server/internal/page"
 )
 
 // The page of a real cluster tells when a member dies, and when the node dies that it came from.

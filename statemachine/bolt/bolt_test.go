@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/connectraft/connect/internal/block"
+	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/statemachine/smtest"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/disktest"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/disktest"
+	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
 )

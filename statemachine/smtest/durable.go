@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/sim"
+	"github.com/connectraft/connect/internal/test/sim"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/connectraft/connect/bench/state"
 	"github.com/connectraft/connect/bench/trial"
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 func main() { trial.Main(open) }

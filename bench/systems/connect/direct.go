@@ -7,7 +7,7 @@ import (
 
 	"github.com/connectraft/connect/bench/state"
 	"github.com/connectraft/connect/bench/trial"
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 	"github.com/connectraft/connect/node"
 )
 

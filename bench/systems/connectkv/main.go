@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/bench/servers"
 	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/load"
-	"github.com/connectraft/connect/internal/load/caller"
+	"github.com/connectraft/connect/internal/operate/load"
+	"github.com/connectraft/connect/internal/operate/load/caller"
 )
 
 var (

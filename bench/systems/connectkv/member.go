@@ -6,7 +6,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/connectraft/connect/internal/admin"
+	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 // member is a server with its addresses.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/connectraft/connect/bench/servers"
 	"github.com/connectraft/connect/bench/trial"
-	"github.com/connectraft/connect/internal/load"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 func main() {

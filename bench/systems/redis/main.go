@@ -10,7 +10,7 @@ import (
 
 	"github.com/connectraft/connect/bench/servers"
 	"github.com/connectraft/connect/bench/trial"
-	"github.com/connectraft/connect/internal/load/caller"
+	"github.com/connectraft/connect/internal/operate/load/caller"
 )
 
 func main() { trial.Main(open) }

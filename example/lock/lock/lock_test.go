@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/example/lock/lock"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"

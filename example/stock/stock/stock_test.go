@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/example/stock/stock"
-	"github.com/connectraft/connect/internal/waittest"
+	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"

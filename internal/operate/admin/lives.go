@@ -1,0 +1,61 @@
+package admin
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/connectraft/connect/internal/raft/lifeid"
+)
+
+// A node of a release without lives (package lifeid) takes a member's later life for a new member, and reports it under its long
+// id. The methods here translate such reports, so that a cluster looks the same from every node during an upgrade.
+
+// ToMembers replaces the ids of lives by those of their members.
+func (s *Status) ToMembers() {
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		g.Leader = lifeid.Member(g.Leader)
+		g.Membership.ToMembers()
+		transfersToMembers(g.Transfers)
+	}
+	if s.Recent == nil {
+		return
+	}
+	for i := range s.Recent.Groups {
+		transfersToMembers(s.Recent.Groups[i].Transfers)
+	}
+	for i := range s.Recent.Events {
+		s.Recent.Events[i].Peer = lifeid.Member(s.Recent.Events[i].Peer)
+	}
+}
+
+func transfersToMembers(list []SnapshotTransfer) {
+	for i := range list {
+		list[i].Peer = lifeid.Member(list[i].Peer)
+	}
+}
+
+// ToMembers lists each member once, in its best part, and reports whether there was a later life to translate.
+func (m *Membership) ToMembers() bool {
+	if !slices.ContainsFunc(slices.Concat(m.Voters, m.Learners, m.Leaving), func(x Member) bool { return lifeid.IsLater(x.ID) }) {
+		return false
+	}
+	seen := map[uint64]bool{}
+	for _, list := range []*[]Member{&m.Voters, &m.Learners, &m.Leaving} {
+		once := []Member{}
+		for _, x := range *list {
+			x.ID = lifeid.Member(x.ID)
+			if !seen[x.ID] {
+				seen[x.ID], once = true, append(once, x)
+			} else if list == &m.Learners && !slices.Contains(m.NewDisks, x.ID) {
+				m.NewDisks = append(m.NewDisks, x.ID)
+			}
+		}
+		slices.SortFunc(once, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+		*list = once
+	}
+	if m.Removed != nil {
+		m.Removed = slices.DeleteFunc(lifeid.Members(m.Removed), func(id uint64) bool { return seen[id] })
+	}
+	return true
+}

@@ -1,0 +1,177 @@
+package caller
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/load"
+	"github.com/connectraft/connect/internal/protocol/resp"
+)
+
+// Redis is a load over the protocol of Redis. Every client has a connection of its own.
+type Redis struct {
+	Addresses []string    // the first one is used while it works
+	TLS       *tls.Config // nil = plain TCP
+	Group     uint64      // of Connect; 0 for another server
+	Timeout   time.Duration
+	Commands  *Commands
+	// User and Password are for a server that wants them.
+	User, Password string
+
+	lost atomic.Uint64 // connections, which sends the next ones elsewhere
+}
+
+// Dial is a [load.Dial].
+func (r *Redis) Dial(ctx context.Context, _ int) (load.Conn, error) {
+	address := r.Addresses[r.lost.Load()%uint64(len(r.Addresses))]
+	conn, err := r.connect(ctx, address)
+	if err != nil {
+		r.lost.Add(1)
+		return nil, err
+	}
+	c := r.newConn(conn)
+	// Reads and writes know nothing of ctx. Whoever uses the connection gets the error.
+	c.release = context.AfterFunc(ctx, func() { _ = conn.Close() })
+	if r.Password != "" {
+		if err := c.do([]byte("auth"), []byte(cmp.Or(r.User, "default")), []byte(r.Password)); err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+	}
+	if r.Group > 1 { // all commands that follow are for it
+		if err := c.do([]byte("select"), strconv.AppendUint(nil, r.Group, 10)); err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+	}
+	return c, nil
+}
+
+func (r *Redis) connect(ctx context.Context, address string) (net.Conn, error) {
+	dialer := &net.Dialer{Timeout: r.Timeout}
+	if r.TLS == nil {
+		return dialer.DialContext(ctx, "tcp", address)
+	}
+	return (&tls.Dialer{NetDialer: dialer, Config: r.TLS}).DialContext(ctx, "tcp", address)
+}
+
+// timedConn gives each read and each write the whole timeout. A client may be idle for longer between its requests.
+type timedConn struct {
+	net.Conn
+	timeout time.Duration
+}
+
+func (c timedConn) Read(b []byte) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(c.timeout)); err != nil {
+		return 0, err
+	}
+	return c.Conn.Read(b)
+}
+
+func (c timedConn) Write(b []byte) (int, error) {
+	if err := c.SetWriteDeadline(time.Now().Add(c.timeout)); err != nil {
+		return 0, err
+	}
+	return c.Conn.Write(b)
+}
+
+type redisConn struct {
+	redis   *Redis
+	conn    net.Conn
+	in      *bufio.Reader
+	out     *bufio.Writer
+	buffer  []byte
+	release func() bool
+}
+
+func (r *Redis) newConn(conn net.Conn) *redisConn {
+	const size = 16 << 10
+	timed := timedConn{conn, r.Timeout}
+	return &redisConn{redis: r, conn: conn, in: bufio.NewReaderSize(timed, size), out: bufio.NewWriterSize(timed, size)}
+}
+
+// do sends a command that is no part of the load.
+func (c *redisConn) do(words ...[]byte) error {
+	if err := c.send(words...); err != nil {
+		return err
+	}
+	return c.receive()
+}
+
+func (c *redisConn) send(words ...[]byte) error {
+	c.buffer = resp.AppendArray(c.buffer[:0], len(words))
+	for _, word := range words {
+		c.buffer = resp.AppendBulk(c.buffer, word)
+	}
+	_, err := c.out.Write(c.buffer)
+	return err
+}
+
+func (c *redisConn) Send(_ context.Context, r load.Request) error {
+	return c.note(c.send(c.redis.Commands.fill(r)...))
+}
+
+func (c *redisConn) Receive(context.Context) error { return c.note(c.receive()) }
+
+// note sends the next connections elsewhere when this one is lost.
+func (c *redisConn) note(err error) error {
+	if _, alone := errors.AsType[*load.Failure](err); err != nil && !alone {
+		c.redis.lost.Add(1)
+	}
+	return err
+}
+
+// receive reads an answer. What was sent since goes out first, unless there are answers to read at once: then one
+// packet carries the commands that follow several of them.
+func (c *redisConn) receive() error {
+	if c.in.Buffered() == 0 {
+		if err := c.out.Flush(); err != nil {
+			return err
+		}
+	}
+	return readAnswer(c.in)
+}
+
+func (c *redisConn) Close() error {
+	if !c.release() {
+		return nil // closed already
+	}
+	return c.conn.Close()
+}
+
+// readAnswer reads a value of any kind and forgets it, unless there is an error in it.
+func readAnswer(in *bufio.Reader) (refused error) {
+	for values := 1; values > 0; values-- {
+		line, err := in.ReadSlice('\n')
+		if err != nil {
+			return err
+		}
+		if len(line) < 3 {
+			return fmt.Errorf("no answer in RESP: %q", line)
+		}
+		kind, text := line[0], string(line[1:len(line)-2])
+		switch kind {
+		case '-':
+			refused = refusal(text)
+		case '$', '*':
+			size, err := strconv.Atoi(text)
+			if err != nil {
+				return fmt.Errorf("no answer in RESP: %q", line)
+			}
+			if kind == '*' {
+				values += max(size, 0)
+			} else if size >= 0 {
+				if _, err := in.Discard(size + len("\r\n")); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return refused
+}

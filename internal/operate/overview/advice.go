@@ -1,0 +1,187 @@
+package overview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// Advice is what an operator can do about something that is not as it should be.
+type Advice struct {
+	Member uint64 `json:"member,omitempty"` // 0 = it is about the cluster
+	Text   string `json:"text"`
+	// Command is what to run, "" for none. Words in capitals are to be filled in.
+	Command string `json:"command,omitempty"`
+	waits   bool   // nothing needs to be done but to wait
+}
+
+// Next says what to do about the members of a group, the most urgent first; nothing when all is well. The commands name
+// a member that answers, so that they can be given anywhere.
+func Next(answers []Answer, rows []Row, group uint64) []Advice {
+	if a := aboutNamesakes(rows); a != nil {
+		return a
+	}
+	ask := ""
+	for _, r := range rows {
+		if r.Term != 0 && (ask == "" || r.serves) {
+			ask = " --admin " + r.Admin
+		}
+	}
+	var list []Advice
+	serves := slices.ContainsFunc(rows, func(r Row) bool { return r.serves })
+	living := livingOf(rows)
+	isFull := func(r Row) bool { return r.full && r.Role == "leader" } // a leader that refuses writes
+	m := Newest(answers, group)
+	if a := aboutLostLogs(rows, m); a != nil {
+		return a
+	}
+	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isSilent() }) {
+		return []Advice{{Text: "No member answers: " + majorityAdvice + "."}}
+	}
+	if m != nil && !serves && !slices.ContainsFunc(rows, isFull) {
+		if Majority(m, ofVoters(m, answers)) != nil {
+			list = append(list, Advice{Text: fmt.Sprintf("No majority: nothing can be changed without %d of the voters %s. Now "+
+				"%s.", len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)})
+			rows = slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.noTLS }) // the others are not to be replaced
+		} else if living == severalLives {
+			list = append(list, Advice{Text: "No leader serves, because the members have data of several generations, and these do " +
+				"not talk to each other. Stop them, put their data directories aside, and restore all of them from the same backup: see " +
+				"docs/backup.md."})
+			rows = slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
+		} else {
+			list = append(list, Advice{Text: "A majority answers, and no leader serves yet. An election takes about a " +
+				"second; if there is none for longer, the events tell why.", Command: "connect events" + ask})
+		}
+	}
+	for i := range rows {
+		if a := rows[i].next(ask, m != nil, living); a != nil {
+			a.Member = rows[i].ID
+			list = append(list, *a)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b Advice) int {
+		switch {
+		case a.waits == b.waits:
+			return 0
+		case b.waits:
+			return -1
+		}
+		return 1
+	})
+	return list
+}
+
+// aboutNamesakes returns the only advice while the rows may be of two clusters, nil when they are not. Any command could move a
+// node from one of them into the other.
+func aboutNamesakes(rows []Row) (list []Advice) {
+	for _, r := range rows {
+		if r.namesake {
+			list = append(list, Advice{Member: r.ID, Text: fmt.Sprintf("The cluster file of node %d seems to name nodes of two clusters "+
+				"with the same id. Check its addresses before you change any member: see \"Two clusters with one id\" in "+
+				"docs/operations.md.", r.ID)})
+		}
+	}
+	return list
+}
+
+// severalLives is what livingOf returns when it cannot tell. No generation is called so.
+const severalLives = "several"
+
+// livingOf returns the generation that has a leader, the latest if several have one, else that of all members.
+func livingOf(rows []Row) string {
+	all, leading := map[string]bool{}, map[string]bool{}
+	for _, r := range rows {
+		if r.member && r.hasData() {
+			all[r.Generation] = true
+		}
+		if r.Leader != 0 { // which may answer its members, and not here
+			leading[r.Generation] = true
+		}
+	}
+	if len(leading) == 0 && len(all) > 1 {
+		return severalLives
+	}
+	if len(leading) == 0 {
+		leading = all
+	}
+	return slices.Max(append(slices.Collect(maps.Keys(leading)), ""))
+}
+
+// hasData reports whether the member belongs to a generation. One with an empty directory takes on that of the others.
+func (r *Row) hasData() bool { return r.Term != 0 }
+
+// ofVoters is an answer for each voter.
+func ofVoters(m *admin.Membership, answers []Answer) (voters []Answer) {
+	for _, v := range m.Voters {
+		i := slices.IndexFunc(answers, func(a Answer) bool { return a.Member.ID == v.ID })
+		if i < 0 {
+			voters = append(voters, Answer{Member: v, Err: errDisplaced})
+			continue
+		}
+		voters = append(voters, answers[i])
+	}
+	return voters
+}
+
+// isSilent reports whether nothing that belongs to the member answers.
+func (r *Row) isSilent() bool {
+	return r.Role == RoleUnreachable && !r.denies && !r.foreign && !r.noTLS && !r.starts
+}
+
+// next is what to do about one member, nil for nothing. Unless the members are known, one that is silent may have been
+// removed, and still be in the cluster file.
+func (r *Row) next(ask string, known bool, living string) *Advice {
+	switch {
+	case r.Healthy, r.ID == 0:
+		return nil
+	case r.denies:
+		return &Advice{Text: fmt.Sprintf("Member %d runs, and does not tell whoever asks how it is: show it a token or a "+
+			"certificate that it takes (docs/security.md).", r.ID)}
+	case r.foreign:
+		return &Advice{Text: fmt.Sprintf("At the address of member %d there is a node of another cluster: check the "+
+			"cluster id and the addresses in the cluster file.", r.ID)}
+	case r.noTLS:
+		return &Advice{Text: fmt.Sprintf("Member %d runs, and TLS with it fails: check [tls] in the cluster file and the "+
+			"certificates of both sides (docs/security.md). `connect cert --renew` replaces those that have expired.", r.ID)}
+	case r.isSilent() && !known:
+		return &Advice{Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, unless it was removed.",
+			r.ID)}
+	case r.isSilent():
+		return &Advice{Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, or on an empty one if that is "+
+			"lost. If it cannot come back at its address, start a new node with join = true and an id that was never used, and put it in its place.", r.ID),
+			Command: fmt.Sprintf("connect member replace %d=HOST:PORT%s", r.ID, ask)}
+	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member:
+		return &Advice{Text: fmt.Sprintf("Node %d waits to be added.", r.ID),
+			Command: fmt.Sprintf("connect member add %s%s", r.Admin, ask)}
+	case r.NewDisk != "" && !r.full && r.Role != "failed":
+		return r.nextOfNewDisk(ask)
+	case r.Role == admin.StateRefused:
+		return &Advice{Text: fmt.Sprintf("Node %d has come back with another data directory, and takes part in "+
+			"nothing. Stop it, start it with an empty directory, with join = true and an id that was never used, and put "+
+			"it in the place of member %d.", r.ID, r.ID),
+			Command: fmt.Sprintf("connect member replace %d=%s%s", r.ID, r.Admin, ask)}
+	case r.Role == admin.StateRemoved:
+		return &Advice{Text: fmt.Sprintf("Node %d is no member any more: stop it, and delete its directory.", r.ID)}
+	case !r.member: // it has left this group alone
+		return nil
+	case r.Role == "failed":
+		return &Advice{Text: fmt.Sprintf("The state machine has stopped on member %d. If only there: restart the node. "+
+			"If on every member, or again: see \"A service that has stopped\" in docs/operations.md.", r.ID)}
+	case r.full:
+		return &Advice{Text: fmt.Sprintf("The disk of member %d is full: make room for at least one log segment "+
+			"(log.segment). The member resumes by itself.", r.ID)}
+	case r.Role == RoleNone:
+		return nil
+	case r.hasData() && r.Generation < living:
+		return &Advice{Text: fmt.Sprintf("Member %d has the data of an earlier generation, and takes part in nothing: the cluster "+
+			"was restored or recovered without it. Stop it, put its data directory aside, and start it on an empty one.", r.ID)}
+	case r.hasData() && r.Generation > living:
+		return &Advice{Text: fmt.Sprintf("Member %d was restored or recovered, and the members that serve were not, or from another "+
+			"backup. Either stop these and restore them from the same backup, or stop member %d and put its data directory aside.",
+			r.ID, r.ID)}
+	}
+	return &Advice{Text: fmt.Sprintf("Member %d does not serve yet, and says what it waits for. To wait until all "+
+		"serve:", r.ID), Command: "connect status --wait" + ask, waits: true}
+}

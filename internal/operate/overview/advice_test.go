@@ -1,0 +1,268 @@
+package overview_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+// three are the answers of a cluster of three members that serve; member 1 leads.
+func three() []overview.Answer {
+	m := admin.Membership{Group: 1, Version: 1}
+	for id := range uint64(3) {
+		m.Voters = append(m.Voters, admin.Member{ID: id + 1, Admin: fmt.Sprintf("127.0.0.1:%d", 7201+id)})
+	}
+	answers := make([]overview.Answer, 3)
+	for i := range answers {
+		role := "follower"
+		if i == 0 {
+			role = "leader"
+		}
+		answers[i] = overview.Answer{Member: m.Voters[i], Status: &admin.Status{Self: m.Voters[i], State: admin.StateServing,
+			Groups: []admin.Group{{Group: 1, Role: role, Leader: 1, Term: 2, Commit: 9, Applied: 9, Membership: m}}}}
+	}
+	return answers
+}
+
+var errSilent = errors.New("no answer in time")
+
+func silence(answers []overview.Answer, ids ...int) {
+	for _, id := range ids {
+		answers[id-1].Status, answers[id-1].Err = nil, errSilent
+	}
+}
+
+// start has members answer as they do while they read their data.
+func start(answers []overview.Answer, ids ...int) {
+	for _, id := range ids {
+		answers[id-1].Status = nil
+		answers[id-1].Err = &admin.Error{Kind: admin.KindOverloaded, Message: "starting: group 1: restoring the snapshot"}
+	}
+}
+
+func expire(answers []overview.Answer, ids ...int) {
+	for _, id := range ids {
+		answers[id-1].Status = nil
+		answers[id-1].Err = fmt.Errorf("dial tcp: %w", &overview.TLSError{Err: errors.New("the certificate expired")})
+	}
+}
+
+func leaderless(answers []overview.Answer) {
+	for i := range answers {
+		if s := answers[i].Status; s != nil {
+			s.Groups[0].Leader, s.Groups[0].Role = 0, "candidate"
+		}
+	}
+}
+
+// restored has members answer with the data of a generation.
+func restored(answers []overview.Answer, generation string) {
+	for i := range answers {
+		answers[i].Status.Generation = generation
+	}
+}
+
+// stray makes members answer as if no other member had data of their generation.
+func stray(answers []overview.Answer) {
+	leaderless(answers)
+	for i := range answers {
+		answers[i].Status.State, answers[i].Status.NotReady = admin.StateNotReady, "no leader"
+	}
+}
+
+// loseLog has members answer as they do before a group has admitted their new log.
+func loseLog(answers []overview.Answer, ids ...int) {
+	for _, id := range ids {
+		s := answers[id-1].Status
+		s.State, s.NotReady, s.NewDisk = admin.StateRefused, "node: new disk", true
+		s.Groups[0] = admin.Group{Group: 1, Role: "absent", NotReady: s.NotReady, NewDisk: true}
+	}
+}
+
+func TestRowOfANewDisk(t *testing.T) {
+	t.Parallel()
+	answers := three()
+	expect := func(want string) {
+		t.Helper()
+		for _, r := range overview.Of(answers, nil, "").Members {
+			if r.ID == 2 && r.NewDisk != want || r.ID != 2 && r.NewDisk != "" {
+				t.Errorf("member %d: %q; want %q of member 2 alone", r.ID, r.NewDisk, want)
+			}
+		}
+	}
+	expect("")
+	loseLog(answers, 2)
+	expect("new disk, not admitted yet")
+	answers[0].Status.Groups[0].Membership.NewDisks = []uint64{2}
+	s := answers[1].Status
+	s.Groups[0].Transfers = []admin.SnapshotTransfer{{Peer: 1, Done: 340<<20 + 5, Bytes: 1 << 30}}
+	expect("new disk, catching up: 340 of 1024 MiB")
+	s.State, s.Groups[0].Transfers, s.Groups[0].Applied = admin.StateNotReady, nil, 2
+	expect("new disk, catching up: 7 entries to go")
+	s.Summary = admin.Summary{Groups: 5, NotReady: 3}
+	expect("new disk, catching up: 3 of 5 groups to go")
+	silence(answers, 2)
+	expect("new disk, no answer")
+}
+
+func TestNext(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		name   string
+		change func(answers []overview.Answer)
+		want   []string // each a part of an advice and of its command
+	}{
+		{"all is well", func([]overview.Answer) {}, nil},
+		{"a member is dead", func(a []overview.Answer) { silence(a, 3) },
+			[]string{"start it on its data directory", "connect member replace 3=HOST:PORT --admin 127.0.0.1:7201"}},
+		{"the leader is dead, and none is elected yet", func(a []overview.Answer) { silence(a, 1); leaderless(a) },
+			[]string{"A majority answers", "connect events --admin 127.0.0.1:7202",
+				"Member 1 does not answer", "connect member replace 1=HOST:PORT"}},
+		{"the cluster file has another name for the cluster", func(a []overview.Answer) {
+			for i := range a {
+				a[i].Err, a[i].Status = overview.Check(&admin.Status{Cluster: "main", Self: a[i].Member}, a[i].Member.ID, "mian"), nil
+			}
+		}, []string{"address of member 1 there is a node of another cluster", "",
+			"address of member 2 there is a node of another cluster", "",
+			"address of member 3 there is a node of another cluster", ""}},
+		{"the certificate of a member has expired", func(a []overview.Answer) { expire(a, 3) },
+			[]string{"Member 3 runs, and TLS with it fails", ""}},
+		{"the certificates of two of three members have expired", func(a []overview.Answer) { expire(a, 2, 3); leaderless(a) },
+			[]string{"nothing can be changed without 2 of the voters 1 2 3", "",
+				"Member 2 runs, and TLS with it fails", "", "Member 3 runs, and TLS with it fails", ""}},
+		{"a member is starting", func(a []overview.Answer) { start(a, 3) },
+			[]string{"Member 3 does not serve yet", "connect status --wait --admin 127.0.0.1:7201"}},
+		{"two of three members are starting", func(a []overview.Answer) { start(a, 1, 2); leaderless(a) },
+			[]string{"A majority answers", "connect events --admin 127.0.0.1:7203",
+				"Member 1 does not serve yet", "connect status --wait", "Member 2 does not serve yet", "connect status --wait"}},
+		{"no majority", func(a []overview.Answer) { silence(a, 1, 2); leaderless(a) },
+			[]string{"nothing can be changed without 2 of the voters 1 2 3", ""}},
+		{"nobody answers", func(a []overview.Answer) { silence(a, 1, 2, 3) },
+			[]string{"No member answers: start the missing ones", ""}},
+		{"the group does not exist, and a member is dead", func(a []overview.Answer) {
+			silence(a, 3)
+			a[0].Status.Groups, a[1].Status.Groups = nil, nil
+		}, []string{"Member 3 does not answer: start it on its data directory, unless it was removed", ""}},
+		{"the members want a token, and one is dead", func(a []overview.Answer) {
+			silence(a, 3)
+			for i := range 2 {
+				a[i].Status, a[i].Err = nil, &admin.Error{Kind: admin.KindDenied, Message: "NOAUTH"}
+			}
+		}, []string{"Member 1 runs, and does not tell", "", "Member 2 runs, and does not tell", "",
+			"Member 3 does not answer: start it on its data directory, unless it was removed", ""}},
+		{"the disk is full", func(a []overview.Answer) { a[1].Status.Log.Full = true },
+			[]string{"The disk of member 2 is full", ""}},
+		{"the disk of the leader is full", func(a []overview.Answer) { a[0].Status.Log.Full = true },
+			[]string{"The disk of member 1 is full", ""}},
+		{"a stopped state machine", func(a []overview.Answer) {
+			a[1].Status.State, a[1].Status.Groups[0].Role, a[1].Status.Groups[0].Failed = admin.StateNotReady, "failed", "panic"
+		}, []string{"has stopped on member 2", ""}},
+		{"one has left this group, and another one is dead", func(a []overview.Answer) {
+			silence(a, 3)
+			for i := range 2 {
+				m := &a[i].Status.Groups[0].Membership
+				m.Voters = []admin.Member{m.Voters[0], m.Voters[2]}
+			}
+			a[1].Status.Groups[0].Role, a[1].Status.Groups[0].NotReady = "absent", "node: removed"
+		}, []string{"Member 3 does not answer", "connect member replace 3="}},
+		{"another data directory", func(a []overview.Answer) {
+			a[2].Status.State, a[2].Status.NotReady = admin.StateRefused, "refused by the others"
+			a[2].Status.Groups = nil
+		}, []string{"another data directory", "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
+		{"a new disk", func(a []overview.Answer) { loseLog(a, 3) },
+			[]string{"Member 3 has lost its log, and rejoins by itself", "connect status --wait --admin 127.0.0.1:7201"}},
+		{"a new disk that waits for an operator", func(a []overview.Answer) { loseLog(a, 3); a[2].Status.Manual = true },
+			[]string{`replace_after is "never"`, "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
+		{"a new disk that no member dials", func(a []overview.Answer) {
+			loseLog(a, 3)
+			a[2].Status.State, a[2].Status.Manual = admin.StateWaiting, true
+		}, []string{"check the addresses in its cluster file", "connect status --wait"}},
+		{"a new disk, and the only other voter that could make a majority is dead", func(a []overview.Answer) {
+			silence(a, 2)
+			leaderless(a)
+			loseLog(a, 3)
+		}, []string{"start the missing ones", ""}},
+		{"two of three logs are lost", func(a []overview.Answer) { leaderless(a); loseLog(a, 2, 3) },
+			[]string{"2 of the 3 voters have lost their log or its end (2 3)", "connect recover"}},
+		{"all logs are damaged", func(a []overview.Answer) { loseLog(a, 1, 2, 3) },
+			[]string{"3 of the 3 voters have lost", "connect recover"}},
+		{"one was not restored with the others", func(a []overview.Answer) {
+			restored(a[:2], "20261222063105-0123456789abcdef")
+			stray(a[2:])
+		}, []string{"Member 3 has the data of an earlier generation", ""}},
+		{"only one was restored", func(a []overview.Answer) {
+			restored(a[2:], "20261222063105-0123456789abcdef")
+			stray(a[2:])
+		}, []string{"Either stop these and restore them from the same backup", ""}},
+		{"all were restored from different backups", func(a []overview.Answer) {
+			restored(a[1:2], "20261222063105-0123456789abcdef")
+			restored(a[2:], "20261222063106-0123456789abcdef")
+			stray(a)
+		}, []string{"restore all of them from the same backup", ""}},
+		{"the leader is out of reach, and one was not restored with the others", func(a []overview.Answer) {
+			restored(a[:2], "20261222063105-0123456789abcdef")
+			stray(a[2:])
+			silence(a, 1)
+		}, []string{"A majority answers", "connect events", "Member 1 does not answer", "connect member replace 1=",
+			"Member 3 has the data of an earlier generation", ""}},
+		{"one catches up, and another one is dead", func(a []overview.Answer) {
+			silence(a, 3)
+			a[1].Status.State, a[1].Status.NotReady = admin.StateNotReady, "catching up"
+		}, []string{"Member 3 does not answer", "connect member replace 3=",
+			"Member 2 does not serve yet", "connect status --wait --admin 127.0.0.1:7201"}},
+	} {
+		answers := three()
+		test.change(answers)
+		rows := overview.Rows(answers, 1)
+		next := overview.Next(answers, rows, 1)
+		if healthy := overview.Verdict(rows) == nil; healthy != (len(next) == 0) {
+			t.Errorf("%s: healthy is %v, and the advice is %+v", test.name, healthy, next)
+		}
+		if len(next) != len(test.want)/2 {
+			t.Errorf("%s: got %+v, want %q", test.name, next, test.want)
+			continue
+		}
+		for i, a := range next {
+			if !strings.Contains(a.Text, test.want[2*i]) || !strings.HasPrefix(a.Command, test.want[2*i+1]) ||
+				(a.Command == "") != (test.want[2*i+1] == "") {
+				t.Errorf("%s: got %+v, want %q", test.name, a, test.want[2*i:2*i+2])
+			}
+		}
+	}
+}
+
+// A node of the old cluster was added after the backup, so it knows a later membership than the restored one, and a longer log.
+func TestOldNodeDoesNotTellTheMembers(t *testing.T) {
+	t.Parallel()
+	answers := three()
+	restored(answers, "20261222063105-0123456789abcdef")
+	old := three()[2]
+	old.Member.ID, old.Status.Self.ID = 4, 4
+	g := &old.Status.Groups[0]
+	g.Commit, g.Applied, g.Membership.Version = 90, 90, 50
+	g.Membership.Voters = []admin.Member{{ID: 2}, {ID: 3}, {ID: 4}}
+	before := []overview.Answer{old}
+	stray(before)
+	answers = append(before, answers...)
+	rows := overview.Rows(answers, 1)
+	if m := overview.Newest(answers, 1); m.Version != 1 || overview.Verdict(rows) != nil || rows[0].Lag != 0 {
+		t.Errorf("the membership is %+v, the verdict %v, and member 1 lags by %d", m, overview.Verdict(rows), rows[0].Lag)
+	}
+}
+
+// A node that waits is none of the members, so the cluster is healthy without it.
+func TestNextOfNodeThatWaits(t *testing.T) {
+	t.Parallel()
+	answers := append(three(), overview.Answer{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
+		Status: &admin.Status{Self: admin.Member{ID: 4}, State: admin.StateWaiting, NotReady: "waits to be added"}})
+	rows := overview.Rows(answers, 1)
+	next := overview.Next(answers, rows, 1)
+	if overview.Verdict(rows) != nil || len(next) != 1 ||
+		next[0].Command != "connect member add 127.0.0.1:7204 --admin 127.0.0.1:7201" {
+		t.Errorf("got %+v", next)
+	}
+}

@@ -1,0 +1,285 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// firstGroup has every member of the cluster.
+const firstGroup = 1
+
+const (
+	groupsShown = 50
+	eventsShown = 60
+	lagging     = 1000            // entries that a member lacks of a group before that is worth a word
+	sameMoment  = 2 * time.Second // in which members tell of the same thing
+)
+
+// Cluster is the answer to GET /v1/cluster: everything that the page of the admin port shows, as one node has heard it.
+type Cluster struct {
+	Cluster string    `json:"cluster"`
+	Self    uint64    `json:"self"` // the node that answers
+	Time    time.Time `json:"time"` // by its clock
+	// Verdict is "" when every member is healthy and a leader serves, else what is not so.
+	Verdict string   `json:"verdict,omitempty"`
+	Serves  bool     `json:"serves"`
+	Spare   int      `json:"spare"` // voters that may still fail before nothing can be written any more
+	Advice  []Advice `json:"advice"`
+	Members []Member `json:"members"`
+	Changes []Change `json:"changes"`
+	Groups  Groups   `json:"groups"`
+	Events  []Event  `json:"events"` // the newest first
+}
+
+// Member is a node with the figures of all its groups.
+type Member struct {
+	Row
+	Votes   bool   `json:"votes"`
+	Version string `json:"version,omitempty"`
+	Uptime  int64  `json:"uptime_seconds,omitempty"`
+	// Silent is for how long a member that does not answer has been silent.
+	Silent   float64        `json:"silent_seconds,omitempty"`
+	MostLag  uint64         `json:"most_lag"` // of any group
+	LagGroup uint64         `json:"lag_group,omitempty"`
+	Log      admin.Log      `json:"log"`
+	Disk     admin.Disk     `json:"disk"`
+	Figures  *admin.Figures `json:"figures,omitempty"` // nil = none are known
+	Stages   []admin.Stage  `json:"stages,omitempty"`
+}
+
+// Change is a change of members, or a snapshot on its way.
+type Change struct {
+	Node  uint64    `json:"node"`
+	Group uint64    `json:"group"`
+	Text  string    `json:"text"`
+	Begun time.Time `json:"begun,omitzero"`
+	Part  float64   `json:"part,omitempty"` // that is done, from 0 to 1; 0 where it is not known
+}
+
+// Groups has the groups that are in trouble first, and not more than a page can show.
+type Groups struct {
+	All      int     `json:"all"`
+	Troubled int     `json:"troubled"`
+	Found    int     `json:"found"` // that fit what was looked for
+	Shown    []Group `json:"shown"`
+}
+
+// Group is a group on all its members.
+type Group struct {
+	Group   uint64   `json:"group"`
+	Leader  uint64   `json:"leader"` // 0 = no member says that it leads
+	Term    uint64   `json:"term"`
+	Commit  uint64   `json:"commit"`
+	Lag     uint64   `json:"lag"`     // of the member that lacks most
+	Members []uint64 `json:"members"` // on which it runs, of those that answer
+	Trouble string   `json:"trouble,omitempty"`
+}
+
+// Event is something that members have told of at the same time.
+type Event struct {
+	Time  time.Time `json:"time"`
+	Nodes []uint64  `json:"nodes"`
+	Group uint64    `json:"group,omitempty"`
+	More  int       `json:"more,omitempty"` // alike that followed closely
+	Kind  string    `json:"kind"`
+	Text  string    `json:"text"`
+	Bad   bool      `json:"bad,omitempty"`
+}
+
+// Of puts together what members have answered to GET /v1/status?group=1&recent=true. Silent says for how long those
+// without an answer have given none; find chooses the groups whose id begins with it.
+func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster {
+	rows := Rows(answers, firstGroup)
+	c := &Cluster{Advice: append([]Advice{}, Next(answers, rows, firstGroup)...), Members: []Member{}, Changes: []Change{}}
+	if err := Verdict(rows); err != nil {
+		c.Verdict = err.Error()
+	}
+	membership := Newest(answers, firstGroup)
+	able := 0
+	for i := range rows {
+		m := Member{Row: rows[i], Silent: silent[rows[i].ID].Seconds()}
+		if membership != nil {
+			_, m.Votes = membership.Find(m.ID)
+		}
+		if m.Votes && m.Healthy { // one that catches up does not help a majority yet
+			able++
+		}
+		c.Serves = c.Serves || m.serves
+		c.Members = append(c.Members, m)
+	}
+	if membership != nil {
+		c.Spare = max(0, able-len(membership.Voters)/2-1)
+	}
+	groups := groupsOf(answers)
+	for i := range answers {
+		if s := answers[i].Status; s != nil {
+			at := slices.IndexFunc(c.Members, func(m Member) bool { return m.ID == s.Self.ID })
+			if at >= 0 {
+				c.Members[at].add(s, groups)
+			}
+			c.Changes = append(c.Changes, changesOf(s)...)
+		}
+	}
+	c.Groups = chosen(groups, find)
+	c.Events = eventsOf(answers)
+	return c
+}
+
+// add fills in what only the page shows of a member.
+func (m *Member) add(s *admin.Status, groups map[uint64]*Group) {
+	m.Version, m.Uptime, m.Log, m.Disk = s.Version, s.UptimeSeconds, s.Log, s.Disk
+	if s.Recent == nil {
+		return
+	}
+	m.Figures, m.Stages = &s.Recent.Figures, s.Recent.Stages
+	for _, g := range s.Recent.Groups {
+		if lag := groups[g.Group].lagOf(&g); lag > m.MostLag {
+			m.MostLag, m.LagGroup = lag, g.Group
+		}
+	}
+}
+
+// lagOf returns how many entries are committed anywhere and not applied on one member. Where it has no part it lacks
+// none.
+func (g *Group) lagOf(member *admin.GroupBrief) uint64 {
+	if member.Term == 0 {
+		return 0
+	}
+	return g.Commit - min(member.Applied, g.Commit)
+}
+
+// groupsOf puts together what each member says of its groups.
+func groupsOf(answers []Answer) map[uint64]*Group {
+	groups := make(map[uint64]*Group)
+	each := func(do func(on uint64, g *admin.GroupBrief, all *Group)) {
+		for i := range answers {
+			s := answers[i].Status
+			if s == nil || s.Recent == nil || answers[i].IsOut() {
+				continue
+			}
+			for j := range s.Recent.Groups {
+				g := &s.Recent.Groups[j]
+				if groups[g.Group] == nil {
+					groups[g.Group] = &Group{Group: g.Group, Members: []uint64{}}
+				}
+				do(s.Self.ID, g, groups[g.Group])
+			}
+		}
+	}
+	each(func(on uint64, g *admin.GroupBrief, all *Group) {
+		all.Commit = max(all.Commit, g.Commit)
+		all.Members = append(all.Members, on)
+		if g.Role == "leader" && g.Term >= all.Term {
+			all.Leader = on
+		}
+		all.Term = max(all.Term, g.Term)
+	})
+	each(func(on uint64, g *admin.GroupBrief, all *Group) {
+		lag := all.lagOf(g)
+		all.Lag = max(all.Lag, lag)
+		switch {
+		case all.Trouble != "":
+		case g.Trouble != "":
+			all.Trouble = fmt.Sprintf("member %d: %s", on, strings.TrimPrefix(g.Trouble, fmt.Sprintf("group %d: ", g.Group)))
+		case lag >= lagging:
+			all.Trouble = fmt.Sprintf("member %d lacks %d entries", on, lag)
+		}
+	})
+	for _, g := range groups {
+		if g.Leader == 0 && g.Trouble == "" {
+			g.Trouble = "no leader"
+		}
+	}
+	return groups
+}
+
+// chosen sorts the groups, those in trouble first, and takes the first ones that fit.
+func chosen(groups map[uint64]*Group, find string) Groups {
+	list := Groups{All: len(groups), Shown: []Group{}}
+	for id, g := range groups {
+		if g.Trouble != "" {
+			list.Troubled++
+		}
+		if strings.HasPrefix(strconv.FormatUint(id, 10), find) {
+			list.Shown = append(list.Shown, *g)
+		}
+	}
+	slices.SortFunc(list.Shown, func(a, b Group) int {
+		if (a.Trouble == "") != (b.Trouble == "") {
+			return cmp.Compare(b.Trouble, a.Trouble) // the empty one is the lesser
+		}
+		return cmp.Compare(a.Group, b.Group)
+	})
+	list.Found = len(list.Shown)
+	list.Shown = list.Shown[:min(list.Found, groupsShown)]
+	return list
+}
+
+// changesOf returns the changes of members that a node carries out, and the snapshots that it sends.
+func changesOf(s *admin.Status) (changes []Change) {
+	if s.Recent == nil {
+		return nil
+	}
+	for _, c := range s.Recent.Changes {
+		changes = append(changes, Change{Node: s.Self.ID, Group: c.Group, Text: Progress(&c.Progress), Begun: c.Begun})
+	}
+	for _, g := range s.Recent.Groups {
+		for _, t := range g.Transfers {
+			if t.Sending { // its receiver tells it too
+				changes = append(changes, Change{Node: s.Self.ID, Group: g.Group, Text: Transfer(s.Self.ID, &t),
+					Part: float64(t.Done) / float64(max(t.Bytes, 1))})
+			}
+		}
+	}
+	return changes
+}
+
+// eventsOf returns the newest events. What several members tell of at the same time is one.
+func eventsOf(answers []Answer) []Event {
+	var all []admin.RecentEvent
+	for i := range answers {
+		if s := answers[i].Status; s != nil && s.Recent != nil {
+			all = append(all, s.Recent.Events...)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b admin.RecentEvent) int { return b.Time.Compare(a.Time) })
+	events := []Event{}
+	for i := range all {
+		e := &all[i]
+		text := EventText(&e.Event)
+		same := slices.IndexFunc(events, func(k Event) bool {
+			return k.Text == text && k.Group == e.Group && k.Time.Sub(e.Time) < sameMoment
+		})
+		if same >= 0 {
+			if k := &events[same]; !slices.Contains(k.Nodes, e.Node) {
+				k.Nodes, k.More = append(k.Nodes, e.Node), max(k.More, e.More)
+				slices.Sort(k.Nodes)
+				continue
+			}
+		}
+		if len(events) == eventsShown {
+			break
+		}
+		events = append(events, Event{Time: e.Time, Nodes: []uint64{e.Node}, Group: e.Group, More: e.More, Kind: e.Kind,
+			Text: text, Bad: isBad(&e.Event)})
+	}
+	return events
+}
+
+// isBad reports whether an event is one to look at when something is wrong.
+func isBad(e *admin.Event) bool {
+	switch e.Kind {
+	case "snapshot_failed", "damage_found", "log_renewed", "group_fenced", "disk_full", "disk_hung", "slow_stage",
+		"group_failed", "replicas_differ", "peer_lost", "peer_refused":
+		return true
+	case "leader_changed":
+		return e.Peer == 0
+	}
+	return false
+}

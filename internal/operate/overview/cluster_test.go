@@ -1,0 +1,123 @@
+package overview_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+// remembering gives each node that answers so many groups, and returns what the last one remembers.
+func remembering(answers []overview.Answer, groups uint64) *admin.Recent {
+	var recent *admin.Recent
+	for i := range answers {
+		if answers[i].Status == nil {
+			continue
+		}
+		recent = &admin.Recent{}
+		for id := range groups {
+			g := admin.GroupBrief{Group: id + 1, Role: "follower", Leader: 1, Term: 2, Commit: 5000, Applied: 5000}
+			if i == 0 {
+				g.Role = "leader"
+			}
+			recent.Groups = append(recent.Groups, g)
+		}
+		answers[i].Status.Recent = recent
+	}
+	return recent
+}
+
+func TestGroupsInTroubleComeFirst(t *testing.T) {
+	t.Parallel()
+	answers := three()
+	recent := remembering(answers, 1000)
+	recent.Groups[899].Trouble = "group 900: catching up"
+	recent.Groups[799].Applied = 100
+	g := overview.Of(answers, nil, "").Groups
+	if g.All != 1000 || g.Found != 1000 || g.Troubled != 2 || len(g.Shown) != 50 {
+		t.Errorf("got %d of %d groups, %d in trouble, %d shown", g.Found, g.All, g.Troubled, len(g.Shown))
+	}
+	for i, want := range []overview.Group{
+		{Group: 800, Trouble: "member 3 lacks 4900 entries"}, {Group: 900, Trouble: "member 3: catching up"}, {Group: 1},
+	} {
+		if got := g.Shown[i]; got.Group != want.Group || got.Trouble != want.Trouble || got.Leader != 1 {
+			t.Errorf("group %d of the list is %+v, want %+v", i, got, want)
+		}
+	}
+	if g := overview.Of(answers, nil, "90").Groups; g.Found != 11 || g.Shown[0].Group != 900 || g.Shown[1].Group != 90 {
+		t.Errorf("looking for 90 finds %d groups: %+v", g.Found, g.Shown)
+	}
+	c := overview.Of(answers, nil, "")
+	if m := c.Members[2]; m.MostLag != 4900 || m.LagGroup != 800 {
+		t.Errorf("member 3 lacks %d entries of group %d", m.MostLag, m.LagGroup)
+	}
+}
+
+func TestSpareVoters(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		silent []int
+		serves bool
+		spare  int
+	}{{nil, true, 1}, {[]int{3}, true, 0}, {[]int{1, 3}, false, 0}} {
+		answers := three()
+		silence(answers, test.silent...)
+		c := overview.Of(answers, map[uint64]time.Duration{3: 12 * time.Second}, "")
+		if c.Serves != test.serves || c.Spare != test.spare {
+			t.Errorf("without %v: serves is %v and %d may fail", test.silent, c.Serves, c.Spare)
+		}
+		if len(test.silent) > 0 && c.Members[2].Silent != 12 {
+			t.Errorf("member 3 is silent for %v s", c.Members[2].Silent)
+		}
+	}
+}
+
+// A snapshot on its way is told once, by its sender, whichever group it is of.
+func TestSnapshotsUnderWay(t *testing.T) {
+	t.Parallel()
+	answers := three()
+	remembering(answers, 3)
+	for i, sending := range []bool{true, false} {
+		answers[i].Status.Recent.Groups[2].Transfers = []admin.SnapshotTransfer{
+			{Peer: uint64(2 - i), Index: 7, Sending: sending, Done: 1 << 20, Bytes: 4 << 20}}
+	}
+	changes := overview.Of(answers, nil, "").Changes
+	if len(changes) != 1 || changes[0].Group != 3 || changes[0].Part != 0.25 ||
+		changes[0].Text != "node 1 sends node 2 the snapshot at 7: 1.0 MiB of 4.0 MiB (25 %)" {
+		t.Errorf("got %+v", changes)
+	}
+}
+
+// What all members tell at the same time is one event, and the newest comes first.
+func TestEventsOfSeveralNodes(t *testing.T) {
+	t.Parallel()
+	answers := three()
+	remembering(answers, 1)
+	at := time.Date(2026, 12, 22, 3, 0, 0, 0, time.UTC)
+	for i := range answers {
+		answers[i].Status.Recent.Events = []admin.RecentEvent{
+			{Event: admin.Event{Node: uint64(i + 1), Time: at.Add(time.Duration(i) * 10 * time.Millisecond),
+				Kind:  "leader_changed",
+				Group: 1, Peer: 1, Term: 2}, More: i},
+			{Event: admin.Event{Node: uint64(i + 1), Time: at.Add(time.Duration(i+1) * time.Minute), Kind: "disk_full"}},
+		}
+	}
+	events := overview.Of(answers, nil, "").Events
+	if len(events) != 4 || events[0].Nodes[0] != 3 || !events[0].Bad {
+		t.Fatalf("got %+v", events)
+	}
+	if e := events[3]; !slices.Equal(e.Nodes, []uint64{1, 2, 3}) || e.Text != "leader_changed peer 1 term 2" ||
+		e.More != 2 || e.Bad {
+		t.Errorf("got %+v", e)
+	}
+}
+
+func BenchmarkOf(b *testing.B) {
+	answers := three()
+	remembering(answers, 1000)
+	for b.Loop() {
+		overview.Of(answers, nil, "")
+	}
+}

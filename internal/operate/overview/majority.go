@@ -1,0 +1,62 @@
+package overview
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// MajorityError says that fewer voters of a group answer than a majority, so that nothing can be changed.
+type MajorityError struct{ text string }
+
+func (e *MajorityError) Error() string { return e.text }
+
+// Majority returns a *[MajorityError] when too few voters of a group run it or are starting. Answers has one for each of
+// them. It returns nil when one of them knows a leader, because that has a majority: the others may only be out of reach
+// from here, or have moved.
+func Majority(m *admin.Membership, answers []Answer) error {
+	var here []uint64
+	var missing []string
+	for i := range answers {
+		a := &answers[i]
+		g, err := a.Group(m.Group), a.Err
+		switch {
+		case a.hasLostLog(m.Group) && (g == nil || g.Leader == 0):
+			err = errors.New("it has lost its log")
+		case err == nil && (g == nil || len(g.Membership.Voters) == 0):
+			err = errors.New("it does not have the group")
+		case err == nil && g.Failed != "":
+			err = errors.New(g.Failed)
+		case err == nil && g.Leader != 0:
+			return nil
+		}
+		if err == nil || a.isStarting() {
+			here = append(here, a.Member.ID)
+		} else {
+			missing = append(missing, fmt.Sprintf("member %d at %s: %v", a.Member.ID, a.Member.Admin, err))
+		}
+	}
+	if len(here) > len(m.Voters)/2 {
+		return nil
+	}
+	answer := "none answers"
+	if len(here) > 0 {
+		answer = fmt.Sprintf("only %s answers", IDs(here))
+	}
+	return &MajorityError{fmt.Sprintf("no majority: of the voters %s %s, and nothing can be changed without "+
+		"%d of them\n  %s\n%s", IDs(idsOf(m.Voters)), answer, len(m.Voters)/2+1, strings.Join(missing, "\n  "),
+		majorityAdvice)}
+}
+
+// majorityAdvice is what to do about members without which there is no majority.
+const majorityAdvice = "start the missing ones on their data directories; when that is not possible, see " +
+	"\"A lost majority\" in docs/operations.md"
+
+func idsOf(members []admin.Member) (list []uint64) {
+	for _, m := range members {
+		list = append(list, m.ID)
+	}
+	return list
+}

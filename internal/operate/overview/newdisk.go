@@ -1,0 +1,121 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+)
+
+// hasLostLog reports whether a node has lost its log of a group, and has no vote there yet.
+func (a *Answer) hasLostLog(group uint64) bool {
+	if g := a.Group(group); g != nil {
+		return g.NewDisk
+	}
+	return a.Status != nil && a.Status.NewDisk
+}
+
+// newDiskOf says how far a member is that has lost its log, "" for any other node. m may be nil.
+func newDiskOf(a *Answer, r *Row, m *admin.Membership) string {
+	isLearner := m != nil && slices.Contains(m.NewDisks, r.ID)
+	switch {
+	case !r.member || r.Healthy:
+		return ""
+	case a.Status == nil && isLearner:
+		return "new disk, no answer"
+	case a.Status == nil || !a.Status.NewDisk:
+		return ""
+	case !isLearner && r.lostLog && r.Leader == 0:
+		return "new disk, not admitted yet"
+	}
+	const text = "new disk, catching up"
+	if done, all := received(a.Status); all > 0 {
+		return text + ": " + partOf(done, all)
+	}
+	if n := a.Status.Summary.NotReady; n > 0 && a.Status.Summary.Groups > 1 {
+		return fmt.Sprintf("%s: %d of %d groups to go", text, n, a.Status.Summary.Groups)
+	}
+	if r.Lag > 0 {
+		return fmt.Sprintf("%s: %d entries to go", text, r.Lag)
+	}
+	return text
+}
+
+// received sums up the snapshots that a node is being sent, in the groups that its status has.
+func received(s *admin.Status) (done, all int64) {
+	byGroup := map[uint64][]admin.SnapshotTransfer{}
+	for i := range s.Groups {
+		byGroup[s.Groups[i].Group] = s.Groups[i].Transfers
+	}
+	if s.Recent != nil {
+		for _, g := range s.Recent.Groups {
+			byGroup[g.Group] = g.Transfers
+		}
+	}
+	for _, transfers := range byGroup {
+		for _, t := range transfers {
+			if !t.Sending {
+				done, all = done+t.Done, all+t.Bytes
+			}
+		}
+	}
+	return done, all
+}
+
+// partOf returns a text such as "340 of 1024 MiB", in the largest unit that leaves the total two digits.
+func partOf(done, all int64) string {
+	units := []string{"B", "KiB", "MiB", "GiB"}
+	for len(units) > 1 && all >= 10<<10 {
+		done, all, units = done>>10, all>>10, units[1:]
+	}
+	return fmt.Sprintf("%d of %d %s", done, all, units[0])
+}
+
+// aboutLostLogs returns the only advice when so many voters have lost their logs that the others are no majority, else nil.
+// Without a membership all rows count as voters.
+func aboutLostLogs(rows []Row, m *admin.Membership) []Advice {
+	var lost []uint64
+	voters := 0
+	for _, r := range rows {
+		if r.Leader != 0 {
+			return nil
+		}
+		votes := r.ID != 0 && r.Role != admin.StateWaiting
+		if m != nil {
+			_, votes = m.Find(r.ID)
+		}
+		if votes {
+			voters++
+		}
+		if votes && r.lostLog {
+			lost = append(lost, r.ID)
+		}
+	}
+	if len(lost) == 0 || voters-len(lost) > voters/2 {
+		return nil
+	}
+	return []Advice{{Text: fmt.Sprintf("No majority, and waiting does not help: %d of the %d voters have lost their log or its end "+
+		"(%s). If a disk is only not mounted, start the node on it. Otherwise stop all nodes and go on with what is left in their "+
+		"data directories, or restore a backup: see \"A lost majority\" in docs/operations.md.", len(lost), voters, IDs(lost)),
+		Command: "connect recover DIR..."}}
+}
+
+// nextOfNewDisk is what to do about a node that has lost its log.
+func (r *Row) nextOfNewDisk(ask string) *Advice {
+	switch {
+	case r.ID > lifeid.RenewableMax:
+		return &Advice{Text: fmt.Sprintf("Member %d has lost its log, and its id is too high to rejoin by itself. Stop it, start it "+
+			"with an empty directory, with join = true and an id that was never used, and put it in its place.", r.ID),
+			Command: fmt.Sprintf("connect member replace %d=%s%s", r.ID, r.Admin, ask)}
+	case r.Role == admin.StateWaiting: // no member dials it
+		return &Advice{Text: fmt.Sprintf("Node %d has lost its log, and the members have not looked for it at its address yet. If "+
+			"that lasts, check the addresses in its cluster file.", r.ID), Command: "connect status --wait" + ask, waits: true}
+	case r.needsReplace:
+		return &Advice{Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". Make sure that its former "+
+			"disk is gone, and put the new one in its place.", r.ID),
+			Command: fmt.Sprintf("connect member replace %d=%s%s", r.ID, r.Admin, ask)}
+	}
+	return &Advice{Text: fmt.Sprintf("Member %d has lost its log, and rejoins by itself; it says what it waits for. To wait until "+
+		"all serve:", r.ID), Command: "connect status --wait" + ask, waits: true}
+}

@@ -1,0 +1,168 @@
+package overview
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// Row is what a member says of itself and of one group.
+type Row struct {
+	ID    uint64 `json:"id"` // 0 if the member does not answer and no other member names it
+	Admin string `json:"admin"`
+	// Role in the group; where the group does not run, the state of the node: waiting, refused,
+	// removed, or unreachable.
+	Role          string `json:"role"`
+	Term          uint64 `json:"term"`
+	Leader        uint64 `json:"leader"`
+	Commit        uint64 `json:"commit"`
+	Applied       uint64 `json:"applied"`
+	Lag           uint64 `json:"lag"` // committed anywhere, and not applied here
+	LogBytes      int64  `json:"log_bytes"`
+	SnapshotIndex uint64 `json:"snapshot_index"`
+	SnapshotBytes int64  `json:"snapshot_bytes"`
+	// As in admin.Group.
+	SnapshotAge  float64 `json:"snapshot_age_seconds"`
+	SnapshotTook float64 `json:"snapshot_took_seconds"`
+	Standstill   float64 `json:"standstill_seconds"`
+	// Healthy says that the member serves this group and every other; Error is why it does not.
+	Healthy   bool                     `json:"healthy"`
+	Transfers []admin.SnapshotTransfer `json:"transfers,omitempty"` // of snapshots, to this member and from it
+	Error     string                   `json:"error,omitempty"`
+	Groups    admin.Summary            `json:"groups"`
+	// Generation of the cluster that the member's data belongs to: "" until it is restored or recovered.
+	Generation string `json:"generation,omitempty"`
+	// NewDisk says how far a member is that has lost its log, such as "new disk, catching up: 340 of 1024 MiB".
+	NewDisk string `json:"new_disk,omitempty"`
+
+	member bool // counts for the health of the cluster
+	serves bool // leads the group, whatever is wrong with others
+	full   bool // its log has no room
+	denies bool // runs, and tells nothing to whoever asks
+	// foreign: a node of another cluster answers at the address of the member.
+	foreign bool
+	// namesake: the node does not serve because its cluster file names another cluster with the same id.
+	namesake bool
+	noTLS    bool // runs, and TLS with it fails
+	starts   bool // runs, and still reads its data
+	lostLog  bool // has lost its log of the group, and does not vote yet
+	// needsReplace: has lost its log, and only an operator gets it admitted.
+	needsReplace bool
+}
+
+// The roles of members on which the group does not run. The others are states of the node, or those of admin.Group.
+const (
+	RoleUnreachable = "unreachable"
+	RoleNone        = "-" // the node serves other groups
+)
+
+// FullDisk is what is wrong with a member whose log has no room.
+const FullDisk = "the disk is full: the log has no room for more"
+
+// Rows makes a row for each member, by id.
+func Rows(answers []Answer, group uint64) []Row {
+	membership := Newest(answers, group)
+	commits := map[string]uint64{} // by generation, because their logs have nothing to do with each other
+	for i := range answers {
+		if g := answers[i].Group(group); g != nil {
+			of := answers[i].Status.Generation
+			commits[of] = max(commits[of], g.Commit)
+		}
+	}
+	var rows []Row
+	for i := range answers {
+		r := rowOf(&answers[i], group, commits)
+		r.member = membership == nil || r.namesake || isMember(membership, r.ID)
+		r.lostLog = answers[i].hasLostLog(group)
+		r.NewDisk = newDiskOf(&answers[i], &r, membership)
+		if r.member || answers[i].Status != nil || r.ID == 0 {
+			rows = append(rows, r)
+		}
+	}
+	if membership != nil {
+		rows = append(rows, displaced(membership, rows)...)
+	}
+	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.ID-1, b.ID-1) })
+	return rows
+}
+
+var errDisplaced = errors.New("another node answers at this address")
+
+// displaced are the members without a row, because another node answers at their address.
+func displaced(membership *admin.Membership, rows []Row) (missing []Row) {
+	for _, m := range slices.Concat(membership.Voters, membership.Learners) {
+		if !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == m.ID }) {
+			missing = append(missing, Row{ID: m.ID, Admin: admin.Dialable(m.Admin, m.Peer), member: true,
+				Role: RoleUnreachable, Error: errDisplaced.Error()})
+		}
+	}
+	return missing
+}
+
+func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
+	r := Row{ID: a.Member.ID, Admin: a.Member.Admin}
+	if a.Err != nil {
+		r.Role, r.Error, r.starts = RoleUnreachable, a.Err.Error(), a.isStarting()
+		e, ok := errors.AsType[*admin.Error](a.Err)
+		r.denies = ok && (e.Kind == admin.KindDenied || e.Kind == admin.KindForbidden)
+		stranger, ok := errors.AsType[*StrangerError](a.Err)
+		r.foreign = ok && stranger.ID == 0
+		_, r.noTLS = errors.AsType[*TLSError](a.Err)
+		return r
+	}
+	s := a.Status
+	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
+	r.namesake, r.needsReplace = s.Namesake, s.Manual
+	if g := a.Group(group); g != nil {
+		r.Term, r.Leader, r.Commit, r.Applied = g.Term, g.Leader, g.Commit, g.Applied
+		r.Lag = commits[s.Generation] - min(g.Applied, commits[s.Generation])
+		r.LogBytes, r.SnapshotIndex, r.SnapshotBytes = g.LogBytes, g.SnapshotIndex, g.SnapshotBytes
+		r.SnapshotAge, r.SnapshotTook, r.Standstill = g.SnapshotAge, g.SnapshotTook, g.Standstill
+		r.Transfers = g.Transfers
+		if s.State == admin.StateServing || s.State == admin.StateNotReady {
+			r.Role = g.Role
+		}
+		r.Error = cmp.Or(g.Failed, g.NotReady, g.Differs, s.NotReady)
+		if r.full = s.Log.Full; r.full && r.Error == "" {
+			r.Error = FullDisk
+		}
+		r.serves = r.Role == "leader" && r.Error == ""
+	} else if s.State == admin.StateServing {
+		r.Role, r.Error = RoleNone, fmt.Sprintf("group %d does not run here", group)
+	}
+	if n := s.Summary.NotReady; n > 0 && r.Error == "" {
+		r.Error = fmt.Sprintf("%d of %d groups do not serve here", n, s.Summary.Groups)
+	}
+	r.Healthy = r.Error == "" && s.State == admin.StateServing
+	return r
+}
+
+// Verdict is nil when every member is healthy and a leader serves, else what is not so.
+func Verdict(rows []Row) error {
+	var sick, all int
+	serves, runs, lacks := false, false, false
+	for _, r := range rows {
+		serves, runs, lacks = serves || r.serves, runs || r.Term != 0, lacks || r.Role == RoleNone
+		if r.member {
+			all++
+			if !r.Healthy {
+				sick++
+			}
+		}
+	}
+	switch {
+	case len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return !r.denies }):
+		return errors.New("the members want to know who asks")
+	case serves && sick == 0:
+		return nil
+	case serves:
+		return fmt.Errorf("a leader serves, but %d of %d members are not healthy", sick, all)
+	}
+	if lacks && !runs {
+		return errors.New("the group runs on no member that answers; see connect group list")
+	}
+	return fmt.Errorf("no leader serves; %d of %d members are not healthy", sick, all)
+}

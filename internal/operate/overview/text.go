@@ -1,0 +1,107 @@
+package overview
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// IDs joins ids for people.
+func IDs(list []uint64) string {
+	words := make([]string, len(list))
+	for i, id := range list {
+		words[i] = fmt.Sprint(id)
+	}
+	return strings.Join(words, " ")
+}
+
+// Line is a text that others may have written, in one line: what cannot be printed is escaped.
+func Line(text string) string {
+	if strings.IndexFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) < 0 {
+		return text
+	}
+	var b strings.Builder
+	for _, r := range text {
+		if strconv.IsPrint(r) {
+			b.WriteRune(r)
+			continue
+		}
+		b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+	}
+	return b.String()
+}
+
+// Bytes is a number of bytes for people.
+func Bytes(n int64) string {
+	const kib = 1 << 10
+	switch {
+	case n < kib:
+		return fmt.Sprintf("%d B", n)
+	case n < kib*kib:
+		return fmt.Sprintf("%.1f KiB", float64(n)/kib)
+	case n < kib*kib*kib:
+		return fmt.Sprintf("%.1f MiB", float64(n)/(kib*kib))
+	}
+	return fmt.Sprintf("%.2f GiB", float64(n)/(kib*kib*kib))
+}
+
+// EventText is what an event tells after its time, node and group.
+func EventText(e *admin.Event) string {
+	var b strings.Builder
+	b.WriteString(e.Kind)
+	for _, field := range []struct {
+		name  string
+		value uint64
+	}{{"peer", e.Peer}, {"term", e.Term}, {"index", e.Index}} {
+		if field.value != 0 {
+			fmt.Fprintf(&b, " %s %d", field.name, field.value)
+		}
+	}
+	if e.Bytes != 0 {
+		fmt.Fprintf(&b, " %s", Bytes(e.Bytes))
+	}
+	if e.Took != 0 {
+		fmt.Fprintf(&b, " in %v", e.Took.Round(time.Microsecond))
+	}
+	if e.Stood != 0 {
+		fmt.Fprintf(&b, ", nothing applied for %v", e.Stood.Round(time.Microsecond))
+	}
+	if e.Detail != "" {
+		fmt.Fprintf(&b, ": %s", e.Detail)
+	}
+	if e.Missed != 0 {
+		fmt.Fprintf(&b, " (%d events before it are missing)", e.Missed)
+	}
+	return b.String()
+}
+
+// Progress is what a change of members is doing, and how far the members are that it waits for.
+func Progress(p *admin.Progress) string {
+	var b strings.Builder
+	b.WriteString(p.Step)
+	for i, m := range p.Members {
+		b.WriteString([]string{": ", ", "}[min(i, 1)])
+		switch {
+		case !m.Connected:
+			fmt.Fprintf(&b, "member %d is not connected", m.ID)
+		case m.Snapshot != 0:
+			fmt.Fprintf(&b, "member %d is being sent the snapshot at %d", m.ID, m.Snapshot)
+		case m.Restoring:
+			fmt.Fprintf(&b, "member %d is restoring the snapshot", m.ID)
+		case m.Entries == 0:
+			fmt.Fprintf(&b, "member %d has everything", m.ID)
+		default:
+			fmt.Fprintf(&b, "member %d lacks %d entries (%s)", m.ID, m.Entries, Bytes(m.Bytes))
+		}
+	}
+	return b.String()
+}
+
+// Transfer is how far the snapshot is that a node sends.
+func Transfer(from uint64, t *admin.SnapshotTransfer) string {
+	return fmt.Sprintf("node %d sends node %d the snapshot at %d: %s of %s (%d %%)", from, t.Peer, t.Index, Bytes(t.Done),
+		Bytes(t.Bytes), t.Done*100/max(t.Bytes, 1))
+}

@@ -1,0 +1,220 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/wal"
+)
+
+// Result is what a recovery has done.
+type Result struct {
+	Generation generation.ID
+	Aside      map[string]string // where the directories of the others are now
+}
+
+// Apply lets the target of a verdict go on alone, in a new generation, and renames the directories of the others. All
+// survivors of the verdict have to be stopped directories.
+//
+//  1. The log of the target is locked, and the target prepared for its generation: no node starts on it any more. A
+//     repetition finds it by that.
+//  2. The groups of which others know more are copied to it.
+//  3. The change of the members is appended to all groups, with one write.
+//  4. The target gets its generation: from here on the recovery counts.
+//  5. The other directories are renamed, or emptied where that fails.
+func (v *Verdict) Apply() (*Result, error) {
+	if err := v.Refuse(); err != nil {
+		return nil, err
+	}
+	r := &Result{Generation: v.Target.Generation, Aside: map[string]string{}}
+	if !v.Done {
+		r.Generation = generation.New(v.Target.Generation)
+		if err := v.rewrite(r.Generation); err != nil {
+			return nil, err
+		}
+		if err := generation.Commit(v.Target.Dir); err != nil {
+			return nil, err
+		}
+	}
+	for _, list := range [][]*Survivor{v.Sources, v.Behind} {
+		for _, s := range list {
+			if s.Dir == "" || s.Admin != "" || IsAside(s.Dir) {
+				continue
+			}
+			to, err := setAside(s.Dir, r.Generation)
+			if err != nil {
+				return r, fmt.Errorf("member %d can go on, but %s was not renamed: %w; with its node stopped, move its content away",
+					v.Target.ID, s.Dir, err)
+			}
+			r.Aside[s.Dir] = to
+		}
+	}
+	return r, nil
+}
+
+// target is the directory that goes on, open.
+type target struct {
+	*Survivor
+	log   *wal.Log
+	snaps snapshots
+}
+
+// rewrite makes the target the only member of all groups.
+func (v *Verdict) rewrite(g generation.ID) (err error) {
+	t := &target{Survivor: v.Target}
+	if t.snaps, err = openSnapshots(t.Dir); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, t.snaps.close()) }()
+	t.log, err = wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(t.Dir, logDir), Existing: true, Repair: true,
+		Identity: wal.Identity{ClusterID: t.Cluster, NodeID: t.Life}, SegmentBytes: segmentBytes(t.Dir),
+		Snapshots: t.snaps.ends})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, t.log.Close()) }()
+	if err := t.check(); err != nil {
+		return err
+	}
+	if err := generation.Prepare(t.Dir, g); err != nil {
+		return err
+	}
+	if err := t.takeAll(v); err != nil {
+		return fmt.Errorf("%w; no node starts on %s until the recovery is repeated", err, t.Dir)
+	}
+	return nil
+}
+
+// check refuses a target on which a node has run since it was read.
+func (t *target) check() error {
+	for id, g := range t.Groups {
+		last := t.log.Group(id).LastIndex()
+		term, err := t.log.Group(id).Term(last)
+		if g.ahead == nil && (err != nil || Position{term, last} != g.Last) {
+			return fmt.Errorf("the log of %s has changed meanwhile: give the command again", t.Dir)
+		}
+	}
+	return nil
+}
+
+// takeAll brings together what the survivors know, and ends each group with the change of its members.
+func (t *target) takeAll(v *Verdict) error {
+	var updates []wal.Update
+	for _, c := range v.Groups {
+		if c.Best != v.Target {
+			if err := t.take(&c); err != nil {
+				return fmt.Errorf("copy group %d from %s: %w", c.Group, c.Best.Dir, err)
+			}
+		} else if ahead := c.Best.Groups[c.Group].ahead; ahead != nil {
+			if err := t.beginAfter(c.Group, ahead); err != nil {
+				return err
+			}
+		}
+		u, err := t.goOnAlone(&c, v.termOf(c.Group))
+		if err != nil {
+			return err
+		}
+		updates = append(updates, u)
+	}
+	if err := t.log.Append(updates, true); err != nil {
+		return err
+	}
+	return t.unfence()
+}
+
+// segmentBytes returns the size of the largest log file, or 0 if it is too small for a segment because files were truncated.
+func segmentBytes(dir string) (size int64) {
+	files, err := filepath.Glob(filepath.Join(dir, logDir, "*.wal"))
+	if err != nil {
+		return 0
+	}
+	for _, file := range files {
+		if info, err := os.Stat(file); err == nil {
+			size = max(size, info.Size())
+		}
+	}
+	if size < 4<<10 {
+		return 0
+	}
+	return min(size, 1<<30)
+}
+
+// termOf is a term that no survivor has heard of.
+func (v *Verdict) termOf(group uint64) (term uint64) {
+	for _, s := range append([]*Survivor{v.Target}, v.Sources...) {
+		if g := s.Groups[group]; g != nil {
+			term = max(term, g.Term, g.Last.Term)
+		}
+	}
+	return term + 1
+}
+
+// beginAfter lets the log of a group begin after a state that has more, as the node does when it starts: see
+// resetAfter of package drive.
+func (t *target) beginAfter(group uint64, m *snap.Meta) error {
+	state := t.log.Group(group).State()
+	if m.Term > state.Term {
+		state.Term, state.Vote = m.Term, 0
+	}
+	state.Commit = m.Index
+	return t.log.Append([]wal.Update{{Group: group, State: &state,
+		Mark: &wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState}}}, true)
+}
+
+// goOnAlone is the end of the log of a group: the target becomes its only member, and everything up to there is
+// committed. The change goes through a joint configuration, because it may be of any size. The leader of the new
+// term could have written the same.
+func (t *target) goOnAlone(c *Choice, term uint64) (wal.Update, error) {
+	state, last := c.Best.Groups[c.Group].State, t.log.Group(c.Group).LastIndex()
+	u := wal.Update{Group: c.Group}
+	add := func(change *pb.ConfChangeV2) error {
+		data, err := proto.Marshal(change)
+		last++
+		u.Entries = append(u.Entries, &pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Term: &term, Index: new(last), Data: data})
+		return err
+	}
+	leave := &pb.ConfChangeV2{}
+	var errs []error
+	if len(state.GetVotersOutgoing()) > 0 {
+		errs = append(errs, add(leave))
+	}
+	alone := &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointExplicit.Enum(),
+		Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: new(t.Life)}}}
+	isMember := false
+	for _, id := range ids(state) {
+		if id == t.Life {
+			isMember = true
+			continue
+		}
+		alone.Changes = append(alone.Changes, &pb.ConfChangeSingle{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: new(id)})
+	}
+	if !isMember {
+		alone.Context = apply.AppendMembers(nil, []apply.Member{{ID: t.Life, Incarnation: t.Incarnation}})
+	}
+	errs = append(errs, add(alone), add(leave))
+	u.State = &wal.State{Term: term, Vote: t.Life, Commit: last}
+	return u, errors.Join(errs...)
+}
+
+// unfence lifts the fences of groups that had lost something: nobody counts on that any more. That includes groups that do not go
+// on, because one lost end would keep the whole node from taking part. A hole with entries after it does not.
+func (t *target) unfence() error {
+	for _, group := range t.log.Groups() {
+		if d := t.log.Group(group).Damage(); d == nil || d.Resume != 0 {
+			continue
+		}
+		if err := t.log.Unfence(group); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,454 @@
+package recovery_test
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/operate/recovery"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/wal"
+)
+
+// tape is a state machine that keeps all commands.
+type tape struct{ all []byte }
+
+func (m *tape) Apply(_ statemachine.Meta, command []byte) ([]byte, error) {
+	m.all = append(m.all, command...)
+	return nil, nil
+}
+func (m *tape) Query([]byte) ([]byte, error) { return bytes.Clone(m.all), nil }
+func (m *tape) Snapshot(w io.Writer) error {
+	_, err := w.Write(m.all)
+	return err
+}
+func (m *tape) Restore(r io.Reader) (err error) {
+	m.all, err = io.ReadAll(r)
+	return err
+}
+
+// disk is the data directory of a member, written by hand.
+type disk struct {
+	t      *testing.T
+	dir    string
+	id     uint64
+	groups map[uint64]*history
+}
+
+// history is the log of a group: a command in each entry from 2 on, or another entry.
+type history struct {
+	terms  []uint64 // of the entries from 2 on
+	other  map[uint64]*pb.Entry
+	commit uint64
+	voters []uint64
+	snap   uint64 // the log begins after this snapshot; 0 = with the first entry
+	whole  bool   // it has the entries before the snapshot all the same
+}
+
+func command(group, term, index uint64) string { return fmt.Sprintf("%d.%d.%d ", group, term, index) }
+
+func packed(text string, at int64) []byte {
+	b := binary.LittleEndian.AppendUint64([]byte{2}, uint64(at))
+	return replica.AppendCommand(binary.LittleEndian.AppendUint32(b, 1), replica.Command{Data: []byte(text)})
+}
+
+func (d *disk) write() *disk {
+	d.t.Helper()
+	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(d.dir, "wal"), SegmentBytes: 64 << 10,
+		Identity: wal.Identity{ClusterID: "test", NodeID: d.id}})
+	d.must(err)
+	store, err := snap.Open(filepath.Join(d.dir, "snap"), snap.Options{})
+	d.must(err)
+	for group, h := range d.groups {
+		members := &pb.ConfState{Voters: h.voters}
+		mark := &wal.Mark{Index: 1, Term: 1, ConfState: members}
+		end := mark // of the snapshot
+		machine := &tape{}
+		for i, term := range h.terms {
+			index := uint64(i + 2)
+			if index <= h.snap {
+				machine.all = append(machine.all, command(group, term, index)...)
+				end = &wal.Mark{Index: index, Term: term, ConfState: members}
+			}
+		}
+		if h.snap > 0 {
+			stage := apply.New(machine)
+			w, err := store.Create(snap.Meta{Group: group, Index: end.Index, Term: end.Term, ConfState: members})
+			d.must(err)
+			d.must(stage.Snapshot(w))
+			_, err = w.Commit()
+			d.must(err)
+		}
+		if !h.whole {
+			mark = end
+		}
+		state := &wal.State{Term: h.terms[len(h.terms)-1], Commit: max(h.commit, mark.Index)}
+		u := wal.Update{Group: group, Mark: mark, State: state}
+		d.must(log.Append([]wal.Update{u}, true))
+		for i, term := range h.terms {
+			index := uint64(i + 2)
+			if index <= mark.Index {
+				continue
+			}
+			e := h.other[index]
+			if e == nil {
+				e = &pb.Entry{Data: packed(command(group, term, index), time.Now().UnixNano())}
+			}
+			e.Index, e.Term = &index, &term
+			d.must(log.Append([]wal.Update{{Group: group, Entries: []*pb.Entry{e}}}, true))
+		}
+	}
+	d.must(errors.Join(log.Close(), store.Close()))
+	return d
+}
+
+func (d *disk) must(err error) {
+	d.t.Helper()
+	if err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+func read(t *testing.T, disks ...*disk) *recovery.Verdict {
+	t.Helper()
+	var survivors []*recovery.Survivor
+	for _, d := range disks {
+		s, err := recovery.Read(d.dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		survivors = append(survivors, s)
+	}
+	v, err := recovery.Judge(survivors)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v
+}
+
+// content is everything in a directory.
+func content(t *testing.T, dir string) string {
+	t.Helper()
+	var all strings.Builder
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		fmt.Fprintln(&all, path)
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		b, err := os.ReadFile(path)
+		all.Write(b)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all.String()
+}
+
+// open starts a node on a directory, as one of the first members 1 to 5.
+func (d *disk) open() (*node.Node, error) {
+	o := node.Options{ClusterID: "test", ID: lifeid.Member(d.id), Dir: d.dir, Tick: 10 * time.Millisecond, SyncTimeout: time.Minute,
+		SegmentBytes: 64 << 10}
+	for id := range uint64(5) {
+		o.Members = append(o.Members, node.Member{ID: id + 1, Address: porttest.Address(d.t)})
+	}
+	return node.Open(o)
+}
+
+// serves starts a node on a directory and compares what its groups have.
+func (d *disk) serves(want map[uint64]string) {
+	d.t.Helper()
+	n, err := d.open()
+	d.must(err)
+	defer n.Close()
+	for id, text := range want {
+		g, err := n.StartGroup(id, &tape{})
+		d.must(err)
+		proctest.Within(d.t, time.Minute, fmt.Sprintf("group %d serves", id), func() bool { return g.Ready() == nil })
+		if _, err := g.Propose(d.t.Context(), []byte("new")); err != nil {
+			d.t.Errorf("group %d: %v", id, err)
+		}
+		got, err := g.Read(d.t.Context(), nil, node.Linearizable)
+		if err != nil || string(got.Answer) != text+"new" {
+			d.t.Errorf("group %d has %q, %v; want %q", id, got.Answer, err, text+"new")
+		}
+		if m := g.Membership(); len(m.Voters) != 1 || m.Joint || len(m.Learners) > 0 {
+			d.t.Errorf("group %d has the members %s", id, &m)
+		}
+	}
+}
+
+func entries(group uint64, terms ...uint64) (text string) {
+	for i, term := range terms {
+		text += command(group, term, uint64(i+2))
+	}
+	return text
+}
+
+var five = []uint64{1, 2, 3, 4, 5}
+
+// Each survivor knows most about one group. The one that goes on takes over the others, with their snapshots.
+func TestGroupsThatDiffer(t *testing.T) {
+	t.Parallel()
+	one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1, 2, 2}, commit: 4, voters: five},
+		2: {terms: []uint64{1, 1, 1}, commit: 3, voters: five},
+		3: {terms: []uint64{1, 1}, commit: 2, voters: five},
+	}}).write()
+	two := (&disk{t: t, dir: filepath.Join(t.TempDir(), "2"), id: 2, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1, 1, 1, 1}, commit: 3, voters: five},
+		2: {terms: []uint64{1, 1, 3, 3, 3}, commit: 4, voters: five, snap: 3},
+		3: {terms: []uint64{1}, commit: 2, voters: five},
+	}}).write()
+	before := content(t, one.dir) + content(t, two.dir)
+	v := read(t, one, two)
+	if content(t, one.dir)+content(t, two.dir) != before {
+		t.Error("to look at the directories has changed them")
+	}
+	result, err := v.Apply()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if aside := result.Aside[two.dir]; !recovery.IsAside(aside) {
+		t.Errorf("renamed: %v", result.Aside)
+	}
+	one.serves(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 3, 3, 3), 3: entries(3, 1, 1)})
+	if g, err := generation.Read(one.dir); err != nil || g != result.Generation {
+		t.Errorf("generation %q, %v, want %s", g, err, result.Generation)
+	}
+	// The same command again leaves the survivor alone.
+	two.dir = result.Aside[two.dir]
+	again := read(t, one, two)
+	if !again.Done || len(again.Living) > 0 || len(again.Behind) != 1 {
+		t.Errorf("after the recovery: %+v", again)
+	}
+	if r, err := again.Apply(); err != nil || len(r.Aside) > 0 {
+		t.Errorf("directories are renamed twice: %+v, %v", r, err)
+	}
+}
+
+// A later life goes on alone, whether it had its member's vote already or not. What earlier lives have left does not count.
+func TestLaterLifeGoesOn(t *testing.T) {
+	t.Parallel()
+	two, three := lifeid.New(2, 1<<40), lifeid.New(3, 1<<41)
+	for _, voters := range [][]uint64{{1, two, three}, {1, 2, three}} {
+		d := (&disk{t: t, dir: t.TempDir(), id: two, groups: map[uint64]*history{
+			1: {terms: []uint64{1, 2, 2}, commit: 4, voters: voters, snap: 3}}}).write()
+		for _, name := range []string{"wal.ended", "snap.ended", "state.ended"} {
+			d.must(os.CopyFS(filepath.Join(d.dir, name), os.DirFS(filepath.Join(d.dir, "wal"))))
+		}
+		v := read(t, d)
+		if v.Target.ID != 2 || fmt.Sprint(v.Groups[0].Voters) != "[1 2 3]" || v.Done {
+			t.Errorf("member %d goes on, of the voters %d; done: %t", v.Target.ID, v.Groups[0].Voters, v.Done)
+		}
+		_, err := v.Apply()
+		d.must(err)
+		d.serves(map[uint64]string{1: entries(1, 1, 2, 2)})
+		if !read(t, d).Done {
+			t.Error("the recovery would be repeated")
+		}
+	}
+}
+
+// Session 1 was opened in entries that only the lost members had, so the next one gets its id. A client still writes to it.
+func TestSessionAmongTheMissingWrites(t *testing.T) {
+	t.Parallel()
+	one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1}, commit: 3, voters: five}}}).write()
+	_, err := read(t, one).Apply()
+	one.must(err)
+	n, err := one.open()
+	one.must(err)
+	defer n.Close()
+	g, err := n.StartGroup(1, &tape{})
+	one.must(err)
+	s, err := g.OpenSession(t.Context())
+	one.must(err)
+	if s.ID() != 1 {
+		t.Fatalf("the new session is %d", s.ID())
+	}
+	forgotten := func(sequence uint64, command string) error {
+		_, err := g.GoSession(1, sequence, sequence-1, []byte(command)).Wait(t.Context())
+		return err
+	}
+	one.must(forgotten(1, "a"))
+	for _, command := range []string{"b", "c"} {
+		_, err := s.Propose(t.Context(), []byte(command))
+		one.must(err)
+	}
+	if err := forgotten(2, "d"); !errors.Is(err, node.ErrSequenceTooOld) {
+		t.Errorf("the forgotten session goes on: %v", err)
+	}
+	got, err := g.Read(t.Context(), nil, node.Linearizable)
+	if want := entries(1, 1, 1) + "abc"; err != nil || string(got.Answer) != want {
+		t.Errorf("the group has %q, %v; want %q", got.Answer, err, want)
+	}
+}
+
+// The log of a group that is copied begins before that of the target did.
+func TestLogThatBeginsEarlier(t *testing.T) {
+	t.Parallel()
+	one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1, 2, 2}, commit: 4, voters: five},
+		2: {terms: []uint64{1, 1, 1, 1, 1}, commit: 6, voters: five, snap: 6},
+		3: {terms: []uint64{1, 1}, commit: 2, voters: five},
+	}}).write()
+	two := (&disk{t: t, dir: filepath.Join(t.TempDir(), "2"), id: 2, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1}, commit: 3, voters: five},
+		2: {terms: []uint64{1, 1, 1, 1, 1, 1, 1}, commit: 6, voters: five, snap: 3},
+		3: {terms: []uint64{1}, commit: 2, voters: five},
+	}}).write()
+	if _, err := read(t, one, two).Apply(); err != nil {
+		t.Fatal(err)
+	}
+	one.serves(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 1, 1, 1, 1, 1), 3: entries(3, 1, 1)})
+}
+
+// A log without its beginning is of no use beside a state on disk that cannot be read.
+func TestDamagedStateOnDisk(t *testing.T) {
+	t.Parallel()
+	one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1, 1, 1}, commit: 4, voters: five, snap: 3}}}).write()
+	state := filepath.Join(one.dir, "state", "1")
+	one.must(errors.Join(os.RemoveAll(filepath.Join(one.dir, "snap")), os.MkdirAll(state, 0o700),
+		os.WriteFile(filepath.Join(state, "state.db"), []byte("damaged"), 0o600)))
+	if v := read(t, one); len(v.Groups) > 0 || len(v.Hopeless) != 1 {
+		t.Errorf("it can go on: %+v", v)
+	}
+}
+
+// TestStateWithoutATime reads a group without writes, whose state has no time.
+func TestStateWithoutATime(t *testing.T) {
+	t.Parallel()
+	one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1}, commit: 3, voters: five, snap: 3}}}).write()
+	if until := read(t, one).Groups[0].Best.Groups[1].Until; !until.IsZero() {
+		t.Errorf("known up to %v, want no time", until)
+	}
+}
+
+// One survivor has a hole in its log, with committed entries after it. The log of the other survivor is shorter.
+func TestCommittedEntriesAfterAHole(t *testing.T) {
+	t.Parallel()
+	one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1, 1, 1, 1, 1, 1}, commit: 8, voters: five}}}).write()
+	two := (&disk{t: t, dir: t.TempDir(), id: 2, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1, 1, 1}, commit: 5, voters: five}}}).write()
+	one.damage()
+	var survivors []*recovery.Survivor
+	for _, d := range []*disk{one, two} {
+		s, err := recovery.Read(d.dir)
+		one.must(err)
+		survivors = append(survivors, s)
+	}
+	if _, err := recovery.Judge(survivors); err == nil || !strings.Contains(err.Error(), "member 1 knows entry 8 to be committed") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
+// A change of the members was under way: to the voters 1, 6 and 7.
+func TestMembersThatWereChanging(t *testing.T) {
+	t.Parallel()
+	change := &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointImplicit.Enum()}
+	gone, voter, learner := pb.ConfChangeRemoveNode.Enum(), pb.ConfChangeAddNode.Enum(), pb.ConfChangeAddLearnerNode.Enum()
+	for id, kind := range map[uint64]*pb.ConfChangeType{2: gone, 3: gone, 6: voter, 7: voter, 8: learner} {
+		change.Changes = append(change.Changes, &pb.ConfChangeSingle{Type: kind, NodeId: &id})
+	}
+	data, err := proto.Marshal(change)
+	if err != nil {
+		t.Fatal(err)
+	}
+	one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{1: {terms: []uint64{1, 1, 1}, commit: 2,
+		voters: []uint64{1, 2, 3}, other: map[uint64]*pb.Entry{3: {Type: pb.EntryConfChangeV2.Enum(), Data: data}}}}}).write()
+	v := read(t, one)
+	if got := fmt.Sprint(v.Groups[0].Voters); got != "[1 2 3 6 7]" {
+		t.Errorf("the voters are %s", got)
+	}
+	if _, err := v.Apply(); err != nil {
+		t.Fatal(err)
+	}
+	one.serves(map[uint64]string{1: command(1, 1, 2) + command(1, 1, 4)})
+}
+
+// damage makes entry 4 of the first group unreadable.
+func (d *disk) damage() {
+	d.t.Helper()
+	files, err := filepath.Glob(filepath.Join(d.dir, "wal", "*.wal"))
+	d.must(err)
+	for _, file := range files {
+		b, err := os.ReadFile(file)
+		d.must(err)
+		d.must(os.WriteFile(file, bytes.Replace(b, []byte(command(1, 1, 4)), []byte("1.1.x "), 1), 0o600))
+	}
+}
+
+// What stands after a hole in the only log that is left is given up, unless a snapshot covers the hole.
+func TestSurvivorWithAHole(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ snapshot, last uint64 }{{0, 3}, {5, 6}} {
+		one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
+			1: {terms: []uint64{1, 1, 1, 1, 1}, commit: 5, voters: five, snap: c.snapshot, whole: true}}}).write()
+		one.damage()
+		v := read(t, one)
+		if g := v.Groups[0].Best.Groups[1]; (g.Damage != "") != (c.snapshot == 0) || g.Last.Index != c.last {
+			t.Errorf("with a snapshot at %d it is read as %+v", c.snapshot, g)
+		}
+		if _, err := v.Apply(); err != nil {
+			t.Fatal(err)
+		}
+		one.serves(map[uint64]string{1: entries(1, []uint64{1, 1, 1, 1, 1}[:c.last-1]...)})
+	}
+}
+
+// A recovery that was cut off begins again, with what it had done. No node starts on the directory meanwhile.
+func TestInterruptedRecovery(t *testing.T) {
+	t.Parallel()
+	one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1, 2, 2}, commit: 4, voters: five},
+		2: {terms: []uint64{1, 1}, commit: 3, voters: five}}}).write()
+	two := (&disk{t: t, dir: filepath.Join(t.TempDir(), "2"), id: 2, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1}, commit: 3, voters: five},
+		2: {terms: []uint64{1, 1, 1, 1}, commit: 4, voters: five}}}).write()
+	// The directory of the other member cannot be read when group 2 is to be copied.
+	v := read(t, one, two)
+	hidden := filepath.Join(two.dir, "wal.hidden")
+	if err := os.Rename(filepath.Join(two.dir, "wal"), hidden); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := v.Apply(); err == nil || !strings.Contains(err.Error(), "until the recovery is repeated") {
+		t.Fatalf("applied: %v", err)
+	}
+	if n, err := one.open(); !errors.Is(err, generation.ErrUnfinished) {
+		t.Fatalf("a node starts on half a recovery: %v, %v", n, err)
+	}
+	if err := os.Rename(hidden, filepath.Join(two.dir, "wal")); err != nil {
+		t.Fatal(err)
+	}
+	if v = read(t, two, one); v.Target.ID != 1 || !v.Target.Interrupted || len(v.Living) > 0 {
+		t.Errorf("the recovery does not go on: %+v", v)
+	}
+	if _, err := v.Apply(); err != nil {
+		t.Fatal(err)
+	}
+	one.serves(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 1, 1)})
+}

@@ -1,0 +1,274 @@
+package recovery
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/statemachine/bolt"
+	"github.com/connectraft/connect/wal"
+)
+
+const (
+	logDir   = "wal"
+	snapDir  = "snap"
+	stateDir = "state"
+
+	entryBytes = 4 << 20 // read at once
+)
+
+// Read looks at the data directory of a node that does not run, and changes nothing. The error is [wal.ErrLocked]
+// if one does.
+func Read(dir string) (*Survivor, error) {
+	s, err := read(dir)
+	for _, ended := range []string{filepath.Join(dir, logDir+".ended"), filepath.Join(dir, logDir, "ended")} {
+		switch {
+		case isMissing(ended):
+		case err == nil:
+			s.Ended = ended
+		case !errors.Is(err, wal.ErrLocked):
+			err = fmt.Errorf("%w; its node has given up the log in %s: to let that count, move it back to %s", err, ended,
+				filepath.Join(dir, logDir))
+		}
+	}
+	return s, err
+}
+
+func read(dir string) (*Survivor, error) {
+	s := &Survivor{Dir: dir, Groups: map[uint64]*Group{}}
+	if _, err := os.Stat(filepath.Join(dir, logDir)); err != nil {
+		return nil, fmt.Errorf("%s has no log, so it is not the data directory of a node: %w", dir, err)
+	}
+	var err error
+	if s.Generation, err = generation.Before(dir); err != nil {
+		return nil, err
+	}
+	if _, err := generation.Read(dir); errors.Is(err, generation.ErrUnfinished) {
+		s.Interrupted = true
+	}
+	store, err := readSnapshots(dir)
+	if err != nil {
+		return nil, err
+	}
+	view := func(id wal.Identity, groups map[uint64]*wal.Group) error {
+		s.ID, s.Life, s.Incarnation, s.Cluster = lifeid.Member(id.NodeID), id.NodeID, id.Incarnation, id.ClusterID
+		for group, log := range groups {
+			r := &reader{dir: dir, group: group, log: log, store: store}
+			if err := r.read(); err != nil {
+				return fmt.Errorf("%s: group %d: %w", dir, group, err)
+			}
+			s.Groups[group] = &r.Group
+		}
+		return nil
+	}
+	err = wal.ViewStopped(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(dir, logDir)}, store.ends, view)
+	return s, errors.Join(err, store.close())
+}
+
+// snapshots are those of a data directory. The store is nil if it has never had any.
+type snapshots struct{ store *snap.Store }
+
+// openSnapshots makes a place for snapshots if there is none, as the node would.
+func openSnapshots(dir string) (snapshots, error) {
+	store, err := snap.Open(filepath.Join(dir, snapDir), snap.Options{})
+	return snapshots{store}, err
+}
+
+// readSnapshots changes nothing.
+func readSnapshots(dir string) (snapshots, error) {
+	if _, err := os.Stat(filepath.Join(dir, snapDir)); errors.Is(err, fs.ErrNotExist) {
+		return snapshots{}, nil
+	}
+	return openSnapshots(dir)
+}
+
+func (s snapshots) close() error {
+	if s.store == nil {
+		return nil
+	}
+	return s.store.Close()
+}
+
+// list returns the snapshots of a group, the newest first.
+func (s snapshots) list(group uint64) []snap.Manifest {
+	if s.store == nil {
+		return nil
+	}
+	return s.store.List(group)
+}
+
+// ends returns where the whole snapshots of a group end: the log lacks nothing that one of them covers.
+func (s snapshots) ends(group uint64) (ends []wal.Mark) {
+	for _, m := range s.list(group) {
+		if s.check(group, m.Index) == nil {
+			ends = append(ends, wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState})
+		}
+	}
+	return ends
+}
+
+// check reads a whole snapshot.
+func (s snapshots) check(group, index uint64) error {
+	opened, err := s.store.Load(group, index)
+	if err != nil {
+		return err
+	}
+	return opened.Close()
+}
+
+// reader reads one group.
+type reader struct {
+	Group
+	dir   string
+	group uint64
+	log   *wal.Group
+	store snapshots
+	at    uint64 // the entry that State belongs to
+	begun bool   // State is that of a snapshot or of a state on disk
+	clock int64  // replicated time there
+}
+
+func (r *reader) read() error {
+	state := r.log.State()
+	r.Term, r.Commit, r.knew = state.Term, min(state.Commit, r.log.LastIndex()), state.Commit
+	if d := r.log.Damage(); d != nil {
+		r.Damage = d.Error()
+	}
+	mark := r.log.Mark()
+	r.State, r.at = mark.ConfState, mark.Index
+	r.Last = Position{mark.Term, mark.Index}
+	r.terms = []Position{r.Last}
+	if last := r.log.LastIndex(); last > mark.Index {
+		term, err := r.log.Term(last)
+		if err != nil {
+			return err
+		}
+		r.Last = Position{term, last}
+	}
+	if err := r.findBase(mark); err != nil {
+		return err
+	}
+	if r.State == nil {
+		r.State = &pb.ConfState{}
+	}
+	if r.ahead != nil {
+		r.terms = []Position{r.Last}
+		return nil
+	}
+	return r.scan()
+}
+
+// findBase finds the state that the log goes on from: the newest whole snapshot that it reaches, or a state on disk.
+func (r *reader) findBase(mark wal.Mark) error {
+	reached := mark.Index <= 1
+	for _, m := range r.store.list(r.group) {
+		if m.Index < mark.Index || r.base != nil {
+			break
+		}
+		if damage := r.store.check(r.group, m.Index); damage != nil {
+			r.Damage = damage.Error()
+		} else if r.begin(&m.Meta) {
+			r.base, reached = &m, true
+		}
+	}
+	dir := filepath.Join(r.dir, stateDir, strconv.FormatUint(r.group, 10))
+	records, err := bolt.Records(dir)
+	switch {
+	case err != nil:
+		r.Damage = err.Error() // the node makes another one, if the log reaches the beginning or a snapshot
+	case len(records) > 0:
+		at, err := apply.PositionOf(records)
+		if err != nil {
+			return err
+		}
+		before := r.ahead
+		if at.Index >= mark.Index && r.begin(&snap.Meta{Group: r.group, Index: at.Index, Term: at.Term,
+			ConfState: at.Members, Time: at.Clock}) {
+			reached = true
+			if r.ahead != before { // entries are in the log before they are applied
+				r.Damage = cmp.Or(r.Damage, fmt.Sprintf("its log lacks entry %d, which its state on disk has", at.Index))
+			}
+		}
+	default:
+		if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
+			reached = true // a state that this program cannot read: its node will
+		}
+	}
+	if !reached {
+		r.Unusable = fmt.Sprintf("its log begins after entry %d, and no whole snapshot reaches that", mark.Index)
+	}
+	return nil
+}
+
+// begin notes a state that the node can begin with, and reports whether it can: the log goes on where it ends, or
+// has less. What it holds was committed.
+func (r *reader) begin(m *snap.Meta) bool {
+	term, err := r.log.Term(m.Index)
+	fits, at := err == nil && term == m.Term, Position{m.Term, m.Index}
+	switch {
+	case r.begun && m.Index <= r.at:
+		return fits
+	case fits && r.ahead == nil:
+	case at.Compare(r.Last) > 0:
+		r.ahead, r.Last = m, at
+	default:
+		return false
+	}
+	r.Term, r.Commit = max(r.Term, m.Term), max(r.Commit, m.Index)
+	r.State, r.at, r.clock, r.begun = m.ConfState, m.Index, m.Time, true
+	if m.Time != 0 { // 0 = no command was applied yet
+		r.Until = time.Unix(0, m.Time).UTC()
+	}
+	return true
+}
+
+// scan reads the entries for the members after the last one, and for the time up to which they are known to be
+// committed.
+func (r *reader) scan() error {
+	for next := r.log.FirstIndex(); next <= r.Last.Index; {
+		entries, err := r.log.Entries(next, r.Last.Index+1, entryBytes)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if err := r.see(e); err != nil {
+				return err
+			}
+		}
+		next += uint64(len(entries))
+	}
+	return nil
+}
+
+func (r *reader) see(e *pb.Entry) (err error) {
+	index := e.GetIndex()
+	if e.GetTerm() != r.terms[len(r.terms)-1].Term {
+		r.terms = append(r.terms, Position{e.GetTerm(), index})
+	}
+	switch {
+	case index <= r.at:
+	case e.GetType() != pb.EntryNormal:
+		r.State, err = replica.Foresee(r.State, e)
+	case len(e.GetData()) > 0 && index <= r.Commit:
+		packed, err := replica.Unpack(e.GetData())
+		if err != nil {
+			return err
+		}
+		r.clock = max(r.clock, packed.Clock)
+		r.Until = time.Unix(0, r.clock).UTC()
+	}
+	return err
+}

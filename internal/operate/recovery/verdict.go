@@ -1,0 +1,299 @@
+package recovery
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/generation"
+)
+
+// Choice is who knows most about a group, and what that means.
+type Choice struct {
+	Group    uint64
+	Best     *Survivor
+	Voters   []uint64 // members, as the best one knows them
+	Present  []uint64 // voters that are left, and have lost nothing
+	Majority bool     // these are a majority
+	// Uncertain is how many of the last entries are not known to be committed. They count from now on.
+	Uncertain uint64
+}
+
+// Verdict is what can be done for a cluster.
+type Verdict struct {
+	Cluster string
+	// Target goes on alone. It is nil if no data directory is at hand that could.
+	Target *Survivor
+	Groups []Choice // by id
+	// Hopeless says of which groups no survivor has enough to go on, and why.
+	Hopeless []string
+	// Behind are the directories of an earlier generation: a recovery has left them behind.
+	Behind []*Survivor
+	// Sources are the other directories: they have something that the target takes over, or nothing that counts.
+	Sources []*Survivor
+	// Living says why nothing should be given up, each reason with what to do instead.
+	Living []string
+	// Done says that the target has gone on alone already, and only the other directories are to be put aside.
+	Done bool
+}
+
+// Judge compares the survivors of a cluster. An error means that they do not belong together.
+func Judge(survivors []*Survivor) (*Verdict, error) {
+	v := &Verdict{}
+	if err := v.sort(survivors); err != nil {
+		return nil, err
+	}
+	living := v.living(survivors)
+	for _, id := range groupsOf(living) {
+		c, err := choose(id, living)
+		if err != nil {
+			return nil, err
+		}
+		if c.Best != nil {
+			v.Groups = append(v.Groups, c)
+			continue
+		}
+		for _, s := range living {
+			if g := s.Groups[id]; g != nil && g.Unusable != "" {
+				v.Hopeless = append(v.Hopeless, fmt.Sprintf("group %d does not go on: at %s %s", id, s.place(), g.Unusable))
+			}
+		}
+	}
+	v.chooseTarget(living)
+	v.preferTarget()
+	v.findLife(living)
+	return v, nil
+}
+
+// preferTarget chooses the target for each group in which no other member has a longer log.
+func (v *Verdict) preferTarget() {
+	for i := range v.Groups {
+		if v.Target == nil {
+			return
+		}
+		c := &v.Groups[i]
+		if c.isAsGood(v.Target) {
+			c.Best = v.Target
+		}
+	}
+}
+
+// isAsGood reports whether a survivor is the best one, or has a whole log that ends where that of the best one does.
+func (c *Choice) isAsGood(s *Survivor) bool {
+	g := s.Groups[c.Group]
+	return s == c.Best || g != nil && g.Damage == "" && g.Unusable == "" && g.Last == c.Best.Groups[c.Group].Last
+}
+
+// sort checks that the survivors belong to one cluster, and sets those of earlier generations apart.
+func (v *Verdict) sort(survivors []*Survivor) error {
+	seen := map[uint64]*Survivor{}
+	for _, s := range survivors {
+		v.Cluster = cmp.Or(v.Cluster, s.Cluster)
+		if s.Cluster != v.Cluster {
+			return fmt.Errorf("%s belongs to cluster %q, and another one to cluster %q", s.place(), s.Cluster, v.Cluster)
+		}
+	}
+	newest := newestOf(survivors)
+	for _, s := range survivors {
+		if s.Generation != newest {
+			v.Behind = append(v.Behind, s)
+			continue
+		}
+		if other := seen[s.ID]; other != nil {
+			return fmt.Errorf("%s and %s are both of member %d: name only the one that it used last", other.place(),
+				s.place(), s.ID)
+		}
+		seen[s.ID] = s
+	}
+	return nil
+}
+
+func newestOf(survivors []*Survivor) (newest generation.ID) {
+	for _, s := range survivors {
+		newest = max(newest, s.Generation)
+	}
+	return newest
+}
+
+func (v *Verdict) living(survivors []*Survivor) []*Survivor {
+	return slices.DeleteFunc(slices.Clone(survivors), func(s *Survivor) bool { return slices.Contains(v.Behind, s) })
+}
+
+func (s *Survivor) place() string { return cmp.Or(s.Dir, "the node at "+s.Admin) }
+
+func groupsOf(survivors []*Survivor) []uint64 {
+	all := map[uint64]bool{}
+	for _, s := range survivors {
+		for id := range s.Groups {
+			all[id] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(all))
+}
+
+// choose finds the survivor that knows most about a group. Between equals an interrupted recovery goes on, then a
+// whole log counts, and one that is at hand.
+func choose(id uint64, survivors []*Survivor) (Choice, error) {
+	c := Choice{Group: id}
+	for _, s := range survivors {
+		g := s.Groups[id]
+		if g != nil && g.Unusable == "" && g.Last.Index > 0 && (c.Best == nil || better(id, s, c.Best)) {
+			c.Best = s
+		}
+	}
+	if c.Best == nil {
+		return c, nil
+	}
+	best := c.Best.Groups[id]
+	commit := best.Commit
+	for _, s := range survivors {
+		g := s.Groups[id]
+		if g == nil || s == c.Best {
+			continue
+		}
+		commit = max(commit, min(g.Commit, best.Last.Index))
+		here, there := best.termAt(g.Commit), g.termAt(g.Commit)
+		known := g.Commit
+		if !c.Best.Interrupted { // else it has taken over already what there was
+			known = max(known, g.knew)
+		}
+		if known > best.Last.Index || here != 0 && there != 0 && here != there {
+			return c, fmt.Errorf("group %d: member %d knows entry %d to be committed, and member %d has the newer log "+
+				"without it: a disk has lost what was on it; name only the directories that are to count", id, s.ID, known,
+				c.Best.ID)
+		}
+	}
+	c.Uncertain = best.Last.Index - commit
+	voters := slices.Concat(best.State.GetVoters(), best.State.GetVotersOutgoing())
+	c.Voters = members(voters)
+	var present []*Survivor
+	for _, s := range survivors {
+		if g := s.Groups[id]; g != nil && g.Damage == "" && g.Unusable == "" && s.isAmong(voters, c.Best) {
+			present, c.Present = append(present, s), append(c.Present, s.ID)
+		}
+	}
+	slices.Sort(c.Present)
+	c.Majority = c.isMajority(best.State.GetVoters(), present) && c.isMajority(best.State.GetVotersOutgoing(), present)
+	return c, nil
+}
+
+func better(group uint64, a, b *Survivor) bool {
+	x, y := a.Groups[group], b.Groups[group]
+	return cmp.Or(x.Last.Compare(y.Last), order(a.Interrupted)-order(b.Interrupted),
+		order(x.Damage == "")-order(y.Damage == ""), order(a.Dir != "")-order(b.Dir != ""), cmp.Compare(b.ID, a.ID)) > 0
+}
+
+// order puts true after false.
+func order(yes bool) int {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+// isMajority is true for no voters: there is no outgoing configuration then.
+func (c *Choice) isMajority(voters []uint64, present []*Survivor) bool {
+	count := 0
+	for _, s := range present {
+		if s.isAmong(voters, c.Best) {
+			count++
+		}
+	}
+	return len(voters) == 0 || count > len(voters)/2
+}
+
+// chooseTarget takes the stopped survivor that knows most about most groups: the least has to be copied then.
+func (v *Verdict) chooseTarget(living []*Survivor) {
+	best := func(s *Survivor) (count int) {
+		for _, c := range v.Groups {
+			if c.isAsGood(s) {
+				count++
+			}
+		}
+		return count
+	}
+	for _, s := range living {
+		if s.Dir == "" || s.Admin != "" || len(s.Groups) == 0 {
+			continue
+		}
+		if t := v.Target; t == nil || cmp.Or(order(s.Interrupted)-order(t.Interrupted), best(s)-best(t),
+			cmp.Compare(t.ID, s.ID)) > 0 {
+			v.Target = s
+		}
+	}
+	for _, s := range living {
+		if s.Dir != "" && s.Admin == "" && s != v.Target {
+			v.Sources = append(v.Sources, s)
+		}
+	}
+	v.Done = v.Target != nil && !v.Target.Interrupted && len(v.Groups) > 0
+	for _, c := range v.Groups {
+		state := c.Best.Groups[c.Group].State
+		v.Done = v.Done && c.Best == v.Target && len(c.Voters) == 1 && slices.Equal(state.GetVoters(), []uint64{c.Best.Life})
+	}
+	if v.Done { // members that have joined since the recovery keep their directories
+		v.Sources = slices.DeleteFunc(v.Sources, func(s *Survivor) bool {
+			return slices.ContainsFunc(v.Groups, func(c Choice) bool {
+				return s.isAmong(ids(c.Best.Groups[c.Group].State), c.Best)
+			})
+		})
+	}
+}
+
+// findLife looks for what must not be given up.
+func (v *Verdict) findLife(living []*Survivor) {
+	if v.Done {
+		return
+	}
+	for _, c := range v.Groups {
+		for _, s := range living {
+			if g := s.Groups[c.Group]; g != nil && s.Admin != "" && g.Leader != 0 {
+				v.Living = append(v.Living, fmt.Sprintf("group %d has a leader, member %d", c.Group, g.Leader))
+				break
+			}
+		}
+	}
+	lacks := slices.ContainsFunc(v.Groups, func(c Choice) bool { return !c.Majority })
+	if interrupted := v.Target != nil && v.Target.Interrupted; !lacks && !interrupted && len(v.Groups) > 0 {
+		v.Living = append(v.Living, fmt.Sprintf("a majority is left: start the members %s on their directories, and "+
+			"nothing is lost", listed(v.Groups[0].Present)))
+	}
+	if len(v.Living) > 0 {
+		return
+	}
+	for _, s := range living {
+		var most []uint64
+		for _, c := range v.Groups {
+			if c.Best == s && s.Admin != "" {
+				most = append(most, c.Group)
+			}
+		}
+		if len(most) > 0 {
+			v.Living = append(v.Living, fmt.Sprintf("member %d, which runs at %s, knows most about group %s: stop it, and "+
+				"name its data directory too, or a copy of it", s.ID, s.Admin, listed(most)))
+		}
+	}
+}
+
+// Refuse returns why nothing can go on from these survivors, nil if something can. Living is another matter.
+func (v *Verdict) Refuse() error {
+	switch {
+	case len(v.Groups) == 0:
+		return errors.New("no survivor has anything of the cluster that could go on")
+	case v.Target == nil:
+		return errors.New("there is no data directory of a stopped member: stop the member that knows most, and name its " +
+			"directory")
+	}
+	return nil
+}
+
+func listed(ids []uint64) string {
+	words := make([]string, len(ids))
+	for i, id := range ids {
+		words[i] = fmt.Sprint(id)
+	}
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,139 @@
+package recovery_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/operate/recovery"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+)
+
+// survivor is a stopped member with groups 1, 2, … that end at these positions.
+func survivor(id uint64, voters []uint64, ends ...recovery.Position) *recovery.Survivor {
+	s := &recovery.Survivor{ID: lifeid.Member(id), Life: id, Cluster: "test", Dir: fmt.Sprint("data/", id), Groups: map[uint64]*recovery.Group{}}
+	for i, last := range ends {
+		s.Groups[uint64(i+1)] = &recovery.Group{Last: last, Term: last.Term, Commit: last.Index - 1,
+			State: recovery.Members(voters, nil, nil)}
+	}
+	return s
+}
+
+func with(s *recovery.Survivor, change func(*recovery.Survivor)) *recovery.Survivor {
+	change(s)
+	return s
+}
+
+func at(term, index uint64) recovery.Position { return recovery.Position{Term: term, Index: index} }
+
+func running(leader uint64) func(*recovery.Survivor) {
+	return func(s *recovery.Survivor) {
+		s.Life, s.Dir, s.Admin = 0, "", "127.0.0.1:1"
+		s.Groups[1].Leader = leader
+	}
+}
+
+func TestWhoKnowsMost(t *testing.T) {
+	five, three, later := []uint64{1, 2, 3, 4, 5}, []uint64{1, 2, 3}, generation.New("")
+	newTwo := lifeid.New(2, 1<<40)
+	renewed := []uint64{1, newTwo, 3}
+	for _, c := range []struct {
+		name      string
+		survivors []*recovery.Survivor
+		best      []uint64 // by group
+		target    uint64   // 0 = none
+		living    string   // part of the reasons to give nothing up
+	}{
+		{"the longer log of the same term", []*recovery.Survivor{survivor(1, five, at(2, 9)), survivor(2, five, at(2, 10))},
+			[]uint64{2}, 2, ""},
+		{"a later term before a longer log", []*recovery.Survivor{survivor(1, five, at(3, 9)), survivor(2, five, at(2, 10))},
+			[]uint64{1}, 1, ""},
+		{"groups that differ", []*recovery.Survivor{survivor(1, five, at(2, 9), at(2, 9), at(2, 9)),
+			survivor(2, five, at(2, 8), at(2, 10), at(2, 10))}, []uint64{1, 2, 2}, 2, ""},
+		{"one has all that the other has", []*recovery.Survivor{survivor(1, five, at(2, 9), at(2, 9)),
+			survivor(2, five, at(2, 10), at(2, 9))}, []uint64{2, 2}, 2, ""},
+		{"an interrupted recovery goes on where it was", []*recovery.Survivor{survivor(1, five, at(2, 10)),
+			with(survivor(2, five, at(2, 9)), func(s *recovery.Survivor) { s.Interrupted = true })}, []uint64{1}, 2, ""},
+		{"a majority of directories", []*recovery.Survivor{survivor(1, three, at(2, 9)), survivor(2, three, at(2, 10))},
+			[]uint64{2}, 2, "a majority is left: start the members 1 2"},
+		{"a majority that has lost something", []*recovery.Survivor{survivor(1, three, at(2, 9)),
+			with(survivor(2, three, at(2, 10)), func(s *recovery.Survivor) { s.Groups[1].Damage = "lost its end" })},
+			[]uint64{2}, 2, ""},
+		{"a majority of one of two groups", []*recovery.Survivor{survivor(1, []uint64{1}, at(2, 9)),
+			survivor(2, three, at(2, 9), at(2, 9))}, []uint64{2, 2}, 2, ""},
+		{"a majority with a later life", []*recovery.Survivor{survivor(1, renewed, at(2, 9)), survivor(newTwo, renewed, at(2, 10))},
+			[]uint64{2}, 2, "a majority is left: start the members 1 2 on"},
+		{"a majority with a later life that runs", []*recovery.Survivor{survivor(1, renewed, at(2, 10)),
+			with(survivor(2, three, at(2, 9)), running(0))}, []uint64{1}, 1, "a majority is left"},
+		{"a later life that has no vote yet", []*recovery.Survivor{survivor(1, three, at(2, 10)), survivor(newTwo, three, at(2, 9))},
+			[]uint64{1}, 1, ""},
+		{"a life that was replaced", []*recovery.Survivor{survivor(1, renewed, at(2, 10)), survivor(2, three, at(2, 9))},
+			[]uint64{1}, 1, ""},
+		{"a leader", []*recovery.Survivor{survivor(1, three, at(2, 9)), with(survivor(2, three, at(2, 10)), running(3))},
+			[]uint64{2}, 1, "group 1 has a leader, member 3"},
+		{"a running member that knows more", []*recovery.Survivor{survivor(1, five, at(2, 9)),
+			with(survivor(2, five, at(2, 10)), running(0))}, []uint64{2}, 1, "member 2, which runs at 127.0.0.1:1, knows most"},
+		{"a running member that knows less", []*recovery.Survivor{survivor(1, five, at(2, 10)),
+			with(survivor(2, five, at(2, 9)), running(0))}, []uint64{1}, 1, ""},
+		{"nothing but a running member", []*recovery.Survivor{with(survivor(2, three, at(2, 9)), running(0))},
+			[]uint64{2}, 0, "stop it, and name its data directory"},
+		{"a log that no snapshot reaches", []*recovery.Survivor{survivor(1, five, at(2, 8)),
+			with(survivor(2, five, at(2, 9)), func(s *recovery.Survivor) { s.Groups[1].Unusable = "no snapshot" })},
+			[]uint64{1}, 1, ""},
+		{"an earlier generation", []*recovery.Survivor{survivor(1, three, at(9, 99)),
+			with(survivor(2, []uint64{2}, at(2, 9)), func(s *recovery.Survivor) { s.Generation = later })}, []uint64{2}, 2, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			for range 2 { // in both orders
+				v, err := recovery.Judge(c.survivors)
+				if err != nil {
+					t.Fatal(err)
+				}
+				var best []uint64
+				for _, g := range v.Groups {
+					best = append(best, g.Best.ID)
+				}
+				target := uint64(0)
+				if v.Target != nil {
+					target = v.Target.ID
+				}
+				reasons := strings.Join(v.Living, "; ")
+				if !slices.Equal(best, c.best) || target != c.target || (reasons == "") != (c.living == "") ||
+					!strings.Contains(reasons, c.living) {
+					t.Errorf("best %d, target %d, living %q; want %d, %d, %q", best, target, reasons, c.best, c.target, c.living)
+				}
+				slices.Reverse(c.survivors)
+			}
+		})
+	}
+}
+
+// TestLearnersOfARecoveredClusterStay repeats a recovery after learners have joined. Their directories must stay.
+func TestLearnersOfARecoveredClusterStay(t *testing.T) {
+	learner := func(s *recovery.Survivor) { s.Groups[1].State = recovery.Members([]uint64{1}, nil, []uint64{4}) }
+	v, err := recovery.Judge([]*recovery.Survivor{with(survivor(1, nil, at(2, 9)), learner),
+		with(survivor(4, nil, at(2, 9)), learner), with(survivor(5, nil, at(2, 8)), learner)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !v.Done || len(v.Sources) != 1 || v.Sources[0].ID != 5 {
+		t.Errorf("done: %t, and %d directories are renamed, want only that of member 5, which has left", v.Done, len(v.Sources))
+	}
+}
+
+func TestSurvivorsThatDoNotBelongTogether(t *testing.T) {
+	three := []uint64{1, 2, 3}
+	for want, survivors := range map[string][]*recovery.Survivor{
+		"belongs to cluster": {survivor(1, three, at(2, 9)),
+			with(survivor(2, three, at(2, 9)), func(s *recovery.Survivor) { s.Cluster = "other" })},
+		"are both of member 1": {survivor(1, three, at(2, 9)),
+			with(survivor(1, three, at(2, 8)), func(s *recovery.Survivor) { s.Dir = "copy" })},
+		"knows entry 9 to be committed": {survivor(1, three, at(2, 10)), survivor(2, three, at(3, 8))},
+	} {
+		if _, err := recovery.Judge(survivors); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("judged: %v, want %q", err, want)
+		}
+	}
+}

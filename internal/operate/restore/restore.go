@@ -1,0 +1,338 @@
+// Package restore writes the data directories with which the members of a new cluster begin, from backups.
+//
+// Each member gets the same: for each group a snapshot with the new members in it, and a log that begins after it. That
+// is what the members of a running cluster have, so they start as these do.
+//
+// # Crash safety
+//
+// A directory that is only half written must not start, because its node would take part in a cluster with a part of
+// the state.
+//
+//  1. The caller may call [Reserve] first, and read the backups.
+//  2. Everything is written and synced under state/restoring. A node does not start on such a directory, nor write to it:
+//     see [generation.ErrRestoring].
+//  3. The generation and the snapshots are moved to their places, then the log. That move is the commit point.
+//  4. The caller removes what is left of state/restoring with [Finish], when all members that it writes are there. Until then
+//     the directory starts, and [IsWritten] tells a repetition that it is one of them.
+package restore
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/wal"
+)
+
+// ErrNotEmpty is returned for a directory that has something in it. It stays as it is.
+var ErrNotEmpty = errors.New("restore: the directory has something in it, and stays as it is")
+
+// Member is a member of the new cluster, and where its data goes.
+type Member struct {
+	Cluster      string
+	Generation   generation.ID // of the new cluster, the same for all members
+	ID           uint64
+	Voters       []uint64 // of the new cluster, this one among them; they are the same for all members
+	Dir          string   // empty, or not there
+	SegmentBytes int64    // of the log, 0 = its default
+}
+
+// Write writes the data directory of a member from backups, each of which goes on where the ones before it end. The
+// backups are whole: [backup.Verify] has read them. An error leaves nothing that starts. After Write comes [Finish].
+func Write(m Member, backups []string) error {
+	if err := CheckEmpty(m.Dir); err != nil {
+		return err
+	}
+	temp := filepath.Join(m.Dir, generation.Restoring)
+	err := discard(m.Dir, temp) // left by an interrupted attempt
+	if err == nil {
+		err = vfs.OS{}.MkdirAll(temp)
+	}
+	if err == nil {
+		err = generation.Write(temp, m.Generation)
+	}
+	if err == nil {
+		err = write(m, temp, backups)
+	}
+	if err == nil {
+		err = publish(m.Dir, temp)
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("restore member %d in %s: %w", m.ID, m.Dir, err), discard(m.Dir, temp),
+			removeEmpty(temp), removeEmpty(filepath.Dir(temp)))
+	}
+	return nil
+}
+
+// Reserve keeps nodes from starting on a free directory, while the backups are read that Write is to be given. Free takes that
+// back if Write is not called after all. When the directory is not free, or cannot be made, nothing happens: Write says why.
+func Reserve(dir string) (free func()) {
+	var made []string // from the deepest one up
+	if CheckEmpty(dir) == nil {
+		for path := filepath.Join(dir, generation.Restoring); ; path = filepath.Dir(path) {
+			if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
+				break
+			}
+			made = append(made, path)
+		}
+	}
+	if len(made) > 0 {
+		_ = vfs.OS{}.MkdirAll(made[0])
+	}
+	return func() {
+		for _, path := range made {
+			_ = os.Remove(path) // which spares a directory that has something in it
+		}
+	}
+}
+
+// early has the parts of the data directory that are moved into place before the log. Moving the log commits the restore.
+var early = []string{"generation", "snap"}
+
+// isPublishing reports whether an unfinished attempt still has its log in temp. The parts in early may already be in place then.
+func isPublishing(temp string) bool {
+	_, err := os.Stat(filepath.Join(temp, "wal"))
+	return err == nil
+}
+
+// discard removes an unfinished attempt, with the parts that are already in place. Temp itself stays: without it a node would start.
+func discard(dir, temp string) error {
+	if isPublishing(temp) {
+		for _, part := range early {
+			if err := os.RemoveAll(filepath.Join(dir, part)); err != nil {
+				return err
+			}
+		}
+		if err := (vfs.OS{}).SyncDir(dir); err != nil {
+			return err
+		}
+	}
+	entries, err := os.ReadDir(temp)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(temp, e.Name())))
+	}
+	return err
+}
+
+// CheckEmpty returns [ErrNotEmpty] for a directory that has anything in it but an unfinished attempt.
+func CheckEmpty(dir string) error {
+	unpublished := isPublishing(filepath.Join(dir, generation.Restoring))
+	for _, level := range []struct{ dir, but string }{{dir, "state"}, {filepath.Join(dir, "state"), "restoring"}} {
+		entries, err := os.ReadDir(level.dir)
+		if errors.Is(err, os.ErrNotExist) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if level.dir == dir && unpublished && slices.Contains(early, e.Name()) {
+				continue
+			}
+			if e.Name() != level.but && e.Name() != "lost+found" {
+				return fmt.Errorf("%w: %s", ErrNotEmpty, filepath.Join(level.dir, e.Name()))
+			}
+		}
+	}
+	return nil
+}
+
+func removeEmpty(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, os.ErrNotExist) || err == nil && len(entries) > 0 {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return os.Remove(dir)
+}
+
+// publish moves the parts of the directory to their places.
+func publish(dir, temp string) error {
+	disk := vfs.OS{}
+	for _, part := range append(slices.Clone(early), "wal") {
+		if err := disk.Rename(filepath.Join(temp, part), filepath.Join(dir, part)); err != nil {
+			return err
+		}
+		if err := disk.SyncDir(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// IsWritten reports whether Write has written this member for a caller that was interrupted before Finish. Its node may have
+// run since.
+func IsWritten(m Member) bool {
+	if _, err := os.Stat(filepath.Join(m.Dir, generation.Restoring)); err != nil {
+		return false
+	}
+	g, err := generation.Read(m.Dir) // an error if it is not whole
+	return err == nil && g == m.Generation
+}
+
+// Finish removes the last trace of Write from a directory. Its node may run.
+func Finish(dir string) error {
+	temp := filepath.Join(dir, generation.Restoring)
+	err := os.RemoveAll(temp)
+	_ = os.Remove(filepath.Dir(temp)) // the node may have put something there
+	return err
+}
+
+// writer writes the snapshots and the log of one member.
+type writer struct {
+	Member
+	members *pb.ConfState
+	snaps   *snap.Store
+	log     *wal.Log
+	ends    backup.Ends
+	session uint64 // the first id of new sessions, see firstSession; 0 = the next one
+	terms   uint64 // see termsSince
+}
+
+func write(m Member, dir string, backups []string) (err error) {
+	w := &writer{Member: m, members: &pb.ConfState{Voters: slices.Sorted(slices.Values(m.Voters))},
+		ends: make(backup.Ends), terms: termsSince(m.Generation.Time())}
+	if w.snaps, err = snap.Open(filepath.Join(dir, "snap"), snap.Options{}); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, w.snaps.Close()) }()
+	w.log, err = wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal"), SegmentBytes: m.SegmentBytes,
+		CacheBytes: updateBytes, Identity: wal.Identity{ClusterID: m.Cluster, NodeID: m.ID}})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, w.log.Close()) }() // which makes it durable
+	if len(backups) == 1 {                                   // in the log after a state, sessions are opened under the ids that their clients know
+		w.session = firstSession(m.Generation)
+	}
+	for _, name := range backups {
+		if err := w.file(name); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	if w.ends[apply.FirstGroup].Index == 0 { // also if the backup only says that its log was lost
+		return errors.New("the backup lacks the first group")
+	}
+	return nil
+}
+
+// firstSession returns a number beyond the ids of the sessions that the clusters before have opened. Each generation is at
+// least a second later than the one that it comes from, which leaves that one 2^32 ids for each second of the difference.
+func firstSession(g generation.ID) uint64 { return uint64(g.Time().Unix()) << 32 }
+
+// termsSince returns how many terms a member begins above the last entry of the backup. Somebody may restore members a second time
+// after the cluster has begun, and keep others. Were the terms the same again, another leader could be elected in one that has
+// had a leader, and the members would take different entries for the same. So the terms count the time, faster than elections do.
+func termsSince(backup time.Time) uint64 {
+	return uint64(max(time.Since(backup)/(100*time.Millisecond), 0))
+}
+
+// at is what a member remembers whose log ends at a position.
+func (w *writer) at(p backup.Position) *wal.State {
+	return &wal.State{Term: p.Term + w.terms, Commit: p.Index}
+}
+
+func (w *writer) file(name string) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	b, err := backup.NewReader(f)
+	if err != nil {
+		return err
+	}
+	for {
+		g, err := b.Next()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		end := w.ends[g.ID].Position
+		isNew, err := w.ends.Add(g)
+		switch {
+		case err != nil:
+			return err
+		case isNew && g.IsLog():
+			err = w.entries(g.ID, g.After.Index, end, b)
+		case isNew:
+			err = w.state(g, b)
+		}
+		if err != nil {
+			return fmt.Errorf("group %d: %w", g.ID, err)
+		}
+	}
+}
+
+// state makes a snapshot the beginning of a group.
+func (w *writer) state(g *backup.Group, r io.Reader) error {
+	s, err := w.snaps.Create(snap.Meta{Group: g.ID, Index: g.Index, Term: g.Term, ConfState: w.members, Time: g.Clock,
+		Machine: g.Machine, Version: g.Version})
+	if err != nil {
+		return err
+	}
+	if err := apply.CopyForNew(s, r, g.Index, w.members, w.session); err != nil {
+		return errors.Join(err, s.Abort())
+	}
+	if _, err := s.Commit(); err != nil {
+		return err
+	}
+	if err := w.snaps.RemoveBefore(g.ID, g.Index); err != nil {
+		return err
+	}
+	return w.log.Append([]wal.Update{{Group: g.ID, State: w.at(g.Position),
+		Mark: &wal.Mark{Index: g.Index, Term: g.Term, ConfState: w.members}}}, false)
+}
+
+// updateBytes is how much of the log is written at once.
+const updateBytes = 1 << 20
+
+// entries appends what a backup has of the log of a group after an index. Those up to end are there already, because a
+// whole backup was made while the log was followed.
+func (w *writer) entries(group, after uint64, end backup.Position, r *backup.Reader) error {
+	u, bytes := wal.Update{Group: group}, 0
+	for index := after + 1; ; index++ {
+		term, data, err := r.Entry()
+		if err != nil && err != io.EOF {
+			return err
+		}
+		if len(u.Entries) > 0 && (err == io.EOF || bytes >= updateBytes) {
+			u.State = w.at(end)
+			if err := w.log.Append([]wal.Update{u}, false); err != nil {
+				return err
+			}
+			u, bytes = wal.Update{Group: group}, 0
+		}
+		if err == io.EOF {
+			return nil
+		}
+		if index == end.Index && term != end.Term {
+			return fmt.Errorf("entry %d is of term %d, and of term %d before: these backups are not of one cluster",
+				index, term, end.Term)
+		}
+		if index <= end.Index {
+			continue
+		}
+		end = backup.Position{Index: index, Term: term}
+		u.Entries = append(u.Entries, &pb.Entry{Index: &index, Term: &term, Type: pb.EntryNormal.Enum(), Data: data})
+		bytes += len(data)
+	}
+}

@@ -1,0 +1,145 @@
+package wire
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/connectraft/connect/internal/system/codec"
+)
+
+// A command of a RESP service, as it stands in the log and in the payload of a frame:
+//
+//	 0        1      2
+//	+--------+------+-- - --+-------+--------+-- - - --+--- - -
+//	| format | size |  name | count | length |   arg   | ...
+//	+--------+------+-- - --+-------+--------+-- - - --+--- - -
+//
+// format is 1; name is size bytes; count and each length are varints. There is nothing after the
+// last argument.
+//
+// Format 4 is the same with a setting behind the format, which the connection of the client has made: the version of the
+// Redis protocol that the answer is wanted in, one byte, and the number of a database, a varint. If the highest bit of the
+// version is set, a length and a text of the service follow.
+const (
+	commandFormat = 1
+	settingFormat = 4
+)
+
+// Setting is what a connection sets for its commands.
+type Setting struct {
+	Version  uint8  // of the Redis protocol; 0 = 2
+	Database uint64 // see server.Service
+	Text     string // see server.Connection
+}
+
+// IsPlain reports whether commands with the setting need no format of their own.
+func (s Setting) IsPlain() bool { return s.Version <= 2 && s.Database == 0 && s.Text == "" }
+
+// hasText is the bit of the version.
+const hasText = 0x80
+
+func (s Setting) append(dst []byte) []byte {
+	if s.Text == "" {
+		return binary.AppendUvarint(append(dst, settingFormat, s.Version), s.Database)
+	}
+	return codec.AppendString(binary.AppendUvarint(append(dst, settingFormat, s.Version|hasText), s.Database), s.Text)
+}
+
+func parseSetting(d *codec.Reader) (s Setting) {
+	version := d.U8()
+	s = Setting{Version: version &^ hasText, Database: d.Uvarint()}
+	if version&hasText == 0 {
+		return s
+	}
+	if s.Text = d.String(); s.Text == "" {
+		d.Fail() // there is one form for each setting
+	}
+	return s
+}
+
+// HasSetting reports whether a command is of the format with a setting, and whether that has a text.
+func HasSetting(command []byte) (hasSetting, hasItsText bool) {
+	if len(command) < 2 || command[0] != settingFormat {
+		return false, false
+	}
+	return true, command[1]&hasText != 0
+}
+
+// settingBytes is the most that a setting takes besides its text.
+const settingBytes = 1 + 2*binary.MaxVarintLen64
+
+// NameBytes is the size of the longest name of a command.
+const NameBytes = 255
+
+// AppendCommand appends the encoding of a command to dst. A name of more than NameBytes is cut.
+func AppendCommand(dst []byte, name string, args [][]byte) []byte {
+	return appendWords(append(dst, commandFormat), name, args)
+}
+
+// AppendCommandWith appends the encoding of a command with a setting.
+func AppendCommandWith(dst []byte, s Setting, name string, args [][]byte) []byte {
+	if s.IsPlain() {
+		return AppendCommand(dst, name, args)
+	}
+	return appendWords(s.append(dst), name, args)
+}
+
+func appendWords(dst []byte, name string, args [][]byte) []byte {
+	if len(name) > NameBytes {
+		name = name[:NameBytes]
+	}
+	dst = append(dst, byte(len(name)))
+	dst = append(dst, name...)
+	dst = binary.AppendUvarint(dst, uint64(len(args)))
+	for _, arg := range args {
+		dst = binary.AppendUvarint(dst, uint64(len(arg)))
+		dst = append(dst, arg...)
+	}
+	return dst
+}
+
+// CommandBytes is at least the size of what AppendCommandWith appends.
+func CommandBytes(name string, args [][]byte) int {
+	size := 2 + settingBytes + len(name) + binary.MaxVarintLen32*(1+len(args))
+	for _, arg := range args {
+		size += len(arg)
+	}
+	return size
+}
+
+// ParseCommand is the inverse of AppendCommandWith. The results alias src.
+func ParseCommand(src []byte) (s Setting, name []byte, args [][]byte, err error) {
+	d := codec.NewReader(src)
+	format := d.U8()
+	if format == settingFormat {
+		s = parseSetting(&d)
+	}
+	name = d.Take(uint64(d.U8()))
+	if d.Failed() || format != commandFormat && (format != settingFormat || s.IsPlain() || s.Version > 3) {
+		return s, nil, nil, fmt.Errorf("%w: header", ErrCommand)
+	}
+	args, err = parseArgs(&d)
+	return s, name, args, err
+}
+
+func parseArgs(d *codec.Reader) (args [][]byte, err error) {
+	count := d.Uvarint()
+	// Every argument takes at least the byte of its length, so a count beyond the bytes that are
+	// there is a lie and takes no memory.
+	if d.Failed() || count > uint64(len(d.Rest())) {
+		return nil, fmt.Errorf("%w: %d arguments", ErrCommand, count)
+	}
+	if count > 0 {
+		args = make([][]byte, 0, count)
+	}
+	for range count {
+		args = append(args, d.Bytes())
+		if d.Failed() {
+			return nil, fmt.Errorf("%w: argument %d", ErrCommand, len(args))
+		}
+	}
+	if !d.Done() {
+		return nil, fmt.Errorf("%w: %d bytes after the last argument", ErrCommand, len(d.Rest()))
+	}
+	return args, nil
+}

@@ -1,0 +1,20 @@
+package apply
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/connectraft/connect/internal/system/codec"
+)
+
+// checkEnd returns an error when the bytes are not exactly what was read.
+func checkEnd(r *codec.Reader, what string) error {
+	if !r.Done() {
+		return fmt.Errorf("%w: %s", ErrMalformed, what)
+	}
+	return nil
+}
+
+func appendBytes[T string | []byte](dst []byte, b T) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
+}

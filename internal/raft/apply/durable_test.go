@@ -1,0 +1,220 @@
+package apply_test
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// lasting is a tape that survives its process, as of its last commit.
+type lasting struct {
+	tape
+	disk *disk
+}
+
+type disk struct {
+	state   []byte
+	records map[string][]byte
+	changed int // records of the last commit
+}
+
+var _ statemachine.Durable = (*lasting)(nil)
+
+func (k *lasting) Open(string) (records []statemachine.Record, err error) {
+	for key, value := range k.disk.records {
+		records = append(records, statemachine.Record{Key: []byte(key), Value: value})
+	}
+	return records, k.tape.Restore(bytes.NewReader(k.disk.state))
+}
+
+func (k *lasting) Commit(changed []statemachine.Record) error {
+	records := maps.Clone(k.disk.records)
+	if records == nil {
+		records = map[string][]byte{}
+	}
+	for _, r := range changed {
+		if r.Value == nil {
+			delete(records, string(r.Key))
+		} else {
+			records[string(r.Key)] = bytes.Clone(r.Value)
+		}
+	}
+	var state bytes.Buffer
+	if err := k.Snapshot(&state); err != nil {
+		return err
+	}
+	*k.disk = disk{state.Bytes(), records, len(changed)}
+	return nil
+}
+
+func (k *lasting) Restore(r io.Reader) error {
+	k.disk.records = nil
+	return k.tape.Restore(r)
+}
+
+func (k *lasting) View() func([]byte) ([]byte, error) { return k.Query }
+
+func (k *lasting) Close() error { return nil }
+
+// wrapper hides what it does not pass on.
+type wrapper struct{ statemachine.Machine }
+
+func (w wrapper) Unwrap() statemachine.Machine { return w.Machine }
+
+// reopen begins a stage with what is on a disk.
+func reopen(t *testing.T, d *disk) *apply.Stage {
+	t.Helper()
+	s := apply.New(wrapper{&lasting{disk: d}}).WithLimits(small)
+	if found, err := s.Open(""); !found || err != nil {
+		t.Fatalf("a state is found: %v, %v", found, err)
+	}
+	return s
+}
+
+// A replica that commits now and then, and restarts from its last commit at any time, stays the same as one that does not.
+func TestCommittedStateGoesOnWhereItWas(t *testing.T) {
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, 2))
+		stage, l := begun(&tape{})
+		stage.WithLimits(small)
+		h := &history{Rand: r, log: *l}
+		d := &disk{}
+		follower, _ := begun(&lasting{disk: d})
+		follower.WithLimits(small)
+		must(t, follower.Commit())
+		var entries []*pb.Entry
+		for range 60 {
+			var e *pb.Entry
+			if r.IntN(20) == 0 {
+				e = h.change(apply.Member{ID: 2, Address: "moved:1"})
+			} else {
+				e, _ = h.entry()
+			}
+			entries = append(entries, e)
+			for _, s := range []*apply.Stage{stage, follower} {
+				must(t, s.Entry(e, members(e), nil))
+			}
+			if r.IntN(4) == 0 {
+				must(t, follower.Commit())
+			}
+			if r.IntN(8) == 0 { // a peer's snapshot
+				var b bytes.Buffer
+				must(t, stage.Snapshot(&b))
+				must(t, follower.Restore(stage.Position(), &b))
+				must(t, follower.Commit())
+			}
+			if r.IntN(5) == 0 {
+				follower = reopen(t, d)
+				for _, e := range entries {
+					if e.GetIndex() > follower.Index() {
+						must(t, follower.Entry(e, members(e), nil))
+					}
+				}
+			}
+			sameState(t, seed, stage, follower)
+			if a, b := stage.Position(), follower.Position(); a.Index != b.Index || a.Term != b.Term || a.Clock != b.Clock {
+				t.Fatalf("seed %d: positions %+v and %+v", seed, a, b)
+			}
+		}
+	}
+}
+
+// members is the configuration after an entry that changes it.
+func members(e *pb.Entry) *pb.ConfState {
+	if e.GetType() == pb.EntryNormal {
+		return nil
+	}
+	return beginning.Members
+}
+
+// A commit writes what has changed, and not all sessions.
+func TestCommitWritesChanges(t *testing.T) {
+	d := &disk{}
+	s, l := begun(&lasting{disk: d})
+	for range 10 {
+		run(t, s, l.entry(replica.Command{System: true, Data: apply.OpenSession()}))
+	}
+	must(t, s.Commit())
+	if d.changed != 13 {
+		t.Errorf("the first commit has %d records, want position, members, catalog and 10 sessions", d.changed)
+	}
+	run(t, s, l.entry(replica.Command{Session: 3, Sequence: 1, Data: []byte("a")}))
+	must(t, s.Commit())
+	if d.changed != 2 {
+		t.Errorf("the second commit has %d records, want the position and a session", d.changed)
+	}
+}
+
+// Records that do not make a state are damage, so that another one takes their place.
+func TestDamagedRecords(t *testing.T) {
+	for name, damage := range map[string]func(records map[string][]byte){
+		"missing":  func(records map[string][]byte) { delete(records, "members") },
+		"cut off":  func(records map[string][]byte) { records["at"] = records["at"][:2] },
+		"empty":    func(records map[string][]byte) { records["at"] = nil },
+		"replaced": func(records map[string][]byte) { records["members"] = []byte{200, 1, 2} },
+	} {
+		d := &disk{}
+		s, _ := begun(&lasting{disk: d})
+		must(t, s.Commit())
+		damage(d.records)
+		if found, err := apply.New(&lasting{disk: d}).Open(""); found || !errors.Is(err, statemachine.ErrDamaged) {
+			t.Errorf("%s: %v, %v, want %v", name, found, err, statemachine.ErrDamaged)
+		}
+	}
+}
+
+// Records of a later version are no damage. The state must be left alone, so that a node that was set back by mistake has it when
+// it runs that version again.
+func TestRecordsOfAnotherVersion(t *testing.T) {
+	for name, change := range map[string]func(records map[string][]byte){
+		"format": func(records map[string][]byte) { records["at"][0]++ },
+		"record": func(records map[string][]byte) { records["other"] = []byte{1} },
+	} {
+		d := &disk{}
+		s, _ := begun(&lasting{disk: d})
+		must(t, s.Commit())
+		change(d.records)
+		found, err := apply.New(&lasting{disk: d}).Open("")
+		if found || !errors.Is(err, apply.ErrMalformed) || errors.Is(err, statemachine.ErrDamaged) {
+			t.Errorf("%s: %v, %v, want an error that is no damage", name, found, err)
+		}
+	}
+}
+
+// frozen counts the calls of the function that Freeze returns.
+type frozen struct {
+	lasting
+	written int
+}
+
+func (f *frozen) Freeze() func(io.Writer) error {
+	return func(w io.Writer) error {
+		f.written++
+		return f.Snapshot(w)
+	}
+}
+
+// A state machine may hold a transaction open until the function from Freeze is called. So that function must be called even if
+// the writer has failed, for example because the node is closing.
+func TestFrozenMachineIsCalledWhenNothingCanBeWritten(t *testing.T) {
+	machine := &frozen{lasting: lasting{disk: &disk{}}}
+	stage, _ := begun(machine)
+	must(t, stage.Commit())
+	closed, w := io.Pipe()
+	must(t, closed.Close())
+	if err := stage.Freeze()(w); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("the error is %v, want that of the writer", err)
+	}
+	if machine.written != 1 {
+		t.Errorf("the machine was called %d times, want once", machine.written)
+	}
+}

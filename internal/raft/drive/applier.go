@@ -1,0 +1,477 @@
+package drive
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"runtime/debug"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// Task is one step for the apply stage; the fields are worked off in their order.
+type Task struct {
+	restore  *pb.Snapshot        // load this snapshot, which the log has been marked with
+	acks     []*pb.Message       // storage responses that had to wait for a restore
+	appends  uint8               // appends that became durable with them
+	apply    *replica.Apply      // committed entries
+	came     clocks.Moment       // when they did
+	Reads    []replica.ReadRound // confirmed reads
+	sweep    bool                // end the reads whose callers have left
+	cut      *cut                // a snapshot was made durable
+	snapshot bool                // cut one now, for a peer
+	want     func(uint64, error) // cut one now, and call this: see WantSnapshot
+	commit   bool                // commit the state on disk
+	drop     bool                // remove the snapshot that was cut for peers
+	stop     bool                // end everything that comes from now on
+}
+
+// Stage is the state of a replica, as package apply keeps it.
+type Stage interface {
+	Begin(at apply.Position, members []apply.Member)
+	Restore(at apply.Position, r io.Reader) error
+	Snapshot(w io.Writer) error
+	Freeze() (write func(w io.Writer) error)
+	Entry(e *pb.Entry, members *pb.ConfState, done func(i int, answer []byte, refusal error)) error
+	Query(query []byte) ([]byte, error)
+	View() (query func([]byte) ([]byte, error)) // of a state on disk
+	IsQuick(query []byte) bool                  // Query will do in its place
+	Position() apply.Position
+	Index() uint64
+	Uncommitted() int // commands since the last commit of a state on disk
+	Membership() *apply.Membership
+	Catalog() *apply.Catalog
+}
+
+var _ Stage = (*apply.Stage)(nil)
+
+// Applier is the apply stage of one group: it alone touches the state machine. What waits for it is bounded by raft's
+// limit on unacknowledged apply bytes and by admission.
+type Applier struct {
+	group *Group
+
+	// What any goroutine may read: how far the stage is, and who the members are there.
+	applied    atomic.Uint64
+	membership atomic.Pointer[apply.Membership]
+	since      atomic.Uint64 // see Since
+	out        atomic.Bool   // there are members, and this node is none of them
+	learner    atomic.Bool   // this node learns
+	busy       atomic.Int64  // since which tick the stage is at one task; 0 = it has none
+
+	stage     Stage
+	batch     *replica.Batch // of the entry under way
+	completed int            // of the commands of batch
+	done      func(i int, answer []byte, refusal error)
+	parked    parked
+	stopped   bool
+	soiled    bool // the machine may hold a part of a snapshot that was not restored
+	cutting   bool // a snapshot is being made durable
+	forPeers  bool // one is to be cut that peers can be sent
+	misses    int  // consecutive snapshots that could not be cut
+	wants     []want
+	commits   commits // of a state on disk
+	// What was applied since the last snapshot, or since the log of a state on disk was truncated.
+	entriesSince uint64
+	bytesSince   int64
+}
+
+// NewApplier makes the apply stage of a group.
+func NewApplier(g *Group, stage Stage) *Applier {
+	a := &Applier{group: g, stage: stage}
+	a.done = a.complete
+	a.membership.Store(stage.Membership())
+	return a
+}
+
+// Applied returns the index of the last entry applied.
+func (a *Applier) Applied() uint64 { return a.applied.Load() }
+
+// Membership returns the members as of that entry.
+func (a *Applier) Membership() *apply.Membership { return a.membership.Load() }
+
+// Begin notes that the stage is at a task from now on, until Do returns.
+func (a *Applier) Begin() { a.busy.Store(max(1, a.group.Node.Peers.Ticks())) }
+
+// Do performs a task.
+func (a *Applier) Do(t Task) {
+	defer a.busy.Store(0)
+	if t.stop {
+		a.stopped = true
+		t.Reads = append(t.Reads, a.parked.take()...)
+	}
+	if a.stopped {
+		a.Refuse(t)
+		return
+	}
+	defer func() {
+		if v := recover(); v != nil {
+			a.group.logPanic("state machine", v)
+			a.fail(&t, fmt.Errorf("panic in the state machine: %v", v))
+		}
+	}()
+	if err := a.perform(&t); err != nil {
+		a.fail(&t, err)
+	}
+}
+
+// Close commits a state on disk and refuses what the stage still holds, after its last task.
+func (a *Applier) Close() {
+	a.commitLast()
+	a.Refuse(Task{Reads: a.parked.take()})
+}
+
+// busyTimeouts is for how many election timeouts the stage may be at one task before its state machine counts as hung.
+// A large snapshot takes a while. After half of it the node takes no leadership that is handed to it: it would soon
+// hand it on, perhaps to where it came from.
+const busyTimeouts = 5
+
+// Hangs returns for how long the state machine has not returned, 0 when that is no reason to worry.
+func (a *Applier) Hangs() time.Duration {
+	ticks, options := a.busyFor(), &a.group.Node.Options
+	if ticks <= int64(busyTimeouts*options.ElectionTicks) {
+		return 0
+	}
+	return time.Duration(ticks) * options.Tick
+}
+
+// busyFor returns for how many ticks the stage has been at one task.
+func (a *Applier) busyFor() int64 {
+	busy := a.busy.Load()
+	if busy == 0 {
+		return 0
+	}
+	return a.group.Node.Peers.Ticks() - busy
+}
+
+func (a *Applier) perform(t *Task) error {
+	g := a.group
+	if t.restore != nil {
+		if err := a.restore(t.restore); err != nil {
+			return err
+		}
+		// Before its acknowledgement, after which more changes are handed out.
+		version := a.Membership().Version
+		g.Do(func(r *replica.Replica) { r.Restored(version) })
+	}
+	if len(t.acks) > 0 || t.appends > 0 {
+		g.Shell.Post(Mail{Kind: MailStored, Messages: t.acks, Appends: t.appends})
+	}
+	if t.restore != nil {
+		g.Snapshots.restoring.Add(-1) // after its acknowledgement: later ones follow it
+	}
+	if t.apply != nil {
+		if err := a.apply(t.apply, t.came); err != nil {
+			return err
+		}
+	}
+	if err := a.read(t); err != nil {
+		return err
+	}
+	if t.cut != nil {
+		a.endCut(t.cut)
+	}
+	if err := a.tendState(t); err != nil {
+		return err
+	}
+	if t.want != nil {
+		a.wants = append(a.wants, want{a.Applied(), t.want})
+		t.want = nil
+	}
+	a.endWants(nil)
+	a.maybeSnapshot(t.snapshot)
+	return nil
+}
+
+// apply applies committed entries, which have come at a moment, and acknowledges them.
+func (a *Applier) apply(task *replica.Apply, came clocks.Moment) error {
+	g, changes := a.group, len(task.Members) > 0
+	if err := a.applyEntries(task); err != nil {
+		return err
+	}
+	a.observeCatalog()
+	if task.Batches != nil {
+		g.Node.Process.Yield() // the callers ask again, and share the next entry
+	}
+	now := g.Node.Clock.Now()
+	g.time.Note(a.stage.Position().Clock, came) // they may have waited since
+	if changes {                                // raft may go on with the next one
+		g.Shell.Post(Mail{Kind: MailStored, Messages: task.Done})
+	} else {
+		g.Shell.Post(Mail{Kind: MailApplied, Messages: task.Done, Elapsed: now.Elapsed})
+	}
+	return nil
+}
+
+// applyEntries applies committed entries and completes the commands of this node among them.
+func (a *Applier) applyEntries(task *replica.Apply) error {
+	members := task.Members
+	for i, e := range task.Entries {
+		index := e.GetIndex()
+		var batch *replica.Batch
+		if task.Batches != nil {
+			batch = task.Batches[i]
+		}
+		var state *pb.ConfState
+		for len(members) > 0 && members[0].Index <= index {
+			state, members = members[0].ConfState, members[1:]
+		}
+		if index <= a.Applied() {
+			overtaken(batch) // a snapshot was faster
+			task.Members = endChanges(task.Members, index)
+			continue
+		}
+		if err := a.applyEntry(e, state, batch); err != nil {
+			return err
+		}
+		task.Members = endChanges(task.Members, index)
+		if err := a.noteEntry(len(e.GetData())); err != nil {
+			return err
+		}
+	}
+	a.group.Wal().Applied(a.Applied(), task.Shared)
+	return nil
+}
+
+// overtaken ends commands whose entry a snapshot holds: they were applied, and the answers are lost.
+func overtaken(batch *replica.Batch) {
+	if batch == nil {
+		return
+	}
+	for i, p := range batch.Proposals {
+		batch.Proposals[i] = nil
+		p.(*Call).Finish(Result{}, UnknownFor("a snapshot took the place of the entry"))
+	}
+}
+
+func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.Batch) error {
+	var done func(int, []byte, error)
+	if batch != nil {
+		a.batch, a.completed = batch, 0
+		done = a.done
+	}
+	if err := a.stage.Entry(e, members, done); err != nil {
+		return fmt.Errorf("node: %w", err)
+	}
+	if batch != nil && a.completed != len(batch.Proposals) {
+		panic(fmt.Sprintf("entry %d has %d commands, its batch %d", e.GetIndex(), a.completed,
+			len(batch.Proposals)))
+	}
+	a.batch = nil
+	a.publish()
+	return nil
+}
+
+// complete ends a command of this node. It leaves the batch, so that a failure later in the task does not end it again.
+func (a *Applier) complete(i int, answer []byte, refusal error) {
+	call := a.batch.Proposals[i].(*Call)
+	a.batch.Proposals[i] = nil
+	a.completed++
+	call.Finish(Result{Index: a.stage.Index(), Answer: answer}, refusal)
+}
+
+// publish lets others see how far the stage is.
+func (a *Applier) publish() {
+	a.applied.Store(a.stage.Index())
+	if before, d := a.Membership(), a.stage.Membership(); d != before {
+		same := a.noteSince(before, d)
+		a.membership.Store(d)
+		a.follow(d, same)
+	}
+}
+
+// observeCatalog has the node follow what the first group says about the others.
+func (a *Applier) observeCatalog() {
+	if a.group.ID == apply.FirstGroup {
+		a.group.Node.Process.Follow(a.stage.Catalog())
+	}
+}
+
+// load restores the state machine from the snapshot at index.
+func (a *Applier) load(index uint64) error {
+	g := a.group
+	r, err := g.Snapshots.Store.Load(index)
+	if err != nil {
+		return err
+	}
+	a.soiled = true // until all has gone well
+	err = a.restoreStage(r)
+	if err == nil {
+		_, err = io.Copy(io.Discard, r) // what the machine left unread must be whole too
+	}
+	if closed := r.Close(); err == nil {
+		err = closed
+	}
+	if err != nil {
+		return fmt.Errorf("node: restore snapshot %d of group %d: %w", index, g.ID, err)
+	}
+	a.soiled = false
+	g.time.Note(a.stage.Position().Clock, g.Node.Clock.Now())
+	a.publish()
+	a.observeCatalog()
+	a.entriesSince, a.bytesSince = 0, 0
+	return nil
+}
+
+// restoreStage has the state machine take a snapshot. A panic is an error like any other: a group that begins is on a
+// goroutine that nothing else minds, and the snapshot has to be closed.
+func (a *Applier) restoreStage(r SnapshotReader) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			a.group.logPanic("state machine", v)
+			err = fmt.Errorf("panic in the state machine: %v", v)
+		}
+	}()
+	meta := r.Meta()
+	return a.stage.Restore(apply.Position{Index: meta.Index, Term: meta.Term, Clock: meta.Time,
+		Members: meta.ConfState}, r)
+}
+
+// restore loads a snapshot that a leader sent in place of its log.
+func (a *Applier) restore(s *pb.Snapshot) error {
+	index, clock := s.GetMetadata().GetIndex(), a.group.Node.Clock
+	begun := clock.Now().Mono
+	if err := a.load(index); err != nil {
+		return err
+	}
+	if err := a.commitRestored(); err != nil {
+		return err
+	}
+	took := time.Duration(clock.Now().Mono - begun)
+	a.group.Log.Info("snapshot restored", "index", index, "took", took)
+	a.group.Shell.Emit(Event{Kind: SnapshotRestored, Index: index, Took: took})
+	if err := a.settle(index); err != nil {
+		return err
+	}
+	if a.group.State != nil {
+		a.dropSnapshot()
+	}
+	return nil
+}
+
+// fail stops the group; what the task and the queue still hold is refused.
+func (a *Applier) fail(t *Task, err error) {
+	a.stopped = true
+	a.group.Fail(err)
+	t.Reads = append(t.Reads, a.parked.take()...)
+	a.Refuse(*t)
+}
+
+// Refuse ends the commands and reads of a task that is not performed, and whoever waits for a snapshot. The commands are
+// committed, so other nodes apply them: their outcome is not known here.
+func (a *Applier) Refuse(t Task) {
+	err := a.group.StopError()
+	if t.want != nil {
+		t.want(0, err)
+	}
+	a.endWants(err)
+	if t.apply != nil {
+		for _, m := range t.apply.Members {
+			if m.Change != nil {
+				m.Change.(Change).End(err, true)
+			}
+		}
+		for _, b := range t.apply.Batches {
+			if b == nil {
+				continue
+			}
+			for i, p := range b.Proposals {
+				if p != nil {
+					b.Proposals[i] = nil
+					p.(*Call).Finish(Result{}, UnknownFor(err.Error()))
+				}
+			}
+		}
+	}
+	for _, round := range t.Reads {
+		for _, r := range round.Reads {
+			finishRead(r, err)
+		}
+	}
+}
+
+// query asks the machine. A panic ends the read alone: a query changes nothing, and a client that gets no answer asks
+// the next node, so that one bad request would stop the group on all of them.
+func (a *Applier) query(ask func([]byte) ([]byte, error), payload []byte) (answer []byte, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			a.group.logPanic("query of the state machine", v)
+			err = fmt.Errorf("%w: %v", ErrQueryPanic, v)
+		}
+	}()
+	return ask(payload)
+}
+
+// serveRead answers a read that must find everything up to an index.
+func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
+	call, ok := r.(*Call)
+	if !ok {
+		a.group.catchUp()
+		return nil
+	}
+	if !call.Take() {
+		call.Finish(Result{}, ErrNoLeader)
+		return nil
+	}
+	if call.System { // it asks how far this node is, and the state machine nothing
+		call.Finish(Result{Index: applied}, nil)
+		return nil
+	}
+	if a.group.State != nil && !a.stage.IsQuick(call.Payload) {
+		return a.serveBeside(call, index)
+	}
+	answer, err := a.query(a.stage.Query, call.Payload)
+	return a.endQuery(call, applied, answer, err)
+}
+
+// endQuery ends a read. It returns an error if the machine cannot go on.
+func (a *Applier) endQuery(call *Call, applied uint64, answer []byte, err error) error {
+	if errors.Is(err, ErrQueryPanic) {
+		call.Finish(Result{}, err)
+		return nil
+	}
+	if err != nil {
+		call.Finish(Result{}, fmt.Errorf("%w: %w", ErrGroupFailed, err))
+		return fmt.Errorf("node: state machine query: %w", err)
+	}
+	call.Finish(Result{Index: applied, Answer: answer}, nil)
+	return nil
+}
+
+// read takes the confirmed reads of a task, and answers those whose index is applied.
+func (a *Applier) read(t *Task) error {
+	a.parked.add(t.Reads)
+	// A caller that left before its read was parked has not seen that it should ask for a sweep.
+	late := slices.ContainsFunc(t.Reads, hasLeft)
+	confirmed := slices.ContainsFunc(t.Reads, func(r replica.ReadRound) bool { return r.Confirmed })
+	t.Reads = nil
+	if t.sweep || late {
+		a.sweep()
+	}
+	for applied := a.Applied(); ; {
+		// A read leaves the list before user code runs for it, so that it ends once whatever that code does.
+		r, index, ok := a.parked.next(applied)
+		if !ok {
+			break
+		}
+		if err := a.serveRead(r, index, applied); err != nil {
+			return err
+		}
+	}
+	if confirmed {
+		a.group.Node.Process.Yield() // the callers ask again, and share the next round
+		a.group.Shell.Post(Mail{Kind: MailAnswered})
+	}
+	return nil
+}
+
+// logPanic logs a panic with its stack.
+func (g *Group) logPanic(where string, v any) {
+	g.Log.Error("panic", "where", where, "value", v, "stack", string(debug.Stack()))
+}

@@ -1,0 +1,304 @@
+package drive
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/wal"
+)
+
+// Start begins the group if this node alone knows enough for that. Otherwise it reports that the group has to wait, with a
+// Repair. A group of which no other node can know anything does not start without its log.
+func (d *Driver) Start() (asks bool, err error) {
+	n := d.Node
+	d.life = n.ID()
+	d.wal.Store(n.Wal().Group(d.ID))
+	d.gone.Store(nil) // of the life before
+	lostEnd, err := d.openState()
+	if err != nil {
+		return false, err
+	}
+	alone, damage := d.alone(), d.Wal().Damage()
+	if damage != nil && n.Ending() != nil { // else the Repair tells
+		d.Shell.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
+	}
+	// A hole may be all that the log lacks.
+	if lostEnd && (damage == nil || d.committed.Load().Index > damage.Floor) {
+		err := fmt.Errorf("the log ends at index %d and lacks index %d, which the state on disk has: the log has lost its end",
+			d.Wal().LastIndex(), d.committed.Load().Index)
+		d.Shell.Emit(Event{Kind: DamageFound, Index: d.committed.Load().Index, Detail: err.Error()})
+		if !alone || n.NamesOthers { // the other groups may lack something too
+			err = n.EndLife(d.ID, err)
+		}
+		if alone {
+			return false, OnlyVoterError(err)
+		}
+		return true, nil
+	}
+	if damage != nil && alone && !IsOwnFence(damage) {
+		return false, OnlyVoterError(damage)
+	}
+	if d.beginsEmpty() && (lifeid.IsLater(n.ID()) || n.life.Load().end.Load() == speaking) {
+		d.New.Store(false) // there is nothing to find out
+	}
+	if damage != nil || d.New.Load() && !alone {
+		return true, nil
+	}
+	err = d.begin()
+	if errors.Is(err, errLifeOver) || !alone && errors.Is(err, errNoSnapshot) {
+		return true, nil
+	}
+	return false, err
+}
+
+// errLifeOver is why a group does not begin before the node has a new log.
+var errLifeOver = errors.New("the life of the node is over")
+
+// begin starts the group: from its log and its newest snapshot, or as a new one.
+func (d *Driver) begin() error {
+	if !d.Node.speak() {
+		return errLifeOver
+	}
+	if covered := d.Wal().Covered(); covered != nil { // whose repair is done, but the disk may damage more
+		d.Shell.Emit(Event{Kind: DamageFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
+	}
+	begins := d.IsNew() && !d.beginsEmpty()
+	if err := d.bootstrap(); err != nil {
+		return err
+	}
+	if err := d.recoverState(); err != nil {
+		return err
+	}
+	state, applied := d.Wal().State(), d.Applier.Applied()
+	state.Commit = min(max(state.Commit, applied), d.Wal().LastIndex())
+	core, err := d.newCore(state, begins)
+	if err != nil {
+		return err
+	}
+	d.Term.Store(state.Term)
+	d.Commit.Store(state.Commit)
+	d.compactable.Store(applied)
+	d.Log.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
+		"last", d.Wal().LastIndex())
+	d.Shell.Emit(Event{Kind: GroupStarted, Term: state.Term, Index: applied})
+	d.publishMembers(core)
+	d.Shell.Started(begins)
+	d.Shell.Post(Mail{Kind: MailStart, Core: core})
+	d.markBegun()
+	return nil
+}
+
+// markBegun lets the group admit commands, which follow its core in the inbox. The goroutine that begins the group and the event
+// loop both call it, because either may be first: the group has begun when Start returns, and before its core does anything.
+func (g *Group) markBegun() {
+	g.New.Store(false)
+	g.Begun.Store(true)
+}
+
+// newCore makes the core of the group on its log. begins says that this is the first life of the group.
+func (d *Driver) newCore(state wal.State, begins bool) (*replica.Replica, error) {
+	o, members := &d.Node.Options, d.Applier.Membership()
+	return replica.New(replica.Config{
+		Group:          d.ID,
+		ID:             d.Node.ID(),
+		ElectionTicks:  o.ElectionTicks,
+		HeartbeatTicks: o.HeartbeatTicks,
+		Storage:        &storage{Group: d.Wal(), driver: d, hardState: state, confState: members.State},
+		Applied:        d.Applier.Applied(),
+		Version:        members.Version,
+		Lease:          o.Lease,
+		Begins:         begins,
+		EntryBytes:     o.EntryBytes,
+		InflightBytes:  uint64(o.InflightBytes),
+		AppendsAhead:   appendsAhead,
+		ReadSeed:       d.Node.Process.Random(),
+		Scratch:        &d.loop.scratch,
+		Logger:         raftLogger{d.Log},
+	})
+}
+
+// appendsAhead is how many appends of new entries a leader hands out before the first is durable. What comes meanwhile
+// waits for the log writer anyway, and becomes one entry instead of several.
+const appendsAhead = 1
+
+// bootstrapTerm is the term of the imaginary snapshot.
+const bootstrapTerm = 1
+
+// bootstrap gives a group that is new to the log its beginning: each of the first members
+// starts from the same imaginary snapshot at index 1 that holds the membership and an empty state machine. Any other
+// node begins with nothing, until a leader sends it a snapshot.
+func (g *Group) bootstrap() error {
+	if g.Wal().LastIndex() > 0 || g.Wal().State() != (wal.State{}) || g.beginsEmpty() {
+		return nil
+	}
+	return g.Node.Process.Append(wal.Update{
+		Group: g.ID,
+		State: &wal.State{Term: bootstrapTerm, Commit: 1},
+		Mark:  &wal.Mark{Index: 1, Term: bootstrapTerm, ConfState: g.firstVoters()},
+	})
+}
+
+// firstVoters is the membership that a group begins with.
+func (g *Group) firstVoters() *pb.ConfState {
+	return &pb.ConfState{Voters: slices.Sorted(slices.Values(g.First))}
+}
+
+// IsNew reports whether the log has nothing of the group, and knows of nothing that it has lost.
+func (g *Group) IsNew() bool {
+	return g.Wal().LastIndex() == 0 && g.Wal().State() == (wal.State{}) && g.Wal().Damage() == nil
+}
+
+// beginsEmpty reports whether the group has nothing here before a leader sends it a snapshot: nothing is in the log, or
+// left of it, and this node is not one of the first members. It does not know the first ones either, so it must not
+// begin with them: to apply changes to an empty membership would make members of its own.
+func (g *Group) beginsEmpty() bool {
+	isFirst := slices.Contains(g.First, g.Node.ID()) && !g.latecomer.Load() && g.Wal().State() == (wal.State{})
+	return g.Wal().LastIndex() == 0 && !isFirst
+}
+
+// inherits reports whether the life before has left a snapshot or a state, and this one has nothing yet. The group begins with
+// that: it holds only what was committed.
+func (g *Group) inherits(m *snap.Manifest) bool {
+	self := g.Node.ID()
+	return lifeid.IsLater(self) && g.Wal().LastIndex() == 0 && !IsMember(m.ConfState, self)
+}
+
+// alone reports whether no other node can know anything of a group that has not begun. A node that learned at the newest
+// snapshot may vote since. Without a snapshot it is known only how the group began.
+func (g *Group) alone() bool {
+	known := slices.Equal(AllIDs(g.knownMembers()), []uint64{g.Node.ID()})
+	return known && (len(g.Snapshots.Store.List()) > 0 || g.committed.Load() != nil || !g.Node.NamesOthers)
+}
+
+// knownMembers are the members that a group which has not begun knows of.
+func (g *Group) knownMembers() *pb.ConfState {
+	snapshots, mark := g.Snapshots.Store.List(), g.Wal().Mark()
+	if m := g.committed.Load(); m != nil && m.Index >= mark.Index && (len(snapshots) == 0 || m.Index >= snapshots[0].Index) {
+		return m.ConfState
+	}
+	switch {
+	case len(snapshots) > 0 && snapshots[0].Index >= mark.Index: // the newest
+		return snapshots[0].ConfState
+	case mark.ConfState != nil: // which does not move on with the mark
+		return mark.ConfState
+	}
+	return g.firstVoters()
+}
+
+// IsOwnFence reports whether damage is only the mark that EndLife has left in the log, or an earlier release.
+// There are others to ask then, although neither the options nor a snapshot may name them.
+func IsOwnFence(d *wal.DamageError) bool { return d.File == "" && d.Group != 0 }
+
+// errNoSnapshot is why a group does not begin whose log begins after a snapshot that is gone, or cannot be read.
+var errNoSnapshot = errors.New("no usable snapshot reaches it")
+
+// recoverState loads the newest snapshot that the group can go on from. Entries after it are applied again when raft
+// hands them out.
+func (g *Group) recoverState() error {
+	mark, a := g.Wal().Mark(), g.Applier
+	if taken, err := g.takeCommitted(mark); taken || err != nil {
+		return err
+	}
+	var failures []error
+	if a.commits.failure != nil {
+		failures = append(failures, a.commits.failure)
+	}
+	for _, m := range g.usable(mark) {
+		err := a.load(m.Index)
+		if err == nil {
+			g.Snapshots.newest.Store(&m)
+			g.committed.Store(nil)
+			if err := g.resetAfter(&m); err != nil {
+				return err
+			}
+			return a.commitRestored()
+		}
+		if errors.Is(err, ErrClosed) {
+			return err
+		}
+		g.Log.Error("snapshot of no use, trying an older one", "index", m.Index, "err", err)
+		g.Shell.Emit(Event{Kind: DamageFound, Index: m.Index, Detail: err.Error()})
+		failures = append(failures, err)
+		if err := g.giveUpState(); err != nil {
+			return err
+		}
+	}
+	if err := g.giveUpState(); err != nil {
+		return err
+	}
+	if a.soiled { // what it holds of the snapshot would be applied once more
+		return fmt.Errorf("the state machine does not take its snapshot: %w", errors.Join(failures...))
+	}
+	if mark.Index > 1 {
+		return fmt.Errorf("the log begins at index %d and %w: %w", mark.Index+1, errNoSnapshot,
+			cmp.Or(errors.Join(failures...), errors.New("there is none")))
+	}
+	first := mark.ConfState
+	if g.beginsEmpty() {
+		first = &pb.ConfState{}
+	}
+	// The addresses of the first members is empty: each node has them in its own options, which may differ, and the
+	// membership may not.
+	a.stage.Begin(apply.Position{Index: mark.Index, Term: mark.Term, Members: first}, nil)
+	a.publish()
+	return a.commitRestored()
+}
+
+// usable returns the snapshots that the group can go on from, the best first. One that replaces the log came from a
+// peer, and the node stopped before the log was told. Raft decides about it again, unless the log is
+// of no use without it.
+func (g *Group) usable(mark wal.Mark) []snap.Manifest {
+	var fit, replace []snap.Manifest
+	for _, m := range g.Snapshots.Store.List() {
+		if g.replaces(&m) && !g.inherits(&m) {
+			replace = append(replace, m)
+		} else if g.fits(&m, mark) || g.inherits(&m) {
+			fit = append(fit, m)
+		}
+	}
+	if mark.Index > 1 {
+		return append(fit, replace...)
+	}
+	return fit
+}
+
+// fits reports whether the log goes on where a snapshot ends.
+func (g *Group) fits(m *snap.Manifest, mark wal.Mark) bool {
+	if m.Index < mark.Index || m.Index > g.Wal().LastIndex() {
+		return false
+	}
+	term, err := g.Wal().Term(m.Index)
+	return err == nil && term == m.Term
+}
+
+// replaces reports whether a snapshot ends beyond the log, or where that has another entry. What it holds was committed,
+// so the log may begin after it.
+func (g *Group) replaces(m *snap.Manifest) bool {
+	if m.Index > g.Wal().LastIndex() {
+		return true
+	}
+	term, err := g.Wal().Term(m.Index)
+	return err == nil && term != m.Term
+}
+
+// resetAfter lets the log begin after a snapshot that replaces it.
+func (g *Group) resetAfter(m *snap.Manifest) error {
+	if !g.replaces(m) {
+		return nil
+	}
+	state := g.Wal().State()
+	if m.Term > state.Term {
+		state.Term, state.Vote = m.Term, 0
+	}
+	state.Commit = m.Index
+	return g.Node.Process.Append(wal.Update{Group: g.ID, State: &state,
+		Mark: &wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState}})
+}

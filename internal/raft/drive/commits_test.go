@@ -1,0 +1,227 @@
+package drive
+
+import (
+	"slices"
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/wal"
+)
+
+// countedStage is a stage that has applied everything up to an index, and counts the commits of its state.
+type countedStage struct {
+	Stage
+	index   uint64
+	pending int
+	commits int
+}
+
+func (s *countedStage) Index() uint64                { return s.index }
+func (s *countedStage) Uncommitted() int             { return s.pending }
+func (s *countedStage) IsQuick([]byte) bool          { return false }
+func (s *countedStage) Query([]byte) ([]byte, error) { return []byte("applied"), nil }
+func (s *countedStage) View() func([]byte) ([]byte, error) {
+	return func([]byte) ([]byte, error) { return []byte("committed"), nil }
+}
+func (s *countedStage) Open() (bool, error) { return false, nil }
+func (s *countedStage) Replace() error      { return nil }
+func (s *countedStage) Commit() error       { s.commits, s.pending = s.commits+1, 0; return nil }
+
+// newCounted makes a group with a log of so many entries, of which the state has none.
+func newCounted(t *testing.T, members []uint64, entries uint64) (*Driver, *countedStage) {
+	t.Helper()
+	_, d := newFake(t, members...)
+	update := wal.Update{Group: 1, State: &wal.State{Term: 1, Commit: entries}, Mark: &wal.Mark{Index: 1, Term: 1,
+		ConfState: &pb.ConfState{Voters: members}}}
+	for i := uint64(2); i <= entries; i++ {
+		update.Entries = append(update.Entries, &pb.Entry{Index: new(i), Term: new(uint64(1)), Type: pb.EntryNormal.Enum()})
+	}
+	if err := d.Node.Wal().Append([]wal.Update{update}, true); err != nil {
+		t.Fatal(err)
+	}
+	s := &countedStage{Stage: d.Applier.stage, index: 1}
+	d.Applier.stage.Begin(apply.Position{Index: 1, Term: 1, Members: update.Mark.ConfState}, nil)
+	d.Applier.membership.Store(d.Applier.stage.Membership())
+	d.Applier.stage, d.State = s, s
+	d.Begun.Store(true)
+	d.compactable.Store(entries) // raft hears at once of what is applied
+	return d, s
+}
+
+// The log keeps between one and two budgets for followers that lag, and nothing that is committed if there are none.
+func TestCommitsTruncateTheLog(t *testing.T) {
+	const budget = 100
+	for _, members := range [][]uint64{{1}, {1, 2, 3}} {
+		d, s := newCounted(t, members, 1000)
+		d.Node.SnapshotEntries = budget
+		for s.index < 1000 {
+			s.index++
+			s.pending += commitCommands / 10
+			if err := d.Applier.noteEntry(0); err != nil {
+				t.Fatal(err)
+			}
+			begins, committed := d.Wal().Mark().Index, d.Applier.Committed()
+			kept := s.index - begins
+			if begins > max(committed, 1) || kept > 2*budget+10 || len(members) > 1 && s.index > budget && kept < budget {
+				t.Fatalf("members %v: at index %d, committed up to %d, the log begins after %d", members, s.index, committed, begins)
+			}
+		}
+		if s.commits != 99 && s.commits != 100 {
+			t.Errorf("%d commits of 999 entries, want one for 10", s.commits)
+		}
+	}
+}
+
+// A commit that finds no room would stop the group. So there is none while the disk is full, and reads that want one are answered
+// from what is applied.
+func TestNoCommitWhileTheDiskIsFull(t *testing.T) {
+	d, s := newCounted(t, []uint64{1, 2, 3}, 50)
+	a := d.Applier
+	read := func() string {
+		t.Helper()
+		w := &ended{}
+		call := &Call{Group: d.Group, Waiter: w}
+		if err := a.serveBeside(call, s.index); err != nil || w.n != 1 {
+			t.Fatalf("the read ends %d times: %v", w.n, err)
+		}
+		return string(call.Result.Answer)
+	}
+	s.index, s.pending = 50, 10
+	d.Node.Disk.full.Store(true)
+	if err := a.tendState(&Task{commit: true}); err != nil || s.commits != 0 {
+		t.Errorf("%d commits on a full disk, %v", s.commits, err)
+	}
+	if got := read(); got != "applied" || s.commits != 0 {
+		t.Errorf("a read on a full disk finds what is %s, with %d commits", got, s.commits)
+	}
+	d.Node.Disk.full.Store(false)
+	if got := read(); got != "committed" || s.commits != 1 || a.Committed() != 50 {
+		t.Errorf("a read finds what is %s, with %d commits, up to index %d", got, s.commits, a.Committed())
+	}
+}
+
+// Raft asks for a snapshot with every heartbeat: while one is being cut that is no reason to commit.
+func TestNoCommitForASnapshotThatIsBeingCut(t *testing.T) {
+	d, s := newCounted(t, []uint64{1, 2, 3}, 50)
+	a := d.Applier
+	for i, cutting := range []bool{false, true, true} {
+		s.index, a.cutting = uint64(10+i), cutting
+		if err := a.tendState(&Task{snapshot: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if s.commits != 1 {
+		t.Errorf("%d commits, want 1", s.commits)
+	}
+}
+
+// keptFiles notes which snapshots stay.
+type keptFiles struct {
+	noSnapshots
+	before uint64
+	except []uint64
+}
+
+func (s *keptFiles) RemoveBefore(index uint64, except ...uint64) error {
+	s.before, s.except = index, except
+	return nil
+}
+
+// newSnapshotForPeers returns a group whose state is on disk, with a snapshot of index 40 that peers can be sent.
+func newSnapshotForPeers(t *testing.T) (*Driver, *keptFiles, *pb.Snapshot) {
+	t.Helper()
+	d, _ := newCounted(t, []uint64{1, 2, 3}, 100)
+	files := &keptFiles{}
+	d.Snapshots.Store = files
+	manifest := snap.Manifest{Meta: snap.Meta{Group: 1, Index: 40, Term: 1, ConfState: d.Applier.Membership().State}, Size: 1}
+	d.Snapshots.newest.Store(&manifest)
+	sent, err := snapshotOf(&manifest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d, files, sent
+}
+
+// One peer has got a snapshot and goes on with the log after it. The file stays, because raft offers it to the next peer too.
+func TestSnapshotStaysForTheNextPeer(t *testing.T) {
+	d, files, sent := newSnapshotForPeers(t)
+	d.pin(2, pin{snapshot: sent, index: 40, sent: true})
+	d.Applier.trimTo(60)
+	if m := d.Snapshots.forPeers(d.Applier.Membership().State); m != nil && files.before > 40 && !slices.Contains(files.except, 40) {
+		t.Error("raft is offered a snapshot whose file was removed")
+	}
+	if first := d.Wal().FirstIndex(); first != 41 {
+		t.Errorf("the log begins at index %d, want 41", first)
+	}
+}
+
+// readingStage is a stage with a state on disk, and other things happen while it is at an entry.
+type readingStage struct {
+	*countedStage
+	meanwhile func(index uint64)
+}
+
+func (s readingStage) Index() uint64                 { return s.Stage.Index() }
+func (s readingStage) Membership() *apply.Membership { return s.Stage.Membership() }
+
+func (s readingStage) Entry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
+	err := s.Stage.Entry(e, members, done)
+	s.pending = commitCommands
+	s.meanwhile(e.GetIndex())
+	return err
+}
+
+// A member that has fallen far behind gets many entries to apply at a time, and commits its state several times meanwhile. Raft
+// hears of them at the end, and reads them if there is an election before: they have to be in the log.
+func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
+	const last = 40
+	d, s := newCounted(t, []uint64{1, 2, 3}, last)
+	f := d.Shell.(*fake)
+	d = f.start(d.Node, 1, 2, 3)
+	d.Node.SnapshotEntries = 5
+	s.Stage = d.Applier.stage
+	stage := readingStage{s, func(index uint64) {
+		for range 3 * d.Node.ElectionTicks {
+			if index == last {
+				d.tick(false)
+			}
+		}
+	}}
+	d.Applier.stage, d.State = stage, stage
+	if asks, err := d.Start(); asks || err != nil {
+		t.Fatal(asks, err)
+	}
+	in := f.inbox.Take()
+	d.Turn(&in)
+	for _, task := range f.tasks {
+		d.Applier.Do(task)
+	}
+	if why := d.Failure(); why != nil {
+		t.Fatalf("the group has stopped: %s", *why)
+	}
+	in = f.inbox.Take()
+	d.Turn(&in)
+	d.truncate(last - 5)
+	if first := d.Wal().FirstIndex(); first != last-4 {
+		t.Errorf("the log begins at index %d when raft knows what is applied, want %d", first, last-4)
+	}
+}
+
+// A snapshot that no peer has needed for a while is to be removed. Raft sends it to a peer before the apply stage does so.
+func TestSnapshotStaysThatIsSentMeanwhile(t *testing.T) {
+	d, files, sent := newSnapshotForPeers(t)
+	d.pin(2, pin{snapshot: sent, index: 40, moving: true})
+	d.Applier.Do(Task{drop: true})
+	if files.before > 40 && !slices.Contains(files.except, 40) {
+		t.Error("the file is removed while it is sent")
+	}
+	delete(d.pins, 2)
+	d.publishPins()
+	d.Applier.Do(Task{drop: true})
+	if files.before <= 40 {
+		t.Error("the file is not removed after the transfer has ended")
+	}
+}

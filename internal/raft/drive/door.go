@@ -1,0 +1,185 @@
+package drive
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/lifeid"
+)
+
+// Door decides how the life of this node takes the place of its member's other lives. The node looks at each group's leader, and
+// asks it for the next step: it becomes a learner, catches up, and one joint change gives it the member's part and removes all
+// other lives. These are ordinary changes of the membership, so raft's safety does not depend on anything here, and the leader makes
+// none without a majority before and after it (replica/poll.go).
+//
+// Each step follows from the membership alone. So the next life goes on wherever this one has ended.
+type Door struct {
+	node  *Node
+	heard answers[int64] // by other life: the tick at which a leader was connected to it last, or it was first seen
+}
+
+// NewDoor makes the door of a node. Its methods may be called from any goroutine.
+func NewDoor(n *Node) *Door { return &Door{node: n} }
+
+// Look is what the leader of a group has told, and what this node adds.
+type Look struct {
+	Members   *pb.ConfState
+	Connected func(id uint64) bool // the leader is, to a life
+	// Dialled reports whether a member looks for a life at the address of this node. Otherwise this is not the machine that the
+	// cluster means: it may belong to another cluster of the same name.
+	Dialled  func(id uint64) bool
+	CaughtUp bool // this node is close behind the leader
+}
+
+// knock is how far a group is at the door.
+type knock struct {
+	waits   string // what for; "" = the member has no part in the group
+	dialled bool
+}
+
+// OtherLives returns the lives of the same member that a configuration has beside self.
+func OtherLives(c *pb.ConfState, self uint64) []uint64 {
+	return slices.DeleteFunc(AllIDs(c), func(id uint64) bool { return id == self || !lifeid.Same(id, self) })
+}
+
+// Knocks reports whether the door has something to do for the group. A first life never asks to be let in: its id does not tell
+// which cluster its log is of. A life that was removed does not either.
+func (g *Group) Knocks() bool {
+	if !g.Begun.Load() || g.Failure() != nil || g.Outside() {
+		return false
+	}
+	self, members := g.Node.ID(), g.Applier.Membership().State
+	if IsMember(members, self) {
+		return len(OtherLives(members, self)) > 0
+	}
+	return lifeid.IsLater(self)
+}
+
+// Next returns the change to ask the leader for, on the version that it has told; nil when there is none now.
+func (d *Door) Next(g *Group, l Look) (steps []*pb.ConfChangeSingle) {
+	self, others := d.node.ID(), OtherLives(l.Members, d.node.ID())
+	isIn := IsMember(l.Members, self)
+	k := knock{dialled: isIn || slices.ContainsFunc(others, l.Dialled)}
+	defer func() { g.noteKnock(k) }()
+	if len(others) == 0 && !isIn {
+		return nil // it waits for a person to add it
+	}
+	if k.waits = d.holdsBack(l, others, k.dialled); k.waits != "" {
+		return nil
+	}
+	k.waits = catchingUp
+	votes := func(id uint64) bool { return slices.Contains(l.Members.GetVoters(), id) }
+	switch {
+	case len(l.Members.GetVotersOutgoing()) > 0:
+		return nil
+	case !isIn && IsMember(g.Applier.Membership().State, self):
+		return nil // it has been in: it was removed, or its log is of another cluster
+	case !isIn:
+		steps = append(steps, single(pb.ConfChangeAddLearnerNode, self))
+		others = slices.DeleteFunc(others, votes) // they stay until this life can vote
+	case votes(self) || !slices.ContainsFunc(others, votes):
+	case l.CaughtUp:
+		steps = append(steps, single(pb.ConfChangeAddNode, self))
+	default:
+		return nil
+	}
+	for _, id := range others {
+		steps = append(steps, single(pb.ConfChangeRemoveNode, id))
+	}
+	return steps
+}
+
+const catchingUp = "catching up"
+
+// holdsBack says why the other lives keep their place for now, "" when they do not.
+func (d *Door) holdsBack(l Look, others []uint64, dialled bool) string {
+	n := d.node
+	now, member, silence := n.Peers.Ticks(), lifeid.Member(n.ID()), n.ReplaceAfter
+	for _, id := range others {
+		d.heard.add(id, now, func(int64) bool { return l.Connected(id) })
+		silence = min(silence, time.Duration(now-d.heard.get()[id])*n.Tick)
+	}
+	switch {
+	case len(others) == 0:
+		return ""
+	case slices.ContainsFunc(others, l.Connected):
+		return fmt.Sprintf("member %d also runs with another data directory: two machines have one id; "+
+			"if this node is of another cluster, correct the addresses in its cluster file", member)
+	case !dialled:
+		return fmt.Sprintf("the cluster does not look for member %d at this address: if this node is of another cluster, correct "+
+			"the addresses in its cluster file; if the member has moved, run: %s", member, n.replacing())
+	case n.ReplaceAfter < 0:
+		return "replace_after is \"never\", so run: " + n.replacing()
+	case silence < n.ReplaceAfter:
+		return fmt.Sprintf("it is let in when the member's former disk has been away for %v", n.ReplaceAfter)
+	}
+	return ""
+}
+
+// replacing is the command that lets this node in at once.
+func (n *Node) replacing() string {
+	return fmt.Sprintf("connect member replace %d=%s --admin HOST:PORT of a member", lifeid.Member(n.ID()),
+		cmp.Or(n.AdminAddress, "HOST:PORT"))
+}
+
+func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
+	return &pb.ConfChangeSingle{Type: &kind, NodeId: &id}
+}
+
+func (g *Group) noteKnock(k knock) {
+	if before := g.knock.Swap(&k); k.waits != "" && (before == nil || before.waits != k.waits) {
+		g.Log.Info("new disk", "state", k.waits)
+	}
+}
+
+// HasNoPart reports whether the leader has told that the group has no life of this member.
+func (g *Group) HasNoPart() bool {
+	k := g.knock.Load()
+	return k != nil && k.waits == ""
+}
+
+// AtDoor says what a later life waits for that does not have its member's part in the group yet; nil for any other.
+func (g *Group) AtDoor() error {
+	self, members := g.Node.ID(), g.Applier.Membership().State
+	if !lifeid.IsLater(self) || g.Outside() {
+		return nil
+	}
+	// Until the joint change has ended the group needs a majority with the old life in it, so it cannot bear the next loss.
+	isOther := func(id uint64) bool { return id != self && lifeid.Same(id, self) }
+	otherVotes := slices.ContainsFunc(members.GetVoters(), isOther) || slices.ContainsFunc(members.GetVotersOutgoing(), isOther)
+	if isIn := IsMember(members, self); isIn && !otherVotes || !isIn && g.HasNoPart() {
+		return nil
+	}
+	waits := "looking for the leader; if a majority of the members is lost for good, see: connect recover"
+	if k := g.knock.Load(); g.Leader.Load() != 0 && (k == nil || k.waits == "") {
+		waits = catchingUp
+	} else if k != nil {
+		waits = cmp.Or(k.waits, waits)
+	}
+	return fmt.Errorf("%w: group %d: %s", ErrNewDisk, g.ID, waits)
+}
+
+// notAdded says why a node takes no calls that the group has not taken in yet.
+func (g *Group) notAdded() error {
+	err, k := g.AtDoor(), g.knock.Load()
+	switch {
+	case err == nil:
+		return fmt.Errorf("%w: group %d does not have node %d yet: connect member add %s --admin HOST:PORT of a member",
+			ErrNotAdded, g.ID, lifeid.Member(g.Node.ID()), cmp.Or(g.Node.AdminAddress, "HOST:PORT"))
+	case k != nil && k.dialled:
+		return alsoError{err, ErrRefused}
+	}
+	return alsoError{err, ErrNotAdded}
+}
+
+// alsoError is an error that is of a second class too.
+type alsoError struct {
+	error
+	class error
+}
+
+func (e alsoError) Unwrap() []error { return []error{e.error, e.class} }

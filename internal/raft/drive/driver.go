@@ -1,0 +1,379 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// Driver calls the core of one group: it gives it what has come, and hands its effects to the other stages. It belongs
+// to the event loop of the group.
+type Driver struct {
+	*Group
+	loop *Loop
+	life uint64           // the id of the node when Start was called last
+	core *replica.Replica // nil before the group has begun, and after it was removed
+
+	retries []replica.Proposal // go to the core again at the next tick
+	probing bool               // the first read of this life is under way
+	waits   replica.Waits      // what the inbox was told
+	dropped error              // why a message was dropped last
+	ended   func()             // to be called when all before it is in the log: see leave
+
+	// Its places in the lists of the loop.
+	place          int // among those that get ticks, from 1; 0 = gets none
+	starved, holds bool
+
+	idle       int   // ticks for which nothing was asked of the group
+	quiescedAt int64 // as Peers.Ticks
+	termSince  int64 // as Peers.Ticks
+
+	stays     stays
+	transfers []transferWait // of the leadership
+	pins      pins           // snapshots that peers are being brought up to
+	cutting   cutting
+}
+
+// NewDriver makes the driver of a group that belongs to an event loop.
+func NewDriver(g *Group, l *Loop) *Driver {
+	g.wal.Store(g.Node.Wal().Group(g.ID))
+	g.New.Store(g.IsNew())
+	return &Driver{Group: g, loop: l}
+}
+
+// Core returns the core of the group, which belongs to the event loop; nil before the group has begun.
+func (d *Driver) Core() *replica.Replica { return d.core }
+
+// Turn gives the core what has come, and what the core wants done to the other stages.
+func (d *Driver) Turn(in *Input) {
+	if in.start != nil {
+		d.core = in.start
+		d.markBegun()
+		d.loop.addAwake(d)
+	}
+	if d.Failure() != nil {
+		d.expect(replica.Waits{})
+		d.refuse(in)
+		d.leave(in.ended)
+		return
+	}
+	if d.core == nil {
+		if r := d.Repair.Load(); r != nil && len(in.messages) > 0 && !r.called.Swap(true) {
+			d.Shell.Answered()
+		}
+		return // a group that has not begun has admitted nothing, and messages are sent again
+	}
+	defer d.recover()
+	// Commands and reads only wait in the core, so they go first: when a tick or a message makes raft panic they are
+	// found there.
+	d.retries = append(d.retries, in.retries...)
+	if len(in.calls) > 0 {
+		d.core.Propose(in.calls)
+	}
+	if len(in.reads) > 0 {
+		d.core.Read(d.passReads(in.reads))
+	}
+	d.wakeIfConcerned(in)
+	d.acknowledge(in)
+	for _, r := range in.messages {
+		if !d.declines(r.m) {
+			d.drop(r, d.core.Step(r.from, r.m))
+		}
+	}
+	for _, event := range in.events {
+		event(d.core)
+	}
+	d.collect()
+	d.takeDetour()
+	d.heed(in.notes)
+}
+
+// acknowledge tells the core what was stored, applied and answered.
+func (d *Driver) acknowledge(in *Input) {
+	for _, m := range in.acks {
+		d.core.Ack(m)
+	}
+	if len(in.acks) > 0 {
+		d.compactable.Store(d.core.AppliedUpTo())
+	}
+	if in.appended > 0 {
+		now := d.Node.Clock.Now()
+		for range in.appended {
+			d.core.Appended(now.Elapsed)
+		}
+	}
+	if in.applied != 0 {
+		d.core.Applied(in.applied)
+	}
+	if in.answered {
+		d.core.Answered()
+	}
+}
+
+// recover is deferred by what runs on the event loop: a panic there stops the group alone.
+func (d *Driver) recover() {
+	if v := recover(); v != nil {
+		d.panicked("event loop", v)
+	}
+}
+
+// drop notes a message that the core has refused, once for each kind of refusal in a row.
+func (d *Driver) drop(r received, err error) {
+	if err == nil {
+		return
+	}
+	if fault := d.core.Status().Fault; fault != nil {
+		if errors.Is(fault, replica.ErrLogLost) {
+			fault = d.Node.EndLife(d.ID, fault)
+		}
+		d.Fail(fault)
+		return
+	}
+	level := slog.LevelDebug
+	if d.dropped == nil || d.dropped.Error() != err.Error() {
+		level = slog.LevelWarn
+	}
+	d.dropped = err
+	d.Log.Log(context.Background(), level, "message dropped", "from", r.from, "err", err)
+}
+
+// tick runs once for each tick of the clock. While the disk hangs a leader hands over and any other replica stands
+// still, because an election needs a tick to begin.
+func (d *Driver) tick(diskHung bool) {
+	if d.waits != (replica.Waits{}) || d.Settled.Load() != 0 {
+		d.Shell.Turn() // nothing is deferred for longer than a tick
+	}
+	if d.core == nil || d.Failure() != nil {
+		return
+	}
+	defer d.recover()
+	if d.endsRefused() {
+		return
+	}
+	leads := d.Leads()
+	if leads {
+		d.handOver(diskHung)
+	}
+	switch {
+	case d.Outside() && !d.onlyRefused():
+		d.core.TickOutside()
+	case diskHung && !leads || d.standsBack() || d.awaitsVotes():
+		d.core.TickHung()
+	default:
+		d.core.Tick()
+	}
+	if d.Outside() {
+		d.endHeld()
+	}
+	if d.Node.Peers.Ticks()%int64(d.Node.ElectionTicks) == 0 {
+		d.Applier.sweepSoon() // nobody tells that a node has given up the reads that it has forwarded
+	}
+	d.tickCut()
+	d.unpin()
+	d.tendState()
+	if calls := d.retries; len(calls) > 0 {
+		d.retries = nil
+		d.core.Propose(calls)
+	}
+	// Also with a leader, which may not answer: a learner takes a replica for its leader until another one tells
+	// otherwise.
+	withdrawn, reads := d.core.Sweep()
+	finishAll(withdrawn, ErrNoLeader)
+	for _, r := range reads {
+		finishRead(r, ErrNoLeader)
+	}
+	d.collect()
+	d.takeDetour()
+	d.tryQuiesce()
+}
+
+// flush has the core send what it holds back.
+func (d *Driver) flush() {
+	if d.core == nil || d.Failure() != nil {
+		return
+	}
+	defer d.recover()
+	d.core.Flush()
+	d.collect()
+}
+
+// resume goes on when the Ready channel has room again.
+func (d *Driver) resume() {
+	d.starved = false
+	if d.ended != nil {
+		d.leave(nil)
+		return
+	}
+	if d.core == nil {
+		return // the group has left meanwhile
+	}
+	defer d.recover()
+	d.collect()
+}
+
+// collect hands the core's effects to the stages for as long as there are any and the Ready channel has room.
+func (d *Driver) collect() {
+	d.core.Busy(d.loop.busy)
+	for d.core.HasReady() && d.Failure() == nil {
+		if !d.loop.room() {
+			d.starve()
+			d.redirect()
+			break
+		}
+		now := d.Node.Clock.Now()
+		clock := d.time.Next(now)
+		rd := d.core.Ready(clock, now.Elapsed)
+		d.noteTime(rd.Append, clock, now)
+		d.carry(&rd, now)
+	}
+	if d.core.Holding() {
+		d.loop.hold(d)
+	}
+	d.Settled.Store(d.core.Settled())
+	d.expect(d.core.Waits())
+}
+
+// redirect gives the leader the commands that wait for it. They take no room in the Ready channel, which may have none for
+// as long as the disk hangs or is full.
+func (d *Driver) redirect() {
+	rd, leader := d.core.Redirect()
+	d.passOn(&rd, leader)
+}
+
+// starve has resume called when the Ready channel has room again.
+func (d *Driver) starve() {
+	if !d.starved {
+		d.starved = true
+		d.loop.starved = append(d.loop.starved, d)
+	}
+}
+
+// expect tells the inbox what the core would only let wait.
+func (d *Driver) expect(w replica.Waits) {
+	if d.waits != w {
+		d.waits = w
+		d.Shell.Expect(w)
+	}
+}
+
+// noteTime notes the time that was given to new entries, if there are any with commands.
+func (d *Driver) noteTime(a *replica.Append, clock int64, at clocks.Moment) {
+	if a == nil || len(a.Entries) == 0 || !d.Leads() {
+		return
+	}
+	if e := a.Entries[len(a.Entries)-1]; e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 {
+		d.time.Note(clock, at)
+	}
+}
+
+// carry gives each part of a Ready to its stage.
+func (d *Driver) carry(rd *replica.Ready, now clocks.Moment) {
+	d.observe(rd.Changed) // first: a peer that asks for the term must not hear an older one
+	d.publishMembers(d.core)
+	d.send(rd.Messages)
+	d.endChanges(rd.Changes)
+	if rd.Transferred != nil {
+		d.endTransfer(rd.Transferred)
+	}
+	if rd.Apply != nil || len(rd.Reads) > 0 {
+		d.Shell.Apply(Task{apply: rd.Apply, came: now, Reads: rd.Reads})
+	}
+	// The log writer is woken last: then it runs first, and the callers that wait for the disk wait the longest.
+	if rd.Append != nil {
+		d.loop.put(Ready{Driver: d, Append: rd.Append})
+	}
+	d.passOn(rd, d.core.Status().Leader)
+}
+
+// passOn ends the commands that are lost, and gives the leader those that are for it.
+func (d *Driver) passOn(rd *replica.Ready, leader uint64) {
+	for _, lost := range rd.Lost {
+		d.finishLost(lost)
+	}
+	if len(rd.Forward) > 0 {
+		d.forward(leader, rd.Forward)
+	}
+}
+
+// observe publishes the core's state, and asks for the first read of this life.
+func (d *Driver) observe(changed bool) {
+	s := d.core.Status()
+	d.Commit.Store(s.Commit)
+	if changed {
+		d.observeLeader(&s)
+	}
+	if s.Leader != raft.None && !d.probing && !d.Outside() {
+		// The first linearizable read of this life proves that the group has caught up.
+		d.probing = true
+		d.core.Read([]replica.Read{probe{}})
+	}
+}
+
+// probe is the node's own first read of a group.
+type probe struct{}
+
+func (probe) Withdrawn() bool              { return false }
+func (probe) Freshness() replica.Freshness { return replica.Freshness{} }
+
+// observeLeader publishes a new leader, role or term.
+func (d *Driver) observeLeader(s *replica.Status) {
+	d.Role.Store(uint64(s.Role))
+	if d.Term.Swap(s.Term) != s.Term {
+		d.termSince = d.Node.Peers.Ticks()
+	}
+	before := d.Leader.Load()
+	if before != s.Leader {
+		d.LeaderSince.Store(d.Node.Peers.Ticks()) // first: it must not seem older than the leader is
+		d.Leader.Store(s.Leader)
+		if s.Leader != raft.None {
+			d.Node.endForwards()
+		}
+	}
+	if s.Leader == raft.None && before != raft.None && before != d.Node.ID() {
+		d.loop.tellWake(before, d.ID) // it may be quiesced, and a learner stands for no election that would wake it
+	}
+	if before != s.Leader || s.Leader == d.Node.ID() {
+		d.Log.Info("leader changed", "leader", s.Leader, "term", s.Term, "role", RoleName(s.Role))
+		d.Shell.Emit(Event{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
+	}
+	if s.Leader != raft.None {
+		d.gone.Store(nil) // another node counts this one as a member
+	}
+}
+
+// RoleName returns how a role is shown.
+func RoleName(s raft.StateType) string {
+	switch s {
+	case raft.StateLeader:
+		return "leader"
+	case raft.StateCandidate, raft.StatePreCandidate:
+		return "candidate"
+	}
+	return "follower"
+}
+
+// send gives messages to the network.
+func (d *Driver) send(messages []*pb.Message) { d.sendRuns(messages, d.sendSnapshot) }
+
+// sendRuns gives messages to the network, those of one peer together, and each snapshot to its own function.
+func (g *Group) sendRuns(messages []*pb.Message, snapshot func(to uint64, m *pb.Message)) {
+	for i := 0; i < len(messages); {
+		to, end := messages[i].GetTo(), i+1
+		if messages[i].GetType() == pb.MsgSnap {
+			snapshot(to, messages[i])
+			i++
+			continue
+		}
+		for end < len(messages) && messages[end].GetTo() == to && messages[end].GetType() != pb.MsgSnap {
+			end++
+		}
+		g.Node.Network.SendRaft(to, g.ID, messages[i:end])
+		i = end
+	}
+}

@@ -1,0 +1,207 @@
+package drive
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/transport"
+	"github.com/connectraft/connect/wal"
+)
+
+// fake is a process and a group's shell in which nothing happens by itself.
+type fake struct {
+	t      *testing.T
+	disk   *vfs.Mem
+	group  *Group
+	inbox  Inbox
+	turns  int // that were called for
+	tasks  []Task
+	readys []Ready
+	events []string
+	sent   []transport.Kind
+	refuse bool // the network sends nothing
+	full   bool // the disk has no room
+	onSend func()
+	onPost func() // called when a mail is in the inbox
+	peers  []uint64
+	notes  []told
+	others []*Group        // of the node
+	fails  bool            // the node is to fail, and has not yet
+	delays []time.Duration // after which Flush was to be called
+
+	refusal string // why a peer refuses the node
+	dials   bool   // that peer also dials it
+}
+
+type told struct {
+	to uint64
+	CutNote
+}
+
+var (
+	_ Process   = (*fake)(nil)
+	_ Shell     = (*fake)(nil)
+	_ LoopShell = (*fake)(nil)
+	_ Network   = (*fake)(nil)
+)
+
+// newFake makes a driver of group 1 on node 1, with a log in memory.
+func newFake(t *testing.T, first ...uint64) (*fake, *Driver) {
+	t.Helper()
+	f := &fake{t: t, disk: vfs.NewMem()}
+	n := &Node{Log: slog.New(slog.DiscardHandler), Network: f, Process: f, Peers: NewPeers(1),
+		Forwards: NewRequests[Forward](0), Clock: clocks.New(func() clocks.Reading { return clocks.Reading{} }),
+		Options: Options{Tick: time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1,
+			SyncTimeout: 10 * time.Millisecond, CommandBytes: 1 << 10, EntryBytes: 1 << 10, InflightBytes: 1 << 20,
+			SnapshotEntries: 1 << 20, SnapshotBytes: 1 << 30, NamesOthers: len(first) > 1}}
+	n.BeginLife(f.openLog())
+	return f, f.start(n, first...)
+}
+
+// openLog opens the log of the node. A log that was open before must be closed.
+func (f *fake) openLog() *wal.Log {
+	f.t.Helper()
+	return openLog(f.t, logOptions(f.disk, 1))
+}
+
+// logOptions are those of the log of a life.
+func logOptions(disk vfs.FS, id uint64) wal.Options {
+	return wal.Options{FS: disk, Dir: "wal", SegmentBytes: 1 << 20, Inline: true, Repair: true,
+		Identity: wal.Identity{ClusterID: "test", NodeID: id}}
+}
+
+// start makes a driver of group 1, as each start of the node does.
+func (f *fake) start(n *Node, first ...uint64) *Driver {
+	g := &Group{ID: 1, Node: n, Log: n.Log, Shell: f, First: first}
+	g.wal.Store(n.Wal().Group(1))
+	g.Snapshots.Store = noSnapshots{}
+	g.Applier = NewApplier(g, apply.New(silent{}))
+	g.New.Store(g.IsNew())
+	f.group = g
+	return NewDriver(g, NewLoop(n, 8, f))
+}
+
+func (f *fake) Post(m Mail) bool {
+	taken, due := f.inbox.Add(&m, f.group.Settled.Load())
+	if due {
+		f.turns++
+	}
+	if f.onPost != nil {
+		f.onPost()
+	}
+	return taken
+}
+
+func (f *fake) Expect(w replica.Waits) {
+	if f.inbox.Expect(w) {
+		f.turns++
+	}
+}
+
+func (f *fake) Turn()                                         {}
+func (f *fake) Close() Input                                  { return f.inbox.Close() }
+func (f *fake) Apply(t Task) bool                             { f.tasks = append(f.tasks, t); return true }
+func (f *fake) SendSnapshot(uint64, *pb.Message, func(error)) {}
+func (f *fake) Admit(*Call) error                             { return nil }
+func (f *fake) Release(*Call)                                 {}
+func (f *fake) TellCut(to uint64, n CutNote)                  { f.notes = append(f.notes, told{to, n}) }
+func (f *fake) FindDetour()                                   {}
+func (f *fake) FollowMembers(*apply.Membership, bool)         {}
+func (f *fake) Started(bool)                                  {}
+func (f *fake) Answered()                                     {}
+func (f *fake) CaughtUp()                                     {}
+func (f *fake) Query(read func())                             { read() }
+func (f *fake) Beside(work func())                            { work() }
+func (f *fake) Stopped()                                      {}
+func (f *fake) Emit(e Event)                                  { f.events = append(f.events, e.Kind) }
+func (f *fake) Upkeep(work func())                            { work() }
+func (f *fake) Later(func())                                  {}
+func (f *fake) OnLog(work func() error) error                 { return work() }
+
+func (f *fake) Fail(err error) {
+	if !f.fails {
+		f.t.Errorf("the node has failed: %v", err)
+	}
+	f.fails = false
+	f.group.Node.Failed.Store(true)
+}
+
+func (f *fake) Each(visit func(*Group)) {
+	for _, g := range append([]*Group{f.group}, f.others...) {
+		visit(g)
+	}
+}
+
+func (f *fake) Append(u wal.Update) error {
+	if f.full {
+		return fmt.Errorf("append: %w", wal.ErrDiskFull)
+	}
+	return f.group.Node.Wal().Append([]wal.Update{u}, true)
+}
+
+func (f *fake) Read(work func())                                          { work() }
+func (f *fake) Random() uint64                                            { return 1 }
+func (f *fake) Refusal() (string, bool)                                   { return f.refusal, f.dials }
+func (f *fake) Follow(*apply.Catalog)                                     {}
+func (f *fake) Members() []uint64                                         { return f.peers }
+func (f *fake) Yield()                                                    {}
+func (f *fake) Persist(r Ready)                                           { f.readys = append(f.readys, r) }
+func (f *fake) FlushAfter(delay time.Duration)                            { f.delays = append(f.delays, delay) }
+func (f *fake) Kick()                                                     {}
+func (f *fake) SendRaft(uint64, uint64, []*pb.Message)                    {}
+func (f *fake) Peers() []uint64                                           { return f.peers }
+func (f *fake) SendUrgent(to, g uint64, k transport.Kind, p []byte) error { return f.Send(to, g, k, p) }
+
+func (f *fake) Send(_, _ uint64, kind transport.Kind, _ []byte) error {
+	if f.onSend != nil {
+		f.onSend()
+	}
+	if f.refuse {
+		return transport.ErrNotConnected
+	}
+	f.sent = append(f.sent, kind)
+	return nil
+}
+
+// told returns the events since the last call.
+func (f *fake) told() []string {
+	events := slices.Clone(f.events)
+	f.events = nil
+	return events
+}
+
+// noSnapshots is a store that has none.
+type noSnapshots struct{}
+
+func (noSnapshots) List() []snap.Manifest                    { return nil }
+func (noSnapshots) Load(uint64) (SnapshotReader, error)      { return nil, snap.ErrNotFound }
+func (noSnapshots) Create(snap.Meta) (SnapshotWriter, error) { return nil, snap.ErrNotFound }
+func (noSnapshots) RemoveBefore(uint64, ...uint64) error     { return nil }
+
+// silent is a state machine without a state.
+type silent struct{}
+
+func (silent) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
+func (silent) Query([]byte) ([]byte, error)                    { return nil, nil }
+func (silent) Snapshot(io.Writer) error                        { return nil }
+func (silent) Restore(r io.Reader) error                       { _, err := io.Copy(io.Discard, r); return err }
+
+// ended keeps the end of a call.
+type ended struct {
+	call *Call
+	n    int
+}
+
+func (e *ended) Ended(c *Call) { e.call, e.n = c, e.n+1 }

@@ -1,0 +1,40 @@
+package drive
+
+import (
+	"errors"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/transport"
+)
+
+// The kinds of frames that this package sends and takes. Numbers are part of the peer protocol; package node has 7
+// and 8.
+const (
+	KindForward     transport.Kind = 1
+	KindReply       transport.Kind = 2
+	KindFetch       transport.Kind = 3
+	KindEntries     transport.Kind = 4
+	KindAskTerm     transport.Kind = 5
+	KindTerm        transport.Kind = 6
+	KindQuiesce     transport.Kind = 9
+	KindWake        transport.Kind = 10
+	KindBeat        transport.Kind = 11
+	KindAskSnapshot transport.Kind = 12
+	KindPass        transport.Kind = 13
+	KindQuery       transport.Kind = 14
+)
+
+// ErrFrame is the class of frames that cannot be read.
+var ErrFrame = errors.New("node: malformed frame")
+
+// readCommand reads a command as entries have it.
+func readCommand(r *codec.Reader) replica.Command {
+	c, rest, err := replica.ParseCommand(r.Rest())
+	if err != nil {
+		r.Fail()
+		return c
+	}
+	r.Take(uint64(len(r.Rest()) - len(rest)))
+	return c
+}

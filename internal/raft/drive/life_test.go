@@ -1,0 +1,168 @@
+package drive
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+// Later lives of member 1: that of the node under test, and one that died while it caught up.
+var newDisk, deadDisk = lifeid.New(1, 2<<16), lifeid.New(1, 1<<16)
+
+var errLost = errors.New("the log has lost its end")
+
+func voters(ids ...uint64) *pb.ConfState { return &pb.ConfState{Voters: ids} }
+
+// newLife is newFake for a node with another id.
+func newLife(t *testing.T, id uint64, first ...uint64) (*fake, *Driver) {
+	t.Helper()
+	f, d := newFake(t, first...)
+	d.Node.BeginLife(openLog(t, logOptions(vfs.NewMem(), id)))
+	return f, f.start(d.Node, first...)
+}
+
+// newDamaged is newFake for a member of three that starts again with entries 2 to 8, of which one is damaged; 0 = none is.
+func newDamaged(t *testing.T, damaged uint64) (*fake, *Driver) {
+	t.Helper()
+	f, d := newFake(t, 1, 2, 3)
+	updates := []wal.Update{{Group: 1, State: &wal.State{Term: 1, Commit: 1}, Mark: &wal.Mark{Index: 1, Term: 1, ConfState: d.firstVoters()}}}
+	for i := uint64(2); i <= 8; i++ {
+		updates = append(updates, wal.Update{Group: 1, State: &wal.State{Term: 1, Commit: i},
+			Entries: []*pb.Entry{{Index: &i, Term: new(uint64(1)), Type: pb.EntryNormal.Enum(), Data: []byte("command")}}})
+	}
+	for _, u := range append(updates, wal.Update{Group: 2, State: &wal.State{Term: 1, Vote: 2}}) {
+		if err := f.Append(u); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return f, f.restart(d.Node, damaged)
+}
+
+// restart opens the log again, as the next process does, after the disk has damaged an entry; 0 = none.
+func (f *fake) restart(n *Node, damaged uint64) *Driver {
+	f.t.Helper()
+	if err := n.Wal().Close(); err != nil {
+		f.t.Fatal(err)
+	}
+	if damaged != 0 {
+		spoil(f.t, logOptions(f.disk, 1), damaged)
+	}
+	n.Failed.Store(false)
+	n.BeginLife(f.openLog())
+	return f.start(n, f.group.First...)
+}
+
+// The groups share the log, so what one of them may have lost ends the life before any of them begins.
+func TestWhichLogEndsALife(t *testing.T) {
+	for name, c := range map[string]struct {
+		damaged uint64
+		before  func(*wal.Log) error
+		over    bool
+	}{
+		"whole":                   {},
+		"a hole":                  {damaged: 4},
+		"the last entry":          {damaged: 8, over: true},
+		"a mark in another group": {before: func(l *wal.Log) error { return l.Fence(2) }, over: true},
+		"a hole and a mark":       {damaged: 4, before: func(l *wal.Log) error { return l.Fence(1) }, over: true},
+		"an earlier release has rejoined": {over: true, before: func(l *wal.Log) error {
+			return errors.Join(l.Fence(1), l.Rejoin(1, 9))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, d := newDamaged(t, 0)
+			if c.before != nil {
+				if err := c.before(d.Node.Wal()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			d = f.restart(d.Node, c.damaged)
+			if e := d.Node.Ending(); (e != nil) != c.over {
+				t.Fatalf("the life ends with %v, want it over: %t", e, c.over)
+			}
+			if c.over {
+				if startAsking(f, d).wait(100); d.Begun.Load() || len(f.sent) > 0 {
+					t.Errorf("the group has begun: %t, and sent %v", d.Begun.Load(), f.sent)
+				}
+			}
+		})
+	}
+}
+
+// Before any group has begun, a life ends without a change of its log, and the process goes on with the next one.
+func TestLifeEndsWithinTheProcess(t *testing.T) {
+	f, d := newDamaged(t, 0)
+	n := d.Node
+	_ = n.EndLife(1, errLost)
+	_ = n.EndLife(2, errDirectoryLost)
+	e := n.Ending()
+	if e == nil || e.Cause != errLost || !lifeid.IsLater(e.Next) || lifeid.Member(e.Next) != 1 {
+		t.Fatalf("the life ends with %+v, want the first cause and a later life of member 1", e)
+	}
+	a := startAsking(f, d)
+	if got := a.wait(100); got != isOver || d.Wal().Damage() != nil {
+		t.Fatalf("%s; the log is marked: %v", got, d.Wal().Damage())
+	}
+	n.BeginLife(openLog(t, logOptions(vfs.NewMem(), e.Next)))
+	if got := a.wait(1); got != hasBegun || n.ID() != e.Next || d.Wal().LastIndex() != 0 {
+		t.Errorf("%s as %d with a log up to %d, want an empty one of %d", got, n.ID(), d.Wal().LastIndex(), e.Next)
+	}
+}
+
+// Once a group has begun the node stops, and its next start knows that the life is over.
+func TestLifeThatHasSpokenEndsAtTheNextStart(t *testing.T) {
+	f, d := newDamaged(t, 0)
+	if err := d.begin(); err != nil {
+		t.Fatal(err)
+	}
+	f.fails = true
+	if err := d.Node.EndLife(1, errLost); !errors.Is(err, errLost) || f.fails || d.Node.Ending() != nil {
+		t.Fatalf("%v; the node has failed: %t; the process would go on with %v", err, !f.fails, d.Node.Ending())
+	}
+	if f.restart(d.Node, 0).Node.Ending() == nil {
+		t.Error("the next start takes the log for whole")
+	}
+}
+
+func TestLargeNumberHasNoLaterLife(t *testing.T) {
+	for member, renewed := range map[uint64]bool{lifeid.RenewableMax: true, lifeid.RenewableMax + 1: false} {
+		_, d := newLife(t, member, member, 2, 3)
+		_ = d.Node.EndLife(1, errLost)
+		if e := d.Node.Ending(); e == nil || (e.Next != 0) != renewed {
+			t.Errorf("the life of member %d ends with %+v", member, e)
+		}
+	}
+}
+
+// Member 1 puts its log aside only when a majority of the newest members follows another leader.
+func TestGoesOnWithout(t *testing.T) {
+	three, five := voters(1, 2, 3), voters(1, 2, 3, 4, 5)
+	joint := &pb.ConfState{Voters: []uint64{1, 2, 4}, VotersOutgoing: []uint64{1, 2, 3}}
+	for name, c := range map[string]struct {
+		told   map[uint64]Report
+		goesOn bool
+		silent []uint64
+	}{
+		"no answer":           {},
+		"one of three":        {map[uint64]Report{2: {1, 2, three}}, false, []uint64{3}},
+		"two of three":        {map[uint64]Report{2: {1, 2, three}, 3: {1, 2, three}}, true, nil},
+		"one of two":          {map[uint64]Report{2: {1, 2, voters(1, 2)}}, false, nil},
+		"no leader":           {map[uint64]Report{2: {1, 0, three}, 3: {1, 0, three}}, false, []uint64{2, 3}},
+		"this member leads":   {map[uint64]Report{2: {1, 1, three}, 3: {1, deadDisk, three}}, false, []uint64{2, 3}},
+		"one knows of more":   {map[uint64]Report{2: {7, 2, five}, 3: {1, 2, three}}, false, []uint64{4, 5}},
+		"three of five":       {map[uint64]Report{2: {1, 2, three}, 3: {1, 2, three}, 4: {7, 2, five}}, true, []uint64{5}},
+		"half of a joint one": {map[uint64]Report{2: {7, 2, joint}, 4: {7, 2, joint}}, false, []uint64{3}},
+		"both halves":         {map[uint64]Report{2: {7, 2, joint}, 3: {7, 2, joint}, 4: {7, 2, joint}}, true, nil},
+		"a stranger":          {map[uint64]Report{2: {1, 2, three}, 9: {1, 2, three}}, false, []uint64{3}},
+	} {
+		_, d := newFake(t, 1, 2, 3)
+		if goesOn, silent := d.Node.GoesOnWithout(c.told); goesOn != c.goesOn || !slices.Equal(silent, c.silent) {
+			t.Errorf("%s: goes on: %t, silent: %v; want %t, %v", name, goesOn, silent, c.goesOn, c.silent)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package drive
+
+import (
+	"fmt"
+	"slices"
+	"sort"
+	"sync/atomic"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// parked is the reads that wait in the apply stage for their index, in the order of it.
+type parked struct {
+	rounds []replica.ReadRound
+	count  atomic.Int64 // of rounds, for other stages
+	due    atomic.Bool  // a sweep is
+}
+
+// add takes rounds in. They mostly come in order.
+func (p *parked) add(rounds []replica.ReadRound) {
+	for _, round := range rounds {
+		at := len(p.rounds)
+		if at > 0 && p.rounds[at-1].Index > round.Index {
+			at = sort.Search(at, func(i int) bool { return p.rounds[i].Index > round.Index })
+		}
+		p.rounds = slices.Insert(p.rounds, at, round)
+	}
+	p.count.Store(int64(len(p.rounds)))
+}
+
+// next takes one read out whose index is applied, and returns that too.
+func (p *parked) next(applied uint64) (r replica.Read, index uint64, ok bool) {
+	for len(p.rounds) > 0 && p.rounds[0].Index <= applied {
+		first := &p.rounds[0]
+		if len(first.Reads) > 0 {
+			r := first.Reads[0]
+			first.Reads = first.Reads[1:]
+			return r, first.Index, true
+		}
+		p.rounds[0] = replica.ReadRound{}
+		p.rounds = p.rounds[1:]
+		p.count.Add(-1)
+	}
+	return nil, 0, false
+}
+
+// take takes everything out.
+func (p *parked) take() []replica.ReadRound {
+	rounds := p.rounds
+	p.rounds = nil
+	p.count.Store(0)
+	return rounds
+}
+
+// sweep takes the reads out whose callers have left.
+func (p *parked) sweep() (left []replica.Read) {
+	p.due.Store(false)
+	kept := p.rounds[:0]
+	for _, round := range p.rounds {
+		waiting := round.Reads[:0]
+		for _, r := range round.Reads {
+			if r.Withdrawn() {
+				left = append(left, r)
+			} else {
+				waiting = append(waiting, r)
+			}
+		}
+		if round.Reads = waiting; len(waiting) > 0 {
+			kept = append(kept, round)
+		}
+	}
+	clear(p.rounds[len(kept):])
+	p.rounds = kept
+	p.count.Store(int64(len(kept)))
+	return left
+}
+
+// hasLeft reports whether the caller of any of the reads has left.
+func hasLeft(round replica.ReadRound) bool {
+	return slices.ContainsFunc(round.Reads, replica.Read.Withdrawn)
+}
+
+// sweep ends the reads whose callers have left; on a node that was removed it ends all, because it applies nothing any
+// more.
+func (a *Applier) sweep() {
+	for _, r := range a.parked.sweep() {
+		finishRead(r, ErrNoLeader)
+	}
+	if !a.group.Outside() {
+		return
+	}
+	for _, round := range a.parked.take() {
+		for _, r := range round.Reads {
+			finishRead(r, fmt.Errorf("%w: group %d", ErrRemoved, a.group.ID))
+		}
+	}
+}
+
+// sweepSoon has the reads swept that wait for their index, when there are any. A read may wait for an index that is
+// never reached: its room is needed.
+func (a *Applier) sweepSoon() {
+	if a.parked.count.Load() > 0 && a.parked.due.CompareAndSwap(false, true) {
+		a.group.Shell.Apply(Task{sweep: true})
+	}
+}

@@ -1,0 +1,214 @@
+package drive
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/transport"
+)
+
+// What a group answers to the Repair of a peer:
+//
+//	fetch:    u64 first │ u64 last
+//	entries:  u64 first │ uvarint count │ { uvarint term │ u8 type │ uvarint length │ bytes } × count
+//	ask term: nothing, or u8 askAboutAll
+//	term:     u64 term │ u64 last index │ members (protobuf of raft's ConfState, may be missing);
+//	          term and index are 0 or 1 before anything has happened
+//
+// Integers are little endian. A peer that lacks any of the entries answers with none, unless its own log is still being
+// repaired: then it is asked again. One that is damaged itself does not tell a term, and one whose log may have a change of
+// the members that it has not made yet (View.settled) is asked again when it has.
+
+// repairBytesMax bounds one answer. A larger hole is left to the leader, or to a snapshot.
+const repairBytesMax = 32 << 20
+
+// HearRepair takes a question of a peer that repairs its log, or the answer to one of this node's.
+func (g *Group) HearRepair(from uint64, kind transport.Kind, payload []byte) error {
+	switch kind {
+	case KindFetch:
+		return g.serveFetch(from, payload)
+	case KindAskSnapshot:
+		return g.serveSnapshot(from, payload)
+	case KindAskTerm:
+		return g.serveTerm(from, len(payload) > 0 && payload[0] == askAboutAll)
+	case KindEntries:
+		return g.Repair.Load().hearEntries(from, payload)
+	case KindTerm:
+		return g.Repair.Load().hearTerm(from, payload)
+	}
+	return nil
+}
+
+func (r *Repair) hearEntries(from uint64, payload []byte) error {
+	first, entries, err := decodeEntries(payload)
+	if err == nil && r != nil {
+		r.entries.add(from, fetched{first, entries}, func(fetched) bool { return true })
+		r.forgetEntries()
+		r.driver.Shell.Answered()
+	}
+	return err
+}
+
+// hearTerm notes how far a peer is. What it told before it lost its own data directory still holds.
+func (r *Repair) hearTerm(from uint64, payload []byte) error {
+	d := codec.NewReader(payload)
+	p := Position{Term: d.U64(), Last: d.U64()}
+	if d.Failed() {
+		return ErrFrame
+	}
+	if len(d.Rest()) > 0 {
+		p.Members = &pb.ConfState{}
+		if err := proto.Unmarshal(d.Rest(), p.Members); err != nil {
+			return fmt.Errorf("%w: %w", ErrFrame, err)
+		}
+	}
+	if r != nil {
+		if p.isNew() {
+			r.wasNew.add(from, true, func(bool) bool { return false })
+		}
+		r.terms.add(from, p, func(before Position) bool { return p.Term >= before.Term })
+		r.driver.Shell.Answered()
+	}
+	return nil
+}
+
+// serveTerm tells a peer how far this replica has come. One whose log is damaged does not, and a later life never says that nothing
+// has happened. Nor does one answer whose members are not those that its log ends with: earlier releases count on that.
+func (g *Group) serveTerm(from uint64, aboutAll bool) error {
+	var p Position
+	switch r := g.Repair.Load(); {
+	case g.New.Load():
+		if !r.saysNothingHappened() {
+			return nil
+		}
+		if !r.wasNew.get()[from] {
+			r.send(from, KindAskTerm, r.question()) // first: the peer may begin with this answer, and hold an election
+		}
+	case g.Begun.Load() && g.Failure() == nil && g.MembersSettled():
+		p.Members = g.conf.Load() // first: the term must be at least that in which they were committed
+		p.Term, p.Last = g.Term.Load(), g.Wal().LastIndex()
+	default:
+		return nil
+	}
+	if p.isNew() && lifeid.IsLater(g.Node.ID()) && !g.Created {
+		return nil
+	}
+	if p.isNew() && aboutAll && g.Node.knowsElection() {
+		return nil // the group of that election tells
+	}
+	payload := binary.LittleEndian.AppendUint64(nil, p.Term)
+	payload = binary.LittleEndian.AppendUint64(payload, p.Last)
+	if p.Members != nil {
+		members, err := proto.Marshal(p.Members)
+		if err != nil {
+			return err
+		}
+		payload = append(payload, members...)
+	}
+	return g.Node.Network.Send(from, g.ID, KindTerm, payload)
+}
+
+// serveFetch answers a peer's request from this node's log.
+func (g *Group) serveFetch(from uint64, payload []byte) error {
+	d := codec.NewReader(payload)
+	first, last := d.U64(), d.U64()
+	if d.Failed() || first > last {
+		return ErrFrame
+	}
+	g.Node.Process.Read(func() {
+		reply, err := encodeEntries(g.Wal(), first, last)
+		if err != nil && !g.Begun.Load() {
+			return // they may be after a hole that is being filled
+		}
+		if err != nil {
+			g.Log.Info("peer asks for entries that are not here", "from", from, "first", first, "last", last,
+				"err", err)
+			reply = binary.AppendUvarint(binary.LittleEndian.AppendUint64(nil, first), 0)
+		}
+		if err := g.Node.Network.Send(from, g.ID, KindEntries, reply); err != nil {
+			g.Log.Debug("entries not sent", "to", from, "err", err)
+		}
+	})
+	return nil
+}
+
+// serveSnapshot sends the newest snapshot to a peer that has none. One that ends too early for the peer is replaced first,
+// and the peer asks again.
+func (g *Group) serveSnapshot(to uint64, payload []byte) error {
+	d := codec.NewReader(payload)
+	wanted := d.U64()
+	if d.Failed() {
+		return ErrFrame
+	}
+	if !g.Begun.Load() || g.Failure() != nil || g.Applier.Applied() < wanted {
+		return nil
+	}
+	if g.Snapshots.index() < wanted {
+		g.Snapshots.stale.Store(true)
+	}
+	snapshot, err := g.SnapshotForPeers()
+	if err != nil {
+		return nil // one is being cut
+	}
+	// Without a Term the message does not count as one from a leader. LogTerm is the term of this node: see Repair.takeTerm.
+	g.Shell.SendSnapshot(to, &pb.Message{Type: pb.MsgSnap.Enum(), From: new(g.Node.ID()), To: &to, LogTerm: new(g.Term.Load()),
+		Snapshot: snapshot}, func(error) {})
+	return nil
+}
+
+// entryReader is what encodeEntries needs of a wal.Group.
+type entryReader interface {
+	// Entries returns entries from lo on, of one moment, and fewer than up to hi when they exceed maxBytes.
+	Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error)
+}
+
+// encodeEntries encodes entries first to last as they stand in a log at one moment. A later look may see others in the place
+// of those that the first has not given, and the two together are part of no log, also when their last term fits.
+func encodeEntries(log entryReader, first, last uint64) ([]byte, error) {
+	if last-first >= repairBytesMax {
+		return nil, fmt.Errorf("node: entries %d to %d are too many for one answer", first, last)
+	}
+	entries, err := log.Entries(first, last+1, repairBytesMax)
+	if err != nil {
+		return nil, err
+	}
+	b := binary.LittleEndian.AppendUint64(nil, first)
+	b = binary.AppendUvarint(b, last-first+1)
+	for _, e := range entries {
+		b = binary.AppendUvarint(b, e.GetTerm())
+		b = append(b, byte(e.GetType()))
+		b = binary.AppendUvarint(b, uint64(len(e.GetData())))
+		b = append(b, e.GetData()...)
+	}
+	if uint64(len(entries)) <= last-first || len(b) > repairBytesMax {
+		return nil, fmt.Errorf("node: entries %d to %d exceed %d bytes", first, last, repairBytesMax)
+	}
+	return b, nil
+}
+
+func decodeEntries(payload []byte) (first uint64, entries []*pb.Entry, err error) {
+	d := codec.NewReader(payload)
+	first = d.U64()
+	count := d.Uvarint()
+	if d.Failed() || count > uint64(len(payload)) {
+		return 0, nil, ErrFrame
+	}
+	entries = make([]*pb.Entry, count)
+	for i := range entries {
+		term, kind, data := d.Uvarint(), pb.EntryType(d.U8()), d.Bytes()
+		entries[i] = &pb.Entry{Index: new(first + uint64(i)), Term: &term, Type: &kind, Data: data}
+	}
+	if d.Failed() {
+		return 0, nil, ErrFrame
+	}
+	return first, entries, nil
+}
+
+func sortedKeys[T any](m map[uint64]T) []uint64 { return slices.Sorted(maps.Keys(m)) }

@@ -1,0 +1,27 @@
+package lifeid_test
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/raft/lifeid"
+)
+
+func TestLoggerNamesMembers(t *testing.T) {
+	var out strings.Builder
+	plain, id := lifeid.Logger(slog.New(slog.NewTextHandler(&out, nil))), lifeid.New(2, 1<<20)
+	for prefix, l := range map[string]*slog.Logger{"": plain, "group=7 ": plain.With("group", 7), "raft.": plain.WithGroup("raft")} {
+		for _, c := range []struct {
+			key         string
+			value, want any
+		}{{"peer", id, 2}, {"leader", id, 2}, {"from", uint64(70_000), 70_000}, {"to", "learner", "learner"}, {"index", id, id}} {
+			out.Reset()
+			l.Info("line", c.key, c.value)
+			if want := fmt.Sprintf("msg=line %s%s=%v\n", prefix, c.key, c.want); !strings.HasSuffix(out.String(), want) {
+				t.Errorf("the line is %q, want it to end with %q", out.String(), want)
+			}
+		}
+	}
+}

@@ -1,0 +1,168 @@
+package replica_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// sent has node 1 propose a command. It returns the members that get entries before anything is flushed, and whether
+// the command is completed by then.
+func (c *cluster) sent(data string) (to []uint64, done bool) {
+	c.t.Helper()
+	c.hold = func(m *pb.Message) bool {
+		if m.GetType() == pb.MsgApp && len(m.GetEntries()) > 0 {
+			to = append(to, m.GetTo())
+		}
+		return false
+	}
+	defer func() { c.hold = nil }()
+	p := &command{data: data}
+	c.cores[1].Propose(proposals(p))
+	c.carryAll()
+	return to, c.done[p] != 0
+}
+
+// newBusyCluster returns a cluster in which many groups write. Node 1 leads, and one of the others is its responder.
+func newBusyCluster(t *testing.T) (c *cluster, responder, other uint64) {
+	t.Helper()
+	c = newCluster(t)
+	c.elect(1)
+	c.settle()
+	for _, core := range c.cores {
+		core.Busy(true)
+	}
+	if to, done := c.sent("0"); len(to) != 2 || !done {
+		t.Fatalf("without a responder an entry goes to %v, done %v; want both", to, done)
+	}
+	to, done := c.sent("1")
+	if len(to) != 1 || !done {
+		t.Fatalf("the next entry goes to %v, done %v; want one", to, done)
+	}
+	return c, to[0], 5 - to[0]
+}
+
+func TestBusyLeaderCollectsEntriesForOthers(t *testing.T) {
+	c, responder, other := newBusyCluster(t)
+	if to, done := c.sent("2"); !slices.Equal(to, []uint64{responder}) || !done {
+		t.Fatalf("an entry goes to %v, done %v; want the responder %d", to, done, responder)
+	}
+	full, _ := c.appends(c.settle)
+	if want := []string{"0", "1", "2"}; full != 1 || !slices.Equal(c.applied[other], want) {
+		t.Errorf("node %d has applied %v after %d messages with entries, want %v after 1", other, c.applied[other], full,
+			want)
+	}
+	for i := range 7 {
+		if to, _ := c.sent(fmt.Sprint(i)); len(to) != 1 {
+			t.Fatalf("entry %d of 8 goes to %v, want one", i+1, to)
+		}
+	}
+	if to, _ := c.sent("7"); len(to) != 2 {
+		t.Errorf("the 8th entry goes to %v, want both", to)
+	}
+
+	c.sent("8")
+	c.cores[1].Busy(false)
+	c.sent("9")
+	if got, want := c.cores[other].Status().LastIndex, c.cores[1].Status().LastIndex; got != want {
+		t.Errorf("when few groups write again, node %d has the log up to %d, want %d", other, got, want)
+	}
+}
+
+func TestBusyLeaderAsksOthersWhenTheResponderIsSilent(t *testing.T) {
+	c, responder, other := newBusyCluster(t)
+	c.cut[responder] = true
+	if _, done := c.sent("late"); done {
+		t.Fatal("an entry was committed by the leader alone")
+	}
+	c.settle()
+	if got := c.applied[1]; got[len(got)-1] != "late" {
+		t.Fatalf("the leader has applied %v although the other member was asked", got)
+	}
+	if to, done := c.sent("next"); !slices.Equal(to, []uint64{other}) || !done {
+		t.Errorf("the next entry goes to %v, done %v; want node %d, which answers", to, done, other)
+	}
+	c.cut[responder] = false
+	for range 3 {
+		c.tick()
+	}
+	if got, want := c.applied[responder], c.applied[1]; !slices.Equal(got, want) {
+		t.Errorf("node %d has applied %v after it was cut off, want %v", responder, got, want)
+	}
+}
+
+// A member that has a read to answer gets what the read needs.
+func TestBusyLeaderSendsWhatAReadNeeds(t *testing.T) {
+	c, _, other := newBusyCluster(t)
+	r := &read{}
+	c.cores[other].Read([]replica.Read{r})
+	c.carryAll()
+	index, last := c.reads[r], c.cores[other].Status().LastIndex
+	if index == 0 || last < index {
+		t.Errorf("the read is confirmed at %d, where the log of its member ends at %d", index, last)
+	}
+}
+
+// The next leader needs all entries, so a transfer does not wait for more of them.
+func TestBusyLeaderSendsEverythingForATransfer(t *testing.T) {
+	c, _, other := newBusyCluster(t)
+	must(t, c.cores[1].Transfer(other))
+	c.carryAll()
+	if !c.leads(other) {
+		t.Errorf("node %d does not lead", other)
+	}
+}
+
+// While the membership changes all members get each entry at once, because the responder may leave.
+func TestBusyLeaderHoldsNoChangeBack(t *testing.T) {
+	c, _, other := newBusyCluster(t)
+	asked := &change{what: "l4", version: c.cores[1].Status().Version}
+	c.cores[1].ChangeMembers(asked)
+	for range 12 {
+		before := c.cores[1].Status().LastIndex
+		c.carryAll()
+		last := c.cores[1].Status().LastIndex
+		if got := c.cores[other].Status().LastIndex; last > before && got != last {
+			t.Fatalf("node %d has the log up to %d when the leader's ends at %d", other, got, last)
+		}
+		if _, ends, err := c.end(1, asked); ends > 0 {
+			must(t, err)
+			return
+		}
+		c.cores[1].Tick()
+	}
+	t.Fatal("the change has no end")
+}
+
+// When both members acknowledge an entry before the leader's next Ready, the quicker one is the responder.
+func TestResponderIsTheQuickerMember(t *testing.T) {
+	c := newCluster(t)
+	c.elect(1)
+	c.settle()
+	c.cores[1].Busy(true)
+	var answers []*pb.Message
+	c.hold = func(m *pb.Message) bool {
+		if m.GetType() == pb.MsgAppResp {
+			answers = append(answers, m)
+			return true
+		}
+		return false
+	}
+	c.cores[1].Propose(proposals(&command{data: "0"}))
+	c.carryAll()
+	if len(answers) != 2 {
+		t.Fatalf("an entry has %d answers, want 2", len(answers))
+	}
+	for _, m := range answers {
+		must(t, c.cores[1].Step(m.GetFrom(), m))
+	}
+	c.hold = nil
+	c.carryAll()
+	if to, _ := c.sent("1"); !slices.Equal(to, []uint64{answers[0].GetFrom()}) {
+		t.Errorf("the next entry goes to %v, want node %d, which has answered first", to, answers[0].GetFrom())
+	}
+}

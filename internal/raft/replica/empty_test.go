@@ -1,0 +1,114 @@
+package replica_test
+
+import (
+	"errors"
+	"testing"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// beginEmpty starts a node on an empty log, as the driver does: only a first member may skip the silence after a start.
+func (c *cluster) beginEmpty(id uint64) *replica.Replica {
+	c.configure = func(config *replica.Config) { config.Begins = false }
+	c.begin(id)
+	c.configure = nil
+	return c.cores[id]
+}
+
+// request is a message of node 2 to node 3, from a log that is as good as any.
+func request(kind pb.MessageType) *pb.Message {
+	return &pb.Message{Type: &kind, From: new(uint64(2)), To: new(uint64(3)), Term: new(uint64(9)), Index: new(uint64(99)),
+		LogTerm: new(uint64(9))}
+}
+
+// firstSnapshot is what node 2 sends to an empty node 3.
+func firstSnapshot() *pb.Message {
+	return &pb.Message{Type: pb.MsgSnap.Enum(), From: new(uint64(2)), To: new(uint64(3)), Term: new(uint64(9)),
+		Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(uint64(50)), Term: new(uint64(9)),
+			ConfState: &pb.ConfState{Voters: []uint64{1, 2, 3}}}}}
+}
+
+func TestEmptyReplicaNeitherVotesNorCampaigns(t *testing.T) {
+	c := newCluster(t)
+	c.begin(3)
+	core := c.cores[3]
+	for _, kind := range []pb.MessageType{pb.MsgPreVote, pb.MsgVote, pb.MsgTimeoutNow} {
+		if err := core.Step(2, request(kind)); !errors.Is(err, replica.ErrRefused) {
+			t.Errorf("an empty replica took a %v: %v", kind, err)
+		}
+	}
+	for range 100 {
+		core.Tick()
+	}
+	if err := core.Campaign(); err == nil {
+		t.Error("an empty replica stands for election when it is asked to")
+	}
+	for core.HasReady() {
+		if rd := core.Ready(0, 0); len(rd.Messages) != 0 || rd.Append != nil {
+			t.Errorf("an empty replica sends %v and appends %+v", rd.Messages, rd.Append)
+		}
+	}
+}
+
+// Members without a leader ask an empty replica for its vote, perhaps for days. It refuses, so it has nothing ready,
+// and Ready is not called. It must still hear the leader that they elect in the end.
+func TestEmptyReplicaHearsALeaderThatComesLate(t *testing.T) {
+	c := newCluster(t)
+	core := c.beginEmpty(3)
+	c.settle()
+	for range 100_000 {
+		if err := core.Step(2, request(pb.MsgPreVote)); err != nil && !errors.Is(err, replica.ErrRefused) {
+			t.Fatal(err)
+		}
+		if core.HasReady() {
+			t.Fatal("there is something to take")
+		}
+	}
+	must(t, core.Step(2, firstSnapshot()))
+	if rd := core.Ready(0, 0); rd.Append == nil || rd.Append.Snapshot == nil || core.Status().Leader != 2 {
+		t.Errorf("the replica does not take the leader's snapshot: %+v", core.Status())
+	}
+}
+
+// A new voter has nothing before its first snapshot, and could not elect a leader.
+func TestEmptyMemberIsNoPartOfTheQuorumOfAChange(t *testing.T) {
+	c := newCluster(t)
+	c.cores, c.stores = map[uint64]*replica.Replica{}, map[uint64]*raft.MemoryStorage{}
+	c.begin(1, 1)
+	c.beginEmpty(2)
+	c.hold = func(m *pb.Message) bool { return m.GetType() == pb.MsgSnap }
+	c.elect(1)
+	_, err := c.change(1, "l2", 0)
+	must(t, err)
+	if _, err := c.change(1, "v2", 0); !errors.Is(err, replica.ErrNoQuorum) || !errors.Is(err, replica.ErrNewVoters) {
+		t.Errorf("an empty member got a vote: %v, want ErrNoQuorum and ErrNewVoters", err)
+	}
+}
+
+// A replica stays empty while its first snapshot is on the way to the disk, also when an earlier append is durable by then.
+func TestReplicaIsEmptyUntilTheSnapshotIsDurable(t *testing.T) {
+	c := newCluster(t)
+	core := c.beginEmpty(3)
+	var appends []*replica.Append
+	for _, m := range []*pb.Message{request(pb.MsgHeartbeat), firstSnapshot()} {
+		must(t, core.Step(2, m))
+		appends = append(appends, core.Ready(0, 0).Append)
+	}
+	for _, a := range appends {
+		if !core.Status().Empty {
+			t.Error("the replica may vote before the snapshot is durable")
+		}
+		c.persist(3, a)
+		for _, m := range a.Responses {
+			if m.GetTo() == 3 {
+				core.Ack(m)
+			}
+		}
+	}
+	if core.Status().Empty {
+		t.Error("the replica is still empty when the snapshot is durable")
+	}
+}

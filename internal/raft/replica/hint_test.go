@@ -1,0 +1,425 @@
+package replica_test
+
+import (
+	"strings"
+	"testing"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// Node 4 has lost its vote, and of all live nodes only its log has one more entry. The remaining voters do not know
+// that the change is committed. They use the previous configuration, in which they need the vote of node 4.
+func TestRefusalTellsWhatIsCommitted(t *testing.T) {
+	c := newCluster(t)
+	c.elect(1)
+	c.begin(4)
+	_, err := c.change(1, "v4", 0)
+	must(t, err)
+	c.tick()
+	demotion := c.cores[1].Status().LastIndex + 1
+	c.hold = func(m *pb.Message) bool { return m.GetTo() != 4 && m.GetTo() != 1 && m.GetCommit() >= demotion }
+	_, err = c.change(1, "l4", 0)
+	must(t, err)
+	c.cores[1].Propose(proposals(&command{data: "a"}))
+	c.settle()
+	for id := uint64(2); id <= 4; id++ {
+		s := c.cores[id].Status()
+		if knows := s.Commit >= demotion; knows != (id == 4) || (s.LastIndex > demotion) != (id == 4) {
+			t.Fatalf("node %d has %+v, the change is at %d", id, s, demotion)
+		}
+	}
+	c.hold, c.cut[1] = nil, true
+	for range 100 {
+		c.tick()
+		for id := uint64(2); id <= 3; id++ {
+			if c.cores[id].Status().Role == raft.StateLeader {
+				return
+			}
+		}
+	}
+	t.Errorf("no leader is elected: node 2 has %+v, node 4 %+v", c.cores[2].Status(), c.cores[4].Status())
+}
+
+// The same with node 4 restarted since then, on a snapshot of everything that it knows to be committed: it must
+// still have an entry to name.
+func TestRefusalTellsWhatIsCommittedAfterARestart(t *testing.T) {
+	c := newCluster(t)
+	c.elect(1)
+	c.begin(4)
+	_, err := c.change(1, "v4", 0)
+	must(t, err)
+	c.tick()
+	demotion := c.cores[1].Status().LastIndex + 1
+	c.hold = func(m *pb.Message) bool { return m.GetTo() != 4 && m.GetTo() != 1 && m.GetCommit() >= demotion }
+	_, err = c.change(1, "l4", 0)
+	must(t, err)
+	c.hold = func(m *pb.Message) bool { return m.GetTo() != 4 || m.GetCommit() > demotion }
+	c.cores[1].Propose(proposals(&command{data: "a"}))
+	c.settle()
+	if s := c.cores[4].Status(); s.Commit != demotion || s.LastIndex <= demotion {
+		t.Fatalf("node 4 has %+v, the change is at %d", s, demotion)
+	}
+	c.configure = func(config *replica.Config) { config.Applied, config.Version = demotion, demotion }
+	c.restart(4)
+	c.hold, c.cut[1] = nil, true
+	c.electOneOf(2, 3, 4)
+}
+
+// Node 1 of five leads and has an entry on itself and node 2 only. Nodes 3 to 5 commit something else at its
+// index, and node 2 hears of that while its disk is slow: its log still has the old entry, and the append that
+// replaces it is in flight. Node 1 restarts and asks node 2 for its vote. The refusal must not make node 1 take
+// its own entry for committed.
+func TestRefusalDuringAnAppendNamesNoReplacedEntry(t *testing.T) {
+	c := newCluster(t)
+	for id := uint64(1); id <= 5; id++ {
+		c.begin(id, 1, 2, 3, 4, 5)
+	}
+	c.elect(1)
+	c.hold = func(m *pb.Message) bool { return m.GetFrom() == 1 && m.GetTo() > 2 || m.GetTo() == 1 }
+	for range 6 {
+		c.cores[1].Propose(proposals(&command{data: "never committed"}))
+		c.settle()
+		c.cores[1].Tick()
+	}
+	c.settle()
+	c.hold = nil
+	c.cut[1], c.cut[2] = true, true
+	leader := c.electOneOf(3, 4, 5)
+	c.cores[leader].Propose(proposals(&command{data: "committed"}))
+	c.settle()
+	next := (leader-2)%3 + 3 // one more election: its term is above the one that node 1 stands for
+	must(t, c.cores[leader].Transfer(next))
+	c.settle()
+
+	c.cut[2] = false
+	var slow []*replica.Append
+	c.forgets = func(id uint64, a *replica.Append) bool {
+		if id != 2 || len(a.Entries) == 0 && len(slow) == 0 {
+			return false
+		}
+		slow = append(slow, a)
+		return true
+	}
+	for range 100 {
+		if len(slow) > 0 {
+			break
+		}
+		c.cores[next].Tick()
+		c.settle()
+	}
+	if len(slow) == 0 {
+		t.Fatal("node 2 was sent nothing")
+	}
+	c.restart(1)
+	c.cut[1] = false
+	c.hold = func(m *pb.Message) bool { // node 1 reaches node 2 only
+		return m.GetTo() == 1 && m.GetFrom() != 2 || m.GetFrom() == 1 && m.GetTo() != 2
+	}
+	for range 25 {
+		c.cores[1].Tick()
+		c.settle()
+	}
+	c.forgets = nil
+	refused := false
+	for _, a := range slow { // the sync returns
+		c.persist(2, a)
+		for _, m := range a.Responses {
+			refused = refused || m.GetType() == pb.MsgPreVoteResp && m.GetReject()
+			if m.GetTo() == 2 {
+				c.cores[2].Ack(m)
+			} else {
+				c.network = append(c.network, m)
+			}
+		}
+	}
+	c.settle()
+	if !refused {
+		t.Fatal("node 2 was not asked for its vote")
+	}
+	if len(c.applied[1]) > 0 {
+		t.Errorf("node 1 applied %q, which was never committed", c.applied[1])
+	}
+}
+
+// newPair is a cluster of the voters 1 and 2; node 1 leads. A change that takes the vote of node 2 is in both logs, and
+// node 1 does not know yet that node 2 has it.
+func newPair(t *testing.T, what string) (c *cluster, removal uint64) {
+	c = newCluster(t)
+	c.elect(1)
+	_, err := c.change(1, "r3", 0)
+	must(t, err)
+	c.settle()
+	c.hold = func(m *pb.Message) bool {
+		return m.GetType() == pb.MsgAppResp && m.GetFrom() == 2
+	}
+	c.cores[1].ChangeMembers(&change{what: what})
+	c.settle()
+	removal = c.cores[1].Status().LastIndex
+	for id := uint64(1); id <= 2; id++ {
+		if s := c.cores[id].Status(); s.LastIndex != removal || s.Commit != removal-1 {
+			t.Fatalf("node %d has %+v, want the end of the log at %d and not committed", id, s, removal)
+		}
+	}
+	return c, removal
+}
+
+// lead2 has node 2 lead while node 1 is silent, until it has applied its own removal. Node 1 gets the first entry of
+// node 2 and nothing after it, and does not learn that the removal is committed.
+func (c *cluster) lead2(removal uint64, commands []replica.Proposal) {
+	c.t.Helper()
+	c.hold = func(*pb.Message) bool { return true }
+	for range 25 {
+		c.cores[1].Tick()
+		c.cores[2].Tick()
+		c.settle()
+	}
+	c.hold = func(m *pb.Message) bool {
+		return m.GetTo() == 1 && (m.GetCommit() >= removal || m.GetIndex() > removal)
+	}
+	c.cores[2].Propose(commands)
+	for range 100 {
+		c.cores[2].Tick()
+		c.settle()
+		if len(c.members[2]) == 2 {
+			return
+		}
+	}
+	c.t.Fatalf("node 2 does not apply entry %d: %+v", removal, c.cores[2].Status())
+}
+
+// crash1 restarts node 1 with its log up to last. It does not know that the removal is committed, and needs the vote of
+// node 2, whose log is longer.
+func (c *cluster) crash1(removal, last uint64) {
+	c.t.Helper()
+	if s := c.cores[2].Status(); s.LastIndex <= last || s.Commit < removal {
+		c.t.Fatalf("node 2 has %+v, want entries after %d and the commit of %d", s, last, removal)
+	}
+	c.hold, c.forgets, c.network = nil, nil, nil
+	state, _, err := c.stores[1].InitialState()
+	must(c.t, err)
+	entries, err := c.stores[1].Entries(removal, last+1, 1<<20)
+	must(c.t, err)
+	s := raft.NewMemoryStorage()
+	must(c.t, s.ApplySnapshot(&pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(removal - 1),
+		Term: new(entries[0].GetTerm()), ConfState: &pb.ConfState{Voters: []uint64{1, 2}}}}))
+	must(c.t, s.Append(entries))
+	must(c.t, s.SetHardState(&pb.HardState{Term: new(state.GetTerm()), Vote: new(state.GetVote()),
+		Commit: new(removal - 1)}))
+	c.stores[1] = s
+	c.configure = func(config *replica.Config) {
+		config.Applied, config.Version = removal-1, removal-1
+	}
+	c.restart(1)
+}
+
+// elect1 lets time pass until node 1 leads. Node 2 knows that it has no vote.
+func (c *cluster) elect1() {
+	c.t.Helper()
+	for range 300 {
+		c.cores[1].Tick()
+		if c.cores[2].Status().Learner {
+			c.cores[2].Tick()
+		} else {
+			c.cores[2].TickOutside()
+		}
+		c.settle()
+		if c.leads(1) {
+			return
+		}
+	}
+	c.t.Fatalf("node 1 is never elected: it has %+v, node 2 %+v", c.cores[1].Status(),
+		c.cores[2].Status())
+}
+
+func (c *cluster) leads(id uint64) bool { return c.cores[id].Status().Role == raft.StateLeader }
+
+// Two voters become one. The leader sends a command to the other member before it knows that the change is committed.
+func TestHintOfAMemberThatLostItsVote(t *testing.T) {
+	for name, what := range map[string]string{"removed": "r2", "learner": "l2"} {
+		t.Run(name, func(t *testing.T) {
+			c, removal := newPair(t, what)
+			c.forgets = func(id uint64, _ *replica.Append) bool { return id == 1 } // the power fails before its next sync
+			c.cores[1].Propose(proposals(&command{data: "a"}))
+			c.settle()
+			must(t, c.cores[1].Step(2, &pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)),
+				To: new(uint64(1)), Term: new(c.cores[1].Status().Term), Index: new(removal)}))
+			c.settle()
+			c.crash1(removal, removal)
+			c.elect1()
+		})
+	}
+}
+
+// Two voters become one, and the one that goes leads while it commits its own removal. It has taken commands that the
+// other one lacks.
+func TestHintOfARemovedLeader(t *testing.T) {
+	c, removal := newPair(t, "r2")
+	c.lead2(removal, proposals(&command{data: "a"}))
+	c.crash1(removal, removal+1)
+	c.elect1()
+}
+
+// changeBeforeCommand has node 1 commit a change, which ends at an index, when it has sent a command too. held takes more
+// messages off the network than the acknowledgements.
+func (c *cluster) changeBeforeCommand(what string, index uint64, held func(*pb.Message) bool) {
+	c.t.Helper()
+	var acks []*pb.Message
+	c.hold = func(m *pb.Message) bool {
+		isAck := m.GetType() == pb.MsgAppResp && m.GetIndex() >= index
+		if isAck {
+			acks = append(acks, m)
+		}
+		return isAck || held(m)
+	}
+	c.cores[1].ChangeMembers(&change{what: what})
+	c.tick()
+	c.cores[1].Propose(proposals(&command{data: "a"}))
+	c.settle()
+	for _, m := range acks {
+		must(c.t, c.cores[1].Step(m.GetFrom(), m))
+	}
+	c.settle()
+}
+
+// One of three voters is replaced. Only the replaced one knows that the change is committed, and it has an entry more
+// than those that stay and live.
+func TestHintOfAReplacedMember(t *testing.T) {
+	c := newCluster(t)
+	c.elect(1)
+	c.begin(4)
+	_, err := c.change(1, "l4", 0)
+	must(t, err)
+	c.tick()
+	switched := c.cores[1].Status().LastIndex + 2 // after the entry that begins the joint configuration
+	c.changeBeforeCommand("v4 r3", switched, func(m *pb.Message) bool {
+		return (m.GetTo() == 2 || m.GetTo() == 4) && (m.GetIndex() >= switched || m.GetCommit() >= switched)
+	})
+	for id := uint64(2); id <= 4; id++ {
+		s := c.cores[id].Status()
+		if knows := s.Commit >= switched; knows != (id == 3) || (s.LastIndex > switched) != (id == 3) {
+			t.Fatalf("node %d has %+v, the change ends at %d", id, s, switched)
+		}
+	}
+	c.hold, c.cut[1] = nil, true
+	for range 300 {
+		c.cores[2].Tick()
+		c.cores[3].TickOutside()
+		c.cores[4].Tick()
+		c.settle()
+		if c.leads(2) || c.leads(4) {
+			return
+		}
+	}
+	t.Errorf("no leader is elected: node 2 has %+v, node 3 %+v, node 4 %+v", c.cores[2].Status(), c.cores[3].Status(),
+		c.cores[4].Status())
+}
+
+// Two voters become three. The leader dies when one of the others knows that the change is committed and the other one
+// has the longer log.
+func TestHintOfACandidate(t *testing.T) {
+	for name, knows := range map[string]uint64{"to the new voter": 2, "of the new voter": 4} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.elect(1)
+			_, err := c.change(1, "r3", 0)
+			must(t, err)
+			c.begin(4)
+			_, err = c.change(1, "l4", 0)
+			must(t, err)
+			c.tick()
+			promotion := c.cores[1].Status().LastIndex + 1
+			c.changeBeforeCommand("v4", promotion, func(m *pb.Message) bool {
+				switch m.GetTo() {
+				case 1:
+					return false
+				case knows:
+					return m.GetIndex() >= promotion
+				}
+				return m.GetCommit() >= promotion
+			})
+			c.cores[1].Tick()
+			c.settle()
+			for _, id := range []uint64{2, 4} {
+				s := c.cores[id].Status()
+				if s.Commit >= promotion != (id == knows) || s.LastIndex > promotion == (id == knows) {
+					t.Fatalf("node %d has %+v, the change is at %d", id, s, promotion)
+				}
+			}
+			c.hold, c.cut[1] = nil, true
+			c.electOneOf(2, 4)
+		})
+	}
+}
+
+// Node 3 leads a term but lacks an entry that nodes 1 and 2 have, and its append to node 2 is delayed. Node 1 leads a later term
+// and commits the entry. Node 2 learns of the commit from node 5, which stands for election. When the delayed append arrives,
+// node 2 must take it for one of a deposed leader, not for a sign that a disk has lost data.
+func TestHintTellsTheTermToo(t *testing.T) {
+	c := newCluster(t)
+	for id := uint64(1); id <= 5; id++ {
+		c.begin(id, 1, 2, 3, 4, 5)
+	}
+	pass := func(ids ...uint64) { // an election timeout in which these nodes hear nothing
+		c.hold = func(*pb.Message) bool { return true }
+		for range 10 {
+			for _, id := range ids {
+				c.cores[id].Tick()
+			}
+			c.settle()
+		}
+	}
+	c.elect(1)
+	entry := c.cores[1].Status().LastIndex + 1
+	c.hold = func(m *pb.Message) bool { return m.GetFrom() != 1 || m.GetTo() != 2 }
+	c.cores[1].Propose(proposals(&command{data: strings.Repeat("a", 100)})) // fills a message
+	c.settle()
+
+	pass(3, 4, 5)
+	var late *pb.Message
+	c.cut[1] = true
+	c.hold = func(m *pb.Message) bool {
+		if m.GetType() == pb.MsgApp && m.GetTo() == 2 {
+			late = m
+		}
+		return m.GetType() == pb.MsgApp || m.GetTo() == 2
+	}
+	c.elect(3)
+	if late == nil || late.GetEntries()[0].GetIndex() != entry {
+		t.Fatalf("node 3 has sent %v, want an entry at %d", late, entry)
+	}
+
+	for range 2 { // in the first round node 1 learns the term of node 3
+		pass(1)
+		pass(1)
+		c.cut[1] = false
+		c.hold = func(m *pb.Message) bool { return m.GetTo() == 2 || m.GetTo() == 5 && m.GetType() == pb.MsgApp }
+		_ = c.cores[1].Campaign()
+		c.settle()
+		if c.leads(1) {
+			break
+		}
+	}
+	c.hold = func(m *pb.Message) bool {
+		return m.GetTo() == 2 || m.GetTo() == 5 && m.GetIndex() >= entry && c.cores[5].Status().LastIndex >= entry
+	}
+	c.tick()
+	c.tick()
+	if s := c.cores[5].Status(); s.Commit != entry || s.LastIndex != entry || s.Term <= late.GetTerm() {
+		t.Fatalf("node 5 has %+v, want the entry %d committed; node 1 %+v", s, entry, c.cores[1].Status())
+	}
+
+	c.restart(2) // node 2 no longer knows whether its log has a membership change
+	pass(2, 5)
+	c.hold = func(m *pb.Message) bool { return m.GetFrom() != 5 || m.GetTo() != 2 }
+	must(t, c.cores[5].Campaign())
+	c.settle()
+	if s := c.cores[2].Status(); s.Commit != entry {
+		t.Fatalf("node 2 has %+v, want the entry %d committed", s, entry)
+	}
+	if err := c.cores[2].Step(3, late); err != nil || c.cores[2].Status().Fault != nil {
+		t.Errorf("node 2 stops for a deposed leader: %v", err)
+	}
+}

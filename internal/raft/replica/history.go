@@ -1,0 +1,121 @@
+package replica
+
+import (
+	"encoding/binary"
+	"slices"
+	"sort"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/system/codec"
+)
+
+// history says where in the log the terms begin: the first entry that is known of each of the newest terms, in
+// order. It goes on telling the term of entries that are compacted. A leader sends it along with a snapshot, in the
+// context of the message, so that a follower can compare what it has committed with the entries that the snapshot
+// stands for; see comparesItself. Nodes of earlier releases send none.
+//
+//	uvarint index │ uvarint term │ the same for each further term
+type history []position
+
+// historyMax bounds a history: a term begins with each election.
+const historyMax = 64
+
+// readHistory returns the history of a log as it is on the disk. The log still tells the term of the entry before its
+// first one, with which the snapshot ends that it follows.
+func readHistory(log raft.Storage, last uint64) (h history) {
+	first, err := log.FirstIndex()
+	if err != nil {
+		return nil
+	}
+	if term, err := log.Term(first - 1); err == nil && term != 0 {
+		first--
+	}
+	for index := last; index >= first && len(h) < historyMax; {
+		term, err := log.Term(index)
+		if err != nil {
+			break
+		}
+		start := first + uint64(sort.Search(int(index-first), func(i int) bool {
+			t, err := log.Term(first + uint64(i))
+			return err == nil && t == term
+		}))
+		h = append(h, position{start, term})
+		index = start - 1
+	}
+	slices.Reverse(h)
+	return h
+}
+
+// append notes entries that go to the log. They replace everything from the first of them on.
+func (h *history) append(entries []*pb.Entry) {
+	if len(entries) == 0 {
+		return
+	}
+	list := *h
+	for len(list) > 0 && list[len(list)-1].index >= entries[0].GetIndex() {
+		list = list[:len(list)-1]
+	}
+	if list.last() != entries[len(entries)-1].GetTerm() { // terms only rise within a log
+		for _, e := range entries {
+			if list.last() != e.GetTerm() {
+				list = append(list, position{e.GetIndex(), e.GetTerm()})
+			}
+		}
+	}
+	*h = slices.Delete(list, 0, max(0, len(list)-historyMax))
+}
+
+// last returns the term of the last entry, 0 when it is not known.
+func (h history) last() uint64 {
+	if len(h) == 0 {
+		return 0
+	}
+	return h[len(h)-1].term
+}
+
+// at returns the term of an entry up to the last one, 0 when it is not known.
+func (h history) at(index uint64) uint64 {
+	for _, begin := range slices.Backward(h) {
+		if begin.index <= index {
+			return begin.term
+		}
+	}
+	return 0
+}
+
+// denies returns the entry here that proves that this log does not have p, when there is one: that of the same index,
+// or for an index before the history the first one that is known. Terms only rise within a log.
+func (h history) denies(p position) (proof position, denied bool) {
+	if len(h) == 0 {
+		return position{}, false
+	}
+	if p.index < h[0].index {
+		return h[0], p.term > h[0].term
+	}
+	term := h.at(p.index)
+	return position{p.index, term}, term != p.term
+}
+
+func (h history) encode() []byte {
+	b := make([]byte, 0, 8*len(h))
+	for _, begin := range h {
+		b = binary.AppendUvarint(b, begin.index)
+		b = binary.AppendUvarint(b, begin.term)
+	}
+	return b
+}
+
+// decodeHistory returns what can be read of an encoded history.
+func decodeHistory(b []byte) (h history) {
+	r := codec.NewReader(b)
+	for len(h) < historyMax && len(r.Rest()) > 0 {
+		begin := position{r.Uvarint(), r.Uvarint()}
+		if r.Failed() {
+			break
+		}
+		h = append(h, begin)
+	}
+	return h
+}

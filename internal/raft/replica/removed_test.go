@@ -1,0 +1,140 @@
+package replica_test
+
+import (
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// After a crash a replica goes by the last change that it knows to be committed. Of two members of
+// which one was removed, the other one would need its vote again.
+func TestCommitIndexOfAChangeIsDurable(t *testing.T) {
+	c := newCluster(t)
+	c.elect(1)
+	for _, what := range []string{"r3", "r2", "u1"} {
+		_, err := c.change(1, what, 0)
+		must(t, err)
+		if last := c.cores[1].Status().Version; c.durable[1] < last {
+			t.Fatalf("%s: commit %d is durable, the change is entry %d", what, c.durable[1], last)
+		}
+	}
+	if c.durable[2] == 0 {
+		t.Error("no commit index is durable on a follower")
+	}
+}
+
+// A replica that was told of its removal stands for no election, but votes for a member that does not
+// know of it yet, when the time is over for which it owes its silence to the leader.
+func TestRemovedReplicaVotes(t *testing.T) {
+	c := newCluster(t)
+	c.elect(1)
+	asked := &pb.Message{Type: pb.MsgPreVote.Enum(), From: new(uint64(2)), To: new(uint64(3)),
+		Term: new(uint64(9)), LogTerm: new(uint64(8)), Index: new(uint64(99))}
+	grants := func() bool {
+		must(t, c.cores[3].Step(2, asked))
+		var all []*pb.Message
+		for c.cores[3].HasReady() {
+			rd := c.cores[3].Ready(0, 0)
+			all = append(all, rd.Messages...)
+			if rd.Append != nil {
+				c.persist(3, rd.Append)
+				all = append(all, rd.Append.Responses...)
+			}
+		}
+		for _, m := range all {
+			if m.GetType() == pb.MsgPreVoteResp && m.GetTo() == 2 {
+				return !m.GetReject()
+			}
+		}
+		return false
+	}
+	for tick := range 9 {
+		if grants() {
+			t.Fatalf("a vote %d ticks after the leader was heard", tick)
+		}
+		c.cores[3].TickOutside()
+	}
+	c.cores[3].TickOutside()
+	c.cores[3].TickOutside()
+	if !grants() {
+		t.Error("no vote after an election timeout")
+	}
+	if s := c.cores[3].Status(); s.Leader != 0 {
+		t.Errorf("status %+v, want no leader", s)
+	}
+}
+
+// An operator who is told that a member was removed may switch it off for good. So the change has no end, and is
+// applied nowhere, before this node's log knows that it is committed.
+func TestRemovalIsDurableBeforeItIsApplied(t *testing.T) {
+	c := newCluster(t)
+	c.elect(1)
+	_, err := c.change(1, "r3", 0)
+	must(t, err)
+	c.tick()
+	removal := c.cores[1].Status().LastIndex + 1
+	var slow []*replica.Append
+	c.forgets = func(id uint64, a *replica.Append) bool {
+		if id != 1 || len(slow) == 0 && a.State.GetCommit() < removal {
+			return false
+		}
+		slow = append(slow, a)
+		return true
+	}
+	asked := &change{what: "r2"}
+	c.cores[1].ChangeMembers(asked)
+	for range 32 {
+		c.tick()
+	}
+	if len(slow) == 0 {
+		t.Fatal("the commit index of the removal did not go to the log")
+	}
+	if _, ends, _ := c.end(1, asked); ends != 0 {
+		t.Error("the removal is applied before its commit index is durable")
+	}
+	c.forgets = nil
+	for _, a := range slow {
+		c.carry(1, replica.Ready{Append: a})
+	}
+	c.settle()
+	members, ends, err := c.end(1, asked)
+	if err != nil || ends != 1 || len(members.GetVoters()) != 1 || c.durable[1] < removal {
+		t.Errorf("the removal ended %d times with %v and %v, commit index %d on the disk, want %d", ends, members,
+			err, c.durable[1], removal)
+	}
+}
+
+// Node 4 was told of its removal, and does not know that it is committed. Its log is longer than those of the remaining
+// members, which do not know it either. Only the leader did, and it is gone.
+func TestRemovedReplicaIsNeeded(t *testing.T) {
+	c := newCluster(t)
+	c.elect(1)
+	c.begin(4)
+	_, err := c.change(1, "v4", 0)
+	must(t, err)
+	c.tick()
+	removal := c.cores[1].Status().LastIndex + 1
+	c.changeBeforeCommand("r4", removal, func(m *pb.Message) bool {
+		return m.GetTo() != 1 && m.GetCommit() >= removal || m.GetTo() < 4 && m.GetIndex() >= removal
+	})
+	for id := uint64(1); id <= 4; id++ {
+		s := c.cores[id].Status()
+		if s.Commit >= removal != (id == 1) || s.LastIndex > removal != (id == 1 || id == 4) {
+			t.Fatalf("node %d has %+v, the change is at %d", id, s, removal)
+		}
+	}
+	c.hold, c.cut[1] = nil, true
+	for range 300 {
+		c.cores[2].Tick()
+		c.cores[3].Tick()
+		c.cores[4].TickOutside()
+		c.settle()
+		if c.leads(2) || c.leads(3) {
+			return
+		}
+	}
+	t.Errorf("none of the remaining members is elected: node 2 has %+v, node 3 %+v, node 4 %+v", c.cores[2].Status(),
+		c.cores[3].Status(), c.cores[4].Status())
+}

@@ -1,0 +1,122 @@
+package replica
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/connectraft/connect/internal/raft/lifeid"
+)
+
+// Errors of a transfer of the leadership.
+var (
+	// ErrTransferPending: another transfer is under way, or its end was not handed out yet; or a new
+	// leader has not applied an entry of its term, and does not know yet that the target has a vote.
+	ErrTransferPending = errors.New("replica: a transfer of the leadership is under way")
+	// ErrTransferTarget: the target has no vote, or leads already.
+	ErrTransferTarget = errors.New("replica: the leadership cannot be transferred there")
+	// ErrTransferFailed: the target did not take over.
+	ErrTransferFailed = errors.New("replica: the leadership was not taken over")
+)
+
+// TransferEnd says how a transfer of the leadership ended: Err is nil when To leads.
+type TransferEnd struct {
+	To  uint64
+	Err error
+}
+
+// transfer is the one under way; to is 0 when there is none.
+type transfer struct {
+	to     uint64
+	ticks  int
+	failed uint64 // the member that did not take over last, 0 when the last one did
+}
+
+// Transfer asks a voter to take over the leadership. It refuses at once what cannot be; how it ends
+// comes as Ready.Transferred, within two election timeouts. Commands rest meanwhile.
+func (r *Replica) Transfer(to uint64) error {
+	status := r.rn.BasicStatus()
+	if status.RaftState != raft.StateLeader {
+		return ErrNotLeader
+	}
+	if r.transfer.to != raft.None || status.LeadTransferee != raft.None || r.out.Transferred != nil {
+		return ErrTransferPending
+	}
+	votes := slices.Contains(r.members.state.GetVoters(), to)
+	if !votes && r.members.applied.term != status.GetTerm() {
+		return ErrTransferPending
+	}
+	if !votes || to == r.config.ID {
+		return fmt.Errorf("%w: node %d", ErrTransferTarget, lifeid.Member(to))
+	}
+	r.transfer.to, r.transfer.ticks = to, 0
+	r.reads.revoke()
+	r.rn.TransferLeader(to)
+	return nil
+}
+
+// HandOver transfers the leadership to the voter that lags least, and returns it; 0 when this replica does not lead or
+// no member can take over now. Of several it is the next one by id, so members that all want to hand over try each
+// other in turn. If a member does not take over, the next attempt goes to the one after it.
+func (r *Replica) HandOver() (to uint64) { return r.HandOverTo(func(uint64) uint64 { return 1 }) }
+
+// HandOverTo is HandOver to the voter of the highest rank; rank 0 excludes one. The lag decides between equals.
+func (r *Replica) HandOverTo(rank func(id uint64) uint64) (to uint64) {
+	top, best, after := uint64(0), uint64(0), cmp.Or(r.transfer.failed, r.config.ID)+1
+	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+		if id == r.config.ID || !slices.Contains(r.members.state.GetVoters(), id) || !p.RecentActive ||
+			p.State == tracker.StateSnapshot {
+			return
+		}
+		switch its := rank(id); {
+		case its == 0 || its < top:
+		case its > top || p.Match > best || p.Match == best && id-after < to-after: // after the last comes the first
+			to, top, best = id, its, p.Match
+		}
+	})
+	if to == 0 || r.Transfer(to) != nil {
+		return 0
+	}
+	return to
+}
+
+// tickTransfer counts the age of the transfer under way.
+func (r *Replica) tickTransfer() {
+	if r.transfer.to != raft.None {
+		r.transfer.ticks++
+		r.endTransfer()
+	}
+}
+
+// endTransfer notes the end of the transfer under way: another node leads, raft has given up, or
+// there was no leader for long.
+func (r *Replica) endTransfer() {
+	to := r.transfer.to
+	if to == raft.None {
+		return
+	}
+	end := &TransferEnd{To: to}
+	status := r.rn.BasicStatus()
+	switch leader := status.Lead; {
+	case leader == to:
+	case status.RaftState == raft.StateLeader && status.LeadTransferee == to:
+		return
+	case leader == r.config.ID:
+		end.Err = fmt.Errorf("%w: node %d did not answer within an election timeout",
+			ErrTransferFailed, lifeid.Member(to))
+	case leader != raft.None:
+		end.Err = fmt.Errorf("%w: node %d leads", ErrTransferFailed, lifeid.Member(leader))
+	case r.transfer.ticks >= 2*r.config.ElectionTicks:
+		end.Err = fmt.Errorf("%w: nobody leads", ErrTransferFailed)
+	default:
+		return
+	}
+	r.transfer.to, r.transfer.failed, r.out.Transferred = raft.None, raft.None, end
+	if end.Err != nil {
+		r.transfer.failed = to
+	}
+}

@@ -1,0 +1,185 @@
+package access
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/connectraft/connect/internal/system/positions"
+	"github.com/connectraft/connect/internal/vfs"
+)
+
+// File is a file of users that is being changed. What stands between the users stays as it is.
+type File struct {
+	path    string
+	saved   []byte // what the file has; nil = there is none
+	text    string
+	entries []Entry
+}
+
+// ErrNoUser: the file has no user of this name.
+var ErrNoUser = errors.New("no such user")
+
+// ErrChanged: somebody else has changed the file since it was read.
+var ErrChanged = errors.New("the file was changed meanwhile, and stays as it is: give the command again")
+
+// ErrNotDurable: the file has the new users, and the disk has failed to confirm that.
+var ErrNotDurable = errors.New("the file was changed, but a power cut may undo that")
+
+// Edit reads a file to change it. One that is not there has no users.
+func Edit(path string) (*File, error) {
+	text, err := read(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return &File{path: path, text: "# The users of a cluster. docs/security.md of Connect describes this file.\n"}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	f := &File{path: path, saved: text, text: string(text)}
+	if tree, line := decode(f.text); line == 0 && len(tree) == 0 { // nothing but comments
+		return f, nil
+	}
+	f.entries, err = Parse(path, text)
+	return f, err
+}
+
+// Users returns the users in the order of the file.
+func (f *File) Users() []Entry { return f.entries }
+
+// Find returns a user.
+func (f *File) Find(name string) (Entry, error) {
+	if i := f.index(name); i >= 0 {
+		return f.entries[i], nil
+	}
+	return Entry{}, fmt.Errorf("%s: %w: %s", f.path, ErrNoUser, name)
+}
+
+func (f *File) index(name string) int {
+	return slices.IndexFunc(f.entries, func(e Entry) bool { return e.Name == name })
+}
+
+// Put adds a user, or replaces the one of that name.
+func (f *File) Put(e Entry) error {
+	text := f.text
+	if i := f.index(e.Name); i >= 0 {
+		text = f.without(i)
+	}
+	if text != "" && !strings.HasSuffix(text, "\n") {
+		text += "\n"
+	}
+	text += fmt.Sprintf("\n[[user]]\nname = %q\nrole = %q\n", e.Name, e.Role)
+	for _, secret := range []struct{ key, stored string }{{"password", e.Password}, {"token", e.Token}} {
+		if secret.stored != "" {
+			text += secret.key + " = " + strconv.Quote(secret.stored) + "\n"
+		}
+	}
+	wanted := slices.DeleteFunc(slices.Clone(f.entries), func(old Entry) bool { return old.Name == e.Name })
+	return f.become(text, append(wanted, e))
+}
+
+// Remove removes a user.
+func (f *File) Remove(name string) error {
+	if _, err := f.Find(name); err != nil {
+		return err
+	}
+	if len(f.entries) == 1 {
+		return fmt.Errorf("%s: %s is the last user, and nodes do not take over a file without users", f.path, name)
+	}
+	i := f.index(name)
+	return f.become(f.without(i), slices.Delete(slices.Clone(f.entries), i, i+1))
+}
+
+// without returns the text without the lines of the i-th user.
+func (f *File) without(i int) string {
+	path := positions.Element(userTable, i)
+	first, last := 0, 0
+	for at, p := range positions.Of(f.text) {
+		if at != path && !strings.HasPrefix(at, path+".") {
+			continue
+		}
+		last = max(last, p.Line)
+		if first == 0 || p.Line < first {
+			first = p.Line
+		}
+	}
+	lines := strings.SplitAfter(f.text, "\n")
+	if first > 1 && strings.TrimSpace(lines[first-2]) == "" {
+		first-- // the blank line before the user
+	}
+	return strings.Join(slices.Delete(lines, first-1, last), "")
+}
+
+// become takes a text if it says what it should. It may not if the users stand in the file in another way than Put
+// writes them.
+func (f *File) become(text string, wanted []Entry) error {
+	byHand := fmt.Errorf("%s has its users in a form that can only be changed by hand", f.path)
+	if _, line := decode(text); line > 0 { // Parse would name a line of the new text, which is never saved
+		return byHand
+	}
+	entries, err := Parse(f.path, []byte(text))
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(entries, wanted) {
+		return byHand
+	}
+	f.text, f.entries = text, entries
+	return nil
+}
+
+// Save replaces the file atomically and durably: a reader sees either the old users or the new ones. A new file is readable by
+// its owner only. An existing file keeps its owner and mode, so that the nodes can still read it, if this process may set
+// the owner. The error is [ErrChanged] if the file is not the one any more that was read.
+func (f *File) Save() error {
+	path := f.path
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	temporary, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // with mode 0600
+	if err != nil {
+		return err
+	}
+	if before, errBefore := os.Stat(path); errBefore == nil {
+		if err = giveTo(temporary, before); err == nil {
+			err = temporary.Chmod(before.Mode().Perm())
+		} else if errors.Is(err, os.ErrPermission) { // only root can give files away: then it stays a new one
+			err = nil
+		}
+	}
+	if err == nil {
+		_, err = temporary.WriteString(f.text)
+	}
+	err = errors.Join(err, temporary.Sync(), temporary.Close())
+	if err == nil {
+		err = f.checkSaved()
+	}
+	if err == nil {
+		err = vfs.OS{}.Rename(temporary.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(temporary.Name()))
+	}
+	f.saved = []byte(f.text)
+	if err := (vfs.OS{}).SyncName(path); err != nil {
+		return fmt.Errorf("%s: %w: %w", f.path, ErrNotDurable, err)
+	}
+	return nil
+}
+
+// checkSaved returns ErrChanged unless the file has what was read or saved last.
+func (f *File) checkSaved() error {
+	now, err := read(f.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		now, err = nil, nil
+	}
+	if err == nil && (!bytes.Equal(now, f.saved) || (now == nil) != (f.saved == nil)) {
+		err = fmt.Errorf("%s: %w", f.path, ErrChanged)
+	}
+	return err
+}

@@ -1,0 +1,36 @@
+package codec_test
+
+import (
+	"testing"
+
+	"github.com/connectraft/connect/internal/system/codec"
+)
+
+func TestReader(t *testing.T) {
+	r := codec.NewReader([]byte{7, 1, 0, 0, 0, 0, 0, 0, 0, 0x81, 1, 2, 'a', 'b', 1, 'c'})
+	if a, b, c, d := r.U8(), r.U64(), r.Uvarint(), r.String(); a != 7 || b != 1 || c != 129 || d != "ab" {
+		t.Errorf("read %d, %d, %d and %q", a, b, c, d)
+	}
+	if r.Done() || r.Failed() {
+		t.Error("a byte and its length are left")
+	}
+	if b := r.Bytes(); string(b) != "c" || cap(b) != 1 || !r.Done() {
+		t.Errorf("the last bytes are %q with room for %d", b, cap(b))
+	}
+}
+
+func TestReaderFailsForGood(t *testing.T) {
+	for name, read := range map[string]func(*codec.Reader){
+		"a byte":            func(r *codec.Reader) { r.Take(3); r.U8() },
+		"eight bytes":       func(r *codec.Reader) { r.U64() },
+		"a varint":          func(r *codec.Reader) { r.Take(2); r.Uvarint() },
+		"bytes":             func(r *codec.Reader) { r.Take(1); r.Bytes() },
+		"more than is here": func(r *codec.Reader) { r.Take(1 << 63) },
+	} {
+		r := codec.NewReader([]byte{1, 9, 0x80})
+		read(&r)
+		if !r.Failed() || r.Done() || len(r.Rest()) != 0 || r.U8() != 0 || r.Uvarint() != 0 || r.Bytes() != nil {
+			t.Errorf("%s that is not there: the reader goes on", name)
+		}
+	}
+}

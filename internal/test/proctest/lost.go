@@ -1,0 +1,97 @@
+package proctest
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// QuickReturn is a part of a configuration with which a member that has lost its log rejoins after a second.
+const QuickReturn = "[raft]\nreplace_after = \"1s\"\n"
+
+// LoseDirectory kills a node and removes its data directory. It first waits until the cluster knows the directories of all nodes.
+func (c *Cluster) LoseDirectory(lost *Node) {
+	c.t.Helper()
+	c.AwaitVoters()
+	c.Wipe(lost)
+}
+
+// Wipe kills a node and removes its data directory.
+func (c *Cluster) Wipe(n *Node) {
+	c.t.Helper()
+	c.Kill(n)
+	if err := os.RemoveAll(n.Dir); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// AwaitVoters waits until every node is ready, and knows that the members of each group are just the nodes of the cluster: all of
+// them voters, with the directories that they have now.
+func (c *Cluster) AwaitVoters() {
+	c.t.Helper()
+	c.Ready()
+	c.Await("all nodes are voters, and there are no other members", func() bool {
+		var all []admin.Status
+		for _, n := range c.Nodes {
+			all = append(all, n.Report())
+		}
+		for _, s := range all {
+			for _, g := range s.Groups {
+				m := &g.Membership
+				if m.Joint || len(m.Voters) != len(all) || len(m.Learners)+len(m.NewDisks) > 0 ||
+					slices.ContainsFunc(all, func(s admin.Status) bool { return !hasVoter(m, s.Self) }) {
+					return false
+				}
+			}
+		}
+		return true
+	})
+}
+
+// AwaitReturn waits until a node that has lost its log is ready. It must be a voter in so many groups at that moment.
+func (c *Cluster) AwaitReturn(n *Node, groups int) {
+	c.t.Helper()
+	c.ready(n)
+	s := n.Report()
+	if len(s.Groups) != groups {
+		c.t.Fatalf("node %d is ready with %d of %d groups", n.ID, len(s.Groups), groups)
+	}
+	for _, g := range s.Groups {
+		if !hasVoter(&g.Membership, s.Self) {
+			c.t.Fatalf("node %d is ready, and its directory %d has no vote: %+v", n.ID, s.Self.Incarnation, g.Membership)
+		}
+	}
+}
+
+func hasVoter(m *admin.Membership, node admin.Member) bool {
+	found, votes := m.Find(node.ID)
+	return votes && found.Incarnation == node.Incarnation
+}
+
+// Report returns all that a node tells of itself; nothing when it does not answer.
+func (n *Node) Report() (s admin.Status) {
+	if code, body := n.Get("/v1/status"); code != http.StatusOK || json.Unmarshal(body, &s) != nil {
+		return admin.Status{}
+	}
+	s.ToMembers() // it may run an earlier release
+	return s
+}
+
+// AwaitNotReady waits until /readyz of a node has some words, and returns all that it says. The node must not be ready before.
+func (n *Node) AwaitNotReady(words string) (says string) {
+	n.cluster.t.Helper()
+	n.Await(fmt.Sprintf("/readyz of node %d says %q", n.ID, words), func() bool {
+		code, body := n.Get("/readyz")
+		if code == http.StatusOK {
+			n.cluster.t.Fatalf("node %d is ready, and was to say %q; before it said: %s", n.ID, words, says)
+		}
+		says = string(body)
+		return strings.Contains(says, words)
+	})
+	return says
+}

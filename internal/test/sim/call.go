@@ -1,0 +1,55 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+)
+
+// call is a call of a client.
+type call struct {
+	drive.Call
+	g     *group
+	ended bool
+	done  func(drive.Result, error)
+}
+
+// Ended tells the client.
+func (c *call) Ended(*drive.Call) {
+	if c.ended {
+		c.g.w.violated("outcome", "a call of group %d on node %d ended twice, now with %v", c.g.id, c.g.p.h.id, c.Err)
+	}
+	c.ended = true
+	c.done(c.Result, c.Err)
+}
+
+// submit gives a call to the group as Group.Go and Group.GoRead of node do.
+func (g *group) submit(c *call, read bool) {
+	err := g.drive.Check(&c.Call, !read)
+	if err == nil {
+		err = g.Admit(&c.Call)
+	}
+	switch {
+	case err != nil:
+		c.Refuse(err)
+	case read:
+		g.drive.Read(&c.Call)
+	default:
+		g.drive.Propose(&c.Call)
+	}
+}
+
+// inSession is what a client knows of a command of a session.
+type inSession struct {
+	session, sequence, acked uint64
+	uncertain                bool // a submission may have been applied
+}
+
+// verdict is the error of a command that the client gives up.
+func (p *inSession) verdict(err error) error {
+	if !p.uncertain || errors.Is(err, drive.ErrUnknown) {
+		return err
+	}
+	return fmt.Errorf("%w: an earlier submission may have been applied: %w", drive.ErrUnknown, err)
+}

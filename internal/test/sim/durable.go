@@ -1,0 +1,128 @@
+package sim
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"maps"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// In some runs the machines keep their state on disk. It is there as of a commit, and survives every crash; a store of its own
+// has crash tests of its own.
+
+// savedState is what was committed last.
+type savedState struct {
+	machine machine
+	records map[string][]byte
+	index   uint64 // of the last entry applied
+	rotten  bool   // it cannot be used
+}
+
+// isDurable reports whether machines keep their state on disk. Not drawn, so that a seed has the same faults with it and without.
+func (w *world) isDurable() bool {
+	return w.plan.config.durable && w.plan.subject == nil && w.mutant == noMutant
+}
+
+// lastingMachine is a machine with its state on the disk of its host.
+type lastingMachine struct {
+	*machine
+	g *group
+}
+
+var (
+	_ statemachine.Durable = (*lastingMachine)(nil)
+	_ drive.StateStore     = (*stateStore)(nil)
+)
+
+func (m *lastingMachine) saved() *savedState { return m.g.p.h.states[m.g.id] }
+
+func (m *lastingMachine) clone() machine {
+	return machine{cells: maps.Clone(m.cells), history: m.history, applied: m.applied, sum: m.sum}
+}
+
+func (m *lastingMachine) Open(string) (records []statemachine.Record, err error) {
+	*m.machine = *newMachine(nil)
+	saved := m.saved()
+	if saved == nil {
+		return nil, nil
+	}
+	if saved.rotten {
+		return nil, fmt.Errorf("sim: %w", statemachine.ErrDamaged)
+	}
+	*m.machine = (&lastingMachine{machine: &saved.machine}).clone()
+	for key, value := range saved.records {
+		records = append(records, statemachine.Record{Key: []byte(key), Value: value})
+	}
+	return records, nil
+}
+
+func (m *lastingMachine) Commit(changed []statemachine.Record) error {
+	records := map[string][]byte{}
+	if saved := m.saved(); saved != nil {
+		records = maps.Clone(saved.records)
+	}
+	for _, r := range changed {
+		if r.Value == nil {
+			delete(records, string(r.Key))
+		} else {
+			records[string(r.Key)] = bytes.Clone(r.Value)
+		}
+	}
+	m.g.p.h.states[m.g.id] = &savedState{machine: m.clone(), records: records, index: m.g.stage.Index()}
+	return nil
+}
+
+// Restore leaves the old state until the next commit, or none.
+func (m *lastingMachine) Restore(r io.Reader) error {
+	if m.g.w.rng.process.IntN(2) == 0 {
+		delete(m.g.p.h.states, m.g.id)
+	} else if saved := m.saved(); saved != nil {
+		m.g.p.h.states[m.g.id] = new(*saved)
+	}
+	return m.machine.Restore(r)
+}
+
+// View answers from the last commit, and before the first one from an empty state.
+func (m *lastingMachine) View() func([]byte) ([]byte, error) {
+	saved := m.saved()
+	if saved == nil {
+		return newMachine(nil).Query
+	}
+	return saved.machine.Query
+}
+
+// Quick is true at times, and then Query answers from what is applied.
+func (m *lastingMachine) Quick([]byte) bool { return m.g.w.rng.process.IntN(2) == 0 }
+
+func (m *lastingMachine) Close() error { return nil }
+
+// stateStore is node/state.go without files.
+type stateStore struct{ g *group }
+
+func (s *stateStore) Open() (bool, error) {
+	found, err := s.g.stage.Open("")
+	if found {
+		s.g.note("state found", s.g.stage.Index())
+		s.g.w.stats.reopened++
+		s.g.w.oracle.restored(s.g, s.g.stage.Index())
+	}
+	return found, err
+}
+
+func (s *stateStore) Replace() error {
+	delete(s.g.p.h.states, s.g.id)
+	s.g.note("state replaced")
+	_, err := s.g.stage.Open("")
+	return err
+}
+
+func (s *stateStore) Commit() error {
+	s.g.note("state committed", s.g.stage.Index())
+	return s.g.stage.Commit()
+}
+
+// Query runs a read beside everything else, and perhaps after other commits.
+func (g *group) Query(read func()) { g.p.after(g.w.between(0, g.w.plan.config.applyMax), read) }

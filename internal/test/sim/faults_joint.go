@@ -1,0 +1,56 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+)
+
+// disturb has several members change at once, and something happen while that is half done: the time between the two
+// entries of such a change is so short that faults which come by chance miss it.
+func (w *world) disturb(f fault, r *rand.Rand) {
+	o := w.oracle.groups[r.IntN(len(w.oracle.groups))]
+	view := o.now()
+	steps := w.decide(o, view.state, r)
+	for tries := 0; len(steps) < 2 && tries < 20; tries++ { // one member changes at a stroke
+		steps = w.decide(o, view.state, r)
+	}
+	if len(steps) < 2 || !w.ask(o, steps, view.index, r) {
+		return
+	}
+	polls, late := 0, r.IntN(2) == 0
+	var watch func()
+	watch = func() {
+		polls++
+		if w.healed || polls > 500 {
+			return
+		}
+		g := w.someGroup(o.id, r)
+		if g == nil || !g.leads() || !isHalfDone(g.drive.Core().Members()) && (late || !o.isChanging(g.drive.Core())) {
+			w.after(w.between(0, 4*time.Millisecond), watch)
+			return
+		}
+		w.strike(f, g, r)
+	}
+	watch()
+}
+
+// strike has the leader of a group whose members change die, lose its connections, or move the leadership.
+func (w *world) strike(f fault, g *group, r *rand.Rand) {
+	h := g.p.h
+	g.note("struck within a change")
+	switch voters := drive.OtherVoters(g.drive.Core().Members(), h.id); r.IntN(5) {
+	case 0:
+		h.crash(true)
+		h.start(f.lasts)
+	case 1:
+		w.cutPower()
+	case 2:
+		w.after(f.lasts, w.cutOff(func(id uint64) bool { return id == h.id }))
+	default:
+		if len(voters) > 0 {
+			g.askTransfer(voters[r.IntN(len(voters))])
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+)
+
+// wander cuts a leader off with fewer than half of the voters. One of these then changes sides again and again, and its
+// disk is slow each time: there are several elections within one of its appends. What it had from the old leader is
+// replaced while that still asks for its vote, and the old leader comes back several terms after.
+func (w *world) wander(f fault, r *rand.Rand) {
+	id := uint64(1 + r.IntN(len(w.oracle.groups)))
+	leader := w.someGroup(id, r)
+	if leader == nil {
+		return
+	}
+	left := leader.p.h.id
+	others := drive.OtherVoters(w.oracle.group(id).now().state, left)
+	if len(others) < 2 {
+		return
+	}
+	r.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	wanderer := lifeid.Member(others[0])
+	small := []uint64{left}
+	if n := len(others)/2 - 1; n > 0 { // of those that stay with the leader
+		small = append(small, lifeid.Members(others[1:1+r.IntN(n)])...)
+	}
+	timeout := w.plan.config.electionTime()
+	until, away := w.now+int64(f.lasts+4*timeout), false
+	undo := func() {}
+	var cross func()
+	cross = func() {
+		undo()
+		if w.healed || w.now >= until {
+			return
+		}
+		undo = w.cutOff(func(h uint64) bool { return slices.Contains(small, h) || h == wanderer && !away })
+		away = !away
+		if g := w.someGroup(id, r); r.IntN(2) == 0 && g != nil && g.leads() {
+			g.askTransfer(others[len(others)-1]) // one more term
+		}
+		w.after(w.between(timeout/10, 3*timeout), func() {
+			h := w.host(wanderer)
+			if !w.healed && r.IntN(4) > 0 {
+				h.stalledUntil = max(h.stalledUntil, w.now+int64(w.between(0, 4*timeout)))
+			}
+			cross()
+		})
+	}
+	cross()
+}
+
+// cutOff separates the hosts of one side from all others, until undo is called.
+func (w *world) cutOff(side func(id uint64) bool) (undo func()) {
+	var hit []*int
+	for _, a := range w.hosts {
+		for _, b := range w.hosts {
+			if side(a.id) != side(b.id) {
+				hit = append(hit, &w.net.cut[a.id][b.id])
+			}
+		}
+	}
+	for _, cut := range hit {
+		*cut++
+	}
+	return func() {
+		if !w.healed {
+			for _, cut := range hit {
+				*cut--
+			}
+		}
+	}
+}

@@ -1,0 +1,279 @@
+package sim
+
+import (
+	"errors"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// group is what stands around a group of package drive. Everything that the group wants done passes here, so this is
+// where the invariants look, and where mutants change something.
+type group struct {
+	p     *process
+	w     *world
+	id    uint64
+	drive *drive.Driver
+
+	inbox     drive.Inbox
+	scheduled bool
+	inflight  int
+	steps     uint64 // of the repair that were scheduled: only the last one counts
+	looking   int64  // until then a detour is looked for
+
+	machine *machine
+	stage   *apply.Stage // around the machine
+	tasks   []drive.Task // for the apply stage
+	memory  []drive.Task // of tasks as of the last turn
+	turns   func()       // applyAll
+	due     bool         // it is scheduled
+	stands  *standing    // the apply stage while it writes a snapshot that takes a while, else nil
+
+	// What the invariants know.
+	term, commit uint64            // as of their last look
+	inForce      []*pb.ConfState   // configurations since then
+	members      uint64            // the entry at which they looked at the members last
+	handed       *logView          // the log as the core has handed it out
+	readBefore   uint64            // index of the last round of reads, for a mutant
+	heard        int64             // promises.heard as of the last turn
+	mayVote      []uint64          // by member: the highest term in which it was asked for a vote that was free
+	coming       uint64            // the highest term of messages since the last turn
+	membership   *apply.Membership // as of the last look at removed members
+	told         *apply.Membership // the newest one without this life that a peer has told
+	wasQuiesced  bool
+	transfer     *transfer // that the operator asked for, nil = none is under way
+}
+
+var _ drive.Shell = (*group)(nil)
+
+func newGroup(p *process, id uint64) *group {
+	g := &group{p: p, w: p.w, id: id, handed: &logView{}, machine: newMachine(p.w.plan.subject),
+		mayVote: make([]uint64, len(p.w.hosts)+1)}
+	g.machine.slow = p.w.plan.config.standstill != 0
+	g.turns = g.applyAll
+	g.heard = p.h.promises[id].heard
+	shared := &drive.Group{ID: id, Node: p.node, Log: p.w.logger(p.h.id, id), Shell: g}
+	if p.h.isFirst() {
+		shared.First = p.w.voters()
+	}
+	shared.Snapshots.Store = &groupSnapshots{g}
+	if g.stage = apply.New(g.mutateMachine()); p.w.isDurable() {
+		g.stage = apply.New(&lastingMachine{g.machine, g})
+		shared.State = &stateStore{g}
+	}
+	shared.Applier = drive.NewApplier(shared, &watchedStage{Stage: g.stage, g: g})
+	g.drive = drive.NewDriver(shared, p.loop)
+	return g
+}
+
+// start begins the group, or has it ask the others first (node/repair.go).
+func (g *group) start() error {
+	asks, err := g.drive.Start()
+	if err == nil && asks {
+		g.drive.Repair.Store(drive.NewRepair(g.drive))
+	}
+	return err
+}
+
+// repairAfter has the group go on with its repair.
+func (g *group) repairAfter(d time.Duration) {
+	g.steps++
+	step := g.steps
+	g.p.after(d, func() {
+		if step != g.steps || g.p.failed != nil {
+			return
+		}
+		switch done, err := g.drive.Repair.Load().Step(); {
+		case err != nil:
+			g.drive.Fail(err)
+		case !done:
+			g.repairAfter(g.p.tickPeriod())
+		}
+		g.check()
+	})
+}
+
+// Answered has the repair go on at once.
+func (g *group) Answered() {
+	if !g.drive.Begun.Load() {
+		g.repairAfter(0)
+	}
+}
+
+// Started notes that the group begins.
+func (g *group) Started(bool) {
+	h := g.p.h
+	h.weak[g.id], h.bare[g.id] = h.lacks(g.id), false
+	if h.life == h.id {
+		h.founder = h.directory
+	}
+	g.handed = viewOf(g.p.h, g.drive.Wal())
+	g.term, g.commit = g.drive.Term.Load(), g.drive.Commit.Load()
+	g.checkWhole()
+	g.w.stats.reached.add(inherited, g.p.door.renewed && g.applied() > 0)
+}
+
+// Post puts something into the inbox.
+func (g *group) Post(m drive.Mail) bool {
+	if m.Kind == drive.MailMessages || m.Kind == drive.MailSnapshot {
+		g.notePromises(m.Messages)
+	}
+	taken, due := g.inbox.Add(&m, g.drive.Settled.Load())
+	if due {
+		g.p.schedule(g)
+	}
+	return taken
+}
+
+// Expect tells the inbox what would only wait.
+func (g *group) Expect(w replica.Waits) {
+	if g.inbox.Expect(w) {
+		g.p.schedule(g)
+	}
+}
+
+// Turn makes a turn.
+func (g *group) Turn() {
+	g.scheduled, g.coming = false, 0
+	in := g.inbox.Take()
+	g.drive.Turn(&in)
+	g.inbox.Reuse(&in)
+	g.notHeard()
+}
+
+// Close is for groups that are removed, and for a node that closes, which is beyond the simulation.
+func (g *group) Close() drive.Input { return g.inbox.Close() }
+
+// Apply gives a task to the apply stage.
+func (g *group) Apply(t drive.Task) bool {
+	if g.p.dead {
+		return false
+	}
+	g.mutateReads(t.Reads)
+	g.tasks = append(g.tasks, t)
+	g.applySoon()
+	return true
+}
+
+func (g *group) applySoon() {
+	if !g.due && g.stands == nil {
+		g.due = true
+		g.drive.Applier.Begin()
+		c := &g.w.plan.config
+		g.p.after(g.w.between(c.applyMin, c.applyMax), g.turns)
+	}
+}
+
+func (g *group) applyAll() {
+	switch {
+	case g.p.h.broken == lastingHang: // and no other turn comes
+	case g.w.plan.config.standstill == 0:
+		g.workOff()
+	default:
+		g.stand()
+	}
+}
+
+// workOff does what waits for the apply stage.
+func (g *group) workOff() {
+	g.due = false
+	tasks := g.tasks
+	g.tasks, g.memory = g.memory[:0], nil
+	for _, t := range tasks {
+		if g.p.dead {
+			return
+		}
+		g.drive.Applier.Do(t)
+	}
+	clear(tasks)
+	g.memory = tasks
+	g.check()
+}
+
+// Beside runs what writes snapshots, which takes a while.
+func (g *group) Beside(work func()) {
+	g.p.after(g.w.between(time.Millisecond, 50*time.Millisecond), work)
+}
+
+// Admit takes room for a call.
+func (g *group) Admit(*drive.Call) error {
+	if g.inflight >= g.w.plan.config.inflightCommands {
+		return drive.ErrOverloaded
+	}
+	g.inflight++
+	return nil
+}
+
+// Release gives it back.
+func (g *group) Release(*drive.Call) { g.inflight-- }
+
+// CaughtUp is of no interest here.
+func (g *group) CaughtUp() {}
+
+// Stopped is of no interest here: calls that find no room do not wait.
+func (g *group) Stopped() {}
+
+// Emit notes what has happened.
+func (g *group) Emit(e drive.Event) {
+	g.note(e.Kind, e.Peer, e.Term, e.Index)
+	g.w.trace.say("n%d g%d %s: %s", g.p.h.id, g.id, e.Kind, e.Detail)
+	switch e.Kind {
+	case drive.GroupFailed:
+		g.checkStopped(errors.New(e.Detail))
+	case drive.DamageRepaired:
+		g.w.stats.mended++
+		g.p.h.mended(g.id, g.drive.Wal())
+	}
+}
+
+// FindDetour asks the members whether they have a leader (node/detour.go).
+func (g *group) FindDetour() {
+	if g.looking > g.w.now {
+		return
+	}
+	g.looking = g.w.now + int64(g.w.plan.config.electionTime())/2
+	id := g.id
+	for _, peer := range g.drive.Detours() {
+		_ = g.w.net.sendRequest(g.p, peer, func(q *process) {
+			leader := q.driven(id).Leader.Load()
+			_ = q.w.net.sendRequest(q, g.p.id, func(p *process) { p.driven(id).TakeDetour(peer, leader) })
+		})
+	}
+}
+
+// persist looks at what the core wants persisted and puts it into the Ready channel.
+func (g *group) persist(r drive.Ready) {
+	if r.Append != nil {
+		g.writeNext(r.Append.Entries)
+		g.handedOut(r.Append)
+		g.checkPromise(r.Append.Responses)
+	}
+	g.p.writer.put(r)
+}
+
+// core returns the core of a group that takes part, else nil.
+func (g *group) core() *replica.Replica {
+	if g.drive.Failure() != nil || g.p.dead {
+		return nil
+	}
+	return g.drive.Core()
+}
+
+func (g *group) leads() bool { return g.drive.Leads() }
+
+func (g *group) role() raft.StateType { return raft.StateType(g.drive.Role.Load()) }
+
+func (g *group) applied() uint64 { return g.drive.Applier.Applied() }
+
+func (g *group) note(what string, values ...uint64) {
+	g.w.trace.note(what, g.p.h.id, g.id, values...)
+}
+
+func (w *world) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(w.rng.process.Int64N(int64(most-least)+1))
+}

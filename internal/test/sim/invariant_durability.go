@@ -1,0 +1,237 @@
+package sim
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+// Durability (thesis sections 3.3 and 11.7.3; docs of package wal): what a synced append returned
+// for is there after any crash, term, vote and commit never go back, what was overwritten stays
+// gone, and damage is never silent.
+
+// promiseBatch notes what a synced append has returned for: what raft asked for, not what was
+// written.
+func (h *host) promiseBatch(batch []drive.Ready) {
+	for _, r := range batch {
+		if r.Append == nil || !r.Append.Sync {
+			continue
+		}
+		v := h.view(r.Driver.ID)
+		if s := r.Append.State; s != nil {
+			v.state = wal.State{Term: s.GetTerm(), Vote: s.GetVote(), Commit: s.GetCommit()}
+		}
+		if s := r.Append.Snapshot; s != nil {
+			v.reset(s.GetMetadata().GetIndex(), s.GetMetadata().GetTerm())
+		}
+		if entries := r.Append.Entries; len(entries) > 0 {
+			ids := make([]entryID, len(entries))
+			for i, e := range entries {
+				ids[i] = idOf(e)
+			}
+			if !v.put(entries[0].GetIndex(), ids) {
+				h.w.violated("order", "node %d, group %d appends entry %d behind %d", h.id, r.Driver.ID,
+					entries[0].GetIndex(), v.last())
+			}
+		}
+		if h.awaited[r.Driver.ID] != (place{}) && !h.lacks(r.Driver.ID) {
+			h.weak[r.Driver.ID] = h.misread || r.Driver.Wal().Damage() != nil
+		}
+	}
+}
+
+// promise notes updates that do not come from the Ready channel.
+func (h *host) promise(updates []wal.Update) {
+	for _, u := range updates {
+		v := h.view(u.Group)
+		if u.State != nil {
+			v.state = *u.State
+		}
+		if u.Mark != nil {
+			v.reset(u.Mark.Index, u.Mark.Term)
+		}
+	}
+}
+
+func (h *host) view(group uint64) *logView {
+	v := h.promised[group]
+	if v == nil {
+		v = &logView{}
+		h.promised[group] = v
+	}
+	return v
+}
+
+// compacted notes that the log begins later.
+func (h *host) compacted(group, index uint64) {
+	h.view(group).compact(index)
+	if h.proc != nil {
+		h.proc.group(group).handed.compact(index)
+	}
+}
+
+// mended notes that a hole is filled, and looks at everything.
+func (h *host) mended(group uint64, log *wal.Group) {
+	v := viewOf(h, log)
+	h.w.oracle.group(group).checkMatching(v, 0, h.id)
+	h.promised[group] = v
+}
+
+// checkRecovered holds a log that was opened again against what was promised.
+func (h *host) checkRecovered(log *wal.Log) {
+	if log.Identity().Incarnation != h.incarnation {
+		h.w.violated("durability", "node %d has another incarnation after a restart", h.id)
+	}
+	for id := uint64(1); id <= uint64(h.w.plan.config.groups); id++ {
+		g := log.Group(id)
+		found := viewOf(h, g)
+		h.w.oracle.group(id).checkMatching(found, 0, h.id)
+		if promised := h.promised[id]; promised != nil {
+			h.checkKept(id, promised, found, g.Damage())
+		}
+		if damage := g.Damage(); damage != nil {
+			h.note("damage", damage.FirstIndex, damage.LastIndex, damage.Floor, damage.Resume)
+			h.w.stats.damages++
+			h.w.trace.say("n%d g%d %v", h.id, id, damage)
+		}
+		h.promised[id] = found
+		if g.Damage() == nil && found.last() == 0 && h.owed[id] == nil && !h.founds() {
+			h.weak[id] = h.lacks(id) // it may not begin for long, and has nothing to lose
+		}
+	}
+	h.inFlight, h.mending = nil, nil
+}
+
+func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.DamageError) {
+	if damage != nil {
+		h.owe(group, promised)
+		if !h.spoiled && !h.misread && !h.isWeak() { // else an earlier process may have marked the end of the life
+			h.w.violated("durability", "node %d, group %d: damage without a cause: %v", h.id, group,
+				damage)
+		}
+		return
+	}
+	if h.spoiled && h.weak[group] && found.last() == 0 && found.state == (wal.State{}) {
+		h.owe(group, promised)
+		return // nothing is left that names the group: it asks the others, as a new one does
+	}
+	if h.misread {
+		// What nothing later in the log confirms cannot be told from a torn write (docs of package
+		// wal): misread while the log is opened, it is taken for one. The node counts as weak.
+		return
+	}
+	was, is := promised.state, found.state
+	if is.Term < was.Term || is.Term == was.Term && was.Vote != 0 && is.Vote != was.Vote {
+		h.w.violated("durability", "node %d, group %d: term %d and vote %d after a restart, were %d "+
+			"and %d", h.id, group, is.Term, is.Vote, was.Term, was.Vote)
+	}
+	if is.Commit < was.Commit {
+		h.w.violated("durability", "node %d, group %d: commit %d after a restart, was %d", h.id,
+			group, is.Commit, was.Commit)
+	}
+	attempted, replaced := h.attempted(group)
+	for index := max(promised.base, found.base) + 1; index <= promised.last(); index++ {
+		want, _ := promised.at(index)
+		got, ok := found.at(index)
+		if ok && got == want {
+			continue
+		}
+		// An append that was under way overwrote the rest. Its entry may be of an earlier term: a leader replaces what was
+		// never committed by what it has.
+		if ok && (replaced || got == attempted[index]) {
+			return
+		}
+		h.w.violated("durability", "node %d, group %d: entry %d of term %d was acknowledged and is "+
+			"not there (%v, of term %d)", h.id, group, index, want.term, ok, got.term)
+	}
+	h.checkExtra(group, promised, found)
+}
+
+// checkExtra holds what a log has beyond its promise against the append that was under way.
+func (h *host) checkExtra(group uint64, promised, found *logView) {
+	if slices.Contains(h.mending, group) {
+		return // what stands after a hole is there again when that is filled
+	}
+	attempted, replaced := h.attempted(group)
+	if replaced {
+		return
+	}
+	for index := max(promised.last(), found.base) + 1; index <= found.last(); index++ {
+		if got, _ := found.at(index); attempted[index] != got {
+			h.w.violated("durability", "node %d, group %d: entry %d of term %d came back from nowhere",
+				h.id, group, index, got.term)
+		}
+	}
+}
+
+// attempted returns the entries of the appends that were under way, by index, and whether one of them was a snapshot, which
+// replaces the log.
+func (h *host) attempted(group uint64) (entries map[uint64]entryID, replaced bool) {
+	entries = map[uint64]entryID{}
+	for _, r := range h.inFlight {
+		if r.Driver.ID != group || r.Append == nil {
+			continue
+		}
+		replaced = replaced || r.Append.Snapshot != nil
+		for _, e := range r.Append.Entries {
+			entries[e.GetIndex()] = idOf(e)
+		}
+	}
+	return entries, replaced
+}
+
+// checkOpenError says which reasons a process may have not to start.
+func (h *host) checkOpenError(err error) {
+	h.w.trace.say("n%d cannot open: %v", h.id, err)
+	if errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, wal.ErrDiskFull) ||
+		errors.Is(err, vfs.ErrIO) || errors.Is(err, errDied) {
+		h.note("cannot open")
+		return
+	}
+	damage, damaged := errors.AsType[*wal.DamageError](err)
+	if h.misread || h.refusesNext(err) {
+		h.note("cannot open")
+		return
+	}
+	if _, ok := errors.AsType[*wal.IdentityError](err); ok && h.foreign {
+		h.note("refuses foreign disk")
+		return
+	}
+	if damaged && h.spoiled {
+		h.note("refuses damage", damage.Group, damage.FirstIndex)
+		for _, o := range h.w.oracle.groups {
+			if others := drive.OtherVoters(o.now().state, h.id); len(others) > 0 && damage.Group == o.id {
+				h.w.violated("recovery", "node %d does not start because of damage, although %v could help: %v", h.id,
+					others, err)
+			}
+		}
+		h.permanent = true
+		return
+	}
+	h.w.violated("recovery", "node %d cannot open its log: %v", h.id, err)
+}
+
+// checkStopped says which reasons a group may have to stop.
+func (g *group) checkStopped(err error) {
+	unreadable := g.p.h.misread && strings.Contains(err.Error(), "is to be applied and cannot be read")
+	isShort := strings.Contains(err.Error(), replica.ErrLogLost.Error())
+	if isShort && !endsLife(err) {
+		g.w.violated("renewal", "the life of node %d goes on although group %d stops: %v", g.p.h.id, g.id, err)
+	}
+	if why, _ := g.p.Refusal(); why != "" && endsLife(err) {
+		g.p.checkEnds(err)
+		g.p.h.weaken()
+		return
+	}
+	if g.p.h.noticesSetBack(err) || isShort && g.p.h.hasLost(g.p.id) {
+		return
+	}
+	if g.p.failed == nil && !unreadable && !g.p.h.refusesNext(err) {
+		g.w.violated("progress", "group %d stops on node %d: %v", g.id, g.p.h.id, err)
+	}
+}

@@ -1,0 +1,66 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+)
+
+// A majority of the members goes on while state machines that cannot be frozen write their snapshots: no more of them do so at a
+// time than the quorum can spare, and always one may. What is cut because it could not be put off any longer does not count, nor
+// a member that no leader has heard for a while, or that does not know the leader, as one with a full disk may not: it is away
+// anyway, and another one gets its permit.
+
+// standstills is when a leader has heard last of each member whose state machine writes a snapshot.
+type standstills map[uint64]int64
+
+// noteStandstill notes that the state machine of this member writes a snapshot, until ended is called.
+func (g *group) noteStandstill() (ended func()) {
+	g.w.stats.standstills++
+	g.w.trace.say("n%d g%d stands still, permitted %v", g.p.h.id, g.id, !g.drive.CutsUnpermitted())
+	if g.drive.CutsUnpermitted() {
+		g.w.stats.unpermitted++
+		return func() {}
+	}
+	all := g.w.oracle.group(g.id).standstills
+	all[g.p.id] = g.w.now
+	return func() {
+		g.w.trace.say("n%d g%d stands still no more", g.p.h.id, g.id)
+		delete(all, g.p.id)
+	}
+}
+
+// hearStandstill notes that this member leads, and has heard another one that knows it. If that was away for long, another member may have
+// its permit by now.
+func (g *group) hearStandstill(from uint64) {
+	all, away := g.w.oracle.group(g.id).standstills, int64(2*g.w.plan.config.electionTime())
+	switch heard := all[from]; {
+	case heard == 0:
+	case g.w.now-heard > away:
+		delete(all, from)
+	default:
+		all[from] = g.w.now
+	}
+}
+
+func (g *group) checkStandstill() {
+	o := g.w.oracle.group(g.id)
+	if g.drive.CutsUnpermitted() || g.w.hastened {
+		return // a permit ends by the clock of the leader
+	}
+	spare := 1
+	for _, c := range o.configs {
+		spare = max(spare, (len(c.state.GetVoters())-1)/2)
+	}
+	others, recent := 0, int64(g.w.plan.config.electionTime())/3
+	members := g.drive.Applier.Membership().State
+	for id, heard := range o.standstills {
+		if id != g.p.id && drive.IsMember(members, id) && g.w.now-heard < recent {
+			others++
+		}
+	}
+	if others >= spare {
+		g.w.violated("standstill", "node %d, group %d applies nothing from now on, while %d others do so, heard of within %v",
+			g.p.h.id, g.id, others, time.Duration(recent))
+	}
+}

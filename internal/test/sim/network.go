@@ -1,0 +1,354 @@
+package sim
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/transport"
+)
+
+// network carries frames between processes as package transport does: two lanes to each peer, a
+// stream of its own for each snapshot, and PeerLost on both sides when something was lost. In half
+// of the runs it is worse than TCP and drops, repeats and reorders raft messages one by one.
+type network struct {
+	w     *world
+	cut   [][]int      // from, to, as members: how many faults let nothing pass
+	clog  [][]int64    // from, to: nothing arrives before
+	last  [][][2]int64 // from, to, lane: when the newest frame of a stream arrives
+	quiet bool         // no loss by chance
+
+	frames []*frame // that are free
+}
+
+const (
+	laneUrgent = 0
+	laneBulk   = 1
+)
+
+var errNotConnected = errors.New("sim: not connected")
+
+func newNetwork(w *world, hosts int) *network {
+	n := &network{w: w}
+	for range hosts + 1 {
+		n.cut = append(n.cut, make([]int, hosts+1))
+		n.clog = append(n.clog, make([]int64, hosts+1))
+		n.last = append(n.last, make([][2]int64, hosts+1))
+	}
+	return n
+}
+
+// disconnect takes the connections of a life whose process has died, or goes on as another one.
+func (n *network) disconnect(id uint64) {
+	for _, h := range n.w.hosts {
+		if p := h.proc; p != nil && !lifeid.Same(h.id, id) {
+			n.lose(p.id, id)
+		}
+	}
+}
+
+// SendRaft is Transport.SendRaft, and shows the messages to the invariants.
+func (p *process) SendRaft(to, id uint64, messages []*pb.Message) {
+	g := p.group(id)
+	g.checkAsks(messages)
+	g.checkSpeaks(messages)
+	if !p.writer.delivers {
+		g.checkPromise(messages)
+		g.checkLed(messages)
+		for _, m := range messages {
+			if m.GetType() == pb.MsgApp {
+				g.writeNext(m.GetEntries())
+			}
+		}
+	}
+	p.w.net.sendRaft(p, to, id, messages)
+}
+
+// Send is Transport.Send.
+func (p *process) Send(to, group uint64, kind transport.Kind, payload []byte) error {
+	return p.request(to, group, kind, payload, laneBulk)
+}
+
+// SendUrgent is Transport.SendUrgent.
+func (p *process) SendUrgent(to, group uint64, kind transport.Kind, payload []byte) error {
+	return p.request(to, group, kind, payload, laneUrgent)
+}
+
+func (p *process) request(to, group uint64, kind transport.Kind, payload []byte, lane int) error {
+	if p.w.running(to) == nil && p.w.rng.network.IntN(2) == 0 {
+		return errNotConnected
+	}
+	from := p.id
+	p.w.net.carry(p, to, lane, func(q *process) { q.hear(from, group, kind, payload) })
+	return nil
+}
+
+// hear takes a frame, as the handler of package node does.
+func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) {
+	var err error
+	switch kind {
+	case drive.KindForward, drive.KindPass:
+		err = p.node.HearForward(p.driven(group), group, from, kind, payload)
+	case drive.KindQuery:
+		p.w.stats.detours++
+		err = p.node.HearQuery(p.driven(group), group, from, payload)
+	case drive.KindReply:
+		err = p.node.HearReply(from, payload)
+	case drive.KindQuiesce, drive.KindWake, drive.KindBeat:
+		err = p.node.Hear(from, kind, payload, p.driven)
+	default:
+		err = p.driven(group).HearRepair(from, kind, payload)
+	}
+	if errors.Is(err, drive.ErrFrame) {
+		p.w.violated("gate", "node %d cannot read a frame of node %d: %v", p.h.id, from, err)
+	}
+}
+
+// Peers returns the peers that are connected. One that does not answer any more still counts.
+func (p *process) Peers() []uint64 {
+	p.peers = p.peers[:0]
+	for _, h := range p.w.hosts {
+		if q := h.proc; q != nil && q != p && p.talksTo(q) {
+			p.peers = append(p.peers, q.id)
+		}
+	}
+	return p.peers
+}
+
+// lose has a process learn some time later that a connection to a peer has broken.
+func (n *network) lose(at, peer uint64) {
+	p := n.w.running(at)
+	if p == nil || slices.Contains(p.lost, peer) {
+		return
+	}
+	p.lost = append(p.lost, peer)
+	p.after(n.w.between(0, 500*time.Millisecond), func() {
+		p.lost = slices.DeleteFunc(p.lost, func(id uint64) bool { return id == peer })
+		p.peerLost(peer)
+	})
+}
+
+// sendRaft is Transport.SendRaft: the messages pass the real encoding.
+func (n *network) sendRaft(from *process, to, group uint64, messages []*pb.Message) {
+	for lane := range 2 {
+		if n.w.plan.config.streams {
+			if some := onLane(lane, messages); len(some) > 0 {
+				n.sendFrame(from, to, group, lane, some)
+			}
+			continue
+		}
+		for i, m := range messages {
+			if laneOf(m) == lane {
+				n.sendFrame(from, to, group, lane, messages[i:i+1])
+			}
+		}
+	}
+}
+
+// laneOf is transport.isUrgent.
+func laneOf(m *pb.Message) int {
+	if t := m.GetType(); t == pb.MsgApp || t == pb.MsgProp {
+		return laneBulk
+	}
+	return laneUrgent
+}
+
+// onLane returns those of the messages that take a lane, in their order.
+func onLane(lane int, messages []*pb.Message) (some []*pb.Message) {
+	count := 0
+	for _, m := range messages {
+		if laneOf(m) == lane {
+			count++
+		}
+	}
+	if count == len(messages) {
+		return messages
+	}
+	for _, m := range messages {
+		if laneOf(m) == lane {
+			some = append(some, m)
+		}
+	}
+	return some
+}
+
+func (n *network) sendFrame(from *process, to, group uint64, lane int, messages []*pb.Message) {
+	payload, err := transport.EncodeMessages(messages)
+	if err != nil {
+		n.w.violated("gate", "node %d sends what cannot be sent: %v", from.h.id, err)
+	}
+	sender := from.id
+	copies := 1
+	c := &n.w.plan.config
+	if !c.streams && !n.quiet && n.w.rng.network.IntN(1000) < c.duplicates {
+		copies = 2
+	}
+	for range copies {
+		target, arrival := n.route(from, to, lane, !c.streams)
+		if target == nil {
+			continue
+		}
+		f := n.newFrame()
+		f.target, f.sender, f.to, f.group, f.payload = target, sender, to, group, payload
+		if copies > 1 {
+			f.payload = bytes.Clone(payload)
+		}
+		n.w.at(arrival, f.arrives)
+	}
+}
+
+// frame is raft messages of a group on their way. Its memory is used again when it was delivered.
+type frame struct {
+	n                 *network
+	target            *process
+	sender, to, group uint64
+	payload           []byte
+
+	arrives, delivers func() // arrive and deliver
+}
+
+func (n *network) newFrame() *frame {
+	if last := len(n.frames) - 1; last >= 0 {
+		f := n.frames[last]
+		n.frames = n.frames[:last]
+		return f
+	}
+	f := &frame{n: n}
+	f.arrives, f.delivers = f.arrive, f.deliver
+	return f
+}
+
+func (f *frame) arrive() {
+	if f.n.reaches(f.sender, f.to, f.target) {
+		f.target.perform(f.delivers)
+	}
+}
+
+func (f *frame) deliver() {
+	n, p, sender, group := f.n, f.target, f.sender, f.group
+	n.w.trace.note("frame", p.h.id, group, sender, hashBytes(f.payload))
+	decoded, err := transport.DecodeMessages(f.payload, 64<<20)
+	if err != nil {
+		n.w.violated("gate", "a frame of node %d is not decoded: %v", sender, err)
+	}
+	f.target, f.payload = nil, nil
+	n.frames = append(n.frames, f)
+	if n.w.trace.out != nil {
+		for _, m := range decoded {
+			n.w.trace.say("n%d g%d <- n%d %s", p.h.id, group, sender, describe(m))
+		}
+	}
+	p.group(group).Post(drive.Mail{Kind: drive.MailMessages, From: sender, Messages: decoded})
+}
+
+// sendRequest is Transport.Send: an error means that nothing was sent.
+func (n *network) sendRequest(from *process, to uint64, deliver func(*process)) error {
+	if n.w.running(to) == nil && n.w.rng.network.IntN(2) == 0 {
+		return errNotConnected
+	}
+	n.carry(from, to, laneBulk, deliver)
+	return nil
+}
+
+// carry takes a frame of a stream from one process to another, if it arrives.
+func (n *network) carry(from *process, to uint64, lane int, deliver func(*process)) {
+	sender := from.id
+	target, arrival := n.route(from, to, lane, false)
+	if target == nil {
+		return
+	}
+	n.w.at(arrival, func() {
+		if n.reaches(sender, to, target) {
+			target.take(deliver)
+		}
+	})
+}
+
+// route returns to which process a frame goes and when it arrives there; nil when it is lost. Frames
+// of a stream arrive in order; loose ones do not, and are lost one by one.
+func (n *network) route(from *process, to uint64, lane int, loose bool) (*process, int64) {
+	target, a, b := n.w.running(to), from.h.id, lifeid.Member(to)
+	c := &n.w.plan.config
+	lost := target == nil || n.cut[a][b] > 0 || !from.talksTo(target)
+	if !lost && !n.quiet && n.w.rng.network.IntN(1000) < c.losses {
+		lost = true
+		if loose {
+			return nil, 0 // without anybody learning of it
+		}
+	}
+	if lost {
+		n.lose(from.id, to)
+		n.lose(to, from.id)
+		return nil, 0
+	}
+	arrival := max(n.w.now+int64(n.delay()), n.clog[a][b])
+	if !loose {
+		arrival = max(arrival, n.last[a][b][lane]+1)
+		n.last[a][b][lane] = arrival
+	}
+	from.heardUntil = max(from.heardUntil, arrival)
+	return target, arrival
+}
+
+// reaches reports whether a frame that has crossed the network finds its process; both sides learn
+// of a frame that does not.
+func (n *network) reaches(sender, to uint64, target *process) bool {
+	if target.dead || target.id != to || n.cut[lifeid.Member(sender)][target.h.id] > 0 {
+		n.lose(sender, to)
+		n.lose(to, sender)
+		return false
+	}
+	return true
+}
+
+// delay of a frame: short as a rule, sometimes long.
+func (n *network) delay() time.Duration {
+	c := &n.w.plan.config
+	d := c.delayMin + time.Duration(n.w.rng.network.Int64N(int64(c.delaySpread)+1))
+	if !n.quiet && n.w.rng.network.IntN(100) < c.slowPercent {
+		d *= 20
+	}
+	return d
+}
+
+// sendSnapshot is Transport.SendSnapshot: done is told whether the receiver has the body and the
+// message. through is the process that sends the body for from, or from itself.
+func (n *network) sendSnapshot(from, through *process, to, group uint64, m *pb.Message, body *snapshot,
+	done func(error)) {
+	payload, err := transport.EncodeMessages([]*pb.Message{m})
+	if err != nil {
+		n.w.violated("gate", "node %d sends what cannot be sent: %v", from.h.id, err)
+	}
+	sender, target := through.id, n.w.running(to)
+	copied := *body
+	copied.ConfState = proto.CloneOf(body.ConfState)
+	most := n.w.plan.config.transferMax
+	if n.quiet {
+		most = min(most, 200*time.Millisecond) // what has to end in time is not the network
+	}
+	took := n.w.between(5*time.Millisecond, most)
+	var arrive func()
+	arrive = func() {
+		if target == nil || target.dead || through.dead || target.id != to || !through.isConnected(to) ||
+			!n.quiet && n.w.rng.network.IntN(20) == 0 {
+			from.after(n.delay(), func() { done(errNotConnected) })
+			return
+		}
+		if until := target.h.pausedUntil; until > n.w.now {
+			n.w.at(until, arrive) // it may be dead by then, and the sender must learn of that
+			return
+		}
+		decoded, err := transport.DecodeMessages(payload, 64<<20)
+		if err == nil {
+			err = target.group(group).receive(sender, decoded[0], &copied)
+		}
+		from.after(n.delay(), func() { done(err) })
+	}
+	n.w.at(max(n.w.now+int64(took), n.clog[through.h.id][lifeid.Member(to)]), arrive)
+}

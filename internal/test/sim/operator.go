@@ -1,0 +1,445 @@
+package sim
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// The operator changes the members of groups while everything else goes on, one step at a time, as
+// node/plan.go would and in ways that it would not: with versions that are outdated, on nodes that do
+// not lead, several at once. It never makes a configuration that cannot bear the disks that have lost
+// what they had promised.
+
+// change is one change on its way.
+type change struct {
+	w       *world
+	id      uint64
+	group   *groupOracle
+	version uint64
+	conf    *pb.ConfChangeV2
+	data    []byte
+	at      *group // that was asked
+	// A change that a node has asked for by itself has an answer, and knocker is the life whose door has.
+	answer  func()
+	knocker uint64
+
+	ended, refused bool
+	err            error
+	index          uint64 // of its entry, 0 = none is committed
+	effective      bool   // that entry has changed something
+}
+
+var _ drive.Change = (*change)(nil)
+
+func (c *change) ConfChange() *pb.ConfChangeV2 { return c.conf }
+func (c *change) Version() uint64              { return c.version }
+
+// End is the word of the replica that was asked: the change is applied there, or it is not.
+func (c *change) End(err error, isUnknown bool) {
+	c.finish()
+	if err == nil && !isUnknown {
+		c.applied()
+		return
+	}
+	c.err, c.refused = err, !isUnknown
+	c.w.trace.say("change %d: %v", c.id, err)
+	c.w.trace.note("change refused", c.at.p.h.id, c.group.id, c.id, boolWord(isUnknown))
+	if c.refused && c.effective {
+		c.w.violated("membership", "change %d of group %d is refused (%v), entry %d has it", c.id,
+			c.group.id, err, c.index)
+	}
+	if c.at.drive.Failure() != nil && errors.Is(err, drive.ErrGroupFailed) {
+		c.w.goOn(c)
+		return
+	}
+	for _, known := range []error{replica.ErrConflict, replica.ErrChangePending, replica.ErrNoQuorum,
+		replica.ErrInvalidChange, replica.ErrNotLeader, replica.ErrTransferFirst,
+		replica.ErrOverwritten, drive.ErrRemoved} {
+		if isUnknown || errors.Is(err, known) {
+			c.w.goOn(c)
+			return
+		}
+	}
+	c.w.violated("membership", "change %d of group %d ends with %v", c.id, c.group.id, err)
+}
+
+func (c *change) applied() {
+	c.w.stats.changes++
+	c.w.trace.note("change applied", c.at.p.h.id, c.group.id, c.id, c.index)
+	if c.index == 0 || !c.effective {
+		c.w.violated("membership", "change %d of group %d is said to be applied, the log has it at %d", c.id,
+			c.group.id, c.index)
+	}
+	if c.answer == nil {
+		c.w.deleteRemoved(c)
+	}
+	c.w.goOn(c)
+}
+
+// goOn has the operator do something more after a change has ended, as a rule when it was refused.
+func (w *world) goOn(c *change) {
+	if c.answer != nil {
+		c.answer()
+		return
+	}
+	r := w.rng.check
+	if w.healed || r.IntN(3) == 0 {
+		return
+	}
+	w.after(w.between(10*time.Millisecond, 500*time.Millisecond), func() {
+		if !w.healed {
+			w.changeGroup(c.group, r)
+		}
+	})
+}
+
+func (c *change) finish() {
+	if c.ended {
+		c.w.violated("membership", "change %d of group %d ends twice", c.id, c.group.id)
+	}
+	c.ended = true
+}
+
+// tagBase is from where on the ids of members are tags of changes. No member has them, so they never get
+// into a membership.
+const tagBase = 1 << 40
+
+// tagOf returns the change that has made an entry, nil for those that raft makes to leave a joint
+// configuration.
+func (o *groupOracle) tagOf(data []byte) *change {
+	for _, m := range namedIn(data) {
+		if m.ID > tagBase && !lifeid.IsLater(m.ID) {
+			return o.w.changes[m.ID-tagBase-1]
+		}
+	}
+	return nil
+}
+
+// operate has one change made, or asked for.
+func (w *world) operate(r *rand.Rand) {
+	for range choose(r, 1, 1, 1, 2, 3) {
+		w.changeGroup(w.oracle.groups[r.IntN(len(w.oracle.groups))], r)
+	}
+}
+
+func (w *world) changeGroup(o *groupOracle, r *rand.Rand) {
+	view := o.now()
+	if r.IntN(10) == 0 && len(o.configs) > 1 {
+		view = &o.configs[len(o.configs)-2]
+	}
+	steps := w.decide(o, view.state, r)
+	if len(steps) == 0 {
+		return
+	}
+	version := view.index
+	if r.IntN(5) == 0 && !slices.ContainsFunc(steps, changesVoters) {
+		version = 0
+	}
+	w.ask(o, steps, version, r)
+}
+
+func changesVoters(s *pb.ConfChangeSingle) bool {
+	return s.GetType() != pb.ConfChangeAddLearnerNode && s.GetType() != pb.ConfChangeUpdateNode
+}
+
+// decide draws what is to change.
+func (w *world) decide(o *groupOracle, s *pb.ConfState, r *rand.Rand) (steps []*pb.ConfChangeSingle) {
+	add := func(kind pb.ConfChangeType, from []uint64) {
+		if len(from) == 0 {
+			return
+		}
+		id := from[r.IntN(len(from))]
+		others := drive.OtherLives(s, id)
+		if kind != pb.ConfChangeRemoveNode && len(others) > 0 {
+			return // that is left to the door
+		}
+		for _, life := range append(others, id) { // a member leaves with all its lives
+			steps = append(steps, single(kind, life))
+		}
+	}
+	var fresh []uint64
+	for _, h := range w.hosts {
+		if !o.used[h.id] && !h.lost {
+			fresh = append(fresh, h.life)
+		}
+	}
+	voters, learners := s.GetVoters(), s.GetLearners()
+	switch n := r.IntN(20); {
+	case n < 6: // somebody comes
+		add(pb.ConfChangeAddLearnerNode, fresh)
+		if n < 2 {
+			add(pb.ConfChangeAddLearnerNode, fresh)
+		}
+	case n < 10: // a learner gets a vote
+		add(pb.ConfChangeAddNode, learners)
+	case n < 13: // and takes the place of a voter
+		add(pb.ConfChangeAddNode, learners)
+		add(pb.ConfChangeRemoveNode, voters)
+	case n < 15:
+		add(pb.ConfChangeRemoveNode, voters)
+	case n < 16:
+		add(pb.ConfChangeRemoveNode, learners)
+	case n < 17:
+		add(pb.ConfChangeUpdateNode, drive.AllIDs(s))
+	case n < 18: // without learning before
+		add(pb.ConfChangeAddNode, fresh)
+	default: // anything
+		for range 1 + r.IntN(4) {
+			add(choose(r, pb.ConfChangeAddNode, pb.ConfChangeAddLearnerNode,
+				pb.ConfChangeRemoveNode), slices.Concat(drive.AllIDs(s), fresh))
+		}
+	}
+	return steps
+}
+
+func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
+	return &pb.ConfChangeSingle{Type: &kind, NodeId: &id}
+}
+
+// newChange makes a change that describes these members.
+func (w *world) newChange(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64, members ...apply.Member) *change {
+	c := &change{w: w, id: uint64(len(w.changes) + 1), group: o, version: version, conf: &pb.ConfChangeV2{Changes: steps}}
+	c.conf.Context = apply.AppendMembers(nil, append([]apply.Member{{ID: tagBase + c.id}}, members...))
+	c.encode()
+	return c
+}
+
+func (c *change) encode() {
+	var err error
+	if c.data, err = proto.Marshal(c.conf); err != nil {
+		c.w.violated("membership", "a change is not encoded: %v", err)
+	}
+}
+
+// submit gives the change that was made last to a replica.
+func (c *change) submit(at *group) {
+	c.at = at
+	c.w.changes = append(c.w.changes, c)
+	c.group.asked = append(c.group.asked, c)
+	c.w.trace.note("change", at.p.h.id, c.group.id, c.id, c.version)
+	c.w.trace.say("change %d, version %d: %v", c.id, c.version, c.conf.GetChanges())
+	at.drive.Do(func(core *replica.Replica) { core.ChangeMembers(c) })
+}
+
+// ask gives a change of the operator to a node, and reports whether it has.
+func (w *world) ask(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64, r *rand.Rand) bool {
+	var members []apply.Member
+	for _, s := range steps {
+		if id := s.GetNodeId(); s.GetType() != pb.ConfChangeRemoveNode {
+			members = append(members, apply.Member{ID: id, Incarnation: o.incarnationOf(id),
+				Address: "host" + idString(lifeid.Member(id)) + "." + idString(uint64(len(w.changes)))})
+		}
+	}
+	c := w.newChange(o, steps, version, members...)
+	if r.IntN(10) == 0 {
+		c.conf.Transition = pb.ConfChangeTransitionJointImplicit.Enum()
+		c.encode()
+	}
+	at := w.someGroup(o.id, r)
+	if at == nil || !w.bearable(c) {
+		return false
+	}
+	for _, m := range members {
+		h := w.host(m.ID)
+		o.used[h.id] = true
+		h.start(w.between(0, time.Second))
+	}
+	c.submit(at)
+	return true
+}
+
+// incarnationOf is what the operator's change says of a life: what is registered, else what its node tells.
+func (o *groupOracle) incarnationOf(life uint64) uint64 {
+	for _, of := range []*groupOracle{o, o.w.oracle.groups[0]} {
+		if m, _ := of.now().membership.Member(life); m.Incarnation != 0 {
+			return m.Incarnation
+		}
+	}
+	if h := o.w.host(life); h.life == life {
+		return h.incarnation
+	}
+	return 0
+}
+
+// bearable reports whether a majority of whole disks is left behind the change, whatever it meets.
+func (w *world) bearable(c *change) bool {
+	careless := w.rng.operator.IntN(2) == 0
+	for _, s := range c.group.possible() {
+		next, err := changed(s, c.data)
+		if err != nil {
+			continue
+		}
+		if !majority(next, func(id uint64) bool { return w.counts(id, c.group.id) || careless && w.isMute(id, c.group.id) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// isMute reports whether a life answers no poll before a change until the group can count on it: it is gone, or has no log yet.
+func (w *world) isMute(life, group uint64) bool {
+	h := w.host(life)
+	if h.life != life {
+		return h.away == nil || h.away.life != life
+	}
+	return !h.lost && !h.hasLost(life) && !h.isWeak() && h.view(group).last() == 0
+}
+
+// isBroken reports whether no member may count on what the host has promised to a group. What ends its life in one group does so
+// in all.
+func (h *host) isBroken(group uint64) bool { return h.lost || h.isWeak() || h.bare[group] }
+
+// counts reports whether a group can count on the present life of the host: its log is whole, and has something. One that has
+// joined votes for no member before it has got a snapshot.
+func (h *host) counts(group uint64) bool {
+	v := h.promised[group]
+	return !h.isBroken(group) && v != nil && v.last() > 0 && !h.isInDoubt()
+}
+
+// counts reports whether a group can count on a life.
+func (w *world) counts(life, group uint64) bool {
+	h := w.host(life)
+	return h.life == life && h.counts(group)
+}
+
+// someGroup is the group that the operator asks: the leader as a rule.
+func (w *world) someGroup(id uint64, r *rand.Rand) *group {
+	var all []*group
+	var leader *group
+	for _, h := range w.hosts {
+		if h.proc == nil || !h.proc.opened || h.proc.failed != nil {
+			continue
+		}
+		g := h.proc.group(id)
+		if g.core() == nil {
+			continue
+		}
+		all = append(all, g)
+		if g.role() == raft.StateLeader && (leader == nil || leader.term < g.term) {
+			leader = g
+		}
+	}
+	if leader != nil && r.IntN(10) > 0 {
+		return leader
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return all[r.IntN(len(all))]
+}
+
+// move has a leader transfer its leadership to somebody, whoever that is. Sometimes the leader loses its
+// connections meanwhile.
+func (w *world) move(f fault, r *rand.Rand) {
+	id := uint64(1 + r.IntN(len(w.oracle.groups)))
+	g := w.someGroup(id, r)
+	if g == nil {
+		return
+	}
+	targets := drive.AllIDs(w.oracle.group(id).now().state)
+	to := targets[r.IntN(len(targets))]
+	g.note("transfer", to)
+	if r.IntN(3) == 0 {
+		f.kind, f.node = choose(r, faultIsolate, faultOneWay), g.p.h.id
+		w.after(w.between(0, 10*time.Millisecond), func() {
+			if !w.healed {
+				w.injectLinks(f, r)
+			}
+		})
+	}
+	g.askTransfer(to)
+}
+
+// transfer is a transfer of the leadership that was asked for.
+type transfer struct {
+	to    uint64
+	term  uint64 // in which it began
+	ticks int    // since then
+	// changing: the members changed then.
+	changing bool
+}
+
+func (g *group) askTransfer(to uint64) {
+	asked := &transfer{to: to}
+	g.drive.Do(func(core *replica.Replica) { asked.term = core.Status().Term })
+	g.drive.Transfer(to, func(err error) { g.endTransfer(asked, err) })
+	g.drive.Do(func(*replica.Replica) {
+		if asked.to != 0 {
+			g.transfer = asked
+			asked.changing = g.w.oracle.group(g.id).isChanging(g.drive.Core())
+			g.w.stats.reached.add(transferInChange, asked.changing)
+		}
+	})
+}
+
+// endTransfer looks at the end of a transfer. A leader may refuse one.
+func (g *group) endTransfer(t *transfer, err error) {
+	g.note("transferred", t.to, boolWord(err == nil))
+	to := t.to
+	t.to = 0
+	if g.transfer == t {
+		g.transfer = nil
+	}
+	if err == nil {
+		g.w.stats.transfers++
+		g.w.stats.reached.add(transferredInChange, t.changing)
+		g.checkTakenOver(to, t.term)
+	}
+}
+
+// checkTakenOver: a node that is said to have taken over has led since the transfer began. Another one may lead by now.
+func (g *group) checkTakenOver(to, since uint64) {
+	leaders, s := g.w.oracle.group(g.id).leaders, g.drive.Core().Status()
+	for term := since + 1; term <= s.Term; term++ {
+		if leaders[term].node == to {
+			return
+		}
+	}
+	g.w.violated("transfer", "node %d, group %d: node %d is said to have taken over, node %d leads",
+		g.p.h.id, g.id, to, s.Leader)
+}
+
+// tickTransfer holds a transfer against its limit of two election timeouts. How it ended comes with the next Ready, which
+// the event loop does not take while there is no room in the Ready channel. Those ticks count, so a core that has not ended
+// it by the first one after them is late.
+func (g *group) tickTransfer() {
+	t := g.transfer
+	if t == nil || g.core() == nil {
+		return
+	}
+	t.ticks++
+	if g.p.loop.Unread() < int64(g.w.plan.config.readyQuota) && t.ticks > 2*g.w.plan.config.electionTicks+2 {
+		g.w.violated("transfer", "node %d, group %d: a transfer to node %d has not ended for %d ticks",
+			g.p.h.id, g.id, t.to, t.ticks)
+	}
+}
+
+// removeLost has the members that are lost for good removed, as an operator must.
+func (w *world) removeLost() {
+	for _, o := range w.oracle.groups {
+		s := o.now().state
+		if len(s.GetVotersOutgoing()) > 0 {
+			continue
+		}
+		var steps []*pb.ConfChangeSingle
+		for _, id := range drive.AllIDs(s) {
+			if w.host(id).lost {
+				steps = append(steps, single(pb.ConfChangeRemoveNode, id))
+			}
+		}
+		if len(steps) > 0 {
+			w.ask(o, steps, o.now().index, w.rng.check)
+		}
+	}
+}

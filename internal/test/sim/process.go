@@ -1,0 +1,437 @@
+package sim
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+const walDir = "data/wal"
+
+// process is a node from its start to its end. It runs package drive as package node does, with virtual time in the place of
+// goroutines.
+type process struct {
+	h    *host
+	w    *world
+	boot uint64 // which of the host's processes it is
+	// id and incarnation are those of the life that peers know it as. Its log may still be that of the life before.
+	id, incarnation uint64
+	dead            bool
+	// heardUntil is when the last frame that it has sent arrives.
+	heardUntil int64
+	opened     bool // its groups are there
+	failed     error
+
+	wal      *wal.Log
+	node     *drive.Node
+	forwards *drive.Requests[drive.Forward]
+	loop     *drive.Loop
+	writer   *writer
+	groups   []*group // by id, from 1
+
+	runnable []*group
+	ran      []*group // the memory of runnable as of the last pass
+	pass     func()   // of the event loop
+	passing  bool     // one is scheduled
+	asked    int64    // when lookForRoom asked last
+
+	registry registry
+	door     door
+	lostLog  bool // a log in memory stands in for that of the directory
+
+	asks  []*request // that wait for an answer
+	lost  []uint64   // peers of which the process is about to learn that a connection broke
+	peers []uint64   // the memory of Peers
+}
+
+var (
+	_ drive.Process   = (*process)(nil)
+	_ drive.LoopShell = (*process)(nil)
+)
+
+func newProcess(h *host) *process {
+	p := &process{h: h, w: h.w, boot: h.boots, registry: newRegistry(len(h.w.hosts))}
+	p.pass = p.passOnce
+	p.forwards = drive.NewRequests[drive.Forward](p.w.rng.process.Uint64())
+	return p
+}
+
+// options are what package node would make of the plan.
+func (p *process) options() drive.Options {
+	c := &p.w.plan.config
+	o := drive.Options{Tick: c.tick, ReplaceAfter: c.replaceAfter, ElectionTicks: c.electionTicks, HeartbeatTicks: c.heartbeatTicks,
+		Lease: c.lease(), SyncTimeout: c.electionTime(), CommandBytes: c.commandBytes, EntryBytes: c.entryBytes,
+		InflightBytes: int64(c.inflightBytes), SnapshotEntries: c.snapshotEntries, SnapshotBytes: c.snapshotBytes,
+		NamesOthers: p.h.namesOthers(), JoinTimeouts: p.w.joinTimeouts()}
+	if o.BusyGroups = c.groups + 1; c.busy {
+		o.BusyGroups = 1
+	}
+	if p.w.is(longLease) {
+		o.Lease *= 3
+	}
+	for _, h := range p.w.hosts {
+		if !h.isFirst() && h != p.h && !p.w.is(blindFounders) {
+			o.Joining = append(o.Joining, h.id)
+		}
+	}
+	return o
+}
+
+// joinTimeouts is for how long a new cluster waits for a host that is to join and does not run: not at all, so that runs
+// begin, but for ever once one may be a member. That a cluster stands still for so long, while those it began with lose
+// everything, is beyond what node promises.
+func (w *world) joinTimeouts() int {
+	for _, o := range w.oracle.groups {
+		if len(o.used) > w.plan.config.replicas && len(o.configs) > 1 {
+			return 1 << 20
+		}
+	}
+	return 0
+}
+
+// isSilent reports whether the process is dead, and what it has sent has arrived, or is lost.
+func (p *process) isSilent() bool {
+	const soon = int64(10 * time.Millisecond) // until a message that has arrived shows in a log
+	return p.dead && p.w.now > p.heardUntil+soon &&
+		!slices.ContainsFunc(p.w.hosts, func(h *host) bool { return h.pausedUntil+soon > p.w.now })
+}
+
+// after schedules something that this process does, on the host's schedule: not while the host is
+// paused, and not when the process is dead.
+func (p *process) after(d time.Duration, do func()) {
+	p.w.put(p.w.now+int64(d), task{of: p, do: do})
+}
+
+func (p *process) perform(do func()) {
+	switch {
+	case p.dead:
+	case p.h.pausedUntil > p.w.now:
+		p.w.put(p.h.pausedUntil, task{of: p, do: do})
+	default:
+		do()
+	}
+}
+
+// take is perform for a frame.
+func (p *process) take(deliver func(*process)) {
+	switch {
+	case p.dead:
+	case p.h.pausedUntil > p.w.now:
+		p.w.at(p.h.pausedUntil, func() { p.take(deliver) })
+	default:
+		deliver(p)
+	}
+}
+
+// open opens the log and starts the groups (node.Open and StartGroup). It reports false when the
+// process cannot start now.
+func (p *process) open() bool {
+	c := &p.w.plan.config
+	log, err := p.openStorage()
+	if err != nil {
+		p.h.checkOpenError(err)
+		return false
+	}
+	p.wal, p.id, p.incarnation = log, log.Identity().NodeID, log.Identity().Incarnation
+	p.node = &drive.Node{Options: p.options(), Log: p.w.logger(p.h.id, 0), Clock: clocks.New(p.h.readClocks),
+		Network: p, Process: p, Peers: drive.NewPeers(p.boot), Forwards: p.forwards}
+	p.node.BeginLife(log)
+	if p.lostLog {
+		_ = p.node.EndLife(0, wal.ErrMissing)
+	}
+	p.door = newDoor(p.node)
+	p.loop = drive.NewLoop(p.node, c.readyQuota, p)
+	p.writer = newWriter(p)
+	for id := uint64(1); id <= uint64(c.groups); id++ {
+		p.groups = append(p.groups, newGroup(p, id))
+	}
+	p.opened = true
+	for _, g := range p.groups {
+		if err := g.start(); err != nil {
+			p.h.checkOpenError(err)
+			return false
+		}
+	}
+	return true
+}
+
+// run lets a process that has opened its log take part.
+func (p *process) run() {
+	if p.failed != nil {
+		p.exit()
+		return
+	}
+	p.after(p.tickPeriod(), p.tick)
+	p.after(0, p.tend)
+	p.after(0, p.doorRound)
+	for _, g := range p.groups {
+		if g.drive.Repair.Load() != nil {
+			g.repairAfter(0)
+		}
+	}
+}
+
+// tick is a tick of the event loop's ticker, which never bursts: the next one is counted from now.
+func (p *process) tick() {
+	p.lookForRoom()
+	p.node.OnTick(p.wal.Full(), p.writer.syncing())
+	p.loop.Tick()
+	p.loop.Finish()
+	for _, g := range p.groups {
+		g.tickTransfer()
+	}
+	p.checkAll()
+	p.after(p.tickPeriod(), p.tick)
+}
+
+func (p *process) tickPeriod() time.Duration {
+	return time.Duration(float64(p.w.plan.config.tick) / p.h.rate)
+}
+
+// schedule has the event loop make a turn of g soon.
+func (p *process) schedule(g *group) {
+	if g.scheduled {
+		return
+	}
+	g.scheduled = true
+	p.runnable = append(p.runnable, g)
+	p.Kick()
+}
+
+// Kick has a pass made soon.
+func (p *process) Kick() {
+	if p.passing {
+		return
+	}
+	p.passing = true
+	p.after(p.w.between(time.Microsecond, 50*time.Microsecond), p.pass)
+}
+
+func (p *process) passOnce() {
+	p.passing = false
+	runnable := p.runnable
+	p.runnable = p.ran
+	for _, g := range runnable {
+		g.Turn()
+	}
+	p.ran = runnable[:0]
+	p.loop.Finish()
+	p.checkAll()
+}
+
+// Persist puts a Ready into the Ready channel.
+func (p *process) Persist(r drive.Ready) { p.group(r.Driver.ID).persist(r) }
+
+// FlushAfter has the cores send after a while what they hold back.
+func (p *process) FlushAfter(d time.Duration) {
+	p.after(d, func() {
+		p.loop.Flush()
+		p.loop.Finish()
+		p.checkAll()
+	})
+}
+
+func (p *process) checkAll() {
+	for _, g := range p.groups {
+		g.check()
+	}
+}
+
+// peerLost is what package node does when something that was sent to a peer is lost.
+func (p *process) peerLost(peer uint64) {
+	p.node.LoseForwards(peer)
+	p.endAsks(peer)
+	for _, g := range p.groups {
+		g.drive.LosePeer(peer)
+	}
+}
+
+// Fail ends the process, which has no log any more: every group falls silent first.
+func (p *process) Fail(err error) {
+	if p.failed != nil {
+		return
+	}
+	p.failed = err
+	p.node.Failed.Store(true)
+	if errors.Is(err, replica.ErrLogLost) || p.h.catchesUp() { // the life may be over now, whether it gets to its exit or not
+		p.h.weaken()
+	}
+	p.w.stats.reached.add(endedSpeaking, endsLife(err))
+	p.h.note("process failed")
+	p.w.trace.say("n%d failed: %v", p.h.id, err)
+	for _, g := range p.groups {
+		g.drive.Fail(err)
+	}
+	p.after(p.w.between(0, 20*time.Millisecond), p.exit)
+}
+
+// Upkeep has the log writer do work between two writes.
+func (p *process) Upkeep(work func()) { p.writer.upkeep(work) }
+
+// Later does so after a tick.
+func (p *process) Later(work func()) { p.after(p.tickPeriod(), func() { p.writer.upkeep(work) }) }
+
+// OnLog does work on the log at once: a group that begins has nothing in the Ready channel.
+func (p *process) OnLog(work func() error) error {
+	for _, g := range p.groups {
+		if g.drive.Wal().Damage() != nil {
+			p.h.mending = append(p.h.mending, g.id)
+		}
+	}
+	return p.failWithLog(work())
+}
+
+// failWithLog ends the process with its log.
+func (p *process) failWithLog(err error) error {
+	if p.wal.Err() != nil {
+		p.Fail(err)
+	}
+	return err
+}
+
+// Append appends an update at once.
+func (p *process) Append(u wal.Update) error {
+	if err := p.wal.Append([]wal.Update{u}, true); err != nil {
+		return p.failWithLog(err)
+	}
+	p.h.promise([]wal.Update{u})
+	return nil
+}
+
+// Read reads the log for a peer.
+func (p *process) Read(work func()) { work() }
+
+// Random returns a random number.
+func (p *process) Random() uint64 { return p.w.rng.process.Uint64() }
+
+// Emit notes what has happened to the node.
+func (p *process) Emit(e drive.Event) { p.h.note(e.Kind) }
+
+// Follow is for groups that are created, which the simulation does not do.
+func (p *process) Follow(*apply.Catalog) {}
+
+// Members returns the lives of the other members in all groups.
+func (p *process) Members() []uint64 {
+	return slices.DeleteFunc(slices.Clone(p.registry.lives), func(id uint64) bool { return lifeid.Same(id, p.id) })
+}
+
+// Yield lets nothing run: clients come by themselves.
+func (p *process) Yield() {}
+
+// Each calls visit for every group.
+func (p *process) Each(visit func(*drive.Group)) {
+	for _, g := range p.groups {
+		visit(g.drive.Group)
+	}
+}
+
+// exit ends a process that cannot go on; something starts it again.
+func (p *process) exit() {
+	p.h.note("exit")
+	p.die()
+	p.h.disk.Kill()
+	p.h.start(p.w.between(100*time.Millisecond, 2*time.Second))
+}
+
+// die ends everything the process does. Clients at it see their connection break.
+func (p *process) die() {
+	p.dead = true
+	p.h.proc = nil
+	p.stopStanding()
+	p.w.net.disconnect(p.id)
+	p.w.oracle.processDied(p)
+}
+
+// close is the end of Node.Close: what waits in the Ready channel is written, then the commit indexes that were not
+// worth a write. Nothing is answered any more.
+func (p *process) close() {
+	p.writer.drain()
+	if err := p.wal.Close(); err != nil {
+		p.w.trace.say("n%d closes: %v", p.h.id, err)
+	}
+}
+
+// interrupt lets an append that is under way reach some point before the process dies.
+func (p *process) interrupt() {
+	if p.writer.begun < 0 {
+		return
+	}
+	switch p.w.rng.disk.IntN(4) {
+	case 0:
+		p.h.note("dies before the write")
+	case 1:
+		p.h.note("dies after the sync")
+		p.writer.attempt()
+	case 2:
+		p.h.note("dies before the sync")
+		remove := p.h.disk.Inject(vfs.Fault{Ops: vfs.OpAnySync, Times: -1, Do: vfs.Effect{Err: errDied}})
+		p.writer.attempt()
+		remove()
+	default:
+		p.h.crashStart = 1 + p.w.rng.disk.IntN(4)
+		p.h.note("dies within the write", uint64(p.h.crashStart))
+		p.h.dying(p.writer.attempt)
+		p.h.crashStart = 0
+	}
+}
+
+// lookForRoom stands for the timer of the log that asks a full disk for room once in a second: a log without goroutines
+// has none, and an append that carries nothing asks in its place.
+func (p *process) lookForRoom() {
+	if p.wal.Full() && p.w.now-p.asked >= int64(time.Second) {
+		p.asked = p.w.now
+		if err := p.wal.Append(nil, false); err != nil {
+			p.w.trace.say("n%d asks for room: %v", p.h.id, err)
+		}
+	}
+}
+
+func (p *process) group(id uint64) *group { return p.groups[id-1] }
+
+// driven returns what package drive sees of a group.
+func (p *process) driven(id uint64) *drive.Group { return p.group(id).drive.Group }
+
+// logger gives the product's log to the trace.
+func (w *world) logger(node, group uint64) *slog.Logger {
+	if w.trace.out == nil {
+		return slog.New(slog.DiscardHandler)
+	}
+	drop := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey {
+			return slog.Attr{}
+		}
+		return a
+	}
+	out := writerFunc(func(b []byte) (int, error) {
+		w.trace.say("n%d g%d log %s", node, group, b[:len(b)-1])
+		return len(b), nil
+	})
+	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{ReplaceAttr: drop}))
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
+
+// randReader reads bytes from a seeded source.
+type randReader struct{ r *rand.Rand }
+
+func (r randReader) Read(b []byte) (int, error) {
+	for i := range b {
+		b[i] = byte(r.r.Uint32())
+	}
+	return len(b), nil
+}
+
+var _ io.Reader = randReader{}

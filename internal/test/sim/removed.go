@@ -1,0 +1,85 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/lifeid"
+)
+
+// The operator deletes nodes that were removed (docs/operations.md): from then on no group may need them, whatever
+// crashes.
+
+// deleteRemoved deletes the nodes that a change has removed, as soon as connect member remove would return.
+func (w *world) deleteRemoved(c *change) {
+	var removed []*host
+	for _, s := range c.conf.GetChanges() {
+		if s.GetType() == pb.ConfChangeRemoveNode && w.rng.operator.IntN(2) == 0 {
+			removed = append(removed, w.host(s.GetNodeId()))
+		}
+	}
+	tries := 0
+	var try func()
+	try = func() {
+		if w.healed || len(removed) == 0 || tries == 100 {
+			return
+		}
+		tries++
+		removed = slices.DeleteFunc(removed, func(h *host) bool {
+			if !w.isRemoved(h) {
+				return false
+			}
+			h.note("deleted")
+			h.w.trace.say("n%d is removed, and deleted", h.id)
+			h.crash(false)
+			h.lost = true
+			if w.rng.operator.IntN(3) == 0 {
+				w.cutPower()
+			}
+			return true
+		})
+		w.after(20*time.Millisecond, try)
+	}
+	w.after(0, try) // not within a node that loses power
+}
+
+// cutPower has all machines lose power at once.
+func (w *world) cutPower() {
+	for _, h := range w.hosts {
+		h.crash(true)
+		h.start(w.between(0, 100*time.Millisecond))
+	}
+}
+
+// isRemoved reports whether the operator has been told of each group that the host has left it: a majority of the voters
+// has applied that (node/change.go).
+func (w *world) isRemoved(h *host) bool {
+	for _, o := range w.oracle.groups {
+		now := o.now()
+		if len(h.livesIn(now.state)) > 0 || len(now.state.GetVotersOutgoing()) > 0 ||
+			!majority(now.state, func(id uint64) bool { return w.knowsMembers(id, o.id, now.index) }) {
+			return false
+		}
+		for _, c := range o.asked {
+			if !c.refused && c.index == 0 && c.adds(h.id) {
+				return false // it may come back
+			}
+		}
+	}
+	return true
+}
+
+// knowsMembers reports whether a life has applied a version of the membership.
+func (w *world) knowsMembers(life, group, version uint64) bool {
+	p := w.running(life)
+	return p != nil && p.opened && p.group(group).core() != nil &&
+		p.driven(group).Applier.Membership().Version >= version
+}
+
+func (c *change) adds(id uint64) bool {
+	return slices.ContainsFunc(c.conf.GetChanges(), func(s *pb.ConfChangeSingle) bool {
+		return lifeid.Same(s.GetNodeId(), id) && s.GetType() != pb.ConfChangeRemoveNode
+	})
+}

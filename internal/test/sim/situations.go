@@ -1,0 +1,89 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// situation is a coincidence that faults of consensus have come from elsewhere, and that no single fault makes happen.
+// TestSeeds tells how often runs get there. One that many seeds never reach proves nothing about it.
+type situation int
+
+const (
+	electedInJoint       situation = iota // a leader is elected while a change of several members is half done
+	crashInJoint                          // a member dies in it
+	transferInChange                      // a leadership is to move while the members change
+	transferredInChange                   // and does
+	snapshotInChange                      // a member gets a snapshot while the members change
+	snapshotBehind                        // a snapshot tells older members than a log already has
+	setBackNoticed                        // a node learns from others that its disk was set back
+	lifeEnded                             // a log is put aside
+	endedSpeaking                         // a life ends after a group has begun, so that the process fails
+	endedByHole                           // no peer can fill a hole
+	endedBySuccessor                      // the cluster has gone on with another life
+	logUnreadable                         // a log is gone or unreadable
+	logEmptied                            // a log is empty again under its id, and the states are not
+	refusedFirstLife                      // a first life is refused for its incarnation, or as replaced
+	lifeForgotten                         // a later life that has stored nothing is given up at the next start
+	inherited                             // a later life begins with the snapshot or state of the one before
+	heldBack                              // a life waits because the leader is connected to another one
+	learnerAdded                          // by the door
+	voterReplaced                         // by the door
+	learnerCleared                        // the door removes a life that has died as a learner
+	lostWhileFounding                     // a first member loses its directory before the first election
+	lostSeveral                           // a directory is lost while another member is not whole
+	majorityAway                          // the directories of a majority are away
+	backBefore                            // a directory comes back before the joint step that replaces its life
+	backDuring                            // within it
+	backAfter                             // after it, in all groups
+	backInSome                            // after it in some groups only
+	newcomerDied                          // a life dies at the door
+	struckAskedToAdd                      // a leader dies that was asked to add a life as a learner
+	struckAdded                           // that has done so
+	struckAskedToReplace                  // that was asked for the joint step
+	struckInJoint                         // that has committed its first half
+	struckReplaced                        // and its second half
+	situations
+)
+
+func (s situation) String() string {
+	return [...]string{"elected in a joint configuration", "dead in a joint configuration",
+		"transfer asked while members change", "transferred while members change", "snapshot while members change",
+		"snapshot with older members", "lost log noticed",
+		"life ended", "life ended in a process that had begun", "hole not filled", "life ended for a successor", "log gone or unreadable",
+		"log emptied without its states", "first life refused", "later life forgotten", "snapshot or state inherited", "held back for a life that is heard",
+		"learner added at the door", "voter replaced at the door", "dead learner cleared", "lost before the first election",
+		"several lost", "majority away",
+		"disk back before the joint step", "disk back during it", "disk back after it", "disk back after it in some groups",
+		"newcomer died", "leader killed when asked to add", "leader killed after adding", "leader killed when asked to replace",
+		"leader killed in the joint step", "leader killed after it"}[s]
+}
+
+// reached counts situations.
+type reached [situations]int
+
+func (r *reached) add(s situation, yes bool) {
+	if yes {
+		r[s]++
+	}
+}
+
+func (r reached) String() string {
+	var list []string
+	for s, n := range r {
+		list = append(list, fmt.Sprintf("%v: %d", situation(s), n))
+	}
+	return strings.Join(list, ", ")
+}
+
+// isChanging reports whether the members change: a configuration is half done, or a change has its place in the log of
+// the leader and is not committed.
+func (o *groupOracle) isChanging(core *replica.Replica) bool {
+	return isHalfDone(o.now().state) || isHalfDone(core.Members()) || !core.MembersSettled()
+}
+
+func isHalfDone(s *pb.ConfState) bool { return len(s.GetVotersOutgoing()) > 0 }

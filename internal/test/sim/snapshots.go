@@ -1,0 +1,210 @@
+package sim
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/wal"
+)
+
+// snapStore stands in for package snap: durable snapshots in memory. A snapshot is there whole or
+// not at all, and survives every crash; bbolt needs a real file and has crash tests of its own.
+type snapStore struct{ all []*snapshot }
+
+type snapshot struct {
+	snap.Manifest
+	body   []byte
+	rotten bool // its checksum is wrong
+}
+
+func newSnapStore() *snapStore { return &snapStore{} }
+
+// list returns the snapshots of a group, newest first.
+func (s *snapStore) list(group uint64) (found []*snapshot) {
+	for _, one := range s.all {
+		if one.Group == group {
+			found = append(found, one)
+		}
+	}
+	slices.SortFunc(found, func(a, b *snapshot) int { return int(b.Index) - int(a.Index) })
+	return found
+}
+
+// intact returns the ends of the snapshots that are whole, for the log.
+func (s *snapStore) intact(group uint64) (ends []wal.Mark) {
+	for _, one := range s.list(group) {
+		if !one.rotten {
+			ends = append(ends, wal.Mark{Index: one.Index, Term: one.Term, ConfState: one.ConfState})
+		}
+	}
+	return ends
+}
+
+func (s *snapStore) find(group, index uint64) *snapshot {
+	for _, one := range s.all {
+		if one.Group == group && one.Index == index {
+			return one
+		}
+	}
+	return nil
+}
+
+func (s *snapStore) put(one *snapshot) {
+	s.all = slices.DeleteFunc(s.all, func(old *snapshot) bool {
+		return old.Group == one.Group && old.Index == one.Index
+	})
+	s.all = append(s.all, one)
+}
+
+// groupSnapshots is the snapshots of one group, as package drive sees them.
+type groupSnapshots struct{ g *group }
+
+var _ drive.SnapshotStore = (*groupSnapshots)(nil)
+
+func (s *groupSnapshots) store() *snapStore { return s.g.p.h.snaps }
+
+func (s *groupSnapshots) List() (list []snap.Manifest) {
+	for _, one := range s.store().list(s.g.id) {
+		list = append(list, one.Manifest)
+	}
+	return list
+}
+
+func (s *groupSnapshots) RemoveBefore(index uint64, except ...uint64) error {
+	s.store().all = slices.DeleteFunc(s.store().all, func(one *snapshot) bool {
+		return one.Group == s.g.id && one.Index < index && !slices.Contains(except, one.Index)
+	})
+	return nil
+}
+
+func (s *groupSnapshots) Load(index uint64) (drive.SnapshotReader, error) {
+	one := s.store().find(s.g.id, index)
+	if one == nil {
+		return nil, fmt.Errorf("snapshot %d of group %d is gone", index, s.g.id)
+	}
+	if one.rotten {
+		return nil, errRotten
+	}
+	return &snapshotReader{bytes.NewReader(s.g.p.h.body(one)), one.Meta}, nil
+}
+
+var errRotten = errors.New("sim: the snapshot is damaged")
+
+func (s *groupSnapshots) Create(meta snap.Meta) (drive.SnapshotWriter, error) {
+	return &snapshotWriter{g: s.g, meta: meta}, nil
+}
+
+type snapshotReader struct {
+	*bytes.Reader
+	meta snap.Meta
+}
+
+func (r *snapshotReader) Meta() snap.Meta { return r.meta }
+func (r *snapshotReader) Close() error    { return nil }
+
+type snapshotWriter struct {
+	bytes.Buffer
+	g    *group
+	meta snap.Meta
+}
+
+func (w *snapshotWriter) Commit() (snap.Manifest, error) {
+	m := snap.Manifest{Meta: w.meta, Size: int64(w.Len())}
+	w.g.p.h.snaps.put(&snapshot{Manifest: m, body: w.g.p.h.writeBody(w.Bytes())})
+	w.g.note("snapshot cut", m.Index)
+	return m, nil
+}
+
+func (w *snapshotWriter) Abort() error { return nil }
+
+// SendSnapshot streams a snapshot to a peer, beside everything else.
+func (g *group) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
+	index := m.GetSnapshot().GetMetadata().GetIndex()
+	done := func(err error) {
+		g.note("snapshot sent", to, index, boolWord(err == nil))
+		if !g.w.is(forgetSnapshotReport) {
+			ended(err)
+		}
+	}
+	own := func() {
+		body := g.p.h.snaps.find(g.id, index)
+		switch {
+		case body == nil:
+			g.p.after(0, func() { done(errors.New("snapshot is gone")) })
+		case body.rotten:
+			g.drive.Distrust(index)
+			g.p.after(0, func() { done(errRotten) })
+		default:
+			g.w.net.sendSnapshot(g.p, g.p, to, g.id, m, body, done)
+		}
+	}
+	if !g.delegate(to, m, done, own) {
+		own()
+	}
+}
+
+// delegate has a follower send a snapshot for this leader in half of the cases, as node/delegate.go does. If that fails
+// the leader sends its own. It reports false when none has one that fits.
+func (g *group) delegate(to uint64, m *pb.Message, done func(error), own func()) bool {
+	if m.GetTerm() == 0 || g.w.rng.network.IntN(2) == 0 {
+		return false
+	}
+	for _, id := range g.drive.Delegates(to) {
+		p := g.w.running(id)
+		if p == nil || p.dead || p.group(g.id) == nil {
+			continue
+		}
+		offer := p.group(g.id).drive.Offer()
+		if offer == nil {
+			continue
+		}
+		message, body := g.drive.Delegated(m, *offer), p.h.snaps.find(g.id, offer.Index)
+		if message == nil || body == nil || body.rotten {
+			continue
+		}
+		g.note("snapshot delegated", id, to, offer.Index)
+		g.w.stats.delegated++
+		g.w.net.sendSnapshot(g.p, p, to, g.id, message, body, func(err error) {
+			if err != nil {
+				own()
+				return
+			}
+			done(nil)
+		})
+		return true
+	}
+	return false
+}
+
+// receive takes the snapshot of a peer as node/snapshots.go does, when its body has come.
+func (g *group) receive(from uint64, m *pb.Message, body *snapshot) error {
+	meta := m.GetSnapshot().GetMetadata()
+	if body.Index != meta.GetIndex() || body.Term != meta.GetTerm() || body.Group != g.id {
+		return fmt.Errorf("snapshot %d is another one", meta.GetIndex())
+	}
+	stored := *body
+	stored.body, stored.ConfState = bytes.Clone(body.body), proto.CloneOf(body.ConfState)
+	switch repair := g.drive.Repair.Load(); {
+	case m.GetTerm() == 0:
+		if !repair.TakesSnapshot(body.Index) {
+			return errors.New("no such snapshot is waited for")
+		}
+		g.p.h.snaps.put(&stored)
+		g.w.stats.refetched++
+		repair.StoredSnapshot(from, m, nil)
+	case !g.drive.Begun.Load() || g.drive.Failure() != nil:
+		return errors.New("no snapshot is taken now")
+	default:
+		g.p.h.snaps.put(&stored)
+		g.Post(drive.Mail{Kind: drive.MailSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
+	}
+	g.note("snapshot received", from, body.Index)
+	return nil
+}

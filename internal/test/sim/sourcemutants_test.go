@@ -1,0 +1,355 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/test/mutanttest"
+)
+
+// sourceMutant is a fault of the product's own code: text of a file that is another one. It is
+// compiled into a simulation of its own; the files stay as they are.
+type sourceMutant struct {
+	name  string
+	edits []mutanttest.Edit
+	runs  shape
+}
+
+// sourceMutants are faults of the product itself.
+var sourceMutants = []sourceMutant{
+	{"lease goes on during a transfer", []mutanttest.Edit{
+		{"internal/raft/replica/transfer.go", "	r.reads.revoke()\n", ""},
+		{"internal/raft/replica/lease.go", " || status.LeadTransferee != raft.None ||\n" +
+			"		r.forced == lease.term ||", " ||"}},
+		under(faultMove).with(shortElections, leased(4, 20), pace(200, 300))},
+	{"lease counted from the confirmation of its round", []mutanttest.Edit{
+		{"internal/raft/replica/reads.go", "	ticks   int // since it began\n",
+			"	ticks   int\n	now     int64\n"},
+		{"internal/raft/replica/reads.go", "	r.round.index = state.Index\n",
+			"	r.round.index, r.round.began = state.Index, r.now\n"},
+		{"internal/raft/replica/ready.go", "	r.proposeChange()\n",
+			"	r.reads.now = mono\n	r.proposeChange()\n"}},
+		under(faultPause).with(shortElections, cluster(3, 0, 1), lateFrames, fastDisks,
+			leased(8, 1), pace(300, 500))},
+	{"promise to a leader forgotten over a restart", []mutanttest.Edit{
+		{"internal/raft/replica/replica.go", "	silence := config.ElectionTicks\n", "	silence := 0\n"}},
+		under(faultPartial).with(cluster(3, 0, 4), slowHeartbeats, load(1, 20, 100),
+			pace(500, 500))},
+	{"turn to stand for election taken within the promise to a leader", []mutanttest.Edit{
+		{"internal/raft/replica/turns.go", "	if r.silence > 0 ||", "	if r.silence >= r.config.ElectionTicks-1 ||"},
+		{"internal/raft/replica/replica.go", "	case r.hasTurn():\n		_ = r.Campaign()",
+			"	case r.hasTurn():\n		_ = r.rn.Campaign()"}},
+		under(faultPartial, faultPartial, faultIsolate).with(elections(50, 10), cluster(3, 0, 1), fastDisks,
+			leased(8, 5), pace(200, 800))},
+	{"answer to another round of reads accepted", []mutanttest.Edit{
+		{"internal/raft/replica/reads.go",
+			"(state.RequestCtx) != r.round.id", "(state.RequestCtx) == 0"}},
+		under(faultPartial, faultClog).with(shortElections, load(4, 80, 20), pace(300, 300))},
+	{"round of any age is recent", []mutanttest.Edit{
+		{"internal/raft/replica/reads.go", " && mono-r.confirmed.began <= int64(maxAge)", ""}},
+		under(faultIsolate).with(shortElections, leased(4, 20), pace(500, 600))},
+	{"only voter answers learners before it knows", []mutanttest.Edit{
+		{"internal/raft/replica/replica.go", " || r.asksTooEarly(m)", ""}},
+		under(faultChange, faultCrashAll).with(shortElections, cluster(1, 2, 4), slowDisks(20, 60),
+			load(8, 80, 20), pace(500, 100))},
+	{"change of members applied before it is committed", []mutanttest.Edit{
+		{"internal/raft/replica/ready.go", "	r.members.noteChanges(a.Entries)\n",
+			"	r.members.noteChanges(a.Entries)\n	for _, e := range a.Entries {\n" +
+				"		if e.GetType() != pb.EntryNormal {\n			_, _ = r.applyChange(e)\n		}\n	}\n"}},
+		under(faultChange, faultIsolate, faultKill)},
+	{"change of members on any version", []mutanttest.Edit{
+		{"internal/raft/replica/members.go", "v != 0 && v != m.version", "v != v"}},
+		under(faultChange, faultKill, faultMove)},
+	{"membership keeps members that left", []mutanttest.Edit{
+		{"internal/raft/apply/membership.go", "!isMember(state, m.ID)", "m.ID > 1<<20"}},
+		under(faultChange)},
+	{"sessions missing in snapshots", []mutanttest.Edit{
+		{"internal/raft/apply/snapshot.go", "	for one := s.sessions.oldest; one != nil; one = one.newer {\n" +
+			"		b.add(one.appendTo)\n	}\n", ""},
+		{"internal/raft/apply/snapshot.go", "	for range count {\n", "	for range count - count {\n"}},
+		under(faultOutage, faultKill, faultIsolate)},
+	{"sessions missing in commits of a state", []mutanttest.Edit{
+		{"internal/raft/apply/durable.go", "range s.sessions.changed {", "range map[uint64]bool{} {"}},
+		under(faultOutage, faultKill, faultPower).with(onDisk)},
+	{"read of a state on disk from the commit before", []mutanttest.Edit{
+		{"internal/raft/drive/commits.go", "	if index > a.commits.index.Load() {\n", "	if index > a.commits.index.Load()+1 {\n"}},
+		under(faultKill).with(onDisk, load(4, 50, 20))},
+	{"state committed beyond what it says", []mutanttest.Edit{
+		{"internal/raft/apply/durable.go", "(records) == 0 {\n		return false, err\n	}\n",
+			"(records) == 0 {\n		return false, err\n	}\n	defer func() { s.at.Index = max(s.at.Index, 2) - 1 }()\n"}},
+		under(faultKill, faultPower).with(onDisk)},
+	{"log truncated further than its state", []mutanttest.Edit{
+		{"internal/raft/drive/commits.go", "	if err := a.group.State.Commit(); err != nil {\n",
+			"	if index%2 > 0 {\n		c.index.Store(index)\n		return nil\n	}\n	if err := a.group.State.Commit(); err != nil {\n"}},
+		under(faultKill, faultPower).with(onDisk)},
+	{"answers of sessions not kept", []mutanttest.Edit{
+		{"internal/raft/apply/stage.go", "	s.sessions.keep(session, c.Sequence, answer)\n", ""}},
+		under(faultIsolate, faultKill, faultClog)},
+	{"transfer ends well whoever leads", []mutanttest.Edit{
+		{"internal/raft/replica/transfer.go",
+			"		end.Err = fmt.Errorf(\"%w: node %d leads\", ErrTransferFailed, lifeid.Member(leader))", ""}},
+		under(faultMove, faultMove, faultClog).with(shortElections, load(1, 20, 100),
+			pace(200, 300))},
+	{"leader that is removed goes on", []mutanttest.Edit{
+		{"internal/raft/replica/replica.go", "StepDownOnRemoval:           true",
+			"StepDownOnRemoval:           false"},
+		{"internal/raft/replica/members.go", "!votes {", "!votes && false {"}},
+		under(faultChange).with(cluster(3, 2, 2), load(1, 20, 200), pace(500, 500))},
+	{"end of the log that nothing has synced kept", []mutanttest.Edit{
+		{"wal/resume.go", "place{segment: f.segment, offset: r.durable}",
+			"place{segment: f.segment, offset: r.end}"}}, under(faultAgain)},
+	{"torn end of the log sealed with it", []mutanttest.Edit{
+		{"wal/resume.go", "		end = cut.offset\n", "		end = previous.scan.size\n"}},
+		under(faultAgain, faultRecovery)},
+	{"torn end of the log not cut off", []mutanttest.Edit{
+		{"wal/lostend.go", "r.super == nil || !r.super.clean || len(r.chain) == 0 {",
+			"len(r.chain) == 0 {"},
+		{"wal/lostend.go", "r.super.segment == f.id && r.super.durable == r.end &&\n" +
+			"		r.super.sequence == r.sequence && !r.more", "f.file.SyncData() == nil"}},
+		under(faultLie, faultAgain).with(load(4, 20, 20), pace(500, 500))},
+	{"segments go before what killed them is durable", []mutanttest.Edit{
+		{"wal/compact.go", "	if l.durable != l.active.end {\n		return\n	}\n	n := 0\n",
+			"	n := 0\n"},
+		// Else a snapshot covers what went too early.
+		{"wal/decide.go", "r.log.o.Snapshots == nil", "r.log.o.Snapshots != nil"}},
+		under(faultAgain).with(smallSnapshots, smallSegments, load(4, 20, 20), pace(300, 100))},
+	{"replicated time goes back", []mutanttest.Edit{
+		{"internal/raft/apply/stage.go", "max(s.at.Clock, entry.Clock)", "entry.Clock"},
+		// Else leaders do not let it.
+		{"internal/raft/clocks/replicated.go", "max(t.ahead.Load(), now.trusted)", "now.trusted"}},
+		under(faultJump)},
+	{"wall clock of the leader believed however far it is from the others", []mutanttest.Edit{
+		{"internal/raft/clocks/members.go", "	if max(own-earliest, earliest-own) <= far {\n",
+			"	if earliest != 0 {\n"}},
+		under(faultJump, faultMove).with(cluster(3, 0, 2), load(2, 20, 50), pace(1000, 300))},
+	{"replicated time waits for the wall clock", []mutanttest.Edit{
+		{"internal/raft/clocks/replicated.go", "max(t.ahead.Load(), now.trusted)", "now.trusted"}},
+		under(faultJump)},
+	{"ages counted while the machine runs alone", []mutanttest.Edit{
+		{"internal/raft/clocks/clock.go", "Elapsed: r.Mono + e.leaped", "Elapsed: r.Mono"}},
+		under(faultPause).with(shortElections, cluster(3, 0, 1), fastDisks, leased(8, 20), pace(500, 1500))},
+	{"overtaken by a snapshot told as overwritten", []mutanttest.Edit{
+		{"internal/raft/replica/ready.go", "upTo(index), true,\n			errors.New(" +
+			"\"replica: a snapshot took the place of the log\"))", "upTo(index), false, ErrOverwritten)"}},
+		under(faultIsolate).with(shortElections, cluster(3, 0, 1), smallSnapshots, fastDisks, patient,
+			load(16, 0, 50), pace(2000, 1000))},
+	{"next format of entries taken for the present one", []mutanttest.Edit{
+		{"internal/raft/replica/entry.go", "data[0] != entryFormat", "data[0] == 0"}},
+		under(faultUpgrade, faultChange, faultKill)},
+	{"next format of snapshots taken for the present one", []mutanttest.Edit{
+		{"internal/raft/apply/snapshot.go", "format[0] != snapshotFormat", "format[0] == 0"}},
+		under(faultUpgrade, faultChange, faultKill).with(atOnce, smallSnapshots,
+			load(2, 20, 50), pace(500, 300))},
+	{"removed node is needed and does not vote", []mutanttest.Edit{
+		{"internal/raft/replica/ready.go", "		r.keepCommit(out)\n", ""},
+		{"internal/raft/replica/replica.go", "raft counts by its own ticks for how long it remembers\n	r.silence = max(0, r.silence-1)\n", "\n"}},
+		under(faultChange, faultChange, faultChange, faultKill).with(shortElections,
+			cluster(2, 2, 4), load(1, 20, 2000), pace(1000, 100), bursts(50))},
+	{"votes asked for before the own one is durable", []mutanttest.Edit{
+		{"internal/raft/replica/ready.go", "return m.GetType() == pb.MsgVote || ", "return "}},
+		under(faultKill).with(load(1, 20, 200))},
+	{"hints about the committed membership ignored", []mutanttest.Edit{
+		{"internal/raft/replica/replica.go", "	r.takeHint(m)\n", ""}},
+		under(faultChange, faultChange, faultChange, faultChange, faultChange, faultPower).with(
+			elections(100, 10), cluster(2, 1, 4), fastDisks, slowDisks(50, 150), patient,
+			load(8, 0, 20), pace(1000, 100), bursts(60))},
+	{"reads before the index is applied", []mutanttest.Edit{
+		{"internal/raft/drive/reads.go", "len(p.rounds) > 0 && p.rounds[0].Index <= applied {", "len(p.rounds) > 0 {"}}, shape{}},
+	{"reads without a round", []mutanttest.Edit{
+		{"internal/raft/drive/group.go", "	if c.Level.Local {\n", "	if true {\n"}}, shape{}},
+	{"unknown commands tried again", []mutanttest.Edit{
+		{"internal/raft/drive/forward.go", "			c.Finish(Result{}, UnknownFor(why))\n",
+			"			c.Release()\n			f.group.retry([]replica.Proposal{c})\n"}},
+		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
+	{"log truncated before the snapshot is durable", []mutanttest.Edit{
+		{"internal/raft/drive/snapshots.go", "	a.cutting, a.commits.cut = true, a.Applied()\n",
+			"	a.cutting, a.commits.cut = true, a.Applied()\n	g.truncate(a.Applied())\n"}}, shape{}},
+	{"wiped node under its old identity", []mutanttest.Edit{
+		{"internal/raft/drive/begin.go", "damage != nil || d.New.Load() && !alone", "damage != nil"}},
+		under(faultWipe, faultIsolate, faultOneWay, faultKill)},
+	{"answer to a poll told to raft", []mutanttest.Edit{
+		{"internal/raft/replica/poll.go", "	m.Context = nil\n", ""}},
+		under(faultChange).with(shortElections, load(4, 50, 20), pace(300, 300))},
+	{"last first member takes itself for the only voter", []mutanttest.Edit{
+		{"internal/raft/drive/begin.go", "return known && (len(g.Snapshots.Store.List()) > 0 || g.committed.Load() != nil || !g.Node.NamesOthers)",
+			"return known"}},
+		under(faultChange, faultChange, faultWipe).with(shortElections, cluster(1, 2, 1), fastDisks, load(1, 0, 200),
+			pace(300, 300))},
+	{"refused vote names the term that the log on disk has", []mutanttest.Edit{
+		{"internal/raft/replica/hint.go", "if committed := r.acks.handed; committed.term != 0 {",
+			"if term, err := r.config.Storage.Term(r.commit); err == nil && term != 0 {\n" +
+				"		committed := position{r.commit, term}"}},
+		under(faultWander).with(shortElections, cluster(5, 0, 4), fastDisks, smallEntries, load(8, 0, 300),
+			pace(2000, 500))},
+	{"no hint after a restart with nothing new to apply", []mutanttest.Edit{
+		{"internal/raft/replica/replica.go", "position{config.Applied, appliedTerm}", "position{config.Applied, 0}"}},
+		under(faultChange, faultChange, faultChange, faultChange, faultChange, faultCrashSome).with(
+			elections(50, 10), cluster(2, 1, 4), fastDisks, slowDisks(20, 80), patient, snapshotsOfAll,
+			load(8, 0, 20), pace(400, 100), bursts(40))},
+	{"removal told before its commit index is durable", []mutanttest.Edit{
+		{"internal/raft/replica/ready.go", "len(r.committed) > 0 && r.members.unkept == 0", "len(r.committed) > 0"}},
+		under(faultChange).with(shortElections, cluster(3, 2, 1), slowDisks(10, 60), load(4, 0, 50),
+			pace(500, 100))},
+	{"entry that cannot be read makes raft panic", []mutanttest.Edit{
+		{"internal/raft/drive/storage.go", "	if !unreadable(err) {", "	if true {"}},
+		under(faultRead, faultIsolate, faultKill).with(shortElections, cluster(3, 0, 4), fastDisks, noCache,
+			load(4, 0, 20), pace(300, 500))},
+	{"lost end of the log not noticed", []mutanttest.Edit{
+		{"wal/lostend.go", "	if len(r.files) == 0 || doubt == nil && r.endsClean() {", "	if true {"}},
+		under(faultFlip, faultKill).with(smallSegments, load(4, 0, 20), pace(500, 500))},
+	{"appends joined that do not follow each other", []mutanttest.Edit{
+		{"internal/raft/replica/busy.go", " ||\n		held.GetIndex()+uint64(len(held.Entries)) != m.GetIndex() {", " {"},
+		// Else the member refuses them.
+		{"internal/raft/replica/gate.go", "if e.GetIndex() != m.GetIndex()+1+uint64(i) {", "if e.GetIndex() == 0 {"}},
+		under(faultIsolate, faultClog, faultKill).with(shortElections, cluster(3, 0, 4), busy, fastDisks, lateFrames,
+			load(8, 0, 20), pace(300, 300))},
+	{"messages that are held back never leave", []mutanttest.Edit{
+		{"internal/raft/replica/deferred.go", "	r.out.Messages = append(r.out.Messages, r.deferred.messages...)\n", ""}}, shape{}},
+	{"more ticks made up than the leader was silent for", []mutanttest.Edit{
+		{"internal/raft/drive/quiesce.go", "d.Node.Peers.Ticks()-d.quiescedAt) - 4 {", "d.Node.Peers.Ticks()-d.quiescedAt) + 8 {"}},
+		under(faultIsolate, faultPartial).with(shortElections, cluster(3, 0, 4), fastDisks, quiet, pace(500, 500))},
+	{"lost end of the log not noticed, and the leader's log not compared", []mutanttest.Edit{
+		{"wal/lostend.go", "	if len(r.files) == 0 || doubt == nil && r.endsClean() {", "	if true {"},
+		{"internal/raft/replica/compare.go", "if m.GetTerm() == r.terms.last() || m.GetTerm() < r.term {",
+			"if r.config.Group != 0 {"}},
+		under(faultFlip, faultKill).with(smallSegments, load(4, 0, 20), pace(500, 500))},
+	{"state machines of all members write snapshots at once", []mutanttest.Edit{
+		{"internal/raft/drive/permits.go", "	if before >= spare {", "	if before < 0 {"}},
+		under(faultMove, faultKill).with(cluster(3, 0, 1), fastDisks, smallSnapshots, slowSnapshots(1000),
+			load(4, 0, 100), pace(3000, 500))},
+	{"snapshot names members that its state does not have yet", []mutanttest.Edit{
+		{"internal/raft/drive/snapshots.go", "ConfState: at.Members, Time", "ConfState: a.group.conf.Load(), Time"}},
+		under(faultJoint, faultChange, faultKill).with(cluster(3, 4, 1), smallSnapshots, load(4, 0, 20), pace(500, 300))},
+	{"commit index of a heartbeat taken for any log", []mutanttest.Edit{
+		{"internal/raft/replica/told.go", "m.GetCommit() <= r.commit || m.GetTerm() == r.terms.last() {", "m != nil {"}},
+		under(faultSetBack).with(shortElections, cluster(3, 0, 2), fastDisks, smallEntries, load(2, 0, 300),
+			pace(1000, 500))},
+
+	// Lives, and the door.
+	{"life goes on without the end of its log", []mutanttest.Edit{
+		{"internal/raft/drive/life.go", "			_ = n.EndLife(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"}},
+		under(faultFlip).with(lives(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
+	{"life goes on although its state is ahead of its log", []mutanttest.Edit{
+		{"internal/raft/drive/begin.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
+		under(faultWipe).with(lives(3, 1), onDisk, load(2, 20, 50))},
+	{"life goes on although the leader knows its log to be too short", []mutanttest.Edit{
+		{"internal/raft/drive/driver.go", "			fault = d.Node.EndLife(d.ID, fault)\n", ""}},
+		under(faultSetBack).with(lives(3, 1), load(2, 0, 50), pace(1000, 500))},
+	{"life waits for ever for a hole to be filled", []mutanttest.Edit{
+		{"internal/raft/drive/repair.go", " || IsMajority(r.members(), cannot) {", " {"}},
+		under(faultFlip).with(lives(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
+	{"first member begins with the answers of a majority", []mutanttest.Edit{
+		{"internal/raft/drive/founding.go", "len(r.unanswered()) == 0", "2*len(r.unanswered()) < len(d.First)"}},
+		under(faultEarly).with(lives(3, 1), pace(10_000, 1000))},
+	{"first member waits for ever when the cluster has begun", []mutanttest.Edit{
+		{"internal/raft/drive/founding.go", "case r.now-r.newUntil >= int64(lateTimeouts*n.ElectionTicks):", "case false:"}},
+		under(faultWipe).with(lives(3, 1))},
+	{"group that is late ends a life that has begun another one", []mutanttest.Edit{
+		{"internal/raft/drive/founding.go", "case d.Created || !n.isLogEmpty():", "case d.Created:"}},
+		under(faultKill).with(lives(3, 4), lossy)},
+	{"empty log begins one group after an election in another", []mutanttest.Edit{
+		{"internal/raft/drive/serve.go", " && aboutAll && ", " && false && "}},
+		under(faultEarly).with(lives(3, 2), elections(100, 10), pace(10_000, 1000))},
+	{"group waits for the answer of a first life that has ended", []mutanttest.Edit{
+		{"internal/raft/drive/founding.go", "return peer != id && lifeid.Same(peer, id)", "return false"}},
+		under(faultEarly).with(lives(3, 4), lossy, pace(5000, 1000))},
+	{"node that is refused waits to be called", []mutanttest.Edit{
+		{"internal/raft/drive/founding.go", "case refusal != \"\" && dials &&", "case false && dials &&"}},
+		under(faultWipe).with(lives(3, 1))},
+	{"empty replica that is refused waits for a snapshot", []mutanttest.Edit{
+		{"internal/raft/drive/founding.go", "	if d.Applier.Applied() > 0 {", "	if d.core != nil {"}},
+		under(faultDoor, faultChange).with(lives(3, 1), cluster(3, 4, 1), slowDisks(20, 60), pace(500, 200))},
+	{"log put aside without a majority", []mutanttest.Edit{
+		{"internal/raft/drive/life.go", "return IsMajority(newest.Members, follows), ", "return len(told) > 0, "}},
+		under(faultFlip, faultIsolate).with(lives(3, 1), smallSegments, pace(500, 1000))},
+	{"log put aside while the others still follow this life", []mutanttest.Edit{
+		{"internal/raft/drive/life.go", " && !lifeid.Same(told[id].Leader, n.ID())", ""}},
+		under(faultFlip).with(lives(3, 1), elections(200, 10), smallSegments, pace(1000, 50))},
+	{"life replaced although it is heard", []mutanttest.Edit{
+		{"internal/raft/drive/door.go", "	case slices.ContainsFunc(others, l.Connected):", "	case false:"},
+		{"internal/raft/drive/door.go", "{ return l.Connected(id) }", "{ return false }"}},
+		under(faultLate).with(lives(3, 1))},
+	{"life replaced as soon as it is silent", []mutanttest.Edit{
+		{"internal/raft/drive/door.go", "{ return l.Connected(id) }", "{ return false }"}},
+		under(faultLate).with(lives(3, 1))},
+	{"new life votes without being a learner", []mutanttest.Edit{
+		{"internal/raft/drive/door.go", "single(pb.ConfChangeAddLearnerNode, self))\n		others = slices.DeleteFunc(others, votes)",
+			"single(pb.ConfChangeAddNode, self))"}},
+		under(faultWipe).with(lives(3, 1))},
+	{"new life votes before it has caught up", []mutanttest.Edit{
+		{"internal/raft/drive/door.go", "	case l.CaughtUp:", "	case true:"}},
+		under(faultWipe).with(lives(3, 1), longTransfers)},
+	{"old life loses its vote before the new one has it", []mutanttest.Edit{
+		{"internal/raft/drive/door.go", "		others = slices.DeleteFunc(others, votes)", "		"}},
+		under(faultWipe).with(lives(3, 1))},
+	{"new life of a learner gets a vote", []mutanttest.Edit{
+		{"internal/raft/drive/door.go", "	case !isIn:\n", "	case isIn && !votes(self) && l.CaughtUp, false:\n" +
+			"		steps = append(steps, single(pb.ConfChangeAddNode, self))\n	case !isIn:\n"},
+		{"internal/raft/drive/door.go", "others = slices.DeleteFunc(others, votes)", "others = nil"}},
+		under(faultChange, faultWipe, faultWipe).with(lives(3, 1), cluster(3, 2, 1), pace(500, 200))},
+	{"other lives not removed", []mutanttest.Edit{
+		{"internal/raft/drive/door.go", "	for _, id := range others {\n		steps", "	for _, id := range others[:0] {\n		steps"}},
+		under(faultWipe).with(lives(3, 1))},
+	{"voter leaves a dead learner of its member", []mutanttest.Edit{
+		{"internal/raft/drive/door.go", "		return len(OtherLives(members, self)) > 0\n",
+			"		return len(OtherLives(members, self)) > 0 && g.Learner()\n"}},
+		under(faultLate).with(lives(3, 1))},
+	{"state that names this life inherited", []mutanttest.Edit{
+		{"internal/raft/drive/begin.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
+		under(faultWipe).with(lives(3, 1), onDisk, load(2, 20, 50))},
+	{"empty replica answers the poll before a change", []mutanttest.Edit{
+		{"internal/raft/replica/empty.go", "if pollID(m) != 0 {", "if false {"}},
+		under(faultChange, faultChange, faultKill).with(lives(3, 1), cluster(2, 4, 1), longTransfers, pace(500, 100), bursts(200))},
+}
+
+// TestSourceMutantsFit looks for the text that each mutant replaces, without building anything.
+func TestSourceMutantsFit(t *testing.T) {
+	for _, m := range sourceMutants {
+		t.Run(m.name, func(t *testing.T) { mutanttest.Of(t, "../../..", m.edits) })
+	}
+}
+
+// TestSourceMutantsAreCaught builds the simulation anew for each mutant.
+func TestSourceMutantsAreCaught(t *testing.T) {
+	if !*flags.mutants {
+		t.Skip("builds a simulation for each mutant: -sim.mutants asks for it")
+	}
+	for _, m := range sourceMutants {
+		t.Run(m.name, func(t *testing.T) {
+			t.Parallel() // each is processes of its own
+			m.catch(t)
+		})
+	}
+}
+
+var seedSaid = regexp.MustCompile(`seed (\d+): (.*)`)
+
+func (m *sourceMutant) catch(t *testing.T) {
+	binary := mutanttest.Of(t, "../../..", m.edits).Build(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	out, err := m.seeds(ctx, binary, 1, catchSeeds)
+	said := seedSaid.FindSubmatch(out)
+	if err == nil || said == nil {
+		t.Fatalf("no violation in %d seeds: %v\n%s", catchSeeds, err, out)
+	}
+	seed, _ := strconv.ParseUint(string(said[1]), 10, 64)
+	if out, err := m.seeds(ctx, os.Args[0], seed, 1); err != nil {
+		t.Fatalf("seed %d has a violation without the mutant: %v\n%s", seed, err, out)
+	}
+	t.Logf("caught by seed %s: %s", said[1], said[2])
+}
+
+// seeds runs TestSeeds of a simulation.
+func (m *sourceMutant) seeds(ctx context.Context, binary string, first uint64, n int) ([]byte,
+	error) {
+	return exec.CommandContext(ctx, binary, "-test.run=^TestSeeds$", "-sim.first",
+		fmt.Sprintf("-sim.seed=%d", first), fmt.Sprintf("-sim.seeds=%d", n),
+		"-sim.mutant="+m.name).CombinedOutput()
+}

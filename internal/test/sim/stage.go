@@ -1,0 +1,55 @@
+package sim
+
+import (
+	"io"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+)
+
+// watchedStage is an apply stage each of whose steps is held against the oracle.
+type watchedStage struct {
+	*apply.Stage
+	g *group
+}
+
+func (s *watchedStage) Entry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
+	g, index := s.g, e.GetIndex()
+	if members != nil {
+		g.checkMembership(index, members)
+	}
+	if err := s.Stage.Entry(g.mutateTime(g.p.h.entry(e)), members, done); err != nil {
+		return err
+	}
+	g.w.oracle.applied(g, index)
+	if e.GetType() != pb.EntryNormal {
+		g.checkMembersKnown(s.Membership(), index)
+	}
+	return nil
+}
+
+func (s *watchedStage) Restore(at apply.Position, r io.Reader) error {
+	if s.g.w.is(skipRestore) && s.g.drive.Begun.Load() {
+		s.Begin(at, nil)
+		return nil
+	}
+	if err := s.Stage.Restore(at, r); err != nil {
+		return err
+	}
+	if s.g.w.is(forgetSessions) {
+		s.Begin(at, s.Membership().Members)
+	}
+	s.g.w.oracle.restored(s.g, at.Index)
+	s.g.checkMembersKnown(s.Membership(), at.Index)
+	return nil
+}
+
+// Position is where the state stands, for a snapshot.
+func (s *watchedStage) Position() apply.Position {
+	at := s.Stage.Position()
+	if s.g.w.is(forgetClock) {
+		at.Clock = 0
+	}
+	return at
+}

@@ -1,0 +1,181 @@
+package sim
+
+import (
+	"fmt"
+	"io"
+	"runtime/debug"
+	"strconv"
+	"testing"
+	"testing/cryptotest"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/lifeid"
+)
+
+// world is one run.
+type world struct {
+	clock
+	trace      trace
+	plan       plan
+	mutant     mutant
+	rng        sources
+	hosts      []*host // by id, from 1
+	net        *network
+	oracle     *oracle
+	people     []*client
+	changes    []*change // by id, from 1
+	quietUntil int64     // clients do nothing before
+	readsGoOn  bool      // but read
+	healed     bool      // the faults are over
+	hastened   bool      // a clock has run at another rate
+	outvoted   bool      // most members had clocks that may be set
+	remount    func()    // ends that the directories of a majority are away; nil = they are not
+	stats      stats
+	found      *violation
+}
+
+type stats struct {
+	faults      [faultKinds]int
+	outcomes    [3]int
+	repeats     int // of commands of sessions, by their clients
+	damages     int
+	mended      int
+	changes     int // of members, that the node asked has seen applied
+	rests       int
+	detours     int    // reads that went around a leader out of reach
+	transfers   int    // of leaderships, that succeeded
+	standstills int    // snapshots during which nothing was applied, and that took a while
+	unpermitted int    // of these
+	judged      int    // operations that porcupine has seen
+	reopened    int    // states on disk that a group has begun with, or could have
+	refetched   int    // snapshots, by groups that needed one to begin
+	delegated   int    // snapshots that followers were to send for leaders
+	setBack     int    // disks to an older copy
+	caughtUp    int    // groups that have all again that they had acknowledged before
+	refused     [2]int // entries and snapshots of the next release, by the present one
+	reached     reached
+}
+
+// result is what became of a run.
+type result struct {
+	hash      uint64
+	now       time.Duration
+	events    uint64
+	stats     stats
+	elections int
+	committed int
+	violation *violation
+}
+
+// violation says which invariant does not hold, and how that shows.
+type violation struct {
+	invariant, detail string
+	at                time.Duration
+	stack             string // of a panic
+}
+
+func (v *violation) Error() string {
+	return fmt.Sprintf("%s violated at %v: %s%s", v.invariant, v.at, v.detail, v.stack)
+}
+
+// violated ends the run. The product recovers from panics of a group, so the first violation is kept.
+func (w *world) violated(invariant, format string, args ...any) {
+	if w.found == nil {
+		w.found = &violation{invariant: invariant, detail: fmt.Sprintf(format, args...), at: time.Duration(w.now)}
+	}
+	panic(w.found)
+}
+
+// host returns the host of a member, or of any of its lives.
+func (w *world) host(id uint64) *host { return w.hosts[lifeid.Member(id)-1] }
+
+// running returns the process that peers know as this life, nil when there is none.
+func (w *world) running(life uint64) *process {
+	if p := w.host(life).proc; p != nil && p.id == life {
+		return p
+	}
+	return nil
+}
+
+// simulate runs a plan from its seed; out, if not nil, gets a readable trace.
+func simulate(t *testing.T, seed uint64, p plan, m mutant, out io.Writer) (r result) {
+	cryptotest.SetGlobalRandom(t, seed) // raft draws its election timeouts there
+	w := &world{plan: p, mutant: m, rng: newSources(seed)}
+	w.trace = trace{clock: &w.clock, out: out}
+	defer func() {
+		if v := recover(); v != nil {
+			known, ok := v.(*violation)
+			if !ok {
+				known = &violation{invariant: "no panic", detail: fmt.Sprint(v), at: time.Duration(w.now),
+					stack: "\n" + string(debug.Stack())}
+			}
+			r.violation = known
+			w.trace.say("%v", known)
+		}
+		for _, h := range w.hosts {
+			if p := h.proc; p != nil {
+				p.dead = true
+				p.stopStanding()
+			}
+		}
+		r.hash, r.now, r.events, r.stats = w.trace.hash, time.Duration(w.now), w.events, w.stats
+		r.elections = w.oracle.elections
+		for _, g := range w.oracle.groups {
+			r.committed += len(g.committed)
+		}
+	}()
+	w.oracle = newOracle(w, p.config.groups)
+	for id := range p.config.replicas + p.config.spares {
+		w.hosts = append(w.hosts, newHost(w, uint64(id+1)))
+	}
+	w.net = newNetwork(w, len(w.hosts))
+	w.drawReleases()
+	w.safety()
+	w.liveness()
+	w.oracle.checkHistory()
+	return r
+}
+
+// safety is the phase with faults.
+func (w *world) safety() {
+	for _, h := range w.hosts {
+		h.setClock(1, time.Duration(w.rng.process.Int64N(int64(time.Second))))
+		if h.isFirst() {
+			h.start(w.between(0, 50*time.Millisecond))
+		} else if w.rng.process.IntN(2) == 0 {
+			h.start(w.between(0, w.plan.length)) // waits to be added
+		}
+	}
+	for i := range w.plan.config.clients {
+		c := &client{w: w, id: i}
+		for range w.plan.config.groups * (i % 2) { // every other client has sessions
+			c.sessions = append(c.sessions, &session{})
+		}
+		w.people = append(w.people, c)
+		w.after(w.between(0, time.Second), c.next)
+	}
+	if w.plan.config.leases {
+		for _, h := range w.hosts {
+			w.after(time.Second, (&watcher{w: w, host: h.id}).next)
+		}
+	}
+	w.after(w.between(0, 5*time.Second), w.lull)
+	for _, f := range w.plan.faults {
+		w.at(int64(f.at), func() {
+			if !w.healed {
+				w.inject(f)
+			}
+		})
+	}
+	w.runUntil(int64(w.plan.length))
+}
+
+func (w *world) runUntil(deadline int64) {
+	for w.step(deadline) {
+		if w.found != nil {
+			panic(w.found)
+		}
+	}
+}
+
+func idString(id uint64) string { return strconv.FormatUint(id, 10) }

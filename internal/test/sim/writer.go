@@ -1,0 +1,226 @@
+package sim
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/wal"
+)
+
+// writer is the goroutine of the log writer. A write takes virtual time; the log is changed at its end, when wal.Append
+// would return.
+type writer struct {
+	p         *process
+	drive     *drive.Writer
+	queue     []drive.Ready // the Ready channel
+	batch     []drive.Ready
+	updates   []wal.Update
+	work      []func() // upkeep
+	begun     int64    // when the write under way began; -1 = none is
+	waiting   bool     // for room on the disk
+	scheduled bool
+	delivers  bool // responses leave
+
+	runs, ends func() // run and end
+}
+
+// saveDelay is that of node/appender.go.
+const saveDelay = 10 * time.Millisecond
+
+func newWriter(p *process) *writer {
+	a := &writer{p: p, drive: drive.NewWriter(p.node), begun: -1}
+	a.runs, a.ends = a.run, a.end
+	return a
+}
+
+// syncing returns for how long the write under way has taken.
+func (a *writer) syncing() time.Duration {
+	if a.begun < 0 {
+		return 0
+	}
+	return time.Duration(a.p.w.now - a.begun)
+}
+
+func (a *writer) put(r drive.Ready) {
+	a.queue = append(a.queue, r)
+	a.kick()
+}
+
+func (a *writer) upkeep(work func()) {
+	a.work = append(a.work, work)
+	a.kick()
+}
+
+func (a *writer) kick() {
+	if a.scheduled || a.begun >= 0 || a.p.failed != nil {
+		return
+	}
+	a.scheduled = true
+	delay := a.p.w.between(time.Microsecond, 20*time.Microsecond)
+	if a.p.node.Disk.Full() && len(a.queue) > 0 {
+		delay = saveDelay
+	}
+	a.p.after(delay, a.runs)
+}
+
+// run does upkeep, or begins to write one batch out of the Ready channel.
+func (a *writer) run() {
+	a.scheduled = false
+	if a.p.failed != nil || a.begun >= 0 { // upkeep may have asked for another pass
+		return
+	}
+	a.maintain()
+	if a.waiting || len(a.queue) == 0 || a.p.failed != nil {
+		return
+	}
+	a.collect()
+	a.early()
+	if len(a.updates) == 0 {
+		a.deliver()
+		return
+	}
+	a.begin()
+}
+
+// collect takes a batch out of the Ready channel.
+func (a *writer) collect() {
+	n := min(len(a.queue), a.p.w.plan.config.readiesAtOnce)
+	a.batch, a.queue = a.queue[:n:n], a.queue[n:]
+	next := 1
+	a.drive.Collect(a.batch[0], func() (r drive.Ready, ok bool) {
+		if next == n {
+			return r, false
+		}
+		next++
+		return a.batch[next-1], true
+	})
+	a.updates = a.p.w.mutateUpdates(a.p, a.drive.Updates())
+}
+
+// begin starts the write of the updates.
+func (a *writer) begin() {
+	h, c := a.p.h, &a.p.w.plan.config
+	a.begun = a.p.w.now
+	took := a.p.w.between(c.diskMin, c.diskMax)
+	if a.p.w.rng.process.IntN(100) == 0 {
+		took *= 10
+	}
+	end := max(a.p.w.now, h.stalledUntil) + int64(took)
+	a.p.after(time.Duration(end-a.p.w.now), a.ends)
+}
+
+// end is the return of wal.Append.
+func (a *writer) end() {
+	if until := a.p.h.stalledUntil; until > a.p.w.now {
+		a.p.after(time.Duration(until-a.p.w.now), a.end)
+		return
+	}
+	if a.p.h.dies(a) {
+		return
+	}
+	err := a.write()
+	a.begun = -1
+	a.waiting = errors.Is(err, wal.ErrDiskFull)
+	a.p.node.SetStopped(a.waiting)
+	switch {
+	case a.waiting:
+		a.p.after(a.p.tickPeriod(), func() {
+			a.maintain()
+			if a.p.failed == nil {
+				a.begin()
+			}
+		})
+	case err != nil:
+		a.queue = nil
+		a.drive.Drop()
+		a.p.Fail(err)
+	default:
+		a.deliver()
+	}
+}
+
+func (a *writer) deliver() {
+	a.delivers = true
+	a.drive.Deliver()
+	a.delivers, a.batch = false, nil
+	a.p.checkAll()
+	a.kick()
+}
+
+// attempt is a write whose process dies before it can answer.
+func (a *writer) attempt() { _ = a.write() }
+
+func (a *writer) write() error {
+	h := a.p.h
+	h.inFlight = a.batch
+	if err := a.p.wal.Append(a.updates, true); err != nil {
+		return err
+	}
+	h.files.appended()
+	h.promiseBatch(a.batch)
+	h.inFlight = nil
+	return nil
+}
+
+// drain writes what is left when a node closes.
+func (a *writer) drain() {
+	if a.begun >= 0 && a.write() != nil {
+		return // the log has failed, or the disk is full and waiting ends with the node
+	}
+	for len(a.queue) > 0 {
+		a.collect()
+		if len(a.updates) > 0 && a.write() != nil {
+			return
+		}
+	}
+	updates := a.p.node.Commits()
+	if len(updates) == 0 {
+		return
+	}
+	if err := a.p.wal.Append(updates, true); err != nil {
+		a.p.w.trace.say("n%d: commit index not written at the end: %v", a.p.h.id, err)
+		return
+	}
+	a.p.h.promise(updates)
+}
+
+func (a *writer) maintain() {
+	work := a.work
+	a.work = nil
+	for _, do := range work {
+		do()
+	}
+	for _, g := range a.p.groups {
+		a.p.h.compacted(g.id, g.drive.Wal().Mark().Index)
+	}
+}
+
+// early is where broken variants answer before the log is durable.
+func (a *writer) early() {
+	if !a.p.w.is(respondBeforeSync) && !a.p.w.is(countBeforeSync) {
+		return
+	}
+	for _, r := range a.batch {
+		if r.Append == nil {
+			continue
+		}
+		g, isOwn := a.p.group(r.Driver.ID), func(m *pb.Message) bool { return m.GetTo() == a.p.id }
+		if a.p.w.is(respondBeforeSync) {
+			others := slices.DeleteFunc(slices.Clone(r.Append.Responses), isOwn)
+			for _, m := range others {
+				a.p.SendRaft(m.GetTo(), g.id, []*pb.Message{m})
+			}
+			r.Append.Responses = slices.DeleteFunc(r.Append.Responses, func(m *pb.Message) bool { return !isOwn(m) })
+			continue
+		}
+		for _, m := range r.Append.Responses {
+			if isOwn(m) && m.GetType() == pb.MsgAppResp {
+				g.Post(drive.Mail{Kind: drive.MailStored, Messages: []*pb.Message{m}})
+			}
+		}
+	}
+}

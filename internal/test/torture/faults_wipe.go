@@ -1,0 +1,165 @@
+package torture
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// wipeOne takes the disk of a running member and starts the node again as it was. It has to become a voter by itself. Half of the
+// time nodes are killed meanwhile.
+func (r *run) wipeOne(ctx context.Context) (string, error) {
+	p := r.some(1)[0]
+	if err := within(ctx, 10*time.Second, func() error { return r.registered(ctx) }); err != nil {
+		return "", not("%v", err)
+	}
+	if err := mark(p); err != nil {
+		return "", not("%v", err)
+	}
+	p.kill()
+	if err := os.RemoveAll(p.dir); err != nil {
+		return "", err
+	}
+	old := r.directories[p.id()]
+	delete(r.directories, p.id())
+	if err := p.start(); err != nil {
+		return "", err
+	}
+	began := time.Now()
+	kills, err := r.killUntilReady(ctx, p, r.random.IntN(2)*killsMax)
+	if err != nil {
+		return "", err
+	}
+	if err := r.rejoins(ctx, p, old); err != nil {
+		return "", r.stuck(ctx, fmt.Sprintf("node %d with a wiped disk", p.id()), err)
+	}
+	return fmt.Sprintf("node %d, a voter again after %v and %d kills", p.id(), round(time.Since(began)), kills), nil
+}
+
+// killUntilReady kills nodes and starts them again, until it has killed so many or a wiped node is ready.
+func (r *run) killUntilReady(ctx context.Context, wiped *process, most int) (kills int, _ error) {
+	goesOn := func() bool { return ctx.Err() == nil && wiped.ready(ctx) != nil }
+	if most > 0 {
+		Sleep(ctx, r.between(electionTimeout, 4*electionTimeout)) // nothing changes before replace_after is over
+	}
+	for kills < most && goesOn() {
+		met, err := r.killAmid(ctx, goesOn)
+		if kills += met; err != nil {
+			return kills, err
+		}
+	}
+	return kills, nil
+}
+
+// members asks the leader for the members of the first group.
+func (r *run) members(ctx context.Context) (m admin.Membership, _ error) {
+	leader, _ := r.cluster.leader(ctx)
+	if leader == nil {
+		return m, errors.New("nobody leads")
+	}
+	return leader.members(ctx)
+}
+
+// members asks a node for the members of the first group.
+func (p *process) members(ctx context.Context) (m admin.Membership, _ error) {
+	body, err := p.get(ctx, "/v1/members?group=1")
+	if err == nil {
+		err = json.Unmarshal(body, &m)
+	}
+	return m, err
+}
+
+// registered returns nil when the cluster knows the directories of all nodes: before that it could
+// not tell that one was wiped. What it knows of a directory must not change unless that was wiped.
+func (r *run) registered(ctx context.Context) error {
+	m, err := r.members(ctx)
+	if err != nil {
+		return err
+	}
+	for _, p := range r.cluster.nodes {
+		found, _ := m.Find(p.id())
+		if found == nil {
+			return fmt.Errorf("node %d is no member", p.id())
+		}
+		known := r.directories[p.id()]
+		if known != 0 && found.Incarnation != known {
+			r.findings.violation("the directory of node %d was known as %x, and now as %x", p.id(), known,
+				found.Incarnation)
+		}
+		if r.directories[p.id()] = found.Incarnation; found.Incarnation == 0 {
+			return fmt.Errorf("the directory of node %d is not registered", p.id())
+		}
+	}
+	return nil
+}
+
+// rejoins waits until a wiped node is ready, by when its new directory must have the vote of the old one. It must never answer from
+// the state that it does not have.
+func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
+	var wrong error
+	err := within(ctx, unavailableMax, func() error {
+		if wrong = answersAsMember(p); wrong != nil {
+			return nil
+		}
+		return p.ready(ctx)
+	})
+	if err = errors.Join(wrong, err); err != nil {
+		return err
+	}
+	var own admin.Membership
+	err = within(ctx, unavailableMax, func() (err error) {
+		own, err = p.members(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if found, votes := own.Find(p.id()); !votes || found.Incarnation == old {
+		return fmt.Errorf("it is ready, and its new directory has no vote: %+v", own)
+	}
+	// The next fault counts on a change that has ended.
+	return within(ctx, unavailableMax, func() error {
+		m, err := r.members(ctx)
+		if err == nil && (m.Joint || len(m.NewDisks) > 0 || m.Version < own.Version) {
+			err = fmt.Errorf("the leader's members are %+v", m)
+		}
+		return err
+	})
+}
+
+// markKey is a key that every member has.
+const markKey = "before the wipe"
+
+// mark writes the key with a node that is about to lose its disk.
+func mark(p *process) error {
+	conn, err := dialRESP(p.client, time.Second)
+	if err != nil {
+		return err
+	}
+	defer conn.close()
+	r, err := conn.do(5*time.Second, string(set), markKey, "there")
+	if err == nil && r.text != "OK" {
+		err = fmt.Errorf("a write is answered with %+v", r)
+	}
+	return err
+}
+
+// answersAsMember returns an error when a node answers a read from a state without the key. It may connect its clients to a
+// member.
+func answersAsMember(p *process) error {
+	conn, err := dialRESP(p.client, time.Second)
+	if err != nil {
+		return nil
+	}
+	defer conn.close()
+	r, err := conn.do(100*time.Millisecond, string(get), markKey)
+	if err == nil && r.failed == "" && r.text != "there" {
+		return fmt.Errorf("it answers a read from an empty state: %+v", r)
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+package block_test
+
+import (
+	"bytes"
+	"math"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/connectraft/connect/internal/typed/block"
+)
+
+func samples() []block.Block {
+	return []block.Block{
+		{},
+		{Guard: block.Guard{After: math.MaxUint64}},
+		{Guard: block.Guard{Keys: []block.Key{{Name: "a", Version: math.MaxUint64}, {}}},
+			Parts: []block.Part{{true, []byte("get")}}},
+		{Parts: []block.Part{{false, bytes.Repeat([]byte("x"), 300)}, {true, []byte{}}, {false, []byte{5}}}},
+	}
+}
+
+func TestBlocksPassTheLogUnchanged(t *testing.T) {
+	for _, b := range samples() {
+		encoded := b.Append(nil)
+		got, err := block.Parse(encoded)
+		if err != nil || !block.Is(encoded) || !reflect.DeepEqual(*got, b) {
+			t.Errorf("%+v became %+v, %v", b, got, err)
+		}
+		for n := range encoded {
+			if got, err := block.Parse(encoded[:n]); err == nil {
+				t.Errorf("the first %d bytes of %+v are %+v", n, b, got)
+			}
+		}
+		if _, err := block.Parse(append(encoded, 0)); err == nil {
+			t.Errorf("%+v with a byte more was parsed", b)
+		}
+	}
+}
+
+func TestAnswers(t *testing.T) {
+	want := []block.Answer{{block.Written, []byte("a")}, {block.Read, []byte{}}, {block.Panicked, []byte{}}}
+	got, ok, err := block.ParseAnswers(block.AppendAnswers(nil, want))
+	if err != nil || !ok || !reflect.DeepEqual(got, want) {
+		t.Errorf("%v became %v, %v, %v", want, got, ok, err)
+	}
+	if got, ok, err := block.ParseAnswers(block.AppendChanged(nil)); err != nil || ok || got != nil {
+		t.Errorf("a block that was not carried out has %v, %v, %v", got, ok, err)
+	}
+	for _, bad := range []string{"", "+OK\r\n", "\x10\x00", "\x10\x00\x05a"} {
+		if got, _, err := block.ParseAnswers([]byte(bad)); err == nil {
+			t.Errorf("%q is %v", bad, got)
+		}
+	}
+}
+
+func TestVersions(t *testing.T) {
+	keys := []string{"a", "", "long"}
+	query := block.AppendVersionsOf(nil, keys)
+	answer := block.Versions(query, func(key string) (uint64, bool) { return uint64(len(key)) << 40, true })
+	got, err := block.ParseVersions(answer, len(keys))
+	if want := []uint64{1 << 40, 0, 4 << 40}; err != nil || !block.IsVersionsOf(query) || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+	answer = block.Versions(query, func(string) (uint64, bool) { return 0, false })
+	if got, err := block.ParseVersions(answer, len(keys)); got != nil || err != nil {
+		t.Errorf("a service without versions: %v, %v", got, err)
+	}
+	if got, err := block.ParseVersions([]byte{1, 2}, len(keys)); err == nil {
+		t.Errorf("two versions of three keys: %v", got)
+	}
+}
+
+// FuzzBlock checks that what is parsed is the encoding of what it says, and that nothing panics or takes memory for
+// counts that are not true.
+func FuzzBlock(f *testing.F) {
+	for _, b := range samples() {
+		f.Add(b.Append(nil))
+	}
+	f.Fuzz(same)
+}
+
+func same(t *testing.T, encoded []byte) {
+	_, _, _ = block.ParseAnswers(encoded)
+	b, err := block.Parse(encoded)
+	if err != nil {
+		return
+	}
+	again, err := block.Parse(b.Append(nil))
+	if err != nil || !reflect.DeepEqual(b, again) {
+		t.Fatalf("% x is %+v, and then %+v, %v", encoded, b, again, err)
+	}
+}
+
+func TestGarbageNeverPanics(t *testing.T) {
+	random := rand.New(rand.NewPCG(5, 6))
+	for range 50_000 {
+		all := samples()
+		encoded := all[random.IntN(len(all))].Append(nil)
+		for range 1 + random.IntN(3) {
+			encoded[random.IntN(len(encoded))] = byte(random.Uint32())
+		}
+		same(t, encoded[:1+random.IntN(len(encoded))])
+	}
+}
