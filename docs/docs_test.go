@@ -19,6 +19,20 @@ import (
 
 var tutorial = flag.Bool("docs.tutorial", false, "carry out the tutorial")
 
+// pages returns the paths of all pages: those for users, those for maintainers, and the README.
+func pages(t *testing.T) []string {
+	t.Helper()
+	all := []string{"../README.md"}
+	for _, pattern := range []string{"*.md", "internals/*.md"} {
+		found, err := filepath.Glob(pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("no page matches %s: %v", pattern, err)
+		}
+		all = append(all, found...)
+	}
+	return all
+}
+
 // blocks returns the code of a page in one language.
 func blocks(t *testing.T, page, language string) (found []string) {
 	t.Helper()
@@ -60,11 +74,7 @@ func sources(t *testing.T) (all []string) {
 // TestGoCodeIsFromTheRepository finds each piece of Go in the pages in a file that is built and tested.
 func TestGoCodeIsFromTheRepository(t *testing.T) {
 	files := sources(t)
-	pages, err := filepath.Glob("*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, page := range append(pages, "../README.md") {
+	for _, page := range pages(t) {
 		for _, code := range blocks(t, page, "go") {
 			if !slices.ContainsFunc(files, func(text string) bool { return strings.Contains(text, code) }) {
 				t.Errorf("%s: no file of the repository has\n%s", page, code)
@@ -84,19 +94,19 @@ var (
 // anchors returns those that GitHub gives to the headings of a page.
 func anchors(text string) (all []string) {
 	for _, h := range heading.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
-		all = append(all, strings.ReplaceAll(noSlug.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-"))
+		all = append(all, anchorOf(h[1]))
 	}
 	return all
+}
+
+func anchorOf(heading string) string {
+	return strings.ReplaceAll(noSlug.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
 }
 
 // TestLinksLeadSomewhere follows each link from a page to a file of the repository, and to a heading there. Source files that
 // a page names have to exist too.
 func TestLinksLeadSomewhere(t *testing.T) {
-	pages, err := filepath.Glob("*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, page := range append(pages, "../README.md") {
+	for _, page := range pages(t) {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

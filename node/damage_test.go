@@ -134,7 +134,7 @@ func TestSingleNodeNamesTheManualForADamagedLog(t *testing.T) {
 			n.Close()
 			t.Fatal("a single node opens a damaged log")
 		}
-		const section, manual = "What to do about damage", "docs/operations.md"
+		const section, manual = "What to do about damage", "docs/incidents.md"
 		if damage, ok := errors.AsType[*wal.DamageError](err); !ok || damage.Group != 1 || damage.FirstIndex == 0 {
 			t.Errorf("%v, want the group and the entries", err)
 		}
@@ -145,7 +145,7 @@ func TestSingleNodeNamesTheManualForADamagedLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(string(text), "\n### "+section+"\n") {
+		if !strings.Contains(string(text), "\n## "+section+"\n") {
 			t.Errorf("%s has no section %q", manual, section)
 		}
 	})

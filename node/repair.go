@@ -96,7 +96,7 @@ func (g *Group) waitsForMembers(w drive.Waits, patience int64) string {
 	case len(w.Missing) > 0:
 		return " (no answer from " + listed(w.Missing) + "; if no majority comes back, see: connect recover)"
 	}
-	return " (if the others do not have what is missing, see \"What to do about damage\" in docs/operations.md)"
+	return " (if the others do not have what is missing, see \"What to do about damage\" in docs/incidents.md)"
 }
 
 // listed writes the members of some lives as errors show them.

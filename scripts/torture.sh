@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Breaks a cluster of real processes in every way it knows while clients use it, and checks what they
-# saw; docs/testing.md says how. Needs bash and Go; a full disk is tried only where root can mount one.
+# saw; docs/internals/testing.md says how. Needs bash and Go; a full disk is tried only where root can mount one.
 #
 #   -duration 45s  how long faults are made; the first round of them is finished in any case
 #   -seed N        the faults and their order, and the first round; without it one is drawn and printed

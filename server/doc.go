@@ -8,7 +8,7 @@
 // # Clients
 //
 // The client port speaks two protocols. A connection whose first byte is that of package client's
-// binary protocol (docs/protocol.md) speaks it; every other one speaks RESP, the protocol of
+// binary protocol (docs/internals/protocol.md) speaks it; every other one speaks RESP, the protocol of
 // Redis, with arrays or with plain lines of text. Any node takes any command; a follower forwards
 // to the leader.
 //
@@ -46,6 +46,6 @@
 //
 // The admin listener serves /healthz (the process runs), /readyz (it serves clients in all groups, or 503
 // and why not), /status (JSON), /metrics (Prometheus) and /debug/pprof, and under /v1/ what the command
-// connect asks for: status, members, transfer, drain, groups and events (docs/operations.md).
+// connect asks for: status, members, transfer, drain, groups and events (docs/admin-api.md).
 // Requests of web pages are refused. Whom else it answers, docs/security.md tells.
 package server

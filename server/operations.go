@@ -79,7 +79,7 @@ func answerNoHandler(w http.ResponseWriter, r *http.Request, handler http.Handle
 	recorder := &statusRecorder{header: make(http.Header)}
 	handler.ServeHTTP(recorder, r)
 	e := &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone,
-		Message: fmt.Sprintf("there is no %s; docs/operations.md lists what there is", r.URL.Path)}
+		Message: fmt.Sprintf("there is no %s; docs/admin-api.md lists what there is", r.URL.Path)}
 	if allow := recorder.header.Get("Allow"); allow != "" {
 		w.Header().Set("Allow", allow)
 		e.Message = fmt.Sprintf("%s %s: want %s", r.Method, r.URL.Path, allow)

@@ -10,5 +10,5 @@
 // Sending never blocks. What cannot be sent is dropped and reported through Handler.PeerLost;
 // the caller, which knows what was in flight, decides what that means.
 //
-// The bytes on the wire are described in docs/peer-protocol.md.
+// The bytes on the wire are described in docs/internals/peer-protocol.md.
 package transport

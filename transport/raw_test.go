@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// The functions below speak the peer protocol byte by byte, as docs/peer-protocol.md describes
+// The functions below speak the peer protocol byte by byte, as docs/internals/peer-protocol.md describes
 // it, so that the tests notice when the description and the package part.
 
 func checksum(p []byte) uint32 { return crc32.Checksum(p, crc32.MakeTable(crc32.Castagnoli)) }

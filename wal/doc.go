@@ -20,5 +20,5 @@
 // superblock confirms, cannot be told from a torn write. A log at rest is confirmed within two seconds,
 // mostly much sooner.
 //
-// The byte format and the argument for every step on disk are in docs/wal-format.md.
+// The byte format and the argument for every step on disk are in docs/internals/wal-format.md.
 package wal

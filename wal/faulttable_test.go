@@ -102,12 +102,12 @@ func TestFaultTable(t *testing.T) {
 		})
 	}
 	fmt.Print(table)
-	readme, err := os.ReadFile("../docs/durability.md")
+	readme, err := os.ReadFile("../docs/internals/durability.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(readme), table) {
-		t.Error("docs/durability.md does not show this table")
+		t.Error("docs/internals/durability.md does not show this table")
 	}
 }
 

@@ -24,7 +24,7 @@
 //	connect recover DIR...     goes on after a majority was lost for good
 //	connect version
 //
-// docs/operations.md shows what they print.
+// docs/command-line.md shows what they print.
 package main
 
 import (

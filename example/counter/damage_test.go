@@ -190,5 +190,5 @@ func TestSingleNodeRefusesADamagedLog(t *testing.T) {
 	file := segments(t, c.Nodes[0])[0]
 	flip(t, file)
 	mustSay(t, refusal(t, c, c.Nodes[0], 1), "damage", filepath.Base(file), "offset", "group 1",
-		"lost entries", "docs/operations.md")
+		"lost entries", "docs/incidents.md")
 }

@@ -26,7 +26,7 @@ type MemberProgress struct {
 type Event struct {
 	Node uint64    `json:"node"`
 	Time time.Time `json:"time"`
-	// Kind says what; the list is in docs/operations.md. Fields that it does not name are zero.
+	// Kind says what; the list is in docs/command-line.md. Fields that it does not name are zero.
 	Kind   string        `json:"kind"`
 	Group  uint64        `json:"group,omitempty"` // 0 = the node as a whole
 	Peer   uint64        `json:"peer,omitempty"`  // the other node, or the leader

@@ -80,7 +80,7 @@ func aboutNamesakes(rows []Row) (list []Advice) {
 		if r.namesake {
 			list = append(list, Advice{Member: r.ID, Text: fmt.Sprintf("The cluster file of node %d seems to name nodes of two clusters "+
 				"with the same id. Check its addresses before you change any member: see \"Two clusters with one id\" in "+
-				"docs/operations.md.", r.ID)})
+				"docs/incidents.md.", r.ID)})
 		}
 	}
 	return list
@@ -168,7 +168,7 @@ func (r *Row) next(ask string, known bool, living string) *Advice {
 		return nil
 	case r.Role == "failed":
 		return &Advice{Text: fmt.Sprintf("The state machine has stopped on member %d. If only there: restart the node. "+
-			"If on every member, or again: see \"A service that has stopped\" in docs/operations.md.", r.ID)}
+			"If on every member, or again: see \"A service that has stopped\" in docs/incidents.md.", r.ID)}
 	case r.full:
 		return &Advice{Text: fmt.Sprintf("The disk of member %d is full: make room for at least one log segment "+
 			"(log.segment). The member resumes by itself.", r.ID)}

@@ -52,7 +52,7 @@ func Majority(m *admin.Membership, answers []Answer) error {
 
 // majorityAdvice is what to do about members without which there is no majority.
 const majorityAdvice = "start the missing ones on their data directories; when that is not possible, see " +
-	"\"A lost majority\" in docs/operations.md"
+	"\"A lost majority\" in docs/incidents.md"
 
 func idsOf(members []admin.Member) (list []uint64) {
 	for _, m := range members {

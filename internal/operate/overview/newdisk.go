@@ -97,7 +97,7 @@ func aboutLostLogs(rows []Row, m *admin.Membership) []Advice {
 	}
 	return []Advice{{Text: fmt.Sprintf("No majority, and waiting does not help: %d of the %d voters have lost their log or its end "+
 		"(%s). If a disk is only not mounted, start the node on it. Otherwise stop all nodes and go on with what is left in their "+
-		"data directories, or restore a backup: see \"A lost majority\" in docs/operations.md.", len(lost), voters, IDs(lost)),
+		"data directories, or restore a backup: see \"A lost majority\" in docs/incidents.md.", len(lost), voters, IDs(lost)),
 		Command: "connect recover DIR..."}}
 }
 

@@ -1,5 +1,5 @@
 // Package wire is what a client and a server of Connect agree on: the frames of the binary client
-// protocol and the encoding of a named command. docs/protocol.md describes both for those who
+// protocol and the encoding of a named command. docs/internals/protocol.md describes both for those who
 // write a client in another language.
 //
 // A connection of the binary protocol opens with a preamble from the client. Its first byte,

@@ -44,7 +44,7 @@ var (
 // operator reads what is left to do.
 func OnlyVoterError(damage error) error {
 	return fmt.Errorf("this node is the only voter, so no other one can tell what is missing; see "+
-		"\"What to do about damage\" in docs/operations.md: %w", damage)
+		"\"What to do about damage\" in docs/incidents.md: %w", damage)
 }
 
 // NotLeaderError says that a node that was asked as the leader is not. Not applied.

@@ -18,7 +18,7 @@ import (
 // confirmed. The copy is whole, so the node cannot see that it has forgotten entries, votes and terms. Only the others
 // can tell.
 //
-// No log survives that whatever the others do (docs/operations.md): a majority with such a member in it may lack what was
+// No log survives that whatever the others do (docs/incidents.md): a majority with such a member in it may lack what was
 // committed. So the member starts again only when each majority has another member with all that it may have acknowledged.
 // From then on nothing may go wrong, whatever else fails.
 

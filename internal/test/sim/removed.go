@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// The operator deletes nodes that were removed (docs/operations.md): from then on no group may need them, whatever
+// The operator deletes nodes that were removed (docs/members.md): from then on no group may need them, whatever
 // crashes.
 
 // deleteRemoved deletes the nodes that a change has removed, as soon as connect member remove would return.

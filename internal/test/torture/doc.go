@@ -1,5 +1,5 @@
 // Package torture runs a real cluster of example/kv, breaks it on purpose while clients use it, and
-// judges what the clients saw. It is the program after scripts/torture.sh; docs/testing.md says how
+// judges what the clients saw. It is the program after scripts/torture.sh; docs/internals/testing.md says how
 // to use it.
 //
 // The nodes are processes that reach each other only through proxies of this one, so that a link can

@@ -1,0 +1,55 @@
+package docs_test
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+)
+
+// mustExist fails the test unless the page exists and, if section is not empty, has that heading.
+func mustExist(t *testing.T, page, section string) {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Error(err)
+	} else if section != "" && !slices.Contains(anchors(string(text)), anchorOf(section)) {
+		t.Errorf("%s has no heading %q", page, section)
+	}
+}
+
+// Programs of the releases 1285f40a and 5b328008 still run, and links to their pages are still around.
+func TestWhatEarlierReleasesNameExists(t *testing.T) {
+	for _, page := range []string{
+		"architecture", "backup", "benchmarks", "clients", "configuration", "deploy", "durability", "embedding", "glossary", "kv",
+		"monitoring", "operations", "peer-protocol", "protocol", "redis", "security", "services", "testing", "testing-a-service",
+		"tutorial", "wal-format",
+	} {
+		mustExist(t, page+".md", "")
+	}
+	// Their error messages name these sections.
+	for _, section := range []string{"A lost majority", "A service that has stopped", "What to do about damage"} {
+		mustExist(t, "operations.md", section)
+	}
+}
+
+var (
+	concatenation = regexp.MustCompile(`"\s*\+\s*"`)
+	reference     = regexp.MustCompile(`(?:\\"([^"\\]+)\\" in )?\bdocs/([a-z/-]+\.md)`)
+)
+
+// Messages and comments name a page by its path, and a section by its quoted heading followed by "in" and the path.
+func TestWhatTheCodeNamesExists(t *testing.T) {
+	sections := 0
+	for _, text := range sources(t) {
+		for _, m := range reference.FindAllStringSubmatch(concatenation.ReplaceAllString(text, ""), -1) {
+			mustExist(t, m[2], m[1])
+			if m[1] != "" {
+				sections++
+			}
+		}
+	}
+	if sections == 0 {
+		t.Error("no message names a section: the pattern does not match the code any more")
+	}
+}
