@@ -39,16 +39,16 @@ import (
 // A removed group is stopped and forgotten (stop.go). A crash in the midst leaves it in the log;
 // the catalog still says that it was removed, and the next start forgets it.
 
-// keptAtOnce is how many groups of the catalog a node starts or removes at a time. Their beginnings
+// reconciledAtOnce is how many groups of the catalog a node starts or removes at a time. Their beginnings
 // share the syncs of the log.
-const keptAtOnce = 256
+const reconciledAtOnce = 256
 
 // retryTicks is after how many ticks is tried again what has failed.
 const retryTicks = 20
 
-// keeper keeps the groups of a node as the catalog says. Its goroutine runs as long as the node.
+// groupReconciler keeps the groups of a node as the catalog says. Its goroutine runs as long as the node.
 // What it has done for a group runs beside it, because a state machine may keep that waiting.
-type keeper struct {
+type groupReconciler struct {
 	node   *Node
 	wake   chan struct{}
 	ended  chan struct{}
@@ -65,24 +65,24 @@ type keeper struct {
 	}
 }
 
-func newKeeper(n *Node) *keeper {
-	k := &keeper{node: n, forget: n.forget, wake: make(chan struct{}, 1),
-		ended: make(chan struct{}), turns: make(chan struct{}, keptAtOnce)}
+func newGroupReconciler(n *Node) *groupReconciler {
+	k := &groupReconciler{node: n, forget: n.forget, wake: make(chan struct{}, 1),
+		ended: make(chan struct{}), turns: make(chan struct{}, reconciledAtOnce)}
 	k.mu.busy, k.mu.failures = map[uint64]bool{}, map[uint64]error{}
 	k.mu.changed = make(chan struct{})
 	return k
 }
 
 // observe takes the catalog from the apply stage of group 1.
-func (k *keeper) observe(c *apply.Catalog) {
+func (k *groupReconciler) observe(c *apply.Catalog) {
 	if k.wanted.Swap(c) != c {
 		k.kick()
 	}
 }
 
-func (k *keeper) kick() { signal(k.wake) }
+func (k *groupReconciler) kick() { signal(k.wake) }
 
-func (k *keeper) run() {
+func (k *groupReconciler) run() {
 	defer close(k.ended)
 	again := time.NewTicker(retryTicks * k.node.options.Tick)
 	defer again.Stop()
@@ -105,7 +105,7 @@ func (k *keeper) run() {
 }
 
 // follow makes the groups that run those of the catalog.
-func (k *keeper) follow(c *apply.Catalog, jobs *sync.WaitGroup) {
+func (k *groupReconciler) follow(c *apply.Catalog, jobs *sync.WaitGroup) {
 	n := k.node
 	n.groups.each(func(g *Group) {
 		if g.drive.Created && c.Removed(g.id) {
@@ -122,7 +122,7 @@ func (k *keeper) follow(c *apply.Catalog, jobs *sync.WaitGroup) {
 
 // do starts or removes a group, unless that is being done, and looks at the catalog again
 // afterwards.
-func (k *keeper) do(jobs *sync.WaitGroup, group uint64, work func() error) {
+func (k *groupReconciler) do(jobs *sync.WaitGroup, group uint64, work func() error) {
 	k.mu.Lock()
 	busy := k.mu.busy[group]
 	k.mu.busy[group] = true
@@ -153,7 +153,7 @@ func (k *keeper) do(jobs *sync.WaitGroup, group uint64, work func() error) {
 
 // runsRemoved reports whether a group still runs although the catalog has removed it, for example because the removal came while
 // the group was being started.
-func (k *keeper) runsRemoved(group uint64) bool {
+func (k *groupReconciler) runsRemoved(group uint64) bool {
 	g := k.node.Group(group)
 	return g != nil && g.drive.Created && k.wanted.Load().Removed(group)
 }
@@ -161,7 +161,7 @@ func (k *keeper) runsRemoved(group uint64) bool {
 // sweep deletes what removed groups have left on disk because the node stopped too early or could not
 // start them. After a start the catalog may be an old one, so sweep looks at each new catalog until
 // group 1 has caught up.
-func (k *keeper) sweep(c *apply.Catalog) {
+func (k *groupReconciler) sweep(c *apply.Catalog) {
 	k.mu.Lock()
 	for id := range k.mu.failures {
 		if c.Removed(id) && k.node.Group(id) == nil {
@@ -189,7 +189,7 @@ func (k *keeper) sweep(c *apply.Catalog) {
 	}
 }
 
-func (k *keeper) isBusy(group uint64) bool {
+func (k *groupReconciler) isBusy(group uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.mu.busy[group]
@@ -198,20 +198,20 @@ func (k *keeper) isBusy(group uint64) bool {
 // mayStart reports whether a group may start now: with something in the log it goes on, and without
 // it must be sure that the catalog is not an old one. The one that it was found in may have been
 // read before group 1 had caught up, so the newest one counts.
-func (k *keeper) mayStart(created apply.CreatedGroup) bool {
+func (k *groupReconciler) mayStart(created apply.CreatedGroup) bool {
 	log := k.node.wal().Group(created.ID)
 	return log.LastIndex() > 0 || log.Damage() != nil ||
 		k.caughtUp() && !k.wanted.Load().Removed(created.ID)
 }
 
 // caughtUp reports whether a catalog that is read from now on is not an old one.
-func (k *keeper) caughtUp() bool {
+func (k *groupReconciler) caughtUp() bool {
 	first := k.node.Group(apply.FirstGroup)
 	return first != nil && first.drive.CaughtUp.Load()
 }
 
 // note remembers why a group could not be started or removed, and logs it once.
-func (k *keeper) note(group uint64, err error) {
+func (k *groupReconciler) note(group uint64, err error) {
 	k.mu.Lock()
 	before := k.mu.failures[group]
 	if err == nil {
@@ -227,7 +227,7 @@ func (k *keeper) note(group uint64, err error) {
 	k.node.emit(Event{Kind: GroupFailed, Group: group, Detail: err.Error()})
 }
 
-func (k *keeper) failing() bool {
+func (k *groupReconciler) failing() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return len(k.mu.failures) > 0
@@ -235,7 +235,7 @@ func (k *keeper) failing() bool {
 
 // failure returns why a group could not be started or removed, and a channel that is closed when
 // that may have changed.
-func (k *keeper) failure(group uint64) (<-chan struct{}, error) {
+func (k *groupReconciler) failure(group uint64) (<-chan struct{}, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.mu.changed, k.mu.failures[group]
@@ -244,7 +244,7 @@ func (k *keeper) failure(group uint64) (<-chan struct{}, error) {
 // Unstarted returns, by its id, each group that exists in the cluster and could not be started on this node, with the
 // reason. Such a group is not among [Node.Groups]. The node tries again every few ticks.
 func (n *Node) Unstarted() map[uint64]error {
-	k, c := n.keeper, n.keeper.wanted.Load()
+	k, c := n.reconciler, n.reconciler.wanted.Load()
 	failed := map[uint64]error{}
 	if c == nil {
 		return failed
@@ -264,8 +264,8 @@ func (n *Node) startCreated(created apply.CreatedGroup) error {
 	if n.Group(created.ID) != nil {
 		return nil // it was started since the keeper has looked
 	}
-	if n.keeper.wanted.Load().Removed(created.ID) { // since then too, and sweep leaves what is being started
-		return n.keeper.forget(created.ID)
+	if n.reconciler.wanted.Load().Removed(created.ID) { // since then too, and sweep leaves what is being started
+		return n.reconciler.forget(created.ID)
 	}
 	if n.options.Machines == nil {
 		return errors.New("node: Options.Machines is not set")
@@ -325,7 +325,7 @@ func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 	var failed error
 	err = n.awaitGroup(ctx, id, func() (done, counts bool) {
 		g := n.Group(id)
-		if g != nil && g.drive.Begun.Load() || n.keeper.wanted.Load().Removed(id) {
+		if g != nil && g.drive.Begun.Load() || n.reconciler.wanted.Load().Removed(id) {
 			return true, true
 		}
 		if g != nil && g.drive.Failure() != nil { // it never begins
@@ -351,10 +351,10 @@ func (n *Node) RemoveGroup(ctx context.Context, id uint64) error {
 	return n.awaitGroup(ctx, id, func() (done, counts bool) {
 		// The answer to the command comes before the catalog that it makes, and the group may be about
 		// to start: what has failed is the removal only once that has begun.
-		removed, busy := n.keeper.wanted.Load().Removed(id), n.keeper.isBusy(id)
+		removed, busy := n.reconciler.wanted.Load().Removed(id), n.reconciler.isBusy(id)
 		g := n.Group(id) // after the look at the busy groups: what was started since is here
 		here := g != nil && g.drive.Created
-		return removed && !busy && !here, here && g.drive.Removed.Load()
+		return removed && !busy && !here, here && g.drive.GroupRemoved.Load()
 	})
 }
 
@@ -376,7 +376,7 @@ func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 // KnownGroups returns the ids of the groups that exist as far as this node has heard, also of those that do not run on it.
 func (n *Node) KnownGroups() []uint64 {
 	ids := []uint64{apply.FirstGroup}
-	if c := n.keeper.wanted.Load(); c != nil {
+	if c := n.reconciler.wanted.Load(); c != nil {
 		for _, g := range c.Groups() {
 			ids = append(ids, g.ID)
 		}
@@ -437,7 +437,7 @@ func (n *Node) founders(first *Group) []apply.Founder {
 func (n *Node) awaitGroup(ctx context.Context, id uint64,
 	state func() (done, counts bool)) error {
 	for {
-		changed, err := n.keeper.failure(id)
+		changed, err := n.reconciler.failure(id)
 		done, counts := state()
 		if done {
 			return nil

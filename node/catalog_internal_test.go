@@ -72,11 +72,11 @@ func catalogs(t *testing.T, n *Node) (with, without *apply.Catalog) {
 	if err := n.CreateGroup(t.Context(), 5); err != nil {
 		t.Fatal(err)
 	}
-	with = n.keeper.wanted.Load()
+	with = n.reconciler.wanted.Load()
 	if err := n.RemoveGroup(t.Context(), 5); err != nil {
 		t.Fatal(err)
 	}
-	return with, n.keeper.wanted.Load()
+	return with, n.reconciler.wanted.Load()
 }
 
 // A catalog that was read before the first group had caught up may have a group that was removed
@@ -89,7 +89,7 @@ func TestOldCatalogBeginsNothing(t *testing.T) {
 		if !ok {
 			t.Fatal("the catalog does not have the group")
 		}
-		if n.keeper.mayStart(created) {
+		if n.reconciler.mayStart(created) {
 			t.Error("a removed group may start, because an older catalog has it")
 		}
 	})
@@ -101,7 +101,7 @@ func TestRemovalLearnedLateIsCarriedOut(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		old, removed := catalogs(t, openAlone(t))
 		n := openAlone(t)
-		k := newKeeper(n)
+		k := newGroupReconciler(n)
 		k.sweep(old)
 		err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2},
 			Mark: &wal.Mark{Index: 1, Term: 1, ConfState: &pb.ConfState{Voters: []uint64{1}}}})
@@ -121,7 +121,7 @@ func TestRemovalOfAGroupThatCannotStartIsCarriedOut(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n := openAlone(t)
 		with, without := catalogs(t, n)
-		k := newKeeper(n)
+		k := newGroupReconciler(n)
 		k.wanted.Store(with)
 		k.sweep(with)
 		if !k.swept {
@@ -147,7 +147,7 @@ func TestStateWithoutALogIsForgotten(t *testing.T) {
 		if err := os.MkdirAll(n.statePath(5), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		newKeeper(n).sweep(removed)
+		newGroupReconciler(n).sweep(removed)
 		if _, err := os.Stat(n.statePath(5)); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("the state of the removed group is still there: %v", err)
 		}
@@ -159,7 +159,7 @@ func TestSweepLeavesWhatIsBusy(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		_, removed := catalogs(t, openAlone(t))
 		n := openAlone(t)
-		k := newKeeper(n)
+		k := newGroupReconciler(n)
 		err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}})
 		if err != nil {
 			t.Fatal(err)
@@ -191,15 +191,15 @@ func openWithGroup(t *testing.T) (*Node, *Group) {
 	return n, n.Group(6)
 }
 
-// The keeper may find a group missing that has started before it gets to start it.
+// The reconciler may find a group missing that has started before it gets to start it.
 func TestGroupIsNotStartedTwice(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n, _ := openWithGroup(t)
-		created, _ := n.keeper.wanted.Load().Group(6)
+		created, _ := n.reconciler.wanted.Load().Group(6)
 		var jobs sync.WaitGroup
-		n.keeper.do(&jobs, 6, func() error { return n.startCreated(created) })
+		n.reconciler.do(&jobs, 6, func() error { return n.startCreated(created) })
 		jobs.Wait()
-		if _, err := n.keeper.failure(6); err != nil {
+		if _, err := n.reconciler.failure(6); err != nil {
 			t.Errorf("a group that runs is noted as one that does not: %v", err)
 		}
 	})
@@ -215,7 +215,7 @@ func TestGroupThatIsRemovedBeforeItsTurnIsForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 		var jobs sync.WaitGroup
-		n.keeper.do(&jobs, 5, func() error { return n.startCreated(created) })
+		n.reconciler.do(&jobs, 5, func() error { return n.startCreated(created) })
 		jobs.Wait()
 		if slices.Contains(n.wal().Groups(), 5) {
 			t.Error("the log of the removed group is still there")

@@ -85,9 +85,9 @@ func TestNewestWordToARemovedNodeCounts(t *testing.T) {
 	o := operation{group: g, change: Change{Add: membersAt(4), Remove: []uint64{1}}, seen: map[uint64]bool{},
 		close: map[uint64]time.Time{}, now: Membership{Version: 7, Voters: membersAt(1, 2, 3), Learners: membersAt(4)}}
 	o.notice()
-	g.hearGone(2, &Membership{Version: 10, Voters: membersAt(2, 3), Removed: []uint64{1, 4}})
-	g.hearGone(3, &Membership{Version: 9, Voters: membersAt(2, 3, 4), Removed: []uint64{1}})
-	if o.leftBehind() {
+	g.hearMembers(2, &Membership{Version: 10, Voters: membersAt(2, 3), Removed: []uint64{1, 4}})
+	g.hearMembers(3, &Membership{Version: 9, Voters: membersAt(2, 3, 4), Removed: []uint64{1}})
+	if o.removedSelf() {
 		t.Errorf("node 4 was removed again, and the change that adds it ends as complete with %s", &o.now)
 	}
 }

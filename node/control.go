@@ -39,7 +39,7 @@ const (
 	askOffer    = "offer"    // which snapshot could the node send for the leader? See delegate.go
 	askSend     = "send"     // send it to a peer
 	askSending  = "sending"  // is it still being sent?
-	askGone     = "gone"     // a notice: the receiver is not a member any more
+	askRemoved  = "gone"     // a notice: the receiver is not a member any more
 	askMoved    = "moved"    // a notice: where members are, as of a version
 	askKnows    = "knows"    // a notice: which commands the program of the sender knows; its group is 0
 	askSum      = "sum"      // a notice: what the sender's state machine has answered in a block up to Version
@@ -71,7 +71,7 @@ type memberStep struct {
 const (
 	becomesVoter   = "voter"
 	becomesLearner = "learner"
-	becomesNothing = "nothing" // leaves
+	becomesRemoved = "nothing" // leaves
 	becomesKnown   = "known"   // stays what it is, and the membership says something else about it
 )
 
@@ -200,13 +200,13 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 	return c.node.transport.SendUrgent(to, group, kindControl, append(make([]byte, 8), b...))
 }
 
-// tellGone tells a node that it is not a member any more. It is a courtesy: the transport refuses
+// tellRemoved tells a node that it is not a member any more. It is a courtesy: the transport refuses
 // the node afterwards, which tells it the same.
-func (c *control) tellGone(g *Group, id uint64, now Membership) {
+func (c *control) tellRemoved(g *Group, id uint64, now Membership) {
 	if id == c.node.id() {
 		return
 	}
-	if err := c.send(id, g.id, kindControl, 0, controlRequest{Ask: askGone, Now: &now}); err != nil {
+	if err := c.send(id, g.id, kindControl, 0, controlRequest{Ask: askRemoved, Now: &now}); err != nil {
 		g.log.Debug("removed node not told", "peer", id, "err", err)
 	}
 }
@@ -235,8 +235,8 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 		if g != nil && r.Ask == askCut && r.Cut != nil {
 			g.drive.HearCut(from, *r.Cut)
 		}
-		if g != nil && r.Ask == askGone && r.Now != nil {
-			g.hearGone(from, r.Now)
+		if g != nil && r.Ask == askRemoved && r.Now != nil {
+			g.hearMembers(from, r.Now)
 		}
 		if g != nil && r.Ask == askMoved {
 			c.node.registry.hear(from, group, r.Version, r.Members)
@@ -253,7 +253,7 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 		ctx, cancel := context.WithTimeout(c.node.ctx, c.patience())
 		defer cancel()
 		a, err := c.serve(ctx, g, r)
-		a.GroupRemoved = c.node.keeper.wanted.Load().Removed(group)
+		a.GroupRemoved = c.node.reconciler.wanted.Load().Removed(group)
 		if err := c.send(from, group, kindAnswer, id, controlAnswerOf(a, err)); err != nil {
 			c.node.log.Debug("control request not answered", "to", from, "err", err)
 		}

@@ -185,12 +185,12 @@ func (d *door) isSought(now *Membership, life uint64) bool {
 func (d *door) findSuccessor() {
 	n := d.node
 	replaces := func(s seek) bool {
-		if slices.Contains(n.refusals.peers(), s.peer) && d.isShutOut() {
+		if slices.Contains(n.refusals.peers(), s.peer) && d.refusedByMajority() {
 			return true
 		}
 		return slices.ContainsFunc(n.Groups(), func(g *Group) bool {
-			now := g.now.Load() // a life that leaves together with this one is no successor
-			return g.drive.Outside() && now != nil && (now.votes(s.life) || now.learns(s.life))
+			now := g.toldMembers.Load() // a life that leaves together with this one is no successor
+			return g.drive.NodeRemoved() && now != nil && (now.votes(s.life) || now.learns(s.life))
 		})
 	}
 	switch {
@@ -203,8 +203,8 @@ func (d *door) findSuccessor() {
 	}
 }
 
-// isShutOut reports whether so many voters refuse this life that it is in no majority. Fewer may only lag.
-func (d *door) isShutOut() bool {
+// refusedByMajority reports whether so many voters refuse this life that it is in no majority. Fewer may only lag.
+func (d *door) refusedByMajority() bool {
 	g, refusing := d.node.registry.lowest(), lifeid.Members(d.node.refusals.peers())
 	admits := func(id uint64) bool { return !slices.Contains(refusing, lifeid.Member(id)) }
 	return g != nil && g.leader() == 0 && !drive.IsMajority(g.drive.Applier.Membership().State, admits)

@@ -149,7 +149,7 @@ func Ticks(n *Node) int64 { return n.drive.Peers.Ticks() }
 func LoggedGroups(n *Node) []uint64 { return n.wal().Groups() }
 
 // ForgetNothing makes every further removal of a group stop before the log has forgotten it.
-func ForgetNothing(n *Node) { n.keeper.forget = func(uint64) error { return ErrClosed } }
+func ForgetNothing(n *Node) { n.reconciler.forget = func(uint64) error { return ErrClosed } }
 
 // ForgetReady makes g what it was before its first read was answered.
 func ForgetReady(g *Group) {
@@ -207,11 +207,11 @@ func DurableCommit(g *Group) uint64 { return g.drive.Wal().State().Commit }
 func Contradiction(g *Group) string { return g.contradiction() }
 
 // RefusedAsRemoved reports whether a peer has refused n because it has seen it leave.
-func RefusedAsRemoved(n *Node, peer uint64) bool { return n.refusals.isGone(peer) }
+func RefusedAsRemoved(n *Node, peer uint64) bool { return n.refusals.saysRemoved(peer) }
 
 // WasToldOfRemoval reports whether a member has told g who the members are, without this node.
 func WasToldOfRemoval(g *Group) bool {
-	gone := g.drive.Gone()
+	gone := g.drive.Removal()
 	return gone != nil && gone.Told
 }
 

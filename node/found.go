@@ -39,25 +39,25 @@ const joinTimeouts = 15
 //
 // A member of an old cluster does not go by this: a stranger with a wrong address in its file must not stop it. Nor
 // does one that was just removed and has not applied that: such a node has no leader for long, and hears of it otherwise
-// (steward.askWhetherGone), hence doubtTimeouts. A node that was a member and has left is no stranger: it may have seen
+// (membershipLoop.askWhetherRemoved), hence doubtTimeouts. A node that was a member and has left is no stranger: it may have seen
 // this one leave, and not that it was added again.
 const (
 	doubtTime     = time.Hour
 	doubtTimeouts = 2 // election timeouts for which a contradiction must last
 )
 
-// doubt stops groups that this node has begun by mistake.
-func (s *steward) doubt() {
+// checkForeignCluster stops groups that this node has begun by mistake.
+func (s *membershipLoop) checkForeignCluster() {
 	s.node.groups.each(func(g *Group) {
 		why := g.contradiction()
-		since, known := s.doubts[g.id]
+		since, known := s.contradictedSince[g.id]
 		switch {
 		case why == "":
-			delete(s.doubts, g.id)
+			delete(s.contradictedSince, g.id)
 		case !known:
-			s.doubts[g.id] = time.Now()
+			s.contradictedSince[g.id] = time.Now()
 		case time.Since(since) >= doubtTimeouts*s.node.drive.ElectionTimeout():
-			delete(s.doubts, g.id)
+			delete(s.contradictedSince, g.id)
 			g.giveUp(why)
 		}
 	})
@@ -67,7 +67,7 @@ func (s *steward) doubt() {
 // those that have said nothing yet.
 func (g *Group) contradiction() string {
 	n, begun := g.node, g.founded.Load()
-	if begun == nil || time.Since(*begun) > doubtTime || g.leader() == 0 || g.drive.Outside() ||
+	if begun == nil || time.Since(*begun) > doubtTime || g.leader() == 0 || g.drive.NodeRemoved() ||
 		g.drive.Failure() != nil {
 		return ""
 	}

@@ -40,11 +40,11 @@ type Group struct {
 	queries   *queries   // of the state on disk
 	checks    checks
 
-	starting sync.WaitGroup
-	repairs  chan struct{}              // holds a token when a peer has answered
-	detours  atomic.Bool                // a way around the leader is looked for
-	founded  atomic.Pointer[time.Time]  // when this life of the node began the group as new, nil = it did not
-	now      atomic.Pointer[Membership] // as the peer has told it that says that this node was removed
+	starting    sync.WaitGroup
+	repairs     chan struct{}              // holds a token when a peer has answered
+	detours     atomic.Bool                // a way around the leader is looked for
+	founded     atomic.Pointer[time.Time]  // when this life of the node began the group as new, nil = it did not
+	toldMembers atomic.Pointer[Membership] // as the peer has told it that says that this node was removed
 }
 
 // newGroup makes a group that no other part of the node knows of yet. first has the members that it begins with.

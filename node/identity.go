@@ -37,7 +37,7 @@ type refusal struct {
 func (h handler) PeerRefused(peer uint64, removed bool, text string) {
 	n := h.node
 	if removed {
-		n.refusals.addGone(peer, text)
+		n.refusals.addRemoved(peer, text)
 		n.groups.each(func(g *Group) { g.drive.HearRefusal(peer, text) })
 		return
 	}
@@ -63,7 +63,7 @@ func (r *refusals) add(peer uint64, why refusal) (news bool) {
 	return news
 }
 
-func (r *refusals) addGone(peer uint64, text string) {
+func (r *refusals) addRemoved(peer uint64, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.gone == nil {
@@ -72,8 +72,8 @@ func (r *refusals) addGone(peer uint64, text string) {
 	r.mu.gone[peer] = text
 }
 
-// isGone reports whether a peer refuses this node because it has seen it leave.
-func (r *refusals) isGone(peer uint64) bool {
+// saysRemoved reports whether a peer refuses this node because it has seen it leave.
+func (r *refusals) saysRemoved(peer uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.mu.gone[peer] != ""
@@ -139,17 +139,17 @@ func (n *Node) apart() string {
 	return n.lives.besides(*n.generation.Load())
 }
 
-// steward does what a node does about members every half election timeout, or when a peer came: it
+// membershipLoop does what a node does about members every half election timeout, or when a peer came: it
 // forgets members that left, registers incarnations, tells where members are, and asks whether this
 // node was removed. One goroutine runs it until the node closes.
-type steward struct {
+type membershipLoop struct {
 	node *Node
 	wake chan struct{}
 	// waited counts the rounds for which this node leads and members without an incarnation are
 	// not connected: the first registration waits for them a while, to be one entry.
 	waited int
-	// doubts is since when strangers contradict a group that was begun here: see found.go.
-	doubts map[uint64]time.Time
+	// contradictedSince is since when strangers contradict a group that was begun here: see found.go.
+	contradictedSince map[uint64]time.Time
 	// namesakes is what was logged about nodes of another cluster with the same id: see namesake.go.
 	namesakes map[uint64]string
 }
@@ -157,21 +157,21 @@ type steward struct {
 const (
 	registerRounds = 6  // waited for members that are not connected
 	askedAtOnce    = 16 // groups that ask in a round
-	knockTimeouts  = 2  // election timeouts between two greetings to nodes that have left
+	greetTimeouts  = 2  // election timeouts between two greetings to nodes that have left
 )
 
-func newSteward(n *Node) *steward {
-	return &steward{node: n, wake: make(chan struct{}, 1),
-		doubts: map[uint64]time.Time{}, namesakes: map[uint64]string{}}
+func newMembershipLoop(n *Node) *membershipLoop {
+	return &membershipLoop{node: n, wake: make(chan struct{}, 1),
+		contradictedSince: map[uint64]time.Time{}, namesakes: map[uint64]string{}}
 }
 
 // kick makes the next round come at once.
-func (s *steward) kick() { signal(s.wake) }
+func (s *membershipLoop) kick() { signal(s.wake) }
 
-func (s *steward) run() {
+func (s *membershipLoop) run() {
 	ticker := time.NewTicker(s.node.drive.ElectionTimeout() / 2)
 	defer ticker.Stop()
-	s.node.background.Go(s.runKnocks)
+	s.node.background.Go(s.runGreetings)
 	for {
 		select {
 		case <-ticker.C:
@@ -184,20 +184,20 @@ func (s *steward) run() {
 		s.node.programs.update()
 		s.register()
 		s.tellAddresses()
-		s.askWhetherGone()
-		s.doubt()
+		s.askWhetherRemoved()
+		s.checkForeignCluster()
 		s.findNamesakes()
 	}
 }
 
-// runKnocks is beside run because it waits for machines that may be off.
-func (s *steward) runKnocks() {
-	ticker := time.NewTicker(knockTimeouts * s.node.drive.ElectionTimeout())
+// runGreetings is beside run because it waits for machines that may be off.
+func (s *membershipLoop) runGreetings() {
+	ticker := time.NewTicker(greetTimeouts * s.node.drive.ElectionTimeout())
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
-			s.node.registry.knock()
+			s.node.registry.greetRemoved()
 		case <-s.node.stopping:
 			return
 		}
@@ -205,7 +205,7 @@ func (s *steward) runKnocks() {
 }
 
 // register has the lowest group say which incarnations its members have.
-func (s *steward) register() {
+func (s *membershipLoop) register() {
 	g := s.node.registry.lowest()
 	if g == nil || !g.drive.Leads() {
 		s.waited = 0
@@ -248,7 +248,7 @@ func (s *steward) register() {
 // tellAddresses tells peers that do not connect to this node where the members are. They may look for
 // it where it was before a change that they have not applied, and apply nothing until they find it:
 // when it leads, it hears nothing of what they acknowledge.
-func (s *steward) tellAddresses() {
+func (s *membershipLoop) tellAddresses() {
 	g := s.node.registry.lowest()
 	if g == nil {
 		return
@@ -273,9 +273,9 @@ func (s *steward) tellAddresses() {
 	}
 }
 
-// askWhetherGone asks on behalf of groups that have had no leader for long. A node may miss the
+// askWhetherRemoved asks on behalf of groups that have had no leader for long. A node may miss the
 // entry that removes it, because the others send it nothing any more.
-func (s *steward) askWhetherGone() {
+func (s *membershipLoop) askWhetherRemoved() {
 	left := askedAtOnce
 	s.node.groups.each(func(g *Group) {
 		others := g.drive.MissesLeader(left > 0)
@@ -285,19 +285,19 @@ func (s *steward) askWhetherGone() {
 		left--
 		to := others[rand.IntN(len(others))]
 		if a, ok := g.membersAt(to); ok {
-			g.hearGone(to, a.Now)
+			g.hearMembers(to, a.Now)
 		}
 	})
 }
 
-// hearGone takes a peer's word of what the members are: it counts when it is newer than what this node has
+// hearMembers takes a peer's word of what the members are: it counts when it is newer than what this node has
 // applied, because the peer tells what is committed. A node that has applied its own removal takes a member's word
 // that it has done so too.
-func (g *Group) hearGone(from uint64, now *Membership) {
+func (g *Group) hearMembers(from uint64, now *Membership) {
 	self := g.node.id()
 	if now == nil || !g.drive.HearMembers(from, now.Version, now.has(self)) {
 		return
 	}
 	g.log.Info("a peer tells that this node is no member", "from", from)
-	g.learnGone(fmt.Sprintf("node %d is no member any more: %s", g.node.options.ID, now), now)
+	g.learnRemoval(fmt.Sprintf("node %d is no member any more: %s", g.node.options.ID, now), now)
 }

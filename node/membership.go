@@ -124,7 +124,7 @@ func (g *Group) followMembers(d *apply.Membership, same bool) {
 	g.node.programs.update()
 	m := g.node.registry.membership(d)
 	for _, id := range left {
-		g.node.control.tellGone(g, id, m)
+		g.node.control.tellRemoved(g, id, m)
 	}
 	if !g.drive.Begun.Load() || same {
 		return // it is the beginning, or an incarnation was registered
@@ -164,17 +164,17 @@ func (n *Node) hasPeers() bool {
 	return false
 }
 
-// learnGone notes what a peer says of the members that this node is not one of any more.
-func (g *Group) learnGone(how string, now *Membership) {
-	gone := drive.Departure{How: how}
+// learnRemoval notes what a peer says of the members that this node is not one of any more.
+func (g *Group) learnRemoval(how string, now *Membership) {
+	gone := drive.Removal{How: how}
 	if now != nil {
-		if before := g.now.Load(); before != nil && before.Version > now.Version {
+		if before := g.toldMembers.Load(); before != nil && before.Version > now.Version {
 			now = before // this peer lags
 		}
-		g.now.Store(now)
+		g.toldMembers.Store(now)
 		gone.Told, gone.Version = true, now.Version
 	}
-	g.drive.LearnGone(gone)
+	g.drive.LearnRemoval(gone)
 }
 
 // roleHere names the part of this node in the group, for Status.

@@ -15,20 +15,20 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// memberChange is one change of the configuration on its way through the core.
-type memberChange struct {
+// confCall is one change of the configuration on its way through the core.
+type confCall struct {
 	conf    *pb.ConfChangeV2
 	version uint64
 	done    chan error // has room for one; nil when the change is applied here
 }
 
-var _ drive.Change = (*memberChange)(nil)
+var _ drive.ConfCall = (*confCall)(nil)
 
-func (c *memberChange) ConfChange() *pb.ConfChangeV2 { return c.conf }
-func (c *memberChange) Version() uint64              { return c.version }
+func (c *confCall) ConfChange() *pb.ConfChangeV2 { return c.conf }
+func (c *confCall) Version() uint64              { return c.version }
 
 // End is called by the event loop when the change does not happen, and by the apply stage when it has.
-func (c *memberChange) End(err error, isUnknown bool) {
+func (c *confCall) End(err error, isUnknown bool) {
 	switch {
 	case isUnknown && err == nil:
 		err = drive.UnknownFor("the replica stopped")
@@ -68,7 +68,7 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	if len(members) > 0 {
 		conf.Context = apply.AppendMembers(nil, members)
 	}
-	c := &memberChange{conf: conf, version: r.Version, done: make(chan error, 1)}
+	c := &confCall{conf: conf, version: r.Version, done: make(chan error, 1)}
 	if !g.drive.Do(func(core *replica.Replica) { core.ChangeMembers(c) }) {
 		return ErrClosed
 	}
@@ -78,7 +78,7 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 // becomings has what a member becomes, by raft's type of the change.
 func becomings() []string {
 	return []string{pb.ConfChangeAddNode: becomesVoter, pb.ConfChangeAddLearnerNode: becomesLearner,
-		pb.ConfChangeRemoveNode: becomesNothing, pb.ConfChangeUpdateNode: becomesKnown}
+		pb.ConfChangeRemoveNode: becomesRemoved, pb.ConfChangeUpdateNode: becomesKnown}
 }
 
 func stepOf(s *pb.ConfChangeSingle) memberStep {

@@ -57,9 +57,9 @@ func (n *Node) refusalBy(peer uint64, text string) refusal {
 }
 
 // findNamesakes asks the nodes of the options that are not members of this cluster whether they are in another one.
-func (s *steward) findNamesakes() {
+func (s *membershipLoop) findNamesakes() {
 	n, g := s.node, s.node.registry.lowest()
-	if g == nil || n.drive.Namesake.Load() != nil || g.leader() == 0 || !g.drive.CaughtUp.Load() || g.drive.Outside() {
+	if g == nil || n.drive.Namesake.Load() != nil || g.leader() == 0 || !g.drive.CaughtUp.Load() || g.drive.NodeRemoved() {
 		return
 	}
 	own := g.Membership()

@@ -30,20 +30,20 @@ const readyChannelSize = 4096
 
 // Node hosts the groups of one process over one log, one snapshot store and one transport.
 type Node struct {
-	options   Options
-	log       *slog.Logger
-	flushLog  func() // writes what waits in the log
-	snaps     *snap.Store
-	transport *transport.Transport
-	drive     *drive.Node
-	fetches   chan struct{} // one token for each read for a damaged peer
-	together  together
-	control   *control
-	keeper    *keeper
-	door      *door
-	renewal   renewal
-	events    events
-	groups    groupTable
+	options    Options
+	log        *slog.Logger
+	flushLog   func() // writes what waits in the log
+	snaps      *snap.Store
+	transport  *transport.Transport
+	drive      *drive.Node
+	fetches    chan struct{} // one token for each read for a damaged peer
+	together   together
+	control    *control
+	reconciler *groupReconciler
+	door       *door
+	renewal    renewal
+	events     events
+	groups     groupTable
 
 	generation  atomic.Pointer[generation.ID] // of the cluster that the data directory belongs to
 	observation observation
@@ -71,11 +71,11 @@ type budgets struct {
 
 // others is what a node knows of the other ones.
 type others struct {
-	registry *registry // where they are
-	steward  *steward  // keeps that up to date
-	refusals refusals  // of this node, by them
-	programs *programs // which commands they know
-	lives    lives     // of the cluster, that they belong to and this node does not
+	registry       *registry       // where they are
+	membershipLoop *membershipLoop // keeps that up to date
+	refusals       refusals        // of this node, by them
+	programs       *programs       // which commands they know
+	lives          lives           // of the cluster, that they belong to and this node does not
 }
 
 // spares is the memory of calls that have ended, for the next ones.
@@ -139,7 +139,7 @@ func open(o Options) (*Node, error) {
 	if lost := n.renewal.lostLog; lost != nil {
 		_ = n.drive.EndLife(0, lost)
 	}
-	n.control, n.registry, n.steward, n.keeper = newControl(n), newRegistry(n), newSteward(n), newKeeper(n)
+	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
 	n.programs, n.door = newPrograms(n), newDoor(n)
 	n.workers = newWorkers(n)
 	n.appender = newAppender(n)
@@ -151,8 +151,8 @@ func open(o Options) (*Node, error) {
 		go w.run()
 	}
 	go n.appender.run()
-	go n.keeper.run()
-	n.background.Go(n.steward.run)
+	go n.reconciler.run()
+	n.background.Go(n.membershipLoop.run)
 	n.transport.Start()
 	n.starting.Go(n.door.run)
 	n.background.Go(func() { n.programs.wait(context.Background()) }) // start to wait now, not at the first command
@@ -329,7 +329,7 @@ func (n *Node) close() error {
 		g.admission.end()
 	}
 	err := n.transport.Close()
-	<-n.keeper.ended
+	<-n.reconciler.ended
 	n.starting.Wait()
 	for _, w := range n.workers {
 		close(w.stop)
@@ -419,5 +419,5 @@ func (h handler) PeerUp(peer, _ uint64) {
 	h.node.programs.tell(peer)
 	h.node.refusals.lifted(peer)
 	h.node.lives.forget(peer)
-	h.node.steward.kick()
+	h.node.membershipLoop.kick()
 }

@@ -41,19 +41,19 @@ type operation struct {
 	behind    []MemberProgress // of those that are waited for
 	// confirm has the leader make sure that it still leads before it says how things are. One that was replaced may not
 	// know that yet, nor what has changed since. Steps need no such look: that leader cannot make them.
-	confirm   bool
-	begun     bool            // a step may have been made: the version is not the caller's any more
-	seen      map[uint64]bool // ids that were members since the change began
-	left      map[uint64]bool // ids that had been members before; nil = the leader was not asked yet
-	close     map[uint64]time.Time
-	transfers int
-	silent    time.Time // since when the leader that is removed has no member to hand over to
+	confirm       bool
+	begun         bool            // a step may have been made: the version is not the caller's any more
+	seen          map[uint64]bool // ids that were members since the change began
+	removedBefore map[uint64]bool // ids that had been members before; nil = the leader was not asked yet
+	close         map[uint64]time.Time
+	transfers     int
+	silent        time.Time // since when the leader that is removed has no member to hand over to
 }
 
 func (o *operation) run(ctx context.Context) error {
 	for {
 		if err := o.look(ctx); err != nil {
-			if errors.Is(err, ErrRemoved) && o.leftBehind() {
+			if errors.Is(err, ErrRemoved) && o.removedSelf() {
 				return o.awaitKnown(ctx)
 			}
 			return err
@@ -84,7 +84,7 @@ func (o *operation) run(ctx context.Context) error {
 			return err
 		}
 		waitErr := o.pause(ctx)
-		if errors.Is(waitErr, ErrRemoved) && o.leftBehind() {
+		if errors.Is(waitErr, ErrRemoved) && o.removedSelf() {
 			return o.awaitKnown(ctx)
 		}
 		if waitErr != nil {
@@ -102,7 +102,7 @@ func (o *operation) lags() bool {
 	}
 	if !o.begun {
 		clear(o.seen)
-		o.left = nil
+		o.removedBefore = nil
 	}
 	return true
 }
@@ -138,7 +138,7 @@ func (o *operation) isKnown(ctx context.Context) bool {
 		asking.Go(func() {
 			a, err := n.control.ask(ctx, o.group, id, controlRequest{Ask: askMembers})
 			knows := err == nil && a.Now != nil && a.Now.Version >= version
-			answers <- knows || isLeft && n.refusals.isGone(id) // a member that has applied the removal refuses this node
+			answers <- knows || isLeft && n.refusals.saysRemoved(id) // a member that has applied the removal refuses this node
 		})
 	}
 	known := 0
@@ -164,11 +164,11 @@ func (o *operation) awaitKnown(ctx context.Context) error {
 	return nil
 }
 
-// leftBehind reports whether the change has removed this very node and is complete: no member answers
+// removedSelf reports whether the change has removed this very node and is complete: no member answers
 // it any more, but it has seen how things are, or one of the others has told it. Of a change that
 // began when the node was gone already it knows nothing but that: what became of the others since
 // then it has not seen.
-func (o *operation) leftBehind() bool {
+func (o *operation) removedSelf() bool {
 	if !slices.Contains(o.change.Remove, o.group.node.id()) {
 		return false
 	}
@@ -176,8 +176,8 @@ func (o *operation) leftBehind() bool {
 		return false
 	}
 	now := o.group.membership()
-	if gone := o.group.drive.Gone(); gone != nil && gone.Told {
-		now = *o.group.now.Load()
+	if gone := o.group.drive.Removal(); gone != nil && gone.Told {
+		now = *o.group.toldMembers.Load()
 	}
 	if now.Version > o.now.Version { // else the leader has said more than this node was told
 		o.now = now
@@ -213,14 +213,14 @@ func (o *operation) notice() {
 	for _, m := range o.now.all() {
 		o.seen[m.ID] = true
 	}
-	isFirst := o.left == nil
+	isFirst := o.removedBefore == nil
 	if isFirst {
-		o.left = map[uint64]bool{}
+		o.removedBefore = map[uint64]bool{}
 	}
 	for _, id := range o.now.Removed {
 		if isFirst {
-			o.left[id] = true
-		} else if !o.left[id] {
+			o.removedBefore[id] = true
+		} else if !o.removedBefore[id] {
 			o.seen[id] = true
 		}
 	}
@@ -333,7 +333,7 @@ func (o *operation) pause(ctx context.Context) error {
 	if g.drive.Failure() != nil {
 		return g.drive.StopError()
 	}
-	if g.drive.Leaving() {
+	if g.drive.RemovalUnconfirmed() {
 		return nil // soon a member that stays tells
 	}
 	return g.drive.Absence()

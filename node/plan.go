@@ -155,7 +155,7 @@ func planSwitch(now *Membership, leader uint64, promote, remove []uint64) step {
 		r.Steps = append(r.Steps, memberStep{id, becomesVoter})
 	}
 	for _, id := range remove {
-		r.Steps = append(r.Steps, memberStep{id, becomesNothing})
+		r.Steps = append(r.Steps, memberStep{id, becomesRemoved})
 	}
 	if len(r.Steps) == 0 {
 		return step{phase: PhaseSwitching, complete: true}

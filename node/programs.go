@@ -84,7 +84,7 @@ func (p *programs) isOver(peer uint64, t told) bool {
 	return t.life != life && ticks >= int64(p.node.options.ElectionTicks)
 }
 
-// update works out anew which commands the members know in different forms. The steward does so too, because members come
+// update works out anew which commands the members know in different forms. The membership loop does so too, because members come
 // and go.
 func (p *programs) update() {
 	members, speaks := p.node.registry.members(), map[uint64]bool{}

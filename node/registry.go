@@ -266,9 +266,9 @@ func (r *registry) sweep() {
 	}
 }
 
-// knock says hello to the nodes of the options that have left. One that was installed anew, with a file from before
+// greetRemoved says hello to the nodes of the options that have left. One that was installed anew, with a file from before
 // others joined, can ask no member that knows that: it dials this node then, and is refused.
-func (r *registry) knock() {
+func (r *registry) greetRemoved() {
 	r.mu.Lock()
 	left := slices.Collect(maps.Keys(r.mu.left))
 	r.mu.Unlock()

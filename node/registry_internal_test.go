@@ -104,7 +104,7 @@ func TestRemovedNodeDoesNotGreetItself(t *testing.T) {
 		}
 		r.mu.Unlock()
 		r.sweep()
-		r.knock()
+		r.greetRemoved()
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.mu.left[1] {

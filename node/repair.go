@@ -53,7 +53,7 @@ func (g *Group) repair(r *drive.Repair) error {
 		case <-g.node.stopping:
 			return ErrClosed
 		}
-		if g.drive.Removed.Load() {
+		if g.drive.GroupRemoved.Load() {
 			return ErrGroupRemoved
 		}
 		if err := g.node.Err(); err != nil {

@@ -81,7 +81,7 @@ func (s groupShell) Answered() { signal(s.repairs) }
 
 func (s groupShell) CaughtUp() {
 	if s.id == apply.FirstGroup {
-		s.node.keeper.kick()
+		s.node.reconciler.kick()
 	}
 }
 
@@ -114,7 +114,7 @@ func (p process) Read(work func())              { p.beside(work) }
 
 func (p process) Random() uint64             { return rand.Uint64() }
 func (p process) Emit(e drive.Event)         { p.emit(eventOf(e)) }
-func (p process) Follow(c *apply.Catalog)    { p.keeper.observe(c) }
+func (p process) Follow(c *apply.Catalog)    { p.reconciler.observe(c) }
 func (p process) Members() []uint64          { return p.registry.members() }
 func (p process) Yield()                     { runtime.Gosched() }
 func (p process) Each(do func(*drive.Group)) { p.groups.each(func(g *Group) { do(g.drive.Group) }) }

@@ -118,7 +118,7 @@ func (s *snapshots) open(m *pb.Message) (*snap.File, error) {
 func (s *snapshots) streamFile(ctx context.Context, to uint64, m *pb.Message, file *snap.File) error {
 	g, size := s.group, file.Manifest().Size
 	moving, end := s.moving.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size},
-		&g.drive.Removed)
+		&g.drive.GroupRemoved)
 	defer end()
 	return g.node.transport.SendSnapshot(ctx, to, g.id, m, size, outgoing{file, moving})
 }
@@ -175,11 +175,11 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 func (s *snapshots) keep(ctx context.Context, from uint64, manifest snap.Manifest, body io.Reader) error {
 	g, begin := s.group, time.Now()
 	moving, end := s.moving.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
-		&g.drive.Removed)
+		&g.drive.GroupRemoved)
 	err := s.store().ReceiveContext(ctx, manifest, incoming{body, moving})
 	end()
 	s.noteStored(from, manifest.Index, err)
-	if g.drive.Removed.Load() { // perhaps after everything of the group was removed from the disk
+	if g.drive.GroupRemoved.Load() { // perhaps after everything of the group was removed from the disk
 		return errors.Join(ErrGroupRemoved, err, s.store().RemoveGroup(g.id))
 	}
 	if err != nil {

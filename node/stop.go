@@ -28,7 +28,7 @@ func (n *Node) removeGroup(g *Group) error {
 	g.snapshots.work.Wait()
 	err := g.closeState()
 	if err == nil {
-		err = n.keeper.forget(g.id)
+		err = n.reconciler.forget(g.id)
 	}
 	if err == nil {
 		n.groups.remove(g.id)

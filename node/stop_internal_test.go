@@ -50,12 +50,12 @@ func TestRemovalIsTriedAgainWithAClosedMachine(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n := openAlone(t)
 		g := startKept(t, n, 6, new(kept))
-		forget, broken := n.keeper.forget, errors.New("the disk is broken")
-		n.keeper.forget = func(uint64) error { return broken }
+		forget, broken := n.reconciler.forget, errors.New("the disk is broken")
+		n.reconciler.forget = func(uint64) error { return broken }
 		if err := n.removeGroup(g); !errors.Is(err, broken) {
 			t.Fatalf("the removal ends with %v, want %v", err, broken)
 		}
-		n.keeper.forget = forget
+		n.reconciler.forget = forget
 		if err := n.removeGroup(g); err != nil {
 			t.Error(err)
 		}

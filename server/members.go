@@ -55,7 +55,7 @@ func (s *Server) find(id uint64) (*node.Group, error) {
 
 // postMembers changes the members of a group: lines of progress, then one with the end.
 func (a *adminListener) postMembers(w http.ResponseWriter, r *http.Request) {
-	var wanted admin.Change
+	var wanted admin.ChangeRequest
 	err := decode(w, r, &wanted)
 	if err == nil {
 		err = checkChange(&wanted)
@@ -177,7 +177,7 @@ func (a *adminListener) postDrain(w http.ResponseWriter, r *http.Request) {
 }
 
 // checkChange finds what can be seen to be wrong without asking the group; all of it.
-func checkChange(c *admin.Change) error {
+func checkChange(c *admin.ChangeRequest) error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if c.Empty() {
@@ -239,7 +239,7 @@ func isDialable(address string, any bool) bool {
 	return err != nil || any || !ip.IsUnspecified()
 }
 
-func changeOf(c *admin.Change) node.Change {
+func changeOf(c *admin.ChangeRequest) node.Change {
 	return node.Change{Version: c.Version, Add: nodeMembers(c.Add), Learn: nodeMembers(c.Learn),
 		Promote: c.Promote, Remove: c.Remove, Readdress: nodeMembers(c.Readdress)}
 }

@@ -91,7 +91,7 @@ func TestNotReadyWhileAnyGroupLacksTheNewLog(t *testing.T) {
 		})
 		replace := func(group uint64) {
 			t.Helper()
-			change, err := json.Marshal(admin.Change{Group: group, Add: []admin.Member{statusOf(t, lost).Self}, Remove: []uint64{3}})
+			change, err := json.Marshal(admin.ChangeRequest{Group: group, Add: []admin.Member{statusOf(t, lost).Self}, Remove: []uint64{3}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -140,7 +140,7 @@ func TestOperations(t *testing.T) {
 			t.Errorf("/readyz of the node that waits: %d %s", code, body)
 		}
 
-		add, err := json.Marshal(admin.Change{Add: []admin.Member{two.Self}})
+		add, err := json.Marshal(admin.ChangeRequest{Add: []admin.Member{two.Self}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -46,7 +46,7 @@ Exit codes: 0 the backup is whole, 1 there is none, 2 wrong command line.`}
 		if every <= 0 {
 			return fmt.Errorf("--whole %v: want a time longer than 0s, such as 1h", every)
 		}
-		t := &taker{cluster: c, rate: bytes}
+		t := &backupClient{cluster: c, rate: bytes}
 		if dir != "" {
 			return follow(ctx, t, dir, every)
 		}
@@ -60,7 +60,7 @@ Exit codes: 0 the backup is whole, 1 there is none, 2 wrong command line.`}
 }
 
 // toOutput writes a backup to standard output, and what it has to stderr.
-func (t *taker) toOutput(ctx context.Context) error {
+func (t *backupClient) toOutput(ctx context.Context) error {
 	out := t.OutOrStdout()
 	if isTerminal(os.Stdout) {
 		return errors.New("the backup would go to the terminal: name a file with --output FILE")
@@ -80,7 +80,7 @@ func (t *taker) toOutput(ctx context.Context) error {
 }
 
 // toFile writes a backup beside its place, and moves it there when it is whole.
-func (t *taker) toFile(ctx context.Context, path string) error {
+func (t *backupClient) toFile(ctx context.Context, path string) error {
 	if err := checkReplaces(path); err != nil {
 		return bad("%w", err)
 	}
@@ -136,7 +136,7 @@ func checkAnew(path string, h *backup.Header) error {
 }
 
 // save takes a backup and makes it durable under its name, unless there is no group in it.
-func (t *taker) save(ctx context.Context, wanted *admin.Backup, path string) (*backup.Summary, error) {
+func (t *backupClient) save(ctx context.Context, wanted *admin.Backup, path string) (*backup.Summary, error) {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*"+partSuffix)
 	if err != nil {
 		return nil, bad("%w", err)

@@ -16,7 +16,7 @@ import (
 
 // plan says what a membership still lacks; an empty change says nothing. An error says that it can
 // never be reached from there.
-type plan func(m *admin.Membership) (admin.Change, error)
+type plan func(m *admin.Membership) (admin.ChangeRequest, error)
 
 // reach changes a group until nothing is lacking. What is there already is not done again, so a
 // command that was cut off goes on where it was when it is given again; and it survives the death
@@ -222,7 +222,7 @@ func isNotFound(err error) bool {
 }
 
 // change asks a node for a change and follows it to its end.
-func (c *cluster) change(ctx context.Context, address string, change admin.Change) (
+func (c *cluster) change(ctx context.Context, address string, change admin.ChangeRequest) (
 	*admin.Membership, error) {
 	var last admin.Line
 	err := c.stream(ctx, http.MethodPost, address, "/v1/members", &change, func(data []byte) error {

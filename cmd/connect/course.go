@@ -14,11 +14,11 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// course is what a command does to all groups. The log of the first group says which others there are, so a
+// groupOrder is what a command does to all groups. The log of the first group says which others there are, so a
 // node joins it before any other and leaves it after all of them: first is for the first group, then rest for
 // the others, then last for the first one again. nil is for nothing. Where only one group is changed, rest
 // says how.
-type course struct {
+type groupOrder struct {
 	first, rest, last plan
 	// named are the members that some group must have at the end.
 	named []uint64
@@ -43,10 +43,10 @@ func newChange(command *cobra.Command,
 }
 
 // follow carries a course out, in one group or for 0 in all, and prints what the groups are like then.
-func (c *cluster) follow(ctx context.Context, group uint64, way course) error {
+func (c *cluster) follow(ctx context.Context, group uint64, way groupOrder) error {
 	var touched atomic.Bool
 	watch := func(p plan) plan {
-		return func(m *admin.Membership) (admin.Change, error) {
+		return func(m *admin.Membership) (admin.ChangeRequest, error) {
 			change, err := p(m)
 			if !change.Empty() {
 				touched.Store(true)
@@ -75,7 +75,7 @@ func (c *cluster) follow(ctx context.Context, group uint64, way course) error {
 }
 
 // carryOut changes one group, or for 0 all, and returns what they are like then in the order of their ids.
-func (c *cluster) carryOut(ctx context.Context, group uint64, way course) ([]*admin.Membership, error) {
+func (c *cluster) carryOut(ctx context.Context, group uint64, way groupOrder) ([]*admin.Membership, error) {
 	if group != 0 {
 		m, err := c.reach(ctx, group, way.rest)
 		return []*admin.Membership{m}, err

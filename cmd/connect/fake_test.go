@@ -179,7 +179,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "POST /v1/backup":
 		n.fake.backup(n.self.ID, w)
 	case "POST /v1/members":
-		var c admin.Change
+		var c admin.ChangeRequest
 		must(body.Decode(&c))
 		n.change(w, &c)
 	case "POST /v1/transfer":
@@ -283,7 +283,7 @@ func (n *fakeNode) do(w http.ResponseWriter, what string, work func()) {
 	reply(w, admin.Done{Done: true})
 }
 
-func (n *fakeNode) change(w http.ResponseWriter, c *admin.Change) {
+func (n *fakeNode) change(w http.ResponseWriter, c *admin.ChangeRequest) {
 	f, m := n.fake, n.fake.groups[c.Group]
 	if n.own != nil {
 		reply(w, admin.Line{Membership: n.own[c.Group]})
@@ -329,7 +329,7 @@ func list(members []admin.Member) []uint64 {
 	return ids
 }
 
-func changed(m *admin.Membership, c *admin.Change) *admin.Membership {
+func changed(m *admin.Membership, c *admin.ChangeRequest) *admin.Membership {
 	after := admin.Membership{Group: m.Group, Version: m.Version + 1,
 		Removed: slices.Concat([]uint64{}, m.Removed, c.Remove)}
 	keep := func(v admin.Member) bool { return !slices.Contains(c.Remove, v.ID) }

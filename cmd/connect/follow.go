@@ -26,7 +26,7 @@ const (
 // chain is a directory that is kept up to date with a cluster: see chain.go of package backup for its files. While a
 // whole backup is taken the log is followed beside it, so the directory always leads to the newest state that it can.
 type chain struct {
-	*taker
+	*backupClient
 	dir    string
 	every  time.Duration
 	number uint64 // of the last file
@@ -54,7 +54,7 @@ type wholeTaken struct {
 }
 
 // follow keeps a directory up to date until ctx ends.
-func follow(ctx context.Context, t *taker, dir string, every time.Duration) error {
+func follow(ctx context.Context, t *backupClient, dir string, every time.Duration) error {
 	if err := (vfs.OS{}).MkdirAll(dir); err != nil {
 		return bad("%w", err)
 	}
@@ -63,7 +63,7 @@ func follow(ctx context.Context, t *taker, dir string, every time.Duration) erro
 		return bad("%s is kept up to date by another process: %w", dir, err)
 	}
 	defer func() { _ = lock.Close() }()
-	c := &chain{taker: t, dir: dir, every: every}
+	c := &chain{backupClient: t, dir: dir, every: every}
 	t.accepts = c.check
 	c.mu.have, c.mu.lost = make(map[uint64]backup.Position), make(map[uint64]bool)
 	if err := c.resume(); err != nil {
@@ -169,7 +169,7 @@ func (c *chain) beginWhole(ctx context.Context) {
 	number, taken := c.number, make(chan wholeTaken, 1)
 	c.taken, c.wants, c.at, c.since = taken, false, time.Now(), 0
 	isFirst := c.whole == nil
-	t := &taker{cluster: c.another(), rate: c.rate, accepts: c.check, begins: func(g *backup.Group) { c.beginGroup(g, isFirst) }}
+	t := &backupClient{cluster: c.another(), rate: c.rate, accepts: c.check, begins: func(g *backup.Group) { c.beginGroup(g, isFirst) }}
 	go func() {
 		s, err := t.save(ctx, &admin.Backup{}, filepath.Join(c.dir, backup.FileName(number, true)))
 		taken <- wholeTaken{number, s, err}

@@ -79,7 +79,7 @@ for a few seconds only.`}
 				return err
 			}
 			add := addPlan(nodes, learner)
-			return c.follow(ctx, group, course{first: add, rest: add})
+			return c.follow(ctx, group, groupOrder{first: add, rest: add})
 		})
 	})
 }
@@ -96,7 +96,7 @@ func newMemberPromote() *cobra.Command {
 			return err
 		}
 		promote := promotePlan(list)
-		return c.follow(ctx, group, course{first: promote, rest: promote, named: list})
+		return c.follow(ctx, group, groupOrder{first: promote, rest: promote, named: list})
 	})
 }
 
@@ -131,7 +131,7 @@ a node needs this command only with replace_after = "never", or to rejoin before
 			return err
 		}
 		replace := replacePlan(old, nodes)
-		return c.follow(ctx, group, course{first: substitutePlan(old, nodes), rest: replace, last: replace,
+		return c.follow(ctx, group, groupOrder{first: substitutePlan(old, nodes), rest: replace, last: replace,
 			named: idsOf(nodes)})
 	})
 }
@@ -180,7 +180,7 @@ on its old data directory and with its new addresses, and tells its id and addre
 			return err
 		}
 		move := readdressPlan(nodes)
-		return c.follow(ctx, group, course{first: move, rest: move, named: idsOf(nodes)})
+		return c.follow(ctx, group, groupOrder{first: move, rest: move, named: idsOf(nodes)})
 	})
 }
 

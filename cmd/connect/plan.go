@@ -9,7 +9,7 @@ import (
 
 // addPlan wants nodes to be voters, or at least learners.
 func addPlan(nodes []admin.Member, learner bool) plan {
-	return func(m *admin.Membership) (change admin.Change, err error) {
+	return func(m *admin.Membership) (change admin.ChangeRequest, err error) {
 		for _, n := range nodes {
 			if err := addTo(&change, m, n, learner); err != nil {
 				return change, err
@@ -19,7 +19,7 @@ func addPlan(nodes []admin.Member, learner bool) plan {
 	}
 }
 
-func addTo(change *admin.Change, m *admin.Membership, n admin.Member, learner bool) error {
+func addTo(change *admin.ChangeRequest, m *admin.Membership, n admin.Member, learner bool) error {
 	found, votes := m.Find(n.ID)
 	switch {
 	case found == nil && learner:
@@ -37,7 +37,7 @@ func addTo(change *admin.Change, m *admin.Membership, n admin.Member, learner bo
 
 // promotePlan wants learners to be voters. A group that does not have them is left alone.
 func promotePlan(list []uint64) plan {
-	return func(m *admin.Membership) (change admin.Change, err error) {
+	return func(m *admin.Membership) (change admin.ChangeRequest, err error) {
 		for _, id := range list {
 			if found, votes := m.Find(id); found != nil && !votes {
 				change.Promote = append(change.Promote, id)
@@ -49,7 +49,7 @@ func promotePlan(list []uint64) plan {
 
 // removePlan wants members to be gone. Without force it leaves no group with fewer than half of its voters.
 func removePlan(list []uint64, force bool) plan {
-	return func(m *admin.Membership) (change admin.Change, err error) {
+	return func(m *admin.Membership) (change admin.ChangeRequest, err error) {
 		for _, id := range list {
 			if found, _ := m.Find(id); found != nil {
 				change.Remove = append(change.Remove, id)
@@ -85,7 +85,7 @@ func (e *fewLeftError) Error() string { return e.text + "; if that is what you w
 // replacePlan wants each old member to be gone and the node at its place to be what it was. A group that
 // does not have the old one is left alone.
 func replacePlan(old []uint64, nodes []admin.Member) plan {
-	return func(m *admin.Membership) (change admin.Change, err error) {
+	return func(m *admin.Membership) (change admin.ChangeRequest, err error) {
 		for i, id := range old {
 			found, votes := m.Find(id)
 			if found == nil {
@@ -105,7 +105,7 @@ func replacePlan(old []uint64, nodes []admin.Member) plan {
 }
 
 // renew wants the new log of a member to have the part of the one that it has lost.
-func renew(change *admin.Change, m *admin.Membership, n admin.Member) {
+func renew(change *admin.ChangeRequest, m *admin.Membership, n admin.Member) {
 	found, votes := m.Find(n.ID)
 	if found.Incarnation == n.Incarnation && !slices.Contains(m.NewDisks, n.ID) {
 		return
@@ -122,7 +122,7 @@ func renew(change *admin.Change, m *admin.Membership, n admin.Member) {
 // one address, so it leaves at once.
 func substitutePlan(old []uint64, nodes []admin.Member) plan {
 	replace := replacePlan(old, nodes)
-	return func(m *admin.Membership) (admin.Change, error) {
+	return func(m *admin.Membership) (admin.ChangeRequest, error) {
 		change, err := replace(m)
 		change.Remove = slices.DeleteFunc(change.Remove, func(id uint64) bool {
 			found, _ := m.Find(id)
@@ -135,7 +135,7 @@ func substitutePlan(old []uint64, nodes []admin.Member) plan {
 // readdressPlan wants members to be known by the addresses that they have. A group that does not
 // have them is left alone.
 func readdressPlan(nodes []admin.Member) plan {
-	return func(m *admin.Membership) (change admin.Change, err error) {
+	return func(m *admin.Membership) (change admin.ChangeRequest, err error) {
 		for _, n := range nodes {
 			found, _ := m.Find(n.ID)
 			if found == nil {

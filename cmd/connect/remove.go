@@ -35,7 +35,7 @@ with --force.`}
 			return err
 		}
 		remove := removePlan(list, force)
-		return c.follow(ctx, group, course{rest: remove, last: remove})
+		return c.follow(ctx, group, groupOrder{rest: remove, last: remove})
 	})
 }
 
@@ -43,8 +43,8 @@ with --force.`}
 // the first one, which every member joins first and leaves last, and then at all others.
 func (c *cluster) checkMembers(ctx context.Context, group uint64, list []uint64,
 	has func(m *admin.Membership, id uint64) bool) error {
-	m, err := c.reach(ctx, max(group, firstGroup), func(*admin.Membership) (admin.Change, error) {
-		return admin.Change{}, nil
+	m, err := c.reach(ctx, max(group, firstGroup), func(*admin.Membership) (admin.ChangeRequest, error) {
+		return admin.ChangeRequest{}, nil
 	})
 	if err != nil {
 		return err

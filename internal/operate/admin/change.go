@@ -42,9 +42,9 @@ func (m *Membership) Find(id uint64) (found *Member, votes bool) {
 	return nil, false
 }
 
-// Change is the body of POST /v1/members: everything that is to become different in one group, as
+// ChangeRequest is the body of POST /v1/members: everything that is to become different in one group, as
 // one step. Group 0 is the first group. Version is the membership it was decided on, 0 = any.
-type Change struct {
+type ChangeRequest struct {
 	Group     uint64   `json:"group,omitempty"`
 	Version   uint64   `json:"version,omitempty"`
 	Add       []Member `json:"add,omitempty"`   // become voters when they have caught up
@@ -55,7 +55,7 @@ type Change struct {
 }
 
 // Empty reports whether the change asks for nothing.
-func (c *Change) Empty() bool {
+func (c *ChangeRequest) Empty() bool {
 	return len(c.Add)+len(c.Learn)+len(c.Promote)+len(c.Remove)+len(c.Readdress) == 0
 }
 

@@ -27,14 +27,14 @@ type Cluster struct {
 	Self    uint64    `json:"self"` // the node that answers
 	Time    time.Time `json:"time"` // by its clock
 	// Verdict is "" when every member is healthy and a leader serves, else what is not so.
-	Verdict string   `json:"verdict,omitempty"`
-	Serves  bool     `json:"serves"`
-	Spare   int      `json:"spare"` // voters that may still fail before nothing can be written any more
-	Advice  []Advice `json:"advice"`
-	Members []Member `json:"members"`
-	Changes []Change `json:"changes"`
-	Groups  Groups   `json:"groups"`
-	Events  []Event  `json:"events"` // the newest first
+	Verdict string     `json:"verdict,omitempty"`
+	Serves  bool       `json:"serves"`
+	Spare   int        `json:"spare"` // voters that may still fail before nothing can be written any more
+	Advice  []Advice   `json:"advice"`
+	Members []Member   `json:"members"`
+	Changes []Activity `json:"changes"`
+	Groups  Groups     `json:"groups"`
+	Events  []Event    `json:"events"` // the newest first
 }
 
 // Member is a node with the figures of all its groups.
@@ -53,8 +53,8 @@ type Member struct {
 	Stages   []admin.Stage  `json:"stages,omitempty"`
 }
 
-// Change is a change of members, or a snapshot on its way.
-type Change struct {
+// Activity is a change of members, or a snapshot on its way.
+type Activity struct {
 	Node  uint64    `json:"node"`
 	Group uint64    `json:"group"`
 	Text  string    `json:"text"`
@@ -96,7 +96,7 @@ type Event struct {
 // without an answer have given none; find chooses the groups whose id begins with it.
 func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster {
 	rows := Rows(answers, firstGroup)
-	c := &Cluster{Advice: append([]Advice{}, Next(answers, rows, firstGroup)...), Members: []Member{}, Changes: []Change{}}
+	c := &Cluster{Advice: append([]Advice{}, Next(answers, rows, firstGroup)...), Members: []Member{}, Changes: []Activity{}}
 	if err := Verdict(rows); err != nil {
 		c.Verdict = err.Error()
 	}
@@ -222,17 +222,17 @@ func chosen(groups map[uint64]*Group, find string) Groups {
 }
 
 // changesOf returns the changes of members that a node carries out, and the snapshots that it sends.
-func changesOf(s *admin.Status) (changes []Change) {
+func changesOf(s *admin.Status) (changes []Activity) {
 	if s.Recent == nil {
 		return nil
 	}
 	for _, c := range s.Recent.Changes {
-		changes = append(changes, Change{Node: s.Self.ID, Group: c.Group, Text: Progress(&c.Progress), Begun: c.Begun})
+		changes = append(changes, Activity{Node: s.Self.ID, Group: c.Group, Text: Progress(&c.Progress), Begun: c.Begun})
 	}
 	for _, g := range s.Recent.Groups {
 		for _, t := range g.Transfers {
 			if t.Sending { // its receiver tells it too
-				changes = append(changes, Change{Node: s.Self.ID, Group: g.Group, Text: Transfer(s.Self.ID, &t),
+				changes = append(changes, Activity{Node: s.Self.ID, Group: g.Group, Text: Transfer(s.Self.ID, &t),
 					Part: float64(t.Done) / float64(max(t.Bytes, 1))})
 			}
 		}

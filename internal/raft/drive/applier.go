@@ -58,12 +58,12 @@ type Applier struct {
 	group *Group
 
 	// What any goroutine may read: how far the stage is, and who the members are there.
-	applied    atomic.Uint64
-	membership atomic.Pointer[apply.Membership]
-	since      atomic.Uint64 // see Since
-	out        atomic.Bool   // there are members, and this node is none of them
-	learner    atomic.Bool   // this node learns
-	busy       atomic.Int64  // since which tick the stage is at one task; 0 = it has none
+	applied        atomic.Uint64
+	membership     atomic.Pointer[apply.Membership]
+	since          atomic.Uint64 // see Since
+	removalApplied atomic.Bool   // there are members, and this node is none of them
+	learner        atomic.Bool   // this node learns
+	busy           atomic.Int64  // since which tick the stage is at one task; 0 = it has none
 
 	stage     Stage
 	batch     *replica.Batch // of the entry under way
@@ -374,7 +374,7 @@ func (a *Applier) Refuse(t Task) {
 	if t.apply != nil {
 		for _, m := range t.apply.Members {
 			if m.Change != nil {
-				m.Change.(Change).End(err, true)
+				m.Change.(ConfCall).End(err, true)
 			}
 		}
 		for _, b := range t.apply.Batches {

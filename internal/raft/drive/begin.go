@@ -21,7 +21,7 @@ func (d *Driver) Start() (asks bool, err error) {
 	n := d.Node
 	d.life = n.ID()
 	d.wal.Store(n.Wal().Group(d.ID))
-	d.gone.Store(nil) // of the life before
+	d.removal.Store(nil) // of the life before
 	lostEnd, err := d.openState()
 	if err != nil {
 		return false, err

@@ -109,7 +109,7 @@ func (d *Driver) seekPermit(now int64) {
 	c := &d.cutting
 	leader := d.Leader.Load()
 	switch {
-	case d.Outside() || leader == d.Node.ID() && d.isOnlyVoter(): // no other member could go on meanwhile
+	case d.NodeRemoved() || leader == d.Node.ID() && d.isOnlyVoter(): // no other member could go on meanwhile
 		d.standstill.forced.Store(true)
 		d.beginCut()
 	case d.isOverdue(now):

@@ -30,7 +30,7 @@ import (
 // takeDetour sends what waits for a leader to the member that has one, or looks for such a member. An election is over
 // sooner than it begins.
 func (d *Driver) takeDetour() {
-	if d.Leader.Load() != raft.None || d.core == nil || !d.core.Strands() || d.Outside() {
+	if d.Leader.Load() != raft.None || d.core == nil || !d.core.Strands() || d.NodeRemoved() {
 		return
 	}
 	if d.Node.Peers.Ticks()-d.LeaderSince.Load() < int64(d.Node.ElectionTicks+1)/2 {

@@ -49,7 +49,7 @@ func OtherLives(c *pb.ConfState, self uint64) []uint64 {
 // Knocks reports whether the door has something to do for the group. A first life never asks to be let in: its id does not tell
 // which cluster its log is of. A life that was removed does not either.
 func (g *Group) Knocks() bool {
-	if !g.Begun.Load() || g.Failure() != nil || g.Outside() {
+	if !g.Begun.Load() || g.Failure() != nil || g.NodeRemoved() {
 		return false
 	}
 	self, members := g.Node.ID(), g.Applier.Membership().State
@@ -145,7 +145,7 @@ func (g *Group) HasNoPart() bool {
 // AtDoor says what a later life waits for that does not have its member's part in the group yet; nil for any other.
 func (g *Group) AtDoor() error {
 	self, members := g.Node.ID(), g.Applier.Membership().State
-	if !lifeid.IsLater(self) || g.Outside() {
+	if !lifeid.IsLater(self) || g.NodeRemoved() {
 		return nil
 	}
 	// Until the joint change has ended the group needs a majority with the old life in it, so it cannot bear the next loss.

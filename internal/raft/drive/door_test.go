@@ -166,7 +166,7 @@ func TestWhoKnocks(t *testing.T) {
 		}
 	}
 	k := newKnocker(t, newDisk)
-	k.LearnGone(Departure{How: "removed", Told: true})
+	k.LearnRemoval(Removal{How: "removed", Told: true})
 	if k.Knocks() {
 		t.Error("a life that was removed knocks")
 	}

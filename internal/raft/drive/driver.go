@@ -34,7 +34,7 @@ type Driver struct {
 	quiescedAt int64 // as Peers.Ticks
 	termSince  int64 // as Peers.Ticks
 
-	stays     stays
+	backoffs  transferBackoffs
 	transfers []transferWait // of the leadership
 	pins      pins           // snapshots that peers are being brought up to
 	cutting   cutting
@@ -161,14 +161,14 @@ func (d *Driver) tick(diskHung bool) {
 		d.handOver(diskHung)
 	}
 	switch {
-	case d.Outside() && !d.onlyRefused():
-		d.core.TickOutside()
+	case d.NodeRemoved() && !d.onlyRefused():
+		d.core.TickRemoved()
 	case diskHung && !leads || d.standsBack() || d.awaitsVotes():
 		d.core.TickHung()
 	default:
 		d.core.Tick()
 	}
-	if d.Outside() {
+	if d.NodeRemoved() {
 		d.endHeld()
 	}
 	if d.Node.Peers.Ticks()%int64(d.Node.ElectionTicks) == 0 {
@@ -308,7 +308,7 @@ func (d *Driver) observe(changed bool) {
 	if changed {
 		d.observeLeader(&s)
 	}
-	if s.Leader != raft.None && !d.probing && !d.Outside() {
+	if s.Leader != raft.None && !d.probing && !d.NodeRemoved() {
 		// The first linearizable read of this life proves that the group has caught up.
 		d.probing = true
 		d.core.Read([]replica.Read{probe{}})
@@ -343,7 +343,7 @@ func (d *Driver) observeLeader(s *replica.Status) {
 		d.Shell.Emit(Event{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
 	}
 	if s.Leader != raft.None {
-		d.gone.Store(nil) // another node counts this one as a member
+		d.removal.Store(nil) // another node counts this one as a member
 	}
 }
 

@@ -120,7 +120,7 @@ func (r *Repair) knowsBetter() bool {
 		}
 	}
 	refusal, _ := r.driver.Node.Process.Refusal()
-	return refusal != "" || r.driver.gone.Load() != nil
+	return refusal != "" || r.driver.removal.Load() != nil
 }
 
 // unanswered returns the other first members that have not said that nothing has happened. One that has gone on as a later life

@@ -65,14 +65,14 @@ type View struct {
 
 // Life is how far a group has come, from its beginning to its end.
 type Life struct {
-	New      atomic.Bool // the log is empty, and the group waits to hear what that means
-	Begun    atomic.Bool // core and state machine are there
-	CaughtUp atomic.Bool // this life of the node has served a linearizable read
-	Removed  atomic.Bool // the group is no more
-	failed   atomic.Pointer[string]
-	// gone says how it is known that this node is no member any more; nil when it is not.
-	gone atomic.Pointer[Departure]
-	lone int // rounds without a leader: see MissesLeader, whose caller has it
+	New          atomic.Bool // the log is empty, and the group waits to hear what that means
+	Begun        atomic.Bool // core and state machine are there
+	CaughtUp     atomic.Bool // this life of the node has served a linearizable read
+	GroupRemoved atomic.Bool // the group is no more
+	failed       atomic.Pointer[string]
+	// removal says how it is known that this node is no member any more; nil when it is not.
+	removal atomic.Pointer[Removal]
+	lone    int // rounds without a leader: see MissesLeader, whose caller has it
 }
 
 // Shell is what stands around a group on its node. No call waits, but for those of Storage.
@@ -134,7 +134,7 @@ func (g *Group) Check(c *Call, command bool) error {
 	if command && g.Leads() && g.Node.Disk.Refuses() {
 		return ErrDiskFull
 	}
-	if g.Removed.Load() {
+	if g.GroupRemoved.Load() {
 		return apply.ErrGroupRemoved
 	}
 	if reason := g.failed.Load(); reason != nil {
@@ -209,7 +209,7 @@ func finishRead(r replica.Read, err error) {
 
 // stopped reports whether the group serves nothing more on this node.
 func (g *Group) stopped() bool {
-	return g.failed.Load() != nil || g.Node.Closing.Load() || g.Removed.Load()
+	return g.failed.Load() != nil || g.Node.Closing.Load() || g.GroupRemoved.Load()
 }
 
 // StopError is why a group that has stopped takes nothing.
@@ -217,7 +217,7 @@ func (g *Group) StopError() error {
 	if g.Node.Closing.Load() {
 		return ErrClosed
 	}
-	if g.Removed.Load() {
+	if g.GroupRemoved.Load() {
 		return apply.ErrGroupRemoved
 	}
 	return fmt.Errorf("%w: %s", ErrGroupFailed, *g.failed.Load())
@@ -239,7 +239,7 @@ func (g *Group) Fail(err error) {
 
 // Halt has a group that was removed take nothing any more.
 func (g *Group) Halt() {
-	g.Removed.Store(true)
+	g.GroupRemoved.Store(true)
 	g.stop("the group was removed")
 	g.Shell.Post(Mail{Kind: MailTurn})
 }

@@ -10,43 +10,43 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// stays says when a leader may hand over again for want of room, or for a state machine that hangs.
-type stays struct{ full, hung stay }
+// transferBackoffs says when a leader may hand over again for want of room, or for a state machine that hangs.
+type transferBackoffs struct{ full, hung transferBackoff }
 
-// stay is the time between two hand-overs for one reason, in ticks.
-type stay struct{ until, pause int64 }
+// transferBackoff is the time between two hand-overs for one reason, in ticks.
+type transferBackoff struct{ until, pause int64 }
 
 // At first retryTimeouts election timeouts lie between two times that a leader hands over for want of room, or for a state
 // machine that does not return: the leadership may come back because the next leader is no better off. Each time it is twice
-// as long, up to stayTimeouts: when no disk has any room the leadership must not go round and fill what is left, and what one
+// as long, up to backoffMaxTimeouts: when no disk has any room the leadership must not go round and fill what is left, and what one
 // machine hangs on, all may. After a time that no node took over it is retryTimeouts again, which leaves time for a change of
 // the membership.
 const (
-	stayTimeouts  = 60
-	retryTimeouts = 5
+	backoffMaxTimeouts = 60
+	retryTimeouts      = 5
 )
 
 // begin notes that the leadership is handed over now.
-func (s *stay) begin(now, timeout int64) {
-	if s.pause == 0 || now-s.until > stayTimeouts*timeout {
+func (s *transferBackoff) begin(now, timeout int64) {
+	if s.pause == 0 || now-s.until > backoffMaxTimeouts*timeout {
 		s.pause = retryTimeouts * timeout
 	}
 	s.until = now + s.pause
-	s.pause = min(2*s.pause, stayTimeouts*timeout)
+	s.pause = min(2*s.pause, backoffMaxTimeouts*timeout)
 }
 
 // handOver hands the leadership over when the disk of this node hangs or has no room, or its state machine hangs: the
 // others may be better off, and only the leader refuses commands, or answers them.
 func (d *Driver) handOver(diskHangs bool) {
-	now, why, again := d.Node.Peers.Ticks(), "the disk hangs", (*stay)(nil)
+	now, why, again := d.Node.Peers.Ticks(), "the disk hangs", (*transferBackoff)(nil)
 	handOver := d.core.HandOver
 	switch {
 	case diskHangs:
 		handOver = d.handOverToBetterDisk
-	case d.Node.Disk.Refuses() && now >= d.stays.full.until:
-		why, again = "the disk is full", &d.stays.full
-	case now >= d.stays.hung.until && d.Applier.Hangs() != 0:
-		why, again = "the state machine does not return", &d.stays.hung
+	case d.Node.Disk.Refuses() && now >= d.backoffs.full.until:
+		why, again = "the disk is full", &d.backoffs.full
+	case now >= d.backoffs.hung.until && d.Applier.Hangs() != 0:
+		why, again = "the state machine does not return", &d.backoffs.hung
 	default:
 		return
 	}
@@ -110,7 +110,7 @@ func (d *Driver) Transfer(to uint64, end func(error)) bool {
 func (d *Driver) endTransfer(ended *replica.TransferEnd) {
 	if d.Leads() { // still
 		retry := d.Node.Peers.Ticks() + int64(retryTimeouts*d.Node.ElectionTicks)
-		d.stays.full.until, d.stays.hung.until = min(d.stays.full.until, retry), min(d.stays.hung.until, retry)
+		d.backoffs.full.until, d.backoffs.hung.until = min(d.backoffs.full.until, retry), min(d.backoffs.hung.until, retry)
 	}
 	for _, w := range d.transfers {
 		switch {

@@ -13,7 +13,7 @@ import (
 // A leadership that keeps coming back is handed over again soon at first, and then less and less often.
 func TestTimeBetweenHandOvers(t *testing.T) {
 	const timeout = 10
-	var s stay
+	var s transferBackoff
 	now := int64(1000)
 	for i, want := range []int64{50, 100, 200, 400, 600, 600} {
 		s.begin(now, timeout)
@@ -22,7 +22,7 @@ func TestTimeBetweenHandOvers(t *testing.T) {
 		}
 		now = s.until
 	}
-	now += stayTimeouts*timeout + 1
+	now += backoffMaxTimeouts*timeout + 1
 	if s.begin(now, timeout); s.until-now != 50 {
 		t.Errorf("long after the last one it stays for %d ticks, want 50", s.until-now)
 	}

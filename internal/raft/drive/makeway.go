@@ -13,7 +13,7 @@ func (d *Driver) makeWay(now int64) {
 	if d.standstill.phase.Load() == cutWanted && !d.comesNow(p, now) {
 		return
 	}
-	to := d.core.HandOverTo(func(id uint64) uint64 { return d.heirRank(p, id, now) })
+	to := d.core.HandOverTo(func(id uint64) uint64 { return d.successorRank(p, id, now) })
 	if to == 0 {
 		return
 	}
@@ -39,7 +39,7 @@ func (d *Driver) comesNow(p *permits, now int64) bool {
 	}
 	// What a peer needs that joins, the next leader has then.
 	for _, id := range OtherVoters(d.core.Members(), self) {
-		if d.heirRank(p, id, now) != 0 {
+		if d.successorRank(p, id, now) != 0 {
 			c.asked, c.answered = true, now
 			c.wanted = now // gives the other one time to ask
 			d.tellCut(id, cutFirst, 0)
@@ -49,8 +49,8 @@ func (d *Driver) comesNow(p *permits, now int64) bool {
 	return true
 }
 
-// heirRank ranks the members that can lead while this one writes a snapshot; 0 = a member cannot.
-func (d *Driver) heirRank(p *permits, id uint64, now int64) uint64 {
+// successorRank ranks the members that can lead while this one writes a snapshot; 0 = a member cannot.
+func (d *Driver) successorRank(p *permits, id uint64, now int64) uint64 {
 	last, answers := d.cutting.others[id]
 	reached, _ := d.core.Reached(id)
 	if !answers || now < p.until[id] || !d.Node.Peers.Alive(id) || reached+lagMax < d.Commit.Load() {

@@ -13,15 +13,15 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Change is a change of the membership that was asked for on this node.
-type Change interface {
-	replica.Change
+// ConfCall is a change of the membership that was asked for on this node.
+type ConfCall interface {
+	replica.ConfProposal
 	// End is called once: with nil when the change is applied here; with isUnknown when it may happen all the same.
 	End(err error, isUnknown bool)
 }
 
-// Departure is how a node knows that it is no member any more.
-type Departure struct {
+// Removal is how a node knows that it is no member any more.
+type Removal struct {
 	How     string
 	Told    bool   // a member has told who the members are now
 	Version uint64 // of these members
@@ -81,7 +81,7 @@ func (g *Group) endChanges(ends []replica.ChangeEnd) {
 		if err == nil {
 			err = g.StopError()
 		}
-		e.Change.(Change).End(err, e.Unknown)
+		e.Change.(ConfCall).End(err, e.Unknown)
 	}
 }
 
@@ -90,7 +90,7 @@ func (g *Group) endChanges(ends []replica.ChangeEnd) {
 func endChanges(members []replica.Membership, index uint64) []replica.Membership {
 	for len(members) > 0 && members[0].Index <= index {
 		if c := members[0].Change; c != nil {
-			c.(Change).End(nil, false)
+			c.(ConfCall).End(nil, false)
 		}
 		members = members[1:]
 	}
@@ -134,21 +134,23 @@ func (a *Applier) follow(d *apply.Membership, same bool) {
 	g, self := a.group, a.group.Node.ID()
 	isOne := IsMember(d.State, self)
 	toCome := lifeid.IsLater(self) && !slices.Contains(d.Removed, self) // these are the members of the life before
-	a.out.Store(len(d.State.GetVoters()) > 0 && !isOne && !toCome)
+	a.removalApplied.Store(len(d.State.GetVoters()) > 0 && !isOne && !toCome)
 	a.learner.Store(slices.Contains(d.State.GetLearners(), g.Node.ID()))
 	g.Shell.FollowMembers(d, same)
 	if isOne {
-		g.gone.Store(nil)
+		g.removal.Store(nil)
 	}
 }
 
-// Leaving reports whether this node has applied its removal and no remaining member has said that it has done the same.
+// RemovalUnconfirmed reports whether this node has applied its removal and no remaining member has said that it has done the same.
 // The log of a leader tells others of a commit before it is durable in its own: until a remaining member has it on the
 // disk, the group may need the vote of this node once more, and it must not be switched off.
-func (g *Group) Leaving() bool { return g.Applier.out.Load() && g.gone.Load() == nil }
+func (g *Group) RemovalUnconfirmed() bool {
+	return g.Applier.removalApplied.Load() && g.removal.Load() == nil
+}
 
-// Outside reports whether this node takes itself for removed: it takes nothing, and stands for no election but for onlyRefused.
-func (g *Group) Outside() bool { return g.gone.Load() != nil || g.Applier.out.Load() }
+// NodeRemoved reports whether this node takes itself for removed: it takes nothing, and stands for no election but for onlyRefused.
+func (g *Group) NodeRemoved() bool { return g.removal.Load() != nil || g.Applier.removalApplied.Load() }
 
 // VotesAlone reports whether this node is the only voter, which no other one can replace as the leader without it.
 func (g *Group) VotesAlone() bool {
@@ -159,24 +161,24 @@ func (g *Group) VotesAlone() bool {
 // the peer may have refused it only because it has not started this group yet, and the other voters may need this node's vote or
 // log. If the node really was removed, it gets no votes.
 func (g *Group) onlyRefused() bool {
-	gone := g.gone.Load()
-	return gone != nil && gone.By != 0 && !g.Applier.out.Load()
+	gone := g.removal.Load()
+	return gone != nil && gone.By != 0 && !g.Applier.removalApplied.Load()
 }
 
 // Learner reports whether this node learns, as of what is applied here.
 func (g *Group) Learner() bool { return g.Applier.learner.Load() }
 
-// Gone returns how this node knows that it is no member any more, nil when it does not.
-func (g *Group) Gone() *Departure { return g.gone.Load() }
+// Removal returns how this node knows that it is no member any more, nil when it does not.
+func (g *Group) Removal() *Removal { return g.removal.Load() }
 
-// LearnGone notes that this node is no member any more, told by a node that has seen it leave.
-func (g *Group) LearnGone(gone Departure) {
-	if before := g.gone.Load(); before != nil && before.Told && !gone.Told {
+// LearnRemoval notes that this node is no member any more, told by a node that has seen it leave.
+func (g *Group) LearnRemoval(gone Removal) {
+	if before := g.removal.Load(); before != nil && before.Told && !gone.Told {
 		return // nothing that is not known
 	}
-	before := g.gone.Swap(&gone)
+	before := g.removal.Swap(&gone)
 	if g.outdated(&gone) {
-		g.gone.CompareAndSwap(&gone, nil)
+		g.removal.CompareAndSwap(&gone, nil)
 		return
 	}
 	if before == nil {
@@ -187,9 +189,9 @@ func (g *Group) LearnGone(gone Departure) {
 // outdated reports whether this node has learned of a leader, or that it was added again, after the word was judged that it is
 // no member. That stage had nothing to take back yet. Were the word to stand, a leader would go on to lead, and take no
 // commands.
-func (g *Group) outdated(gone *Departure) bool {
+func (g *Group) outdated(gone *Removal) bool {
 	if !gone.Told {
-		return g.Leader.Load() != 0 && !g.Applier.out.Load()
+		return g.Leader.Load() != 0 && !g.Applier.removalApplied.Load()
 	}
 	d := g.Applier.Membership()
 	return d.Version > gone.Version && IsMember(d.State, g.Node.ID())
@@ -202,13 +204,13 @@ func (g *Group) outdated(gone *Departure) bool {
 func (g *Group) HearMembers(from, version uint64, has bool) bool {
 	d := g.Applier.Membership()
 	if has {
-		if gone := g.gone.Load(); gone != nil && gone.By == from && g.gone.CompareAndSwap(gone, nil) {
+		if gone := g.removal.Load(); gone != nil && gone.By == from && g.removal.CompareAndSwap(gone, nil) {
 			g.Log.Info("this node is a member all the same", "from", from)
 		}
 		return false
 	}
 	missed := version > d.Version && IsMember(d.State, g.Node.ID())
-	confirmed := version >= d.Version && IsMember(d.State, from) && g.Leaving()
+	confirmed := version >= d.Version && IsMember(d.State, from) && g.RemovalUnconfirmed()
 	return missed || confirmed
 }
 
@@ -224,10 +226,10 @@ func (g *Group) HearRefusal(peer uint64, text string) {
 		return // it is to join
 	}
 	asks := g.New.Load() || !g.Begun.Load() && g.Repair.Load() != nil
-	alone := g.Leader.Load() == 0 || g.Leaving()
+	alone := g.Leader.Load() == 0 || g.RemovalUnconfirmed()
 	members := g.Applier.Membership().State
 	if asks || g.Begun.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID())) > 0 {
-		g.LearnGone(Departure{How: text, By: peer})
+		g.LearnRemoval(Removal{How: text, By: peer})
 	}
 }
 
@@ -238,8 +240,8 @@ const loneRounds = 4
 // whether this node was removed: a node may miss the entry that removes it, because the others send it nothing any more. If
 // the caller may not ask now the group stays due.
 func (g *Group) MissesLeader(mayAsk bool) (others []uint64) {
-	gone := g.gone.Load()
-	if g.Leader.Load() != 0 && !g.Leaving() || !g.Begun.Load() || gone != nil && gone.By == 0 {
+	gone := g.removal.Load()
+	if g.Leader.Load() != 0 && !g.RemovalUnconfirmed() || !g.Begun.Load() || gone != nil && gone.By == 0 {
 		g.lone = 0
 		return nil
 	}
@@ -268,10 +270,10 @@ func (g *Group) absenceForPeers() error {
 		return nil // what the others say of this life does not count for the next
 	}
 	self := g.Node.ID()
-	if gone := g.gone.Load(); gone != nil {
+	if gone := g.removal.Load(); gone != nil {
 		return fmt.Errorf("%w: group %d: %s", ErrRemoved, g.ID, gone.How)
 	}
-	if g.Leaving() {
+	if g.RemovalUnconfirmed() {
 		return fmt.Errorf("%w: group %d has removed node %d, and no remaining member has confirmed it yet: "+
 			"keep this node running", ErrNoLeader, g.ID, lifeid.Member(self))
 	}

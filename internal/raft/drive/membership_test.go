@@ -127,21 +127,21 @@ func TestMembersAreNotOlderThanTheyAre(t *testing.T) {
 func TestWordThatComesTooLateDoesNotCount(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		gone   Departure
+		gone   Removal
 		leader uint64
 		stands bool
 	}{
-		{"refused, and there is no leader", Departure{How: "refused"}, 0, true},
-		{"refused, and this node leads by now", Departure{How: "refused"}, 1, false},
-		{"told of newer members", Departure{How: "told", Told: true, Version: 8}, 1, true},
-		{"told of older members than those by now", Departure{How: "told", Told: true, Version: 6}, 1, false},
+		{"refused, and there is no leader", Removal{How: "refused"}, 0, true},
+		{"refused, and this node leads by now", Removal{How: "refused"}, 1, false},
+		{"told of newer members", Removal{How: "told", Told: true, Version: 8}, 1, true},
+		{"told of older members than those by now", Removal{How: "told", Told: true, Version: 6}, 1, false},
 	} {
 		_, g := newFake(t, 1, 2, 3)
 		g.Applier.stage.Begin(apply.Position{Index: 7, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}, nil)
 		g.Applier.publish()
 		g.Leader.Store(c.leader)
-		g.LearnGone(c.gone)
-		if stands := g.Gone() != nil; stands != c.stands {
+		g.LearnRemoval(c.gone)
+		if stands := g.Removal() != nil; stands != c.stands {
 			t.Errorf("%s: the node counts as removed: %v, want %v", c.name, stands, c.stands)
 		}
 	}
@@ -180,7 +180,7 @@ func TestWhoBelievesARefusal(t *testing.T) {
 				d.Repair.Store(new(Repair))
 			}
 			d.HearRefusal(2, "node 1 was removed")
-			if got := d.Gone() != nil; got != test.want {
+			if got := d.Removal() != nil; got != test.want {
 				t.Errorf("it takes itself for removed: %v, want %v", got, test.want)
 			}
 		})
@@ -199,18 +199,18 @@ func TestRefusalIsTakenBack(t *testing.T) {
 	for range loneRounds {
 		asked = d.MissesLeader(true)
 	}
-	if d.Gone() == nil || !slices.Equal(asked, []uint64{2, 3}) { // node 3 may know, and take its connections
-		t.Errorf("refused by node 2, the node counts as removed: %v, and asks %v", d.Gone() != nil, asked)
+	if d.Removal() == nil || !slices.Equal(asked, []uint64{2, 3}) { // node 3 may know, and take its connections
+		t.Errorf("refused by node 2, the node counts as removed: %v, and asks %v", d.Removal() != nil, asked)
 	}
 	d.HearMembers(3, 1, true)
-	if d.Gone() == nil {
+	if d.Removal() == nil {
 		t.Error("the refusal of node 2 ends with the word of node 3, which may have been removed too")
 	}
 	d.HearMembers(2, 1, true)
-	if d.Gone() != nil {
+	if d.Removal() != nil {
 		t.Error("the node still counts as removed when node 2 takes it for a member")
 	}
-	d.LearnGone(Departure{How: "told", Told: true, Version: 8})
+	d.LearnRemoval(Removal{How: "told", Told: true, Version: 8})
 	for range loneRounds {
 		asked = d.MissesLeader(true)
 	}

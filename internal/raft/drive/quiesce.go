@@ -159,7 +159,7 @@ func (d *Driver) wakeIfConcerned(in *Input) {
 
 // makeUp gives the core the ticks for which the leader's node was silent while the group was quiesced.
 func (d *Driver) makeUp(silent int64) {
-	if d.Outside() {
+	if d.NodeRemoved() {
 		return // a removed node stands for no election
 	}
 	for range min(silent, d.Node.Peers.Ticks()-d.quiescedAt) - 4 {

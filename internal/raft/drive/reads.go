@@ -86,7 +86,7 @@ func (a *Applier) sweep() {
 	for _, r := range a.parked.sweep() {
 		finishRead(r, ErrNoLeader)
 	}
-	if !a.group.Outside() {
+	if !a.group.NodeRemoved() {
 		return
 	}
 	for _, round := range a.parked.take() {

@@ -29,7 +29,7 @@ func (n *Node) MayRefuse() func(peer uint64) bool {
 		switch {
 		case leader != raft.None, n.Peers.Ticks()-g.LeaderSince.Load() < int64(lostTimeouts*n.ElectionTicks):
 			hasLeader = true
-		case !g.Outside() && IsMember(g.Applier.Membership().State, n.ID()), g.onlyRefused():
+		case !g.NodeRemoved() && IsMember(g.Applier.Membership().State, n.ID()), g.onlyRefused():
 			isLost = true
 		}
 	})

@@ -30,7 +30,7 @@ func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
 		for _, s := range test.groups {
 			c := newCutter(t)
 			c.Leader.Store(s.leader)
-			c.Applier.out.Store(s.isLeft)
+			c.Applier.removalApplied.Store(s.isLeft)
 			if first == nil {
 				first = c
 			} else {

@@ -231,7 +231,7 @@ type untilClosed struct {
 }
 
 func (u untilClosed) Write(b []byte) (int, error) {
-	if u.group.Node.Closing.Load() || u.group.Removed.Load() {
+	if u.group.Node.Closing.Load() || u.group.GroupRemoved.Load() {
 		return 0, ErrClosed
 	}
 	return u.Writer.Write(b)

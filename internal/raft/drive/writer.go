@@ -184,7 +184,7 @@ func (n *Node) Commits() (updates []wal.Update) {
 func (g *Group) truncate(index uint64) {
 	n := g.Node
 	n.Process.Upkeep(func() {
-		if g.Removed.Load() {
+		if g.GroupRemoved.Load() {
 			return
 		}
 		upTo := index

@@ -41,7 +41,7 @@ func TestCandidateLearnsOfARemovalFromAVote(t *testing.T) {
 		}
 		c.cores[2].Tick()
 		c.cores[3].Tick()
-		c.cores[4].TickOutside()
+		c.cores[4].TickRemoved()
 		c.settle()
 	}
 	if s := c.cores[3].Status(); s.Role != raft.StateLeader {

@@ -223,7 +223,7 @@ func (c *cluster) elect1() {
 		if c.cores[2].Status().Learner {
 			c.cores[2].Tick()
 		} else {
-			c.cores[2].TickOutside()
+			c.cores[2].TickRemoved()
 		}
 		c.settle()
 		if c.leads(1) {
@@ -306,7 +306,7 @@ func TestHintOfAReplacedMember(t *testing.T) {
 	c.hold, c.cut[1] = nil, true
 	for range 300 {
 		c.cores[2].Tick()
-		c.cores[3].TickOutside()
+		c.cores[3].TickRemoved()
 		c.cores[4].Tick()
 		c.settle()
 		if c.leads(2) || c.leads(4) {

@@ -32,8 +32,8 @@ var (
 	ErrTransferFirst = errors.New("replica: the leader must hand over first")
 )
 
-// Change is one change of the membership on its way.
-type Change interface {
+// ConfProposal is one change of the membership on its way.
+type ConfProposal interface {
 	// ConfChange is the entry to propose. Several changes in one go through joint consensus; the
 	// joint configuration is left without another request.
 	ConfChange() *pb.ConfChangeV2
@@ -43,7 +43,7 @@ type Change interface {
 
 // ChangeEnd says how a change ended that is not applied here.
 type ChangeEnd struct {
-	Change Change
+	Change ConfProposal
 	Err    error
 	// Unknown is set when the change may happen all the same.
 	Unknown bool
@@ -54,7 +54,7 @@ type ChangeEnd struct {
 type Membership struct {
 	Index     uint64
 	ConfState *pb.ConfState
-	Change    Change // of this replica, that made it so; nil when it came from elsewhere
+	Change    ConfProposal // of this replica, that made it so; nil when it came from elsewhere
 }
 
 // members is what a replica knows about the configuration of its group.
@@ -75,12 +75,12 @@ type members struct {
 	// meanwhile: see keepCommit.
 	unkept int
 
-	waiting Change // asked for and not proposed
-	crowded bool   // waiting found no room beside commands: it goes when they are applied, and they rest
-	ticks   int    // for which it has waited for another one's end
-	silence int    // for which it has waited for members that are silent
-	poll    poll   // asks them
-	polls   uint64 // that have begun in this life
+	waiting ConfProposal // asked for and not proposed
+	crowded bool         // waiting found no room beside commands: it goes when they are applied, and they rest
+	ticks   int          // for which it has waited for another one's end
+	silence int          // for which it has waited for members that are silent
+	poll    poll         // asks them
+	polls   uint64       // that have begun in this life
 }
 
 type position struct{ index, term uint64 }
@@ -92,7 +92,7 @@ const versionUnknown = ^uint64(0)
 // the change nor what comes after it loses the quorum. One that is asked for while another one waits
 // ends at once. How it ends comes with Apply.Members or Changes. Commands wait for it only while they leave no room for
 // it.
-func (r *Replica) ChangeMembers(c Change) {
+func (r *Replica) ChangeMembers(c ConfProposal) {
 	if r.members.waiting != nil {
 		r.endChange(c, ErrChangePending)
 		return
@@ -100,7 +100,7 @@ func (r *Replica) ChangeMembers(c Change) {
 	r.members.waiting, r.members.ticks, r.members.silence = c, 0, 0
 }
 
-func (r *Replica) endChange(c Change, err error) {
+func (r *Replica) endChange(c ConfProposal, err error) {
 	r.out.Changes = append(r.out.Changes, ChangeEnd{Change: c, Err: err})
 }
 
@@ -159,7 +159,7 @@ func (r *Replica) proposeChange() {
 
 // stepChange proposes a change. Raft does not return an error for one that it refuses, but puts an
 // empty entry in its place, and shows that in the message.
-func (r *Replica) stepChange(c Change) error {
+func (r *Replica) stepChange(c ConfProposal) error {
 	data, err := proto.Marshal(c.ConfChange())
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidChange, err)
@@ -179,7 +179,7 @@ func (r *Replica) stepChange(c Change) error {
 }
 
 // refuseChange says why a change cannot be proposed now.
-func (r *Replica) refuseChange(c Change) error {
+func (r *Replica) refuseChange(c ConfProposal) error {
 	status, m := r.rn.BasicStatus(), &r.members
 	if status.RaftState != raft.StateLeader {
 		return ErrNotLeader

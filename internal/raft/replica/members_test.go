@@ -32,12 +32,12 @@ func (c *change) ConfChange() *pb.ConfChangeV2 {
 // ends returns the ends of a change: its membership on the node, or its refusal.
 func (c *cluster) end(id uint64, of *change) (members *pb.ConfState, ends int, err error) {
 	for _, m := range c.members[id] {
-		if m.Change == replica.Change(of) {
+		if m.Change == replica.ConfProposal(of) {
 			members, ends = m.ConfState, ends+1
 		}
 	}
 	for _, e := range c.changes {
-		if e.Change == replica.Change(of) {
+		if e.Change == replica.ConfProposal(of) {
 			err, ends = e.Err, ends+1
 		}
 	}

@@ -20,7 +20,7 @@ type checks struct {
 	newest  replica.Membership // the configuration after the last change that is applied anywhere
 	before  *pb.ConfState      // the one that this change has ended
 	joined  map[uint64]bool    // machines that are or were members
-	asked   map[replica.Change]int64
+	asked   map[replica.ConfProposal]int64
 
 	commands int
 	applied  map[string]uint64 // by command: its index
@@ -45,7 +45,7 @@ type answer struct {
 
 func newChecks() checks {
 	return checks{leaders: map[uint64]uint64{}, entries: map[uint64]chosen{}, members: map[uint64]string{},
-		joined: map[uint64]bool{}, asked: map[replica.Change]int64{}, applied: map[string]uint64{},
+		joined: map[uint64]bool{}, asked: map[replica.ConfProposal]int64{}, applied: map[string]uint64{},
 		lost: map[string]error{}}
 }
 

@@ -163,7 +163,7 @@ func (h *host) tick() {
 	}
 	switch {
 	case h.outside():
-		h.core.TickOutside()
+		h.core.TickRemoved()
 		h.core.Pending() // whose callers are told that the node was removed
 		h.core.PendingReads()
 		h.core.PendingChanges()

@@ -483,7 +483,7 @@ func (r *Replica) shared() uint64 {
 // handOutChange applies a change of the membership; batch is this replica's own request for it, if it
 // is one.
 func (r *Replica) handOutChange(e *pb.Entry, batch *Batch, a *Apply) {
-	var own Change
+	var own ConfProposal
 	if batch != nil {
 		own = batch.change
 	}

@@ -54,10 +54,10 @@ func TestRemovedReplicaVotes(t *testing.T) {
 		if grants() {
 			t.Fatalf("a vote %d ticks after the leader was heard", tick)
 		}
-		c.cores[3].TickOutside()
+		c.cores[3].TickRemoved()
 	}
-	c.cores[3].TickOutside()
-	c.cores[3].TickOutside()
+	c.cores[3].TickRemoved()
+	c.cores[3].TickRemoved()
 	if !grants() {
 		t.Error("no vote after an election timeout")
 	}
@@ -129,7 +129,7 @@ func TestRemovedReplicaIsNeeded(t *testing.T) {
 	for range 300 {
 		c.cores[2].Tick()
 		c.cores[3].Tick()
-		c.cores[4].TickOutside()
+		c.cores[4].TickRemoved()
 		c.settle()
 		if c.leads(2) || c.leads(3) {
 			return

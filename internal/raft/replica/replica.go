@@ -106,7 +106,7 @@ type Replica struct {
 	// silence is for how many ticks the replica gives no vote, except to a forced candidate.
 	silence int
 	overdue int    // ticks since silence ended
-	refused bool   // a pre-vote; see TickOutside
+	refused bool   // a pre-vote; see TickRemoved
 	heard   uint64 // the leader that was heard last
 	// forced is the last term in which this replica, as the leader, has forced an election.
 	forced uint64
@@ -127,7 +127,7 @@ type Replica struct {
 type Batch struct {
 	Index, Term uint64
 	Proposals   []Proposal
-	change      Change
+	change      ConfProposal
 }
 
 // New makes a replica on the state in config.Storage.
@@ -236,7 +236,7 @@ func (r *Replica) forgetSilentLeader() {
 	}
 }
 
-// TickOutside is Tick for a replica that is told to be no member any more. The time for which it refuses its vote passes,
+// TickRemoved is Tick for a replica that is told to be no member any more. The time for which it refuses its vote passes,
 // because a member that does not know of the removal yet may need that vote. If it still leads, raft counts on until it
 // finds that no majority answers, and gives up a transfer of the leadership: a leader's ticks begin no election.
 //
@@ -244,7 +244,7 @@ func (r *Replica) forgetSilentLeader() {
 // applied its removal. Such a member needs that vote and gets it nowhere. Raft would have both stand for election, and
 // whatever raft allows is safe. The new leader then commits the removal, applies it, and steps down. A replica that has
 // applied its removal helps with a hint instead.
-func (r *Replica) TickOutside() {
+func (r *Replica) TickRemoved() {
 	switch {
 	case r.rn.BasicStatus().RaftState == raft.StateLeader:
 		r.rn.Tick()

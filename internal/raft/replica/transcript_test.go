@@ -46,13 +46,13 @@ type script struct {
 
 	commands map[string]*command
 	reading  map[replica.Read]string
-	asked    map[replica.Change]string
+	asked    map[replica.ConfProposal]string
 }
 
 func newScript(t *testing.T) *script {
 	s := &script{cluster: newCluster(t), appends: map[uint64][]*replica.Append{},
 		applies: map[uint64][]*replica.Apply{}, commands: map[string]*command{},
-		reading: map[replica.Read]string{}, asked: map[replica.Change]string{}}
+		reading: map[replica.Read]string{}, asked: map[replica.ConfProposal]string{}}
 	s.cores, s.stores = map[uint64]*replica.Replica{}, map[uint64]*raft.MemoryStorage{}
 	return s
 }

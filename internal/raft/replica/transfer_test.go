@@ -106,7 +106,7 @@ func TestTransferOfALeaderThatWasRemovedEnds(t *testing.T) {
 	c.cut[1] = true
 	must(t, c.cores[1].Transfer(3))
 	for range 20 {
-		c.cores[1].TickOutside()
+		c.cores[1].TickRemoved()
 		c.settle()
 	}
 	if len(c.transferred) != 1 || !errors.Is(c.transferred[0].Err, replica.ErrTransferFailed) {

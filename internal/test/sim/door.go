@@ -133,7 +133,7 @@ func (p *process) findSuccessor() {
 			return true
 		}
 		return slices.ContainsFunc(p.groups, func(g *group) bool {
-			return g.drive.Outside() && g.told != nil && partOf(g.told.State, s.life) != outside
+			return g.drive.NodeRemoved() && g.told != nil && partOf(g.told.State, s.life) != outside
 		})
 	}
 	switch d := &p.door; {

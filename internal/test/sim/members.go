@@ -99,21 +99,21 @@ func (g *group) tellMembers(to uint64, d *apply.Membership) {
 			if one.told == nil || one.told.Version <= d.Version {
 				one.told = d
 			}
-			one.drive.LearnGone(drive.Departure{How: "told", Told: true, Version: one.told.Version})
+			one.drive.LearnRemoval(drive.Removal{How: "told", Told: true, Version: one.told.Version})
 		}
 	})
 }
 
-// tend is a round of the steward (node/identity.go), every half election timeout.
+// tend is a round of the membership loop (node/identity.go), every half election timeout.
 func (p *process) tend() {
 	p.dial()
 	p.registerIncarnations()
-	p.askWhetherGone()
+	p.askWhetherRemoved()
 	p.after(p.w.plan.config.electionTime()/2, p.tend)
 }
 
-// askWhetherGone asks on behalf of groups that have had no leader for long.
-func (p *process) askWhetherGone() {
+// askWhetherRemoved asks on behalf of groups that have had no leader for long.
+func (p *process) askWhetherRemoved() {
 	for _, g := range p.groups {
 		others := g.drive.MissesLeader(true)
 		if len(others) == 0 {

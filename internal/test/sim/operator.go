@@ -40,7 +40,7 @@ type change struct {
 	effective      bool   // that entry has changed something
 }
 
-var _ drive.Change = (*change)(nil)
+var _ drive.ConfCall = (*change)(nil)
 
 func (c *change) ConfChange() *pb.ConfChangeV2 { return c.conf }
 func (c *change) Version() uint64              { return c.version }

@@ -19,8 +19,8 @@ import (
 // every 5 s.
 const backupSilence = 15 * time.Second
 
-// taker takes backups from the members of a cluster.
-type taker struct {
+// backupClient takes backups from the members of a cluster.
+type backupClient struct {
 	*cluster
 	rate int64 // bytes a second, 0 = no limit
 	// begins, unless it is nil, is called when the data of a group begins to come.
@@ -34,7 +34,7 @@ type taker struct {
 
 // take gets a backup from the first member that can give a whole one, and writes it to what begin returns for each
 // attempt.
-func (t *taker) take(ctx context.Context, wanted *admin.Backup,
+func (t *backupClient) take(ctx context.Context, wanted *admin.Backup,
 	begin func() (io.Writer, error)) (*backup.Summary, error) {
 	var errs []error
 	if t.source.ID != 0 {
@@ -66,7 +66,7 @@ func (t *taker) take(ctx context.Context, wanted *admin.Backup,
 	return nil, bad("no backup: %w", errors.Join(errs...))
 }
 
-func (t *taker) takeOnce(ctx context.Context, m admin.Member, wanted *admin.Backup,
+func (t *backupClient) takeOnce(ctx context.Context, m admin.Member, wanted *admin.Backup,
 	begin func() (io.Writer, error)) (*backup.Summary, error) {
 	w, err := begin()
 	if err != nil {
@@ -123,7 +123,7 @@ func sourcesOf(answers []answer) []admin.Member {
 }
 
 // takeFrom gets a backup from a member, and checks it on its way.
-func (t *taker) takeFrom(ctx context.Context, address string, wanted *admin.Backup,
+func (t *backupClient) takeFrom(ctx context.Context, address string, wanted *admin.Backup,
 	w io.Writer) (*backup.Summary, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
