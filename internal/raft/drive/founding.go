@@ -18,12 +18,9 @@ import (
 //
 // Whoever hears that something has happened knows that a majority has begun, and comes in as a later life.
 //
-// All groups share the log, so this is decided once, by the first group that begins. While the log has nothing of any group the
-// question is about all of them. After that no earlier log has promised anything, and a group that is late begins empty. Were it to end
+// All groups share the log, so this is decided once, by the first group that begins. While the log has nothing of any group, an
+// answer counts only if the peer knows of no election in any of them. After that no earlier log has promised anything, and a group that is late begins empty. Were it to end
 // the life, members that are each late in another group could end a majority.
-
-// askAboutAll is the question for the term of a node whose log is empty. Earlier releases ignore it.
-const askAboutAll = 1
 
 // lateTimeouts is for how many election timeouts a first member still waits for answers when others have begun. They have heard this
 // node, so its own answers are as a rule on their way.
@@ -37,6 +34,12 @@ type Position struct {
 
 // isNew reports that nothing has happened at the peer yet, not even an election.
 func (p Position) isNew() bool { return p.Term <= 1 && p.Last <= 1 }
+
+// hasElectionElsewhere reports that the group is new at the peer, but another group there has had an election. Term and Last of a new
+// group are otherwise equal. Earlier releases do not say it, and take such an answer for that of a new group.
+//
+// The answer has to say this by itself, whatever was asked: the question may come from the process before this one, with another log.
+func (p Position) hasElectionElsewhere() bool { return p.isNew() && p.Term != p.Last }
 
 var errDirectoryLost = errors.New("the data directory is empty, and the cluster has begun")
 
@@ -64,7 +67,7 @@ func (r *Repair) found() bool {
 		_ = n.EndLife(d.ID, errDirectoryLost)
 		return false
 	}
-	r.ask(KindAskTerm, r.question(), none) // also those that have answered: they may have begun by now
+	r.ask(KindAskTerm, nil, none) // also those that have answered: they may have begun by now
 	r.tellMissing()
 	r.endTurn()
 	return false
@@ -84,14 +87,6 @@ func (d *Driver) endsRefused() bool {
 	}
 	d.Fail(d.Node.EndLife(d.ID, errDirectoryLost))
 	return true
-}
-
-// question is the payload with which an empty group asks for the term.
-func (r *Repair) question() []byte {
-	if r.driver.Node.isLogEmpty() {
-		return []byte{askAboutAll}
-	}
-	return nil
 }
 
 func (n *Node) isLogEmpty() bool { return len(n.Wal().Groups()) == 0 }

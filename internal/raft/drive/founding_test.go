@@ -93,7 +93,8 @@ func TestWhatAnEmptyLogMeans(t *testing.T) {
 		"nothing has happened at all others": {func(a *asker) { a.hear(Position{}, 2); a.hear(Position{Term: 1, Last: 1}, 3) }, hasBegun},
 		"one is silent":                      {func(a *asker) { a.hear(Position{}, 2, 9) }, waiting},
 		"one has seen an election":           {func(a *asker) { a.hear(Position{}, 2); a.hear(elected, 3) }, isOver},
-		"and the other is silent":            {func(a *asker) { a.hear(elected, 3) }, isOver},
+		"one has seen it in another group":   {func(a *asker) { a.hear(Position{}, 2); a.hear(Position{Term: 1}, 3) }, waiting},
+		"one has, and the other is silent":   {func(a *asker) { a.hear(elected, 3) }, isOver},
 		"a stranger has seen one":            {func(a *asker) { a.hear(Position{}, 2, 3); a.hear(elected, 9) }, isOver},
 		"the election came after the answer": {func(a *asker) { a.hear(Position{}, 2, 3); a.hear(elected, 2, 3) }, hasBegun},
 		"the last answer is on its way": {func(a *asker) {

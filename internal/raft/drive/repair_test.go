@@ -82,7 +82,7 @@ func TestTermIsNotOlderThanTheMembers(t *testing.T) {
 		}
 	})
 	for range 50_000 {
-		if err := d.serveTerm(2, false); err != nil {
+		if err := d.serveTerm(2); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -18,9 +18,9 @@ import (
 //
 //	fetch:    u64 first │ u64 last
 //	entries:  u64 first │ uvarint count │ { uvarint term │ u8 type │ uvarint length │ bytes } × count
-//	ask term: nothing, or u8 askAboutAll
+//	ask term: nothing
 //	term:     u64 term │ u64 last index │ members (protobuf of raft's ConfState, may be missing);
-//	          term and index are 0 or 1 before anything has happened
+//	          term and index are 0 or 1 before anything has happened (see Position.hasElectionElsewhere)
 //
 // Integers are little endian. A peer that lacks any of the entries answers with none, unless its own log is still being
 // repaired: then it is asked again. One that is damaged itself does not tell a term, and one whose log may have a change of
@@ -37,7 +37,7 @@ func (g *Group) HearRepair(from uint64, kind transport.Kind, payload []byte) err
 	case KindAskSnapshot:
 		return g.serveSnapshot(from, payload)
 	case KindAskTerm:
-		return g.serveTerm(from, len(payload) > 0 && payload[0] == askAboutAll)
+		return g.serveTerm(from)
 	case KindEntries:
 		return g.Repair.Load().hearEntries(from, payload)
 	case KindTerm:
@@ -69,19 +69,20 @@ func (r *Repair) hearTerm(from uint64, payload []byte) error {
 			return fmt.Errorf("%w: %w", ErrFrame, err)
 		}
 	}
-	if r != nil {
-		if p.isNew() {
-			r.wasNew.add(from, true, func(bool) bool { return false })
-		}
-		r.terms.add(from, p, func(before Position) bool { return p.Term >= before.Term })
-		r.driver.Shell.Answered()
+	if r == nil || p.hasElectionElsewhere() && r.driver.Node.isLogEmpty() {
+		return nil // the group of that election gets the answer that counts
 	}
+	if p.isNew() {
+		r.wasNew.add(from, true, func(bool) bool { return false })
+	}
+	r.terms.add(from, p, func(before Position) bool { return p.Term >= before.Term })
+	r.driver.Shell.Answered()
 	return nil
 }
 
 // serveTerm tells a peer how far this replica has come. One whose log is damaged does not, and a later life never says that nothing
 // has happened. Nor does one answer whose members are not those that its log ends with: earlier releases count on that.
-func (g *Group) serveTerm(from uint64, aboutAll bool) error {
+func (g *Group) serveTerm(from uint64) error {
 	var p Position
 	switch r := g.Repair.Load(); {
 	case g.New.Load():
@@ -89,7 +90,7 @@ func (g *Group) serveTerm(from uint64, aboutAll bool) error {
 			return nil
 		}
 		if !r.wasNew.get()[from] {
-			r.send(from, KindAskTerm, r.question()) // first: the peer may begin with this answer, and hold an election
+			r.send(from, KindAskTerm, nil) // first: the peer may begin with this answer, and hold an election
 		}
 	case g.Begun.Load() && g.Failure() == nil && g.MembersSettled():
 		p.Members = g.conf.Load() // first: the term must be at least that in which they were committed
@@ -100,8 +101,8 @@ func (g *Group) serveTerm(from uint64, aboutAll bool) error {
 	if p.isNew() && lifeid.IsLater(g.Node.ID()) && !g.Created {
 		return nil
 	}
-	if p.isNew() && aboutAll && g.Node.knowsElection() {
-		return nil // the group of that election tells
+	if p.isNew() && g.Node.knowsElection() {
+		p.Last = 1 - p.Term
 	}
 	payload := binary.LittleEndian.AppendUint64(nil, p.Term)
 	payload = binary.LittleEndian.AppendUint64(payload, p.Last)

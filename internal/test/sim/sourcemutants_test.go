@@ -188,7 +188,7 @@ var sourceMutants = []sourceMutant{
 		under(faultWander).with(shortElections, cluster(5, 0, 4), fastDisks, smallEntries, load(8, 0, 300),
 			pace(2000, 500))},
 	{"no hint after a restart with nothing new to apply", []mutanttest.Edit{
-		{"internal/raft/replica/replica.go", "position{config.Applied, appliedTerm}", "position{config.Applied, 0}"}},
+		{"internal/raft/replica/replica.go", "position{config.Applied, appliedTerm}", "position{config.Applied, 0 * appliedTerm}"}},
 		under(faultChange, faultChange, faultChange, faultChange, faultChange, faultCrashSome).with(
 			elections(50, 10), cluster(2, 1, 4), fastDisks, slowDisks(20, 80), patient, snapshotsOfAll,
 			load(8, 0, 20), pace(400, 100), bursts(40))},
@@ -254,7 +254,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/founding.go", "case d.Created || !n.isLogEmpty():", "case d.Created:"}},
 		under(faultKill).with(lives(3, 4), lossy)},
 	{"empty log begins one group after an election in another", []mutanttest.Edit{
-		{"internal/raft/drive/serve.go", " && aboutAll && ", " && false && "}},
+		{"internal/raft/drive/serve.go", "p.Last = 1 - p.Term", "p.Last = p.Term"}},
 		under(faultEarly).with(lives(3, 2), elections(100, 10), pace(10_000, 1000))},
 	{"group waits for the answer of a first life that has ended", []mutanttest.Edit{
 		{"internal/raft/drive/founding.go", "return peer != id && lifeid.Same(peer, id)", "return false"}},
