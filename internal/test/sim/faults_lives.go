@@ -262,6 +262,11 @@ func (w *world) unmountMajority(f fault, r *rand.Rand) {
 	if w.remount != nil || w.plan.config.spares > 0 || !stays.isSound() || stays.view(1).state.Term <= 1 {
 		return
 	}
+	// A first member that waits with an empty log may have heard that node while it was empty too. Then it would have heard of no disk
+	// at all, and could not tell this cluster from a new one.
+	if slices.ContainsFunc(w.hosts, func(h *host) bool { return h.proc != nil && h.founds() && len(h.proc.node.Wal().Groups()) == 0 }) {
+		return
+	}
 	hosts := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool {
 		m, _ := w.oracle.groups[0].now().membership.Member(h.life)
 		return h == stays || h.away != nil || !h.isSound() || m.Incarnation == 0 && w.plan.config.registers || r.IntN(5) == 0
