@@ -189,8 +189,12 @@ func (d *door) findSuccessor() {
 			return true
 		}
 		return slices.ContainsFunc(n.Groups(), func(g *Group) bool {
-			now := g.toldMembers.Load() // a life that leaves together with this one is no successor
-			return g.drive.NodeRemoved() && now != nil && (now.votes(s.life) || now.learns(s.life))
+			now, isOut := g.toldMembers.Load(), g.drive.NodeRemoved()
+			if !isOut && g.drive.WaitsToBeAdded() {
+				a, ok := g.membersAt(s.peer)
+				now, isOut = a.Now, ok && !a.Now.has(n.id())
+			}
+			return isOut && now != nil && (now.votes(s.life) || now.learns(s.life)) // a life that leaves too is no successor
 		})
 	}
 	switch {

@@ -298,6 +298,56 @@ func TestOldDiskComesBack(t *testing.T) {
 	}
 }
 
+// The cluster holds its first election while a node runs without its disk. It must not take the empty directory for that of the member.
+func TestDiskIsAwayDuringTheFirstElection(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { o.ElectionTicks = 600 }) // no node stands for election unasked
+		for _, g := range c.groups {
+			c.within("the group has begun", func() bool { return errors.Is(g.Ready(), node.ErrNoLeader) })
+		}
+		disk := filepath.Join(t.TempDir(), "disk")
+		c.stop(3)
+		c.swapDisk(3, disk)
+		node.Campaign(c.groups[1])
+		c.add(c.leader(), 4)
+		c.start(3)
+		c.says(3, "the data directory is empty")
+		c.stop(3)
+		c.swapDisk(3, disk)
+		c.start(3)
+		if m := c.registered().Voters[2]; m.Incarnation != c.nodes[3].Incarnation() {
+			t.Errorf("member 3 is registered with the incarnation %x, and has %x", m.Incarnation, c.nodes[3].Incarnation())
+		}
+		c.needs(3, 4)
+	})
+}
+
+// An old disk comes back after another one has got the member's place in a group of which the old one has nothing. No leader of that
+// group ever talks to it.
+func TestOldDiskHasNothingOfAGroup(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.registered()
+		disk := filepath.Join(t.TempDir(), "disk")
+		c.stop(3)
+		c.swapDisk(3, disk)
+		c.open(3)
+		c.startOther(2, 1, 2, 3)
+		c.serves(2, 1, 2, 3)
+		c.stop(3)
+		c.swapDisk(3, disk)
+		c.start(3)
+		c.startOther(2, 3)
+		c.within("the old life stops", func() bool { return c.nodes[3].Err() != nil })
+		c.stop(3)
+		c.start(3)
+		c.startOther(2, 3)
+		c.serves(2, 3)
+		c.needs(3, 0)
+	})
+}
+
 // A newcomer that dies while it learns leaves nothing behind.
 func TestNewcomerIsLostToo(t *testing.T) {
 	virtual(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 // The id of a first life is the member's number, which an empty directory has too. So a life also has an incarnation: the number
 // drawn when its log was made. The lowest group's leader registers in the membership which incarnation each member has, and
 // AdmitPeer refuses a node that comes with another one: that node goes on as a later life. A voter that was added is registered in
-// the entry that gives it its vote. One of the first members is registered as soon as it is connected; until then, what cannot be
+// the entry that gives it its vote. One of the first members is registered as soon as it takes entries; until then, what cannot be
 // known here is left to the newcomer's questions (package drive, founding.go).
 
 // refusals are the peers that do not take this node, and why.
@@ -213,13 +213,20 @@ func (s *membershipLoop) register() {
 	}
 	d := g.drive.Applier.Membership()
 	all, connected := drive.AllIDs(d.State), s.node.connected()
+	isDue := func(id uint64) bool { m, _ := d.Member(id); return m.Incarnation == 0 && connected[id] != 0 }
+	if len(all) == 1 || !slices.ContainsFunc(all, isDue) {
+		return
+	}
+	// To be connected is not enough. A node whose disk is not mounted yet is connected too, and once it is registered, its real
+	// directory is refused for ever.
+	replicating := g.replicating()
 	r := controlRequest{Ask: askChange, Version: d.Version}
 	missing := 0
 	for _, id := range all {
 		m, _ := d.Member(id)
 		switch {
 		case m.Incarnation != 0:
-		case connected[id] == 0:
+		case connected[id] == 0 || !replicating[id]:
 			missing++
 		default:
 			m.ID, m.Incarnation = id, connected[id]
@@ -228,7 +235,7 @@ func (s *membershipLoop) register() {
 			r.Members = append(r.Members, Member(m))
 		}
 	}
-	if len(r.Members) == 0 || len(all) == 1 || len(d.State.GetVotersOutgoing()) > 0 {
+	if len(r.Members) == 0 || len(d.State.GetVotersOutgoing()) > 0 {
 		return
 	}
 	if missing > 0 && s.waited < registerRounds {
@@ -243,6 +250,16 @@ func (s *membershipLoop) register() {
 	for _, m := range r.Members {
 		g.log.Info("incarnation registered", "member", m.ID, "incarnation", m.Incarnation)
 	}
+}
+
+// replicating returns the members that take the entries of this leader.
+func (g *Group) replicating() map[uint64]bool {
+	members := map[uint64]bool{}
+	a, _ := g.look(g.node.ctx, nil)
+	for _, m := range a.Members {
+		members[m.ID] = m.Replicating
+	}
+	return members
 }
 
 // tellAddresses tells peers that do not connect to this node where the members are. They may look for

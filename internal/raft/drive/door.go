@@ -59,6 +59,12 @@ func (g *Group) Knocks() bool {
 	return lifeid.IsLater(self)
 }
 
+// WaitsToBeAdded reports whether this life has nothing of the group and cannot ask to be let in. No leader tells it anything, so it
+// has to ask whether another life has its member's place.
+func (g *Group) WaitsToBeAdded() bool {
+	return !lifeid.IsLater(g.Node.ID()) && g.Applier.Applied() == 0 && g.Leader.Load() == 0
+}
+
 // Next returns the change to ask the leader for, on the version that it has told; nil when there is none now.
 func (d *Door) Next(g *Group, l Look) (steps []*pb.ConfChangeSingle) {
 	self, others := d.node.ID(), OtherLives(l.Members, d.node.ID())

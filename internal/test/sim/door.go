@@ -133,7 +133,12 @@ func (p *process) findSuccessor() {
 			return true
 		}
 		return slices.ContainsFunc(p.groups, func(g *group) bool {
-			return g.drive.NodeRemoved() && g.told != nil && partOf(g.told.State, s.life) != outside
+			now, isOut := g.told, g.drive.NodeRemoved()
+			if q := p.w.running(s.peer); !isOut && g.drive.WaitsToBeAdded() && q != nil && p.isConnected(s.peer) {
+				now = q.group(g.id).membership
+				isOut = now != nil && !drive.IsMember(now.State, p.id)
+			}
+			return isOut && now != nil && partOf(now.State, s.life) != outside
 		})
 	}
 	switch d := &p.door; {

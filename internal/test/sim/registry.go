@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -134,7 +135,7 @@ func (p *process) Refusal() (why string, dials bool) {
 	return "", false
 }
 
-// registerIncarnations has the leader of the lowest group register those of the members that are connected. In some runs it never
+// registerIncarnations has the leader of the lowest group register those of the members that take its entries. In some runs it never
 // gets to that.
 func (p *process) registerIncarnations() {
 	r := &p.registry
@@ -145,8 +146,9 @@ func (p *process) registerIncarnations() {
 	d := g.drive.Applier.Membership()
 	all := drive.AllIDs(d.State)
 	var members []apply.Member
-	for _, id := range all {
-		if m, _ := d.Member(id); m.Incarnation == 0 && p.isConnected(id) {
+	for _, at := range g.core().Progress() {
+		id := at.ID
+		if m, _ := d.Member(id); m.Incarnation == 0 && p.isConnected(id) && at.State == tracker.StateReplicate {
 			m.ID, m.Incarnation = id, p.w.running(id).incarnation
 			members = append(members, m)
 		}
