@@ -7,14 +7,14 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// The types that bring typed commands to a service.
+// These types can send typed commands to a service.
 var (
 	_ statemachine.Starter = (*Client)(nil)
 	_ statemachine.Starter = (*Group)(nil)
 	_ statemachine.Starter = (*Session)(nil)
 )
 
-// Call has a command carried out by the first group; see [Group.Call].
+// Call sends a command to the first group and returns its answer; see [Group.Call].
 func (c *Client) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	return c.first.Call(ctx, request)
 }
@@ -24,11 +24,11 @@ func (c *Client) Start(ctx context.Context, request statemachine.Request) statem
 	return c.first.Start(ctx, request)
 }
 
-// Call has a command carried out and returns its answer. Usually the command itself calls it:
+// Call sends a command and returns its answer. Programs usually call it through a declared command:
 //
 //	hold, err := seats.Reserve.Call(ctx, group, seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Minute})
 //
-// What the error says of a write, [Group.Write] tells. Reads are linearizable; for others see [Group.At].
+// The error of a write means the same as in [Group.Write]. Reads are linearizable; for other levels see [Group.At].
 func (g *Group) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	r, err := g.do(ctx, attempts{request: frameOf(request)})
 	return r.Answer, err
@@ -41,7 +41,7 @@ func frameOf(r statemachine.Request) wire.Frame {
 	return wire.Frame{Kind: wire.Write, Payload: r.Command}
 }
 
-// Call has a command carried out exactly once, as [Session.Do] says.
+// Call sends a command that is applied exactly once; see [Session.Do].
 func (s *Session) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	if request.IsRead {
 		return s.group.Call(ctx, request)
@@ -50,7 +50,7 @@ func (s *Session) Call(ctx context.Context, request statemachine.Request) ([]byt
 	return r.Answer, err
 }
 
-// At returns what calls typed commands of the group and reads at a level: seats.Holder.Call(ctx, g.At(client.Lease), "1A").
+// At returns a caller whose reads use the given level: seats.Holder.Call(ctx, g.At(client.Lease), "1A").
 func (g *Group) At(level ReadLevel) statemachine.Caller { return leveled{g, level} }
 
 type leveled struct {

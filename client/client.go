@@ -16,46 +16,46 @@ import (
 	"github.com/connectraft/connect/internal/system/deadline"
 )
 
-// Options say which nodes a client talks to. A zero value of any field but Addresses means its default.
+// Options say which nodes a client talks to. In every field but Addresses, the zero value selects the default.
 type Options struct {
-	// Addresses are the client addresses (host:port) of members; one that runs is enough. Reads
-	// that any node can answer go to the first of them that works, so name the nearest first.
+	// Addresses are the client addresses (host:port) of members; one running member is enough. Reads that any node can
+	// answer go to the first address that works, so list the nearest first.
 	Addresses []string
-	// TLS is for clusters with [tls]; nil = plain TCP. Its RootCAs are those of the cluster, and its Certificates
-	// that of this client if the cluster asks for one. A node has to prove that it is the host in its address.
+	// TLS is for clusters with [tls]; nil = plain TCP. RootCAs holds the cluster's authority, and Certificates holds
+	// the client's certificate if the cluster asks for one. A node's certificate must match the host in its address.
 	TLS *tls.Config
-	// Timeout bounds a request whose context has no deadline, which may take up to a sixteenth longer, and how
-	// long one that can be sent again, a read or a write in a session, waits for one node; default 10 s.
+	// Timeout bounds a request whose context has no deadline; such a request may take up to a sixteenth longer. It also
+	// bounds how long a repeatable request (a read, or a write in a session) waits for any one node. Default 10 s.
 	Timeout time.Duration
 	// CommandBytes is the largest command or query that is sent; default 1 MiB, which is also the
 	// default of the cluster's limits.command.
 	CommandBytes int
-	// Inflight is how many requests may be under way to one node; others wait. Default 1,024.
+	// Inflight is how many requests may be in flight to one node; others wait. Default 1,024.
 	Inflight int
 	// ReplyBytes bounds the answers that are accepted; default 64 MiB.
 	ReplyBytes int
-	// User and Password are for a cluster with users; without a User the password is that of "default". A cluster
-	// without users takes any.
+	// User and Password are for a cluster with users; an empty User means the user "default". A cluster without users
+	// accepts any password.
 	User, Password string
-	// Dialer opens the connections to nodes; nil = TCP. TLS is spoken over what it returns.
+	// Dialer opens the connections to nodes; nil = TCP. TLS runs over the connections that it returns.
 	Dialer Dialer
 }
 
-// Dialer opens connections, as a [net.Dialer] does. Another one puts a client on another network, such as one in memory for a
-// test on the virtual clock of testing/synctest. It is called from several goroutines, and has to return when ctx ends. Its
-// connections have to support deadlines.
+// Dialer opens connections, as a [net.Dialer] does. A custom Dialer can put the client on another network, such as an
+// in-memory one for a test under testing/synctest. DialContext is called from several goroutines and must return when
+// ctx ends. The connections must support deadlines.
 type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Result is the answer to a request.
 type Result struct {
-	// Index is the log index of the entry that carried the command; of a read, the index up to
-	// which the answer reflects the log.
+	// Index is the log index of the entry that carried the command; for a read, it is the index up to which the answer
+	// reflects the log.
 	Index uint64
-	// Answer is what the state machine answered; of a RESP service, a RESP value, such as ":1\r\n". One
-	// that begins with '-' is an error of the service: the command was applied, and the service has
-	// refused what it asks for. It belongs to the caller.
+	// Answer is the state machine's answer, and belongs to the caller. A RESP service answers with a RESP value, such
+	// as ":1\r\n". A value that begins with '-' is an error of the service: the command was applied, and the service
+	// rejected it.
 	Answer []byte
 }
 
@@ -63,13 +63,13 @@ type Result struct {
 type Client struct {
 	options Options
 	first   *Group
-	// deadlines are those of requests that come with context.Background().
+	// deadlines provides the deadlines of requests that come with context.Background().
 	deadlines *deadline.Shared
-	// hedges tell when a request goes to a second node as well.
+	// hedges provides the times at which a request is sent to a second node as well.
 	hedges *deadline.Shared
 
-	ended      context.Context // canceled by Close
-	end        context.CancelFunc
+	closing    context.Context // canceled by Close
+	cancel     context.CancelFunc
 	goroutines sync.WaitGroup // see goUntilClose
 
 	mu struct {
@@ -79,7 +79,7 @@ type Client struct {
 	}
 }
 
-// Open makes a client. It connects when the first request is made, so an error is about options.
+// Open makes a client. It connects when the first request is made, so an error means that the options are invalid.
 func Open(o Options) (*Client, error) {
 	if len(o.Addresses) == 0 {
 		return nil, errors.New("client: Options.Addresses is empty: want at least one host:port")
@@ -103,17 +103,16 @@ func Open(o Options) (*Client, error) {
 	o.ReplyBytes = cmp.Or(o.ReplyBytes, 64<<20)
 	c := &Client{options: o, deadlines: deadline.After(o.Timeout),
 		hedges: deadline.Between(hedgeAfter-hedgeAfter/16, hedgeAfter)}
-	c.ended, c.end = context.WithCancel(context.Background())
+	c.closing, c.cancel = context.WithCancel(context.Background())
 	c.mu.nodes = make(map[string]*peer)
 	c.first = newGroup(c, 1)
 	return c, nil
 }
 
-// commandRoom is about what a word of a command takes beside its text.
+// commandRoom is roughly the number of bytes that encoding adds to each word of a command.
 const commandRoom = 4
 
-// Command encodes a command of a RESP service for Write or Read. The name counts in any case, as it
-// does in RESP.
+// Command encodes a command of a RESP service for Write or Read. The name is case-insensitive, as in RESP.
 func Command(name string, args ...string) []byte {
 	words, size := make([][]byte, len(args)), commandRoom+len(name)
 	for i, arg := range args {
@@ -123,12 +122,12 @@ func Command(name string, args ...string) []byte {
 	return wire.AppendCommand(make([]byte, 0, size), strings.ToLower(name), words)
 }
 
-// Write has a command applied by the first group; see [Group.Write].
+// Write sends a command to the first group; see [Group.Write].
 func (c *Client) Write(ctx context.Context, command []byte) (Result, error) {
 	return c.first.Write(ctx, command)
 }
 
-// Read has a query answered by the first group, linearizably; see [Group.Read].
+// Read sends a linearizable query to the first group; see [Group.Read].
 func (c *Client) Read(ctx context.Context, query []byte) (Result, error) {
 	return c.first.Read(ctx, query, Linearizable)
 }
@@ -138,7 +137,7 @@ func (c *Client) OpenSession(ctx context.Context) (*Session, error) {
 	return c.first.OpenSession(ctx)
 }
 
-// Group returns a group by its id; the first one is 1. Keep it: it remembers where its leader is.
+// Group returns a group by its id; the first one is 1. Reuse the Group, because it remembers where the leader is.
 func (c *Client) Group(id uint64) *Group { return newGroup(c, id) }
 
 // Close ends all connections. Writes in flight end with ErrUnknown.
@@ -148,7 +147,7 @@ func (c *Client) Close() error {
 	nodes := c.mu.nodes
 	c.mu.nodes = nil
 	c.mu.Unlock()
-	c.end()
+	c.cancel()
 	for _, p := range nodes {
 		p.close()
 	}
@@ -161,12 +160,12 @@ func (c *Client) goUntilClose(f func(ctx context.Context)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.mu.closed {
-		c.goroutines.Go(func() { f(c.ended) })
+		c.goroutines.Go(func() { f(c.closing) })
 	}
 }
 
-// node returns the node at an address, or nil when it is one too many.
-func (c *Client) node(address string) (*peer, error) {
+// peerAt returns the peer for an address, and creates it if needed. It returns nil if the client has too many peers.
+func (c *Client) peerAt(address string) (*peer, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.closed {
@@ -174,16 +173,16 @@ func (c *Client) node(address string) (*peer, error) {
 	}
 	p := c.mu.nodes[address]
 	if p == nil && len(c.mu.nodes) >= len(c.options.Addresses)+hintsMax {
-		c.forgetLocked()
+		c.dropIdlePeersLocked()
 	}
 	if p == nil && len(c.mu.nodes) < len(c.options.Addresses)+hintsMax {
-		p = newPeer(c.ended, address, c.options)
+		p = newPeer(c.closing, address, c.options)
 		c.mu.nodes[address] = p
 	}
 	return p, nil
 }
 
-// avoids reports whether the node at an address was found to be out of reach a short time ago.
+// avoids reports whether the node at an address was recently found unreachable.
 func (c *Client) avoids(address string) bool {
 	c.mu.Lock()
 	p := c.mu.nodes[address]
@@ -191,17 +190,17 @@ func (c *Client) avoids(address string) bool {
 	return p != nil && p.avoided()
 }
 
-// forgetLocked drops the nodes without a working connection, to make room for others.
-func (c *Client) forgetLocked() {
+// dropIdlePeersLocked drops the peers without a working connection, to make room for others.
+func (c *Client) dropIdlePeersLocked() {
 	for address, p := range c.mu.nodes {
 		if p.isIdle() {
 			delete(c.mu.nodes, address)
-			p.close() // a request that is about to connect there asks again
+			p.close() // a request that was about to connect to it retries
 		}
 	}
 }
 
-// hintsMax bounds the nodes that are known from hints alone; a cluster has a few.
+// hintsMax bounds the number of peers that are known only from leader hints; a cluster has only a few.
 const hintsMax = 64
 
 // sleep waits for d or until the client is closed, and reports false if ctx ends first.
@@ -211,7 +210,7 @@ func (c *Client) sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-timer.C:
 		return true
-	case <-c.ended.Done():
+	case <-c.closing.Done():
 		return true // the next attempt ends with ErrClosed
 	case <-ctx.Done():
 		return false

@@ -16,59 +16,59 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
-// connection is one TCP connection with a goroutine that reads and one that writes. Requests
-// gather in a buffer while the writer is busy and leave with its next write.
+// connection is one TCP connection with a goroutine that reads and one that writes. Requests collect in a buffer while
+// the writer is busy, and go out in its next write.
 type connection struct {
 	socket     net.Conn
 	options    Options
 	goroutines sync.WaitGroup
 	kick       chan struct{} // one token: the buffer has something for the writer
 	down       chan struct{} // closed when the connection broke
-	latency    time.Duration // of the dial
-	watcher    *time.Timer   // calls watch
-	heard      atomic.Bool   // the node has said something since the last step of the watch
+	latency    time.Duration // how long the dial took
+	watcher    *time.Timer   // calls checkSilence
+	heard      atomic.Bool   // bytes have arrived since the last checkSilence
 	replies    sync.Pool     // empty channels that no request uses any more
 
 	mu struct {
 		sync.Mutex
 		out     []byte        // frames that were not written yet
-		spare   []byte        // memory of frames that were
-		taken   chan struct{} // closed when the writer takes out, and somebody waits for that; else nil
+		spare   []byte        // the previous buffer, for reuse
+		taken   chan struct{} // closed when the writer takes the buffer out; nil = no request waits for that
 		nextID  uint64
-		waiting map[uint64]owed // by id: what the node has not answered
-		err     error           // why the connection broke
-		retired error           // why the connection takes no new requests; it closes once waiting is empty
+		waiting map[uint64]unanswered // unanswered requests by id
+		err     error                 // why the connection broke
+		retired error                 // why the connection takes no new requests; it closes once waiting is empty
 
-		owedBytes int  // of the requests in waiting
-		silence   int  // steps; see silence.go
-		watched   bool // the watcher is set
+		waitingBytes int  // total size of the requests in waiting
+		silence      int  // steps without a byte from the node; see silence.go
+		watched      bool // the watcher is running
 	}
 }
 
-// owed is a request that the node has not answered.
-type owed struct {
-	reply chan wire.Frame // takes the reply; nil = its caller has left
-	token chan struct{}   // holds the token of the request; nil = it was given back
-	bytes int
+// unanswered is a request that the node has not answered.
+type unanswered struct {
+	reply  chan wire.Frame // receives the reply; nil = the caller has given up
+	window chan struct{}   // the window in which the request holds a token; nil = released
+	bytes  int
 }
 
-// release gives the token of a request back, once.
-func (o *owed) release() {
-	if o.token != nil {
-		<-o.token
-		o.token = nil
+// release frees the request's place in the window. Further calls do nothing.
+func (o *unanswered) release() {
+	if o.window != nil {
+		<-o.window
+		o.window = nil
 	}
 }
 
 func newConnection(socket net.Conn, o Options, latency time.Duration) *connection {
 	c := &connection{socket: socket, options: o, kick: make(chan struct{}, 1),
 		down: make(chan struct{}), latency: latency}
-	c.watcher = time.AfterFunc(time.Hour, c.watch)
+	c.watcher = time.AfterFunc(time.Hour, c.checkSilence)
 	c.watcher.Stop()
-	if !o.greets() { // else it was sent before
+	if !o.greets() { // otherwise logIn has sent the preamble
 		c.mu.out = wire.AppendPreamble(nil)
 	}
-	c.mu.waiting = make(map[uint64]owed)
+	c.mu.waiting = make(map[uint64]unanswered)
 	c.goroutines.Go(c.read)
 	c.goroutines.Go(c.write)
 	return c
@@ -83,7 +83,7 @@ func (c *connection) broken() bool {
 	}
 }
 
-// fail ends the connection with the first reason that is given.
+// fail closes the connection and fails its requests. The first reason given is kept.
 func (c *connection) fail(err error) {
 	c.mu.Lock()
 	isFirst := c.mu.err == nil
@@ -125,25 +125,25 @@ func (c *connection) stopSending(reason error) (isDone bool) {
 // close ends the connection and waits for its goroutines.
 func (c *connection) close() {
 	c.fail(net.ErrClosed)
-	c.watcher.Stop() // a step that runs now finds the connection broken
+	c.watcher.Stop() // a checkSilence that is running finds the connection broken
 	c.goroutines.Wait()
 }
 
-// flight is a request that was given to a connection.
+// flight is a request that was queued on a connection.
 type flight struct {
 	conn  *connection
 	id    uint64
 	reply chan wire.Frame
 }
 
-// send gives a request to the connection. It gives back a token of the window when the node has answered, or nobody waits
-// for that any more. An error matches errNotSent, and the token stays the caller's.
+// send queues a request, for which the caller has put a token into window. The token is released when the node answers
+// or the caller stops waiting. An error matches errNotSent, and the caller must then release the token.
 func (c *connection) send(ctx context.Context, request wire.Frame, window chan struct{}) (flight, error) {
 	reply, _ := c.replies.Get().(chan wire.Frame)
 	if reply == nil {
 		reply = make(chan wire.Frame, 1)
 	}
-	id, err := c.enqueue(ctx, request, owed{reply: reply, token: window})
+	id, err := c.enqueue(ctx, request, unanswered{reply: reply, window: window})
 	if err != nil {
 		return flight{}, fmt.Errorf("%w: %w", errNotSent, err)
 	}
@@ -153,7 +153,7 @@ func (c *connection) send(ctx context.Context, request wire.Frame, window chan s
 // errLate: the reply is not there yet.
 var errLate = errors.New("late")
 
-// wait returns the reply to a request, or errLate when late is closed before: then it can be called again.
+// wait returns the reply to a request, or errLate if late is closed first. After errLate, wait can be called again.
 func (f flight) wait(ctx context.Context, late <-chan struct{}) (wire.Frame, error) {
 	c, reply := f.conn, wire.Frame{}
 	select {
@@ -161,10 +161,10 @@ func (f flight) wait(ctx context.Context, late <-chan struct{}) (wire.Frame, err
 	case <-late:
 		return wire.Frame{}, errLate
 	case <-ctx.Done():
-		if c.leave(f.id) {
+		if c.abandon(f.id) {
 			return wire.Frame{}, fmt.Errorf("%s: %w", c.socket.RemoteAddr(), context.Cause(ctx))
 		}
-		reply = <-f.reply // it is coming
+		reply = <-f.reply // the reader is delivering it
 	}
 	c.replies.Put(f.reply)
 	if reply.Kind == lost {
@@ -177,9 +177,9 @@ func (f flight) wait(ctx context.Context, late <-chan struct{}) (wire.Frame, err
 	return reply, nil
 }
 
-// leave notes that no caller waits for the reply to a request any more, which the node owes all the same. It reports
-// false if the reply has come.
-func (c *connection) leave(id uint64) bool {
+// abandon records that the caller no longer waits for the reply; the request still counts as unanswered. It reports
+// false if the reply has already arrived.
+func (c *connection) abandon(id uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	request, ok := c.mu.waiting[id]
@@ -198,12 +198,12 @@ func (c *connection) reason() error {
 	return c.mu.err
 }
 
-// outBytesMax bounds what waits for the writer, whose requests may have been given up long ago: a node
-// that does not read lets them pile up.
+// outBytesMax bounds the write buffer. Without a bound, abandoned requests would pile up in it while a node does not
+// read.
 const outBytesMax = 8 << 20
 
-// enqueue puts a request into the buffer, as soon as that has room. From then on it may reach the node.
-func (c *connection) enqueue(ctx context.Context, request wire.Frame, o owed) (id uint64, err error) {
+// enqueue puts a request into the buffer, as soon as there is room. From then on the request may reach the node.
+func (c *connection) enqueue(ctx context.Context, request wire.Frame, o unanswered) (id uint64, err error) {
 	c.mu.Lock()
 	for c.mu.err == nil && len(c.mu.out) > outBytesMax {
 		if c.mu.taken == nil {
@@ -233,7 +233,7 @@ func (c *connection) enqueue(ctx context.Context, request wire.Frame, o owed) (i
 	c.mu.out = wire.AppendFrame(c.mu.out, request)
 	o.bytes = len(c.mu.out) - before
 	c.mu.waiting[id] = o
-	c.mu.owedBytes += o.bytes
+	c.mu.waitingBytes += o.bytes
 	if !c.mu.watched {
 		c.mu.watched, c.mu.silence = true, 0
 		c.watcher.Reset(silenceStep)
@@ -295,8 +295,8 @@ func (c *connection) write() {
 
 // Kinds of replies that no node sends.
 const (
-	skipped wire.Kind = 0   // one was too large to keep
-	lost    wire.Kind = 255 // the connection broke, so none will come
+	skipped wire.Kind = 0   // the reply was too large and was discarded
+	lost    wire.Kind = 255 // the connection broke, so no reply will come
 )
 
 // turnedAway is the error text of a node that has reached its connection limit, or that speaks TLS only. The node has read no
@@ -315,7 +315,7 @@ func turnedAwayBy(header []byte, in *bufio.Reader) error {
 	return turnedAway(strings.Trim(line, "-\r\n"))
 }
 
-// readReply reads one reply. One that is too large is an error for its caller alone.
+// readReply reads one reply. An oversized reply fails only its own request.
 func (c *connection) readReply(in *bufio.Reader) (wire.Frame, error) {
 	header, err := in.Peek(wire.LengthBytes)
 	if err != nil {
@@ -335,9 +335,9 @@ func (c *connection) readReply(in *bufio.Reader) (wire.Frame, error) {
 	return f, err
 }
 
-// read hands replies to their callers, and drops those whose callers have left.
+// read hands replies to their callers, and drops the replies to abandoned requests.
 func (c *connection) read() {
-	in := bufio.NewReaderSize(listener{c}, 64<<10)
+	in := bufio.NewReaderSize(activityReader{c}, 64<<10)
 	for {
 		f, err := c.readReply(in)
 		if err != nil {
@@ -347,7 +347,7 @@ func (c *connection) read() {
 		c.mu.Lock()
 		request := c.mu.waiting[f.ID]
 		delete(c.mu.waiting, f.ID)
-		c.mu.owedBytes -= request.bytes
+		c.mu.waitingBytes -= request.bytes
 		request.release()
 		retired, isDone := c.mu.retired, len(c.mu.waiting) == 0
 		c.mu.Unlock()

@@ -85,7 +85,7 @@ func TestRoomForNodesEndsNoRequest(t *testing.T) {
 			reply(conn, begun, wire.OK)
 		})
 		c := open(t, Options{Addresses: []string{address}})
-		p, err := c.node(address)
+		p, err := c.peerAt(address)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +97,7 @@ func TestRoomForNodesEndsNoRequest(t *testing.T) {
 			t.Fatal(r.Status, err)
 		}
 		for i := range hintsMax + 1 {
-			if _, err := c.node(fmt.Sprintf("hint:%d", i)); err != nil {
+			if _, err := c.peerAt(fmt.Sprintf("hint:%d", i)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -13,13 +13,12 @@ var (
 	// ErrUnknown: the write may have been applied, or may yet be. Repeat it only if it can be
 	// applied twice.
 	ErrUnknown = errors.New("client: outcome unknown")
-	// ErrUnavailable: no node took the request until the context ended. It can be repeated.
+	// ErrUnavailable: no node accepted the request before the context ended. It can be repeated.
 	ErrUnavailable = errors.New("client: cluster unavailable")
-	// ErrRefused: the service does not know the command, or not in this form, or panicked on this
-	// read. Repeating it is of no use.
+	// ErrRefused: the service does not know the command, rejects its form, or panicked on this read. Repeating the
+	// request does not help.
 	ErrRefused = errors.New("client: refused")
-	// ErrTooLarge: the command exceeds the limit of the cluster, or of this client, or the answer to a
-	// read does.
+	// ErrTooLarge: the command or the answer to a read exceeds the limit of the cluster or of this client.
 	ErrTooLarge = errors.New("client: command too large")
 	// ErrClosed: the client was closed before the request was sent.
 	ErrClosed = errors.New("client: closed")
@@ -30,14 +29,14 @@ var (
 
 var errSessionClosed = errors.New("closed by this client")
 
-// refusedError is what a node has said of a request that it did not take. An error of the service, such as one that
-// Validate returned, is found in it by errors.Is.
+// refusedError is a node's reason for refusing a request. errors.Is finds an error of the service in it, such as one
+// that Validate returned.
 type refusedError struct{ address, text string }
 
 func (e *refusedError) Error() string { return e.address + ": " + e.text }
 func (e *refusedError) Unwrap() error { return statemachine.ParseError(e.text) }
 
-// requestError joins one of the errors above with what was found out about it.
+// requestError joins one of the errors above with its details.
 type requestError struct {
 	kind   error
 	detail error

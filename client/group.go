@@ -19,8 +19,8 @@ import (
 type Group struct {
 	client *Client
 	id     uint64
-	leader route // for what the leader has to answer
-	near   route // for what any node can answer
+	leader route // for requests that the leader must answer
+	near   route // for reads that any node can answer
 }
 
 func newGroup(c *Client, id uint64) *Group {
@@ -31,14 +31,14 @@ func newGroup(c *Client, id uint64) *Group {
 	return g
 }
 
-// Write has a command applied, once. A nil error means that it is, and that it is on the disks of
-// a majority; an error that matches [ErrUnknown] leaves it open; any other means that it is not and
-// never will be. The command is not used after Write returns.
+// Write sends a command, which is applied at most once. A nil error means that it was applied and is on the disks of a
+// majority. After an error that matches [ErrUnknown] it may or may not be applied. After any other error it was not
+// applied and never will be. The command is not used after Write returns.
 func (g *Group) Write(ctx context.Context, command []byte) (Result, error) {
 	return g.do(ctx, attempts{request: wire.Frame{Kind: wire.Write, Payload: command}})
 }
 
-// Read has a query answered from a state as fresh as level says. The query is not used after Read
+// Read sends a query, which is answered from a state as fresh as level requires. The query is not used after Read
 // returns.
 func (g *Group) Read(ctx context.Context, query []byte, level ReadLevel) (Result, error) {
 	return g.do(ctx, attempts{request: wire.Frame{Kind: wire.Read, Payload: query,
@@ -50,14 +50,14 @@ const (
 	pauseMax   = 250 * time.Millisecond
 )
 
-// attempts is what is known about a request that is sent until it has an outcome.
+// attempts is the state of a request across its retries.
 type attempts struct {
 	request wire.Frame
-	session *Session // of a write in one
+	session *Session // nil unless the request is a write in a session
 	route   *route
-	// open is set when an earlier attempt may have been applied.
-	open bool
-	last error // why the last one was not
+	// maybeApplied is set when an earlier attempt may have been applied.
+	maybeApplied bool
+	lastErr      error // why the last attempt failed
 }
 
 // do sends a request until its outcome is known, cannot be known, or ctx ends.
@@ -65,12 +65,12 @@ func (g *Group) do(ctx context.Context, a attempts) (Result, error) {
 	if err := g.prepare(&a); err != nil {
 		return Result{}, err
 	}
-	ctx, cancel := g.bound(ctx)
+	ctx, cancel := g.withDeadline(ctx)
 	defer cancel()
-	return g.repeat(ctx, a, g.attempt)
+	return g.retry(ctx, a, g.attempt)
 }
 
-// prepare completes a request of the group.
+// prepare checks the size of a request, and sets its group and its route.
 func (g *Group) prepare(a *attempts) error {
 	if n, most := len(a.request.Payload), g.client.options.CommandBytes; n > most {
 		return fmt.Errorf("%w: %d bytes, Options.CommandBytes is %d", ErrTooLarge, n, most)
@@ -93,7 +93,7 @@ func (g *Group) tryNearest(request wire.Frame) {
 	g.client.goUntilClose(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, returnAfter)
 		defer cancel()
-		p, err := g.client.node(g.near.addresses[0])
+		p, err := g.client.peerAt(g.near.addresses[0])
 		if err != nil || p == nil {
 			return
 		}
@@ -103,22 +103,23 @@ func (g *Group) tryNearest(request wire.Frame) {
 	})
 }
 
-// bound gives a context a deadline if it has none.
-func (g *Group) bound(ctx context.Context) (context.Context, context.CancelFunc) {
+// withDeadline gives a context a deadline if it has none.
+func (g *Group) withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
-	if ctx == context.Background() { // any other one may have values
+	if ctx == context.Background() { // any other context may carry values
 		return g.client.deadlines.Context(), func() {}
 	}
 	return context.WithTimeout(ctx, g.client.options.Timeout)
 }
 
-// attempt sends a request once, or ends one that was sent; done says that it has its outcome.
+// attempt sends a request once, or waits for the reply to one that was sent. done is false if the request should be
+// retried.
 type attempt func(ctx context.Context, a *attempts) (_ Result, done bool, _ error)
 
-// repeat sends a request until it has its outcome, the first time by an attempt of its own.
-func (g *Group) repeat(ctx context.Context, a attempts, first attempt) (Result, error) {
+// retry makes attempts, with growing pauses, until the request is done or ctx ends. first makes the first attempt.
+func (g *Group) retry(ctx context.Context, a attempts, first attempt) (Result, error) {
 	try := first
 	for pause := pauseFirst; ; pause = min(2*pause, pauseMax) {
 		result, done, err := try(ctx, &a)
@@ -127,22 +128,22 @@ func (g *Group) repeat(ctx context.Context, a attempts, first attempt) (Result, 
 		}
 		try = g.attempt
 		if !g.client.sleep(ctx, pause/2+rand.N(pause)) {
-			return Result{}, a.end(ErrUnavailable, errors.Join(context.Cause(ctx), a.last))
+			return Result{}, a.finalError(ErrUnavailable, errors.Join(context.Cause(ctx), a.lastErr))
 		}
 	}
 }
 
-// attempt sends the request once; done says that it has its outcome.
+// attempt sends the request once, to the node that its route prefers. done is false if the request should be retried.
 func (g *Group) attempt(ctx context.Context, a *attempts) (_ Result, done bool, _ error) {
-	if ctx.Err() != nil { // which says nothing about the node
+	if ctx.Err() != nil { // this is not the node's fault, so the route stays
 		return a.failed(errNotSent, false)
 	}
 	address := a.route.next()
-	p, err := g.client.node(address)
+	p, err := g.client.peerAt(address)
 	if err != nil {
-		return Result{}, true, a.end(ErrClosed, nil)
+		return Result{}, true, a.finalError(ErrClosed, nil)
 	}
-	if a.session != nil { // what fills the session may be acknowledged by now
+	if a.session != nil { // a full session may have more to acknowledge by now
 		a.request.Acked = a.session.acknowledged()
 	}
 	if p == nil { // too many hints
@@ -150,11 +151,12 @@ func (g *Group) attempt(ctx context.Context, a *attempts) (_ Result, done bool, 
 		return Result{}, false, nil
 	}
 	reply, err := a.roundTrip(ctx, g, p)
-	return g.judge(a, address, reply, err)
+	return g.handleResult(a, address, reply, err)
 }
 
-// judge turns a reply, or why there is none, into the outcome of a request if that is known now.
-func (g *Group) judge(a *attempts, address string, reply wire.Frame, err error) (_ Result, done bool, _ error) {
+// handleResult updates the route from the reply or error of an attempt, and returns the outcome of the request if it is
+// known.
+func (g *Group) handleResult(a *attempts, address string, reply wire.Frame, err error) (_ Result, done bool, _ error) {
 	route := a.route
 	if err != nil {
 		// A canceled request says nothing about the node, and neither does a retired connection: the next request opens a new one.
@@ -162,26 +164,26 @@ func (g *Group) judge(a *attempts, address string, reply wire.Frame, err error) 
 			route.leave(address)
 		}
 		if refused, ok := errors.AsType[*refusedError](err); ok { // by the login
-			return Result{}, true, a.end(ErrRefused, refused)
+			return Result{}, true, a.finalError(ErrRefused, refused)
 		}
 		unsent := errors.Is(err, errNotSent)
 		return a.failed(err, !unsent)
 	}
 	if reply.Kind == skipped {
-		return Result{}, true, a.unread(address)
+		return Result{}, true, a.oversizedError(address)
 	}
 	if reply.Leader != "" && route == &g.leader {
-		// A node that answers for a leader which only this client does not reach is the better one.
+		// Follow the leader hint, unless this client cannot reach the leader and this node has forwarded the request
+		// successfully.
 		if reply.Status != wire.OK || !g.client.avoids(reply.Leader) {
 			route.prefer(reply.Leader)
 		}
 	}
-	return a.judgeReply(route, address, reply)
+	return a.handleStatus(route, address, reply)
 }
 
-// roundTrip sends the request to a node. One that can be sent again does not wait longer than
-// Options.Timeout for a node that says nothing: the node may be stopped or cut off, which breaks no
-// connection for many minutes.
+// roundTrip sends the request to a node. A repeatable request waits at most Options.Timeout for that node: a stopped or
+// partitioned node breaks no connection for many minutes.
 func (a *attempts) roundTrip(ctx context.Context, g *Group, p *peer) (wire.Frame, error) {
 	if !a.isRepeatable() {
 		return p.roundTrip(ctx, a.request)
@@ -197,36 +199,39 @@ func (a *attempts) roundTrip(ctx context.Context, g *Group, p *peer) (wire.Frame
 // isRepeatable reports whether the request may be sent again after any outcome.
 func (a *attempts) isRepeatable() bool { return a.request.Kind != wire.Write || a.request.Session != 0 }
 
-// failed notes an attempt without an outcome. A request that can be repeated will be.
+// failed records a failed attempt. The request is retried, unless it is a write outside a session that may have been
+// applied.
 func (a *attempts) failed(err error, mayBeApplied bool) (_ Result, done bool, _ error) {
 	if mayBeApplied && a.request.Kind == wire.Write {
 		if a.request.Session == 0 {
 			return Result{}, true, &requestError{ErrUnknown, err}
 		}
-		a.open = true
+		a.maybeApplied = true
 	}
-	// A dial that the end of the context has cut short may say either of the two errors, by chance.
+	// Keep the more informative error. A dial that the context's deadline interrupts returns either of the two deadline
+	// errors.
 	saysLittle := err == errNotSent || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
-	if a.last == nil || !saysLittle {
-		a.last = err
+	if a.lastErr == nil || !saysLittle {
+		a.lastErr = err
 	}
 	return Result{}, false, nil
 }
 
-// end is the error of a request that is given up for a reason.
-func (a *attempts) end(kind, detail error) error {
+// finalError returns the error with which a request is given up. It also matches ErrUnknown if an attempt may have been
+// applied.
+func (a *attempts) finalError(kind, detail error) error {
 	err := kind
 	if detail != nil {
 		err = &requestError{kind, detail}
 	}
-	if a.open {
+	if a.maybeApplied {
 		err = &requestError{ErrUnknown, err}
 	}
 	return err
 }
 
-// unread is the error of a request whose answer was larger than this client takes; it would be so again.
-func (a *attempts) unread(address string) error {
+// oversizedError returns the error of a request whose answer exceeded Options.ReplyBytes. A retry would not help.
+func (a *attempts) oversizedError(address string) error {
 	detail := fmt.Errorf("%s: the answer exceeds Options.ReplyBytes", address)
 	if a.request.Kind != wire.Read {
 		return &requestError{ErrUnknown, detail}
@@ -234,7 +239,7 @@ func (a *attempts) unread(address string) error {
 	return &requestError{ErrTooLarge, detail}
 }
 
-func (a *attempts) judgeReply(route *route, address string, reply wire.Frame) (
+func (a *attempts) handleStatus(route *route, address string, reply wire.Frame) (
 	_ Result, done bool, _ error,
 ) {
 	if reply.Status == wire.OK {
@@ -243,40 +248,40 @@ func (a *attempts) judgeReply(route *route, address string, reply wire.Frame) (
 	detail := fmt.Errorf("%s: %s", address, reply.Payload)
 	switch reply.Status {
 	case wire.Refused:
-		return Result{}, true, a.end(ErrRefused, &refusedError{address, string(reply.Payload)})
+		return Result{}, true, a.finalError(ErrRefused, &refusedError{address, string(reply.Payload)})
 	case wire.TooLarge:
-		return Result{}, true, a.end(ErrTooLarge, detail)
-	case wire.SessionExpired, wire.SequenceTooOld: // too old: another session has the id, see beforeFirst
+		return Result{}, true, a.finalError(ErrTooLarge, detail)
+	case wire.SessionExpired, wire.SequenceTooOld: // too old: the id now belongs to another session, see initialSequence
 		if a.session != nil {
-			a.session.forget()
+			a.session.markGone()
 		}
-		return Result{}, true, a.end(ErrSessionExpired, detail)
+		return Result{}, true, a.finalError(ErrSessionExpired, detail)
 	case wire.Overloaded, wire.DiskFull, wire.SessionFull:
-		return a.failed(detail, false) // the same anywhere: it passes, or it does not
+		return a.failed(detail, false) // another node would answer the same, so wait
 	case wire.NotLeader:
 		if reply.Leader == "" {
 			route.leave(address)
 		}
 		return a.failed(detail, false)
-	case wire.NoLeader, wire.Closed, wire.Failed, wire.NoGroup, wire.Behind: // another node may have one
+	case wire.NoLeader, wire.Closed, wire.Failed, wire.NoGroup, wire.Behind: // another node may do better
 		route.leave(address)
 		return a.failed(detail, false)
 	}
-	// Unknown, or a status of a newer server, of which nothing can be assumed.
-	if reply.Leader == "" { // the node may be cut off, and the next request would wait there just as long
+	// The status is Unknown, or comes from a newer server: the write may have been applied.
+	if reply.Leader == "" { // the node may be partitioned, and the next request would wait there just as long
 		route.leave(address)
 	}
 	return a.failed(detail, true)
 }
 
-// route is where the next request of a kind goes.
+// route chooses the node for the next request. A group has one route to its leader, and one to the nearest node.
 type route struct {
 	addresses []string
 	returns   bool // goes back to the first address after returnAfter
 	mu        struct {
 		sync.Mutex
 		preferred string
-		turn      int       // walks through addresses
+		turn      int       // the current index into addresses
 		left      time.Time // when the route last left a node, or last retried the first one
 	}
 }
@@ -308,7 +313,7 @@ func (r *route) goBack() {
 	r.mu.preferred, r.mu.turn = r.addresses[0], 0
 }
 
-// other returns the configured address after one, "" when there is no other.
+// other returns the configured address after the given one, or "" if there is no other.
 func (r *route) other(address string) string {
 	at := slices.Index(r.addresses, address)
 	next := r.addresses[(at+1)%len(r.addresses)]
@@ -324,7 +329,7 @@ func (r *route) prefer(address string) {
 	r.mu.preferred = address
 }
 
-// leave goes to another node if address is still the one in use.
+// leave switches to the next node, unless another request has already moved the route away from address.
 func (r *route) leave(address string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

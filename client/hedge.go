@@ -9,18 +9,18 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
-// A node may live and answer nothing that needs the others, as a leader does that was cut off from them. So a
-// request that can be sent twice goes to a second node, too, when the first one takes long; the first one may
-// still answer, because a query may take long as well.
+// A running node may be unable to answer requests that need a quorum, such as a leader that is partitioned from its
+// followers. So a repeatable request is hedged: it is also sent to a second node when the first is slow. The request to
+// the first node stays open, because a query may simply take long.
 
-// hedgeAfter is how long the first node has the request for itself, at most.
+// hedgeAfter is the longest wait for the first node before the second is asked.
 const hedgeAfter = 3 * time.Second
 
 // errOvertaken ends the request to the first node when the second one has answered.
 var errOvertaken = errors.New("another node was quicker")
 
-// hedged sends a repeatable request to p and, if p is slow, to a second node as well. When p refuses a write, the second node
-// may still have applied it: hedged then sets a.open.
+// hedged sends a repeatable request to p and, if p is slow, to a second node as well. When p refuses a write, the
+// second node may still have applied it: hedged then sets a.maybeApplied.
 func (g *Group) hedged(ctx context.Context, a *attempts, p *peer) (wire.Frame, error) {
 	route, request := a.route, a.request
 	second := route.other(p.address)
@@ -28,7 +28,7 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer) (wire.Frame, e
 		return p.roundTrip(ctx, request)
 	}
 	delay, first := hedgeAfter, func(ctx context.Context) (wire.Frame, error) { return p.roundTrip(ctx, request) }
-	if f, ok := p.trySend(request); ok { // then no timer is needed for a node that answers soon
+	if f, ok := p.trySend(request); ok { // the usual case: a node that answers soon costs no timer
 		reply, err := p.wait(ctx, f, g.client.hedges.Context().Done())
 		if !errors.Is(err, errLate) {
 			return reply, err
@@ -38,17 +38,17 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer) (wire.Frame, e
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var backup wire.Frame
-	var isOpen bool
+	var secondMayBeApplied bool
 	var ended sync.WaitGroup
 	ended.Add(1)
 	timer := time.AfterFunc(delay, func() {
 		defer ended.Done()
-		q, err := g.client.node(second)
+		q, err := g.client.peerAt(second)
 		if err != nil || q == nil {
 			return
 		}
 		reply, err := q.roundTrip(ctx, request)
-		isOpen = mayBeApplied(reply, err)
+		secondMayBeApplied = mayBeApplied(reply, err)
 		if err == nil && reply.Kind == wire.Reply && reply.Status == wire.OK {
 			backup = reply
 			cancel(errOvertaken)
@@ -62,7 +62,7 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer) (wire.Frame, e
 		cancel(nil)
 	}
 	ended.Wait()
-	a.open = a.open || isOpen && request.Kind == wire.Write
+	a.maybeApplied = a.maybeApplied || secondMayBeApplied && request.Kind == wire.Write
 	if (err != nil || reply.Status != wire.OK) && backup.Kind == wire.Reply {
 		route.leave(p.address)
 		route.prefer(second)

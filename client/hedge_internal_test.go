@@ -79,7 +79,7 @@ func TestRefusalDoesNotSpeakForTheSecondNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := &Session{group: c.first, id: 1}
-		s.mu.next, s.mu.ended = 1, map[uint64]struct{}{}
+		s.mu.next, s.mu.finished = 1, map[uint64]struct{}{}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if _, err := s.Do(ctx, []byte("x")); !errors.Is(err, ErrUnknown) {

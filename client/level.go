@@ -13,19 +13,19 @@ type ReadLevel struct {
 }
 
 var (
-	// Linearizable: it reflects every write acknowledged anywhere before the read began.
+	// Linearizable reads reflect every write that was acknowledged anywhere before the read began.
 	Linearizable = ReadLevel{}
-	// Lease: the same while the clocks of the cluster's nodes run at about the same speed, and
-	// faster: the leader asks no member while it has a lease.
+	// Lease reads give the same guarantee as long as the nodes' clocks run at about the same speed. They are faster,
+	// because a leader that holds a lease does not ask a quorum.
 	Lease = ReadLevel{level: wire.Lease}
 )
 
-// AtLeast: it reflects the log up to index, as the Result of a write names it: such a read sees
-// its own writes, on any node, which waits until it has come so far.
+// AtLeast returns the level of a read that reflects the log up to index. With the Result.Index of a write, the read
+// sees that write on any node: the node waits until it has applied the index.
 func AtLeast(index uint64) ReadLevel { return ReadLevel{wire.AtLeast, index} }
 
-// Stale: it reflects every write acknowledged anywhere more than maxAge before the read began, on
-// any node; 0 or less is any age, and the node asks no other one.
+// Stale returns the level of a read that any node can answer, and that reflects every write acknowledged more than
+// maxAge before the read began. A maxAge of 0 or less allows any age, and the node then asks no other node.
 func Stale(maxAge time.Duration) ReadLevel {
 	if maxAge <= 0 {
 		return ReadLevel{level: wire.Stale}

@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
-// defaultUser is whose password one without a name is.
+// defaultUser is the user when Options has a password but no user name.
 const defaultUser = "default"
 
 // loginBytesMax bounds the answer to a login.
@@ -22,17 +22,17 @@ func (o *Options) hasLogin() bool { return o.User != "" || o.Password != "" }
 
 func (o *Options) login() wire.Frame { return wire.Login(0, cmp.Or(o.User, defaultUser), o.Password) }
 
-// isForgotten reports whether a node wants a new login. It may do so after its users have changed.
-func isForgotten(reply *wire.Frame) bool {
+// needsLogin reports whether a node wants a new login. It may do so after its users have changed.
+func needsLogin(reply *wire.Frame) bool {
 	return reply.Status == wire.Refused && string(reply.Payload) == "NOAUTH Authentication required."
 }
 
-// greets reports whether a node is asked first if it takes this client. With TLS it refuses a certificate only after
-// the handshake has ended for the client.
+// greets reports whether a new connection first asks the node if it accepts this client. TLS needs that too: a node
+// rejects a client certificate only after the client has finished its handshake.
 func (o *Options) greets() bool { return o.hasLogin() || o.TLS != nil }
 
-// logIn shows a node who the client is, before anything else is sent: so a request that follows was either sent by
-// a client that the node takes, or not at all. A password or a certificate that it does not take is a *refusedError.
+// logIn authenticates a new connection before anything else is sent, so that no request is sent to a node that rejects
+// the client. A rejected password or certificate is a *refusedError.
 func (o *Options) logIn(ctx context.Context, socket net.Conn) error {
 	if !o.greets() {
 		return nil
@@ -66,7 +66,7 @@ func (o *Options) logIn(ctx context.Context, socket net.Conn) error {
 		return fmt.Errorf("%s: login: %w", socket.RemoteAddr(), err)
 	}
 	switch reply.Status {
-	case wire.OK, wire.NoGroup: // the latter from a node without users
+	case wire.OK, wire.NoGroup: // a node without users answers NoGroup
 	case wire.Refused:
 		return &refusedError{socket.RemoteAddr().String(), string(reply.Payload)}
 	default:

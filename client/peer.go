@@ -22,12 +22,12 @@ var errNotSent = errors.New("not sent")
 type peer struct {
 	address string
 	options Options
-	window  chan struct{} // one token for each request under way
+	window  chan struct{} // one token for each request in flight
 
 	dialing chan struct{}   // one token: held while a connection is made
-	ended   context.Context // of the client; canceled by Close
+	closing context.Context // canceled by Client.Close
 
-	hasBeenSilent atomic.Bool // silent is set
+	hasBeenSilent atomic.Bool // mu.silent is set
 	mu            struct {
 		sync.Mutex
 		conn *connection // nil before the first request
@@ -37,17 +37,17 @@ type peer struct {
 		// failures counts the dials that failed, failure is why the last one did.
 		failures int
 		failure  error
-		silent   time.Time // when a dial or a connection ended without a word of the node
+		silent   time.Time // when the node last failed to respond to a dial or on a connection
 	}
 }
 
-func newPeer(ended context.Context, address string, o Options) *peer {
+func newPeer(closing context.Context, address string, o Options) *peer {
 	return &peer{address: address, options: o, window: make(chan struct{}, o.Inflight),
-		dialing: make(chan struct{}, 1), ended: ended}
+		dialing: make(chan struct{}, 1), closing: closing}
 }
 
-// roundTrip sends a request and waits for its reply. An error that matches errNotSent is definite;
-// after any other the node may have got the request.
+// roundTrip sends a request and waits for its reply. After an error that does not match errNotSent, the node may have
+// received the request.
 func (p *peer) roundTrip(ctx context.Context, request wire.Frame) (wire.Frame, error) {
 	f, err := p.send(ctx, request)
 	if err != nil {
@@ -56,7 +56,7 @@ func (p *peer) roundTrip(ctx context.Context, request wire.Frame) (wire.Frame, e
 	return p.wait(ctx, f, nil)
 }
 
-// trySend sends a request if the node takes it at once.
+// trySend sends a request if that is possible without waiting.
 func (p *peer) trySend(request wire.Frame) (flight, bool) {
 	conn, err := p.current()
 	if conn == nil || err != nil {
@@ -67,23 +67,23 @@ func (p *peer) trySend(request wire.Frame) (flight, bool) {
 	default:
 		return flight{}, false
 	}
-	f, err := conn.send(noTime, request, p.window)
+	f, err := conn.send(canceledContext, request, p.window)
 	if err != nil {
 		<-p.window
 	}
 	return f, err == nil
 }
 
-// noTime is a context that has ended.
-var noTime = func() context.Context {
+// canceledContext makes a call return instead of waiting.
+var canceledContext = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }()
 
-// send gives a request to the node as soon as the window has room for it. An error matches errNotSent.
+// send queues a request for the node as soon as the window has room for it. An error matches errNotSent.
 func (p *peer) send(ctx context.Context, request wire.Frame) (flight, error) {
-	if ctx.Err() != nil { // select takes any of two that are ready
+	if ctx.Err() != nil { // the select below would choose at random if the window has room
 		return flight{}, fmt.Errorf("%w to %s: %w", errNotSent, p.address, context.Cause(ctx))
 	}
 	select {
@@ -107,12 +107,12 @@ func (p *peer) send(ctx context.Context, request wire.Frame) (flight, error) {
 func (p *peer) wait(ctx context.Context, f flight, late <-chan struct{}) (wire.Frame, error) {
 	reply, err := f.wait(ctx, late)
 	if isSilent := errors.Is(err, errSilent); isSilent || err == nil && p.hasBeenSilent.Load() {
-		p.noteSilence(isSilent)
+		p.setSilent(isSilent)
 	}
 	if err == nil && reply.Status == wire.Closed {
 		p.retire(f.conn) // the node is stopping, and may not read further requests: their outcome would be unknown
 	}
-	if err == nil && p.options.hasLogin() && isForgotten(&reply) {
+	if err == nil && p.options.hasLogin() && needsLogin(&reply) {
 		// Log in on a new connection: here the login would delay the requests after it, and the node closes a connection after a
 		// few failed logins.
 		p.retire(f.conn)
@@ -126,7 +126,7 @@ func (p *peer) connect(ctx context.Context) (*connection, error) {
 	if conn, err := p.current(); conn != nil || err != nil {
 		return conn, err
 	}
-	before, _ := p.failed()
+	before, _ := p.dialFailures()
 	select {
 	case p.dialing <- struct{}{}:
 		defer func() { <-p.dialing }()
@@ -136,22 +136,22 @@ func (p *peer) connect(ctx context.Context) (*connection, error) {
 	if conn, err := p.current(); conn != nil || err != nil {
 		return conn, err // another request made it
 	}
-	if n, err := p.failed(); n != before {
-		return nil, err // another request has tried meanwhile: to do so in turns would use up the time
+	if n, err := p.dialFailures(); n != before {
+		return nil, err // another request's dial has just failed; dialing one after another would use up the time
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(p.ended, cancel)()
+	defer context.AfterFunc(p.closing, cancel)()
 	begun := time.Now()
 	socket, err := p.options.dial(ctx, p.address, dialTime(p.options.Timeout))
 	if err != nil {
-		p.noteFailure(ctx, err, time.Since(begun))
+		p.recordDialFailure(ctx, err, time.Since(begun))
 		return nil, err
 	}
 	latency := time.Since(begun)
 	if err := p.options.logIn(ctx, socket); err != nil {
 		_ = socket.Close()
-		p.noteFailure(ctx, err, time.Since(begun))
+		p.recordDialFailure(ctx, err, time.Since(begun))
 		return nil, err
 	}
 	conn := newConnection(socket, p.options, latency)
@@ -162,15 +162,15 @@ func (p *peer) connect(ctx context.Context) (*connection, error) {
 	if old != nil {
 		old.close()
 	}
-	if closed { // meanwhile
+	if closed { // Close was called during the dial
 		conn.close()
 		return nil, ErrClosed
 	}
 	return conn, nil
 }
 
-// noteFailure notes what a failed dial says about the node.
-func (p *peer) noteFailure(ctx context.Context, err error, took time.Duration) {
+// recordDialFailure records a failed dial. A dial that timed out after at least silentTime also marks the node silent.
+func (p *peer) recordDialFailure(ctx context.Context, err error, took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ctx.Err() == nil {
@@ -182,9 +182,9 @@ func (p *peer) noteFailure(ctx context.Context, err error, took time.Duration) {
 	}
 }
 
-// noteSilence notes that the node is silent, or has answered again. That it takes a connection proves
-// nothing: the kernel of a node that was stopped does.
-func (p *peer) noteSilence(isSilent bool) {
+// setSilent records that the node is silent, or has answered again. An accepted connection is no answer: the kernel
+// accepts connections for a stopped process too.
+func (p *peer) setSilent(isSilent bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.silent = time.Time{}
@@ -194,17 +194,17 @@ func (p *peer) noteSilence(isSilent bool) {
 	p.hasBeenSilent.Store(isSilent)
 }
 
-func (p *peer) failed() (times int, last error) {
+func (p *peer) dialFailures() (times int, last error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.failures, p.mu.failure
 }
 
-// avoidTime is how long a node that was silent is not asked because another one names it as the leader.
+// avoidTime is how long leader hints that name a silent node are ignored.
 const avoidTime = 30 * time.Second
 
-// silentTime is the least that a dial without an answer has to take to say something about the node and
-// not about the caller's haste.
+// silentTime is how long a dial must have waited for its timeout to count against the node. A shorter wait only shows
+// that the caller had little time.
 const silentTime = 100 * time.Millisecond
 
 func (p *peer) avoided() bool {
@@ -213,8 +213,8 @@ func (p *peer) avoided() bool {
 	return time.Since(p.mu.silent) < avoidTime
 }
 
-// dialTime is how long a node may take to accept a connection. A request whose first node is cut off
-// has time left for others.
+// dialTime is how long a node may take to accept a connection. It is short enough that a request can try other nodes
+// when the first is unreachable.
 func dialTime(request time.Duration) time.Duration { return max(request/4, min(request, time.Second)) }
 
 // current returns the connection, or nil when there is none that works.

@@ -27,7 +27,7 @@ func (r Result) Value() (any, error) {
 
 func errNoRESP(b []byte) error { return fmt.Errorf("client: no answer in RESP: %.100q", b) }
 
-// valueOf reads the first value of b and its size there.
+// valueOf parses the first value in b, and returns it with its encoded size.
 func valueOf(b []byte) (v any, size int, err error) {
 	n, r := redcon.ReadNextRESP(b)
 	if n == 0 {

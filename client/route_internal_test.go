@@ -71,13 +71,13 @@ func TestEndedContextHidesNoReason(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	reason := errors.New("unknown authority")
-	a := attempts{route: &c.first.leader, last: reason}
-	if _, done, err := c.first.attempt(ctx, &a); done || a.last != reason {
-		t.Errorf("the reason is now %v, after %v", a.last, err)
+	a := attempts{route: &c.first.leader, lastErr: reason}
+	if _, done, err := c.first.attempt(ctx, &a); done || a.lastErr != reason {
+		t.Errorf("the reason is now %v, after %v", a.lastErr, err)
 	}
 	cutShort := &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
-	if _, done, err := a.failed(cutShort, false); done || a.last != reason {
-		t.Errorf("after a dial that was cut short the reason is %v, and the request ended with %v", a.last, err)
+	if _, done, err := a.failed(cutShort, false); done || a.lastErr != reason {
+		t.Errorf("after a dial that was cut short the reason is %v, and the request ended with %v", a.lastErr, err)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestRouteLeavesANodeThatKnowsNeitherOutcomeNorLeader(t *testing.T) {
 		c := open(t, Options{Addresses: []string{cutOff, second, leader}})
 		a := attempts{route: &c.first.leader, request: wire.Frame{Kind: wire.Write}}
 		reply := wire.Frame{Kind: wire.Reply, Status: wire.Unknown, Leader: test.named}
-		if _, done, err := c.first.judge(&a, cutOff, reply, nil); !done || !errors.Is(err, ErrUnknown) {
+		if _, done, err := c.first.handleResult(&a, cutOff, reply, nil); !done || !errors.Is(err, ErrUnknown) {
 			t.Fatalf("the write ended: %v, with %v", done, err)
 		}
 		if got := a.route.next(); got != test.next {

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/system/dial"
 )
 
-// secureSocket is a connection with TLS that ends at once: a farewell would wait for a node that hangs.
+// secureSocket is a TLS connection that closes without sending close_notify, which would block on a hung node.
 type secureSocket struct{ *tls.Conn }
 
 func (s secureSocket) Close() error { return s.NetConn().Close() }

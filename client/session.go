@@ -9,31 +9,30 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
-// Session makes writes exactly-once: the cluster remembers the answers to what a session has sent,
-// so a write whose connection broke, or whose leader died, is sent again until it has its answer.
-// Its methods may be called from any goroutine.
+// Session makes writes exactly-once: the cluster remembers the answers to what a session has sent, so a write whose
+// connection broke, or whose leader died, can be retried until it is answered. Its methods may be called from any
+// goroutine.
 //
-// Writes of one session may be in flight together; they are applied in any order then. A session
-// that is not used for an hour expires, and so may the one that was not used for the longest time
-// when a group has thousands of them.
+// Several writes of one session may be in flight; they are then applied in any order. A session expires after an hour
+// without use. When a group has thousands of sessions, the least recently used one may expire sooner.
 type Session struct {
 	group *Group
 	id    uint64
 
 	mu struct {
 		sync.Mutex
-		next  uint64              // the sequence of the next write
-		acked uint64              // the answers of all up to it are here, or no caller waits for them
-		ended map[uint64]struct{} // beyond acked
-		// moved is closed when acked grows and a caller waits for that; nil = none does.
+		next     uint64              // the sequence of the next write
+		acked    uint64              // every write up to this sequence was answered or abandoned
+		finished map[uint64]struct{} // finished sequences above acked
+		// moved is closed when acked grows or the session is closed; nil = no caller waits for that.
 		moved  chan struct{}
 		closed bool // takes no new writes
 		gone   bool // the cluster has forgotten the session
 	}
 }
 
-// sessionWindow is how many sequences may lie between the oldest write in flight and the newest: as
-// many as the cluster keeps answers for, at most.
+// sessionWindow bounds the distance between the oldest sequence in flight and the newest. The cluster keeps at most
+// this many answers for a session.
 const sessionWindow = 1024
 
 // OpenSession opens a session of the group.
@@ -47,38 +46,36 @@ func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 		return nil, fmt.Errorf("client: a node has answered with a session % x", r.Answer)
 	}
 	s := &Session{group: g, id: id}
-	s.mu.acked, s.mu.ended = beforeFirst(time.Now()), map[uint64]struct{}{}
+	s.mu.acked, s.mu.finished = initialSequence(time.Now()), map[uint64]struct{}{}
 	s.mu.next = s.mu.acked + 1
 	return s, nil
 }
 
-// beforeFirst is what a session that is opened now acknowledges from the beginning. A cluster that has lost its last entries, or
-// is restored, may give a new session the id of one that it has forgotten and whose owner still writes. Sequences that count from
-// the time on tell the two apart: from the first write of the new session on, those of the old one are too old.
-func beforeFirst(now time.Time) uint64 { return uint64(now.UnixMicro()) }
+// initialSequence is the sequence before the first write of a session that is opened now. A cluster that has lost its
+// last entries, or was restored, may reuse the id of a forgotten session whose owner still writes. Sequences that start
+// at the current time tell the two apart: after the first write of the new session, those of the old one are too old.
+func initialSequence(now time.Time) uint64 { return uint64(now.UnixMicro()) }
 
-// Do has a command applied exactly once, whatever becomes of nodes and connections meanwhile, and
-// returns its answer. When ctx ends first, an error that matches [ErrUnknown] leaves open whether
-// it was applied; any other means that it was not and never will be. After [ErrSessionExpired] the
-// session is of no use any more.
+// Do sends a command that is applied exactly once, even if nodes and connections fail meanwhile, and returns its
+// answer. If ctx ends first, an error that matches [ErrUnknown] means that the command may have been applied; any other
+// error means that it was not and never will be. After [ErrSessionExpired] the session cannot be used any more.
 //
-// The cluster recognizes what one call of Do repeats, and nothing else: another call is another command,
-// which is applied too. So give ctx a deadline as far away as an outage may last; one that has none
-// ends after Options.Timeout.
+// The cluster recognizes only the retries within one call of Do: calling Do again applies the command again. So give
+// ctx a deadline that outlasts an outage. Without a deadline, Do ends after Options.Timeout.
 func (s *Session) Do(ctx context.Context, command []byte) (Result, error) {
-	ctx, cancel := s.group.bound(ctx)
+	ctx, cancel := s.group.withDeadline(ctx)
 	defer cancel()
-	sequence, err := s.begin(ctx)
+	sequence, err := s.acquireSequence(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	defer s.end(sequence)
+	defer s.releaseSequence(sequence)
 	return s.group.do(ctx, attempts{session: s, request: wire.Frame{Kind: wire.Write,
 		Payload: command, Request: wire.Request{Session: s.id, Sequence: sequence}}})
 }
 
-// Close has the cluster forget the session. Writes in flight end with ErrSessionExpired, or with
-// ErrUnknown when they may have been applied before. After an error, call Close again.
+// Close makes the cluster forget the session. Writes in flight end with ErrSessionExpired, or with ErrUnknown when they
+// may have been applied before. After an error, call Close again.
 func (s *Session) Close(ctx context.Context) error {
 	s.mu.Lock()
 	s.mu.closed = true
@@ -91,13 +88,13 @@ func (s *Session) Close(ctx context.Context) error {
 	_, err := s.group.do(ctx, attempts{request: wire.Frame{Kind: wire.CloseSession,
 		Request: wire.Request{Session: s.id}}})
 	if err == nil {
-		s.forget()
+		s.markGone()
 	}
 	return err
 }
 
-// begin takes a sequence as soon as the window has room for it. ctx has a deadline.
-func (s *Session) begin(ctx context.Context) (sequence uint64, err error) {
+// acquireSequence returns the next sequence as soon as the window has room for it. ctx has a deadline.
+func (s *Session) acquireSequence(ctx context.Context) (sequence uint64, err error) {
 	for {
 		s.mu.Lock()
 		if s.mu.closed {
@@ -124,8 +121,9 @@ func (s *Session) begin(ctx context.Context) (sequence uint64, err error) {
 	}
 }
 
-// forget notes that the cluster does not know the session. Close must not send its id, which may be that of another one by now.
-func (s *Session) forget() {
+// markGone records that the cluster does not know the session. Close must then not send the id, which may belong to
+// another session by now.
+func (s *Session) markGone() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.gone = true
@@ -137,18 +135,18 @@ func (s *Session) acknowledged() uint64 {
 	return s.mu.acked
 }
 
-// end notes that no caller waits for the answer of a sequence any more.
-func (s *Session) end(sequence uint64) {
+// releaseSequence records that the write with this sequence was answered or abandoned.
+func (s *Session) releaseSequence(sequence uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.ended[sequence] = struct{}{}
+	s.mu.finished[sequence] = struct{}{}
 	before := s.mu.acked
 	for {
-		if _, ok := s.mu.ended[s.mu.acked+1]; !ok {
+		if _, ok := s.mu.finished[s.mu.acked+1]; !ok {
 			break
 		}
 		s.mu.acked++
-		delete(s.mu.ended, s.mu.acked)
+		delete(s.mu.finished, s.mu.acked)
 	}
 	if s.mu.acked != before {
 		s.wakeLocked()

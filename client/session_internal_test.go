@@ -15,9 +15,9 @@ func TestWaitForTheWindowCountsAsTimeOfTheWrite(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := open(t, Options{Addresses: []string{nettest.Address(t)}})
 		s := &Session{group: c.first, id: 1}
-		s.mu.next, s.mu.ended = sessionWindow+1, map[uint64]struct{}{}
+		s.mu.next, s.mu.finished = sessionWindow+1, map[uint64]struct{}{}
 		begun, limit := time.Now(), c.options.Timeout
-		time.AfterFunc(limit/2, func() { s.end(1) })
+		time.AfterFunc(limit/2, func() { s.releaseSequence(1) })
 		if _, err := s.Do(context.Background(), nil); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("%v, want ErrUnavailable", err)
 		}

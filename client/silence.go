@@ -8,28 +8,30 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
-// A node that was stopped or cut off breaks no connection for many minutes. So while a node owes answers
-// and says nothing, it is asked for something that it answers at once, and when that brings nothing either
-// the connection is given up. Time counts in steps, of which a client that does not run itself misses most.
+// A stopped or partitioned node breaks no connection for many minutes. So when a node has unanswered requests and sends
+// nothing, the client sends a probe, which a healthy node answers at once. If the probe gets no answer either, the
+// client gives up the connection. Time is counted in timer steps, so a pause of the client itself hardly counts against
+// the node.
 const (
 	silenceStep  = 100 * time.Millisecond
-	silenceProbe = 4  // steps without a byte of the node until it is asked
-	silenceMax   = 12 // steps until the connection is given up; by then others are about to replace a leader
+	silenceProbe = 4  // silent steps before the probe
+	silenceMax   = 12 // silent steps before giving up; by then followers are about to replace a silent leader
 
-	// A server that owes so many answers may not read on before it has given some, which takes it up to 10 s
-	// while there is no leader.
+	// A server with more than serverWindow unanswered requests may stop reading until it has answered some, which takes
+	// up to 10 s while there is no leader. The limit is then silenceBusy steps.
 	serverWindow = 1024
 	silenceBusy  = 150
 
-	// slowestLink is how many bytes a second arrive at least. The probe comes after what was sent before it.
+	// slowestLink is the lowest bandwidth assumed, in bytes per second. The probe queues after the requests sent before
+	// it.
 	slowestLink = 64 << 10
 )
 
-// errSilent: the node has said nothing, not even to a probe.
+// errSilent: the node has sent nothing, not even the answer to a probe.
 var errSilent = errors.New("the node is silent")
 
-// watch counts a step of silence. It runs while the node owes an answer.
-func (c *connection) watch() {
+// checkSilence counts a silent step, and probes or gives up when it is time. It runs while requests are unanswered.
+func (c *connection) checkSilence() {
 	c.mu.Lock()
 	if c.mu.err != nil || len(c.mu.waiting) == 0 {
 		c.mu.watched = false
@@ -45,7 +47,7 @@ func (c *connection) watch() {
 		c.mu.nextID++ // no caller waits for the reply
 		c.mu.out = wire.AppendFrame(c.mu.out, wire.Probe(c.mu.nextID))
 	}
-	limit := silenceMax + 4*int(c.latency/silenceStep) + c.mu.owedBytes/(slowestLink/10)
+	limit := silenceMax + 4*int(c.latency/silenceStep) + c.mu.waitingBytes/(slowestLink/10)
 	if len(c.mu.waiting) > serverWindow {
 		limit = max(limit, silenceBusy)
 	}
@@ -61,10 +63,10 @@ func (c *connection) watch() {
 	c.watcher.Reset(silenceStep)
 }
 
-// listener notes that the node says something.
-type listener struct{ *connection }
+// activityReader reads from the socket and sets heard when bytes arrive.
+type activityReader struct{ *connection }
 
-func (l listener) Read(b []byte) (int, error) {
+func (l activityReader) Read(b []byte) (int, error) {
 	n, err := l.socket.Read(b)
 	if n > 0 && !l.heard.Load() {
 		l.heard.Store(true)
@@ -72,4 +74,4 @@ func (l listener) Read(b []byte) (int, error) {
 	return n, err
 }
 
-var _ io.Reader = listener{}
+var _ io.Reader = activityReader{}
