@@ -2,8 +2,14 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/deadline"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -17,11 +23,6 @@ var (
 // Call sends a command to the first group and returns its answer; see [Group.Call].
 func (c *Client) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	return c.first.Call(ctx, request)
-}
-
-// Start sends a command to the first group; see [Group.Start].
-func (c *Client) Start(ctx context.Context, request statemachine.Request) statemachine.Pending {
-	return c.first.Start(ctx, request)
 }
 
 // Call sends a command and returns its answer. Programs usually call it through a declared command:
@@ -41,27 +42,214 @@ func frameOf(r statemachine.Request) wire.Frame {
 	return wire.Frame{Kind: wire.Write, Payload: r.Command}
 }
 
-// Call sends a command that is applied exactly once; see [Session.Do].
-func (s *Session) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	if request.IsRead {
-		return s.group.Call(ctx, request)
-	}
-	r, err := s.Do(ctx, request.Command)
-	return r.Answer, err
+const (
+	pauseFirst = 5 * time.Millisecond
+	pauseMax   = 250 * time.Millisecond
+)
+
+// attempts is the state of a request across its retries.
+type attempts struct {
+	request wire.Frame
+	session *Session // nil unless the request is a write in a session
+	route   *route
+	// maybeApplied is set when an earlier attempt may have been applied.
+	maybeApplied bool
+	lastErr      error // why the last attempt failed
 }
 
-// At returns a caller whose reads use the given level: seats.Holder.Call(ctx, g.At(client.Lease), "1A").
-func (g *Group) At(level ReadLevel) statemachine.Caller { return leveled{g, level} }
-
-type leveled struct {
-	group *Group
-	level ReadLevel
+// do sends a request until its outcome is known, cannot be known, or ctx ends.
+func (g *Group) do(ctx context.Context, a attempts) (Result, error) {
+	if err := g.prepare(&a); err != nil {
+		return Result{}, err
+	}
+	ctx, cancel := g.withDeadline(ctx)
+	defer cancel()
+	return g.retry(ctx, a, g.attempt)
 }
 
-func (l leveled) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	if !request.IsRead {
-		return l.group.Call(ctx, request)
+// prepare checks the size of a request, and sets its group and its route.
+func (g *Group) prepare(a *attempts) error {
+	if n, most := len(a.request.Payload), g.client.options.CommandBytes; n > most {
+		return fmt.Errorf("%w: %d bytes, Options.CommandBytes is %d", ErrTooLarge, n, most)
 	}
-	r, err := l.group.Read(ctx, request.Command, l.level)
-	return r.Answer, err
+	a.request.Group = g.id
+	a.route = &g.leader
+	if a.request.Kind == wire.Read && a.request.Level >= wire.AtLeast {
+		a.route = &g.near
+		if g.near.isDue() {
+			g.tryNearest(a.request)
+		}
+	}
+	return nil
+}
+
+// withDeadline gives a context a deadline if it has none.
+func (g *Group) withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	if ctx == context.Background() { // any other context may carry values
+		return g.client.deadlines.Context(), func() {}
+	}
+	return context.WithTimeout(ctx, g.client.options.Timeout)
+}
+
+// attempt sends a request once, or waits for the reply to one that was sent. done is false if the request should be
+// retried.
+type attempt func(ctx context.Context, a *attempts) (_ Result, done bool, _ error)
+
+// retry makes attempts, with growing pauses, until the request is done or ctx ends. first makes the first attempt.
+func (g *Group) retry(ctx context.Context, a attempts, first attempt) (Result, error) {
+	try := first
+	for pause := pauseFirst; ; pause = min(2*pause, pauseMax) {
+		result, done, err := try(ctx, &a)
+		if done {
+			return result, err
+		}
+		try = g.attempt
+		if !g.client.sleep(ctx, pause/2+rand.N(pause)) {
+			return Result{}, a.finalError(ErrUnavailable, errors.Join(context.Cause(ctx), a.lastErr))
+		}
+	}
+}
+
+// attempt sends the request once, to the node that its route prefers. done is false if the request should be retried.
+func (g *Group) attempt(ctx context.Context, a *attempts) (_ Result, done bool, _ error) {
+	if ctx.Err() != nil { // this is not the node's fault, so the route stays
+		return a.failed(errNotSent, false)
+	}
+	address := a.route.next()
+	p, err := g.client.peerAt(address)
+	if err != nil {
+		return Result{}, true, a.finalError(ErrClosed, nil)
+	}
+	if a.session != nil { // a full session may have more to acknowledge by now
+		a.request.Acked = a.session.acknowledged()
+	}
+	if p == nil { // too many hints
+		a.route.leave(address)
+		return Result{}, false, nil
+	}
+	reply, err := a.roundTrip(ctx, g, p)
+	return g.handleResult(a, address, reply, err)
+}
+
+// handleResult updates the route from the reply or error of an attempt, and returns the outcome of the request if it is
+// known.
+func (g *Group) handleResult(a *attempts, address string, reply wire.Frame, err error) (_ Result, done bool, _ error) {
+	route := a.route
+	if err != nil {
+		// A canceled request says nothing about the node, and neither does a retired connection: the next request opens a new one.
+		if !errors.Is(err, context.Canceled) && !errors.Is(err, errRetired) {
+			route.leave(address)
+		}
+		if refused, ok := errors.AsType[*refusedError](err); ok { // by the login
+			return Result{}, true, a.finalError(ErrRefused, refused)
+		}
+		unsent := errors.Is(err, errNotSent)
+		return a.failed(err, !unsent)
+	}
+	if reply.Kind == skipped {
+		return Result{}, true, a.oversizedError(address)
+	}
+	if reply.Leader != "" && route == &g.leader {
+		// Follow the leader hint, unless this client cannot reach the leader and this node has forwarded the request
+		// successfully.
+		if reply.Status != wire.OK || !g.client.avoids(reply.Leader) {
+			route.prefer(reply.Leader)
+		}
+	}
+	return a.handleStatus(route, address, reply)
+}
+
+// roundTrip sends the request to a node. A repeatable request waits at most Options.Timeout for that node: a stopped or
+// partitioned node breaks no connection for many minutes.
+func (a *attempts) roundTrip(ctx context.Context, g *Group, p *peer) (wire.Frame, error) {
+	if !a.isRepeatable() {
+		return p.roundTrip(ctx, a.request)
+	}
+	if !deadline.EndsWithin(ctx, p.options.Timeout) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, p.options.Timeout)
+		defer cancel()
+	}
+	return g.hedged(ctx, a, p)
+}
+
+// isRepeatable reports whether the request may be sent again after any outcome.
+func (a *attempts) isRepeatable() bool { return a.request.Kind != wire.Write || a.request.Session != 0 }
+
+// failed records a failed attempt. The request is retried, unless it is a write outside a session that may have been
+// applied.
+func (a *attempts) failed(err error, mayBeApplied bool) (_ Result, done bool, _ error) {
+	if mayBeApplied && a.request.Kind == wire.Write {
+		if a.request.Session == 0 {
+			return Result{}, true, &requestError{ErrUnknown, err}
+		}
+		a.maybeApplied = true
+	}
+	// Keep the more informative error. A dial that the context's deadline interrupts returns either of the two deadline
+	// errors.
+	saysLittle := err == errNotSent || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+	if a.lastErr == nil || !saysLittle {
+		a.lastErr = err
+	}
+	return Result{}, false, nil
+}
+
+// finalError returns the error with which a request is given up. It also matches ErrUnknown if an attempt may have been
+// applied.
+func (a *attempts) finalError(kind, detail error) error {
+	err := kind
+	if detail != nil {
+		err = &requestError{kind, detail}
+	}
+	if a.maybeApplied {
+		err = &requestError{ErrUnknown, err}
+	}
+	return err
+}
+
+// oversizedError returns the error of a request whose answer exceeded Options.ReplyBytes. A retry would not help.
+func (a *attempts) oversizedError(address string) error {
+	detail := fmt.Errorf("%s: the answer exceeds Options.ReplyBytes", address)
+	if a.request.Kind != wire.Read {
+		return &requestError{ErrUnknown, detail}
+	}
+	return &requestError{ErrTooLarge, detail}
+}
+
+func (a *attempts) handleStatus(route *route, address string, reply wire.Frame) (
+	_ Result, done bool, _ error,
+) {
+	if reply.Status == wire.OK {
+		return Result{Index: reply.Index, Answer: reply.Payload}, true, nil
+	}
+	detail := fmt.Errorf("%s: %s", address, reply.Payload)
+	switch reply.Status {
+	case wire.Refused:
+		return Result{}, true, a.finalError(ErrRefused, &refusedError{address, string(reply.Payload)})
+	case wire.TooLarge:
+		return Result{}, true, a.finalError(ErrTooLarge, detail)
+	case wire.SessionExpired, wire.SequenceTooOld: // too old: the id now belongs to another session, see initialSequence
+		if a.session != nil {
+			a.session.markGone()
+		}
+		return Result{}, true, a.finalError(ErrSessionExpired, detail)
+	case wire.Overloaded, wire.DiskFull, wire.SessionFull:
+		return a.failed(detail, false) // another node would answer the same, so wait
+	case wire.NotLeader:
+		if reply.Leader == "" {
+			route.leave(address)
+		}
+		return a.failed(detail, false)
+	case wire.NoLeader, wire.Closed, wire.Failed, wire.NoGroup, wire.Behind: // another node may do better
+		route.leave(address)
+		return a.failed(detail, false)
+	}
+	// The status is Unknown, or comes from a newer server: the write may have been applied.
+	if reply.Leader == "" { // the node may be partitioned, and the next request would wait there just as long
+		route.leave(address)
+	}
+	return a.failed(detail, true)
 }

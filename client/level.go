@@ -1,9 +1,11 @@
 package client
 
 import (
+	"context"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // ReadLevel says how fresh the answer to a read must be.
@@ -31,4 +33,20 @@ func Stale(maxAge time.Duration) ReadLevel {
 		return ReadLevel{level: wire.Stale}
 	}
 	return ReadLevel{wire.Stale, max(1, uint64(maxAge/time.Microsecond))}
+}
+
+// At returns a caller whose reads use the given level: seats.Holder.Call(ctx, g.At(client.Lease), "1A").
+func (g *Group) At(level ReadLevel) statemachine.Caller { return leveled{g, level} }
+
+type leveled struct {
+	group *Group
+	level ReadLevel
+}
+
+func (l leveled) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
+	if !request.IsRead {
+		return l.group.Call(ctx, request)
+	}
+	r, err := l.group.Read(ctx, request.Command, l.level)
+	return r.Answer, err
 }

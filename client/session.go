@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // Session makes writes exactly-once: the cluster remembers the answers to what a session has sent, so a write whose
@@ -158,4 +159,13 @@ func (s *Session) wakeLocked() {
 		close(s.mu.moved)
 		s.mu.moved = nil
 	}
+}
+
+// Call sends a command that is applied exactly once; see [Session.Do].
+func (s *Session) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
+	if request.IsRead {
+		return s.group.Call(ctx, request)
+	}
+	r, err := s.Do(ctx, request.Command)
+	return r.Answer, err
 }

@@ -98,3 +98,8 @@ func (p *pending) finishFirstAttempt(ctx context.Context, a *attempts) (_ Result
 	reply, err := p.peer.wait(ctx, p.flight, nil)
 	return p.group.handleResult(a, p.peer.address, reply, err)
 }
+
+// Start sends a command to the first group; see [Group.Start].
+func (c *Client) Start(ctx context.Context, request statemachine.Request) statemachine.Pending {
+	return c.first.Start(ctx, request)
+}
