@@ -54,7 +54,7 @@ func (m *checkedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, 
 	if meta.Index%checkEvery != 0 {
 		return answer, err
 	}
-	first, second := typed.Essence(answer)
+	first, second := typed.ComparableAnswer(answer)
 	m.sum = crc32.Update(crc32.Update(m.sum, castagnoli, first), castagnoli, second)
 	m.count++
 	return answer, err

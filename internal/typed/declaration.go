@@ -127,7 +127,7 @@ func (d *Declaration) Check(args []byte) (err error) {
 	scratch := d.scratch.Get()
 	v := reflect.ValueOf(scratch).Elem()
 	defer d.release(scratch, v)
-	if err := d.args.ParseStrange(args, v); err != nil {
+	if err := d.args.ParseUntrusted(args, v); err != nil {
 		return err
 	}
 	if v, ok := scratch.(Validator); ok {

@@ -78,11 +78,11 @@ func AppendFailure(dst []byte, failure *Failure) []byte {
 	return codec.AppendString(codec.AppendString(append(dst, answerError), failure.Code), failure.Text)
 }
 
-// Essence returns what an answer has to have in common on all nodes, in two parts: all but the text of an error, which
+// ComparableAnswer returns what an answer has to have in common on all nodes, in two parts: all but the text of an error, which
 // a newer program may word anew.
-func Essence(answer []byte) (first, second []byte) {
+func ComparableAnswer(answer []byte) (first, second []byte) {
 	if block.IsAnswer(answer) {
-		return essenceOfBlock(answer), nil
+		return comparableBlockAnswer(answer), nil
 	}
 	r := codec.NewReader(answer)
 	if r.U8() != answerError {
@@ -96,15 +96,15 @@ func Essence(answer []byte) (first, second []byte) {
 	return code, r.Rest()
 }
 
-// essenceOfBlock has the essence of what the writes of a block were answered. Reads may look at the clock.
-func essenceOfBlock(answer []byte) (essence []byte) {
+// comparableBlockAnswer has the essence of what the writes of a block were answered. Reads may look at the clock.
+func comparableBlockAnswer(answer []byte) (essence []byte) {
 	answers, _, err := block.ParseAnswers(answer)
 	if err != nil || len(answers) == 0 {
 		return answer
 	}
 	for _, a := range answers {
 		if a.Outcome == block.Written {
-			first, second := Essence(a.Bytes)
+			first, second := ComparableAnswer(a.Bytes)
 			essence = append(append(essence, first...), second...)
 		}
 	}

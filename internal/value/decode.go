@@ -27,9 +27,9 @@ func (t *Type) ParseKnown(src []byte, v reflect.Value) error {
 	return t.parseAll(&d, v)
 }
 
-// ParseStrange is Parse of bytes from an untrusted sender: an item of a list takes one byte of them, and as much
+// ParseUntrusted is Parse of bytes from an untrusted sender: an item of a list takes one byte of them, and as much
 // memory as its type. Parse must read what was accepted once on every machine, so it does not judge that.
-func (t *Type) ParseStrange(src []byte, v reflect.Value) error {
+func (t *Type) ParseUntrusted(src []byte, v reflect.Value) error {
 	return t.parseAll(&decoder{buffer: src, isShort: true, room: roomFor(len(src))}, v)
 }
 

@@ -64,7 +64,7 @@ func TestBytesOfParse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, parse := range map[string]func([]byte, reflect.Value) error{"Parse": of.Parse, "ParseStrange": of.ParseStrange} {
+	for name, parse := range map[string]func([]byte, reflect.Value) error{"Parse": of.Parse, "ParseUntrusted": of.ParseUntrusted} {
 		src, got := bytes.Clone(encoded), before{}
 		if err := parse(src, reflect.ValueOf(&got).Elem()); err != nil {
 			t.Fatal(err)

@@ -61,7 +61,7 @@ func TestAllItemsShareOneRoom(t *testing.T) {
 // TestPromisedItemsTakeRoom reads lists in each other, each of which promises 200 items and has the first one only.
 func TestPromisedItemsTakeRoom(t *testing.T) {
 	var got page
-	err := typeOf(t, got).ParseStrange(bytes.Repeat([]byte{0x81, 0x98, 200}, 5), reflect.ValueOf(&got).Elem())
+	err := typeOf(t, got).ParseUntrusted(bytes.Repeat([]byte{0x81, 0x98, 200}, 5), reflect.ValueOf(&got).Elem())
 	taken := 0
 	for list := got.Below; len(list) > 0; list = list[0].Below {
 		taken += cap(list)

@@ -224,7 +224,7 @@ func TestSmallBytesThatTakeMuchMemory(t *testing.T) {
 		isMuch := count > 1000
 		src := append([]byte{0x9a, byte(count >> 24), byte(count >> 16), byte(count >> 8), byte(count)},
 			bytes.Repeat([]byte{0x80}, count)...)
-		if err := of.ParseStrange(src, v); (err != nil) != isMuch {
+		if err := of.ParseUntrusted(src, v); (err != nil) != isMuch {
 			t.Errorf("%d items: %v", count, err)
 		}
 		text := "[" + strings.Repeat("{},", count-1) + "{}]"
@@ -524,7 +524,7 @@ func TestStrangePointersTakeLittleMemory(t *testing.T) {
 	const count = 10_000
 	src := append([]byte{0x99, count >> 8, count & 0xff}, bytes.Repeat([]byte{0x81, 0x80}, count)...)
 	var got []*large
-	if err := typeOf(t, got).ParseStrange(src, reflect.ValueOf(&got).Elem()); !errors.Is(err, value.ErrMalformed) {
+	if err := typeOf(t, got).ParseUntrusted(src, reflect.ValueOf(&got).Elem()); !errors.Is(err, value.ErrMalformed) {
 		t.Errorf("%d bytes became %d structs of 32 KiB, %v", len(src), len(got), err)
 	}
 }
