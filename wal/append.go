@@ -7,16 +7,15 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Append writes updates in order as one write and, with sync, makes everything appended so far
-// durable before it returns. Without updates it only syncs. What is appended is visible through
-// Group when it returns, not before.
+// Append writes updates in order as one write. With sync, it makes everything appended so far durable before it
+// returns; without updates it only syncs. The updates become visible through Group just before Append returns.
 //
-// That takes one sync. If earlier appends have left entries, a mark, a term or a vote unsynced, an
-// append with updates and sync syncs those first, so that later damage to them is not taken for a
-// torn write.
+// An append normally costs one sync. If earlier appends have left entries, a mark, a term or a vote unsynced,
+// an append with updates and sync first syncs those, so that later damage to them is not mistaken for a torn
+// write.
 //
-// ErrInvalid and ErrDiskFull leave the log as it was. After any other error it is poisoned: what
-// the disk has of these updates is unknown, and this and every later call returns the same error.
+// ErrInvalid and ErrDiskFull leave the log unchanged. Any other error poisons it: the updates may or may not be
+// on disk, and every later call returns the same error.
 func (l *Log) Append(updates []Update, sync bool) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()
@@ -24,24 +23,24 @@ func (l *Log) Append(updates []Update, sync bool) error {
 		return err
 	}
 	if l.o.Inline && l.Full() {
-		l.worker.prepare() // in the place of the worker's timer
+		l.worker.requestSegment() // an inline log has no retry timer
 	}
-	l.beginRound()
+	l.newRound()
 	for i := range updates {
 		if err := l.stageUpdate(&updates[i]); err != nil {
 			return err
 		}
 	}
-	return l.commit(sync)
+	return l.flushStaged(sync)
 }
 
-// commit writes what is staged, syncs if asked to, publishes, and then sees to what has become
-// due.
-func (l *Log) commit(sync bool) error {
-	defer l.ioEnds(l.ioBegins())
+// flushStaged writes the staged frames, syncs them if asked to, makes them visible and does the housekeeping.
+func (l *Log) flushStaged(sync bool) error {
+	defer l.stopIOClock(l.startIOClock())
 	if sync && l.mustSync && len(l.staged) > 0 {
-		// Writes that share a sync reach the disk in any order. A hole in the earlier one would look like
-		// a crash during that sync, and recovery would cut both. So these frames get to call it durable.
+		// Writes that share a sync reach the disk in any order. Later damage to the earlier write would look
+		// like a crash during that sync, and recovery would drop both writes. Syncing first lets the staged
+		// frames record the earlier write as durable.
 		if err := l.syncActive(); err != nil {
 			return err
 		}
@@ -62,11 +61,11 @@ func (l *Log) commit(sync bool) error {
 	}
 	l.publishSequences()
 	l.cache.evict()
-	return l.maintain(rotated)
+	return l.afterAppend(rotated)
 }
 
-// stagedMustSync reports whether the staged frames have more than a commit index or a compaction,
-// which a group can do without.
+// stagedMustSync reports whether the staged frames hold more than commit indexes and compactions, which a group
+// can afford to lose.
 func (l *Log) stagedMustSync() bool {
 	for i := range l.staged {
 		f := &l.staged[i]
@@ -78,8 +77,8 @@ func (l *Log) stagedMustSync() bool {
 	return false
 }
 
-// writeStaged encodes and writes the staged frames, to the next segment if the active one has no
-// room, and reports whether it went there.
+// writeStaged encodes and writes the staged frames. It rotates to the next segment if the active one has no
+// room.
 func (l *Log) writeStaged() (rotated bool, _ error) {
 	need := int64(0)
 	for i := range l.staged {
@@ -100,13 +99,13 @@ func (l *Log) writeStaged() (rotated bool, _ error) {
 	}
 	rotated, err := l.tryWrite(need)
 	full := errors.Is(err, ErrDiskFull) && !errors.Is(err, vfs.ErrNoHandles)
-	if full && !l.stagedCommands() && l.giveUpBallast() {
+	if full && !l.stagedCommands() && l.releaseBallast() {
 		rotated, err = l.tryWrite(need)
 	}
 	return rotated, err
 }
 
-// tryWrite is writeStaged for frames that take need bytes. After ErrDiskFull it may be called again.
+// tryWrite is one attempt of writeStaged, for frames of need bytes. It may be retried after ErrDiskFull.
 func (l *Log) tryWrite(need int64) (rotated bool, _ error) {
 	if err := l.checkReserve(need); err != nil {
 		return false, err
@@ -118,7 +117,7 @@ func (l *Log) tryWrite(need int64) (rotated bool, _ error) {
 	l.attempt++
 	l.buf.reset()
 	if at+need > target.size {
-		next, err := l.takeNext(need)
+		next, err := l.reserveNext(need)
 		if err != nil {
 			return false, err
 		}
@@ -127,12 +126,12 @@ func (l *Log) tryWrite(need int64) (rotated bool, _ error) {
 	}
 	l.putStaged(target, at, sequence)
 	end := at + int64(l.buf.size())
-	l.fillBlock(at, end, target.size)
+	l.padToBlock(at, end, target.size)
 	if err := l.writeBuffer(target, at); err != nil {
 		return false, err
 	}
 	if rotated {
-		l.adopt(target)
+		l.switchSegment(target)
 	}
 	target.end = end
 	l.sequence = l.staged[len(l.staged)-1].header.sequence + 1
@@ -140,7 +139,7 @@ func (l *Log) tryWrite(need int64) (rotated bool, _ error) {
 	return rotated, nil
 }
 
-// putStaged encodes the staged frames after what the buffer has; at is where the buffer goes.
+// putStaged appends the staged frames to the buffer, which will be written at offset at of target.
 func (l *Log) putStaged(target *segment, at int64, sequence uint64) {
 	durable := uint64(0)
 	if target == l.active {
@@ -162,18 +161,18 @@ func (l *Log) putStaged(target *segment, at int64, sequence uint64) {
 // blockBytes is the unit in which most file systems read and write.
 const blockBytes = 4 << 10
 
-// fillBlock adds zeros after the end of a write, up to the end of the block, if the write is the first one there. Otherwise
-// the system has to read the block first, for the bytes after the end, unless it has them in memory. It seldom does if the
+// padToBlock pads the write [at, end) with zeros to the end of its last block, if it is the first write to that
+// block. For a partial block the kernel would first have to read the rest, which is seldom cached if the
 // segment was prepared long ago.
-func (l *Log) fillBlock(at, end, size int64) {
+func (l *Log) padToBlock(at, end, size int64) {
 	block := end &^ (blockBytes - 1)
 	if block >= at && block < end && block+blockBytes <= size {
 		l.buf.pad(int(-at&(blockBytes-1)), blockBytes)
 	}
 }
 
-// writeBuffer writes the buffer to a segment. A disk that took nothing because it is full leaves
-// everything as it was; any other failure poisons the log.
+// writeBuffer writes the buffer to a segment. If the disk is full and nothing was written, the log is
+// unchanged. Any other failure poisons it.
 func (l *Log) writeBuffer(target *segment, at int64) error {
 	n, err := target.file.WriteVectorAt(l.buf.vector(), at)
 	switch {
@@ -185,12 +184,12 @@ func (l *Log) writeBuffer(target *segment, at int64) error {
 	return l.poison(fmt.Errorf("write segment %d at %d: %w", target.id, at, err))
 }
 
-// syncActive makes everything that is written durable.
+// syncActive makes all written frames durable.
 func (l *Log) syncActive() error {
 	if l.durable == l.active.end {
 		return nil
 	}
-	defer l.ioEnds(l.ioBegins())
+	defer l.stopIOClock(l.startIOClock())
 	start := l.o.Now()
 	err := l.active.file.SyncData()
 	l.syncs.Add(1)
@@ -202,13 +201,13 @@ func (l *Log) syncActive() error {
 	return nil
 }
 
-// ioBegins lets SyncStarted tell since when the disk keeps us, and reports whether it was not set
-// already, by the caller. ioEnds takes that back.
-func (l *Log) ioBegins() bool {
+// startIOClock sets the time that SyncStarted returns, unless an outer call has set it. Pass the result to
+// stopIOClock.
+func (l *Log) startIOClock() bool {
 	return l.syncStarted.Load() == 0 && l.syncStarted.CompareAndSwap(0, int64(l.o.Now().Sub(l.opened))+1)
 }
 
-func (l *Log) ioEnds(began bool) {
+func (l *Log) stopIOClock(began bool) {
 	if began {
 		l.syncStarted.Store(0)
 	}

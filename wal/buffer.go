@@ -1,8 +1,8 @@
 package wal
 
-// buffer is a write on its way to the disk: encoded bytes with the data of large entries between
-// them. That data is written from where it lies, because an entry never changes that was given to
-// the log; to copy it would cost as much again as to compute its checksum.
+// buffer assembles one write: encoded bytes, with the data of large entries spliced in by reference. That is
+// safe because entries never change once they are given to the log. Copying the data would cost as much as
+// computing its checksum.
 type buffer struct {
 	// encoded has everything but the splices.
 	encoded []byte
@@ -17,8 +17,7 @@ type splice struct {
 	data []byte
 }
 
-// spliceBytes is the size from which on it costs less to write data as a part of its own than to
-// copy it.
+// spliceBytes is the size from which splicing data is cheaper than copying it.
 const spliceBytes = 16 << 10
 
 // bufferBytesKept bounds the memory that is kept from one write to the next.
@@ -36,7 +35,7 @@ func (b *buffer) splice(data []byte) {
 	b.spliced += len(data)
 }
 
-// pad appends zeros until there is a multiple of align bytes after the first from.
+// pad appends zeros until size() - from is a multiple of align.
 func (b *buffer) pad(from, align int) {
 	for need := -(b.size() - from) & (align - 1); need > 0; {
 		n := min(need, len(zeros))
@@ -57,7 +56,7 @@ func (b *buffer) vector() [][]byte {
 	return b.parts
 }
 
-// reset empties the buffer and lets go of what others own.
+// reset empties the buffer and drops its references to spliced data.
 func (b *buffer) reset() {
 	if cap(b.encoded) > bufferBytesKept {
 		b.encoded = nil

@@ -2,14 +2,13 @@ package wal
 
 import "go.etcd.io/raft/v3/raftpb"
 
-// cacheEntryCost is what an entry is counted for in the cache besides its data.
+// cacheEntryCost is what the cache charges for an entry besides its data.
 const cacheEntryCost = 128
 
 func cacheCost(e *raftpb.Entry) int64 { return cacheEntryCost + int64(len(e.GetData())) }
 
-// cache bounds the recent entries that all groups keep in memory. The entries themselves hang at
-// their groups; the cache has the order in which they came, so that the oldest go first. It
-// belongs to the appender.
+// cache bounds the recent entries that all groups keep in memory. The entries are stored in Group.cached; the
+// cache records their order of arrival, to evict the oldest first. Only the appender uses it.
 type cache struct {
 	limit, bytes int64
 	// queue has a record for each append of a group, oldest first from head on.
@@ -19,8 +18,8 @@ type cache struct {
 	sweepAt int
 }
 
-// cacheRecord says that entries of the group up to last came in. It is dead once the group has
-// dropped them.
+// cacheRecord stands for one append of a group, which ended at index last. It is dead once those entries have
+// left the cache.
 type cacheRecord struct {
 	group *Group
 	last  uint64
@@ -35,8 +34,7 @@ const cacheSweepMin = 1024
 // spareSlotsMax is the most slots that a group keeps while it has nothing cached.
 const spareSlotsMax = 16
 
-// add hands entries to the group, which has dropped everything from the first of them on. The
-// caller holds the group's mu.
+// add caches new entries of a group. The caller holds g.mu and has truncated the cache at the first of them.
 func (c *cache) add(g *Group, entries []*raftpb.Entry) {
 	if len(g.cached) == 0 {
 		g.cachedFirst = entries[0].GetIndex()
@@ -80,7 +78,7 @@ func (c *cache) compact(g *Group, index uint64) {
 	}
 }
 
-// discount takes entries out of the account and out of their slots, for the collector.
+// discount subtracts entries from c.bytes and clears their slots for the garbage collector.
 func (c *cache) discount(entries []*raftpb.Entry) {
 	for _, e := range entries {
 		c.bytes -= cacheCost(e)
@@ -88,31 +86,31 @@ func (c *cache) discount(entries []*raftpb.Entry) {
 	clear(entries)
 }
 
-// full reports whether the entries of a record have to go; see Group.Applied.
-func (c *cache) full(r cacheRecord) bool {
-	return c.bytes > c.limit || r.last <= r.group.spare.Load() ||
+// mustEvict reports whether the entries of a record have to be evicted; see Group.Applied.
+func (c *cache) mustEvict(r cacheRecord) bool {
+	return c.bytes > c.limit || r.last <= r.group.evictable.Load() ||
 		c.bytes > c.limit/2 && r.last <= r.group.applied.Load()
 }
 
-// passedMax is how many records evict passes over at a time.
-const passedMax = 16
+// skippedMax is how many records one call of evict may skip.
+const skippedMax = 16
 
-// evict drops the oldest entries that have to go. It takes the mu of each group it changes. What may stay
-// goes to the end of the queue when there is much in the cache: after the last entry of an idle group, say,
-// there may be many of a busy one that have to go.
+// evict drops the oldest entries for which mustEvict holds, and locks each group that it changes. While the
+// cache is more than a sixteenth full, a record that may stay moves to the end of the queue. Otherwise one
+// entry of an idle group would block the eviction of a busy group's entries.
 func (c *cache) evict() {
-	for passed := 0; c.head < len(c.queue); c.head++ {
+	for skipped := 0; c.head < len(c.queue); c.head++ {
 		r := c.queue[c.head]
-		if !r.dead() && c.full(r) {
+		if !r.dead() && c.mustEvict(r) {
 			r.group.mu.Lock()
 			c.compact(r.group, r.last)
 			r.group.mu.Unlock()
 		} else if !r.dead() {
-			if c.bytes <= c.limit/16 || passed == passedMax {
+			if c.bytes <= c.limit/16 || skipped == skippedMax {
 				break
 			}
 			c.queue = append(c.queue, r)
-			passed++
+			skipped++
 		}
 		c.queue[c.head] = cacheRecord{}
 	}

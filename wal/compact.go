@@ -9,10 +9,10 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Compact says that a group does not need its entries up to index any more, and removes the
-// segments that no group needs. An index at or before the mark does nothing; one after LastIndex
-// is ErrInvalid. It syncs only if a file can go, because what makes a file superfluous has to be
-// durable before the file goes; the file itself is removed in the background.
+// Compact discards the entries of a group up to index, and frees the segments that have no live entries left.
+// An index at or below the mark does nothing; one above LastIndex is ErrInvalid. Compact syncs only if a
+// segment can be freed, because the compaction has to be durable before the file is removed. The file is
+// removed in the background.
 func (l *Log) Compact(group, index uint64) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()
@@ -20,25 +20,25 @@ func (l *Log) Compact(group, index uint64) error {
 		return err
 	}
 	g := l.Group(group)
-	l.beginRound()
+	l.newRound()
 	t := l.tipOf(g)
 	switch {
 	case index <= t.base:
 		return nil
 	case index > t.visible:
-		return fmt.Errorf("%w: group %d: compact to %d behind the last index %d", ErrInvalid,
+		return fmt.Errorf("%w: group %d: compact to %d beyond the last index %d", ErrInvalid,
 			group, index, t.visible)
 	}
-	f := l.frame(g, t, frameCompact)
+	f := l.stageFrame(g, t, frameCompact)
 	f.header.base, f.header.baseTerm = index, l.stagedTerm(g, t, index)
-	if err := l.commit(false); err != nil {
+	if err := l.flushStaged(false); err != nil {
 		return err
 	}
-	return l.free()
+	return l.freeSegments()
 }
 
-// RemoveGroup forgets everything about a group, durably when it returns. It writes a record and
-// touches nothing of other groups. A group without state does nothing.
+// RemoveGroup durably removes a group by writing one frame. Other groups are not affected. It does nothing for
+// a group without state.
 func (l *Log) RemoveGroup(group uint64) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()
@@ -49,17 +49,17 @@ func (l *Log) RemoveGroup(group uint64) error {
 	if g.sequence == 0 {
 		return nil
 	}
-	l.beginRound()
-	f := l.frame(g, l.tipOf(g), frameRemove)
+	l.newRound()
+	f := l.stageFrame(g, l.tipOf(g), frameRemove)
 	f.header.state = State{}
 	f.header.first, f.header.priorTerm, f.header.base, f.header.baseTerm = 1, 0, 0, 0
-	if err := l.commit(true); err != nil {
+	if err := l.flushStaged(true); err != nil {
 		return err
 	}
-	return l.free()
+	return l.freeSegments()
 }
 
-// clear makes a group as if it had never been. The caller holds g.mu, or is recovery.
+// clear resets a group to one without state. The caller holds g.mu, or is recovery.
 func (g *Group) clear() {
 	g.clearLog()
 	g.state, g.sequence = State{}, 0
@@ -68,7 +68,7 @@ func (g *Group) clear() {
 	g.applied.Store(0)
 }
 
-// clearLog drops the entries and the mark, as clear does.
+// clearLog drops the entries and the mark. The caller holds g.mu, or is recovery.
 func (g *Group) clearLog() {
 	g.mark, g.conf = Mark{}, nil
 	g.index.reset(0)
@@ -76,24 +76,25 @@ func (g *Group) clearLog() {
 	g.bytes.Store(0)
 }
 
-// maintain sees to what an append has made due.
-func (l *Log) maintain(rotated bool) error {
-	l.reclaim()
+// afterAppend does the housekeeping after a write: it frees segments and refreshes the superblock.
+func (l *Log) afterAppend(rotated bool) error {
+	l.retireDeadSegments()
 	if err := l.refreshSuperblock(rotated); err != nil {
 		return err
 	}
-	if rotated { // last: what it writes is not synced, and the superblock must not wait for that
-		if err := l.unpin(); err != nil {
+	if rotated { // last, because its unsynced write would delay the superblock
+		if err := l.unpinOldest(); err != nil {
 			return err
 		}
 	}
-	l.awaitRest()
+	l.confirmWhenIdle()
 	return nil
 }
 
-// free removes segments that no group needs, with a sync if there are any.
-func (l *Log) free() error {
-	if err := l.unpin(); err != nil {
+// freeSegments frees the oldest segments if they have no live entries, or few enough to move. It syncs only if
+// a segment can be freed.
+func (l *Log) freeSegments() error {
+	if err := l.unpinOldest(); err != nil {
 		return err
 	}
 	if oldest := l.segs.list[0]; oldest == l.active || oldest.live.Load() > 0 {
@@ -102,14 +103,14 @@ func (l *Log) free() error {
 	if err := l.syncActive(); err != nil {
 		return err
 	}
-	l.reclaim()
+	l.retireDeadSegments()
 	return nil
 }
 
-// reclaim hands the oldest segments to the worker for removal, as far as they have no live entry.
-// The active segment repeats everything else that they say, so it and all that killed the entries
-// must be durable.
-func (l *Log) reclaim() {
+// retireDeadSegments passes the oldest segments to the worker, as long as they have no live entry. It does
+// nothing unless the whole log is durable: the checkpoints that replace those segments, and the frames that
+// discarded their entries, must survive a crash.
+func (l *Log) retireDeadSegments() {
 	if l.durable != l.active.end {
 		return
 	}
@@ -127,27 +128,27 @@ func (l *Log) reclaim() {
 	l.worker.removeSegments(dead)
 }
 
-// unpinShare is the part of what becomes free by it up to which live entries are worth being moved, and
-// the part of a segment that is moved at a time.
+// Live entries are moved if they are at most 1/unpinShare of the space that moving them frees. One step moves
+// about 1/unpinShare of a segment.
 const unpinShare = 16
 
-// unpin lets go of the oldest segment, step by step, if only a little of it is alive, or a little beside
-// what stays for its sake alone, as after the entries of an idle group: those entries are written again
-// at the end. A frameFill changes nothing while the old place exists, and gives the entries when it is
-// gone, so a crash leaves the old ones or the new ones. The segment goes after the next sync.
-func (l *Log) unpin() error {
+// unpinOldest copies live entries from the oldest segment to the end of the log, one step per call. It does so
+// if they are few, compared with the segment or with the later segments that it keeps on disk. Typically they
+// belong to an idle group. The copies are fills, which hold the same entries, so it does not matter whether
+// they survive a crash. Once the segment has no live entries, it is freed after the next sync.
+func (l *Log) unpinOldest() error {
 	oldest := l.segs.list[0]
 	live := oldest.live.Load()
-	if oldest == l.active || live == 0 || live > max(oldest.size, l.heldBytes())/unpinShare {
+	if oldest == l.active || live == 0 || live > max(oldest.size, l.pinnedBytes())/unpinShare {
 		return nil
 	}
-	l.beginRound()
+	l.newRound()
 	room := oldest.size / unpinShare
 	for _, g := range l.sortedGroups() {
 		if live <= 0 || room <= 0 {
 			break
 		}
-		n, err := l.stageMoves(g, place{segment: oldest}, room)
+		n, err := l.stageMoves(g, segmentTail{segment: oldest}, room)
 		if err != nil {
 			l.o.Logger.Warn("idle entries not moved", "group", g.id, "error", err)
 			if l.o.Unreadable != nil {
@@ -174,8 +175,9 @@ func (l *Log) unpin() error {
 	return nil
 }
 
-// heldBytes is the size of the segments that could go but for the oldest one, nearly so at least.
-func (l *Log) heldBytes() (n int64) {
+// pinnedBytes returns the size of the sealed segments that have few or no live entries and wait for the oldest
+// one to be freed.
+func (l *Log) pinnedBytes() (n int64) {
 	for _, s := range l.segs.list[1:] {
 		if s != l.active && s.live.Load() <= s.size/unpinShare {
 			n += s.size
@@ -184,16 +186,16 @@ func (l *Log) heldBytes() (n int64) {
 	return n
 }
 
-// stageMoves stages a frameFill for each run of a group's entries after a place, up to about so many
-// bytes, and returns how many these are.
-func (l *Log) stageMoves(g *Group, from place, room int64) (int64, error) {
+// stageMoves stages a fill for each run of a group's entries in from, up to about room bytes. It returns the
+// bytes staged.
+func (l *Log) stageMoves(g *Group, from segmentTail, room int64) (int64, error) {
 	if g.bytes.Load() == 0 {
 		return 0, nil
 	}
 	n, to := int64(0), g.index.mark
 	for to < g.index.last && n < room {
 		to++
-		if p := g.index.at(to); from.moves(p) {
+		if p := g.index.at(to); from.contains(p) {
 			n += p.size()
 		}
 	}
@@ -201,24 +203,24 @@ func (l *Log) stageMoves(g *Group, from place, room int64) (int64, error) {
 	if err != nil || len(frames) == 0 {
 		return 0, err
 	}
-	l.staged = append(append(l.staged, frames...), tailFrame(g))
+	l.staged = append(append(l.staged, frames...), lastIndexFrame(g))
 	return n, nil
 }
 
 const (
-	// superblockPeriodMin to superblockPeriodMax, and superblockBytes, bound how far the superblock lags
-	// after a log that is being written.
+	// While the log is being written, a superblock is due every superblockPeriodMin to superblockPeriodMax, and
+	// after superblockBytes.
 	superblockPeriodMin = 10 * time.Millisecond
 	superblockPeriodMax = time.Second
 	superblockBytes     = 8 << 20
-	// A superblock costs about a sync for each of its two files, and superblockGroupTime for each group.
-	// Superblocks take one part in superblockShare of the time, or one in superblockIdleShare of the time in
-	// which the log itself does not sync, whichever is more.
+	// A superblock costs about one sync for each of its two files, plus superblockGroupTime for each group.
+	// Superblocks may use 1/superblockShare of all time, or 1/superblockIdleShare of the time in which the log
+	// does not sync, whichever is more.
 	superblockShare     = 100
 	superblockIdleShare = 5
 	superblockGroupTime = 2 * time.Microsecond
-	// notePeriod is the least time between two notes.
-	notePeriod = 5 * time.Millisecond
+	// unsyncedPeriod is the minimum time between two unsynced superblocks.
+	unsyncedPeriod = 5 * time.Millisecond
 )
 
 // superblockCost is about how long a superblock takes.
@@ -233,7 +235,7 @@ func (l *Log) superblockCost() time.Duration {
 // superblockPeriod is the time between two superblocks of a log that is being written.
 func (l *Log) superblockPeriod() time.Duration {
 	share := float64(superblockShare)
-	elapsed := l.o.Now().Sub(l.super.written)
+	elapsed := l.o.Now().Sub(l.super.writtenAt)
 	if idle := elapsed - time.Duration(l.syncNanos.Load()-l.super.syncNanos); idle > 0 {
 		share = min(share, superblockIdleShare*float64(elapsed)/float64(idle))
 	}
@@ -244,76 +246,77 @@ func boundPeriod(d time.Duration) time.Duration {
 	return min(max(d, superblockPeriodMin), superblockPeriodMax)
 }
 
-// noteDue says whether it is time for a note: a superblock that is written without a sync. The disk has one write
-// cache for all files, so the sync of the next append makes the note durable too. That is why notes cost little,
-// and can follow the appends much more closely than superblocks that are synced.
-func (l *Log) noteDue() bool {
-	period := max(notePeriod, time.Duration(len(l.super.listed))*superblockGroupTime*superblockShare)
-	return l.o.Inline || l.o.Now().Sub(l.super.noted) >= period
+// unsyncedDue reports whether it is time for an unsynced superblock. The disk has one write cache for all
+// files, so the sync of the next append makes that superblock durable too. It therefore costs little, and can
+// follow the appends much more closely than a synced one.
+func (l *Log) unsyncedDue() bool {
+	period := max(unsyncedPeriod, time.Duration(len(l.super.listed))*superblockGroupTime*superblockShare)
+	return l.o.Inline || l.o.Now().Sub(l.super.requestedAt) >= period
 }
 
-// refreshSuperblock sees to a new superblock when everything is durable and the newest one has
-// become old, and otherwise to a note. With Options.Inline only a rotation makes a superblock old, and every
-// append has its note, so that no clock decides.
+// refreshSuperblock requests a synced superblock if one is due, or else an unsynced one. It does nothing unless
+// the whole log is durable. With Options.Inline no clock decides: a synced superblock is due only after a
+// rotation, and an unsynced one after every append.
 //
-// A group that it does not list yet is written at once, before its first append returns: then no
-// group is forgotten, whatever becomes of the segments.
+// If the superblock lacks a group, it is written at once, before the group's first synced append returns. So
+// recovery knows every group, whatever happens to the segments.
 func (l *Log) refreshSuperblock(rotated bool) error {
 	l.super.rotated = l.super.rotated || rotated
 	if l.durable != l.active.end || l.super.sequence == l.sequence {
 		return nil
 	}
 	if l.super.unlisted {
-		return l.listGroups()
+		return l.recordNewGroups()
 	}
 	due := l.super.rotated
 	if !l.o.Inline {
 		due = due || l.durable-l.super.offset >= superblockBytes ||
-			l.o.Now().Sub(l.super.written) >= l.superblockPeriod()
+			l.o.Now().Sub(l.super.writtenAt) >= l.superblockPeriod()
 	}
 	switch {
 	case due:
 		l.super.rotated = false
-		l.worker.writeSuperblock(l.nextSuperblock(false))
-	case l.noteDue():
-		l.super.noted = l.o.Now()
-		l.worker.noteSuperblock(l.encodeSuperblock(l.super.counter+2, false))
+		l.worker.requestSuperblock(l.nextSuperblock(false))
+	case l.unsyncedDue():
+		l.super.requestedAt = l.o.Now()
+		l.worker.requestUnsyncedSuperblock(l.encodeSuperblock(l.super.counter+2, false))
 	}
 	return nil
 }
 
-// awaitRest has everything confirmed by a superblock soon after the last append. Else the newest append of a log at
-// rest could not be told from a torn write. The disk is idle then, so this waits less than superblockPeriod.
-func (l *Log) awaitRest() {
-	if l.o.Inline || l.super.rest != nil || l.super.sequence == l.sequence {
+// confirmWhenIdle arms a timer that syncs the log and writes a superblock soon after the last append. Otherwise
+// damage to the last append of an idle log would look like a torn write. The disk is idle then, so the delay is
+// shorter than superblockPeriod.
+func (l *Log) confirmWhenIdle() {
+	if l.o.Inline || l.super.idleTimer != nil || l.super.sequence == l.sequence {
 		return
 	}
 	before := l.sequence
-	l.super.rest = time.AfterFunc(boundPeriod(l.superblockCost()*superblockIdleShare), func() {
+	l.super.idleTimer = time.AfterFunc(boundPeriod(l.superblockCost()*superblockIdleShare), func() {
 		l.appender.Lock()
 		defer l.appender.Unlock()
-		l.super.rest = nil
+		l.super.idleTimer = nil
 		switch {
 		case l.usable() != nil:
 		case l.sequence != before:
-			l.awaitRest()
+			l.confirmWhenIdle()
 		case l.syncActive() == nil:
-			_ = l.refreshSuperblock(true) // an error poisons the log, as one of the sync does
+			_ = l.refreshSuperblock(true) // an error poisons the log, like a failed sync
 		}
 	})
 }
 
-// listGroups writes the superblock that names a new group. Without it the group must not be
-// acknowledged, so a failure ends the log.
-func (l *Log) listGroups() error {
+// recordNewGroups writes and syncs a superblock that lists the new groups. Their appends must not be
+// acknowledged without it, so a failure poisons the log.
+func (l *Log) recordNewGroups() error {
 	b := l.nextSuperblock(false)
 	err := l.super.write(b)
-	if errors.Is(err, vfs.ErrNoSpace) && l.giveUpBallast() {
+	if errors.Is(err, vfs.ErrNoSpace) && l.releaseBallast() {
 		err = l.super.write(b)
 	}
 	if err != nil {
 		return l.poison(err)
 	}
-	l.worker.writeSuperblock(b) // to the other file
+	l.worker.requestSuperblock(b) // to the other file
 	return nil
 }

@@ -1,21 +1,22 @@
 package wal
 
-// decide finds out which groups have lost something, and fences them or refuses the log.
-func (r *recovery) decide() error {
-	r.dropRemoved()
-	r.applyFloors()
+// assessDamage finds the groups that have lost durable data, or are still fenced from an earlier run. With
+// Options.Repair it fences them; without, it returns the damage of the first.
+func (r *recovery) assessDamage() error {
+	r.dropRemovedGroups()
+	r.compareWithSuperblock()
 	var first *DamageError
 	for _, g := range r.log.sortedGroups() {
 		info := r.replay.info[g]
 		if info == nil || g.sequence == 0 {
 			continue
 		}
-		damaged := r.settle(g, info)
+		damaged := r.finishGroup(g, info)
 		if !damaged {
 			continue
 		}
 		g.fenced = true
-		g.describe(r.causeOf(info))
+		g.updateDamage(r.causeOf(info))
 		if first == nil {
 			first = g.damage
 		}
@@ -27,17 +28,16 @@ func (r *recovery) decide() error {
 	return nil
 }
 
-// dropRemoved does for a damaged head of a segment what endActivation does for a whole one: if
-// every frame that is lost there has turned out to be of a group that goes on, a group that was not
-// in the head had been removed before.
-func (r *recovery) dropRemoved() {
+// dropRemovedGroups is dropGroupsWithoutCheckpoint for damaged activations. If surviving groups have claimed
+// every lost frame of an activation, a group without a checkpoint in it had been removed earlier.
+func (r *recovery) dropRemovedGroups() {
 	for i, region := range r.replay.regions {
 		if region.activation == 0 || !region.resolved() {
 			continue
 		}
 		for _, g := range r.log.sortedGroups() {
 			info := r.replay.info[g]
-			if info == nil || info.confirmed > i || info.checkpoint == region.activation {
+			if info == nil || info.regionsCleared > i || info.checkpoint == region.activation {
 				continue
 			}
 			g.clear()
@@ -46,21 +46,20 @@ func (r *recovery) dropRemoved() {
 	}
 }
 
-// applyFloors compares the groups with the superblock, if frames that it knows of are lost at the
-// end of the log.
-func (r *recovery) applyFloors() {
-	if !r.lostEnd() {
-		r.applyFloorsInside()
+// compareWithSuperblock uses the superblock to find the groups whose last frames are lost.
+func (r *recovery) compareWithSuperblock() {
+	if !r.endsBeforeSuperblock() {
+		r.compareAfterInnerDamage()
 		return
 	}
 	for _, sg := range r.super.groups {
 		g, info := r.replay.group(sg.id)
 		if g.sequence < sg.sequence {
-			r.applyFloor(g, info, &sg)
+			r.adoptSuperblockGroup(g, info, &sg)
 		} else if !r.super.clean {
-			// What the group wrote after the superblock stood after what is lost.
+			// The group may have written more after the superblock, and those frames would be lost too.
 			if sg.last < g.mark.Index {
-				g.clearLog() // of a former life: the group was removed and made anew
+				g.clearLog() // the group was removed and created again
 			}
 			info.cause, info.lostTail = r.replay.lastRegion(), true
 		}
@@ -68,8 +67,8 @@ func (r *recovery) applyFloors() {
 	r.dropUnlisted()
 }
 
-// dropUnlisted drops the groups that the superblock would name if they had not been removed, by a frame that is
-// lost.
+// dropUnlisted drops the groups that are older than the superblock and not listed in it. They were removed, and
+// the frame that removed them is lost.
 func (r *recovery) dropUnlisted() {
 	listed := make(map[uint64]bool)
 	for _, sg := range r.super.groups {
@@ -83,97 +82,100 @@ func (r *recovery) dropUnlisted() {
 	}
 }
 
-// applyFloorsInside compares the groups with the superblock if there is damage in front of the end
-// of the log: a group whose last frames are in it has nothing after that could tell of them.
-func (r *recovery) applyFloorsInside() {
+// compareAfterInnerDamage is compareWithSuperblock for a log that reaches as far as the superblock says. If a
+// group's last frames were in a lost region, only the superblock still records them.
+func (r *recovery) compareAfterInnerDamage() {
 	if r.super == nil || len(r.replay.regions) == 0 {
 		return
 	}
 	for _, sg := range r.super.groups {
 		g, info := r.replay.group(sg.id)
-		since := max(info.removed+1, r.replay.complete) // from here on a frame may have made the group
+		since := max(info.removedAt+1, r.replay.afterActivation) // the earliest frame that may have created the group
 		if g.sequence < sg.sequence && (g.sequence != 0 || since <= sg.sequence) {
-			r.applyFloor(g, info, &sg)
+			r.adoptSuperblockGroup(g, info, &sg)
 		} else if g.sequence == sg.sequence {
-			r.confirm(info)
+			r.clearRegionsBeforeSuperblock(info)
 		}
 	}
 	r.dropUnlisted()
 }
 
-// confirm notes that a group is whole as of the superblock: what was lost before that was none of its frames.
-func (r *recovery) confirm(info *groupReplay) {
-	for _, region := range r.replay.regions[info.confirmed:] {
+// clearRegionsBeforeSuperblock records that the regions before the superblock held nothing that the group
+// needs. The caller has found that the group agrees with the superblock.
+func (r *recovery) clearRegionsBeforeSuperblock(info *groupReplay) {
+	for _, region := range r.replay.regions[info.regionsCleared:] {
 		if region.lastLost == 0 || region.lastLost >= r.super.sequence {
 			return
 		}
-		info.confirmed++
+		info.regionsCleared++
 	}
 }
 
-// applyFloor takes over what the superblock says of a group whose last frames are lost. If they
-// had changed nothing but the state, nothing is lost at all.
-func (r *recovery) applyFloor(g *Group, info *groupReplay, sg *superblockGroup) {
+// adoptSuperblockGroup updates a group whose last frames are lost from its record in the superblock. If those
+// frames changed only the hard state, the group has lost nothing.
+func (r *recovery) adoptSuperblockGroup(g *Group, info *groupReplay, sg *superblockGroup) {
 	known, commit := g.sequence != 0, info.commit
 	g.sequence, g.state = sg.sequence, g.state.merge(sg.state)
 	if sg.fence > 0 {
 		g.setFence(true, sg.fence-1)
 	}
-	// What followed a superblock that is not of a clean close may have been acknowledged too.
+	// Unless the superblock is from a clean close, later frames may have been acknowledged too.
 	whole := known && sg.last == g.index.last && g.termAt(sg.last) == sg.lastTerm && r.super.clean
 	if whole {
-		r.confirm(info)
+		r.clearRegionsBeforeSuperblock(info)
 		return
 	}
 	if sg.last < g.mark.Index {
-		g.clearLog() // of a former life: the group was removed and made anew
+		g.clearLog() // the group was removed and created again
 	}
 	info.cause, info.lostTail = r.replay.lastRegion(), true
 	info.floor = max(info.floor, sg.last)
 	if g.index.has(sg.last) && g.index.at(sg.last).term == sg.lastTerm {
-		g.index.truncate(sg.last) // a lost frame had cut the rest
+		g.index.truncate(sg.last) // a lost frame had discarded the rest
 		return
 	}
-	r.replay.doubt(g, commit, sg.lastTerm)
+	r.replay.markMissingIfReplaced(g, commit, sg.lastTerm)
 }
 
-// settle brings a group into the form that it has for its readers, and reports damage.
-func (r *recovery) settle(g *Group, info *groupReplay) bool {
+// finishGroup drops missing entries from the end of a group, skips to a snapshot if that avoids the damage, and
+// sets the floor and the visible end. It reports whether the group has to be fenced.
+func (r *recovery) finishGroup(g *Group, info *groupReplay) bool {
 	last := g.index.last
 	for g.index.last > g.index.mark && g.index.at(g.index.last).missing() {
 		g.index.truncate(g.index.last - 1)
 	}
 	suspect := false
-	for _, region := range r.replay.regions[info.confirmed:] {
+	for _, region := range r.replay.regions[info.regionsCleared:] {
 		if !region.resolved() {
 			suspect = true
 			info.cause = region
 		}
 	}
 	if hole := g.index.nextMissing(g.index.mark + 1); last == g.index.last && !(g.fenced || info.lostTail || suspect) &&
-		(info.confLost || hole != 0) && r.bridge(g) {
-		info.confLost, info.lost = false, true // the latter for causeOf, until it is known what is left
+		(info.confLost || hole != 0) && r.skipToSnapshot(g) {
+		info.confLost, info.lost = false, true // causeOf needs lost, which is recomputed below
 		g.covered = r.causeOf(info)
 		g.covered.Group, g.covered.FirstIndex, g.covered.LastIndex = g.id, max(hole, 1), g.mark.Index
 	}
-	open := info.confLost || info.lostTail || suspect
-	info.lost = open || last != g.index.last || g.index.nextMissing(g.index.mark+1) != 0
-	// What has rejoined and lost something again may not remember how far it was.
-	g.open = g.open || open || g.rejoined != 0 && info.lost
+	openEnd := info.confLost || info.lostTail || suspect
+	info.lost = openEnd || last != g.index.last || g.index.nextMissing(g.index.mark+1) != 0
+	// A group that has rejoined and then lost something again no longer knows its floor.
+	g.openEnd = g.openEnd || openEnd || g.rejoinedTerm != 0 && info.lost
 	if info.lost {
-		g.rejoined = 0
+		g.rejoinedTerm = 0
 	}
-	damaged := g.fenced || g.open || info.lost
+	damaged := g.fenced || g.openEnd || info.lost
 	if damaged {
 		g.floor = max(g.floor, info.floor, last)
 	}
-	g.describe(nil)
+	g.updateDamage(nil)
 	return damaged
 }
 
-// bridge has a log with holes, or without its membership, begin after the oldest snapshot that covers all of
-// that. By the log matching property the log goes on there if it has the entry that the snapshot ends with.
-func (r *recovery) bridge(g *Group) bool {
+// skipToSnapshot repairs a group that has holes or has lost its membership: it makes the log begin after the
+// oldest snapshot that covers all holes. The log must contain the snapshot's last entry; by the log matching
+// property the rest of the log then follows that snapshot.
+func (r *recovery) skipToSnapshot(g *Group) bool {
 	if r.log.o.Snapshots == nil {
 		return false
 	}
@@ -195,16 +197,16 @@ func (r *recovery) bridge(g *Group) bool {
 	}
 	g.mark, g.conf = found, conf
 	g.index.compact(found.Index)
-	r.bridged = true
+	r.skippedToSnapshot = true
 	return true
 }
 
-// causeOf describes the region that cost a group something.
+// causeOf describes the lost region that damaged a group.
 func (r *recovery) causeOf(info *groupReplay) *DamageError {
 	region := info.cause
 	switch {
 	case region != nil:
-	case info.lost && len(r.chain) > 0 && r.chain[0].valid && r.chain[0].previous != 0:
+	case info.lost && len(r.chain) > 0 && r.chain[0].hasHeader && r.chain[0].previous != 0:
 		region = &lostRegion{file: segmentName(r.chain[0].previous), expected: "a segment in use",
 			found: "no file"}
 	default:
@@ -214,8 +216,8 @@ func (r *recovery) causeOf(info *groupReplay) *DamageError {
 		Found: region.found}
 }
 
-// account counts what is alive, in the groups and in the segments.
-func (l *Log) account() {
+// countLiveBytes adds up the live entries of each group and of each segment.
+func (l *Log) countLiveBytes() {
 	for _, g := range l.sortedGroups() {
 		for i, bytes := range g.index.bytesByOrigin() {
 			if o := g.index.origins[i]; o.segment != 0 && bytes > 0 {

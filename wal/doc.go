@@ -1,24 +1,41 @@
 // Package wal is the write-ahead log that all raft groups of a process share.
 //
-// One [Log] owns one directory. An append of any number of groups is one write and, as a rule, one
-// sync; what one group gives in one [Update] (entries, hard state, the mark of a snapshot) is one
-// frame on disk and so is there whole or not at all. A [Group] reads the log of one raft group
-// with the semantics that raft.Storage asks for.
+// One [Log] owns one directory. An append for any number of groups is one write and, as a rule, one sync. One
+// [Update] of a group (entries, hard state, the mark of a snapshot) is one frame on disk, so it survives a
+// crash whole or not at all. A [Group] reads the log of one raft group with the semantics of raft.Storage.
 //
 // What the log promises:
 //
-//   - What a synced [Log.Append] returned for is there after any crash. Term, vote and commit
-//     never go back, and a suffix that an append has discarded never comes back.
-//   - Damage in what was acknowledged is never cut and never read as data: it is a [DamageError],
-//     from [Open] or, with Options.Repair, from [Group.Damage] of the groups that it hits.
-//   - A failed write or sync ends the log for the life of the process ([ErrPoisoned]); a full
-//     disk does not ([ErrDiskFull]).
+//   - Updates for which a synced [Log.Append] has returned survive any crash. Term, vote and commit never go
+//     back, and a suffix that an append has discarded never comes back.
+//   - Damage to acknowledged data is never truncated away and never read as data. It is reported as a
+//     [DamageError]: by [Open] or, with Options.Repair, by [Group.Damage] of the affected groups.
+//   - After a failed write or sync the log accepts no more writes ([ErrPoisoned]). A full disk is temporary
+//     ([ErrDiskFull]).
 //
-// What it does not promise: the last append before a crash, if it was not synced or its sync had
-// not returned, is there as a prefix of its updates or not at all; and a log that was not closed
-// and loses exactly its newest bytes to damage, after everything that a later frame or the
-// superblock confirms, cannot be told from a torn write. A log at rest is confirmed within two seconds,
-// mostly much sooner.
+// What it does not promise:
 //
-// The byte format and the argument for every step on disk are in docs/internals/wal-format.md.
+//   - If the last append before a crash was not synced, or its sync had not returned, any prefix of its updates
+//     may survive.
+//   - If a log was not closed and damage hits only its newest bytes, which no later frame and no superblock
+//     confirms, the damage looks like a torn write. An idle log is confirmed within two seconds, usually much
+//     sooner.
+//
+// # Terms
+//
+//   - A segment is one file of the log. It begins with its activation: a header and a checkpoint frame for each
+//     group. The chain is the list of segments that make up the log; the last one is active, the others are
+//     sealed.
+//   - The superblock is a small file that records how far the log was durable.
+//   - A write is torn if a crash interrupted it before it was durable. Recovery drops it. Damage is the loss of
+//     bytes that were durable.
+//   - A group is fenced while it lacks entries that it may have acknowledged. Its floor is the highest index
+//     that it is known to have held.
+//   - An entry is live until its group compacts or overwrites it.
+//
+// # Where to start reading
+//
+// A write: append.go, stage.go, publish.go; rotate.go when the segment is full. A start: open.go, which lists
+// the further steps. The byte format and the crash-safety argument for every operation are in
+// docs/internals/wal-format.md.
 package wal

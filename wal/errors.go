@@ -6,37 +6,35 @@ import (
 )
 
 var (
-	// ErrLocked is what Open returns when another Log has the directory, in this process or in
-	// another one. Nothing was read or changed.
+	// ErrLocked is returned by Open when another Log, in this process or another one, has the directory open.
+	// Nothing was read or changed.
 	ErrLocked = errors.New("wal: directory is locked by another process")
-	// ErrPoisoned matches the error of every call after a write or a sync went wrong: what the
-	// disk has of the last append is unknown, so the log takes nothing more. The text and the
-	// chain have the first cause. The caller gives up leadership and ends the process; the next
-	// Open finds out what survived.
+	// ErrPoisoned matches the error of every call after a failed write or sync. It is unknown how much of the
+	// last append reached the disk, so the log accepts no more writes. The error wraps the first failure. The
+	// caller gives up leadership and exits; the next Open finds out what survived.
 	ErrPoisoned = errors.New("wal: log is poisoned by an earlier error")
-	// ErrDiskFull is what Append and Compact return when there is no room and nothing was
-	// written. The log stands as before; the same call may be made again and succeeds when space
-	// has come back. The error of a log that cannot open the file of its next segment, because too
-	// many files are open, matches it too: the caller does the same.
+	// ErrDiskFull is returned by Append and Compact when there is no space and nothing was written. The log is
+	// unchanged, and the same call succeeds once space is available. It also matches the error of a log that
+	// cannot open its next segment because too many files are open; the caller retries in the same way.
 	ErrDiskFull = errors.New("wal: no space left on the device")
-	// ErrMissing is what Open returns with Options.Existing when there is no log. None was made.
+	// ErrMissing is returned by Open with Options.Existing when there is no log. Open has not created one.
 	ErrMissing = errors.New("wal: the log is missing")
-	// ErrClosed is what calls return after Close.
+	// ErrClosed is returned by calls after Close.
 	ErrClosed = errors.New("wal: log is closed")
-	// ErrInvalid matches the error of a call that contradicts the log: entries that leave a gap
-	// or lie before the mark, an update over a size limit, a repair that does not fit. Nothing was
-	// written. It is a bug of the caller, or for Mend an answer of a peer that does not fit.
+	// ErrInvalid matches the error of a call that contradicts the log: entries that leave a gap or lie before
+	// the mark, an update over a size limit, a repair that does not fit. Nothing was written. The cause is a
+	// bug in the caller or, for Mend, entries from a peer that do not match the log.
 	ErrInvalid = errors.New("wal: invalid argument")
 )
 
-// handlesError is ErrDiskFull for want of a file handle, with a text that says so.
+// handlesError reports that no file handle is left. It matches ErrDiskFull.
 type handlesError struct{ err error }
 
 func (e *handlesError) Error() string        { return "wal: no file handle left: " + e.err.Error() }
 func (e *handlesError) Unwrap() error        { return e.err }
 func (e *handlesError) Is(target error) bool { return target == ErrDiskFull }
 
-// IdentityError is what Open returns for the log of another node or cluster. Nothing was changed.
+// IdentityError is returned by Open for the log of another node or cluster. Nothing was changed.
 type IdentityError struct {
 	Dir         string
 	Want, Found Identity
@@ -47,29 +45,28 @@ func (e *IdentityError) Error() string {
 		e.Dir, e.Found.NodeID, e.Found.ClusterID, e.Want.NodeID, e.Want.ClusterID)
 }
 
-// DamageError says what of a log was once durable and is not there any more. Open returns it
-// unless Options.Repair is set, and then has changed nothing; Group.Damage returns it for a group
-// that is fenced.
+// DamageError describes a part of the log that was durable and is now lost. Without Options.Repair, Open
+// returns it and changes nothing. Group.Damage returns it for a fenced group.
 type DamageError struct {
 	// File is the name of the file inside the log's directory, and Offset the first bad byte.
 	File   string `json:"file"`
 	Offset int64  `json:"offset"`
-	// Group is the raft group that is hit; 0: no group can be told from another any more.
+	// Group is the affected raft group. 0 means that the whole log is unreadable.
 	Group uint64 `json:"group"`
-	// FirstIndex to LastIndex are the entries that are not there. LastIndex 0: how far the hole
-	// reaches is not known.
+	// FirstIndex to LastIndex are the missing entries. LastIndex is 0 if the end of the hole is unknown.
 	FirstIndex uint64 `json:"first_index"`
 	LastIndex  uint64 `json:"last_index"`
 	// Floor is the highest index that the group is known to have held durably.
 	Floor uint64 `json:"floor"`
-	// Resume is the index of the first intact entry after the hole, which Mend must be shown to
-	// fit; 0: nothing stands after it.
+	// Resume is the index of the first intact entry after the hole, or 0 if there is none. The entries given to
+	// Mend must end with it.
 	Resume uint64 `json:"resume"`
 	// OpenEnd says that entries after Floor may be missing too.
 	OpenEnd bool `json:"open_end,omitempty"`
-	// Rejoined is the term that Log.Rejoin was told, if nothing is missing that the group has acknowledged since; else 0.
+	// Rejoined is the term that was given to Log.Rejoin. It is 0 if the group has not rejoined, or has lost
+	// something since.
 	Rejoined uint64 `json:"rejoined,omitempty"`
-	// Expected and Found describe the bad place.
+	// Expected and Found describe the damage at File and Offset.
 	Expected string `json:"expected"`
 	Found    string `json:"found"`
 }

@@ -5,8 +5,7 @@ import (
 	"hash/crc32"
 )
 
-// A frame is what one update of one group becomes. It starts at a multiple of 8 and is little
-// endian:
+// A frame is the encoding of one update of one group. It starts at a multiple of 8 and is little endian:
 //
 //	 0  u32  payload bytes, a multiple of 8
 //	 4  u8   type            5  u8  flags            6  u16  0xC0DA
@@ -31,19 +30,18 @@ import (
 //	 8  u64  term
 //	16       data, zeros up to a multiple of 8
 //
-// Every CRC starts from salt XOR the offset of the header or entry in its file, where salt is the
-// CRC32C of incarnation and segment id. For given bytes a CRC is a bijection of its start, so a
-// frame that was shifted inside its segment never validates, and neither does one of another
-// segment or log, nor what a client wrote to look like one, short of guessing 32 bits of a secret.
+// The seed of a header's or an entry's CRC is the salt XOR its offset in the file. The salt is the CRC32C of
+// incarnation and segment id. For given bytes a CRC is a bijection of its seed, so a frame that was shifted
+// within its segment never validates. A frame of another segment or log, or client data that imitates a frame,
+// would have to match 32 secret bits.
 //
-// The payload is summed in parts, its head and each entry: an entry read back later is verified
-// without the rest of its frame, and no byte is summed twice. The payload sum ties the parts to the
-// header, for parts of a frame that was torn may stand where parts of this one belong: it begins
-// with the CRC of the head, and for each entry is rotated by 5 bits and XORed with the entry's CRC.
-// State, first, prior term
-// and base stand in every header, so a frame that is lost is made good by the next one of its
-// group: by the log matching property (Raft thesis, 3.5) equal terms at first-1 mean equal logs
-// up to there.
+// The head and each entry of a payload have their own CRC, so an entry can be verified without the rest of its
+// frame and no byte is summed twice. The payload sum ties these parts to the header, because valid parts of an
+// earlier, torn frame may lie at the same offsets. It starts as the CRC of the head; for each entry it is
+// rotated by 5 bits and XORed with the entry's CRC.
+//
+// Every header repeats state, first, prior term and base, so the next frame of a group shows what a lost frame
+// did: by the log matching property (Raft thesis, 3.5), equal terms at first-1 mean equal logs up to there.
 const (
 	frameHeaderBytes = 112
 	entryHeaderBytes = 16
@@ -60,15 +58,15 @@ const (
 type frameType uint8
 
 const (
-	// frameAppend has entries, state and with flagMark a new beginning of the log.
+	// frameAppend holds entries and state. With flagMark it first empties the group's log.
 	frameAppend frameType = 1 + iota
 	// frameCompact moves the base.
 	frameCompact
-	// frameRemove ends the group.
+	// frameRemove removes the group.
 	frameRemove
-	// frameCheckpoint repeats at the head of a segment what older segments say of the group.
+	// frameCheckpoint, in the activation of a segment, repeats everything about the group but its entries.
 	frameCheckpoint
-	// frameFill gives entries whose place is gone; it moves neither end of the log.
+	// frameFill holds entries that were moved or that fill a hole. It changes neither end of the group's log.
 	frameFill
 	// frameFence raises the fence of the group (flagFence) or lifts it.
 	frameFence
@@ -111,7 +109,7 @@ func (h *header) last() uint64 { return h.first + uint64(h.entries) - 1 }
 
 func alignUp(n, align int64) int64 { return (n + align - 1) &^ (align - 1) }
 
-// saltOf is where the CRCs of a segment start.
+// saltOf returns the seed for the CRCs of a segment.
 func saltOf(incarnation, segment uint64) uint32 {
 	var b [16]byte
 	binary.LittleEndian.PutUint64(b[0:], incarnation)
@@ -141,8 +139,8 @@ func mayBeHeader(b []byte) bool {
 	return binary.LittleEndian.Uint16(b[6:]) == frameMagic && b[4] != 0 && b[4] < byte(frameTypeEnd)
 }
 
-// decodeHeader decodes the header that stands at offset of a segment. It reports false for
-// anything that put has not made for this place.
+// decodeHeader decodes the frame header at offset of a segment. It reports false unless put has encoded the
+// bytes for this salt and offset.
 func decodeHeader(b []byte, salt uint32, offset int64) (header, bool) {
 	if len(b) < frameHeaderBytes || !mayBeHeader(b) {
 		return header{}, false
@@ -164,7 +162,7 @@ func decodeHeader(b []byte, salt uint32, offset int64) (header, bool) {
 	return h, h.plausible()
 }
 
-// plausible checks what a correct encoder can never write, so that code after it need not.
+// plausible rejects headers that a correct encoder never writes, so that later code need not check them.
 func (h *header) plausible() bool {
 	head := alignUp(int64(h.headBytes), frameAlign)
 	least := head + entryHeaderBytes*int64(h.entries)

@@ -11,32 +11,32 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// A full disk is met in three steps, each of which leaves room for the next.
+// The log handles a full disk in three stages. Each leaves room for the next.
 //
-//  1. The next segment cannot be prepared, for want of space or of a file handle: Log.Full is true.
-//     The active segment still has room.
-//  2. Less than its reserve is left in the active segment: appends with commands get ErrDiskFull,
-//     those without (votes, commit indexes, configuration changes, marks) and compactions go on.
-//  3. The active segment is full: an append without commands gives up the ballast file and takes
-//     its room for a segment. That does not help against the want of a file handle.
+//  1. The next segment cannot be prepared, for lack of space or of a file handle. Log.Full is true, and the
+//     active segment still has room.
+//  2. The active segment is down to its reserve. Appends with commands get ErrDiskFull. Other appends (votes,
+//     commit indexes, configuration changes, marks) and compactions still succeed.
+//  3. The active segment is full. An append without commands removes the ballast file and uses its space for a
+//     segment. That does not help if file handles are lacking.
 //
-// Preparing is tried again after every removal of a segment, with every append that is refused,
-// and every fullRetry; when it succeeds, commands are taken again and the ballast comes back.
+// The worker tries again after every removal of a segment, on every refused append and every fullRetry. Once it
+// succeeds, the log accepts commands again and recreates the ballast.
 
 const (
 	ballastName = "ballast"
-	// reserveShare is the part of a segment that commands leave free while the disk is full.
+	// While the disk is full, commands leave 1/reserveShare of the active segment free.
 	reserveShare = 16
 	fullRetry    = time.Second
 )
 
-// isCommand says whether an entry is work of a client, which can wait for space.
+// isCommand reports whether an entry holds client commands, which can wait for space.
 func isCommand(e *raftpb.Entry) bool {
 	return e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0
 }
 
-// stagedCommands says whether anything staged can wait for space. Entries that are only moved
-// count too: no append waits for them.
+// stagedCommands reports whether a staged frame holds commands. Commands that are only being moved count too,
+// because moving them can wait.
 func (l *Log) stagedCommands() bool {
 	for i := range l.staged {
 		for _, e := range l.staged[i].source.entries {
@@ -48,14 +48,14 @@ func (l *Log) stagedCommands() bool {
 	return false
 }
 
-// checkReserve refuses commands that would take the reserve of the active segment while there is
-// no next one.
+// checkReserve refuses commands that would use the reserve of the active segment while no next segment can be
+// prepared.
 func (l *Log) checkReserve(need int64) error {
 	room := l.active.size - l.active.end - need
 	if room >= l.active.size/reserveShare || !l.Full() || !l.stagedCommands() {
 		return nil
 	}
-	l.worker.prepare()
+	l.worker.requestSegment()
 	if !l.Full() {
 		return nil
 	}
@@ -63,8 +63,8 @@ func (l *Log) checkReserve(need int64) error {
 		l.active.size/reserveShare)
 }
 
-// dropBallast gives the room of the ballast file back to the disk; false if there is none.
-func dropBallast(fs vfs.FS, dir string) (bool, error) {
+// removeBallast durably removes the ballast file, and reports whether it existed.
+func removeBallast(fs vfs.FS, dir string) (bool, error) {
 	err := fs.Remove(filepath.Join(dir, ballastName))
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil
@@ -78,24 +78,25 @@ func dropBallast(fs vfs.FS, dir string) (bool, error) {
 	return true, nil
 }
 
-// giveUpBallast is dropBallast of an append that must not be refused.
-func (l *Log) giveUpBallast() bool {
-	dropped, err := dropBallast(l.o.FS, l.o.Dir)
+// releaseBallast removes the ballast file for a write that must not be refused, and reports whether it freed
+// space.
+func (l *Log) releaseBallast() bool {
+	dropped, err := removeBallast(l.o.FS, l.o.Dir)
 	switch {
 	case err != nil:
 		l.o.Logger.Warn("ballast not given up", "error", err)
 	case dropped:
-		l.worker.missBallast()
+		l.worker.markBallastMissing()
 		l.o.Logger.Warn("disk is full, ballast given up", "bytes", l.o.ReserveBytes)
 	}
 	return dropped
 }
 
-// keepBallast makes the ballast file if it is not there in full. A disk without room for it gets
-// none; the next segment that is prepared tries again.
-func (l *Log) keepBallast() error {
+// ensureBallast creates the ballast file unless it exists with the right size. If there is no space, it leaves
+// no file; the worker tries again when it prepares the next segment.
+func (l *Log) ensureBallast() error {
 	if l.o.ReserveBytes < 0 {
-		_, err := dropBallast(l.o.FS, l.o.Dir)
+		_, err := removeBallast(l.o.FS, l.o.Dir)
 		return err
 	}
 	f, err := l.o.FS.OpenFile(filepath.Join(l.o.Dir, ballastName), os.O_RDWR|os.O_CREATE)
@@ -112,6 +113,6 @@ func (l *Log) keepBallast() error {
 	if err == nil {
 		return nil
 	}
-	_, dropErr := dropBallast(l.o.FS, l.o.Dir)
+	_, dropErr := removeBallast(l.o.FS, l.o.Dir)
 	return errors.Join(fmt.Errorf("wal: allocate the ballast: %w", err), dropErr)
 }

@@ -141,7 +141,7 @@ func FuzzSegment(f *testing.F) {
 		s := scanner{file: bytes.NewReader(b), size: int64(len(b)), salt: saltOf(7, 1)}
 		at := int64(0)
 		for at < s.size {
-			found, _, err := s.search(at, s.size)
+			found, _, err := s.findHeader(at, s.size)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -156,12 +156,12 @@ func FuzzSegment(f *testing.F) {
 			if _, ok := decodeHeader(b[found:], s.salt, found); !ok {
 				t.Fatalf("search found no header at %d", found)
 			}
-			if _, _, _, err := s.frame(found); err != nil {
+			if _, _, _, err := s.readFrame(found); err != nil {
 				t.Fatal(err)
 			}
 			at = found + frameAlign
 		}
-		if _, _, err := s.durableEnd(0); err != nil {
+		if _, _, err := s.highestDurable(0); err != nil {
 			t.Fatal(err)
 		}
 	})

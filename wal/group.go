@@ -8,34 +8,35 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Group reads the log of one raft group, with the semantics of raft.Storage. Its methods may be
-// called from any goroutine, also during Append, and see what the last finished Append made.
+// Group reads the log of one raft group, with the semantics of raft.Storage. Its methods may be called from any
+// goroutine, even during Append, and see the result of the last finished Append.
 //
-// A group with a hole (see Damage) ends in front of it: LastIndex is the last entry before the
-// hole, and what stands intact after it is kept aside for Mend.
+// A group with a hole (see Damage) appears to end before it: LastIndex is the last entry before the hole.
+// Intact entries after the hole are kept for Mend.
 type Group struct {
 	id  uint64
 	log *Log
 
-	// mu guards what follows. Only the appender writes, so it may read without mu.
+	// mu guards the fields below. Only the appender writes them, so it may read them without mu.
 	mu    sync.RWMutex
 	state State
 	mark  Mark
 	index index
-	// visible is the last index in front of the first hole, index.last without one.
+	// visible is the last index before the first hole, or index.last if there is no hole.
 	visible uint64
-	// cached are the newest entries: the last of them has index.last and the first cachedFirst.
+	// cached are the newest entries, from cachedFirst to index.last.
 	cached      []*raftpb.Entry
 	cachedFirst uint64
-	// fenced says that the group lost what it had acknowledged up to floor, of which damage tells. An
-	// open one may have acknowledged more. rejoined is the term of Log.Rejoin, if nothing was lost since; 0 = none.
-	fenced, open    bool
-	floor, rejoined uint64
-	damage          *DamageError
-	// covered is what Covered returns. Recovery sets it.
+	// fenced is set if the group has lost entries that it may have acknowledged, up to floor. With openEnd it
+	// may have acknowledged entries above floor too. rejoinedTerm is the term given to Log.Rejoin, or 0 if the
+	// group has not rejoined or has lost something since. damage describes the fence.
+	fenced, openEnd     bool
+	floor, rejoinedTerm uint64
+	damage              *DamageError
+	// covered is the result of Covered. Only recovery sets it.
 	covered *DamageError
 
-	// What follows belongs to the appender (or to recovery) alone.
+	// Only the appender, or recovery, writes the fields below.
 
 	// sequence is that of the group's last frame; 0 means that the group has no state.
 	sequence uint64
@@ -45,29 +46,29 @@ type Group struct {
 	bytes atomic.Int64
 	tip   tip
 
-	applied atomic.Uint64 // see Applied
-	spare   atomic.Uint64 // entries up to here need no cache
+	applied   atomic.Uint64 // see Applied
+	evictable atomic.Uint64 // entries up to this index need not be cached
 }
 
-// Applied says that entries up to applied were applied here, and that those up to shared have to be sent to
-// nobody. Entries that are applied here and replicated everywhere are evicted first: they are not read again,
-// and each entry that is kept costs the collector. What was only applied keeps up to half of the cache,
-// for members that are a little behind.
+// Applied tells the cache that entries up to applied are applied here, and that entries up to shared are
+// replicated to every member. Entries that are both are evicted first: they are not read again, and each cached
+// entry costs the garbage collector time. Entries that are only applied may use up to half of the cache, for
+// members that lag a little.
 func (g *Group) Applied(applied, shared uint64) {
 	g.applied.Store(applied)
-	g.spare.Store(min(applied, shared))
+	g.evictable.Store(min(applied, shared))
 }
 
-// State returns the hard state that was appended last. Commit may lie behind LastIndex only while
-// the group is fenced.
+// State returns the hard state that was appended last. Commit may exceed LastIndex only while the group is
+// fenced.
 func (g *Group) State() State {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return g.state
 }
 
-// Mark returns where the log begins: Index and Term of the entry in front of FirstIndex, and the
-// ConfState of the last mark that was appended.
+// Mark returns where the log begins: Index and Term of the entry before FirstIndex, and the ConfState of the
+// last mark that was appended.
 func (g *Group) Mark() Mark {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -116,11 +117,12 @@ func (g *Group) Damage() *DamageError {
 	return g.damage
 }
 
-// Covered is not nil for a group whose log Open has found damaged where a snapshot covers it. Nothing is lost then, and the
-// next Open finds no damage any more, but the disk has not kept what was written.
+// Covered is not nil if Open has found damage in the group's log that a snapshot covers. Nothing is lost, and
+// the next Open finds no damage, but the disk has failed to keep what was written.
 func (g *Group) Covered() *DamageError { return g.covered }
 
-// termAt is the term of an entry that the group has or of its mark. The appender calls it.
+// termAt returns the term at the mark or at an index that the group has. Only the appender and recovery call
+// it.
 func (g *Group) termAt(index uint64) uint64 {
 	if index == g.mark.Index {
 		return g.mark.Term
@@ -129,34 +131,34 @@ func (g *Group) termAt(index uint64) uint64 {
 }
 
 const (
-	// openEnd is set in a floor on disk if the group is open.
-	openEnd = 1 << 63
-	// rejoinedBit is set instead if the group has rejoined. The term stands in the place of the floor then.
+	// openEndBit is set in an encoded fence if the group may have acknowledged entries above the floor.
+	openEndBit = 1 << 63
+	// rejoinedBit is set instead if the group has rejoined. The other bits then hold the term, not the floor.
 	rejoinedBit = 1 << 62
 )
 
-// fence is the floor as it is on disk.
-func (g *Group) fence() uint64 {
+// encodeFence returns the fence as frames and superblocks store it.
+func (g *Group) encodeFence() uint64 {
 	switch {
-	case g.open:
-		return g.floor | openEnd
-	case g.rejoined != 0:
-		return rejoinedBit | g.rejoined
+	case g.openEnd:
+		return g.floor | openEndBit
+	case g.rejoinedTerm != 0:
+		return rejoinedBit | g.rejoinedTerm
 	}
 	return g.floor
 }
 
-// setFence takes over a fence from the disk.
+// setFence raises or lifts the fence. floor is a result of encodeFence.
 func (g *Group) setFence(raised bool, floor uint64) {
-	g.fenced, g.open, g.floor, g.rejoined = raised, floor&openEnd != 0, floor&^openEnd, 0
-	if !g.open && floor&rejoinedBit != 0 {
-		g.floor, g.rejoined = 0, floor&^rejoinedBit
+	g.fenced, g.openEnd, g.floor, g.rejoinedTerm = raised, floor&openEndBit != 0, floor&^openEndBit, 0
+	if !g.openEnd && floor&rejoinedBit != 0 {
+		g.floor, g.rejoinedTerm = 0, floor&^rejoinedBit
 	}
 }
 
-// describe recomputes visible and damage after the index or the fence have changed. The caller
-// holds mu, or is recovery.
-func (g *Group) describe(cause *DamageError) {
+// updateDamage recomputes visible and damage after the index or the fence has changed. A nil cause keeps the
+// previous one. The caller holds mu, or is recovery.
+func (g *Group) updateDamage(cause *DamageError) {
 	g.visible = g.index.last
 	hole := g.index.nextMissing(g.index.mark + 1)
 	if hole != 0 {
@@ -173,7 +175,7 @@ func (g *Group) describe(cause *DamageError) {
 	if cause != nil {
 		d = *cause
 	}
-	d.Group, d.Floor, d.OpenEnd, d.Rejoined = g.id, g.floor, g.open, g.rejoined
+	d.Group, d.Floor, d.OpenEnd, d.Rejoined = g.id, g.floor, g.openEnd, g.rejoinedTerm
 	d.FirstIndex, d.LastIndex, d.Resume = g.visible+1, 0, 0
 	switch {
 	case hole != 0:

@@ -1,7 +1,7 @@
 package wal
 
-// location is where one entry stands. The zero segment means that the entry is missing: the index
-// is known to exist, its bytes are not there (yet). Its term may still be known.
+// location says where an entry is stored. Segment 0 means that the entry is missing: it is known to exist, but
+// its bytes are lost. Its term may still be known.
 type location struct {
 	term    uint64
 	offset  uint32
@@ -14,7 +14,7 @@ func (p location) missing() bool { return p.segment == 0 }
 // size is the encoded size of the entry.
 func (p location) size() int64 { return entryBytes(wordBytes(p.word)) }
 
-// slot is a location in little memory: what entries beside each other share is in index.origins.
+// slot is a compact location. Term and segment, which neighbouring entries share, are in index.origins.
 type slot struct {
 	offset uint32
 	word   uint32
@@ -29,7 +29,7 @@ type origin struct {
 
 const (
 	chunkSlots = 512
-	// originsMin is how many origins are no matter.
+	// originsMin is the number of origins below which they are never swept.
 	originsMin = 64
 )
 
@@ -40,11 +40,11 @@ type index struct {
 	mark   uint64 // everything up to here is compacted; base <= mark+1
 	last   uint64 // last >= mark
 	chunks [][]slot
-	// origins has a new element whenever an entry comes from elsewhere than the one that came before
-	// it. Those that are of no use any more are swept out when there are sweepAt.
+	// origins grows whenever an entry differs in term or segment from the entry stored before it. Unused
+	// origins are swept out when the length reaches sweepAt.
 	origins []origin
 	sweepAt int
-	// holes says that an entry may be missing; without it none is.
+	// holes is set if an entry may be missing.
 	holes bool
 }
 
@@ -75,34 +75,34 @@ func (x *index) set(i uint64, p location) {
 // push adds the location of entry last+1.
 func (x *index) push(p location) {
 	from := x.originOf(p.term, p.segment)
-	chunk := x.room()
+	chunk := x.lastChunk()
 	*chunk = append(*chunk, slot{offset: p.offset, word: p.word, origin: from})
 	x.last++
 }
 
 // pushAll adds the locations of the entries from last+1 on, which are in one segment.
-func (x *index) pushAll(places []location, segment uint32) {
-	for len(places) > 0 {
-		term := places[0].term
+func (x *index) pushAll(locations []location, segment uint32) {
+	for len(locations) > 0 {
+		term := locations[0].term
 		from := x.originOf(term, segment)
-		room := x.room()
+		room := x.lastChunk()
 		chunk := *room
-		for len(places) > 0 && places[0].term == term && len(chunk) < chunkSlots {
-			p := &places[0]
+		for len(locations) > 0 && locations[0].term == term && len(chunk) < chunkSlots {
+			p := &locations[0]
 			chunk = append(chunk, slot{offset: p.offset, word: p.word, origin: from})
 			x.last++
-			places = places[1:]
+			locations = locations[1:]
 		}
 		*room = chunk
 	}
 }
 
-// room returns the last chunk, which has room for one more slot at least.
-func (x *index) room() *[]slot {
+// lastChunk returns the last chunk, after making sure that it has room for another slot.
+func (x *index) lastChunk() *[]slot {
 	n := len(x.chunks)
 	if n == 0 || len(x.chunks[n-1]) == chunkSlots {
 		chunk := []slot(nil)
-		if n > 0 { // the first one grows, for there are many small groups
+		if n > 0 { // the first chunk grows on demand, because many groups are small
 			chunk = make([]slot, 0, chunkSlots)
 		}
 		x.chunks = append(x.chunks, chunk)
@@ -195,7 +195,7 @@ func (x *index) bytesByOrigin() []int64 {
 	return bytes
 }
 
-// nextPresent is the lowest index from i on that is there, last+1 if none is.
+// nextPresent returns the lowest index from i on that is not missing, or last+1.
 func (x *index) nextPresent(i uint64) uint64 {
 	for i <= x.last && x.at(i).missing() {
 		i++

@@ -17,9 +17,8 @@ import (
 type InspectOptions struct {
 	FS  vfs.FS
 	Dir string
-	// Visit, if not nil, is called for each frame in the order of the log, and for each place
-	// where one should be. An error ends the inspection, which returns it. The frame is valid
-	// until Visit returns.
+	// Visit, if not nil, is called for each frame in log order, and for each lost region. If it returns an
+	// error, Inspect stops and returns that error. The frame is valid until Visit returns.
 	Visit func(*Frame) error
 	// Progress, if not nil, is called after about every 64 MiB read, with the bytes read and the
 	// bytes to read.
@@ -27,33 +26,32 @@ type InspectOptions struct {
 }
 
 const (
-	// inspectPasses bounds how often a log is read until two passes in a row agree about damage,
-	// and surveyTries how often a directory is listed until it holds still for a moment.
+	// inspectPasses bounds how often a log is read again until two passes agree about the damage. surveyTries
+	// bounds how often a changing directory is listed.
 	inspectPasses = 6
 	surveyTries   = 20
 )
 
-// Inspect reads a log, verifies everything in it and says what it holds. It judges by the code
-// of Open itself, so that both agree about what is damage. Damage is no error: it stands in the
-// report. An error means that the directory could not be read, or comes from Visit.
+// Inspect reads and verifies a whole log and reports what it holds. It uses the same code as Open, so both
+// agree about what is damage. Damage is listed in the report and is not an error. An error means that the
+// directory could not be read, or comes from Visit.
 //
-// Inspect opens files for reading only, takes no lock and changes nothing. Another process may
-// write the log meanwhile: what is being written is not damage, nor is a segment that goes because
-// it is not needed. To tell these apart, a log that looks damaged is read again, and only what
-// is found both times is reported.
+// Inspect opens files read-only and takes no lock, so another process may write the log meanwhile. A write in
+// progress or a segment that is being freed can look like damage. Therefore a log that looks damaged is read
+// again, and only damage that both passes find is reported.
 func Inspect(o InspectOptions) (*Report, error) {
 	report, err := inspectOnce(o)
 	o.Visit = nil
-	for pass := 1; err == nil && !report.clean(); pass++ {
+	for pass := 1; err == nil && !report.noFindings(); pass++ {
 		var again *Report
 		if again, err = inspectOnce(o); err != nil {
 			break
 		}
-		if again.clean() || again.sameAs(report) {
+		if again.noFindings() || again.sameAs(report) {
 			return again, nil
 		}
 		if pass == inspectPasses {
-			if again.keepConfirmed(report); again.clean() {
+			if again.keepConfirmed(report); again.noFindings() {
 				return nil, fmt.Errorf("wal: %s changes faster than it can be read", o.Dir)
 			}
 			return again, nil
@@ -66,21 +64,22 @@ func Inspect(o InspectOptions) (*Report, error) {
 	return report, nil
 }
 
-// inspection is one reading of a log.
+// inspection is one pass over a log.
 type inspection struct {
 	*recovery
 	visit  func(*Frame) error
 	report Report
 	// segments has an element for each segment that frames were seen in.
 	segments map[uint64]*SegmentReport
-	// told counts the regions that visit knows of; hit are the headers of frames with a bad payload.
-	told int
-	hit  map[*lostRegion]header
+	// regionsVisited counts the lost regions that visitRegions has handled. damagedFrames maps the region of
+	// each frame with a bad payload to the frame's header.
+	regionsVisited int
+	damagedFrames  map[*lostRegion]header
 }
 
 // inspectOnce reads the log one time.
 func inspectOnce(o InspectOptions) (*Report, error) {
-	n, err := beginInspection(o)
+	n, err := startInspection(o)
 	if err != nil {
 		return nil, err
 	}
@@ -91,19 +90,19 @@ func inspectOnce(o InspectOptions) (*Report, error) {
 	return &n.report, nil
 }
 
-// beginInspection surveys the directory. While a log is written, names and headers are not from
-// one moment, so it looks again until no file has come or gone meanwhile, and what the headers say
-// fits together or was so before.
-func beginInspection(o InspectOptions) (*inspection, error) {
+// startInspection surveys the directory. While a log is written, names and headers are not read at the same
+// moment. So it repeats the survey until no segment has appeared or disappeared meanwhile, and the chain has no
+// gaps or the same gaps as before.
+func startInspection(o InspectOptions) (*inspection, error) {
 	before := ""
 	for try := 1; ; try++ {
 		n := newInspection(o)
-		still, err := n.look()
+		stable, err := n.surveyOnce()
 		if err != nil {
 			return nil, cmp.Or(err, n.close())
 		}
 		gaps := n.gaps()
-		if still && (gaps == "" || gaps == before) || try == surveyTries {
+		if stable && (gaps == "" || gaps == before) || try == surveyTries {
 			return n, nil
 		}
 		before = gaps
@@ -117,15 +116,15 @@ func newInspection(o InspectOptions) *inspection {
 	l := newLog(Options{FS: readOnlyFS{o.FS}, Dir: o.Dir, Repair: true, Inline: true, Now: time.Now,
 		Progress: o.Progress, Logger: slog.New(slog.DiscardHandler)}, nil)
 	n := &inspection{visit: o.Visit, segments: make(map[uint64]*SegmentReport),
-		hit: make(map[*lostRegion]header)}
-	n.recovery = &recovery{log: l, sequence: 1, live: true,
+		damagedFrames: make(map[*lostRegion]header)}
+	n.recovery = &recovery{log: l, sequence: 1, concurrentWriter: true,
 		replay: &replay{log: l, info: make(map[*Group]*groupReplay), observe: n.observe}}
 	return n
 }
 
-// look reads the superblock first: what it says was durable before any of the rest is read. It
-// reports whether the directory has the same segments before and after.
-func (n *inspection) look() (still bool, _ error) {
+// surveyOnce reads the superblock, then the segment headers. In that order, everything that the superblock
+// records was durable before the segments are read. It reports whether the list of segments stayed the same.
+func (n *inspection) surveyOnce() (stable bool, _ error) {
 	var err error
 	if n.super, err = n.log.super.open(n.log.o.FS, n.log.o.Dir, true); err != nil {
 		return false, err
@@ -147,38 +146,38 @@ func (n *inspection) look() (still bool, _ error) {
 			after = append(after, name)
 		}
 	}
-	return slices.Equal(before, after), n.link()
+	return slices.Equal(before, after), n.buildChain()
 }
 
-// gaps says where the chain of segments is broken, empty if it is not.
+// gaps describes the breaks in the chain of segments. It is empty if there are none.
 func (n *inspection) gaps() string {
 	var b strings.Builder
 	for i, f := range n.chain {
-		if !f.valid || i > 0 && n.chain[i-1].id != f.previous {
-			fmt.Fprint(&b, f.id, f.valid, " ")
+		if !f.hasHeader || i > 0 && n.chain[i-1].id != f.previous {
+			fmt.Fprint(&b, f.id, f.hasHeader, " ")
 		}
 	}
 	return b.String()
 }
 
 func (n *inspection) close() error {
-	return cmp.Or(n.release(), n.log.super.close())
+	return cmp.Or(n.closeUnusedFiles(), n.log.super.close())
 }
 
 // run reads the log as Open with Options.Repair does.
 func (n *inspection) run() error {
-	unreadable := n.checkFresh()
+	unreadable := n.checkNewLog()
 	if _, ok := errors.AsType[*DamageError](unreadable); unreadable != nil && !ok {
 		return unreadable
 	}
 	if err := n.readChain(); err != nil {
 		return err
 	}
-	unreadable = cmp.Or(unreadable, n.checkGroups())
-	if err := n.tellRegions(nil); err != nil {
+	unreadable = cmp.Or(unreadable, n.checkGroupsKnown())
+	if err := n.visitRegions(nil); err != nil {
 		return err
 	}
-	if err := n.decide(); err != nil {
+	if err := n.assessDamage(); err != nil {
 		return err
 	}
 	if err := n.findTorn(); err != nil {

@@ -8,15 +8,15 @@ import (
 	"path/filepath"
 )
 
-// observe sees a frame on its way into its group.
-func (n *inspection) observe(h *header, payload []byte, places []location, s *segment,
+// observe counts and visits a frame before it is replayed.
+func (n *inspection) observe(h *header, payload []byte, locations []location, s *segment,
 	offset int64) error {
 	var own *lostRegion
 	if payload == nil {
 		own = n.replay.lastRegion()
-		n.hit[own] = *h
+		n.damagedFrames[own] = *h
 	}
-	if err := n.tellRegions(own); err != nil {
+	if err := n.visitRegions(own); err != nil {
 		return err
 	}
 	counted := n.segments[s.id]
@@ -35,12 +35,12 @@ func (n *inspection) observe(h *header, payload []byte, places []location, s *se
 	}
 	f := frameOf(h, segmentName(s.id), offset)
 	if own != nil {
-		if went, err := n.went(own); went || err != nil {
+		if gone, err := n.fileGone(own); gone || err != nil {
 			return err
 		}
 		f.Condition, f.Problem = FrameDamaged, own.describe()
 	} else {
-		f.Entries = entriesIn(h, payload, places, offset)
+		f.Entries = entriesIn(h, payload, locations, offset)
 	}
 	return n.visit(&f)
 }
@@ -49,19 +49,19 @@ func (r *lostRegion) describe() string {
 	return fmt.Sprintf("expected %s, found %s", r.expected, r.found)
 }
 
-// tellRegions shows the places without a header that were found since the last call. The frame
-// that own belongs to is shown by itself.
-func (n *inspection) tellRegions(own *lostRegion) error {
-	for ; n.told < len(n.replay.regions); n.told++ {
-		r := n.replay.regions[n.told]
+// visitRegions visits the lost regions that were found since the last call. It skips own, the region of a
+// damaged frame that observe visits itself.
+func (n *inspection) visitRegions(own *lostRegion) error {
+	for ; n.regionsVisited < len(n.replay.regions); n.regionsVisited++ {
+		r := n.replay.regions[n.regionsVisited]
 		if r == own || n.visit == nil {
 			continue
 		}
-		went, err := n.went(r)
+		gone, err := n.fileGone(r)
 		if err != nil {
 			return err
 		}
-		if went {
+		if gone {
 			continue
 		}
 		err = n.visit(&Frame{File: r.file, Offset: r.offset, Sequence: r.firstLost,
@@ -73,10 +73,9 @@ func (n *inspection) tellRegions(own *lostRegion) error {
 	return nil
 }
 
-// went reports whether the segment of a region is no part of the log any more. A running log gives the
-// file of an unneeded segment another name before it writes over it, so what was read there
-// may be of the file's next use.
-func (n *inspection) went(r *lostRegion) (bool, error) {
+// fileGone reports whether the file of a region no longer exists. A running log renames a segment before it
+// recycles it, so the bytes that were read there may belong to another segment.
+func (n *inspection) fileGone(r *lostRegion) (bool, error) {
 	f, err := n.log.o.FS.OpenFile(filepath.Join(n.log.o.Dir, r.file), os.O_RDONLY)
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
@@ -122,10 +121,10 @@ func (h *header) kindName() string {
 	return fmt.Sprintf("kind %d", h.kind)
 }
 
-// entriesIn cuts the entries out of a payload that verifies.
-func entriesIn(h *header, payload []byte, places []location, offset int64) []FrameEntry {
-	entries := make([]FrameEntry, len(places))
-	for i, p := range places {
+// entriesIn returns the entries of a verified payload.
+func entriesIn(h *header, payload []byte, locations []location, offset int64) []FrameEntry {
+	entries := make([]FrameEntry, len(locations))
+	for i, p := range locations {
 		at := int64(p.offset) - offset - frameHeaderBytes + entryHeaderBytes
 		entries[i] = FrameEntry{Index: h.first + uint64(i), Term: p.term, Type: wordType(p.word),
 			Data: payload[at : at+int64(wordBytes(p.word))]}
@@ -133,10 +132,10 @@ func entriesIn(h *header, payload []byte, places []location, offset int64) []Fra
 	return entries
 }
 
-// findTorn looks at what stands after the end of the log. After a clean close that is nothing, or what
-// a file held before it became a segment again.
+// findTorn reports a torn write after the end of the log. After a clean close there is none: any bytes there
+// are old content of a recycled file.
 func (n *inspection) findTorn() error {
-	if len(n.chain) == 0 || n.clean() {
+	if len(n.chain) == 0 || n.canAppendInPlace() {
 		return nil
 	}
 	f, at := n.chain[len(n.chain)-1], int64(sectorBytes)
@@ -144,7 +143,7 @@ func (n *inspection) findTorn() error {
 		at = counted.End
 	}
 	if next := alignUp(at, sectorBytes); next != at {
-		zero, err := f.scan.zeroUntil(at, next)
+		zero, err := f.scan.isZero(at, next)
 		if err != nil {
 			return err
 		}
@@ -152,11 +151,11 @@ func (n *inspection) findTorn() error {
 			at = next
 		}
 	}
-	zero, err := f.scan.zeroUntil(at, f.scan.size)
+	zero, err := f.scan.isZero(at, f.scan.size)
 	if zero || err != nil {
 		return err
 	}
-	status, h, _, err := f.scan.frame(at)
+	status, h, _, err := f.scan.readFrame(at)
 	if err != nil || status == frameWhole && h.sequence == n.sequence {
 		return err // a frame that was written since
 	}
@@ -165,7 +164,7 @@ func (n *inspection) findTorn() error {
 		*torn = frameOf(&h, torn.File, at)
 		torn.Condition = FrameTorn
 	}
-	torn.Problem = "bytes behind the end of the log that nothing confirms"
+	torn.Problem = "bytes after the end of the log that nothing confirms"
 	n.report.Torn = torn
 	if n.visit == nil {
 		return nil

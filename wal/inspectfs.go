@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// readOnlyFS lets nothing through that could change a file system: every file is opened for
-// reading, whatever was asked for, and everything else is refused.
+// readOnlyFS opens every file read-only, whatever the flags say, and refuses every operation that changes a
+// file system.
 type readOnlyFS struct{ vfs.FS }
 
 var _ vfs.FS = readOnlyFS{}

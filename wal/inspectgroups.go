@@ -5,11 +5,11 @@ func (n *inspection) fillReport() {
 	r := &n.report
 	r.ClusterID, r.NodeID = n.identity.ClusterID, n.identity.NodeID
 	r.Incarnation, r.NextSequence = n.identity.Incarnation, max(n.sequence, 1)
-	r.ReadBytes = n.total
+	r.ReadBytes = n.bytesTotal
 	for _, f := range n.chain {
 		n.log.segs.list = append(n.log.segs.list, f.segment)
 	}
-	n.log.account()
+	n.log.countLiveBytes()
 	r.Segments, r.Groups = []SegmentReport{}, []GroupReport{}
 	r.Damage, r.BadPlaces = []*DamageError{}, []BadPlace{}
 	n.reportSegments()
@@ -35,7 +35,7 @@ func (n *inspection) reportSegments() {
 		s.Use = use[f.id]
 		if s.Use == "" {
 			s.Use = "prepared"
-			if f.valid {
+			if f.hasHeader {
 				s.Use = "unused"
 			}
 		}
@@ -81,14 +81,14 @@ func (n *inspection) damageOf(g *Group) []*DamageError {
 		d := *g.damage
 		d.Resume = g.index.nextPresent(hole)
 		d.FirstIndex, d.LastIndex = hole, d.Resume-1
-		n.locate(&d)
+		n.locateDamage(&d)
 		list = append(list, &d)
 		hole = g.index.nextMissing(d.Resume)
 	}
 	if g.floor > g.index.last {
 		d := *g.damage
 		d.FirstIndex, d.LastIndex, d.Resume = g.index.last+1, g.floor, 0
-		n.locate(&d)
+		n.locateDamage(&d)
 		list = append(list, &d)
 	}
 	if len(list) == 0 {
@@ -97,10 +97,11 @@ func (n *inspection) damageOf(g *Group) []*DamageError {
 	return list
 }
 
-// locate names the last frame that had the first entry of a hole, if its header is there.
-func (n *inspection) locate(d *DamageError) {
+// locateDamage points d at the last damaged frame that held the first entry of its hole, if that frame's header
+// is intact.
+func (n *inspection) locateDamage(d *DamageError) {
 	for _, region := range n.replay.regions {
-		h, known := n.hit[region]
+		h, known := n.damagedFrames[region]
 		if !known {
 			continue
 		}
@@ -119,7 +120,7 @@ func (n *inspection) reportBadPlaces() {
 	for _, region := range n.replay.regions {
 		b := BadPlace{File: region.file, Offset: region.offset, Expected: region.expected,
 			Found: region.found, Harmless: len(damaged) == 0}
-		if h, known := n.hit[region]; known {
+		if h, known := n.damagedFrames[region]; known {
 			b.Group, b.Harmless = h.group, !damaged[h.group]
 			if h.entries > 0 {
 				b.FirstIndex, b.LastIndex = h.first, h.last()

@@ -8,16 +8,16 @@ import (
 
 // Conditions of a [Frame].
 const (
-	// FrameWhole: every checksum fits.
+	// FrameWhole: every checksum matches.
 	FrameWhole = "whole"
 	// FrameDamaged: it was durable once and does not verify.
 	FrameDamaged = "damaged"
-	// FrameTorn: after the end of the log, where nothing confirms it: a write under way, or one
-	// that a crash has torn. It is no damage.
+	// FrameTorn: it lies after the end of the log and nothing records it as durable. It is a write in progress
+	// or one that a crash has torn, and is not damage.
 	FrameTorn = "torn"
 )
 
-// Frame is what [Inspect] shows of one frame, or of a place where one should be.
+// Frame describes one frame, or one lost region, for [Inspect].
 type Frame struct {
 	File   string `json:"file"`
 	Offset int64  `json:"offset"`
@@ -31,8 +31,8 @@ type Frame struct {
 	// FirstIndex to LastIndex are the entries in the frame; both are 0 if there are none.
 	FirstIndex uint64 `json:"first_index"`
 	LastIndex  uint64 `json:"last_index"`
-	// Term, Vote and Commit are the hard state after the frame, Base and BaseTerm tell the entry
-	// in front of the group's first one.
+	// Term, Vote and Commit are the hard state after the frame. Base and BaseTerm identify the entry before the
+	// group's first one.
 	Term     uint64 `json:"term"`
 	Vote     uint64 `json:"vote"`
 	Commit   uint64 `json:"commit"`
@@ -57,14 +57,14 @@ type Report struct {
 	ClusterID   string `json:"cluster"`
 	NodeID      uint64 `json:"node"`
 	Incarnation uint64 `json:"incarnation"`
-	// Frames and Entries count what was read and is whole; ReadBytes is how much was read for it.
+	// Frames and Entries count the intact frames and their entries. ReadBytes is how much was read.
 	Frames    uint64 `json:"frames"`
 	Entries   uint64 `json:"entries"`
 	ReadBytes int64  `json:"read_bytes"`
-	// DiskBytes are in segments, of which LiveBytes are entries that a group still has.
+	// DiskBytes is the size of all segments, and LiveBytes that of the entries that groups still have.
 	DiskBytes int64 `json:"disk_bytes"`
 	LiveBytes int64 `json:"live_bytes"`
-	// NextSequence is that of the frame to come.
+	// NextSequence is the sequence that the next frame will get.
 	NextSequence uint64          `json:"next_sequence"`
 	Segments     []SegmentReport `json:"segments"`
 	Groups       []GroupReport   `json:"groups"`
@@ -73,8 +73,7 @@ type Report struct {
 	// Damage has one element for each run of entries that a group lost. It is empty if and only
 	// if Open would take the log without Options.Repair.
 	Damage []*DamageError `json:"damage"`
-	// BadPlaces are all places that were durable and do not verify, also those without a part in
-	// Damage.
+	// BadPlaces are all regions that were durable and do not verify, including the harmless ones.
 	BadPlaces []BadPlace `json:"bad_places"`
 	// Torn is the first frame after the end that is not zero, nil if there is none.
 	Torn *Frame `json:"torn"`
@@ -92,7 +91,7 @@ type SegmentReport struct {
 	End    int64  `json:"end"`
 }
 
-// GroupReport is one raft group. A group with a hole ends in front of it.
+// GroupReport is one raft group. A group with a hole ends before the hole.
 type GroupReport struct {
 	Group      uint64 `json:"group"`
 	FirstIndex uint64 `json:"first_index"`
@@ -107,8 +106,8 @@ type GroupReport struct {
 	Fenced bool   `json:"fenced"`
 }
 
-// FloorReport is the newest superblock: everything in front of Offset in Segment, and every frame
-// below NextSequence, was durable.
+// FloorReport is the newest superblock: everything before Offset in File, and every frame below NextSequence,
+// was durable.
 type FloorReport struct {
 	Counter      uint64 `json:"counter"`
 	File         string `json:"file"`
@@ -129,13 +128,13 @@ type BadPlace struct {
 	Group      uint64 `json:"group"`
 	FirstIndex uint64 `json:"first_index"`
 	LastIndex  uint64 `json:"last_index"`
-	// Harmless says that no group lost anything here: a later frame makes it good, or no group needs
-	// it any more.
+	// Harmless says that no group lost anything here: a later frame repeats the content, or no group needs it
+	// any more.
 	Harmless bool `json:"harmless"`
 }
 
-// clean says that not even a harmless bad place was found.
-func (r *Report) clean() bool { return len(r.Damage)+len(r.BadPlaces) == 0 }
+// noFindings says that not even a harmless bad place was found.
+func (r *Report) noFindings() bool { return len(r.Damage)+len(r.BadPlaces) == 0 }
 
 // Whole says that no group has lost anything.
 func (r *Report) Whole() bool { return len(r.Damage) == 0 }
@@ -156,7 +155,7 @@ func (r *Report) keepConfirmed(other *Report) {
 	})
 }
 
-// sameDamage compares without the floor and what is after the hole, which move in a live log.
+// sameDamage ignores the floor and the end of the hole, which change while the log is written.
 func sameDamage(a, b *DamageError) bool {
 	return a.File == b.File && a.Offset == b.Offset && a.Group == b.Group &&
 		a.FirstIndex == b.FirstIndex && a.Expected == b.Expected

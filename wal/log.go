@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// Log is the write-ahead log of one process. Its methods may be called from any goroutine; those
-// that write (Append, Compact, RemoveGroup, Mend, Unfence, Close) run one after the other.
+// Log is the write-ahead log of one process. Its methods may be called from any goroutine; those that write
+// (Append, Compact, RemoveGroup, Mend, Fence, Unfence, Rejoin, Close) are serialised.
 //
-// A write is encoded, written and synced in the goroutine of its caller, which is then called the
-// appender. A goroutine of the log, the worker, prepares segments, writes the superblock and removes
-// files, and others read what is about to be asked for.
+// A write is encoded, written and synced in the calling goroutine, which the comments call the appender. One
+// background goroutine, the worker, prepares segments, writes superblocks and removes files. Short-lived
+// goroutines read entries ahead.
 type Log struct {
 	o        Options
 	identity Identity
 	lock     io.Closer
 	worker   *worker
 
-	// appender serialises the calls that write. It is held across I/O: that is its purpose.
+	// appender serialises the calls that write. It is held across I/O on purpose.
 	appender sync.Mutex
 
 	groups struct {
@@ -33,13 +33,14 @@ type Log struct {
 	}
 	segs struct {
 		sync.RWMutex
-		// list has the segments that the log consists of, oldest first; the last one is active.
+		// list is the chain of segments, oldest first. The last one is active.
 		list []*segment
 	}
 	// failed is the first error of a write or a sync.
 	failed atomic.Pointer[error]
 	closed atomic.Bool
-	// syncStarted is when the append or sync in flight began, in ns since a moment before opened; 0: none is.
+	// syncStarted is when the append or sync in flight began, as nanoseconds since opened plus one. It is 0 if
+	// none is in flight.
 	syncStarted atomic.Int64
 	opened      time.Time
 	syncs       atomic.Uint64
@@ -48,26 +49,26 @@ type Log struct {
 	reads       atomic.Uint64 // reads of entries from segments
 	ahead       readAhead
 
-	// What follows belongs to the appender.
+	// Only the appender uses the fields below.
 
 	active    *segment
-	rotatedAt time.Time // when active became that; zero for the first one
-	// next is a prepared segment that a rotation took and did not come to use.
+	rotatedAt time.Time // time of the last rotation; zero before the first
+	// next is a prepared segment that a rotation has reserved but not yet activated.
 	next *segment
-	// durable is up to where the active segment is synced; active.end is where the next write goes.
+	// durable is the offset up to which the active segment is synced. The next write goes to active.end.
 	durable int64
-	// mustSync says that what is not synced yet includes entries, a mark, a term or a vote.
+	// mustSync is set if the unsynced frames include entries, a mark, a term or a vote.
 	mustSync bool
 	sequence uint64 // of the next frame
 	round    uint64 // counts appends, see tip
-	attempt  uint64 // counts attempts to write what is staged
+	attempt  uint64 // counts attempts to write the staged frames
 	staged   []stagedFrame
 	buf      buffer
 	cache    cache
-	super    superState
+	super    superblockState
 }
 
-// Identity returns whose log it is.
+// Identity returns the owner of the log.
 func (l *Log) Identity() Identity { return l.identity }
 
 // Groups returns the ids of the groups that have state, in ascending order.
@@ -88,7 +89,7 @@ func (g *Group) exists() bool {
 	return g.sequence != 0
 }
 
-// sortedGroups returns every group that was asked for or has state, by id.
+// sortedGroups returns all groups by id, including those that Group has created empty.
 func (l *Log) sortedGroups() []*Group {
 	l.groups.RLock()
 	defer l.groups.RUnlock()
@@ -115,7 +116,7 @@ func (l *Log) Group(id uint64) *Group {
 	return g
 }
 
-// Err returns the error that poisoned the log, nil while it is good.
+// Err returns the error that poisoned the log, or nil.
 func (l *Log) Err() error {
 	if p := l.failed.Load(); p != nil {
 		return *p
@@ -123,9 +124,9 @@ func (l *Log) Err() error {
 	return nil
 }
 
-// SyncStarted returns when the append or sync in flight began, by Options.Now; the zero time if none
-// is. It covers the write, the sync and the wait for the next segment, any of which a hung disk may
-// hold. A leader whose disk hangs hands over.
+// SyncStarted returns when the append or sync in flight began, by Options.Now, or the zero time if none is in
+// flight. It covers the write, the sync and the wait for the next segment, because a hung disk can block any of
+// them. A leader uses it to notice a hung disk and transfer leadership.
 func (l *Log) SyncStarted() time.Time {
 	n := l.syncStarted.Load()
 	if n == 0 {
@@ -134,7 +135,7 @@ func (l *Log) SyncStarted() time.Time {
 	return l.opened.Add(time.Duration(n - 1)) // keeps the monotonic reading: the wall clock may be set
 }
 
-// poison keeps the first error for the life of the log and returns what callers get.
+// poison records the first fatal error and returns the error that all later writes get.
 func (l *Log) poison(cause error) error {
 	err := fmt.Errorf("%w: %w", ErrPoisoned, cause)
 	if l.failed.CompareAndSwap(nil, &err) {
@@ -143,7 +144,7 @@ func (l *Log) poison(cause error) error {
 	return *l.failed.Load()
 }
 
-// usable says why the log takes no writes, if so.
+// usable returns an error if the log is closed or poisoned.
 func (l *Log) usable() error {
 	if l.closed.Load() {
 		return ErrClosed
@@ -158,9 +159,8 @@ func (l *Log) usableForReads() error {
 	return nil
 }
 
-// Close makes everything appended durable, writes the superblock and gives the directory free. It
-// waits for the worker. The first call does so; later ones return nil. A log that is poisoned is
-// closed without writing.
+// Close syncs everything appended, waits for the worker, writes the superblock and unlocks the directory. A
+// poisoned log is closed without writing. Later calls return nil.
 func (l *Log) Close() error {
 	l.appender.Lock()
 	defer l.appender.Unlock()
@@ -172,8 +172,8 @@ func (l *Log) Close() error {
 		err = l.syncActive()
 	}
 	l.closed.Store(true)
-	if l.super.rest != nil {
-		l.super.rest.Stop()
+	if l.super.idleTimer != nil {
+		l.super.idleTimer.Stop()
 	}
 	l.worker.stop()
 	l.ahead.close()
@@ -183,7 +183,8 @@ func (l *Log) Close() error {
 	return errors.Join(err, l.releaseFiles(), l.super.close(), l.lock.Close())
 }
 
-// releaseFiles lets go of every file; readers that still use one close it themselves.
+// releaseFiles drops the log's reference to every segment. A file that is being read is closed by its last
+// reader.
 func (l *Log) releaseFiles() error {
 	l.segs.Lock()
 	list := l.segs.list
@@ -193,7 +194,7 @@ func (l *Log) releaseFiles() error {
 	for _, s := range list {
 		errs = append(errs, s.release())
 	}
-	for _, s := range l.worker.takeAll() {
+	for _, s := range l.worker.drainPrepared() {
 		errs = append(errs, s.release())
 	}
 	if l.next != nil {

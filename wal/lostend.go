@@ -2,20 +2,22 @@ package wal
 
 import "fmt"
 
-// A crash leaves the files of a log complete: a segment has its full size, and its name is durable, before it
-// is used, and both superblocks exist before the first segment does. Only the bytes of writes that no sync has
-// covered may be missing. So a segment file that is shorter than it was made, one that is gone, and a
-// superblock file that is gone, prove that the disk has lost what was durable. When that may have been the end
-// of the log, nothing that is left tells how far the log went.
+// This file finds out whether the log has lost durable frames at its end. There are two cases: the superblock
+// proves the loss (endsBeforeSuperblock), or the files show that a loss is possible (findSignOfLostEnd).
+//
+// A crash leaves the files of a log complete. A segment has its full size and a durable name before it is used,
+// and both superblock files exist before the first segment. Only unsynced writes may be missing. So a short or
+// missing segment file, or a missing superblock file, proves that the disk has lost durable data. If that data
+// may have included the end of the log, it is unknown how far the log went.
 
-// unknownEnd returns what proves that the log may have gone on after the place where it ends now; nil if
-// nothing does. The superblock of a clean close rules that out, unless it may be an old one.
-func (r *recovery) unknownEnd() *lostRegion {
-	doubt := r.log.super.doubt
-	if len(r.files) == 0 || doubt == nil && r.endsClean() {
+// findSignOfLostEnd returns a region that shows that the log may have been longer than it is now, or nil. A
+// superblock from a clean close rules that out, unless a newer superblock may be lost.
+func (r *recovery) findSignOfLostEnd() *lostRegion {
+	suspect := r.log.super.suspect
+	if len(r.files) == 0 || suspect == nil && r.endsAtCleanClose() {
 		return nil
 	}
-	if r.endsDamaged {
+	if r.lastFrameDamaged {
 		f := r.chain[len(r.chain)-1]
 		return &lostRegion{file: segmentName(f.id), offset: r.end, expected: "a whole frame at the end of the log",
 			found: "a damaged one"}
@@ -24,66 +26,67 @@ func (r *recovery) unknownEnd() *lostRegion {
 	if n := len(r.chain); n > 0 {
 		f := r.chain[n-1]
 		newest = f.id
-		switch usual := r.usualSize(); {
-		case f.valid && f.scan.size < f.declared:
-			return shortFile(f, f.declared)
-		case !f.valid && f.scan.size < segmentBytesMin:
+		switch smallest := r.smallestSegmentSize(); {
+		case f.hasHeader && f.scan.size < f.declaredSize:
+			return shortFile(f, f.declaredSize)
+		case !f.hasHeader && f.scan.size < segmentBytesMin:
 			return shortFile(f, segmentBytesMin)
-		case !f.valid && f.scan.size < usual:
-			return r.askPeers(shortFile(f, usual))
+		case !f.hasHeader && f.scan.size < smallest:
+			return r.fenceOnlyWithPeers(shortFile(f, smallest))
 		}
 	}
-	next := r.super != nil && r.super.next > newest
+	nextMissing := r.super != nil && r.super.next > newest
 	for _, f := range r.files {
 		switch {
 		case f.id <= newest:
-		case f.unread != nil:
+		case f.readErr != nil:
 			return &lostRegion{file: segmentName(f.id), expected: "the head of a segment",
-				found: "the disk does not read it: " + f.unread.Error()}
-		case f.valid && f.scan.size < f.declared:
-			return shortFile(f, f.declared)
+				found: "the disk does not read it: " + f.readErr.Error()}
+		case f.hasHeader && f.scan.size < f.declaredSize:
+			return shortFile(f, f.declaredSize)
 		case f.scan.size < segmentBytesMin: // its header may be lost too
-			return r.askPeers(shortFile(f, segmentBytesMin))
+			return r.fenceOnlyWithPeers(shortFile(f, segmentBytesMin))
 		}
-		next = next && f.id != r.super.next
+		nextMissing = nextMissing && f.id != r.super.next
 	}
 	switch {
-	case doubt != nil:
-		return r.askPeers(doubt)
-	case next:
-		return r.askPeers(&lostRegion{file: segmentName(r.super.next), expected: "a segment that is ready for use",
+	case suspect != nil:
+		return r.fenceOnlyWithPeers(suspect)
+	case nextMissing:
+		return r.fenceOnlyWithPeers(&lostRegion{file: segmentName(r.super.next), expected: "a segment that is ready for use",
 			found: "no file"})
 	}
 	return nil
 }
 
-// usualSize is the size that a segment whose header is lost has at least, most likely: the smallest that segments are made
-// with now, or were when others were made.
-func (r *recovery) usualSize() int64 {
-	usual := r.log.o.SegmentBytes
+// smallestSegmentSize estimates the minimum size of a segment whose header is lost: the smallest of the
+// configured size and the sizes in the other headers.
+func (r *recovery) smallestSegmentSize() int64 {
+	smallest := r.log.o.SegmentBytes
 	for _, f := range r.files {
-		if f.valid {
-			usual = min(usual, f.declared)
+		if f.hasHeader {
+			smallest = min(smallest, f.declaredSize)
 		}
 	}
-	return usual
+	return smallest
 }
 
-// askPeers marks a region after which the log has most likely lost nothing. With peers it is worth a
-// question; a log without any would be refused for ever, because no node can tell.
-func (r *recovery) askPeers(region *lostRegion) *lostRegion {
-	region.attributed = !r.log.o.Repair || r.live
+// fenceOnlyWithPeers marks a region in which most likely nothing was lost. With Options.Repair, that is with
+// peers that have the data, the region fences every group. Without peers it is only logged, because the log
+// could never be opened again. An inspection does not count it either.
+func (r *recovery) fenceOnlyWithPeers(region *lostRegion) *lostRegion {
+	region.groupsKnown = !r.log.o.Repair || r.concurrentWriter
 	return region
 }
 
-// endsClean says whether the log ends where the superblock of a clean close says.
-func (r *recovery) endsClean() bool {
+// endsAtCleanClose reports whether the superblock is from a clean close and the log ends exactly where it says.
+func (r *recovery) endsAtCleanClose() bool {
 	if r.super == nil || !r.super.clean || len(r.chain) == 0 {
 		return false
 	}
 	f := r.chain[len(r.chain)-1]
-	return f.valid && r.super.segment == f.id && r.super.durable == r.end &&
-		r.super.sequence == r.sequence && !r.more
+	return f.hasHeader && r.super.segment == f.id && r.super.durable == r.end &&
+		r.super.sequence == r.sequence && !r.headersAfterEnd
 }
 
 func shortFile(f *segmentFile, want int64) *lostRegion {

@@ -6,11 +6,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Mend gives a fenced group the entries of its first hole, as peers have them, if intact ones stand after
-// it: from Damage().FirstIndex up to Damage().Resume. The last one must have the term that the entry there
-// has: by the log matching property it then is the same entry, and everything after it fits. On return
-// they are durable, and Damage is nil unless another hole follows or the end of the log is lost too.
-// Entries that do not fit are ErrInvalid and change nothing.
+// Mend fills the first hole of a fenced group with entries from a peer. The hole must be followed by intact
+// entries. entries run from Damage().FirstIndex to Damage().Resume inclusive, and the last one must have the
+// same term as the log's entry at Resume: by the log matching property the entries then fit. On return they are
+// durable, and Damage is nil unless there is another hole or the end of the log is lost too. Entries that do
+// not fit return ErrInvalid and change nothing.
 func (l *Log) Mend(group uint64, entries []*raftpb.Entry) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()
@@ -19,12 +19,12 @@ func (l *Log) Mend(group uint64, entries []*raftpb.Entry) error {
 	}
 	g := l.Group(group)
 	if g.damage == nil || g.damage.Resume == 0 {
-		return fmt.Errorf("%w: group %d has no hole with entries behind it", ErrInvalid, group)
+		return fmt.Errorf("%w: group %d has no hole with entries after it", ErrInvalid, group)
 	}
 	if len(entries) == 0 {
 		return fmt.Errorf("%w: group %d: nothing to mend with", ErrInvalid, group)
 	}
-	l.beginRound()
+	l.newRound()
 	t, d := l.tipOf(g), g.damage
 	if err := checkEntries(g.id, t, entries); err != nil {
 		return err
@@ -39,20 +39,20 @@ func (l *Log) Mend(group uint64, entries []*raftpb.Entry) error {
 		return fmt.Errorf("%w: group %d: entry %d has term %d here and %d in the mend", ErrInvalid,
 			g.id, d.Resume, want, entries[n].GetTerm())
 	}
-	f := l.frame(g, t, frameFill)
+	f := l.stageFrame(g, t, frameFill)
 	f.header.first, f.header.priorTerm = first, g.termAt(first-1)
 	f.source.entries = entries[:n]
-	if !g.open && g.rejoined == 0 && g.index.nextMissing(d.Resume) == 0 && g.floor <= g.index.last {
-		l.frame(g, t, frameFence)
+	if !g.openEnd && g.rejoinedTerm == 0 && g.index.nextMissing(d.Resume) == 0 && g.floor <= g.index.last {
+		l.stageFrame(g, t, frameFence)
 	} else {
-		l.staged = append(l.staged, tailFrame(g))
+		l.staged = append(l.staged, lastIndexFrame(g))
 	}
-	return l.commit(true)
+	return l.flushStaged(true)
 }
 
-// Unfence lifts the fence of a group that has no hole, durably: its log ends where it ends, and
-// the caller has made sure that nothing it acknowledged after that counts any more. A group with
-// intact entries after a hole is ErrInvalid: Mend it, or append over the hole.
+// Unfence durably lifts the fence of a group that has no hole, and accepts the present end of its log. The
+// caller has made sure that no acknowledgement of later entries counts any more. For a group with intact
+// entries after a hole it returns ErrInvalid: Mend the hole, or append over it.
 func (l *Log) Unfence(group uint64) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()
@@ -64,16 +64,16 @@ func (l *Log) Unfence(group uint64) error {
 	case g.damage == nil:
 		return nil
 	case g.damage.Resume != 0:
-		return fmt.Errorf("%w: group %d has entries behind its hole", ErrInvalid, group)
+		return fmt.Errorf("%w: group %d has entries after its hole", ErrInvalid, group)
 	}
-	l.beginRound()
-	l.frame(g, l.tipOf(g), frameFence)
-	return l.commit(true)
+	l.newRound()
+	l.stageFrame(g, l.tipOf(g), frameFence)
+	return l.flushStaged(true)
 }
 
-// Fence fences a group, durably, for a caller that knows that the group has acknowledged what its log does
-// not have: because the directory was lost as a whole, or because what stands after a hole is given up. The
-// group may be unknown to the log. Damage is not nil from then on, over restarts, until Unfence.
+// Fence durably fences a group. The caller knows that the group has acknowledged entries that this log lacks,
+// because the whole directory was lost or because the entries after a hole are abandoned. The group may be
+// unknown to the log. Damage is not nil from then on, across restarts, until Unfence.
 func (l *Log) Fence(group uint64) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()
@@ -81,15 +81,15 @@ func (l *Log) Fence(group uint64) error {
 		return err
 	}
 	g := l.Group(group)
-	if g.fenced && g.open {
+	if g.fenced && g.openEnd {
 		return nil
 	}
-	return l.raiseFence(g, max(g.floor, g.index.last)|openEnd)
+	return l.raiseFence(g, max(g.floor, g.index.last)|openEndBit)
 }
 
-// Rejoin tells the log of a fenced group without a hole that the group takes part again, without a vote. term is the last one
-// in which it may have acknowledged what is lost, and a higher one is durable. The fence stays, over restarts too, and Damage
-// tells the term until something is lost again.
+// Rejoin records that a fenced group without a hole takes part again, without a vote. term is the last term in
+// which the group may have acknowledged the lost entries; a higher term must be durable. The fence stays,
+// across restarts too, and Damage reports term until the group loses something again.
 func (l *Log) Rejoin(group, term uint64) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()
@@ -99,7 +99,7 @@ func (l *Log) Rejoin(group, term uint64) error {
 	g := l.Group(group)
 	switch {
 	case g.damage == nil || g.damage.Resume != 0:
-		return fmt.Errorf("%w: group %d is not fenced, or has entries behind its hole", ErrInvalid, group)
+		return fmt.Errorf("%w: group %d is not fenced, or has entries after its hole", ErrInvalid, group)
 	case term == 0 || term >= rejoinedBit:
 		return fmt.Errorf("%w: group %d rejoins after term %d", ErrInvalid, group, term)
 	}
@@ -107,9 +107,9 @@ func (l *Log) Rejoin(group, term uint64) error {
 }
 
 func (l *Log) raiseFence(g *Group, floor uint64) error {
-	l.beginRound()
-	f := l.frame(g, l.tipOf(g), frameFence)
+	l.newRound()
+	f := l.stageFrame(g, l.tipOf(g), frameFence)
 	f.header.flags |= flagFence
 	f.source.floor = floor
-	return l.commit(true)
+	return l.flushStaged(true)
 }

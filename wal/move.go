@@ -6,26 +6,26 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// place is a position in the log.
-type place struct {
+// segmentTail is the part of a segment from offset on. Its entries are to be moved.
+type segmentTail struct {
 	segment *segment
 	offset  int64
 }
 
-// moveFrom returns the frames that say again what stands after a place: a checkpoint of each
-// group as if that had not been written, and then the entries.
-func (l *Log) moveFrom(cut place) ([]stagedFrame, error) {
+// framesToMove returns the frames that replace tail in a new segment: a checkpoint of each group as if the
+// entries in tail had not been appended, followed by those entries.
+func (l *Log) framesToMove(tail segmentTail) ([]stagedFrame, error) {
 	var checkpoints, moved []stagedFrame
 	for _, g := range l.sortedGroups() {
 		if g.sequence == 0 {
 			continue
 		}
 		keep := g.index.last
-		for keep > g.index.mark && cut.moves(g.index.at(keep)) {
+		for keep > g.index.mark && tail.contains(g.index.at(keep)) {
 			keep--
 		}
 		checkpoints = append(checkpoints, checkpointOf(g, keep))
-		frames, err := l.moveGroup(g, cut, keep)
+		frames, err := l.moveGroup(g, tail, keep)
 		if err != nil {
 			return nil, err
 		}
@@ -34,21 +34,21 @@ func (l *Log) moveFrom(cut place) ([]stagedFrame, error) {
 	return append(checkpoints, moved...), nil
 }
 
-// moves says whether an entry stands after the cut.
-func (c place) moves(p location) bool {
+// contains reports whether an entry lies in the tail.
+func (c segmentTail) contains(p location) bool {
 	return !p.missing() && c.segment != nil && uint64(p.segment) == c.segment.id &&
 		int64(p.offset) >= c.offset
 }
 
-// moveGroup makes a frame for every run of entries after the cut: one that appends those after
-// keep, and others that fill in.
-func (l *Log) moveGroup(g *Group, cut place, keep uint64) ([]stagedFrame, error) {
-	frames, err := l.moveRuns(g, cut, keep)
+// moveGroup returns frames with a group's entries in tail: fills for the entries up to keep, and one append for
+// those after it.
+func (l *Log) moveGroup(g *Group, tail segmentTail, keep uint64) ([]stagedFrame, error) {
+	frames, err := l.moveRuns(g, tail, keep)
 	if err != nil {
 		return nil, err
 	}
 	if len(frames) > 0 && keep == g.index.last {
-		frames = append(frames, tailFrame(g))
+		frames = append(frames, lastIndexFrame(g))
 	}
 	if keep < g.index.last {
 		f, err := l.moveRun(g, frameAppend, keep+1, g.index.last)
@@ -61,15 +61,15 @@ func (l *Log) moveGroup(g *Group, cut place, keep uint64) ([]stagedFrame, error)
 	return frames, nil
 }
 
-// moveRuns makes a frame that fills in for every run of entries after the cut, up to the entry to.
-func (l *Log) moveRuns(g *Group, cut place, to uint64) ([]stagedFrame, error) {
+// moveRuns returns a fill for each run of a group's entries in tail, up to index to.
+func (l *Log) moveRuns(g *Group, tail segmentTail, to uint64) ([]stagedFrame, error) {
 	var frames []stagedFrame
 	for i := g.index.mark + 1; i <= to; i++ {
-		if !cut.moves(g.index.at(i)) {
+		if !tail.contains(g.index.at(i)) {
 			continue
 		}
 		from := i
-		for i < to && cut.moves(g.index.at(i+1)) {
+		for i < to && tail.contains(g.index.at(i+1)) {
 			i++
 		}
 		f, err := l.moveRun(g, frameFill, from, i)
@@ -81,9 +81,9 @@ func (l *Log) moveRuns(g *Group, cut place, to uint64) ([]stagedFrame, error) {
 	return frames, nil
 }
 
-// tailFrame says where the log of a group ends, which a frameFill does not. Without it a frame that
-// was lost in front of the fill might never be missed.
-func tailFrame(g *Group) stagedFrame {
+// lastIndexFrame returns an empty append that records where the log of a group ends. It follows fills, which do
+// not record that: without it, recovery might not notice a lost frame before a fill.
+func lastIndexFrame(g *Group) stagedFrame {
 	last := g.index.last
 	f := stagedFrame{group: g, header: header{kind: frameAppend, group: g.id, state: g.state,
 		first: last + 1, priorTerm: g.termAt(last), base: g.mark.Index, baseTerm: g.mark.Term}}
@@ -91,9 +91,9 @@ func tailFrame(g *Group) stagedFrame {
 	return f
 }
 
-// moveRun reads entries [from, to], also such as are not visible, and makes a frame of them.
+// moveRun reads the entries [from, to], including those after a hole, and returns a frame with them.
 func (l *Log) moveRun(g *Group, kind frameType, from, to uint64) (stagedFrame, error) {
-	entries, err := l.readPlaces(g, from, to)
+	entries, err := l.readEntries(g, from, to)
 	if err != nil {
 		return stagedFrame{}, err
 	}
@@ -103,7 +103,7 @@ func (l *Log) moveRun(g *Group, kind frameType, from, to uint64) (stagedFrame, e
 	return f, nil
 }
 
-func (l *Log) readPlaces(g *Group, from, to uint64) ([]*raftpb.Entry, error) {
+func (l *Log) readEntries(g *Group, from, to uint64) ([]*raftpb.Entry, error) {
 	r := l.readSpans(g.id, g.spansOf(from, to+1))
 	if r.err == nil && r.gone {
 		r.err = fmt.Errorf("wal: group %d: a segment with entries %d to %d is gone", g.id, from, to)
@@ -111,8 +111,8 @@ func (l *Log) readPlaces(g *Group, from, to uint64) ([]*raftpb.Entry, error) {
 	return r.entries, r.err
 }
 
-// repoint moves the locations of a frame's entries to where it was written now.
-func repoint(f *stagedFrame, s *segment) {
+// relocate points the index at the entries of a frame that was written to s.
+func relocate(f *stagedFrame, s *segment) {
 	g := f.group
 	g.sequence = g.tip.sequence
 	at := f.offset + frameHeaderBytes + alignUp(int64(f.header.headBytes), frameAlign)

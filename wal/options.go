@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Identity says whose log it is. It stands in every file of the log.
+// Identity names the owner of a log. It is stored in every segment and superblock.
 type Identity struct {
 	// ClusterID has 1 to 63 bytes.
 	ClusterID string
@@ -35,29 +35,29 @@ type Options struct {
 	// SegmentBytes is the size of a segment file, 4 KiB to 1 GiB. 0 means 64 MiB. A single append
 	// that is larger gets a segment that holds it.
 	SegmentBytes int64
-	// CacheBytes bounds the recent entries of all groups that are kept in memory, counted by
-	// payload and a fixed cost for each entry. Those that were applied keep half of it, or
-	// nothing (see Group.Applied). 0 means 32 MiB.
+	// CacheBytes bounds the memory for recent entries of all groups, counted as payload plus a fixed cost for
+	// each entry. Applied entries use at most half of it (see Group.Applied). 0 means 32 MiB.
 	CacheBytes int64
-	// ReserveBytes is the size of the ballast file that is given up when the disk is full, so that
-	// votes and compactions still find room. 0 means SegmentBytes, -1 none.
+	// ReserveBytes is the size of the ballast file, which is deleted when the disk is full so that votes and
+	// compactions can still be written. 0 means SegmentBytes, -1 means no ballast.
 	ReserveBytes int64
-	// Repair decides what Open does about damage: false refuses with a *DamageError, true opens
-	// the log with the groups that are hit fenced (see Group.Damage).
+	// Repair decides how Open handles damage. If false, Open fails with a *DamageError. If true, Open succeeds
+	// and fences the affected groups (see Group.Damage).
 	Repair bool
 	// Existing says that there was a log before: Open returns ErrMissing instead of making a new one.
 	Existing bool
-	// Snapshots, if not nil, returns the ends of the intact snapshots of a group, in any order. Open asks
-	// when a group lacks entries: if a snapshot covers them, the log goes on after that, and it is no
-	// damage.
+	// Snapshots, if not nil, returns the marks of a group's intact snapshots, in any order. Open calls it when
+	// a group lacks entries. If a snapshot covers them, the group's log begins after that snapshot and does not
+	// count as damaged.
 	Snapshots func(group uint64) []Mark
-	// Unreadable, if not nil, is told of a group with entries that keep segments on the disk and cannot be read
-	// to be moved: only when the group compacts them can the log let go of anything. It must not call the log.
+	// Unreadable, if not nil, is called when the log cannot read entries of a group that it wants to move out
+	// of its oldest segment. No segment can be removed until the group compacts those entries. Unreadable must
+	// not call the log.
 	Unreadable func(group uint64)
 	// Inline makes the log start no goroutine: segments are prepared, the superblock is written
 	// and files are removed within Append, Compact and Close. Deterministic simulation needs it.
 	Inline bool
-	// Now is the clock for Log.SyncStarted and the pace of superblocks. Nil means time.Now.
+	// Now is the clock for Log.SyncStarted and for scheduling superblocks. Nil means time.Now.
 	Now func() time.Time
 	// Progress, if not nil, is called during Open after about every 64 MiB read, with the bytes
 	// read and the bytes to read.

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// entryBytes is the encoded size of an entry with so much data.
+// entryBytes returns the encoded size of an entry with data bytes of data.
 func entryBytes(data int) int64 { return alignUp(entryHeaderBytes+int64(data), frameAlign) }
 
 // entryWord packs data length, type and presence of data.
@@ -27,8 +27,7 @@ func wordType(word uint32) raftpb.EntryType {
 	return raftpb.EntryType(word >> entryTypeShift & entryTypeMax)
 }
 
-// putEntry appends the encoded entry to b, which goes to offset base of the segment, and returns
-// its CRC.
+// putEntry appends the encoded entry to b and returns its CRC. b will be written at offset base of the segment.
 func putEntry(b *buffer, e *raftpb.Entry, salt uint32, base int64) uint32 {
 	from, at := b.size(), len(b.encoded)
 	b.encoded = binary.LittleEndian.AppendUint32(b.encoded, 0)
@@ -50,8 +49,8 @@ func putEntry(b *buffer, e *raftpb.Entry, salt uint32, base int64) uint32 {
 
 var zeros [sectorBytes]byte
 
-// entryAt verifies the entry whose encoding starts at b and returns its whole encoded size; 0 if
-// it does not verify. offset is its place in the segment.
+// entryAt verifies the entry at the start of b, which lies at offset in the segment. size is the entry's
+// encoded size, or 0 if it does not verify.
 func entryAt(b []byte, salt uint32, offset int64) (word uint32, term uint64, size int) {
 	if len(b) < entryHeaderBytes {
 		return 0, 0, 0
@@ -68,7 +67,7 @@ func entryAt(b []byte, salt uint32, offset int64) (word uint32, term uint64, siz
 	return word, binary.LittleEndian.Uint64(b[8:]), size
 }
 
-// headOf returns the head of a payload, which holds at least that.
+// headOf decodes the head of a payload. The entries need not be present.
 func (h *header) headOf(payload []byte) (floor uint64, conf []byte) {
 	head := payload[:h.headBytes]
 	if h.has(flagFence) {
@@ -77,29 +76,29 @@ func (h *header) headOf(payload []byte) (floor uint64, conf []byte) {
 	return floor, head
 }
 
-// verify checks the payload of the frame at offset. It appends the places of the entries to places,
-// which are good only if the whole is.
-func (h *header) verify(payload []byte, salt uint32, offset int64, places []location) (
+// verify checks the payload of the frame at offset and appends the locations of its entries to locations. They
+// are valid only if verify reports true.
+func (h *header) verify(payload []byte, salt uint32, offset int64, locations []location) (
 	[]location, bool) {
 	head := int(alignUp(int64(h.headBytes), frameAlign))
 	sum, at := crc32.Update(salt, castagnoli, payload[:head]), head
 	for range h.entries {
-		place := offset + frameHeaderBytes + int64(at)
-		word, term, size := entryAt(payload[at:], salt, place)
+		entryOffset := offset + frameHeaderBytes + int64(at)
+		word, term, size := entryAt(payload[at:], salt, entryOffset)
 		if size == 0 {
-			return places, false
+			return locations, false
 		}
 		sum = addSum(sum, binary.LittleEndian.Uint32(payload[at:]))
-		places = append(places, location{term: term, offset: uint32(place), word: word})
+		locations = append(locations, location{term: term, offset: uint32(entryOffset), word: word})
 		at += size
 	}
-	return places, at == len(payload) && sum == h.payloadSum
+	return locations, at == len(payload) && sum == h.payloadSum
 }
 
 // addSum adds the CRC of an entry to the sum of a payload.
 func addSum(sum, crc uint32) uint32 { return bits.RotateLeft32(sum, 5) ^ crc }
 
-// frameSource is what a frame is encoded from besides its header.
+// frameSource is the payload of a frame before it is encoded.
 type frameSource struct {
 	floor   uint64
 	conf    []byte
@@ -119,8 +118,8 @@ func frameBytesOf(h *header, src *frameSource) int64 {
 	return frameHeaderBytes + n
 }
 
-// putFrame appends a whole frame to b, which goes to offset base of the segment, a multiple of 8.
-// It sets the sizes and checksums of h.
+// putFrame appends a frame to b and sets the sizes and checksums in h. b will be written at offset base of the
+// segment, a multiple of 8.
 func putFrame(b *buffer, h *header, src *frameSource, salt uint32, base int64) {
 	from, at := b.size(), len(b.encoded)
 	b.put(zeros[:frameHeaderBytes])

@@ -10,39 +10,38 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// preparedMax is how many segments are held ready. To fill one with zeros takes the disk as much
-// time as to write it full, and appends suffer from it: one is made in advance at once, and more only
-// while the log is idle. The others are files that compaction has set free, often several at once.
-// Their old bytes are harmless: no frame of one segment validates in another, and every write
-// covers whole sectors.
+// preparedMax bounds the prepared segments. Zero-filling a new segment costs the disk as much as writing it
+// full, which slows appends down. So only one is created right away, and more only while the log is idle. The
+// others are recycled files, of which a compaction often frees several at once. Their old bytes are harmless: a
+// frame of one segment never validates in another, and every write covers whole sectors.
 const preparedMax = 4
 
-// While nothing was synced or read for idleTime, segments are made until so many are held ready.
+// After idleTime without a sync or a read, the worker creates segments until preparedIdle are ready.
 const (
 	preparedIdle = 3
 	idleTime     = 100 * time.Millisecond
 )
 
-// take returns a prepared segment. It waits for one that is being prepared, and asks once more if
-// there is none.
-func (w *worker) take() (*segment, error) {
+// awaitPrepared removes the oldest prepared segment from the list and returns it. If the list is empty it waits
+// for work in progress, and then requests one more attempt before it fails.
+func (w *worker) awaitPrepared() (*segment, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.awaited = len(w.mu.prepared) == 0
 	defer func() { w.mu.awaited = false }()
 	for asked := false; len(w.mu.prepared) == 0; {
 		switch {
-		case w.mu.wanted || w.mu.busy:
+		case w.mu.wantOne || w.mu.busy:
 			w.mu.changed.Wait()
 		case asked:
-			return nil, w.mu.failed
+			return nil, w.mu.prepareErr
 		case w.log.o.Inline:
 			w.mu.Unlock()
-			w.prepare()
+			w.requestSegment()
 			w.mu.Lock()
 			asked = true
 		default:
-			w.mu.wanted, asked = true, true
+			w.mu.wantOne, asked = true, true
 			w.mu.changed.Broadcast()
 		}
 	}
@@ -51,8 +50,8 @@ func (w *worker) take() (*segment, error) {
 	return s, nil
 }
 
-// takeAll returns the prepared segments. The worker has stopped.
-func (w *worker) takeAll() []*segment {
+// drainPrepared removes and returns all prepared segments. The worker must have stopped.
+func (w *worker) drainPrepared() []*segment {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	list := w.mu.prepared
@@ -60,28 +59,27 @@ func (w *worker) takeAll() []*segment {
 	return list
 }
 
-// zerosBelow is the pace of appends, in bytes a second, up to which a new segment is filled with zeros.
-// They save each append a part of its sync, and take the disk as long as all appends of that segment:
-// syncs beside them were seen to take 6 to 12 ms instead of 1. So they pay when a segment lasts.
-const zerosBelow = 8 << 20
+// zeroFillRateMax is the append rate, in bytes a second, up to which new segments are zero-filled. Written
+// zeros make each later sync cheaper, but cost the disk as much as all appends to the segment, and concurrent
+// syncs were measured at 6 to 12 ms instead of 1. So they pay off only if a segment lasts long.
+const zeroFillRateMax = 8 << 20
 
-// activated says that the log has gone on to its next segment, and asks for another one. The one
-// before has lasted for so long.
-func (w *worker) activated(lasted time.Duration) {
-	w.ask(func() {
-		w.mu.wanted = true
-		// Inline there is no pace to speak of.
-		w.mu.fast = !w.log.o.Inline && lasted.Seconds()*zerosBelow < float64(w.log.o.SegmentBytes)
+// onRotation requests another segment. lasted is how long the previous segment was active.
+func (w *worker) onRotation(lasted time.Duration) {
+	w.request(func() {
+		w.mu.wantOne = true
+		// An inline log must not depend on the clock.
+		w.mu.fast = !w.log.o.Inline && lasted.Seconds()*zeroFillRateMax < float64(w.log.o.SegmentBytes)
 	})
 }
 
-// prepareNow creates the next segment unless so many are there, and then the ballast.
+// prepareNow creates a segment unless enough are prepared, and then restores the ballast.
 func (w *worker) prepareNow(enough int) {
 	w.mu.Lock()
 	ready, id := len(w.mu.prepared) >= enough, w.mu.nextID
-	how := written
-	if w.mu.fast && enough == 1 { // more than one are asked for at rest
-		how = allocated
+	how := fillByWriting
+	if w.mu.fast && enough == 1 { // enough is above 1 only while the log is idle
+		how = fillByAllocating
 	}
 	w.mu.Unlock()
 	if !ready {
@@ -89,28 +87,28 @@ func (w *worker) prepareNow(enough int) {
 		if errors.Is(err, errStopping) {
 			return
 		}
-		w.prepared(s, id, err)
+		w.recordPrepared(s, id, err)
 		if err != nil {
 			return
 		}
 	}
-	w.keepBallast()
+	w.restoreBallast()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.awaitIdleLocked()
+	w.scheduleIdleCheckLocked()
 }
 
 var (
-	// errStopping ends the preparation of a segment when the log is closed. On a slow disk that takes many seconds. The next
-	// start begins it again.
+	// errStopping aborts the preparation of a segment when the log is closed, because on a slow disk it takes
+	// many seconds. The next start prepares the segment again.
 	errStopping = errors.New("wal: the log is being closed")
-	// errAwaited has the rest of a segment written without steps.
+	// errAwaited makes writeZeros write the rest of a segment without a sync for each step.
 	errAwaited = errors.New("wal: an append waits for the segment")
 )
 
 // betweenSteps is called while a segment is prepared.
 func (w *worker) betweenSteps() error {
-	w.putSuperblocks()
+	w.writeSuperblocks()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -122,39 +120,39 @@ func (w *worker) betweenSteps() error {
 	return nil
 }
 
-// awaitIdleLocked has more segments made when nothing has been synced or read for idleTime. An attempt that
-// fails is not made again before the log has asked for a segment. Inline there is no timer, and one
-// segment is all there is in advance.
-func (w *worker) awaitIdleLocked() {
-	if w.log.o.Inline || w.mu.stopping || w.mu.idle != nil || len(w.mu.prepared) >= preparedIdle {
+// scheduleIdleCheckLocked arms the timer that creates more segments once the log is idle. A failed attempt is
+// not repeated until the log requests a segment. An inline log has no timer, and creates only one segment in
+// advance.
+func (w *worker) scheduleIdleCheckLocked() {
+	if w.log.o.Inline || w.mu.stopping || w.mu.idleTimer != nil || len(w.mu.prepared) >= preparedIdle {
 		return
 	}
 	before := w.log.accesses()
-	w.mu.idle = time.AfterFunc(idleTime, func() { w.lookIdle(before) })
+	w.mu.idleTimer = time.AfterFunc(idleTime, func() { w.checkIdle(before) })
 }
 
 // accesses counts syncs and reads. Reads count because a node that has just started reads the entries that it has to apply.
 func (l *Log) accesses() uint64 { return l.syncs.Load() + l.reads.Load() }
 
-// lookIdle asks for one more segment if nothing was synced or read since.
-func (w *worker) lookIdle(before uint64) {
+// checkIdle requests one more segment if accesses still equals before. Otherwise it arms the timer again.
+func (w *worker) checkIdle(before uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.idle = nil
+	w.mu.idleTimer = nil
 	if w.log.accesses() != before || w.log.syncStarted.Load() != 0 {
-		w.awaitIdleLocked()
+		w.scheduleIdleCheckLocked()
 		return
 	}
-	w.mu.more = !w.mu.stopping
+	w.mu.wantExtra = !w.mu.stopping
 	w.mu.changed.Broadcast()
 }
 
-// prepared notes the outcome of an attempt to prepare a segment.
-func (w *worker) prepared(s *segment, id uint64, err error) {
+// recordPrepared records the outcome of an attempt to prepare a segment.
+func (w *worker) recordPrepared(s *segment, id uint64, err error) {
 	w.mu.Lock()
 	wasFull := w.fullLocked()
-	if err == nil || len(w.mu.prepared) == 0 { // else no append waits for this one
-		w.mu.failed = err
+	if err == nil || len(w.mu.prepared) == 0 { // a failure matters only if no segment is ready
+		w.mu.prepareErr = err
 	}
 	if err == nil {
 		w.mu.prepared = append(w.mu.prepared, s)
@@ -173,22 +171,21 @@ func (w *worker) prepared(s *segment, id uint64, err error) {
 	}
 }
 
-// retire does away with a segment that no group needs: it becomes one that is held ready, or its
-// file is removed.
+// retire recycles a segment without live entries as a prepared segment, or removes its file.
 func (w *worker) retire(s *segment) {
 	w.mu.Lock()
 	id, keep := w.mu.nextID, len(w.mu.prepared) < preparedMax
 	w.mu.Unlock()
 	names := []string{segmentName(s.id)}
-	// A file that is written anew must have no reader, so the log's reference has to be the last.
+	// A recycled file must have no reader, so the log's reference has to be the last one.
 	if keep && s.size == w.log.o.SegmentBytes && s.refs.CompareAndSwap(1, 0) {
 		fresh, err := w.recycle(s, id)
 		if err == nil {
-			w.prepared(fresh, id, nil)
+			w.recordPrepared(fresh, id, nil)
 			return
 		}
 		w.log.o.Logger.Warn("segment not used again", "segment", s.id, "error", err)
-		names = append(names, segmentName(id)) // the file may have got the name
+		names = append(names, segmentName(id)) // the rename may have happened
 		w.mu.Lock()
 		w.mu.nextID = id + 1
 		w.mu.Unlock()
@@ -204,8 +201,8 @@ func (w *worker) retire(s *segment) {
 	w.log.o.Logger.Debug("segment removed", "segment", s.id)
 }
 
-// recycle gives the file of a segment the name of another one, durably. Until that is activated
-// the file is nothing to recovery, under either name: under the old one all its entries are dead.
+// recycle durably renames the file of s to that of segment id. A crash at any point is harmless: under the old
+// name the file has no live entries, and under the new name it is not activated.
 func (w *worker) recycle(s *segment, id uint64) (*segment, error) {
 	fs, dir := w.log.o.FS, w.log.o.Dir
 	if err := s.file.Close(); err != nil {
@@ -237,53 +234,53 @@ func (w *worker) preparedBytes() int64 {
 	return n
 }
 
-// scheduleRetryLocked asks for a segment again after a while if the disk is full. Inline there is
-// no timer: every append asks.
+// scheduleRetryLocked arms the timer that requests a segment again while the disk is full. An inline log has no
+// timer; every append retries instead.
 func (w *worker) scheduleRetryLocked(full bool) {
-	if w.mu.retry != nil {
-		w.mu.retry.Stop()
-		w.mu.retry = nil
+	if w.mu.retryTimer != nil {
+		w.mu.retryTimer.Stop()
+		w.mu.retryTimer = nil
 	}
 	if !full || w.log.o.Inline || w.mu.stopping {
 		return
 	}
-	w.mu.retry = time.AfterFunc(fullRetry, func() {
+	w.mu.retryTimer = time.AfterFunc(fullRetry, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.fullLocked() && !w.mu.stopping {
-			w.mu.wanted = true
+			w.mu.wantOne = true
 			w.mu.changed.Broadcast()
 		}
 	})
 }
 
-// missBallast says that the ballast was given up.
-func (w *worker) missBallast() {
+// markBallastMissing records that the ballast file was removed.
+func (w *worker) markBallastMissing() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.unballasted = true
+	w.mu.checkBallast = true
 }
 
-func (w *worker) keepBallast() {
+func (w *worker) restoreBallast() {
 	w.mu.Lock()
-	missing := w.mu.unballasted
+	missing := w.mu.checkBallast
 	w.mu.Unlock()
 	if !missing {
 		return
 	}
-	err := w.log.keepBallast()
+	err := w.log.ensureBallast()
 	if err != nil {
 		w.log.o.Logger.Warn("no ballast", "error", err)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.unballasted = err != nil
+	w.mu.checkBallast = err != nil
 }
 
 // fullLocked says that the last attempt to prepare a segment found no space, or no file handle.
 func (w *worker) fullLocked() bool {
 	return len(w.mu.prepared) == 0 &&
-		(errors.Is(w.mu.failed, vfs.ErrNoSpace) || errors.Is(w.mu.failed, vfs.ErrNoHandles))
+		(errors.Is(w.mu.prepareErr, vfs.ErrNoSpace) || errors.Is(w.mu.prepareErr, vfs.ErrNoHandles))
 }
 
 // Full says that the last attempt to prepare a segment found no space, or no file handle. While it

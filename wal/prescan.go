@@ -3,20 +3,20 @@ package wal
 import "runtime"
 
 const (
-	// prescansMax is how many segments are read beside the one that is replayed.
+	// prescansMax is how many segments are prescanned in parallel with the one that is replayed.
 	prescansMax = 3
-	// prescanBytes is about how much memory the frames of one of them take.
+	// prescanBytes roughly bounds the memory for the frames of one prescan.
 	prescanBytes = 16 << 20
 )
 
-// prescan is what a goroutine has read of a segment before its turn: whole frames from the front on,
-// and the padding between them. It ends at the first place that is anything else, or when it is large
-// enough; from there on the replay reads for itself, and whatever is wrong is for it to judge.
+// prescan holds the frames of a segment that a goroutine has read and verified ahead of the replay: valid
+// frames from the start of the segment on, and the padding between them. It stops at anything else, or at
+// prescanBytes. From there the replay reads the file itself, so only the replay judges damage.
 type prescan struct {
-	frames []scannedFrame
-	places []location
-	heads  []byte
-	// next is the frame that is likely to be asked for.
+	frames    []scannedFrame
+	locations []location
+	heads     []byte
+	// next is the index of the frame that the replay will most likely ask for next.
 	next  int
 	done  chan struct{}
 	array []byte
@@ -27,8 +27,8 @@ type scannedFrame struct {
 	header  header
 	offset  int64
 	padding bool
-	// places and heads are where those of the frame after this one begin in the prescan.
-	places, heads int
+	// locations and heads are the ends of this frame's parts in prescan.locations and prescan.heads.
+	locations, heads int
 }
 
 const (
@@ -36,7 +36,7 @@ const (
 	locationBytes     = 24
 )
 
-// prescanCount is how many prescans run at once: none where the log must start no goroutine.
+// prescanCount returns how many prescans run at once: none with Options.Inline.
 func (l *Log) prescanCount() int {
 	if l.o.Inline {
 		return 0
@@ -44,55 +44,54 @@ func (l *Log) prescanCount() int {
 	return min(runtime.GOMAXPROCS(0)-1, prescansMax)
 }
 
-// prescan begins to read the segment from its first frame up to end, with the memory of used, which
-// may be nil.
+// prescan starts a goroutine that reads the segment up to end. It reuses the memory of used, which may be nil.
 func (f *segmentFile) prescan(end int64, used *prescan) {
 	p := &prescan{done: make(chan struct{})}
 	if used != nil {
-		p.frames, p.places, p.heads = used.frames[:0], used.places[:0], used.heads[:0]
+		p.frames, p.locations, p.heads = used.frames[:0], used.locations[:0], used.heads[:0]
 		p.array = used.array
 	}
-	f.scan.ready = p
+	f.scan.prescanned = p
 	s := scanner{file: f.file, salt: f.salt, size: f.scan.size, array: p.array}
 	go func() {
 		defer close(p.done)
 		for at := int64(sectorBytes); at >= 0 && at < end && p.bytes() < prescanBytes; {
-			at = p.take(&s, at)
+			at = p.scanAt(&s, at)
 		}
 		p.array = s.array
 	}()
 }
 
 func (p *prescan) bytes() int {
-	return len(p.frames)*scannedFrameBytes + len(p.places)*locationBytes + len(p.heads)
+	return len(p.frames)*scannedFrameBytes + len(p.locations)*locationBytes + len(p.heads)
 }
 
-// take adds what stands at an offset and returns where it ends, or -1.
-func (p *prescan) take(s *scanner, at int64) int64 {
-	status, h, payload, err := s.frame(at)
+// scanAt adds the frame or padding at an offset and returns where it ends. It returns -1 for anything else.
+func (p *prescan) scanAt(s *scanner, at int64) int64 {
+	status, h, payload, err := s.readFrame(at)
 	f := scannedFrame{header: h, offset: at, padding: status == frameNone}
 	end := alignUp(at, sectorBytes)
 	switch {
-	case err != nil || len(s.refused) > 0 || status == frameTorn:
+	case err != nil || len(s.readErrors) > 0 || status == frameBadPayload:
 		return -1
 	case status == frameWhole:
-		p.places = append(p.places, s.places...)
+		p.locations = append(p.locations, s.locations...)
 		p.heads = append(p.heads, payload[:h.headBytes]...)
 		end = at + h.frameBytes()
 	default:
-		zero, err := s.padding(at, end)
-		if !zero || err != nil || len(s.refused) > 0 {
+		zero, err := s.isPadding(at, end)
+		if !zero || err != nil || len(s.readErrors) > 0 {
 			return -1
 		}
 	}
-	f.places, f.heads = len(p.places), len(p.heads)
+	f.locations, f.heads = len(p.locations), len(p.heads)
 	p.frames = append(p.frames, f)
 	return end
 }
 
-// at returns what stands at an offset, with the head and the places of a frame; nil if that was not
-// read.
-func (p *prescan) at(offset int64) (f *scannedFrame, head []byte, places []location) {
+// at returns the frame or padding at an offset, with the frame's head and locations. It returns nil if the
+// prescan has not read that offset.
+func (p *prescan) at(offset int64) (f *scannedFrame, head []byte, locations []location) {
 	if p == nil {
 		return nil, nil, nil
 	}
@@ -107,11 +106,11 @@ func (p *prescan) at(offset int64) (f *scannedFrame, head []byte, places []locat
 		before = p.frames[p.next-1]
 	}
 	f = &p.frames[p.next]
-	places = p.places[before.places:f.places:f.places] // what is behind is not the caller's
-	return f, p.heads[before.heads:f.heads], places
+	locations = p.locations[before.locations:f.locations:f.locations] // capped: the rest belongs to later frames
+	return f, p.heads[before.heads:f.heads], locations
 }
 
-// wait returns when nothing reads the file any more, with about the bytes that were read.
+// wait waits for the goroutine and returns roughly how many bytes it has read.
 func (p *prescan) wait() int {
 	if p == nil {
 		return 0

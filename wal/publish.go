@@ -1,6 +1,7 @@
 package wal
 
-// publishSequences tells the groups the sequences of their last frames, those of checkpoints too.
+// publishSequences gives each group with a staged frame the sequence of its last frame, and notes groups that
+// the superblock does not list.
 func (l *Log) publishSequences() {
 	for i := range l.staged {
 		if g := l.staged[i].group; l.staged[i].header.kind != frameRemove {
@@ -36,19 +37,19 @@ func (l *Log) publish(f *stagedFrame) {
 		}
 		g.visible = g.index.last
 		if g.damage != nil {
-			g.describe(nil)
+			g.updateDamage(nil)
 		}
 	case frameCompact:
 		g.mark.Index, g.mark.Term = h.base, h.baseTerm
 		l.cache.compact(g, h.base)
 		g.index.compact(h.base)
 		if g.damage != nil {
-			g.describe(nil)
+			g.updateDamage(nil)
 		}
 	case frameFill:
 		l.publishEntries(g, f)
 		if g.damage != nil {
-			g.describe(nil)
+			g.updateDamage(nil)
 		}
 	case frameFence:
 		l.publishFence(g, f)
@@ -64,7 +65,7 @@ func (l *Log) publishMark(g *Group, f *stagedFrame) {
 	g.index.reset(f.mark.Index)
 }
 
-// publishEntries points the index to the entries of a frame: those after its last one are new, the
+// publishEntries points the index at the entries of a frame. Entries beyond the end of the index are new; the
 // others fill a hole or have moved.
 func (l *Log) publishEntries(g *Group, f *stagedFrame) {
 	at := f.offset + frameHeaderBytes + alignUp(int64(f.header.headBytes), frameAlign)
@@ -85,7 +86,7 @@ func (l *Log) publishEntries(g *Group, f *stagedFrame) {
 	l.active.live.Add(live)
 }
 
-// dropLive takes out of the accounts what the frame makes the group drop.
+// dropLive subtracts the entries that a frame discards from the live bytes.
 func (l *Log) dropLive(g *Group, h *header) {
 	from, to := h.first, g.index.last
 	switch {
@@ -101,7 +102,7 @@ func (l *Log) dropLive(g *Group, h *header) {
 	l.dropRange(g, from, to)
 }
 
-// dropRange takes the entries [from, to] out of the accounts.
+// dropRange subtracts the entries [from, to] from the live bytes of their group and their segments.
 func (l *Log) dropRange(g *Group, from, to uint64) {
 	var s *segment
 	for i := from; i <= to; i++ {
@@ -126,13 +127,13 @@ func (l *Log) publishFence(g *Group, f *stagedFrame) {
 				Found: "a log that was lost as a whole"}
 		}
 		g.setFence(true, f.source.floor)
-		g.describe(cause)
-		if g.rejoined == 0 {
+		g.updateDamage(cause)
+		if g.rejoinedTerm == 0 {
 			l.o.Logger.Warn("fence raised", "group", g.id)
 		}
 		return
 	}
 	g.setFence(false, 0)
-	g.describe(nil)
+	g.updateDamage(nil)
 	l.o.Logger.Info("fence lifted", "group", g.id, "last", g.visible)
 }

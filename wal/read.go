@@ -9,45 +9,44 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// readBytesMax is the most that one read of a segment takes, unless a single entry is larger.
+// readBytesMax bounds one read of a segment, unless a single entry is larger.
 const readBytesMax = 4 << 20
 
-// frameGapMax is how much between two entries is read along rather than read around.
+// frameGapMax is the largest gap between two entries that one read may span.
 const frameGapMax = 4 << 10
 
-// span is a run of entries in one segment that one read gets.
+// span is a run of entries in one segment that is fetched with one read.
 type span struct {
 	segment    uint32
 	from, to   int64
 	firstIndex uint64
-	places     []location
+	locations  []location
 }
 
-// Entries returns the entries from lo on, up to but without hi, and stops in front of the entry
-// that brings their encoded bytes above maxBytes; it returns at least one. The slice is the
-// caller's, the entries are not, and are never to be changed. Recent ones come from memory; older ones
-// are read, at most 4 MiB at a time, and each is verified.
+// Entries returns the entries in [lo, hi), limited to maxBytes of encoded size, but at least one entry. The
+// caller owns the slice, but must not modify the entries. Recent entries come from the cache. Older ones are
+// read from disk, at most 4 MiB at a time, and verified.
 //
-// It returns raft.ErrCompacted if lo is before FirstIndex, raft.ErrUnavailable if hi is behind
-// LastIndex+1, and a *DamageError if the disk gives back what was not written.
+// It returns raft.ErrCompacted if lo is below FirstIndex, raft.ErrUnavailable if hi is above LastIndex+1, and a
+// *DamageError if an entry on disk does not verify.
 func (g *Group) Entries(lo, hi, maxBytes uint64) ([]*raftpb.Entry, error) {
 	for {
 		entries, spans, err := g.lookup(lo, hi, maxBytes)
 		if err != nil || len(spans) == 0 {
 			return entries, err
 		}
-		r, ok := g.log.ahead.take(g.id, spans)
+		r, ok := g.log.ahead.claim(g.id, spans)
 		if !ok {
 			r = g.log.readSpans(g.id, spans)
 		}
 		if r.err == nil && !r.gone {
-			g.readOn(lo+uint64(len(r.entries)), hi, maxBytes)
+			g.readAheadFrom(lo+uint64(len(r.entries)), hi, maxBytes)
 		}
 		if r.err != nil || !r.gone {
 			return r.entries, r.err
 		}
-		// A segment went while we were on our way: the group does not need it any more, so the
-		// index has changed and the next look at it differs.
+		// A segment was removed after the lookup. Its entries were compacted or moved, so the next lookup
+		// differs.
 	}
 }
 
@@ -64,13 +63,13 @@ func (g *Group) NextChange(lo, hi uint64) uint64 {
 	return hi
 }
 
-// readOn reads ahead what maxBytes has kept out of an answer.
-func (g *Group) readOn(lo, hi, maxBytes uint64) {
-	if lo >= hi || maxBytes > partBytesMax || g.log.o.Inline || !g.log.ahead.hasRoom() {
+// readAheadFrom starts to read the next batch of a range that maxBytes has split.
+func (g *Group) readAheadFrom(lo, hi, maxBytes uint64) {
+	if lo >= hi || maxBytes > prefetchBytesMax || g.log.o.Inline || !g.log.ahead.hasRoom() {
 		return
 	}
 	if _, spans, err := g.lookup(lo, hi, maxBytes); err == nil && len(spans) > 0 {
-		g.log.ahead.begin(g.log, g.id, spans)
+		g.log.ahead.start(g.log, g.id, spans)
 	}
 }
 
@@ -102,25 +101,25 @@ func (g *Group) lookup(lo, hi, maxBytes uint64) ([]*raftpb.Entry, []span, error)
 
 // spansOf returns the spans of entries [lo, hi). The caller holds mu or is the appender.
 func (g *Group) spansOf(lo, hi uint64) []span {
-	places := make([]location, 0, hi-lo)
+	locations := make([]location, 0, hi-lo)
 	var spans []span
 	for i := lo; i < hi; i++ {
 		p := g.index.at(i)
-		places = append(places, p)
+		locations = append(locations, p)
 		n := len(spans)
-		if n > 0 && spans[n-1].takes(p) {
+		if n > 0 && spans[n-1].canInclude(p) {
 			spans[n-1].to = int64(p.offset) + p.size()
-			spans[n-1].places = places[spans[n-1].firstIndex-lo:]
+			spans[n-1].locations = locations[spans[n-1].firstIndex-lo:]
 			continue
 		}
 		spans = append(spans, span{segment: p.segment, from: int64(p.offset),
-			to: int64(p.offset) + p.size(), firstIndex: i, places: places[i-lo:]})
+			to: int64(p.offset) + p.size(), firstIndex: i, locations: locations[i-lo:]})
 	}
 	return spans
 }
 
-// takes says whether one read may get an entry along with those of the span.
-func (s *span) takes(p location) bool {
+// canInclude reports whether the read of the span can be extended to an entry.
+func (s *span) canInclude(p location) bool {
 	from := int64(p.offset)
 	return s.segment == p.segment && from >= s.to && from-s.to <= frameGapMax &&
 		from+p.size()-s.from <= readBytesMax
@@ -138,22 +137,22 @@ func limitEntries(entries []*raftpb.Entry, maxBytes uint64) int {
 }
 
 // readSpans reads the entries of spans.
-func (l *Log) readSpans(group uint64, spans []span) (r result) {
+func (l *Log) readSpans(group uint64, spans []span) (r readResult) {
 	l.reads.Add(1)
 	entries := 0
 	for i := range spans {
-		entries += len(spans[i].places)
+		entries += len(spans[i].locations)
 	}
 	r.entries = make([]*raftpb.Entry, 0, entries)
 	for i := range spans {
 		s := l.segment(spans[i].segment)
 		if s == nil {
-			return result{gone: true, err: l.usableForReads()}
+			return readResult{gone: true, err: l.usableForReads()}
 		}
 		var err error
 		r.entries, err = s.read(group, &spans[i], r.entries)
 		if err = cmp.Or(err, s.release()); err != nil {
-			return result{err: err}
+			return readResult{err: err}
 		}
 	}
 	return r
@@ -182,7 +181,7 @@ func findSegment(list []*segment, id uint64) *segment {
 // the copy, a few small entries would keep the bytes of other groups between them in memory.
 func (s *span) packed() []byte {
 	size := int64(0)
-	for _, p := range s.places {
+	for _, p := range s.locations {
 		size += p.size()
 	}
 	if 2*size >= s.to-s.from {
@@ -198,11 +197,11 @@ func (s *segment) read(group uint64, sp *span, entries []*raftpb.Entry) ([]*raft
 		return nil, fmt.Errorf("wal: read segment %d at %d: %w", s.id, sp.from, err)
 	}
 	packed := sp.packed()
-	n := len(sp.places)
+	n := len(sp.locations)
 	slab := make([]raftpb.Entry, n)
 	words := make([]uint64, 2*n)
 	types := make([]raftpb.EntryType, n)
-	for i, p := range sp.places {
+	for i, p := range sp.locations {
 		at := int64(p.offset) - sp.from
 		word, term, size := entryAt(buf[at:], s.salt, int64(p.offset))
 		index := sp.firstIndex + uint64(i)

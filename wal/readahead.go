@@ -8,100 +8,100 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// readAhead has entries read that raft is about to ask for. After a start, and for a member that has to catch up, raft
-// takes old entries one part after the other, and something is done with each part for about as long as it takes to read
-// the next one.
+// readAhead reads entries before raft asks for them. After a start, or while a member catches up, raft asks for
+// old entries batch by batch, and processing a batch takes about as long as reading the next.
 type readAhead struct {
-	readers sync.WaitGroup
-	mu      sync.Mutex
-	parts   []*part
-	closed  bool
+	readers    sync.WaitGroup
+	mu         sync.Mutex
+	prefetches []*prefetch
+	closed     bool
 }
 
-// part is entries of a group on their way from the disk.
-type part struct {
+// prefetch is one batch of a group's entries that is being read ahead.
+type prefetch struct {
 	group uint64
 	spans []span
-	read  chan struct{} // closed when what follows is there
-	result
+	done  chan struct{} // closed when the fields below are set
+	readResult
 	expiry *time.Timer
 }
 
-// result is what came of reading spans.
-type result struct {
+// readResult is the outcome of reading spans.
+type readResult struct {
 	entries []*raftpb.Entry
 	gone    bool // a segment was removed meanwhile
 	err     error
 }
 
-// Limits on the memory that parts use. A part that is not taken within partsLast is dropped.
+// Limits on the memory of prefetches. A prefetch that is not claimed within prefetchTTL is dropped.
 const (
-	partsMax     = 4
-	partBytesMax = 16 << 20
-	partsLast    = 10 * time.Second
+	prefetchesMax    = 4
+	prefetchBytesMax = 16 << 20
+	prefetchTTL      = 10 * time.Second
 )
 
-// take returns what the spans of a group have, if that was read ahead.
-func (a *readAhead) take(group uint64, spans []span) (result, bool) {
+// claim returns the entries of spans if exactly those were read ahead.
+func (a *readAhead) claim(group uint64, spans []span) (readResult, bool) {
 	a.mu.Lock()
-	// If entries were committed since the part was read, raft asks for more than it has, and the part is useless.
-	i := slices.IndexFunc(a.parts, func(p *part) bool {
+	// If entries were committed since the prefetch started, raft asks for more than it holds, and it is
+	// discarded.
+	i := slices.IndexFunc(a.prefetches, func(p *prefetch) bool {
 		return p.group == group && p.spans[0].firstIndex == spans[0].firstIndex
 	})
 	if i < 0 {
 		a.mu.Unlock()
-		return result{}, false
+		return readResult{}, false
 	}
-	p := a.parts[i]
-	a.parts = slices.Delete(a.parts, i, i+1)
+	p := a.prefetches[i]
+	a.prefetches = slices.Delete(a.prefetches, i, i+1)
 	a.mu.Unlock()
 	if !slices.EqualFunc(p.spans, spans, sameSpan) {
-		return result{}, false
+		return readResult{}, false
 	}
-	<-p.read
-	p.expiry.Stop() // it holds the entries
-	return p.result, p.err == nil && !p.gone
+	<-p.done
+	p.expiry.Stop() // the timer keeps the entries in memory
+	return p.readResult, p.err == nil && !p.gone
 }
 
-// Nothing is ever written where an entry stands, so the same places have the same bytes.
+// sameSpan compares locations. An entry is never overwritten, so equal locations hold equal bytes.
 func sameSpan(a, b span) bool {
-	return a.segment == b.segment && a.firstIndex == b.firstIndex && slices.Equal(a.places, b.places)
+	return a.segment == b.segment && a.firstIndex == b.firstIndex && slices.Equal(a.locations, b.locations)
 }
 
-// hasRoom reports whether begin would read anything.
+// hasRoom reports whether start would accept another prefetch.
 func (a *readAhead) hasRoom() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return len(a.parts) < partsMax && !a.closed
+	return len(a.prefetches) < prefetchesMax && !a.closed
 }
 
-// begin reads spans of a group beside the caller, if there is room for them.
-func (a *readAhead) begin(l *Log, group uint64, spans []span) {
-	p := &part{group: group, spans: spans, read: make(chan struct{})}
+// start reads spans of a group in the background, unless there are too many prefetches.
+func (a *readAhead) start(l *Log, group uint64, spans []span) {
+	p := &prefetch{group: group, spans: spans, done: make(chan struct{})}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.parts) == partsMax || a.closed {
+	if len(a.prefetches) == prefetchesMax || a.closed {
 		return
 	}
-	a.parts = append(a.parts, p)
+	a.prefetches = append(a.prefetches, p)
 	a.readers.Go(func() {
-		p.result = l.readSpans(group, spans)
-		p.expiry = time.AfterFunc(partsLast, func() { a.drop(p) })
-		close(p.read)
+		p.readResult = l.readSpans(group, spans)
+		p.expiry = time.AfterFunc(prefetchTTL, func() { a.drop(p) })
+		close(p.done)
 	})
 }
 
-func (a *readAhead) drop(p *part) {
+func (a *readAhead) drop(p *prefetch) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.parts = slices.DeleteFunc(a.parts, func(other *part) bool { return other == p })
+	a.prefetches = slices.DeleteFunc(a.prefetches, func(other *prefetch) bool { return other == p })
 }
 
-// close gives up what was read, and waits for the readers.
+// close drops all prefetches and waits for their goroutines.
 func (a *readAhead) close() {
 	a.mu.Lock()
-	parts := a.parts
-	a.parts, a.closed = nil, true
+	parts := a.prefetches
+	a.prefetches, a.closed = nil, true
 	a.mu.Unlock()
 	a.readers.Wait()
 	for _, p := range parts {

@@ -2,17 +2,22 @@ package wal
 
 import "fmt"
 
-// readSegment replays the frames of one segment and sets end, durable and more for it.
+// readSegment replays the frames of one segment. For the newest segment it sets end, durable and
+// headersAfterEnd.
 //
-// At a bad place the question is whether it was durable: everything in front of sealed was, and
-// in the newest segment everything in front of an offset that a frame after it, or the
-// superblock, tells of. A bad place that was durable is damage, and reading goes on after it; one
-// that was not is where the log ends, whatever stands after it.
+// Where no valid frame follows, the question is whether that offset was durable. In a sealed segment everything
+// before sealedEnd was. In the newest segment everything was that a later frame or the superblock records as
+// durable.
+//
+//   - Not durable: this is the end of the log, or a torn write. Reading stops, even if valid frames follow.
+//   - Durable: this is damage. It is recorded as a lost region, and reading continues after it.
 func (r *recovery) readSegment(f *segmentFile, newest bool) error {
-	c := &cursor{recovery: r, file: f, newest: newest, at: sectorBytes, whole: f.valid, known: -1,
-		good: sectorBytes}
-	r.durable, r.more = 0, false
-	for f.sealed < 0 || c.at < f.sealed {
+	c := &cursor{recovery: r, file: f, newest: newest, at: sectorBytes, knownEnd: -1, goodEnd: sectorBytes}
+	if !f.hasHeader {
+		c.activation = activationDamaged
+	}
+	r.durable, r.headersAfterEnd = 0, false
+	for f.sealedEnd < 0 || c.at < f.sealedEnd {
 		more, err := c.step()
 		if err != nil {
 			return err
@@ -21,7 +26,7 @@ func (r *recovery) readSegment(f *segmentFile, newest bool) error {
 			break
 		}
 	}
-	c.endActivation() // a segment may be sealed right after its activation
+	c.passActivation() // a segment may be sealed right after its activation
 	r.end = alignUp(c.at, sectorBytes)
 	if !newest {
 		return nil
@@ -31,39 +36,46 @@ func (r *recovery) readSegment(f *segmentFile, newest bool) error {
 		return err
 	}
 	r.durable = min(known, r.end)
-	if c.headers || c.known < 0 || c.live {
-		_, r.more, err = f.scan.durableEnd(r.end)
+	if c.headersFollow || c.knownEnd < 0 || c.concurrentWriter {
+		_, r.headersAfterEnd, err = f.scan.highestDurable(r.end)
 	}
 	return err
 }
 
-// cursor is the reading of one segment.
+// cursor is the state of reading one segment.
 type cursor struct {
 	*recovery
-	file   *segmentFile
-	newest bool
-	at     int64
-	// whole says that nothing of the activation was lost so far.
-	whole bool
-	// activated says that the end of the activation was passed.
-	activated bool
-	// seen is what the frames so far say was durable, and known what knownDurable found, -1 before.
-	seen, known int64
-	// headers says that valid headers stand after the place where known was found.
-	headers bool
-	// good is where the last frame that was accepted ends. In a live log fresh says that whatever
-	// is read from now on was read after known was found.
-	good  int64
-	fresh bool
+	file       *segmentFile
+	newest     bool
+	at         int64
+	activation activationState
+	// seenDurable is the highest durable offset in the frames replayed so far. knownEnd caches the result of
+	// knownDurable; it is -1 before the first call.
+	seenDurable, knownEnd int64
+	// headersFollow is set if knownDurable found valid frame headers at or after the cursor.
+	headersFollow bool
+	// goodEnd is where the last replayed frame ends. reread is set, with a concurrent writer, once the buffer
+	// holds only bytes that were read after knownEnd was determined.
+	goodEnd int64
+	reread  bool
 }
 
-// step reads what stands at the cursor and moves after it; it reports false where the log ends.
+// activationState says how the cursor has found the activation of its segment so far.
+type activationState uint8
+
+const (
+	activationIntact  activationState = iota // the cursor is within it, and no header was lost
+	activationDamaged                        // the cursor is within it, and a segment or frame header was lost
+	activationPassed                         // the cursor is past it
+)
+
+// step reads the frame or padding at the cursor and advances. It reports false at the end of the log.
 func (c *cursor) step() (bool, error) {
-	status, h, payload, err := c.file.scan.frame(c.at)
+	status, h, payload, err := c.file.scan.readFrame(c.at)
 	if err != nil {
 		return false, err
 	}
-	c.endActivation()
+	c.passActivation()
 	if status == frameNone {
 		skipped, err := c.skipPadding()
 		if skipped || err != nil {
@@ -72,40 +84,42 @@ func (c *cursor) step() (bool, error) {
 	}
 	inOrder := status != frameNone && (c.sequence == 0 || h.sequence == c.sequence)
 	if inOrder && status == frameWhole {
-		return true, c.accept(&h, payload, c.file.scan.places, false)
+		return true, c.replayFrame(&h, payload, c.file.scan.locations, false)
 	}
 	known, err := c.knownDurable()
 	if err != nil {
 		return false, err
 	}
-	if status != frameNone && h.sequence > c.sequence && c.good < known {
-		// What looked like the end of a write has held the frames that are missing here.
-		c.at, status = c.good, frameNone
+	if status != frameNone && h.sequence > c.sequence && c.goodEnd < known {
+		// Frames are missing, so the zeros that were skipped as padding are damage.
+		c.at, status = c.goodEnd, frameNone
 	}
 	if c.at >= known {
-		return false, c.endOfLog(status, &h)
+		return false, c.checkEndReadable(status, &h)
 	}
-	if c.live && !c.fresh {
-		// The buffer may be older than what says that this place was durable, so all of it is read
-		// once more from the last good frame on. What known covers does not change any more.
-		c.fresh, c.at = true, c.good
+	if c.concurrentWriter && !c.reread {
+		// The buffer may have been filled before the writer wrote here. Read again from the last good frame:
+		// the bytes below knownEnd no longer change.
+		c.reread, c.at = true, c.goodEnd
 		c.file.scan.buf = nil
 		return true, nil
 	}
 	if inOrder {
-		c.replay.lose(&lostRegion{file: segmentName(c.file.id), offset: c.at, attributed: true,
+		c.replay.addLostRegion(&lostRegion{file: segmentName(c.file.id), offset: c.at, groupsKnown: true,
 			expected: fmt.Sprintf("frame %d with %d bytes", h.sequence, h.frameBytes()),
 			found:    "bytes that fail their checksum"})
-		return true, c.accept(&h, nil, nil, true)
+		return true, c.replayFrame(&h, nil, nil, true)
 	}
-	c.whole = c.whole && c.activated
-	return c.resync(status, &h, known)
+	if c.activation == activationIntact {
+		c.activation = activationDamaged
+	}
+	return c.skipDamage(status, &h, known)
 }
 
-// endOfLog returns the error of a disk that refuses to read what stands at the cursor, where no
-// valid frame does. What cannot be read is no torn write: it may well have been acknowledged. After a
-// clean close the superblock says that nothing follows.
-func (c *cursor) endOfLog(status frameStatus, h *header) error {
+// checkEndReadable is called at the end of the log, and returns the disk's error if the bytes there could not
+// be read. They must not be dropped as a torn write, because they may hold an acknowledged append. They do not
+// matter if the superblock of a clean close says that the log ends here.
+func (c *cursor) checkEndReadable(status frameStatus, h *header) error {
 	if s := c.super; s != nil && s.clean && s.segment == c.file.id && s.durable == c.at {
 		return nil
 	}
@@ -113,53 +127,54 @@ func (c *cursor) endOfLog(status frameStatus, h *header) error {
 	if status != frameNone {
 		size = h.frameBytes()
 	}
-	return c.file.scan.refusal(c.at, c.at+size)
+	return c.file.scan.readError(c.at, c.at+size)
 }
 
-// endActivation lets the replay know when every checkpoint of the segment has been read.
-func (c *cursor) endActivation() {
-	if c.activated || c.at < c.file.activationEnd {
+// passActivation notices when the cursor has passed the activation. If that was intact, it lists all groups.
+func (c *cursor) passActivation() {
+	if c.activation == activationPassed || c.at < c.file.activationEnd {
 		return
 	}
-	c.activated = true
-	if c.whole && c.sequence == c.file.activationLast {
-		c.replay.endActivation(c.file.id, c.sequence)
+	if c.activation == activationIntact && c.sequence == c.file.sequenceAfterActivation {
+		c.replay.dropGroupsWithoutCheckpoint(c.file.id, c.sequence)
 	}
+	c.activation = activationPassed
 }
 
 // skipPadding moves over the zeros at the end of a write.
 func (c *cursor) skipPadding() (bool, error) {
 	next := alignUp(c.at, sectorBytes)
-	zero, err := c.file.scan.padding(c.at, next)
+	zero, err := c.file.scan.isPadding(c.at, next)
 	if zero && err == nil {
 		c.at = next
 	}
 	return zero, err
 }
 
-// accept replays a frame in order and moves after it.
-func (c *cursor) accept(h *header, payload []byte, places []location, lost bool) error {
+// replayFrame applies the next frame in sequence and advances past it.
+func (c *cursor) replayFrame(h *header, payload []byte, locations []location, lost bool) error {
 	if observe := c.replay.observe; observe != nil {
-		if err := observe(h, payload, places, c.file.segment, c.at); err != nil {
+		if err := observe(h, payload, locations, c.file.segment, c.at); err != nil {
 			return err
 		}
 	}
-	if err := c.replay.apply(h, payload, places, c.file.segment, lost); err != nil {
+	if err := c.replay.apply(h, payload, locations, c.file.segment, lost); err != nil {
 		return err
 	}
 	c.sequence = h.sequence + 1
-	c.seen = max(c.seen, int64(h.durable))
+	c.seenDurable = max(c.seenDurable, int64(h.durable))
 	c.at += h.frameBytes()
-	c.good, c.endsDamaged = c.at, lost
+	c.goodEnd, c.lastFrameDamaged = c.at, lost
 	return nil
 }
 
-// resync moves over a damaged region to the next valid header, or to the end of what was durable. In
-// the newest segment the frame right after that end counts too: it may be the one that tells of it.
-func (c *cursor) resync(status frameStatus, h *header, known int64) (bool, error) {
+// skipDamage records a lost region and advances to the next valid header, or to the end of the durable part. In
+// the newest segment it also accepts a header right at that end, because that frame may be the one that
+// recorded the end as durable.
+func (c *cursor) skipDamage(status frameStatus, h *header, known int64) (bool, error) {
 	from, at := c.at, c.at
 	limit := known
-	if c.newest && c.file.sealed < 0 {
+	if c.newest && c.file.sealedEnd < 0 {
 		limit += frameAlign
 	}
 	if status == frameNone || h.sequence < c.sequence {
@@ -168,7 +183,7 @@ func (c *cursor) resync(status frameStatus, h *header, known int64) (bool, error
 	next := header{}
 	for {
 		var err error
-		if at, next, err = c.file.scan.search(at, limit); err != nil {
+		if at, next, err = c.file.scan.findHeader(at, limit); err != nil {
 			return false, err
 		}
 		if at >= min(limit, c.file.scan.size) || next.sequence >= c.sequence {
@@ -179,8 +194,8 @@ func (c *cursor) resync(status frameStatus, h *header, known int64) (bool, error
 	region := &lostRegion{file: segmentName(c.file.id), offset: from, firstLost: c.sequence,
 		expected: fmt.Sprintf("frame %d", c.sequence), found: "no valid frame header"}
 	found := next.sequence != 0 && at < limit
-	if !found && c.superCovers() {
-		return false, nil // checkEnd tells what is lost
+	if !found && c.superblockCovers() {
+		return false, nil // checkEnd records the loss
 	}
 	if found {
 		region.lastLost = next.sequence - 1
@@ -189,36 +204,36 @@ func (c *cursor) resync(status frameStatus, h *header, known int64) (bool, error
 	} else {
 		c.at = known
 	}
-	if c.file.valid && !c.activated {
+	if c.file.hasHeader && c.activation != activationPassed {
 		region.activation = c.file.id
 	}
-	c.replay.lose(region)
+	c.replay.addLostRegion(region)
 	return found, nil
 }
 
-// superCovers says whether the superblock describes the groups as they were after the end of
-// this segment, the newest.
-func (c *cursor) superCovers() bool {
+// superblockCovers reports whether this is the newest segment and the superblock records frames in it beyond
+// the cursor.
+func (c *cursor) superblockCovers() bool {
 	return c.newest && c.super != nil && c.super.segment == c.file.id && c.super.sequence > c.sequence
 }
 
-// knownDurable is up to where the segment is known to have been synced.
+// knownDurable returns the offset up to which the segment is known to have been synced.
 func (c *cursor) knownDurable() (int64, error) {
-	if c.file.sealed >= 0 {
-		return c.file.sealed, nil
+	if c.file.sealedEnd >= 0 {
+		return c.file.sealedEnd, nil
 	}
-	if c.known >= 0 {
-		return c.known, nil
+	if c.knownEnd >= 0 {
+		return c.knownEnd, nil
 	}
-	end, headers, err := c.file.scan.durableEnd(c.at)
+	end, headers, err := c.file.scan.highestDurable(c.at)
 	if err != nil {
 		return 0, err
 	}
-	c.headers = headers
-	end = max(end, c.seen, c.file.proven)
+	c.headersFollow = headers
+	end = max(end, c.seenDurable, c.file.syncedEnd)
 	if c.super != nil && c.super.segment == c.file.id {
 		end = max(end, c.super.durable)
 	}
-	c.known = end
+	c.knownEnd = end
 	return end, nil
 }

@@ -11,66 +11,67 @@ type lostRegion struct {
 	offset   int64
 	expected string
 	found    string
-	// firstLost to lastLost are the sequences of the frames that stood there, lastLost 0 if that
-	// is not known. Each is claimed by the frame of its group that follows it.
+	// firstLost to lastLost are the sequences of the lost frames; lastLost is 0 if unknown. A later frame
+	// claims a lost one for its group by naming it as its previous frame.
 	firstLost, lastLost uint64
 	claimed             map[uint64]bool
-	// attributed says that it is known which groups are hit.
-	attributed bool
-	// activation is the segment in whose head the region begins, 0 if it is in none.
+	// groupsKnown is set if the affected groups are known without claims, so the region fences no other group.
+	groupsKnown bool
+	// activation is the id of the segment if the region begins within its activation, otherwise 0.
 	activation uint64
 }
 
-// resolved says whether every lost frame has been claimed by the group that it belonged to.
+// resolved reports whether the group of every lost frame is known.
 func (r *lostRegion) resolved() bool {
-	return r.attributed || r.lastLost != 0 && uint64(len(r.claimed)) >= r.lastLost+1-r.firstLost
+	return r.groupsKnown || r.lastLost != 0 && uint64(len(r.claimed)) >= r.lastLost+1-r.firstLost
 }
 
 // groupReplay is what recovery knows of a group besides the group itself.
 type groupReplay struct {
-	// confirmed counts the regions that were found before the last frame of the group.
-	confirmed int
-	// checkpoint is the segment of the last checkpoint.
+	// regionsCleared counts the regions, from the first on, that precede the group's last frame. Only later
+	// regions can hide a loss of the group that replay has not seen.
+	regionsCleared int
+	// checkpoint is the id of the segment with the group's last checkpoint.
 	checkpoint uint64
-	// cause is the region that cost the group something, floor the highest index it had.
+	// cause is the region that damaged the group. floor is the highest index among its lost entries.
 	cause *lostRegion
 	floor uint64
-	// confLost says that the membership of the mark is lost, lostTail that frames at the end are.
+	// confLost is set if the membership at the mark is lost, lostTail if the group's last frames are.
 	confLost, lostTail bool
-	// lost says that something is missing, whether or not the group was fenced before.
+	// lost is set if this recovery has found something missing, whether or not the group was fenced before.
 	lost bool
-	// commit is the commit index in the last frame that told how the log stands: no frame that is
-	// lost after that has replaced anything up to there.
+	// commit is the commit index of the last frame other than a fill. No later frame, lost or not, has replaced
+	// entries up to it.
 	commit uint64
-	// claims are the lost frames that frames of the group have told of, until one makes them good.
+	// claims are lost frames that this group's frames name as previous. They are claimed at the next frame that
+	// is not a fill.
 	claims []uint64
-	// removed is the sequence of the frame that removed the group last, if it has not come back.
-	removed uint64
-	// early are fills, one after the other, of a group that nothing before has told of.
-	early []earlyFill
+	// removedAt is the sequence of the frame that last removed the group, or 0.
+	removedAt uint64
+	// pendingFills are consecutive fills that were read before any other frame of the group.
+	pendingFills []pendingFill
 }
 
-// earlyFill is a fill in the oldest segment whose group has lost its checkpoint there. Only the next frame
-// tells of what log its entries are a part.
-type earlyFill struct {
-	header  header
-	places  []location
-	segment *segment
+// pendingFill is a fill in the oldest segment whose group has lost its checkpoint there. It cannot be applied
+// until the group's next frame describes the log that the entries belong to.
+type pendingFill struct {
+	header    header
+	locations []location
+	segment   *segment
 }
 
-// replay builds the groups from frames, in the order of the log. Where frames are lost, the
-// entries that may have been in them become missing; a later frame of the group says in its
-// header what the log was like before it, and a checkpoint says it for groups that are idle.
+// replay rebuilds the groups from frames, in log order. Entries that may have been in lost frames are marked
+// missing. The header of the group's next frame shows what its log looked like before that frame; for an idle
+// group the next checkpoint does.
 type replay struct {
 	log     *Log
 	info    map[*Group]*groupReplay
 	regions []*lostRegion
-	// complete is the sequence after the last whole activation: a group that it does not name, and
-	// that no frame since has made, had been removed.
-	complete uint64
-	// observe, if not nil, sees every frame at its offset before it is applied; payload and places
-	// as for apply.
-	observe func(h *header, payload []byte, places []location, s *segment, offset int64) error
+	// afterActivation is the sequence that follows the last intact activation. A group that has no checkpoint
+	// there, and no frame since, had been removed.
+	afterActivation uint64
+	// observe, if not nil, is called for every frame before it is applied, with the arguments of apply.
+	observe func(h *header, payload []byte, locations []location, s *segment, offset int64) error
 }
 
 func (r *replay) group(id uint64) (*Group, *groupReplay) {
@@ -83,8 +84,8 @@ func (r *replay) group(id uint64) (*Group, *groupReplay) {
 	return g, info
 }
 
-// lose notes a region. What turns out to be missing from here on is its fault.
-func (r *replay) lose(region *lostRegion) {
+// addLostRegion records a lost region. Entries that are found missing from now on are blamed on it.
+func (r *replay) addLostRegion(region *lostRegion) {
 	region.claimed = make(map[uint64]bool)
 	r.regions = append(r.regions, region)
 	r.log.o.Logger.Warn("damage found", "file", region.file, "offset", region.offset,
@@ -98,7 +99,7 @@ func (r *replay) lastRegion() *lostRegion {
 	return r.regions[len(r.regions)-1]
 }
 
-// claim notes that the frame with a sequence belonged to a group that goes on.
+// claim records that the lost frame with this sequence belonged to a group that has later frames.
 func (r *replay) claim(sequence uint64) {
 	for _, region := range r.regions {
 		if sequence >= region.firstLost && sequence <= region.lastLost {
@@ -107,26 +108,27 @@ func (r *replay) claim(sequence uint64) {
 	}
 }
 
-// apply puts a frame into its group. For a frame whose payload is lost, places is nil and lost is
-// true. The segment of places is filled in.
-func (r *replay) apply(h *header, payload []byte, places []location, s *segment, lost bool) error {
+// apply applies a frame of segment s to its group. If the frame's payload is damaged, lost is true and
+// locations is nil.
+func (r *replay) apply(h *header, payload []byte, locations []location, s *segment, lost bool) error {
 	g, info := r.group(h.group)
 	if h.previous == 0 && g.sequence != 0 && h.kind != frameRemove {
-		// The frame that removed the group is lost: this is the first one of another life.
+		// The group was removed by a frame that is lost, and this frame creates it again.
 		g.clear()
 		info = &groupReplay{}
 		r.info[g] = info
 	}
 	known := g.sequence != 0
-	// A frame of the group before this one is lost. If the base is another now, that was maybe a mark.
+	// linked is false if the group's previous frame is lost. If the base has changed too, that frame may have
+	// been a mark.
 	linked := h.previous == g.sequence
 	markLost := !linked && (!known || h.base != g.mark.Index)
 	if !linked {
 		info.claims = append(info.claims, h.previous)
 	}
-	gap := !linked && info.confirmed < len(r.regions)
-	if h.kind != frameFill { // which does not tell how the log stands
-		info.confirmed = len(r.regions)
+	gap := !linked && info.regionsCleared < len(r.regions)
+	if h.kind != frameFill { // a fill does not describe the group's log
+		info.regionsCleared = len(r.regions)
 		for _, sequence := range info.claims {
 			r.claim(sequence)
 		}
@@ -134,25 +136,25 @@ func (r *replay) apply(h *header, payload []byte, places []location, s *segment,
 	}
 	if h.kind == frameRemove {
 		g.clear()
-		r.info[g] = &groupReplay{removed: h.sequence}
+		r.info[g] = &groupReplay{removedAt: h.sequence}
 		return nil
 	}
 	commit := info.commit
 	g.state = h.state
-	// A fill after a lost frame leaves the gap in the numbers for the next frame to find.
+	// A fill after a lost frame does not advance the sequence, so that the next frame still notices the gap.
 	if h.kind != frameFill || linked {
 		g.sequence = h.sequence
 	}
 	if h.kind == frameFill {
 		if known {
-			r.fill(g, h, places, s)
+			r.applyFill(g, h, locations, s)
 		} else {
-			info.putOff(h, places, s)
+			info.deferFill(h, locations, s)
 		}
 		return nil
 	}
 	info.commit = h.state.Commit
-	// A base below that of before is that of a group that was removed and made anew.
+	// The base goes back only if the group was removed and created again.
 	if h.has(flagMark) || !known || h.base < g.mark.Index {
 		g.index.reset(h.base)
 		g.mark = Mark{Index: h.base, Term: h.baseTerm}
@@ -169,35 +171,35 @@ func (r *replay) apply(h *header, payload []byte, places []location, s *segment,
 		g.mark.Index, g.mark.Term = h.base, h.baseTerm
 		g.index.compact(h.base)
 	}
-	r.align(g, info, h.first-1, h.priorTerm, commit, gap)
-	if info.followed(h) {
-		for _, f := range info.early {
-			r.fill(g, &f.header, f.places, f.segment)
+	r.matchPrior(g, info, h.first-1, h.priorTerm, commit, gap)
+	if info.followsPendingFills(h) {
+		for _, f := range info.pendingFills {
+			r.applyFill(g, &f.header, f.locations, f.segment)
 		}
 	}
-	info.early = nil
+	info.pendingFills = nil
 	if h.kind == frameCheckpoint {
 		info.checkpoint = s.id
 	}
-	r.push(g, info, h, places, s)
+	r.appendEntries(g, info, h, locations, s)
 	return nil
 }
 
-// putOff keeps a fill until the next frame of its group.
-func (i *groupReplay) putOff(h *header, places []location, s *segment) {
-	if !i.followed(h) {
-		i.early = nil
+// deferFill keeps a fill until the next frame of its group.
+func (i *groupReplay) deferFill(h *header, locations []location, s *segment) {
+	if !i.followsPendingFills(h) {
+		i.pendingFills = nil
 	}
-	i.early = append(i.early, earlyFill{header: *h, places: slices.Clone(places), segment: s})
+	i.pendingFills = append(i.pendingFills, pendingFill{header: *h, locations: slices.Clone(locations), segment: s})
 }
 
-// followed says whether a frame stands right after the fills that were put off: no frame between is lost.
-func (i *groupReplay) followed(h *header) bool {
-	n := len(i.early)
-	return n > 0 && i.early[n-1].header.sequence == h.previous
+// followsPendingFills reports whether h directly follows the pending fills, with no lost frame in between.
+func (i *groupReplay) followsPendingFills(h *header) bool {
+	n := len(i.pendingFills)
+	return n > 0 && i.pendingFills[n-1].header.sequence == h.previous
 }
 
-// applyHead takes over the membership and the fence.
+// applyHead applies the membership and the fence from the head of a payload.
 func (r *replay) applyHead(g *Group, info *groupReplay, h *header, payload []byte,
 	lost bool) error {
 	if lost {
@@ -205,7 +207,7 @@ func (r *replay) applyHead(g *Group, info *groupReplay, h *header, payload []byt
 			info.confLost, info.cause = true, r.lastRegion()
 		}
 		if h.has(flagFence) && (!g.fenced || h.kind == frameFence || h.kind == frameCheckpoint) {
-			g.setFence(true, max(g.floor, h.last())|openEnd)
+			g.setFence(true, max(g.floor, h.last())|openEndBit)
 		}
 		return nil
 	}
@@ -228,13 +230,13 @@ func (r *replay) applyHead(g *Group, info *groupReplay, h *header, payload []byt
 	return nil
 }
 
-// align makes the log of a group end at prior, as a header says it did. What the group should
-// have had and has not becomes missing. If another term stands at prior, a lost frame replaced
-// entries; which ones is not known, except that none up to the commit index was.
+// matchPrior makes the log of a group end at index prior with term priorTerm, as a frame header says it did.
+// Entries that the group lacks up to there are marked missing. If the entry at prior has another term, a lost
+// frame has replaced an unknown number of entries, so everything above the commit index is marked missing.
 //
-// The same holds if the entry at prior is missing itself, its term is not known, and gap says that a frame
-// before is lost.
-func (r *replay) align(g *Group, info *groupReplay, prior, priorTerm, commit uint64, gap bool) {
+// The same applies if the entry at prior is itself missing with an unknown term, and gap says that the group's
+// previous frame is lost.
+func (r *replay) matchPrior(g *Group, info *groupReplay, prior, priorTerm, commit uint64, gap bool) {
 	if prior < g.mark.Index {
 		return
 	}
@@ -242,7 +244,7 @@ func (r *replay) align(g *Group, info *groupReplay, prior, priorTerm, commit uin
 	longer := prior > g.index.last
 	if longer {
 		info.cause = r.lastRegion()
-		r.doubt(g, commit, priorTerm)
+		r.markMissingIfReplaced(g, commit, priorTerm)
 	}
 	for g.index.last < prior {
 		g.index.push(location{})
@@ -253,7 +255,7 @@ func (r *replay) align(g *Group, info *groupReplay, prior, priorTerm, commit uin
 	p := g.index.at(prior)
 	if p.term != priorTerm && (!p.missing() || gap && !longer) {
 		info.cause = r.lastRegion()
-		r.forgetFrom(g, max(commit, g.mark.Index)+1)
+		r.markMissingFrom(g, max(commit, g.mark.Index)+1)
 	}
 	if p = g.index.at(prior); p.missing() {
 		p.term = priorTerm
@@ -261,26 +263,26 @@ func (r *replay) align(g *Group, info *groupReplay, prior, priorTerm, commit uin
 	}
 }
 
-// doubt makes missing what frames that are lost may have replaced, given that they left a log at
-// least as long whose last term was lastTerm: nothing if that is the term of what is there now,
-// for then both logs have the same leader's prefix, else everything that was not committed.
-func (r *replay) doubt(g *Group, commit, lastTerm uint64) {
+// markMissingIfReplaced handles lost frames that left a log at least as long as the present one, with last term
+// lastTerm. If the present last term is the same, both logs are prefixes of one leader's log and nothing was
+// replaced. Otherwise all uncommitted entries are marked missing.
+func (r *replay) markMissingIfReplaced(g *Group, commit, lastTerm uint64) {
 	if g.termAt(g.index.last) != lastTerm {
-		r.forgetFrom(g, max(commit, g.mark.Index)+1)
+		r.markMissingFrom(g, max(commit, g.mark.Index)+1)
 	}
 }
 
-// forgetFrom makes the entries of a group from index on missing.
-func (r *replay) forgetFrom(g *Group, index uint64) {
+// markMissingFrom marks the entries of a group from index on as missing.
+func (r *replay) markMissingFrom(g *Group, index uint64) {
 	for i := index; i <= g.index.last; i++ {
 		g.index.set(i, location{})
 	}
 }
 
-// push adds the entries of a frame, or as many missing ones.
-func (r *replay) push(g *Group, info *groupReplay, h *header, places []location, s *segment) {
-	if places != nil {
-		g.index.pushAll(places, uint32(s.id))
+// appendEntries adds the entries of a frame to the index, as missing entries if the payload is damaged.
+func (r *replay) appendEntries(g *Group, info *groupReplay, h *header, locations []location, s *segment) {
+	if locations != nil {
+		g.index.pushAll(locations, uint32(s.id))
 		return
 	}
 	if h.entries > 0 {
@@ -292,10 +294,10 @@ func (r *replay) push(g *Group, info *groupReplay, h *header, places []location,
 	}
 }
 
-// fill gives entries that are missing, and the new places of those that were moved: else what a start has
-// moved out of the oldest segment would count for nothing at the next one.
-func (r *replay) fill(g *Group, h *header, places []location, s *segment) {
-	for i, p := range places {
+// applyFill applies a fill: it supplies missing entries and gives moved entries their new locations. If it kept
+// the old locations, every start would have to move the same entries out of the oldest segment again.
+func (r *replay) applyFill(g *Group, h *header, locations []location, s *segment) {
+	for i, p := range locations {
 		index := h.first + uint64(i)
 		if !g.index.has(index) {
 			continue
@@ -307,10 +309,10 @@ func (r *replay) fill(g *Group, h *header, places []location, s *segment) {
 	}
 }
 
-// endActivation is called after the checkpoints of a segment of which none is lost, with the
-// sequence of the next frame: a group without one was removed.
-func (r *replay) endActivation(id, sequence uint64) {
-	r.complete = sequence
+// dropGroupsWithoutCheckpoint is called after the intact activation of segment id, with the sequence of the
+// next frame. A group without a checkpoint in it had been removed.
+func (r *replay) dropGroupsWithoutCheckpoint(id, sequence uint64) {
+	r.afterActivation = sequence
 	for _, g := range r.log.sortedGroups() {
 		if info := r.info[g]; info != nil && g.sequence != 0 && info.checkpoint != id {
 			g.clear()

@@ -18,15 +18,14 @@ func newLog(o Options, lock io.Closer) *Log {
 
 // resume makes the log ready for appends.
 //
-// After a clean close it goes on where it ended, if that file is whole. Otherwise it begins a new
-// segment, and moves there what stands in the old one after the last offset that is known to have
-// been synced: the kernel may hold those pages for clean although a sync of an earlier process had
-// failed. The header of the new segment says where the old one ends, so what was moved and what was
-// torn is never read again, and the whole step counts when its one write is durable.
+// After a clean close the log continues in its newest segment, if that file is intact. Otherwise resume starts
+// a new segment and copies into it the frames after the last offset that is known to be synced. Syncing them in
+// place would not do: after a failed sync of an earlier process, the kernel may consider those pages clean. The
+// new header records where the old segment ends, so the copied frames and a torn write after them are never
+// read again. The whole step takes effect when its single write is durable.
 //
-// A process that was killed may have left names that a power cut still takes away. The log goes on in
-// files that it found under their names, and removes others that it no longer needs, so the names are
-// made durable first.
+// The directory is synced first. A killed process may have left file names that are not durable yet, and the
+// log is about to write to those files and remove others.
 func (r *recovery) resume() error {
 	l := r.log
 	if err := l.o.FS.SyncDir(l.o.Dir); err != nil {
@@ -37,40 +36,41 @@ func (r *recovery) resume() error {
 		l.sequence = max(l.sequence, r.super.sequence)
 	}
 	if l.identity == (Identity{}) {
-		if err := r.create(); err != nil {
+		if err := r.createLog(); err != nil {
 			return err
 		}
 	}
 	for _, f := range r.chain {
-		f.end = f.sealed
+		f.end = f.sealedEnd
 		l.segs.list = append(l.segs.list, f.segment)
 	}
 	r.nextID = r.unusedID()
-	if r.clean() {
+	if r.canAppendInPlace() {
 		l.active = r.chain[len(r.chain)-1].segment
 		l.active.end, l.durable = r.end, r.end
-	} else if err := r.begin(); err != nil {
+	} else if err := r.startSegment(); err != nil {
 		l.segs.list = nil
 		return err
 	}
-	l.account()
-	r.handOver()
-	return r.tidy()
+	l.countLiveBytes()
+	r.handOverFiles()
+	return r.finishOpen()
 }
 
-// clean says whether the log can go on in its newest segment. It does not in a file that was cut short after the end
-// of the log: after the next crash the end would seem to be lost with the rest of the file.
-func (r *recovery) clean() bool {
-	if len(r.replay.regions) > 0 || r.bridged || !r.endsClean() {
+// canAppendInPlace reports whether the log can continue in its newest segment. It cannot if the file is shorter
+// than its header says, even if all frames are there: after the next crash, recovery would take the short file
+// as a sign of a lost end.
+func (r *recovery) canAppendInPlace() bool {
+	if len(r.replay.regions) > 0 || r.skippedToSnapshot || !r.endsAtCleanClose() {
 		return false
 	}
 	f := r.chain[len(r.chain)-1]
-	return f.scan.size >= f.declared
+	return f.scan.size >= f.declaredSize
 }
 
-// create decides whose log this is. The superblock is written first, so a crash after it goes on
-// with the same incarnation.
-func (r *recovery) create() error {
+// createLog gives a new log its identity. It writes the superblock before any segment, so the incarnation
+// survives a crash from then on.
+func (r *recovery) createLog() error {
 	l := r.log
 	l.identity = l.o.Identity
 	if l.identity.Incarnation == 0 {
@@ -91,7 +91,7 @@ func (r *recovery) create() error {
 	return nil
 }
 
-// unusedID is above every id that was ever in use.
+// unusedID returns a segment id above every id that was ever in use.
 func (r *recovery) unusedID() uint64 {
 	id := uint64(1)
 	if r.super != nil {
@@ -103,11 +103,11 @@ func (r *recovery) unusedID() uint64 {
 	return id
 }
 
-// begin activates a new segment after the chain.
-func (r *recovery) begin() error {
+// startSegment activates a new segment after the chain, and copies the tail that may not be durable into it.
+func (r *recovery) startSegment() error {
 	l := r.log
-	previous, cut := r.cut()
-	moved, err := l.moveFrom(cut)
+	previous, tail := r.truncationPoint()
+	moved, err := l.framesToMove(tail)
 	if err != nil {
 		return err
 	}
@@ -119,17 +119,17 @@ func (r *recovery) begin() error {
 	s, err := r.newSegment(size)
 	if errors.Is(err, vfs.ErrNoSpace) {
 		var dropped bool
-		if dropped, err = dropBallast(l.o.FS, l.o.Dir); dropped {
+		if dropped, err = removeBallast(l.o.FS, l.o.Dir); dropped {
 			s, err = r.newSegment(size)
 		} else if err == nil {
 			err = vfs.ErrNoSpace
 		}
 	}
 	if err != nil {
-		return diskFull(fmt.Errorf("wal: begin a segment: %w", err))
+		return wrapDiskFull(fmt.Errorf("wal: begin a segment: %w", err))
 	}
-	if err := r.activate(s, previous, cut, moved); err != nil {
-		return diskFull(errors.Join(err, s.release()))
+	if err := r.writeActivation(s, previous, tail, moved); err != nil {
+		return wrapDiskFull(errors.Join(err, s.release()))
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func (r *recovery) begin() error {
 func (r *recovery) newSegment(size int64) (*segment, error) {
 	l := r.log
 	if len(r.spares) == 0 {
-		return createSegment(l.o.FS, l.o.Dir, r.nextID, size, written, nil)
+		return createSegment(l.o.FS, l.o.Dir, r.nextID, size, fillByWriting, nil)
 	}
 	s := r.spares[0].segment
 	if s.size < size {
@@ -146,54 +146,53 @@ func (r *recovery) newSegment(size int64) (*segment, error) {
 			return nil, err
 		}
 	}
-	r.spares[0].given, r.spares = true, r.spares[1:]
+	r.spares[0].handedOver, r.spares = true, r.spares[1:]
 	return s, nil
 }
 
-// diskFull marks an error for want of space as ErrDiskFull.
-func diskFull(err error) error {
+// wrapDiskFull makes an out-of-space error match ErrDiskFull.
+func wrapDiskFull(err error) error {
 	if errors.Is(err, vfs.ErrNoSpace) {
 		return fmt.Errorf("%w: %w", ErrDiskFull, err)
 	}
 	return err
 }
 
-// cut returns the segment that a new one follows, nil for the first, and from where on the log is
-// moved. A segment of which nothing is known to be durable is replaced as a whole, and so is one
-// that holds nothing but its head, or else a crash loop would fill the disk with such.
-func (r *recovery) cut() (*segmentFile, place) {
+// truncationPoint returns the segment that the new one will follow (nil if none), and the offset from which
+// frames have to be copied. The newest segment is replaced entirely if none of it is known to be durable. It is
+// also replaced if it holds only its activation; otherwise a crash loop would fill the disk with such segments.
+func (r *recovery) truncationPoint() (*segmentFile, segmentTail) {
 	n := len(r.chain)
 	if n == 0 {
-		return nil, place{}
+		return nil, segmentTail{}
 	}
 	f := r.chain[n-1]
 	if r.durable > 0 && (r.end > f.activationEnd || len(r.replay.regions) > 0) {
-		return f, place{segment: f.segment, offset: r.durable}
+		return f, segmentTail{segment: f.segment, offset: r.durable}
 	}
-	r.useless = append(r.useless, f)
+	r.obsolete = append(r.obsolete, f)
 	r.chain = r.chain[:n-1]
 	if n == 1 {
-		return nil, place{segment: f.segment}
+		return nil, segmentTail{segment: f.segment}
 	}
-	return r.chain[n-2], place{segment: f.segment}
+	return r.chain[n-2], segmentTail{segment: f.segment}
 }
 
-// activate writes the head of a new segment, makes it durable, and points the index to what was
-// moved.
-func (r *recovery) activate(s *segment, previous *segmentFile, cut place,
+// writeActivation writes and syncs the activation of a new segment, and points the index at the copied entries.
+func (r *recovery) writeActivation(s *segment, previous *segmentFile, tail segmentTail,
 	frames []stagedFrame) error {
 	l := r.log
 	l.round++
 	id, end := uint64(0), int64(0)
 	if previous != nil {
-		id, end = previous.id, previous.sealed
-		if previous.segment == cut.segment {
-			end = cut.offset
+		id, end = previous.id, previous.sealedEnd
+		if previous.segment == tail.segment {
+			end = tail.offset
 		}
 	}
 	l.sequence = l.putActivationFrames(s, id, end, frames)
 	s.end = int64(l.buf.size())
-	l.fillBlock(0, s.end, s.size)
+	l.padToBlock(0, s.end, s.size)
 	if _, err := s.file.WriteVectorAt(l.buf.vector(), 0); err != nil {
 		return fmt.Errorf("wal: write segment %d: %w", s.id, err)
 	}
@@ -202,7 +201,7 @@ func (r *recovery) activate(s *segment, previous *segmentFile, cut place,
 	}
 	l.buf.reset()
 	for i := range frames {
-		repoint(&frames[i], s)
+		relocate(&frames[i], s)
 	}
 	if previous == nil {
 		l.segs.list = nil
@@ -217,23 +216,23 @@ func (r *recovery) activate(s *segment, previous *segmentFile, cut place,
 	return nil
 }
 
-// handOver leaves to the log the files that it uses from now on.
-func (r *recovery) handOver() {
+// handOverFiles passes the chain to the log and the spares to the worker, and starts the worker.
+func (r *recovery) handOverFiles() {
 	var spares []*segment
 	for _, f := range r.chain {
-		f.given = true
+		f.handedOver = true
 	}
 	for _, f := range r.spares {
-		f.given = true
+		f.handedOver = true
 		spares = append(spares, f.segment)
 	}
 	r.log.worker.start(spares, r.nextID)
 }
 
-// tidy removes what is of no use, brings the superblock up to date and prepares the next segment.
-func (r *recovery) tidy() error {
+// finishOpen removes obsolete files, updates the superblock and requests the next segment.
+func (r *recovery) finishOpen() error {
 	l := r.log
-	if err := r.release(); err != nil {
+	if err := r.closeUnusedFiles(); err != nil {
 		return err
 	}
 	for _, name := range r.temps {
@@ -241,7 +240,7 @@ func (r *recovery) tidy() error {
 			return err
 		}
 	}
-	for _, f := range r.useless {
+	for _, f := range r.obsolete {
 		if err := removeFile(l.o.FS, l.o.Dir, segmentName(f.id)); err != nil {
 			return err
 		}
@@ -249,33 +248,33 @@ func (r *recovery) tidy() error {
 	if err := l.super.create(l.o.FS, l.o.Dir); err != nil {
 		return err
 	}
-	l.beginRound()
-	l.reclaim()
+	l.newRound()
+	l.retireDeadSegments()
 	if r.super != nil && r.super.clean {
-		// From here on the clean one would be a lie.
+		// The clean flag must be gone before the first append.
 		if err := l.writeSuperblock(false); err != nil {
 			return err
 		}
 	}
-	if err := l.thin(); err != nil {
+	if err := l.freeSparseSegments(); err != nil {
 		return err
 	}
 	if l.super.sequence != l.sequence {
-		l.worker.writeSuperblock(l.nextSuperblock(false))
+		l.worker.requestSuperblock(l.nextSuperblock(false))
 	}
-	l.worker.prepare()
+	l.worker.requestSegment()
 	return nil
 }
 
-// segmentsLeft is how many segments an open leaves alone, however little is alive in them.
-const segmentsLeft = 4
+// sparseSegmentsKept is how many segments Open keeps, however few live entries they have.
+const sparseSegmentsKept = 4
 
-// thin lets go of old segments with little in them. Each start after a kill leaves one: without this they
-// would pile up while the log has no other reason to let go of any.
-func (l *Log) thin() error {
-	for n := 0; n != len(l.segs.list) && len(l.segs.list) > segmentsLeft; {
+// freeSparseSegments frees old segments with few live entries. Each start after a kill leaves such a segment,
+// and they would pile up in a log that is not compacted.
+func (l *Log) freeSparseSegments() error {
+	for n := 0; n != len(l.segs.list) && len(l.segs.list) > sparseSegmentsKept; {
 		n = len(l.segs.list)
-		if err := l.free(); err != nil {
+		if err := l.freeSegments(); err != nil {
 			return err
 		}
 	}

@@ -8,18 +8,18 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// takeNext returns a prepared segment with room for its activation and need bytes, after it has
-// made the active one durable: a frame in a segment proves that every older one was synced.
-// Until adopt the segment stays in l.next, and the log as it was.
-func (l *Log) takeNext(need int64) (*segment, error) {
+// reserveNext returns a prepared segment with room for its activation and need more bytes. It first syncs the
+// active segment, so a frame in any segment proves that all older segments were synced. The segment stays in
+// l.next, and the log is unchanged, until switchSegment.
+func (l *Log) reserveNext(need int64) (*segment, error) {
 	if err := l.syncActive(); err != nil {
 		return nil, err
 	}
 	size := l.segmentSize(need)
 	if l.next == nil {
-		next, err := l.worker.take()
+		next, err := l.worker.awaitPrepared()
 		if err != nil {
-			return nil, l.spaceError(fmt.Errorf("wal: rotate: %w", err))
+			return nil, l.allocationError(fmt.Errorf("wal: rotate: %w", err))
 		}
 		l.next = next
 	}
@@ -28,24 +28,24 @@ func (l *Log) takeNext(need int64) (*segment, error) {
 	}
 	if l.next.size < size {
 		if err := growSegment(l.next, size); err != nil {
-			return nil, l.spaceError(fmt.Errorf("wal: grow segment %d: %w", l.next.id, err))
+			return nil, l.allocationError(fmt.Errorf("wal: grow segment %d: %w", l.next.id, err))
 		}
 	}
 	return l.next, nil
 }
 
-// activationShare bounds the part of a segment that its activation takes, so that a log of very
-// many groups does not spend itself on checkpoints.
+// An activation takes at most 1/activationShare of its segment. Otherwise a log with very many groups would
+// write mostly checkpoints.
 const activationShare = 4
 
-// segmentSize is the size of a segment that needs so many bytes besides its header and checkpoints.
+// segmentSize returns the size for a segment that must hold need bytes besides its header and checkpoints.
 func (l *Log) segmentSize(need int64) int64 {
 	head := l.checkpointBytes()
-	return max(l.o.SegmentBytes, alignUp(max(head*activationShare, head+need), fillAlignBytes))
+	return max(l.o.SegmentBytes, alignUp(max(head*activationShare, head+need), growAlignBytes))
 }
 
-// fillAlignBytes is what the size of a segment is a multiple of if it had to grow.
-const fillAlignBytes = 4 << 10
+// A segment that is larger than Options.SegmentBytes has a multiple of growAlignBytes.
+const growAlignBytes = 4 << 10
 
 // growSegment makes a prepared segment larger.
 func growSegment(s *segment, size int64) error {
@@ -59,9 +59,9 @@ func growSegment(s *segment, size int64) error {
 	return nil
 }
 
-// spaceError decides what a failure to get the next segment means. Nothing of the log was touched,
-// so a full disk and the want of a file handle are retryable; anything else ends the log.
-func (l *Log) spaceError(err error) error {
+// allocationError classifies a failure to get space for a segment or superblock. The log is unchanged, so a
+// full disk or a lack of file handles can be retried. Any other error poisons the log.
+func (l *Log) allocationError(err error) error {
 	switch {
 	case errors.Is(err, vfs.ErrNoSpace):
 		return fmt.Errorf("%w: %w", ErrDiskFull, err)
@@ -84,8 +84,7 @@ func (l *Log) checkpointBytes() int64 {
 	return alignUp(n, sectorBytes)
 }
 
-// checkpointOf makes the frame that says all about a group but its entries, as if its log ended
-// at last.
+// checkpointOf returns a checkpoint of a group as if its log ended at last.
 func checkpointOf(g *Group, last uint64) stagedFrame {
 	f := stagedFrame{group: g, header: header{
 		kind: frameCheckpoint, group: g.id, state: g.state, first: last + 1,
@@ -99,8 +98,8 @@ func checkpointOf(g *Group, last uint64) stagedFrame {
 	return f
 }
 
-// putActivation encodes the head of a segment that follows previous to the empty buffer, and
-// returns the sequence of the frame after it.
+// putActivation replaces the buffer's content with the activation of s, which follows segment previous. It
+// returns the sequence of the next frame.
 func (l *Log) putActivation(s *segment, previous uint64, previousEnd int64) uint64 {
 	var frames []stagedFrame
 	for _, g := range l.sortedGroups() {
@@ -129,13 +128,13 @@ func (l *Log) putActivationFrames(s *segment, previous uint64, previousEnd int64
 		putFrame(&l.buf, &f.header, &f.source, s.salt, 0)
 	}
 	l.buf.pad(0, sectorBytes)
-	s.activationEnd, s.activationLast = int64(l.buf.size()), sequence
+	s.activationEnd, s.sequenceAfterActivation = int64(l.buf.size()), sequence
 	s.put(l.buf.encoded)
 	return sequence
 }
 
-// adopt makes the prepared segment the active one. Its activation is written.
-func (l *Log) adopt(next *segment) {
+// switchSegment makes next the active segment. The caller has written its activation.
+func (l *Log) switchSegment(next *segment) {
 	l.segs.Lock()
 	l.segs.list = append(l.segs.list, next)
 	l.segs.Unlock()
@@ -148,7 +147,7 @@ func (l *Log) adopt(next *segment) {
 	l.durable = 0
 	l.rotations.Add(1)
 	now := l.o.Now()
-	l.worker.activated(now.Sub(l.rotatedAt))
+	l.worker.onRotation(now.Sub(l.rotatedAt))
 	l.rotatedAt = now
 	l.o.Logger.Debug("segment activated", "segment", next.id)
 }

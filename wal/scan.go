@@ -11,13 +11,13 @@ import (
 // scanBytes is how much a scanner reads at once, unless a frame is larger.
 const scanBytes = 1 << 20
 
-// frameStatus says what stands at some place of a segment.
+// frameStatus says what was found at an offset of a segment.
 type frameStatus uint8
 
 const (
-	frameNone  frameStatus = iota // no valid header
-	frameTorn                     // a valid header with a payload that does not verify
-	frameWhole                    // a valid frame
+	frameNone       frameStatus = iota // no valid header
+	frameBadPayload                    // a valid header with a payload that does not verify
+	frameWhole                         // a valid frame
 )
 
 // scanner reads a segment from front to back through one buffer.
@@ -26,19 +26,19 @@ type scanner struct {
 	salt uint32
 	// size is the number of bytes that the file has.
 	size int64
-	buf  []byte // holds the file from offset from on
+	buf  []byte // the file's bytes, starting at offset from
 	from int64
 	// array is the memory for buf.
 	array []byte
-	// ready, if not nil, has what was read before its turn.
-	ready *prescan
-	// refused are the pieces, by their number, that the disk did not read. Their bytes are taken for
-	// zeros.
-	refused map[int64]error
+	// prescanned, if not nil, holds frames that another goroutine has read in advance.
+	prescanned *prescan
+	// readErrors holds the error of each piece that the disk failed to read, by piece number. Such pieces read
+	// as zeros.
+	readErrors map[int64]error
 	// progress is called with the bytes of each read.
 	progress func(n int)
-	// places are the entries of the frame that frame returned last.
-	places []location
+	// locations are the entries of the last frame that readFrame returned.
+	locations []location
 }
 
 // window returns n bytes from offset on, fewer at the end of the file. They are valid until the
@@ -56,30 +56,30 @@ func (s *scanner) window(offset int64, n int64) ([]byte, error) {
 	return s.buf[at : at+n], nil
 }
 
-// fill makes the buffer hold n bytes from offset on, and more of the file after them. What it has
-// of them already is not read again.
+// fill makes the buffer hold at least n bytes from offset on, and reads ahead. Bytes that are already buffered
+// are not read again.
 //
-// Of what follows a large frame only the next header is read along: whatever it had of the next
-// frame it would have to move to the front.
+// After a large frame it reads ahead only the next header, because any more would have to be copied to the
+// front of the buffer for the next frame.
 func (s *scanner) fill(offset, n int64) error {
-	more := int64(len(s.kept(offset))) + scanBytes
+	more := int64(len(s.buffered(offset))) + scanBytes
 	if n >= scanBytes/4 {
 		more = alignUp(offset+n, sectorBytes) - offset + frameHeaderBytes
 	}
 	return s.read(offset, min(max(n, more), s.size-offset))
 }
 
-// kept is what the buffer has from offset on.
-func (s *scanner) kept(offset int64) []byte {
+// buffered returns the buffered bytes from offset on.
+func (s *scanner) buffered(offset int64) []byte {
 	if offset >= s.from && offset < s.from+int64(len(s.buf)) {
 		return s.buf[offset-s.from:]
 	}
 	return nil
 }
 
-// read makes the buffer hold n bytes from offset on, which the file has.
+// read makes the buffer hold exactly n bytes from offset on. The range must lie within the file.
 func (s *scanner) read(offset, n int64) error {
-	kept := s.kept(offset)
+	kept := s.buffered(offset)
 	if int64(len(s.array)) < n {
 		room := n
 		if n >= scanBytes {
@@ -105,10 +105,10 @@ func (s *scanner) read(offset, n int64) error {
 	return nil
 }
 
-// pieceBytes is the unit in which a file is read that the disk refuses to read as a whole.
+// pieceBytes is the unit in which a failed read is retried.
 const pieceBytes = 4 << 10
 
-// readPieces reads what a large read could not, piece by piece.
+// readPieces retries a failed read piece by piece, and records the pieces that fail again.
 func (s *scanner) readPieces(b []byte, at int64) {
 	for len(b) > 0 {
 		number := at / pieceBytes
@@ -116,33 +116,33 @@ func (s *scanner) readPieces(b []byte, at int64) {
 		n, err := s.file.ReadAt(p, at)
 		if err != nil && !(errors.Is(err, io.EOF) && n == len(p)) {
 			clear(p)
-			if s.refused == nil {
-				s.refused = make(map[int64]error)
+			if s.readErrors == nil {
+				s.readErrors = make(map[int64]error)
 			}
-			s.refused[number] = err
+			s.readErrors[number] = err
 		}
 		b, at = b[len(p):], at+int64(len(p))
 	}
 }
 
-// refusal returns the error of the disk if it refused to read some of [from, to).
-func (s *scanner) refusal(from, to int64) error {
-	for number := from / pieceBytes; len(s.refused) > 0 && number*pieceBytes < to; number++ {
-		if err := s.refused[number]; err != nil {
+// readError returns the disk's error if a part of [from, to) could not be read.
+func (s *scanner) readError(from, to int64) error {
+	for number := from / pieceBytes; len(s.readErrors) > 0 && number*pieceBytes < to; number++ {
+		if err := s.readErrors[number]; err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// frame returns what stands at offset. The payload, of which only the head is sure to be there, and
-// the places are valid until the next call.
-func (s *scanner) frame(offset int64) (frameStatus, header, []byte, error) {
-	if f, head, places := s.ready.at(offset); f != nil {
+// readFrame reads the frame at offset. For a prescanned frame the payload holds only the head. The payload and
+// s.locations are valid until the next call.
+func (s *scanner) readFrame(offset int64) (frameStatus, header, []byte, error) {
+	if f, head, locations := s.prescanned.at(offset); f != nil {
 		if f.padding {
 			return frameNone, header{}, nil, nil
 		}
-		s.places = places
+		s.locations = locations
 		return frameWhole, f.header, head, nil
 	}
 	b, err := s.window(offset, frameHeaderBytes)
@@ -157,18 +157,18 @@ func (s *scanner) frame(offset int64) (frameStatus, header, []byte, error) {
 		return frameNone, header{}, nil, err
 	}
 	if int64(len(b)) < h.frameBytes() {
-		return frameTorn, h, nil, nil
+		return frameBadPayload, h, nil, nil
 	}
-	s.places, ok = h.verify(b[frameHeaderBytes:], s.salt, offset, s.places[:0])
+	s.locations, ok = h.verify(b[frameHeaderBytes:], s.salt, offset, s.locations[:0])
 	if !ok {
-		return frameTorn, h, nil, nil
+		return frameBadPayload, h, nil, nil
 	}
 	return frameWhole, h, b[frameHeaderBytes:], nil
 }
 
-// search returns the first place in [offset, limit) that has a valid header; offset is a multiple
-// of 8. It returns limit if there is none.
-func (s *scanner) search(offset, limit int64) (int64, header, error) {
+// findHeader returns the first offset in [offset, limit) that has a valid frame header, or limit if there is
+// none. offset must be a multiple of 8.
+func (s *scanner) findHeader(offset, limit int64) (int64, header, error) {
 	limit = min(limit, s.size)
 	for offset < limit {
 		b, err := s.window(offset, min(scanBytes, limit-offset+frameHeaderBytes))
@@ -190,9 +190,8 @@ func (s *scanner) search(offset, limit int64) (int64, header, error) {
 	return limit, header{}, nil
 }
 
-// nextMagic returns the first multiple of 8 from i on at which a header may begin, len(b) if there
-// is none. Most of what is searched is zero or far from looking like a header, so the search goes
-// by the first byte of the magic.
+// nextMagic returns the first multiple of 8 from i on at which a header may begin, or len(b). It searches for
+// the first byte of the magic, which is fast because that byte is rare.
 func nextMagic(b []byte, i int) int {
 	const at = 6 // of the magic in a header
 	for i += at; i < len(b); i++ {
@@ -207,11 +206,11 @@ func nextMagic(b []byte, i int) int {
 	return len(b)
 }
 
-// durableEnd returns the highest durable offset that any frame from offset on tells of, and
-// whether there is any frame.
-func (s *scanner) durableEnd(offset int64) (end int64, found bool, _ error) {
+// highestDurable returns the highest durable offset that any frame header from offset on records, and whether
+// there is any such header.
+func (s *scanner) highestDurable(offset int64) (end int64, found bool, _ error) {
 	for offset < s.size {
-		at, h, err := s.search(offset, s.size)
+		at, h, err := s.findHeader(offset, s.size)
 		if err != nil {
 			return 0, false, err
 		}
@@ -225,19 +224,19 @@ func (s *scanner) durableEnd(offset int64) (end int64, found bool, _ error) {
 	return end, found, nil
 }
 
-// padding says whether [offset, end), where no frame stands, is the end of a write.
-func (s *scanner) padding(offset, end int64) (bool, error) {
-	if f, _, _ := s.ready.at(offset); f != nil {
+// isPadding reports whether [offset, end), which holds no frame, is the zero padding at the end of a write.
+func (s *scanner) isPadding(offset, end int64) (bool, error) {
+	if f, _, _ := s.prescanned.at(offset); f != nil {
 		return f.padding, nil
 	}
 	if offset == end || end > s.size {
 		return false, nil
 	}
-	return s.zeroUntil(offset, end)
+	return s.isZero(offset, end)
 }
 
-// zeroUntil says whether [offset, end) is zero, as far as the file has it.
-func (s *scanner) zeroUntil(offset, end int64) (bool, error) {
+// isZero reports whether the part of [offset, end) that lies within the file is all zeros.
+func (s *scanner) isZero(offset, end int64) (bool, error) {
 	for offset < min(end, s.size) {
 		b, err := s.window(offset, min(scanBytes, end-offset))
 		if err != nil || !allZero(b) {

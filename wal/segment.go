@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// A segment is a file of fixed size named by its id, which is never used again. It begins with
+// A segment is a file of fixed size, named by its id. An id is never reused. The file begins with a header of
 // one sector, little endian:
 //
 //	  0  [8]  "connwal\n"
@@ -30,10 +30,10 @@ import (
 //	152       zeros
 //	508  u32  CRC32C of bytes 0 to 507
 //
-// After it stand the activation frames, up to activation end: a checkpoint of every group, and
-// after an unclean stop the entries that were moved here. The activation counts whole or not at
-// all. Frames follow; every write starts and ends at a multiple of 512, filled up with zeros, so
-// that a torn sector never holds what was synced before.
+// The activation frames follow, up to activation end: a checkpoint of every group and, after an unclean stop,
+// the entries that recovery has copied here. A segment whose activation is torn is not part of the log.
+// Ordinary frames come next. Every write starts at a multiple of 512 and is padded with zeros to one, so a torn
+// sector never holds synced data.
 const (
 	sectorBytes   = 512
 	segmentMagic  = "connwal\n"
@@ -53,9 +53,9 @@ type segmentHeader struct {
 	identity      Identity
 	firstSequence uint64
 	activationEnd int64
-	// activationLast is the sequence of the frame after the activation: without it an activation that
-	// is torn between two frames would look whole.
-	activationLast uint64
+	// sequenceAfterActivation is the sequence of the first ordinary frame. Without it, an activation that is
+	// torn between two frames would look complete.
+	sequenceAfterActivation uint64
 }
 
 func (h *segmentHeader) put(b []byte) {
@@ -70,15 +70,15 @@ func (h *segmentHeader) put(b []byte) {
 	}
 	b[80] = byte(len(h.identity.ClusterID))
 	copy(b[81:], h.identity.ClusterID)
-	le.PutUint64(b[144:], h.activationLast)
+	le.PutUint64(b[144:], h.sequenceAfterActivation)
 	le.PutUint32(b[508:], crc32.Checksum(b[:508], castagnoli))
 }
 
 // errNoHeader says that a file does not begin with a segment header.
 var errNoHeader = errors.New("no valid segment header")
 
-// decodeSegmentHeader returns errNoHeader for what is no header, and another error for a header
-// of a version that this code does not know.
+// decodeSegmentHeader returns errNoHeader if b is not a valid header, and another error for a header of an
+// unknown format version.
 func decodeSegmentHeader(b []byte) (segmentHeader, error) {
 	le := binary.LittleEndian
 	if len(b) < sectorBytes || string(b[:8]) != segmentMagic || b[80] > clusterIDBytesMax ||
@@ -95,7 +95,7 @@ func decodeSegmentHeader(b []byte) (segmentHeader, error) {
 		identity: Identity{ClusterID: string(b[81 : 81+int(b[80])]), NodeID: le.Uint64(b[48:]),
 			Incarnation: le.Uint64(b[56:])},
 		firstSequence: le.Uint64(b[64:]), activationEnd: int64(le.Uint64(b[72:])),
-		activationLast: le.Uint64(b[144:]),
+		sequenceAfterActivation: le.Uint64(b[144:]),
 	}, nil
 }
 
@@ -117,9 +117,9 @@ type segment struct {
 	segmentHeader
 	file vfs.File
 	salt uint32
-	// end is where the frames end; written by the appender alone.
+	// end is where the frames end. Only the appender writes it.
 	end int64
-	// live are the encoded bytes of entries here that groups still have.
+	// live is the encoded size of the live entries in this segment.
 	live atomic.Int64
 	refs atomic.Int32
 }
@@ -158,17 +158,17 @@ func openSegment(fs vfs.FS, dir string, id uint64, flag int) (*segment, error) {
 type filling int
 
 const (
-	// written zeros make a sync on that place a matter of data alone: the file system has nothing to
-	// note about blocks that were written before.
-	written filling = iota
-	// allocated blocks read as zeros too, and cost nothing until they are used.
-	allocated
+	// fillByWriting writes the zeros. Later syncs are cheaper, because overwriting a block changes no metadata
+	// of the file system.
+	fillByWriting filling = iota
+	// fillByAllocating only allocates the blocks. They read as zeros too, and cost nothing until they are used.
+	fillByAllocating
 )
 
-// createSegment makes a segment of size zero bytes that is durable under its name. A crash on the
-// way leaves at most a file with tempSuffix, which recovery removes.
+// createSegment creates a zero-filled segment of the given size, with a durable name. A crash leaves at most a
+// file with tempSuffix, which recovery removes.
 //
-// It calls between, if that is not nil, again and again while it writes zeros: see writeZeros.
+// For between, which may be nil, see writeZeros.
 func createSegment(fs vfs.FS, dir string, id uint64, size int64, how filling, between func() error) (*segment,
 	error) {
 	name := filepath.Join(dir, segmentName(id))
@@ -211,16 +211,20 @@ func fillSegment(f vfs.File, size int64, how filling, between func() error) erro
 	if err := f.Preallocate(size); err != nil {
 		return err
 	}
-	if how == allocated {
+	if how == fillByAllocating {
 		return f.Sync()
 	}
 	return writeZeros(f, 0, size, between)
 }
 
-// writeZeros writes zeros over [from, to) and syncs them. If between is not nil the log goes on meanwhile: the zeros are
-// written in steps with a sync after each, so that the syncs of appends wait for a step at most, and between is called
-// after each step; its error ends the work. If between is nil, or from when it returns errAwaited, the log waits for the
-// segment, and a sync for each step would only make it wait longer.
+// writeZeros writes zeros over [from, to) and syncs them.
+//
+// A non-nil between means that appends run meanwhile. The zeros are then written and synced in steps, so that
+// the sync of an append waits for one step at most. between is called after each step, and its error aborts the
+// work.
+//
+// If between is nil, or once it returns errAwaited, an append is waiting for this segment, so the rest is
+// synced only once, at the end.
 func writeZeros(f vfs.File, from, to int64, between func() error) error {
 	buf := make([]byte, min(fillStepBytes, to-from))
 	for at := from; at < to; at += int64(len(buf)) {

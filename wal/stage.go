@@ -6,21 +6,21 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// tip is what a group will look like once the frames that are staged are published. It is valid
-// for one round of the appender.
+// tip is the state that a group will have once the staged frames are published. It is valid for one round, that
+// is one call that writes.
 type tip struct {
 	round uint64
-	// sequence is that of the group's last frame that was encoded in an attempt to write.
+	// sequence is that of the group's last frame in the attempt to write with the number attempt.
 	attempt, sequence uint64
 
 	state      State
 	base, last uint64
-	// visible is the last index that entries may follow; it is before last only if there is a hole.
+	// visible is the last index that new entries may follow. It is below last only if there is a hole.
 	visible            uint64
 	baseTerm, lastTerm uint64
 }
 
-// stagedFrame is a frame on its way from a call to the disk and into the index.
+// stagedFrame is a frame that is checked but not yet written and published.
 type stagedFrame struct {
 	group  *Group
 	header header
@@ -31,8 +31,8 @@ type stagedFrame struct {
 	offset int64
 }
 
-// beginRound drops what an earlier call staged.
-func (l *Log) beginRound() {
+// newRound drops the frames and tips of the previous call.
+func (l *Log) newRound() {
 	clear(l.staged)
 	l.staged = l.staged[:0]
 	l.round++
@@ -49,7 +49,7 @@ func (l *Log) tipOf(g *Group) *tip {
 	return t
 }
 
-// encodingTip is tipOf with the sequence of this attempt to write.
+// encodingTip is tipOf, but resets the tip's sequence in each new attempt to write.
 func (l *Log) encodingTip(g *Group) *tip {
 	t := l.tipOf(g)
 	if t.attempt != l.attempt {
@@ -58,7 +58,7 @@ func (l *Log) encodingTip(g *Group) *tip {
 	return t
 }
 
-// stagedTerm is the term of an entry at or below the tip's visible end.
+// stagedTerm returns the term of an entry at or below t.visible, taking staged frames into account.
 func (l *Log) stagedTerm(g *Group, t *tip, index uint64) uint64 {
 	switch index {
 	case t.last:
@@ -75,8 +75,8 @@ func (l *Log) stagedTerm(g *Group, t *tip, index uint64) uint64 {
 	return g.termAt(index)
 }
 
-// frame stages a frame without entries that says how the group stands; the caller changes it.
-func (l *Log) frame(g *Group, t *tip, kind frameType) *stagedFrame {
+// stageFrame stages a frame without entries that describes the tip. The caller fills in the rest.
+func (l *Log) stageFrame(g *Group, t *tip, kind frameType) *stagedFrame {
 	f := stagedFrame{group: g, header: header{
 		kind: kind, group: g.id, state: t.state, first: t.last + 1, priorTerm: t.lastTerm,
 		base: t.base, baseTerm: t.baseTerm,
@@ -88,12 +88,11 @@ func (l *Log) frame(g *Group, t *tip, kind frameType) *stagedFrame {
 	return &l.staged[len(l.staged)-1]
 }
 
-// repeatFence has a frame tell that its group is fenced, for the case that the frame which has raised the
-// fence is lost to damage.
+// repeatFence copies the group's fence into the frame, in case damage destroys the frame that raised it.
 func (f *stagedFrame) repeatFence() {
 	if f.group.fenced {
 		f.header.flags |= flagFence
-		f.source.floor = f.group.fence()
+		f.source.floor = f.group.encodeFence()
 	}
 }
 
@@ -122,7 +121,7 @@ func (l *Log) stageUpdate(u *Update) error {
 		first = u.Entries[0].GetIndex()
 		priorTerm = l.stagedTerm(g, t, first-1)
 	}
-	f := l.frame(g, t, frameAppend)
+	f := l.stageFrame(g, t, frameAppend)
 	f.header.first, f.header.priorTerm = first, priorTerm
 	f.source.entries = u.Entries
 	if f.mark = u.Mark; u.Mark != nil {
@@ -139,8 +138,7 @@ func (l *Log) stageUpdate(u *Update) error {
 	return nil
 }
 
-// checkState says why a state cannot follow another, if so: terms do not go back, and a vote stands
-// for its term.
+// checkState rejects a term that goes back and a vote that changes within its term.
 func checkState(group uint64, old, next State) error {
 	switch {
 	case next.Term < old.Term:
@@ -166,7 +164,7 @@ func (l *Log) stageMark(g *Group, t *tip, m *Mark) ([]byte, error) {
 	return conf, nil
 }
 
-// checkEntries says why entries cannot follow the tip, if so.
+// checkEntries returns an error if entries cannot follow the tip.
 func checkEntries(group uint64, t *tip, entries []*raftpb.Entry) error {
 	first := entries[0].GetIndex()
 	if first <= t.base || first > t.visible+1 {

@@ -2,23 +2,22 @@ package wal
 
 import "time"
 
-// Stats is a picture of the log at one moment.
+// Stats describes the log at one moment.
 type Stats struct {
-	// Segments counts the files that hold frames, and DiskBytes is their size with that of the
-	// prepared segment.
+	// Segments counts the files that hold frames. DiskBytes is their size plus that of the prepared segments.
 	Segments  int
 	DiskBytes int64
 	// LiveBytes are the encoded bytes of entries that groups still have.
 	LiveBytes int64
-	// Syncs counts the syncs of segments on the way of an append since Open; SyncTime is the time
-	// spent in them, and Rotations counts changes of the segment.
+	// Syncs counts the syncs of the active segment since Open, and SyncTime is the time spent in them.
+	// Rotations counts the switches to a new segment.
 	Syncs     uint64
 	SyncTime  time.Duration
 	Rotations uint64
 	// Full says that the disk has no room for the next segment: see ErrDiskFull.
 	Full bool
-	// PinnedBy is the largest of the groups that keep the oldest segment, the one to ask for a
-	// snapshot when the log is over its budget; 0 if no group pins it.
+	// PinnedBy is the largest group whose first entry is in the oldest segment, or 0 if there is none. When the
+	// log is over its budget, this is the group to ask for a snapshot.
 	PinnedBy uint64
 	Groups   []GroupStats
 }
@@ -33,7 +32,7 @@ type GroupStats struct {
 	Fenced bool
 }
 
-// Stats returns a picture of the log. Its cost grows with the number of groups, not with the log.
+// Stats returns the current statistics. Its cost grows with the number of groups, not with the size of the log.
 func (l *Log) Stats() Stats {
 	st := Stats{Syncs: l.syncs.Load(), SyncTime: time.Duration(l.syncNanos.Load()),
 		Rotations: l.rotations.Load(), Full: l.Full()}

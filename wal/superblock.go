@@ -14,11 +14,10 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// The superblock says how far the log was durable at some moment, so that a log that lost its end
-// does not look fresh. There are two files. Each superblock is written to both, one after the other: a torn
-// write leaves the other one, and so does damage to one of them later. The valid one with the higher
-// counter counts. Between two superblocks there are notes: superblocks that go to one file, without a sync.
-// Little endian:
+// The superblock records how far the log was durable at some moment, so that recovery notices a lost end. There
+// are two files. Each superblock is written to both, one after the other, so one copy survives a torn write or
+// later damage. The valid copy with the higher counter wins. In between, unsynced superblocks are written to
+// one file only (see superblockrefresh.go). Little endian:
 //
 //	  0  [8]  "connsup\n"
 //	  8  u32  format version, 1           12  u32  bytes of all, a multiple of 8
@@ -33,14 +32,14 @@ import (
 //	     then u32 id of the segment that is ready to be used next (0: not known), u32 CRC32C of
 //	     everything before
 //
-// Everything that it speaks of was durable before it was written. Clean means that nothing was
+// Everything that a superblock describes was durable before it was written. Clean means that nothing was
 // written after the durable offset.
 const (
 	superblockMagic      = "connsup\n"
 	superblockHeadBytes  = 136
 	superblockGroupBytes = 64
 	superblockBytesMax   = 1 << 30
-	// superblockRoom is allocated from the start; it grows before a group is taken in that needs more.
+	// superblockRoom is the initial size of each file. The files grow before a new group needs more.
 	superblockRoom  = 2 << 10
 	superblockClean = 1
 )
@@ -55,16 +54,16 @@ type superblock struct {
 	sequence uint64
 	clean    bool
 	groups   []superblockGroup
-	// next is the id of a prepared segment, whose file is durable; 0: none was known.
+	// next is the id of a prepared segment whose file is durable, or 0.
 	next uint64
 }
 
-// superblockGroup is the floor of one group.
+// superblockGroup records how far one group was durable.
 type superblockGroup struct {
 	id, sequence   uint64
 	state          State
 	last, lastTerm uint64
-	fence          uint64 // floor of its fence + 1, 0 without one
+	fence          uint64 // Group.encodeFence + 1, or 0 if the group is not fenced
 }
 
 // encode returns the bytes of the superblock.
@@ -94,7 +93,7 @@ func (s *superblock) encode() []byte {
 	return le.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decodeSuperblock reports false for what is not a whole superblock.
+// decodeSuperblock reports false unless b begins with a valid superblock.
 func decodeSuperblock(b []byte) (*superblock, bool) {
 	le := binary.LittleEndian
 	if len(b) < superblockHeadBytes+8 || string(b[:8]) != superblockMagic ||
@@ -125,8 +124,7 @@ func decodeSuperblock(b []byte) (*superblock, bool) {
 	return s, true
 }
 
-// checkSuperblockVersion returns an error for a superblock that is whole and of another version,
-// nil for what is none.
+// checkSuperblockVersion returns an error if b is an intact superblock of another format version.
 func checkSuperblockVersion(b []byte) error {
 	le := binary.LittleEndian
 	if len(b) < superblockHeadBytes+8 || string(b[:8]) != superblockMagic {
@@ -143,49 +141,49 @@ func checkSuperblockVersion(b []byte) error {
 	return nil
 }
 
-// superState is what the log remembers of its superblocks.
-type superState struct {
+// superblockState holds the two superblock files and the schedule for writing them.
+type superblockState struct {
 	// io serialises the writes of the appender and the worker; it is held across them.
 	io    sync.Mutex
 	files [2]vfs.File
-	// slot is the file for the next write: the one that does not hold the newest superblock, whose
-	// counter is newest.
-	slot   int
-	newest uint64
-	// room is what both files have allocated.
-	room int64
-	// doubt says why the newest superblock may not be among those that open has found.
-	doubt *lostRegion
+	// slot is the file for the next write: the one that does not hold the newest synced superblock.
+	// newestCounter is the counter of that superblock.
+	slot          int
+	newestCounter uint64
+	// fileBytes is the size that is allocated in each file.
+	fileBytes int64
+	// suspect, if not nil, is the reason why open may have missed the newest superblock.
+	suspect *lostRegion
 
-	// What follows belongs to the appender.
+	// Only the appender uses the fields below.
 
 	counter uint64
-	// listed are the groups that the superblock knows of; unlisted says that there are others.
+	// listed are the groups in the newest superblock. unlisted is set if the log has other groups.
 	listed   map[uint64]bool
 	unlisted bool
-	// written is the moment of the last one that was asked for, and sequence the next frame then.
-	written  time.Time
-	sequence uint64
-	// noted is the moment of the last note, or superblock, that was asked for.
-	noted time.Time
-	// syncNanos is how long syncs of the log had taken by then.
+	// writtenAt is when the last synced superblock was requested, and sequence the next frame at that time.
+	writtenAt time.Time
+	sequence  uint64
+	// requestedAt is when the last superblock, synced or not, was requested.
+	requestedAt time.Time
+	// syncNanos and offset are Log.syncNanos and Log.durable at writtenAt.
 	syncNanos int64
 	offset    int64
-	// rotated says that the segment has changed since.
+	// rotated is set if the log has rotated since writtenAt.
 	rotated bool
-	// rest looks whether anything is appended still; nil if all is confirmed.
-	rest *time.Timer
+	// idleTimer is the pending timer of confirmWhenIdle, or nil.
+	idleTimer *time.Timer
 }
 
-// open opens the files that exist and returns the newest valid superblock or nil. A crash may tear the one
-// that is being written, and nothing else; whatever else is wrong with them is noted in doubt. With repair
-// that holds for a file that the disk refuses to read too, which is an error otherwise.
-func (st *superState) open(fs vfs.FS, dir string, repair bool) (*superblock, error) {
+// open opens the files that exist and returns the newest valid superblock, or nil. A crash can only tear the
+// file that is being written; any other defect is recorded in suspect. A file that the disk fails to read is
+// such a defect with repair, and an error without.
+func (st *superblockState) open(fs vfs.FS, dir string, repair bool) (*superblock, error) {
 	var newest *superblock
 	for i, name := range superblockNames {
 		f, err := fs.OpenFile(filepath.Join(dir, name), os.O_RDWR)
 		if errors.Is(err, os.ErrNotExist) {
-			st.distrust(name, "no file")
+			st.recordSuspect(name, "no file")
 			continue
 		}
 		if err != nil {
@@ -193,8 +191,8 @@ func (st *superState) open(fs vfs.FS, dir string, repair bool) (*superblock, err
 		}
 		st.files[i] = f
 		s, err := readSuperblock(f)
-		if errors.Is(err, errRefused) && repair {
-			st.distrust(name, err.Error())
+		if errors.Is(err, errUnreadable) && repair {
+			st.recordSuspect(name, err.Error())
 			continue
 		}
 		if err != nil {
@@ -205,21 +203,21 @@ func (st *superState) open(fs vfs.FS, dir string, repair bool) (*superblock, err
 		}
 	}
 	if newest == nil {
-		st.distrust(superblockNames[0], "two files without one")
+		st.recordSuspect(superblockNames[0], "none in either file")
 		return nil, nil
 	}
-	st.counter, st.newest = newest.counter, newest.counter
+	st.counter, st.newestCounter = newest.counter, newest.counter
 	return newest, nil
 }
 
-func (st *superState) distrust(name, found string) {
-	if st.doubt == nil {
-		st.doubt = &lostRegion{file: name, expected: "a superblock", found: found}
+func (st *superblockState) recordSuspect(name, found string) {
+	if st.suspect == nil {
+		st.suspect = &lostRegion{file: name, expected: "a superblock", found: found}
 	}
 }
 
-// create makes the files that do not exist, durably, and room in both.
-func (st *superState) create(fs vfs.FS, dir string) error {
+// create durably creates the missing files, and allocates space in both.
+func (st *superblockState) create(fs vfs.FS, dir string) error {
 	created := false
 	for i, name := range superblockNames {
 		if st.files[i] != nil {
@@ -234,9 +232,9 @@ func (st *superState) create(fs vfs.FS, dir string) error {
 	if err := st.reserve(superblockRoom); err != nil {
 		return err
 	}
-	if st.newest > 0 {
-		// The newest superblock may be a note of a process that was killed, and not durable yet. It must be before
-		// the other file is written, or a power cut could tear both.
+	if st.newestCounter > 0 {
+		// A killed process may have left the newest superblock unsynced. Sync it before the other file is
+		// written, or a power cut could tear both.
 		if err := st.files[1-st.slot].SyncData(); err != nil {
 			return fmt.Errorf("wal: sync %s: %w", superblockNames[1-st.slot], err)
 		}
@@ -250,9 +248,9 @@ func (st *superState) create(fs vfs.FS, dir string) error {
 	return nil
 }
 
-// reserve makes sure that both files have room for a superblock of so many bytes.
-func (st *superState) reserve(bytes int64) error {
-	if bytes <= st.room {
+// reserve makes sure that both files can hold a superblock of the given size.
+func (st *superblockState) reserve(bytes int64) error {
+	if bytes <= st.fileBytes {
 		return nil
 	}
 	st.io.Lock()
@@ -270,11 +268,12 @@ func (st *superState) reserve(bytes int64) error {
 			return fmt.Errorf("wal: make room in %s: %w", superblockNames[i], err)
 		}
 	}
-	st.room = room
+	st.fileBytes = room
 	return nil
 }
 
-// reserveSuperblock makes room for the new groups of this round, before anything is written.
+// reserveSuperblock makes room in the superblock for the new groups among the staged frames, before those are
+// written.
 func (l *Log) reserveSuperblock() error {
 	groups := len(l.super.listed)
 	for i := range l.staged {
@@ -287,13 +286,13 @@ func (l *Log) reserveSuperblock() error {
 	}
 	err := l.super.reserve(superblockHeadBytes + superblockGroupBytes*int64(groups) + 8)
 	if err != nil {
-		return l.spaceError(err)
+		return l.allocationError(err)
 	}
 	return nil
 }
 
-// errRefused says that the disk refuses to read a superblock.
-var errRefused = errors.New("the disk does not read it")
+// errUnreadable wraps the error of a disk that fails to read a superblock.
+var errUnreadable = errors.New("the disk does not read it")
 
 // readSuperblock returns nil if the file has no valid one.
 func readSuperblock(f vfs.File) (*superblock, error) {
@@ -303,7 +302,7 @@ func readSuperblock(f vfs.File) (*superblock, error) {
 	}
 	b := make([]byte, size)
 	if _, err := f.ReadAt(b, 0); err != nil && size > 0 {
-		return nil, fmt.Errorf("%w: %w", errRefused, err)
+		return nil, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	s, ok := decodeSuperblock(b)
 	if ok {
@@ -312,13 +311,13 @@ func readSuperblock(f vfs.File) (*superblock, error) {
 	return nil, checkSuperblockVersion(b)
 }
 
-// write writes an encoded superblock over the older one, and syncs it. One that is older than what
-// is there already does nothing.
-func (st *superState) write(b []byte) error {
+// write writes an encoded superblock over the older file and syncs it. It skips a superblock that is not newer
+// than the newest synced one.
+func (st *superblockState) write(b []byte) error {
 	st.io.Lock()
 	defer st.io.Unlock()
 	counter := binary.LittleEndian.Uint64(b[16:])
-	if counter <= st.newest {
+	if counter <= st.newestCounter {
 		return nil
 	}
 	f, name := st.files[st.slot], superblockNames[st.slot]
@@ -328,17 +327,16 @@ func (st *superState) write(b []byte) error {
 	if err := f.SyncData(); err != nil {
 		return fmt.Errorf("sync %s: %w", name, err)
 	}
-	st.slot, st.newest = 1-st.slot, counter
+	st.slot, st.newestCounter = 1-st.slot, counter
 	return nil
 }
 
-// note writes an encoded superblock over the older one and starts to send it to the disk, but does not wait for
-// that. Every note replaces the previous one in the same file until write syncs that file. So a power cut may tear
-// the note, but not the other file.
-func (st *superState) note(b []byte) error {
+// writeUnsynced writes an encoded superblock over the older file and starts its writeback without waiting. It
+// keeps using the same file until write syncs that file, so a power cut can tear only that one.
+func (st *superblockState) writeUnsynced(b []byte) error {
 	st.io.Lock()
 	defer st.io.Unlock()
-	if binary.LittleEndian.Uint64(b[16:]) <= st.newest {
+	if binary.LittleEndian.Uint64(b[16:]) <= st.newestCounter {
 		return nil
 	}
 	f := st.files[st.slot]
@@ -349,17 +347,17 @@ func (st *superState) note(b []byte) error {
 	return nil
 }
 
-// writeBoth writes an encoded superblock to both files. One that was written to the first already is written
-// to the second.
-func (st *superState) writeBoth(b []byte) error {
+// writeBoth writes an encoded superblock to both files. If write has already put it into one file, only the
+// other is written.
+func (st *superblockState) writeBoth(b []byte) error {
 	if err := st.write(b); err != nil {
 		return err
 	}
-	return st.write(countedOn(b))
+	return st.write(withNextCounter(b))
 }
 
-// countedOn returns an encoded superblock with the next counter.
-func countedOn(b []byte) []byte {
+// withNextCounter returns a copy of an encoded superblock with its counter incremented.
+func withNextCounter(b []byte) []byte {
 	le := binary.LittleEndian
 	b = slices.Clone(b)
 	le.PutUint64(b[16:], le.Uint64(b[16:])+1)
@@ -367,7 +365,7 @@ func countedOn(b []byte) []byte {
 	return b
 }
 
-func (st *superState) close() error {
+func (st *superblockState) close() error {
 	var errs []error
 	for i, f := range st.files {
 		if f != nil {
@@ -378,17 +376,17 @@ func (st *superState) close() error {
 	return errors.Join(errs...)
 }
 
-// nextSuperblock returns the superblock that is to be written to both files, and takes the log for confirmed. It
-// leaves a counter for writeBoth.
+// nextSuperblock encodes the next synced superblock and restarts the schedule. It uses up two counters, one for
+// each file.
 func (l *Log) nextSuperblock(clean bool) []byte {
 	l.super.counter += 2
-	l.super.written, l.super.sequence, l.super.offset = l.o.Now(), l.sequence, l.durable
-	l.super.noted = l.super.written
+	l.super.writtenAt, l.super.sequence, l.super.offset = l.o.Now(), l.sequence, l.durable
+	l.super.requestedAt = l.super.writtenAt
 	l.super.syncNanos = l.syncNanos.Load()
 	return l.encodeSuperblock(l.super.counter, clean)
 }
 
-// encodeSuperblock describes the log, of which everything is durable.
+// encodeSuperblock describes the log, all of which must be durable.
 func (l *Log) encodeSuperblock(counter uint64, clean bool) []byte {
 	s := superblock{counter: counter, identity: l.identity, segment: l.active.id,
 		durable: l.durable, sequence: l.sequence, clean: clean, next: l.nextSegment()}
@@ -401,15 +399,14 @@ func (l *Log) encodeSuperblock(counter uint64, clean bool) []byte {
 		sg := superblockGroup{id: g.id, sequence: g.sequence, state: g.state, last: g.index.last,
 			lastTerm: g.termAt(g.index.last)}
 		if g.fenced {
-			sg.fence = g.fence() + 1
+			sg.fence = g.encodeFence() + 1
 		}
 		s.groups = append(s.groups, sg)
 	}
 	return s.encode()
 }
 
-// nextSegment is the id of the segment that the log goes on in when the active one is full, 0 if none is
-// prepared.
+// nextSegment returns the id of the prepared segment that will be activated next, or 0.
 func (l *Log) nextSegment() uint64 {
 	if l.next != nil {
 		return l.next.id
@@ -422,7 +419,7 @@ func (l *Log) nextSegment() uint64 {
 	return l.worker.mu.prepared[0].id
 }
 
-// writeSuperblock writes one now; the worker does not run.
+// writeSuperblock writes a superblock to both files in the calling goroutine.
 func (l *Log) writeSuperblock(clean bool) error {
 	if err := l.super.writeBoth(l.nextSuperblock(clean)); err != nil {
 		return fmt.Errorf("wal: %w", err)

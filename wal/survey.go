@@ -11,38 +11,39 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// segmentFile is a file that looks like a segment by its name.
+// segmentFile is a file with the name of a segment, and what recovery knows about it.
 type segmentFile struct {
 	*segment
 	scan scanner
-	// given says that somebody else closes the file.
-	given bool
-	// valid says that the file begins with a header of this log under this name, and declared is the
-	// size that the header gives the file.
-	valid    bool
-	declared int64
-	// proven is up to where the file is known to have been synced from the header of a segment
-	// after it that does not count.
-	proven int64
-	// sealed is where the frames that count end, as the segment after it says; -1: not known.
-	sealed int64
-	// unread is the error of the disk if it refuses to read what would tell whether the file was in use.
-	unread error
+	// handedOver is set if recovery must not close the file: the log owns it, or it is closed already.
+	handedOver bool
+	// hasHeader is set if the file begins with a valid header for this log and this id. declaredSize is the
+	// file size in that header.
+	hasHeader    bool
+	declaredSize int64
+	// syncedEnd is an offset up to which the file was synced. It comes from the header of a later segment whose
+	// activation was torn.
+	syncedEnd int64
+	// sealedEnd is where the frames end according to the header of the next segment, or -1 if that is unknown.
+	sealedEnd int64
+	// readErr is set if the disk fails to read the activation, so that it is unknown whether the file was in
+	// use.
+	readErr error
 }
 
-// survey is what a directory holds, before anything is read but headers.
+// survey lists the files of a log's directory. Only the segment headers have been read.
 type survey struct {
 	// files are the segment files by ascending id.
 	files []*segmentFile
-	// temps are files that a crash has left half made.
+	// temps are unfinished segments that a crash has left.
 	temps []string
-	// identity is that of the superblock, or of the newest valid segment; the zero one if there
-	// is neither.
+	// identity comes from the superblock, or else from the newest valid segment header. It is zero if there is
+	// neither.
 	identity Identity
 }
 
-// surveyDir lists a directory and reads the headers of its segments. flag is how to open them.
-// The caller closes the files of the survey, also after an error.
+// surveyDir lists a directory, opens its segments with flag and reads their headers. The caller closes the
+// files of the survey, even after an error.
 func surveyDir(fs vfs.FS, dir string, super *superblock, flag int) (*survey, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -68,7 +69,7 @@ func surveyDir(fs vfs.FS, dir string, super *superblock, flag int) (*survey, err
 		if err != nil {
 			return v, err
 		}
-		v.files = append(v.files, &segmentFile{segment: s, sealed: -1})
+		v.files = append(v.files, &segmentFile{segment: s, sealedEnd: -1})
 	}
 	slices.SortFunc(v.files, func(a, b *segmentFile) int {
 		if a.id < b.id {
@@ -79,7 +80,7 @@ func surveyDir(fs vfs.FS, dir string, super *superblock, flag int) (*survey, err
 	return v, v.readHeaders()
 }
 
-// readHeaders decodes the headers, newest first, and decides whose log it is.
+// readHeaders decodes the segment headers, newest first, and determines the identity of the log.
 func (v *survey) readHeaders() error {
 	for _, f := range slices.Backward(v.files) {
 		size, err := f.file.Size()
@@ -98,10 +99,10 @@ func (v *survey) readHeaders() error {
 			if v.identity == (Identity{}) {
 				v.identity = h.identity
 			}
-			f.valid = h.identity == v.identity
+			f.hasHeader = h.identity == v.identity
 		}
-		if f.valid {
-			f.segmentHeader, f.declared = h, h.size
+		if f.hasHeader {
+			f.segmentHeader, f.declaredSize = h, h.size
 		}
 		f.segmentHeader.size = size
 	}
@@ -112,31 +113,31 @@ func (v *survey) readHeaders() error {
 	return nil
 }
 
-// active says whether a segment file was in use: its activation is whole, or frames in it or the
-// superblock say that it was durable. If it was not, written says whether anything of an
-// activation is there.
-func (f *segmentFile) active(super *superblock) (used, written bool, _ error) {
+// wasActivated reports whether a segment file was in use: its activation is intact, or the superblock or one of
+// its frames records that it was durable. If not, written reports whether the file may hold a part of an
+// activation.
+func (f *segmentFile) wasActivated(super *superblock) (used, written bool, _ error) {
 	if super != nil && super.segment == f.id {
 		return true, true, nil
 	}
-	if f.valid {
-		whole, err := f.activationWhole()
+	if f.hasHeader {
+		whole, err := f.activationIntact()
 		if whole || err != nil {
 			return whole, true, err
 		}
 	}
-	end, found, err := f.scan.durableEnd(0)
+	end, found, err := f.scan.highestDurable(0)
 	if end == 0 {
-		f.unread = f.scan.refusal(0, max(f.activationEnd, sectorBytes))
+		f.readErr = f.scan.readError(0, max(f.activationEnd, sectorBytes))
 	}
-	return end > 0, f.valid || found || len(f.scan.refused) > 0, err
+	return end > 0, f.hasHeader || found || len(f.scan.readErrors) > 0, err
 }
 
-// activationWhole says whether every frame of the activation verifies.
-func (f *segmentFile) activationWhole() (bool, error) {
+// activationIntact says whether every frame of the activation verifies.
+func (f *segmentFile) activationIntact() (bool, error) {
 	at, sequence := int64(sectorBytes), f.firstSequence
 	for at < f.activationEnd {
-		status, h, _, err := f.scan.frame(at)
+		status, h, _, err := f.scan.readFrame(at)
 		if err != nil {
 			return false, err
 		}
@@ -145,16 +146,16 @@ func (f *segmentFile) activationWhole() (bool, error) {
 			sequence++
 			continue
 		}
-		if sequence != f.activationLast || alignUp(at, sectorBytes) != f.activationEnd {
+		if sequence != f.sequenceAfterActivation || alignUp(at, sectorBytes) != f.activationEnd {
 			return false, nil
 		}
-		return f.scan.zeroUntil(at, f.activationEnd)
+		return f.scan.isZero(at, f.activationEnd)
 	}
-	return at == f.activationEnd && sequence == f.activationLast, nil
+	return at == f.activationEnd && sequence == f.sequenceAfterActivation, nil
 }
 
-// removeFile removes a file of the log that is of no use. A crash may bring it back, so this
-// needs no sync of the directory.
+// removeFile removes an obsolete file. It does not sync the directory, because it is harmless if a crash brings
+// the file back.
 func removeFile(fs vfs.FS, dir, name string) error {
 	if err := ignoreMissing(fs.Remove(filepath.Join(dir, name))); err != nil {
 		return fmt.Errorf("wal: remove %s: %w", name, err)

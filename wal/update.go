@@ -5,7 +5,7 @@ import "go.etcd.io/raft/v3/raftpb"
 // State is the hard state of a raft group.
 type State struct{ Term, Vote, Commit uint64 }
 
-// merge returns the state of a group that is known to have had both, in whatever order.
+// merge combines two states that a group had, when their order is unknown.
 func (s State) merge(other State) State {
 	if other.Term > s.Term || other.Term == s.Term && s.Vote == 0 {
 		s.Term, s.Vote = other.Term, other.Vote
@@ -14,26 +14,25 @@ func (s State) merge(other State) State {
 	return s
 }
 
-// Mark says where the log of a group begins: after Index. Everything up to it is in a snapshot.
+// Mark says where the log of a group begins: after Index. A snapshot covers everything up to Index.
 type Mark struct {
 	Index, Term uint64
-	// ConfState is the membership at Index when the mark was given to Append. Compact moves Index
-	// and Term and keeps it. The log keeps the pointer; it is not to be changed any more.
+	// ConfState is the membership of the last mark that was given to Append. Compact advances Index and Term
+	// but leaves ConfState alone. The log keeps the pointer, so the caller must not modify it.
 	ConfState *raftpb.ConfState
 }
 
 // Update is what one Ready of one group has to persist. It becomes one frame, so it is atomic.
 type Update struct {
 	Group uint64
-	// State replaces the hard state; nil leaves it. The term does not go back, and within a term a
-	// vote that is not 0 stands.
+	// State replaces the hard state; nil leaves it unchanged. The term must not go back, and a vote other than
+	// 0 must not change within its term.
 	State *State
 	// Mark, if not nil, empties the log of the group and lets it begin after the mark: a
 	// snapshot that was installed, or the beginning of a new group. Entries come after it.
 	Mark *Mark
-	// Entries are contiguous. An entry at index i discards everything at i and above that the log
-	// had. The first index is at most one above the last index of the log and above the mark. The
-	// log keeps the pointers and writes large data from where it lies; nobody changes the entries
-	// or their data any more, from the call on.
+	// Entries are contiguous. An entry at index i discards all existing entries from i on. The first index is
+	// above the mark and at most one above the last index of the log. The log keeps the pointers and writes
+	// large data without copying it, so the caller must not modify the entries or their data from the call on.
 	Entries []*raftpb.Entry
 }

@@ -2,11 +2,11 @@ package wal
 
 import "cmp"
 
-// View reads a log as [Inspect] does, and lets see read the entries of a group until it returns. Damage to the group ends it
-// before the hole; see [Group.Damage]. Like Inspect it changes nothing. It is for the log of a node that does not run: a
-// running one may remove what see reads.
+// View reads a log as [Inspect] does, and calls see with one group, which is readable until see returns. A
+// damaged group ends before its hole; see [Group.Damage]. View changes nothing. Use it only on the log of a
+// stopped node: a running node may remove the entries that see reads.
 func View(o InspectOptions, group uint64, see func(*Group) error) error {
-	n, err := beginInspection(o)
+	n, err := startInspection(o)
 	if err != nil {
 		return err
 	}

@@ -10,8 +10,9 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// ViewStopped is [View] for all groups at once, by their ids. snapshots is what Options.Snapshots is to Open. It keeps
-// the lock of the log until see returns, so that no node starts meanwhile, and returns [ErrLocked] if one runs.
+// ViewStopped is [View] for all groups at once, by id. snapshots has the meaning of Options.Snapshots. It holds
+// the log's lock until see returns, so that no node starts meanwhile, and returns [ErrLocked] if one is
+// running.
 func ViewStopped(o InspectOptions, snapshots func(group uint64) []Mark,
 	see func(id Identity, groups map[uint64]*Group) error) error {
 	lock, err := Lock(o.FS, o.Dir)
@@ -21,8 +22,8 @@ func ViewStopped(o InspectOptions, snapshots func(group uint64) []Mark,
 	return errors.Join(viewAll(o, snapshots, see), lock.Close())
 }
 
-// Lock keeps every node from opening the log of a directory until the result is closed. It returns [ErrLocked] if one
-// has it open.
+// Lock prevents the log in dir from being opened until the result is closed. It returns [ErrLocked] if the log
+// is open.
 func Lock(fs vfs.FS, dir string) (io.Closer, error) {
 	lock, err := fs.Lock(filepath.Join(dir, lockName))
 	if errors.Is(err, vfs.ErrLocked) {
@@ -36,7 +37,7 @@ func Lock(fs vfs.FS, dir string) (io.Closer, error) {
 
 func viewAll(o InspectOptions, snapshots func(group uint64) []Mark,
 	see func(id Identity, groups map[uint64]*Group) error) error {
-	n, err := beginInspection(o)
+	n, err := startInspection(o)
 	if err != nil {
 		return err
 	}

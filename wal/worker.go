@@ -7,12 +7,11 @@ import (
 	"time"
 )
 
-// worker does what an append need not wait for: it prepares the next segment, writes superblocks
-// and removes the files of segments. It is one goroutine, or with Options.Inline none: the work is
-// then done by whoever asks for it.
+// worker does the work that an append need not wait for: it prepares segments, writes superblocks and removes
+// segment files. It runs in one goroutine. With Options.Inline it has none, and the requesting goroutine does
+// the work.
 //
-// Segments go in the order in which they were asked for, oldest segment first, so a crash leaves
-// no gap in the middle of the log.
+// Segments are removed oldest first, so a crash leaves no gap in the middle of the log.
 type worker struct {
 	log  *Log
 	done sync.WaitGroup
@@ -21,32 +20,31 @@ type worker struct {
 		sync.Mutex
 		changed  *sync.Cond
 		stopping bool
-		// wanted says that a segment is to be prepared if there is none, more that another one is
-		// to be, busy that work is being done.
-		wanted, more, busy bool
+		// wantOne requests a segment if none is prepared. wantExtra requests one if fewer than preparedIdle
+		// are. busy is set while step runs.
+		wantOne, wantExtra, busy bool
 		// awaited says that an append waits for a segment.
 		awaited bool
-		// fast says that the log fills its segments faster than zeros are worth: see zerosBelow.
+		// fast is set if appends exceed zeroFillRateMax.
 		fast bool
 		// prepared are segments ready for use, by ascending id, at most preparedMax.
 		prepared []*segment
-		// nextID is the id of the next segment that is prepared. It moves on with every segment,
-		// so a request that comes late never makes a file anew that is in use.
+		// nextID is the id for the next prepared segment. It only grows, so a late request never recreates a
+		// file that is in use.
 		nextID uint64
-		// failed is why the last attempt to prepare did not succeed.
-		failed error
-		// superblock is the newest one to write, nil for none.
+		// prepareErr is the error of the last attempt to prepare a segment.
+		prepareErr error
+		// superblock is the newest superblock that waits to be written and synced, or nil.
 		superblock []byte
-		// note is the newest superblock to write without a sync, nil for none.
-		note   []byte
-		remove []*segment
-		// retry asks for the next segment again while the disk is full; nil if it is not.
-		retry *time.Timer
-		// idle looks whether nothing is appended, so that there is time for more segments; nil if
-		// it does not.
-		idle *time.Timer
-		// unballasted says that the ballast file has to be looked after.
-		unballasted bool
+		// unsynced is the newest superblock that waits to be written without a sync, or nil.
+		unsynced []byte
+		remove   []*segment
+		// retryTimer is the timer of scheduleRetryLocked, or nil.
+		retryTimer *time.Timer
+		// idleTimer is the timer of scheduleIdleCheckLocked, or nil.
+		idleTimer *time.Timer
+		// checkBallast is set if the ballast file may be missing or have the wrong size.
+		checkBallast bool
 	}
 }
 
@@ -56,33 +54,33 @@ func newWorker(l *Log) *worker {
 	return w
 }
 
-// start begins to work, with the segments that recovery found prepared.
+// start starts the worker with the prepared segments that recovery has found.
 func (w *worker) start(prepared []*segment, nextID uint64) {
 	w.mu.prepared, w.mu.nextID = prepared, nextID
-	w.mu.unballasted = true
+	w.mu.checkBallast = true
 	if !w.log.o.Inline {
 		w.done.Go(w.run)
 	}
 }
 
-// stop finishes what was asked for, but for a segment that is being prepared, and ends the goroutine.
+// stop finishes the requested work, except for preparing segments, and waits for the goroutine.
 func (w *worker) stop() {
 	w.mu.Lock()
 	w.mu.stopping = true
-	w.mu.wanted, w.mu.more = false, false
-	if w.mu.retry != nil {
-		w.mu.retry.Stop()
+	w.mu.wantOne, w.mu.wantExtra = false, false
+	if w.mu.retryTimer != nil {
+		w.mu.retryTimer.Stop()
 	}
-	if w.mu.idle != nil {
-		w.mu.idle.Stop()
+	if w.mu.idleTimer != nil {
+		w.mu.idleTimer.Stop()
 	}
 	w.mu.changed.Broadcast()
 	w.mu.Unlock()
 	w.done.Wait()
 }
 
-// ask puts a job in with set, which runs under mu, and lets it be done.
-func (w *worker) ask(set func()) {
+// request calls set under mu to record a job, and wakes the worker. With Options.Inline it does the job itself.
+func (w *worker) request(set func()) {
 	w.mu.Lock()
 	set()
 	w.mu.changed.Broadcast()
@@ -93,25 +91,24 @@ func (w *worker) ask(set func()) {
 	}
 }
 
-// prepare asks for a segment in advance.
-func (w *worker) prepare() { w.ask(func() { w.mu.wanted = true }) }
+// requestSegment requests a prepared segment.
+func (w *worker) requestSegment() { w.request(func() { w.mu.wantOne = true }) }
 
-// writeSuperblock asks for a superblock; one that waits still is replaced by the newer one.
-func (w *worker) writeSuperblock(b []byte) { w.ask(func() { w.mu.superblock = b }) }
+// requestSuperblock requests that b be written and synced. It replaces a superblock that is still waiting.
+func (w *worker) requestSuperblock(b []byte) { w.request(func() { w.mu.superblock = b }) }
 
-// noteSuperblock asks for a note.
-func (w *worker) noteSuperblock(b []byte) { w.ask(func() { w.mu.note = b }) }
+// requestUnsyncedSuperblock requests that b be written without a sync.
+func (w *worker) requestUnsyncedSuperblock(b []byte) { w.request(func() { w.mu.unsynced = b }) }
 
-// removeSegments asks for the removal of files, or their use for segments to come; the references
-// of the log go over to the worker.
+// removeSegments requests that segments be recycled or removed. The worker takes over the log's references.
 func (w *worker) removeSegments(list []*segment) {
-	w.ask(func() { w.mu.remove = append(w.mu.remove, list...) })
+	w.request(func() { w.mu.remove = append(w.mu.remove, list...) })
 }
 
 func (w *worker) run() {
 	for {
 		w.mu.Lock()
-		for !w.mu.wanted && !w.mu.more && w.mu.superblock == nil && w.mu.note == nil && len(w.mu.remove) == 0 {
+		for !w.mu.wantOne && !w.mu.wantExtra && w.mu.superblock == nil && w.mu.unsynced == nil && len(w.mu.remove) == 0 {
 			if w.mu.stopping {
 				w.mu.Unlock()
 				return
@@ -123,16 +120,16 @@ func (w *worker) run() {
 	}
 }
 
-// step does all of the work that waits and reports whether there was any. What goes may serve as
-// the segment that is wanted, so it comes first.
+// step does all waiting work and reports whether there was any. It retires segments first, because a recycled
+// file may satisfy a request for a segment.
 func (w *worker) step() bool {
 	w.mu.Lock()
-	wanted, superblock, remove := w.mu.wanted, w.mu.superblock != nil || w.mu.note != nil, w.mu.remove
+	wanted, superblock, remove := w.mu.wantOne, w.mu.superblock != nil || w.mu.unsynced != nil, w.mu.remove
 	enough := 1
-	if w.mu.more {
+	if w.mu.wantExtra {
 		wanted, enough = true, preparedIdle
 	}
-	w.mu.wanted, w.mu.more, w.mu.remove = false, false, nil
+	w.mu.wantOne, w.mu.wantExtra, w.mu.remove = false, false, nil
 	work := wanted || superblock || len(remove) > 0
 	w.mu.busy = work
 	w.mu.Unlock()
@@ -141,34 +138,34 @@ func (w *worker) step() bool {
 	}
 	for _, s := range remove {
 		w.retire(s)
-		w.putSuperblocks()
+		w.writeSuperblocks()
 	}
-	w.putSuperblocks()
+	w.writeSuperblocks()
 	if wanted {
 		w.prepareNow(enough)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.busy = false
-	w.mu.wanted = w.mu.wanted || len(remove) > 0 && !wanted && w.fullLocked()
+	w.mu.wantOne = w.mu.wantOne || len(remove) > 0 && !wanted && w.fullLocked()
 	w.mu.changed.Broadcast()
 	return true
 }
 
-// putSuperblocks writes the superblock and the note that wait, if any. It is called between the steps of longer
-// work too: to prepare a segment may take seconds.
-func (w *worker) putSuperblocks() {
+// writeSuperblocks writes the waiting superblocks, if any. It is also called between the steps of longer work,
+// because preparing a segment may take seconds.
+func (w *worker) writeSuperblocks() {
 	w.mu.Lock()
-	superblock, note := w.mu.superblock, w.mu.note
-	w.mu.superblock, w.mu.note = nil, nil
+	superblock, unsynced := w.mu.superblock, w.mu.unsynced
+	w.mu.superblock, w.mu.unsynced = nil, nil
 	w.mu.Unlock()
-	// One that fails leaves the older one, which is still true; the next one is tried again.
+	// A failed write leaves the older superblock, which is still true. The next superblock is another attempt.
 	var err error
 	if superblock != nil {
 		err = w.log.super.writeBoth(superblock)
 	}
-	if note != nil {
-		err = errors.Join(err, w.log.super.note(note))
+	if unsynced != nil {
+		err = errors.Join(err, w.log.super.writeUnsynced(unsynced))
 	}
 	if err != nil {
 		w.log.o.Logger.Warn("superblock not written", "error", fmt.Errorf("wal: %w", err))

@@ -102,16 +102,16 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/members.go", "!votes {", "!votes && false {"}},
 		under(faultChange).with(cluster(3, 2, 2), load(1, 20, 200), pace(500, 500))},
 	{"end of the log that nothing has synced kept", []mutanttest.Edit{
-		{"wal/resume.go", "place{segment: f.segment, offset: r.durable}",
-			"place{segment: f.segment, offset: r.end}"}}, under(faultAgain)},
+		{"wal/resume.go", "segmentTail{segment: f.segment, offset: r.durable}",
+			"segmentTail{segment: f.segment, offset: r.end}"}}, under(faultAgain)},
 	{"torn end of the log sealed with it", []mutanttest.Edit{
-		{"wal/resume.go", "		end = cut.offset\n", "		end = previous.scan.size\n"}},
+		{"wal/resume.go", "		end = tail.offset\n", "		end = previous.scan.size\n"}},
 		under(faultAgain, faultRecovery)},
 	{"torn end of the log not cut off", []mutanttest.Edit{
 		{"wal/lostend.go", "r.super == nil || !r.super.clean || len(r.chain) == 0 {",
 			"len(r.chain) == 0 {"},
 		{"wal/lostend.go", "r.super.segment == f.id && r.super.durable == r.end &&\n" +
-			"		r.super.sequence == r.sequence && !r.more", "f.file.SyncData() == nil"}},
+			"		r.super.sequence == r.sequence && !r.headersAfterEnd", "f.file.SyncData() == nil"}},
 		under(faultLie, faultAgain).with(load(4, 20, 20), pace(500, 500))},
 	{"segments go before what killed them is durable", []mutanttest.Edit{
 		{"wal/compact.go", "	if l.durable != l.active.end {\n		return\n	}\n	n := 0\n",
@@ -201,7 +201,7 @@ var sourceMutants = []sourceMutant{
 		under(faultRead, faultIsolate, faultKill).with(shortElections, cluster(3, 0, 4), fastDisks, noCache,
 			load(4, 0, 20), pace(300, 500))},
 	{"lost end of the log not noticed", []mutanttest.Edit{
-		{"wal/lostend.go", "	if len(r.files) == 0 || doubt == nil && r.endsClean() {", "	if true {"}},
+		{"wal/lostend.go", "	if len(r.files) == 0 || suspect == nil && r.endsAtCleanClose() {", "	if true {"}},
 		under(faultFlip, faultKill).with(smallSegments, load(4, 0, 20), pace(500, 500))},
 	{"appends joined that do not follow each other", []mutanttest.Edit{
 		{"internal/raft/replica/busy.go", " ||\n		held.GetIndex()+uint64(len(held.Entries)) != m.GetIndex() {", " {"},
@@ -215,7 +215,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/quiesce.go", "d.Node.Peers.Ticks()-d.quiescedAt) - 4 {", "d.Node.Peers.Ticks()-d.quiescedAt) + 8 {"}},
 		under(faultIsolate, faultPartial).with(shortElections, cluster(3, 0, 4), fastDisks, quiet, pace(500, 500))},
 	{"lost end of the log not noticed, and the leader's log not compared", []mutanttest.Edit{
-		{"wal/lostend.go", "	if len(r.files) == 0 || doubt == nil && r.endsClean() {", "	if true {"},
+		{"wal/lostend.go", "	if len(r.files) == 0 || suspect == nil && r.endsAtCleanClose() {", "	if true {"},
 		{"internal/raft/replica/compare.go", "if m.GetTerm() == r.terms.last() || m.GetTerm() < r.term {",
 			"if r.config.Group != 0 {"}},
 		under(faultFlip, faultKill).with(smallSegments, load(4, 0, 20), pace(500, 500))},
