@@ -117,7 +117,7 @@ var sourceMutants = []sourceMutant{
 		{"wal/compact.go", "	if l.durable != l.active.end {\n		return\n	}\n	n := 0\n",
 			"	n := 0\n"},
 		// Else a snapshot covers what went too early.
-		{"wal/decide.go", "r.log.o.Snapshots == nil", "r.log.o.Snapshots != nil"}},
+		{"wal/damage.go", "r.log.o.Snapshots == nil", "r.log.o.Snapshots != nil"}},
 		under(faultAgain).with(smallSnapshots, smallSegments, load(4, 20, 20), pace(300, 100))},
 	{"replicated time goes back", []mutanttest.Edit{
 		{"internal/raft/apply/stage.go", "max(s.at.Clock, entry.Clock)", "entry.Clock"},
