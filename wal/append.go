@@ -64,6 +64,21 @@ func (l *Log) flushStaged(sync bool) error {
 	return l.afterAppend(rotated)
 }
 
+// afterAppend does the housekeeping after a write: it frees segments and refreshes the superblock.
+func (l *Log) afterAppend(rotated bool) error {
+	l.retireDeadSegments()
+	if err := l.refreshSuperblock(rotated); err != nil {
+		return err
+	}
+	if rotated { // last, because its unsynced write would delay the superblock
+		if err := l.unpinOldest(); err != nil {
+			return err
+		}
+	}
+	l.confirmWhenIdle()
+	return nil
+}
+
 // stagedMustSync reports whether the staged frames hold more than commit indexes and compactions, which a group
 // can afford to lose.
 func (l *Log) stagedMustSync() bool {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -113,6 +112,58 @@ func (v *survey) readHeaders() error {
 	return nil
 }
 
+// buildChain finds the newest segment that was activated and follows the headers back from there. Newer files
+// become spares or are obsolete. Older files that no header points to were replaced and are obsolete.
+func (r *recovery) buildChain() error {
+	n := len(r.files)
+	touched := false
+	for ; n > 0; n-- {
+		f := r.files[n-1]
+		used, written, err := f.wasActivated(r.super)
+		if err != nil {
+			return fmt.Errorf("wal: read segment %d: %w", f.id, err)
+		}
+		if used {
+			break
+		}
+		touched = touched || written
+	}
+	for _, f := range r.files[n:] {
+		if n > 0 && f.hasHeader && f.previous == r.files[n-1].id {
+			r.files[n-1].syncedEnd = f.previousEnd
+		}
+		// A torn activation may have left valid frames in a file, so it cannot be a spare. No newer file may be
+		// used before that one is removed.
+		if touched || f.scan.size != r.log.o.SegmentBytes || len(r.spares) >= preparedMax {
+			r.obsolete = append(r.obsolete, f)
+		} else {
+			r.spares = append(r.spares, f)
+		}
+	}
+	r.followHeaders(n - 1)
+	return nil
+}
+
+// followHeaders builds the chain from the newest segment, files[n], back to the oldest.
+func (r *recovery) followHeaders(n int) {
+	for n >= 0 {
+		f := r.files[n]
+		r.chain = append(r.chain, f)
+		n--
+		if !f.hasHeader {
+			// The lost header named the previous segment. Assume that it is the previous file.
+			continue
+		}
+		for ; n >= 0 && r.files[n].id > f.previous; n-- {
+			r.obsolete = append(r.obsolete, r.files[n])
+		}
+		if n >= 0 && r.files[n].id == f.previous {
+			r.files[n].sealedEnd = f.previousEnd
+		}
+	}
+	slices.Reverse(r.chain)
+}
+
 // wasActivated reports whether a segment file was in use: its activation is intact, or the superblock or one of
 // its frames records that it was durable. If not, written reports whether the file may hold a part of an
 // activation.
@@ -152,13 +203,4 @@ func (f *segmentFile) activationIntact() (bool, error) {
 		return f.scan.isZero(at, f.activationEnd)
 	}
 	return at == f.activationEnd && sequence == f.sequenceAfterActivation, nil
-}
-
-// removeFile removes an obsolete file. It does not sync the directory, because it is harmless if a crash brings
-// the file back.
-func removeFile(fs vfs.FS, dir, name string) error {
-	if err := ignoreMissing(fs.Remove(filepath.Join(dir, name))); err != nil {
-		return fmt.Errorf("wal: remove %s: %w", name, err)
-	}
-	return nil
 }

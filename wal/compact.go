@@ -4,9 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
-
-	"github.com/connectraft/connect/internal/vfs"
 )
 
 // Compact discards the entries of a group up to index, and frees the segments that have no live entries left.
@@ -57,38 +54,6 @@ func (l *Log) RemoveGroup(group uint64) error {
 		return err
 	}
 	return l.freeSegments()
-}
-
-// clear resets a group to one without state. The caller holds g.mu, or is recovery.
-func (g *Group) clear() {
-	g.clearLog()
-	g.state, g.sequence = State{}, 0
-	g.setFence(false, 0)
-	g.damage = nil
-	g.applied.Store(0)
-}
-
-// clearLog drops the entries and the mark. The caller holds g.mu, or is recovery.
-func (g *Group) clearLog() {
-	g.mark, g.conf = Mark{}, nil
-	g.index.reset(0)
-	g.cached, g.cachedFirst, g.visible = nil, 0, 0
-	g.bytes.Store(0)
-}
-
-// afterAppend does the housekeeping after a write: it frees segments and refreshes the superblock.
-func (l *Log) afterAppend(rotated bool) error {
-	l.retireDeadSegments()
-	if err := l.refreshSuperblock(rotated); err != nil {
-		return err
-	}
-	if rotated { // last, because its unsynced write would delay the superblock
-		if err := l.unpinOldest(); err != nil {
-			return err
-		}
-	}
-	l.confirmWhenIdle()
-	return nil
 }
 
 // freeSegments frees the oldest segments if they have no live entries, or few enough to move. It syncs only if
@@ -205,118 +170,4 @@ func (l *Log) stageMoves(g *Group, from segmentTail, room int64) (int64, error) 
 	}
 	l.staged = append(append(l.staged, frames...), lastIndexFrame(g))
 	return n, nil
-}
-
-const (
-	// While the log is being written, a superblock is due every superblockPeriodMin to superblockPeriodMax, and
-	// after superblockBytes.
-	superblockPeriodMin = 10 * time.Millisecond
-	superblockPeriodMax = time.Second
-	superblockBytes     = 8 << 20
-	// A superblock costs about one sync for each of its two files, plus superblockGroupTime for each group.
-	// Superblocks may use 1/superblockShare of all time, or 1/superblockIdleShare of the time in which the log
-	// does not sync, whichever is more.
-	superblockShare     = 100
-	superblockIdleShare = 5
-	superblockGroupTime = 2 * time.Microsecond
-	// unsyncedPeriod is the minimum time between two unsynced superblocks.
-	unsyncedPeriod = 5 * time.Millisecond
-)
-
-// superblockCost is about how long a superblock takes.
-func (l *Log) superblockCost() time.Duration {
-	cost := time.Duration(len(l.super.listed)) * superblockGroupTime
-	if n := l.syncs.Load(); n > 0 {
-		cost += 2 * time.Duration(l.syncNanos.Load()/int64(n))
-	}
-	return cost
-}
-
-// superblockPeriod is the time between two superblocks of a log that is being written.
-func (l *Log) superblockPeriod() time.Duration {
-	share := float64(superblockShare)
-	elapsed := l.o.Now().Sub(l.super.writtenAt)
-	if idle := elapsed - time.Duration(l.syncNanos.Load()-l.super.syncNanos); idle > 0 {
-		share = min(share, superblockIdleShare*float64(elapsed)/float64(idle))
-	}
-	return boundPeriod(time.Duration(float64(l.superblockCost()) * share))
-}
-
-func boundPeriod(d time.Duration) time.Duration {
-	return min(max(d, superblockPeriodMin), superblockPeriodMax)
-}
-
-// unsyncedDue reports whether it is time for an unsynced superblock. The disk has one write cache for all
-// files, so the sync of the next append makes that superblock durable too. It therefore costs little, and can
-// follow the appends much more closely than a synced one.
-func (l *Log) unsyncedDue() bool {
-	period := max(unsyncedPeriod, time.Duration(len(l.super.listed))*superblockGroupTime*superblockShare)
-	return l.o.Inline || l.o.Now().Sub(l.super.requestedAt) >= period
-}
-
-// refreshSuperblock requests a synced superblock if one is due, or else an unsynced one. It does nothing unless
-// the whole log is durable. With Options.Inline no clock decides: a synced superblock is due only after a
-// rotation, and an unsynced one after every append.
-//
-// If the superblock lacks a group, it is written at once, before the group's first synced append returns. So
-// recovery knows every group, whatever happens to the segments.
-func (l *Log) refreshSuperblock(rotated bool) error {
-	l.super.rotated = l.super.rotated || rotated
-	if l.durable != l.active.end || l.super.sequence == l.sequence {
-		return nil
-	}
-	if l.super.unlisted {
-		return l.recordNewGroups()
-	}
-	due := l.super.rotated
-	if !l.o.Inline {
-		due = due || l.durable-l.super.offset >= superblockBytes ||
-			l.o.Now().Sub(l.super.writtenAt) >= l.superblockPeriod()
-	}
-	switch {
-	case due:
-		l.super.rotated = false
-		l.worker.requestSuperblock(l.nextSuperblock(false))
-	case l.unsyncedDue():
-		l.super.requestedAt = l.o.Now()
-		l.worker.requestUnsyncedSuperblock(l.encodeSuperblock(l.super.counter+2, false))
-	}
-	return nil
-}
-
-// confirmWhenIdle arms a timer that syncs the log and writes a superblock soon after the last append. Otherwise
-// damage to the last append of an idle log would look like a torn write. The disk is idle then, so the delay is
-// shorter than superblockPeriod.
-func (l *Log) confirmWhenIdle() {
-	if l.o.Inline || l.super.idleTimer != nil || l.super.sequence == l.sequence {
-		return
-	}
-	before := l.sequence
-	l.super.idleTimer = time.AfterFunc(boundPeriod(l.superblockCost()*superblockIdleShare), func() {
-		l.appender.Lock()
-		defer l.appender.Unlock()
-		l.super.idleTimer = nil
-		switch {
-		case l.usable() != nil:
-		case l.sequence != before:
-			l.confirmWhenIdle()
-		case l.syncActive() == nil:
-			_ = l.refreshSuperblock(true) // an error poisons the log, like a failed sync
-		}
-	})
-}
-
-// recordNewGroups writes and syncs a superblock that lists the new groups. Their appends must not be
-// acknowledged without it, so a failure poisons the log.
-func (l *Log) recordNewGroups() error {
-	b := l.nextSuperblock(false)
-	err := l.super.write(b)
-	if errors.Is(err, vfs.ErrNoSpace) && l.releaseBallast() {
-		err = l.super.write(b)
-	}
-	if err != nil {
-		return l.poison(err)
-	}
-	l.worker.requestSuperblock(b) // to the other file
-	return nil
 }

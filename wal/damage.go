@@ -215,15 +215,3 @@ func (r *recovery) causeOf(info *groupReplay) *DamageError {
 	return &DamageError{File: region.file, Offset: region.offset, Expected: region.expected,
 		Found: region.found}
 }
-
-// countLiveBytes adds up the live entries of each group and of each segment.
-func (l *Log) countLiveBytes() {
-	for _, g := range l.sortedGroups() {
-		for i, bytes := range g.index.bytesByOrigin() {
-			if o := g.index.origins[i]; o.segment != 0 && bytes > 0 {
-				g.bytes.Add(bytes)
-				findSegment(l.segs.list, uint64(o.segment)).live.Add(bytes)
-			}
-		}
-	}
-}

@@ -30,6 +30,40 @@ const (
 	fullRetry    = time.Second
 )
 
+// Full says that the last attempt to prepare a segment found no space, or no file handle. While it
+// is true new commands should be refused; it turns false by itself when an attempt succeeds.
+func (l *Log) Full() bool {
+	l.worker.mu.Lock()
+	defer l.worker.mu.Unlock()
+	return l.worker.fullLocked()
+}
+
+// fullLocked says that the last attempt to prepare a segment found no space, or no file handle.
+func (w *worker) fullLocked() bool {
+	return len(w.mu.prepared) == 0 &&
+		(errors.Is(w.mu.prepareErr, vfs.ErrNoSpace) || errors.Is(w.mu.prepareErr, vfs.ErrNoHandles))
+}
+
+// scheduleRetryLocked arms the timer that requests a segment again while the disk is full. An inline log has no
+// timer; every append retries instead.
+func (w *worker) scheduleRetryLocked(full bool) {
+	if w.mu.retryTimer != nil {
+		w.mu.retryTimer.Stop()
+		w.mu.retryTimer = nil
+	}
+	if !full || w.log.o.Inline || w.mu.stopping {
+		return
+	}
+	w.mu.retryTimer = time.AfterFunc(fullRetry, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.fullLocked() && !w.mu.stopping {
+			w.mu.wantOne = true
+			w.mu.changed.Broadcast()
+		}
+	})
+}
+
 // isCommand reports whether an entry holds client commands, which can wait for space.
 func isCommand(e *raftpb.Entry) bool {
 	return e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0
@@ -115,4 +149,27 @@ func (l *Log) ensureBallast() error {
 	}
 	_, dropErr := removeBallast(l.o.FS, l.o.Dir)
 	return errors.Join(fmt.Errorf("wal: allocate the ballast: %w", err), dropErr)
+}
+
+// markBallastMissing records that the ballast file was removed.
+func (w *worker) markBallastMissing() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.checkBallast = true
+}
+
+func (w *worker) restoreBallast() {
+	w.mu.Lock()
+	missing := w.mu.checkBallast
+	w.mu.Unlock()
+	if !missing {
+		return
+	}
+	err := w.log.ensureBallast()
+	if err != nil {
+		w.log.o.Logger.Warn("no ballast", "error", err)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.checkBallast = err != nil
 }

@@ -186,3 +186,20 @@ func (g *Group) updateDamage(cause *DamageError) {
 	}
 	g.damage = &d
 }
+
+// clear resets a group to one without state. The caller holds g.mu, or is recovery.
+func (g *Group) clear() {
+	g.clearLog()
+	g.state, g.sequence = State{}, 0
+	g.setFence(false, 0)
+	g.damage = nil
+	g.applied.Store(0)
+}
+
+// clearLog drops the entries and the mark. The caller holds g.mu, or is recovery.
+func (g *Group) clearLog() {
+	g.mark, g.conf = Mark{}, nil
+	g.index.reset(0)
+	g.cached, g.cachedFirst, g.visible = nil, 0, 0
+	g.bytes.Store(0)
+}

@@ -10,6 +10,40 @@ import "fmt"
 // missing segment file, or a missing superblock file, proves that the disk has lost durable data. If that data
 // may have included the end of the log, it is unknown how far the log went.
 
+// checkEnd records a lost region if frames are, or may be, missing at the end of the log. A superblock from a
+// clean close says exactly which groups lost them. Otherwise any group may have had more.
+func (r *recovery) checkEnd() {
+	if !r.endsBeforeSuperblock() {
+		if region := r.findSignOfLostEnd(); region != nil {
+			r.replay.addLostRegion(region)
+		}
+		return
+	}
+	region := &lostRegion{file: segmentName(r.super.segment), offset: r.super.durable,
+		expected:    fmt.Sprintf("frames up to %d", r.super.sequence-1),
+		found:       fmt.Sprintf("frames up to %d", max(r.sequence, 1)-1),
+		groupsKnown: r.super.clean, firstLost: r.sequence}
+	if n := len(r.chain); n > 0 && r.chain[n-1].id == r.super.segment {
+		region.offset = r.end
+	} else {
+		region.offset, region.found = 0, "no file"
+	}
+	r.replay.addLostRegion(region)
+}
+
+// endsBeforeSuperblock reports whether the superblock names a frame or a segment beyond the end of the log.
+// That proves that durable frames are lost.
+func (r *recovery) endsBeforeSuperblock() bool {
+	if r.super == nil || len(r.super.groups) == 0 {
+		return false // nothing was ever acknowledged
+	}
+	newest := uint64(0)
+	if n := len(r.chain); n > 0 {
+		newest = r.chain[n-1].id
+	}
+	return r.super.sequence > max(r.sequence, 1) || r.super.segment > newest
+}
+
 // findSignOfLostEnd returns a region that shows that the log may have been longer than it is now, or nil. A
 // superblock from a clean close rules that out, unless a newer superblock may be lost.
 func (r *recovery) findSignOfLostEnd() *lostRegion {
@@ -77,16 +111,6 @@ func (r *recovery) smallestSegmentSize() int64 {
 func (r *recovery) fenceOnlyWithPeers(region *lostRegion) *lostRegion {
 	region.groupsKnown = !r.log.o.Repair || r.concurrentWriter
 	return region
-}
-
-// endsAtCleanClose reports whether the superblock is from a clean close and the log ends exactly where it says.
-func (r *recovery) endsAtCleanClose() bool {
-	if r.super == nil || !r.super.clean || len(r.chain) == 0 {
-		return false
-	}
-	f := r.chain[len(r.chain)-1]
-	return f.hasHeader && r.super.segment == f.id && r.super.durable == r.end &&
-		r.super.sequence == r.sequence && !r.headersAfterEnd
 }
 
 func shortFile(f *segmentFile, want int64) *lostRegion {

@@ -2,6 +2,42 @@ package wal
 
 import "fmt"
 
+// readChain replays the segments of the chain in order. The next few segments are prescanned in parallel.
+func (r *recovery) readChain() error {
+	for _, f := range r.chain {
+		r.bytesTotal += f.readEnd()
+	}
+	defer func() {
+		for _, f := range r.chain {
+			f.scan.prescanned.wait()
+		}
+	}()
+	var array []byte
+	used := make([]*prescan, r.log.prescanCount())
+	for i, f := range r.chain {
+		if f.scan.prescanned != nil {
+			r.addProgress(f.scan.prescanned.wait())
+		} else {
+			for k, next := range r.chain[i+1 : min(i+1+len(used), len(r.chain))] {
+				next.prescan(next.readEnd(), used[k])
+				used[k] = next.scan.prescanned
+			}
+		}
+		f.scan.progress, f.scan.array = r.addProgress, array
+		r.checkLink(f, i)
+		if err := r.readSegment(f, i == len(r.chain)-1); err != nil {
+			return fmt.Errorf("wal: read segment %d: %w", f.id, err)
+		}
+		array = f.scan.array
+		f.scan.buf, f.scan.array, f.scan.prescanned = nil, nil, nil
+	}
+	r.checkEnd()
+	if r.log.o.Progress != nil && len(r.chain) > 0 {
+		r.log.o.Progress(r.bytesTotal, r.bytesTotal)
+	}
+	return nil
+}
+
 // readSegment replays the frames of one segment. For the newest segment it sets end, durable and
 // headersAfterEnd.
 //
@@ -236,4 +272,40 @@ func (c *cursor) knownDurable() (int64, error) {
 	}
 	c.knownEnd = end
 	return end, nil
+}
+
+// checkLink records a lost region if f, segment i of the chain, has no valid header or if the segment before it
+// is missing. It sets the sequence that the first frame of f must have.
+func (r *recovery) checkLink(f *segmentFile, i int) {
+	if last := r.replay.lastRegion(); last != nil && last.lastLost == 0 && f.hasHeader {
+		last.lastLost = max(f.firstSequence, 1) - 1
+	}
+	if !f.hasHeader {
+		r.sequence = 0
+		r.replay.addLostRegion(&lostRegion{file: segmentName(f.id), expected: "a segment header",
+			found: "other bytes", groupsKnown: true})
+		return
+	}
+	if i > 0 && r.chain[i-1].id != f.previous {
+		r.replay.addLostRegion(&lostRegion{file: segmentName(f.previous), expected: "a segment",
+			found: "no file", firstLost: r.sequence, lastLost: f.firstSequence - 1})
+	}
+	r.sequence = f.firstSequence
+}
+
+// readEnd returns the offset up to which a segment of the chain is read.
+func (f *segmentFile) readEnd() int64 {
+	if f.sealedEnd >= 0 {
+		return f.sealedEnd
+	}
+	return f.scan.size
+}
+
+func (r *recovery) addProgress(n int) {
+	const step = 64 << 20
+	r.bytesRead += int64(n)
+	if r.log.o.Progress != nil && r.bytesRead-r.bytesReported >= step {
+		r.bytesReported = r.bytesRead
+		r.log.o.Progress(min(r.bytesRead, r.bytesTotal), r.bytesTotal)
+	}
 }

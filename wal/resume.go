@@ -9,13 +9,6 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-func newLog(o Options, lock io.Closer) *Log {
-	l := &Log{o: o, lock: lock, opened: o.Now(), sequence: 1, cache: cache{limit: o.CacheBytes}}
-	l.groups.byID = make(map[uint64]*Group)
-	l.worker = newWorker(l)
-	return l
-}
-
 // resume makes the log ready for appends.
 //
 // After a clean close the log continues in its newest segment, if that file is intact. Otherwise resume starts
@@ -66,6 +59,16 @@ func (r *recovery) canAppendInPlace() bool {
 	}
 	f := r.chain[len(r.chain)-1]
 	return f.scan.size >= f.declaredSize
+}
+
+// endsAtCleanClose reports whether the superblock is from a clean close and the log ends exactly where it says.
+func (r *recovery) endsAtCleanClose() bool {
+	if r.super == nil || !r.super.clean || len(r.chain) == 0 {
+		return false
+	}
+	f := r.chain[len(r.chain)-1]
+	return f.hasHeader && r.super.segment == f.id && r.super.durable == r.end &&
+		r.super.sequence == r.sequence && !r.headersAfterEnd
 }
 
 // createLog gives a new log its identity. It writes the superblock before any segment, so the incarnation
@@ -214,6 +217,18 @@ func (r *recovery) writeActivation(s *segment, previous *segmentFile, tail segme
 	r.nextID = max(r.nextID, s.id+1)
 	l.o.Logger.Info("log begins a new segment", "segment", s.id, "previous", id, "end", end)
 	return nil
+}
+
+// countLiveBytes adds up the live entries of each group and of each segment.
+func (l *Log) countLiveBytes() {
+	for _, g := range l.sortedGroups() {
+		for i, bytes := range g.index.bytesByOrigin() {
+			if o := g.index.origins[i]; o.segment != 0 && bytes > 0 {
+				g.bytes.Add(bytes)
+				findSegment(l.segs.list, uint64(o.segment)).live.Add(bytes)
+			}
+		}
+	}
 }
 
 // handOverFiles passes the chain to the log and the spares to the worker, and starts the worker.

@@ -195,6 +195,15 @@ func createSegment(fs vfs.FS, dir string, id uint64, size int64, how filling, be
 	return s, nil
 }
 
+// removeFile removes an obsolete file. It does not sync the directory, because it is harmless if a crash brings
+// the file back.
+func removeFile(fs vfs.FS, dir, name string) error {
+	if err := ignoreMissing(fs.Remove(filepath.Join(dir, name))); err != nil {
+		return fmt.Errorf("wal: remove %s: %w", name, err)
+	}
+	return nil
+}
+
 func ignoreMissing(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil

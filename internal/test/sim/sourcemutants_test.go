@@ -108,9 +108,9 @@ var sourceMutants = []sourceMutant{
 		{"wal/resume.go", "		end = tail.offset\n", "		end = previous.scan.size\n"}},
 		under(faultAgain, faultRecovery)},
 	{"torn end of the log not cut off", []mutanttest.Edit{
-		{"wal/lostend.go", "r.super == nil || !r.super.clean || len(r.chain) == 0 {",
+		{"wal/resume.go", "r.super == nil || !r.super.clean || len(r.chain) == 0 {",
 			"len(r.chain) == 0 {"},
-		{"wal/lostend.go", "r.super.segment == f.id && r.super.durable == r.end &&\n" +
+		{"wal/resume.go", "r.super.segment == f.id && r.super.durable == r.end &&\n" +
 			"		r.super.sequence == r.sequence && !r.headersAfterEnd", "f.file.SyncData() == nil"}},
 		under(faultLie, faultAgain).with(load(4, 20, 20), pace(500, 500))},
 	{"segments go before what killed them is durable", []mutanttest.Edit{
