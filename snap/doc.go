@@ -2,9 +2,9 @@
 //
 // # The file
 //
-// A snapshot is a bbolt database with a trailer after its last page, so that one file proves
-// itself from its first byte to its last. All integers are big-endian, all checksums of chunks and
-// trailers are CRC-32C (Castagnoli).
+// A snapshot is a bbolt database with a trailer after its last page, so that the file can be verified on its
+// own, from its first byte to its last. All integers are big-endian, and all checksums of chunks and trailers
+// are CRC-32C (Castagnoli).
 //
 //	+--------------------------------------------------------------------------+
 //	| bbolt database, whole pages                                              |
@@ -20,22 +20,23 @@
 //	meta: format u8 = 1 | group u64 | index u64 | term u64 | time i64 | version u32 |
 //	      machine length u8, machine | membership length u16, membership (protobuf)
 //
-// The digest is the SHA-256 of everything before it: database and meta. The crc covers the meta,
-// the digest, the file size and the meta length. Chunks are numbered from 0 without a gap, and all
-// but the last are full. A database that stands after the trailer's check may still be read page
-// by page from a failing disk later, which is why chunks carry checksums of their own.
+// The digest is the SHA-256 of everything before it: database and meta. The crc covers the meta, the digest,
+// the file size and the meta length. Chunks are numbered from 0 without a gap, and all but the last are full.
+// They carry their own checksums because the pages are read again after the digest was checked, and a failing
+// disk may return other bytes then.
 //
-// bbolt checks nothing but its meta pages and trusts every other byte. So [Store.Load] compares
-// the whole digest before it opens the database, opens it read-only, and turns a panic or a memory
-// fault of the opened database into a [*DamageError]. bbolt opens a file by its meta pages and
-// never looks after the last page that they count, where the trailer is.
+// bbolt checks only its meta pages and trusts every other byte. So [Store.Load] verifies the digest before it
+// opens the database, opens it read-only, and turns a panic or a memory fault in bbolt into a [*DamageError].
+// bbolt never reads past the last page that its meta pages count, so it does not see the trailer.
 //
 // # Names
 //
-// A file is called <group>-<index>-<term>.snap, each number in 16 hexadecimal digits. A file that
-// is being written has the same name with .<number>.tmp after it, and one that another node sends has the
-// same name with .<digest>.part after it. The digest is that of the whole file, so two partial files of one name
-// begin with the same bytes, whichever node has sent them: a transfer that broke goes on where the file ends.
+// A snapshot is named <group>-<index>-<term>.snap, each number in 16 hexadecimal digits. Unfinished files have
+// a suffix after that name:
+//
+//   - .<number>.tmp: a temporary file, which a local state machine is writing.
+//   - .<digest>.part: a partial file, which is being received from another node. The digest identifies the
+//     content, so an interrupted transfer can resume at the end of the partial file, even from another node.
 //
 // # Crash safety
 //
@@ -46,14 +47,14 @@
 //  3. The file is renamed to its final name. This is the commit point.
 //  4. The directory is synced; only then do [Writer.Commit] and [Store.Receive] return.
 //
-// A crash before step 3 leaves a temporary file, which [Store.RemoveUnfinished] removes, or a partial file. Nothing in a
-// partial file counts before all of it was compared with the digest, so it does not matter what a power cut has made of
-// it: if it is wrong it is removed, and the transfer begins anew. A crash between steps 3 and
-// 4 leaves either that name or the final one; both name the same complete bytes, so
-// the snapshot is gone or whole. The caller has not been told of it and has not removed the log
-// that it stands for. A snapshot of the same group, index and term is replaced in the same step 3,
-// so no name ever stands for half a file.
+// A crash before step 3 leaves a temporary file, which [Store.RemoveUnfinished] removes, or a partial file. A
+// partial file is not used before all of it has been verified, so a power cut may corrupt it: it is then
+// removed, and the transfer starts over.
 //
-// A failed write or sync ends that snapshot and removes its temporary file; the sync is not tried
-// again on the same file. Removing is one unlink: after a crash the file is there, whole, or gone.
+// A crash between steps 3 and 4 leaves the complete file under either its old or its final name, so the
+// snapshot is absent or whole. Both are safe, because the call has not returned and the caller has not yet
+// compacted its log. Step 3 also replaces a snapshot of the same group, index and term atomically.
+//
+// A failed write or sync aborts that snapshot and removes its temporary file; the sync is never retried on the
+// same file. A snapshot is removed with one unlink, so after a crash it is whole or gone.
 package snap

@@ -15,23 +15,21 @@ var (
 	ErrClosed = errors.New("snap: store is closed")
 	// ErrFinished is returned by a Writer that was committed, aborted or has failed before.
 	ErrFinished = errors.New("snap: writer is finished")
-	// ErrInvalid is returned for a Meta that cannot be written and for bytes that are no
-	// manifest. Nothing was written. The caller's value is wrong; trying again does not help.
+	// ErrInvalid is returned for a Meta that cannot be encoded and for bytes that are not a manifest. Nothing
+	// was written, and a retry does not help.
 	ErrInvalid = errors.New("snap: invalid manifest")
-	// ErrMismatch is returned by Receive for a body that is not what the manifest promised.
-	// Nothing of it is kept; the sender may try again.
+	// ErrMismatch is returned by Receive for a body that does not match its manifest. Nothing of it is kept;
+	// the sender may try again.
 	ErrMismatch = errors.New("snap: body does not match its manifest")
 )
 
-// DamageError reports a snapshot file that is not what was once written: it was cut short, changed
-// on the disk, or cannot be read as what it claims to be. It is returned by Load, OpenFile, the File and
-// the Reader. Nothing of the file may be used. The file stays where it is, but the store no longer
-// lists it; the caller goes on with an older snapshot or asks another node for one.
+// DamageError reports a snapshot file that is truncated, corrupted or unreadable. It is returned by Load,
+// OpenFile, File and Reader. No part of the file may be used. The file stays on disk, but the store no longer
+// lists it; the caller uses an older snapshot or asks another node for one.
 type DamageError struct {
 	// File is the path of the damaged file.
 	File string
-	// Offset is the byte of the file at which the damaged part begins, or -1 where the damage
-	// has no single place.
+	// Offset is the byte of the file at which the damaged part begins, or -1 if that is unknown.
 	Offset int64
 	// What names the part that was checked.
 	What string
@@ -48,18 +46,18 @@ func (e *DamageError) Error() string {
 		e.File, place, e.What, e.Expected, e.Found)
 }
 
-// unreadable makes a DamageError of the error of a system that cannot read a file. What stands in a bad sector is lost, as if it
-// had changed. Other errors stay as they are.
-func unreadable(file string, err error) error {
+// readErrorToDamage turns the operating system's error for a failed read into a DamageError, because the
+// content of a bad sector is lost just as if it were corrupted. It returns other errors unchanged.
+func readErrorToDamage(file string, err error) error {
 	if _, ok := errors.AsType[syscall.Errno](err); !ok {
 		return err
 	}
 	return &DamageError{File: file, Offset: -1, What: "file", Expected: "one that can be read", Found: err.Error()}
 }
 
-// WriteError reports that a snapshot file could not be written. It is returned by Write, Commit
-// and Receive. Nothing of the file is left, and all other snapshots are untouched.
-// errors.Is(err, syscall.ENOSPC) tells a full disk, after which a later snapshot may succeed.
+// WriteError reports that a snapshot file could not be written. It is returned by Write, Commit and Receive.
+// The unfinished file is removed, and all other snapshots are untouched. If the disk is full, errors.Is(err,
+// syscall.ENOSPC) holds, and a later snapshot may succeed.
 type WriteError struct {
 	// Op is what was attempted: create, write, sync, rename.
 	Op string

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// File gives the raw bytes of a snapshot file for a transfer to another node. Read is for one
-// goroutine, ReadAt for many.
+// File reads the raw bytes of a snapshot file, to send them to another node. Read is for one goroutine; ReadAt
+// may be called concurrently.
 type File struct {
 	store    *Store
 	entry    *entry // nil once closed
@@ -22,9 +22,8 @@ var (
 	_ io.ReaderAt       = (*File)(nil)
 )
 
-// OpenFile opens a snapshot for a transfer. The trailer is checked, the body is not: the receiver
-// does that. The file stays in its place until Close, whatever is removed meanwhile.
-// It returns [ErrNotFound], a [*DamageError] or an error of the operating system.
+// OpenFile opens a snapshot for sending. It checks only the trailer; the receiver verifies the body. The file
+// is not removed before Close. It returns [ErrNotFound], a [*DamageError] or an error of the operating system.
 func (s *Store) OpenFile(group, index uint64) (*File, error) {
 	e, err := s.pin(group, index)
 	if err != nil {
@@ -33,28 +32,27 @@ func (s *Store) OpenFile(group, index uint64) (*File, error) {
 	path := filepath.Join(s.dir, e.id.name())
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("snap: open for transfer: %w", err), s.release(e))
+		return nil, errors.Join(fmt.Errorf("snap: open for transfer: %w", err), s.unpin(e))
 	}
 	m, err := readTrailer(f)
 	if err == nil {
 		err = checkIdentity(path, m, e.id)
 	}
 	if err != nil {
-		err = unreadable(path, err)
-		s.condemn(e, err)
-		return nil, errors.Join(err, f.Close(), s.release(e))
+		err = readErrorToDamage(path, err)
+		s.markDamaged(e, err)
+		return nil, errors.Join(err, f.Close(), s.unpin(e))
 	}
 	return &File{store: s, entry: e, file: f, manifest: m}, nil
 }
 
-// Manifest returns the manifest of the bytes, Size of them.
+// Manifest returns the manifest of the file.
 func (f *File) Manifest() Manifest { return f.manifest }
 
-// Read implements io.Reader from the first byte of the file, or from where Seek has gone. It returns a [*DamageError] for a
-// part that the disk cannot read.
+// Read implements io.Reader. It returns a [*DamageError] if the disk cannot read a part of the file.
 func (f *File) Read(p []byte) (int, error) {
 	n, err := f.file.Read(p)
-	return n, f.judge(err)
+	return n, f.checkRead(err)
 }
 
 // Seek implements io.Seeker, for a receiver that has a part of the file already.
@@ -63,25 +61,25 @@ func (f *File) Seek(offset int64, whence int) (int64, error) { return f.file.See
 // ReadAt implements io.ReaderAt, and fails as Read does.
 func (f *File) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := f.file.ReadAt(p, offset)
-	return n, f.judge(err)
+	return n, f.checkRead(err)
 }
 
-// judge has the store let go of a snapshot that cannot be read.
-func (f *File) judge(err error) error {
+// checkRead turns a read error of the disk into a *DamageError, and marks the snapshot as damaged.
+func (f *File) checkRead(err error) error {
 	if err == nil || err == io.EOF {
 		return err
 	}
-	err = unreadable(f.file.Name(), err)
-	f.store.condemn(f.entry, err)
+	err = readErrorToDamage(f.file.Name(), err)
+	f.store.markDamaged(f.entry, err)
 	return err
 }
 
-// Close releases the file, and removes it if it was pruned meanwhile. It is idempotent.
+// Close releases the file, and removes it if it was marked for removal meanwhile. It is idempotent.
 func (f *File) Close() error {
 	if f.entry == nil {
 		return nil
 	}
 	e := f.entry
 	f.entry = nil
-	return errors.Join(f.file.Close(), f.store.release(e))
+	return errors.Join(f.file.Close(), f.store.unpin(e))
 }

@@ -22,13 +22,13 @@ const (
 	digestBytes     = 32
 )
 
-// Meta says what a snapshot is a snapshot of.
+// Meta describes the state that a snapshot holds.
 type Meta struct {
 	// Group is the raft group; Index and Term are those of the last entry the state contains.
 	// Index is at least 1.
 	Group, Index, Term uint64
-	// ConfState is the membership at Index. It is never nil in what this package returns; nil in
-	// what it is given means an empty one. It is shared, never written to.
+	// ConfState is the membership at Index. This package never returns nil here, and treats nil as an empty
+	// membership. The value is shared and must not be modified.
 	ConfState *raftpb.ConfState
 	// Time is the replicated clock at Index, in nanoseconds since 1970.
 	Time int64
@@ -38,7 +38,7 @@ type Meta struct {
 	Version uint32
 }
 
-// Manifest is a Meta with the proof of its file. Its encoding is what raftpb.Snapshot.Data carries.
+// Manifest is a Meta with the size and digest of its file. raftpb.Snapshot.Data carries its encoding.
 type Manifest struct {
 	Meta
 	// Size is the length of the whole file in bytes.
@@ -58,8 +58,8 @@ func (m Manifest) AppendBinary(b []byte) ([]byte, error) {
 	return append(b, m.Digest[:]...), nil
 }
 
-// ParseManifest is the inverse of [Manifest.AppendBinary]. It takes nothing for granted and returns
-// [ErrInvalid] for anything else; the manifest does not alias b.
+// ParseManifest is the inverse of [Manifest.AppendBinary]. It validates every field and returns [ErrInvalid]
+// for any other input. The manifest does not alias b.
 func ParseManifest(b []byte) (Manifest, error) {
 	var m Manifest
 	meta, rest, err := parseMeta(b)

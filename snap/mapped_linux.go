@@ -6,10 +6,10 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// unmapRead takes out of this process what bbolt has read of its file through the map. The system keeps those pages in
-// its cache, and the map has them back when they are read again. Otherwise a node would seem to need as much memory
-// for a snapshot as for the state itself. size is that of the database, which is never larger than its map.
-func unmapRead(db *bbolt.DB, size int64) {
-	// An error changes nothing but the figure.
+// releasePages drops the pages that bbolt has read through its memory map from this process's resident set.
+// They stay in the kernel's cache and are mapped again on the next read. Otherwise a snapshot would appear to
+// need as much memory as the state itself. size is the size of the database, which never exceeds its map.
+func releasePages(db *bbolt.DB, size int64) {
+	// An error only leaves the resident set larger.
 	_, _, _ = syscall.Syscall(syscall.SYS_MADVISE, db.Info().Data, uintptr(size), syscall.MADV_DONTNEED)
 }

@@ -4,5 +4,5 @@ package snap
 
 import "go.etcd.io/bbolt"
 
-// unmapRead leaves the map of the file to the system.
-func unmapRead(*bbolt.DB, int64) {}
+// releasePages leaves the mapped pages to the operating system.
+func releasePages(*bbolt.DB, int64) {}

@@ -11,7 +11,7 @@ const (
 	partSuffix = ".part"
 )
 
-// identity is what a file's name says.
+// identity identifies a snapshot. It is encoded in the file name.
 type identity struct{ group, index, term uint64 }
 
 func (m Meta) identity() identity { return identity{m.Group, m.Index, m.Term} }
@@ -20,7 +20,7 @@ func (id identity) name() string {
 	return fmt.Sprintf("%016x-%016x-%016x%s", id.group, id.index, id.term, fileSuffix)
 }
 
-// parseName accepts exactly what name makes.
+// parseName is the inverse of identity.name, and rejects every other name.
 func parseName(name string) (identity, bool) {
 	var id identity
 	_, err := fmt.Sscanf(name, "%16x-%16x-%16x.snap", &id.group, &id.index, &id.term)

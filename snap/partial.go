@@ -14,33 +14,33 @@ import (
 	"sync"
 )
 
-// partialsKept is how many partial files of a group stay that have no user: those that were used last. Two leaders may
-// offer their snapshots in turns.
+// partialsKept is how many idle partial files a group keeps, the most recently used ones. Two leaders may offer
+// their snapshots alternately.
 const partialsKept = 2
 
-// partials are the files of snapshots that other nodes send or have begun to send. Each is used by one Receive at a
-// time.
+// partials tracks the partial files: snapshots that are being received, or whose transfer was interrupted. A
+// file is claimed by at most one goroutine at a time; otherwise it is idle.
 type partials struct {
 	mu    sync.Mutex // never held across I/O
 	files map[string]*partial
 	uses  uint64
 }
 
-// partial is such a file. Its fields but the name are guarded by partials.mu.
+// partial is one partial file. partials.mu guards all fields but name.
 type partial struct {
-	name   string
-	id     identity
-	free   chan struct{} // closed when its user lets go of it; nil while it has none
-	doomed bool          // to be removed then, whatever the user wants
-	used   uint64        // a higher number than those that were used before
+	name        string
+	id          identity
+	released    chan struct{} // closed when the claim ends; nil while the file is idle
+	removeLater bool          // remove the file when the claim ends
+	lastUse     uint64        // partials.uses at the last claim
 }
 
-// partialName has the digest, because two nodes may have different files of the same index.
+// partialName includes the digest, because two nodes may have different files for the same index.
 func partialName(m Manifest) string {
 	return m.identity().name() + "." + hex.EncodeToString(m.Digest[:]) + partSuffix
 }
 
-// parsePartialName accepts exactly what partialName makes.
+// parsePartialName is the inverse of partialName, and rejects every other name.
 func parsePartialName(name string) (identity, bool) {
 	rest, isPartial := strings.CutSuffix(name, partSuffix)
 	if !isPartial || len(rest) <= 2*digestBytes {
@@ -66,8 +66,8 @@ func (p *partials) forget(name string) {
 	delete(p.files, name)
 }
 
-// claim takes the file with a name for one user. If it has one already, claim returns a channel that is closed when the
-// file is free or gone.
+// claim claims the file with a name. If it is claimed already, claim returns a channel that is closed when that
+// claim ends.
 func (p *partials) claim(name string, id identity) (*partial, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,71 +76,72 @@ func (p *partials) claim(name string, id identity) (*partial, <-chan struct{}) {
 		f = &partial{name: name, id: id}
 		p.files[name] = f
 	}
-	if f.free != nil {
-		return nil, f.free
+	if f.released != nil {
+		return nil, f.released
 	}
-	f.free = make(chan struct{})
+	f.released = make(chan struct{})
 	p.uses++
-	f.used = p.uses
+	f.lastUse = p.uses
 	return f, nil
 }
 
-// claimIdle takes the files of a group up to index that have no user, and has those that have one removed by it.
+// claimIdle claims the idle files of a group up to index. Files that are claimed already are marked for
+// removal.
 func (p *partials) claimIdle(group, index uint64) (idle []*partial) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, f := range p.files {
 		switch {
 		case f.id.group != group || f.id.index > index:
-		case f.free != nil:
-			f.doomed = true
+		case f.released != nil:
+			f.removeLater = true
 		default:
-			f.free = make(chan struct{})
+			f.released = make(chan struct{})
 			idle = append(idle, f)
 		}
 	}
 	return idle
 }
 
-// claimSurplus takes the files of a group without a user that are more than partialsKept.
+// claimSurplus claims the idle files of a group, except for the partialsKept most recently used.
 func (p *partials) claimSurplus(group uint64) []*partial {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var idle []*partial
 	for _, f := range p.files {
-		if f.id.group == group && f.free == nil {
+		if f.id.group == group && f.released == nil {
 			idle = append(idle, f)
 		}
 	}
-	slices.SortFunc(idle, func(a, b *partial) int { return cmp.Compare(b.used, a.used) })
+	slices.SortFunc(idle, func(a, b *partial) int { return cmp.Compare(b.lastUse, a.lastUse) })
 	idle = idle[min(len(idle), partialsKept):]
 	for _, f := range idle {
-		f.free = make(chan struct{})
+		f.released = make(chan struct{})
 	}
 	return idle
 }
 
-// keep ends the use of a file that stays. It reports false when the file has to be removed.
-func (p *partials) keep(f *partial) bool {
+// unclaim makes a claimed file idle. If the file is marked for removal, it reports false and the claim stays.
+func (p *partials) unclaim(f *partial) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if f.doomed {
+	if f.removeLater {
 		return false
 	}
-	close(f.free)
-	f.free = nil
+	close(f.released)
+	f.released = nil
 	return true
 }
 
-// end ends the use of a file that is gone.
-func (p *partials) end(f *partial) {
+// unclaimRemoved ends the claim on a file that no longer exists.
+func (p *partials) unclaimRemoved(f *partial) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.files, f.name)
-	close(f.free)
+	close(f.released)
 }
 
-// claimPartial returns the partial file of a snapshot when no other Receive has it.
+// claimPartial claims the partial file of a snapshot, and waits while another goroutine has it.
 func (s *Store) claimPartial(ctx context.Context, m Manifest) (*partial, error) {
 	for {
 		if s.isClosed() {
@@ -158,22 +159,24 @@ func (s *Store) claimPartial(ctx context.Context, m Manifest) (*partial, error) 
 	}
 }
 
-// releasePartial lets go of a partial file, and removes it unless it is kept and has something.
+// releasePartial ends the claim on a partial file. It removes the file unless keep is set and the file is not
+// empty.
 func (s *Store) releasePartial(f *partial, keep bool) error {
 	path := filepath.Join(s.dir, f.name)
-	if info, err := os.Stat(path); keep && err == nil && info.Size() > 0 && s.partials.keep(f) {
+	if info, err := os.Stat(path); keep && err == nil && info.Size() > 0 && s.partials.unclaim(f) {
 		s.removeAll(s.partials.claimSurplus(f.id.group))
 		return nil
 	}
 	err := os.Remove(path)
-	s.partials.end(f)
+	s.partials.unclaimRemoved(f)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // it has become the snapshot
+		return nil // it was renamed to the snapshot
 	}
 	return err
 }
 
-// RemovePartials removes the partial files of a group up to index: a snapshot, or the log, has what is in them.
+// RemovePartials removes the partial files of a group up to index. Call it once a snapshot or the log covers
+// index.
 func (s *Store) RemovePartials(group, index uint64) {
 	s.removeAll(s.partials.claimIdle(group, index))
 }

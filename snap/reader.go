@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Reader gives back the stream that was written to a [Writer]. It is used by one goroutine.
+// Reader reads the stream that was written to a [Writer]. It is used by one goroutine.
 type Reader struct {
 	store *Store
 	entry *entry
@@ -25,17 +25,16 @@ type Reader struct {
 	cursor *bbolt.Cursor
 
 	buffer []byte // memory of the current chunk
-	rest   []byte // what of the current chunk has not been read
+	rest   []byte // unread part of the current chunk
 	next   uint64 // number of the next chunk
-	bytes  uint64 // length of the stream that has not been taken from the database
+	bytes  uint64 // bytes of the stream in the remaining chunks
 	chunks uint64 // chunks of the whole stream
-	err    error  // what ended the stream
+	err    error  // the error, or io.EOF, that ended the stream
 }
 
-// Load verifies the whole file of a snapshot and opens its stream. It reads the file once for the
-// digest before anything of the content is believed. It returns [ErrNotFound], a [*DamageError],
-// after which the snapshot is no longer listed, or an error of the operating system. The caller
-// closes the Reader; until then the file stays in its place.
+// Load verifies the whole file of a snapshot against its digest, and then opens its stream. It returns
+// [ErrNotFound], a [*DamageError], after which the snapshot is no longer listed, or an error of the operating
+// system. The caller closes the Reader; the file is not removed before that.
 func (s *Store) Load(group, index uint64) (*Reader, error) {
 	e, err := s.pin(group, index)
 	if err != nil {
@@ -43,14 +42,14 @@ func (s *Store) Load(group, index uint64) (*Reader, error) {
 	}
 	r := &Reader{store: s, entry: e, path: filepath.Join(s.dir, e.id.name())}
 	if err := r.open(); err != nil {
-		s.condemn(e, err)
+		s.markDamaged(e, err)
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
 }
 
-// open verifies the file and opens the very same descriptor as a database, so that no other file
-// can come between the two.
+// open verifies the file and passes the same descriptor to bbolt, so that the file cannot be replaced in
+// between.
 func (r *Reader) open() error {
 	f, err := os.Open(r.path)
 	if err != nil {
@@ -61,34 +60,34 @@ func (r *Reader) open() error {
 		err = checkIdentity(r.path, m, r.entry.id)
 	}
 	if err != nil {
-		return errors.Join(unreadable(r.path, err), f.Close())
+		return errors.Join(readErrorToDamage(r.path, err), f.Close())
 	}
 	r.meta = m.Meta
-	var system error // no room to map the file, a lock: that says nothing about the file
+	var systemErr error // a failure to map or lock the file, which is not damage
 	err = guard(func() error {
-		r.db, system = bbolt.Open(r.path, 0, &bbolt.Options{
+		r.db, systemErr = bbolt.Open(r.path, 0, &bbolt.Options{
 			ReadOnly: true, Timeout: lockTimeout, NoStatistics: true,
 			OpenFile: func(string, int, os.FileMode) (*os.File, error) { return f, nil },
 		})
-		if system == nil {
-			r.tx, system = r.db.Begin(false)
+		if systemErr == nil {
+			r.tx, systemErr = r.db.Begin(false)
 		}
-		if system != nil {
+		if systemErr != nil {
 			return nil
 		}
-		return r.begin()
+		return r.openBuckets()
 	})
 	if r.db == nil {
 		_ = f.Close() // bbolt closes it on an error but not on a panic; nothing was written
 	}
-	if system != nil {
-		return fmt.Errorf("snap: load %s: %w", r.path, system)
+	if systemErr != nil {
+		return fmt.Errorf("snap: load %s: %w", r.path, systemErr)
 	}
 	return r.damaged("database", "one that opens", err)
 }
 
-// begin finds the buckets and checks the database's own meta against the trailer's.
-func (r *Reader) begin() error {
+// openBuckets finds the buckets and checks that the meta in the database equals the one in the trailer.
+func (r *Reader) openBuckets() error {
 	meta, chunks := r.tx.Bucket(metaBucket), r.tx.Bucket(chunksBucket)
 	if meta == nil || chunks == nil {
 		return errors.New("no buckets")
@@ -110,7 +109,7 @@ func (r *Reader) begin() error {
 	return nil
 }
 
-// Meta returns what the snapshot is a snapshot of.
+// Meta describes the state that the snapshot holds.
 func (r *Reader) Meta() Meta { return r.meta }
 
 // Read reads the stream. It returns io.EOF only after the last byte of a complete stream, and a
@@ -123,15 +122,15 @@ func (r *Reader) Read(p []byte) (int, error) {
 		if r.err != nil {
 			return 0, r.err
 		}
-		r.err = r.fill()
+		r.err = r.readChunk()
 	}
 	n := copy(p, r.rest)
 	r.rest = r.rest[n:]
 	return n, nil
 }
 
-// fill copies the next chunk out of the mapped file, where it could still change, and checks it.
-func (r *Reader) fill() error {
+// readChunk copies the next chunk out of the mapped file, where it could still change, and checks the copy.
+func (r *Reader) readChunk() error {
 	if r.next == r.chunks && r.bytes == 0 {
 		return io.EOF
 	}
@@ -148,23 +147,23 @@ func (r *Reader) fill() error {
 	})
 	what := fmt.Sprintf("chunk %d of %d", r.next, r.chunks)
 	if err == nil {
-		err = r.check(key)
+		err = r.checkChunk(key)
 	}
 	if err != nil {
 		err = r.damaged(what, "a whole chunk", err)
-		r.store.condemn(r.entry, err)
+		r.store.markDamaged(r.entry, err)
 		return err
 	}
 	r.rest = r.buffer[chunkCRCBytes:]
 	if r.next++; r.next%batchChunks == 0 {
-		unmapRead(r.db, r.tx.Size())
+		releasePages(r.db, r.tx.Size())
 	}
 	r.bytes -= uint64(len(r.rest))
 	return nil
 }
 
-// check tells what is wrong with the chunk in the buffer.
-func (r *Reader) check(key []byte) error {
+// checkChunk verifies the key, length and checksum of the chunk in the buffer.
+func (r *Reader) checkChunk(key []byte) error {
 	if r.next == r.chunks || !bytes.Equal(key, chunkKey(r.next)) {
 		return fmt.Errorf("key %x with %d bytes of the stream left", key, r.bytes)
 	}
@@ -178,7 +177,7 @@ func (r *Reader) check(key []byte) error {
 	return nil
 }
 
-// damaged makes a DamageError of an error found inside of the verified file.
+// damaged turns an error in the content of the verified file into a DamageError.
 func (r *Reader) damaged(what, expected string, err error) error {
 	if err == nil {
 		return nil
@@ -199,14 +198,14 @@ func (r *Reader) Close() error {
 	}
 	if e := r.entry; e != nil {
 		r.entry = nil
-		err = errors.Join(err, r.store.release(e))
+		err = errors.Join(err, r.store.unpin(e))
 	}
 	return err
 }
 
-// faultsPanic makes a fault of mapped memory, which a failing disk causes, a panic of the calling
-// goroutine instead of the end of the process. What it returns undoes that.
-func faultsPanic() (undo func()) {
+// panicOnFault makes a fault in mapped memory, as a failing disk causes, panic in the calling goroutine instead
+// of killing the process.
+func panicOnFault() (undo func()) {
 	before := debug.SetPanicOnFault(true)
 	return func() { debug.SetPanicOnFault(before) }
 }

@@ -9,27 +9,30 @@ import (
 	"path/filepath"
 )
 
-// Resumer is an optional capability of the body given to [Store.Receive], of which a part may be here already.
+// Resumer is an optional interface of the body given to [Store.Receive]. It lets the sender skip the bytes that
+// the store already has.
 type Resumer interface {
-	// Resume says how many bytes of the file are here, counted from its beginning. It is called once, before the
-	// first Read, and returns the offset at which the body begins: that number, or 0 if the sender cannot skip them.
+	// Resume is called once, before the first Read, with the length of the file's prefix that the store has. It
+	// returns the offset at which the body begins: have, or 0 if the sender cannot skip.
 	Resume(have int64) (from int64, err error)
 }
 
-// Receive is ReceiveContext without an end to the wait for another one.
+// Receive is ReceiveContext with context.Background.
 func (s *Store) Receive(m Manifest, body io.Reader) error {
 	return s.ReceiveContext(context.Background(), m, body)
 }
 
-// ReceiveContext takes the bytes of a snapshot file from another node. body must give exactly m.Size bytes
-// and then io.EOF. They go into a partial file, which is verified as it lies on the disk: size,
-// digest and trailer against m. The snapshot is durable and listed on return, and replaces one of
-// the same group, index and term. It returns [ErrMismatch], a [*WriteError] or body's own error.
+// ReceiveContext stores a snapshot file that another node sends. body must yield exactly m.Size bytes and then
+// io.EOF. The bytes go into a partial file, which is read back and verified against m: size, digest and
+// trailer. On return the snapshot is durable and listed, and has replaced any of the same group, index and
+// term. It returns [ErrMismatch], a [*WriteError] or body's own error.
 //
-// If body is a [Resumer] and ends with an error of its own, the partial file stays. The next one of a file with the
-// same digest goes on where it ends, whichever node sends it. After every other error nothing is left of the snapshot
-// (but see [Writer.Commit] for the last sync). While the same file is being received this one waits, until
-// ctx ends at the latest, and then goes on from there.
+// If body is a [Resumer] and fails with its own error, the partial file is kept. The next transfer of a file
+// with the same digest resumes at its end, from any node. After every other error nothing is left of the
+// snapshot (but see [Writer.Commit] for the last sync).
+//
+// If the same file is already being received, the call waits until that transfer or ctx ends, and then resumes
+// the file.
 func (s *Store) ReceiveContext(ctx context.Context, m Manifest, body io.Reader) error {
 	if _, err := m.AppendBinary(nil); err != nil {
 		return err
@@ -44,13 +47,14 @@ func (s *Store) ReceiveContext(ctx context.Context, m Manifest, body io.Reader) 
 	return errors.Join(err, s.releasePartial(p, broken && resumes))
 }
 
-// receive makes the partial file at path the snapshot, unless the store has that already: the sender was not told then.
+// receive completes the partial file at path and publishes it. The store may have the snapshot already, if the
+// reply to an earlier transfer was lost.
 func (s *Store) receive(path string, m Manifest, body io.Reader) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return &WriteError{Op: "create", File: path, Err: err}
 	}
-	held, err := s.take(f, m, body)
+	held, err := s.completePartial(f, m, body)
 	if e := f.Close(); err == nil && e != nil {
 		err = &WriteError{Op: "close", File: path, Err: e}
 	}
@@ -60,12 +64,12 @@ func (s *Store) receive(path string, m Manifest, body io.Reader) error {
 	return s.publish(path, m)
 }
 
-// take fills f from body after what f has, verifies and syncs it. It reports held when the snapshot is in the store
-// already and the sender has left it out.
-func (s *Store) take(f *os.File, m Manifest, body io.Reader) (held bool, err error) {
+// completePartial appends the rest of body to f, and verifies and syncs f. It reports held if the store already
+// has the snapshot and the sender has skipped all of it.
+func (s *Store) completePartial(f *os.File, m Manifest, body io.Reader) (held bool, err error) {
 	from := int64(0)
 	if r, ok := body.(Resumer); ok {
-		have, err := sizeOf(f, m.Size)
+		have, err := resumeOffset(f, m.Size)
 		if err != nil {
 			return false, err
 		}
@@ -82,14 +86,15 @@ func (s *Store) take(f *os.File, m Manifest, body io.Reader) (held bool, err err
 	if _, err := f.Seek(from, io.SeekStart); err != nil {
 		return false, &WriteError{Op: "seek", File: f.Name(), Err: err}
 	}
-	if err := fill(f, from, m.Size, body); err != nil {
+	if err := copyBody(f, from, m.Size, body); err != nil {
 		return false, err
 	}
-	return false, prove(f, m)
+	return false, verifyAndSync(f, m)
 }
 
-// sizeOf returns how many bytes f has. More than the snapshot has are none of it.
-func sizeOf(f *os.File, most int64) (int64, error) {
+// resumeOffset returns the size of f. A file that is larger than most cannot be a prefix of the snapshot, and
+// is emptied.
+func resumeOffset(f *os.File, most int64) (int64, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return 0, &WriteError{Op: "stat", File: f.Name(), Err: err}
@@ -103,7 +108,7 @@ func sizeOf(f *os.File, most int64) (int64, error) {
 	return 0, nil
 }
 
-// holds reports whether the store has the very file that m names, and reads all of it to be sure.
+// holds reports whether the store has the file that m describes. It verifies the whole file.
 func (s *Store) holds(m Manifest) bool {
 	for _, known := range s.List(m.Group) {
 		if known.Digest != m.Digest || known.Size != m.Size {
@@ -118,8 +123,8 @@ func (s *Store) holds(m Manifest) bool {
 	return false
 }
 
-// prove compares the whole of f with its manifest and syncs it.
-func prove(f *os.File, m Manifest) error {
+// verifyAndSync verifies all of f against m and syncs it.
+func verifyAndSync(f *os.File, m Manifest) error {
 	found, err := verify(f)
 	if damage, ok := errors.AsType[*DamageError](err); ok {
 		return fmt.Errorf("%w: %s: expected %s, found %s",
@@ -137,7 +142,7 @@ func prove(f *os.File, m Manifest) error {
 	return nil
 }
 
-// bodyError is an error of the body itself, after so many bytes of the file.
+// bodyError wraps an error that the body returned at offset at of the file.
 type bodyError struct {
 	at, size int64
 	err      error
@@ -149,11 +154,12 @@ func (e *bodyError) Error() string {
 
 func (e *bodyError) Unwrap() error { return e.err }
 
-// idleReadsMax is how often in a row a body may return nothing.
+// idleReadsMax is how many reads in a row may return neither bytes nor an error.
 const idleReadsMax = 100
 
-// fill copies body to f, from offset at up to exactly size. It tells an error of reading from one of writing.
-func fill(f *os.File, at, size int64, body io.Reader) error {
+// copyBody copies body to f, from offset at up to exactly size. It returns a *bodyError for a failed read and a
+// *WriteError for a failed write.
+func copyBody(f *os.File, at, size int64, body io.Reader) error {
 	buffer := make([]byte, hashBytes)
 	for idle := 0; ; {
 		n, err := body.Read(buffer)
@@ -181,7 +187,7 @@ func fill(f *os.File, at, size int64, body io.Reader) error {
 	}
 }
 
-// sameManifest compares the promise with the file by their encodings, so that no field is left out.
+// sameManifest compares two manifests by their encodings, so that no field is left out.
 func sameManifest(promised, found Manifest) error {
 	want, err := promised.AppendBinary(nil)
 	if err != nil {

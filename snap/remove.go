@@ -9,11 +9,11 @@ import (
 	"slices"
 )
 
-// RemoveBefore removes the snapshots of a group that end before index, the damaged among them included.
-// One that is in use is no longer listed, and removed when its last user closes it.
+// RemoveBefore removes the snapshots of a group that end before index, including damaged ones. A snapshot that
+// is open is no longer listed, and is removed when its last Reader or File is closed.
 func (s *Store) RemoveBefore(group, index uint64) error { return s.RemoveBeforeBut(group, index) }
 
-// RemoveBeforeBut is RemoveBefore, and keeps the snapshots of some indexes.
+// RemoveBeforeBut is RemoveBefore, but keeps the snapshots at the indexes in except.
 func (s *Store) RemoveBeforeBut(group, index uint64, except ...uint64) error {
 	victims := s.entries(group, func(id identity) bool {
 		return id.index < index && !slices.Contains(except, id.index)
@@ -24,8 +24,8 @@ func (s *Store) RemoveBeforeBut(group, index uint64, except ...uint64) error {
 	return nil
 }
 
-// RemoveGroup removes all snapshots of a group as [Store.RemoveBefore] does, and what is here of those that other nodes
-// send. A group without any is no error.
+// RemoveGroup removes all snapshots of a group as [Store.RemoveBefore] does, and its partial files. It is not
+// an error if the group has none.
 func (s *Store) RemoveGroup(group uint64) error {
 	s.RemovePartials(group, math.MaxUint64)
 	victims := s.entries(group, func(identity) bool { return true })
@@ -35,38 +35,37 @@ func (s *Store) RemoveGroup(group uint64) error {
 	return nil
 }
 
-// entries returns those of a group that are not already on their way out.
+// entries returns the entries of a group that want accepts and that are not marked for removal.
 func (s *Store) entries(group uint64, want func(identity) bool) []*entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var entries []*entry
 	for id, e := range s.mu.entries[group] {
-		if want(id) && !e.doomed {
+		if want(id) && !e.removeLater {
 			entries = append(entries, e)
 		}
 	}
 	return entries
 }
 
-// remove unlinks what is not in use and marks the rest for its last user. The removals are durable
-// on return.
+// remove durably unlinks the files that are not pinned, and marks the others for removal.
 func (s *Store) remove(victims []*entry) error {
 	if len(victims) == 0 {
 		return nil
 	}
-	s.names.Lock()
-	defer s.names.Unlock()
+	s.namesMu.Lock()
+	defer s.namesMu.Unlock()
 	if s.isClosed() {
 		return ErrClosed
 	}
-	return s.unlinkNamed(victims)
+	return s.removeLocked(victims)
 }
 
-// unlinkNamed is remove for a caller that holds names.
-func (s *Store) unlinkNamed(victims []*entry) error {
+// removeLocked is remove for a caller that holds namesMu.
+func (s *Store) removeLocked(victims []*entry) error {
 	var errs []error
 	for _, e := range victims {
-		if !s.takeOut(e) {
+		if !s.dropEntry(e) {
 			continue
 		}
 		path := filepath.Join(s.dir, e.id.name())
@@ -79,16 +78,16 @@ func (s *Store) unlinkNamed(victims []*entry) error {
 	return errors.Join(append(errs, syncDir(s.dir))...)
 }
 
-// takeOut takes e out of the index if its file may be unlinked now. Otherwise e is in use and
-// doomed, or a newer file has its name.
-func (s *Store) takeOut(e *entry) bool {
+// dropEntry removes e from the index and reports true if its file may be unlinked now. It marks a pinned entry
+// for removal, and ignores one that a newer file has replaced.
+func (s *Store) dropEntry(e *entry) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.entries[e.id.group][e.id] != e {
 		return false
 	}
 	if e.pins > 0 {
-		e.doomed = true
+		e.removeLater = true
 		return false
 	}
 	delete(s.mu.entries[e.id.group], e.id)
@@ -98,8 +97,8 @@ func (s *Store) takeOut(e *entry) bool {
 	return true
 }
 
-// pin finds a snapshot and keeps its file in place until release. Of two terms with the same
-// index, of which only one can be committed, it takes the newer.
+// pin finds a snapshot and prevents its removal until unpin. If two snapshots have the same index, it picks the
+// higher term; only one of them can be committed.
 func (s *Store) pin(group, index uint64) (*entry, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,7 +107,7 @@ func (s *Store) pin(group, index uint64) (*entry, error) {
 	}
 	var found *entry
 	for id, e := range s.mu.entries[group] {
-		if id.index == index && !e.doomed &&
+		if id.index == index && !e.removeLater &&
 			(found == nil || newer(id, found.id) < 0) {
 			found = e
 		}
@@ -123,23 +122,22 @@ func (s *Store) pin(group, index uint64) (*entry, error) {
 	return found, nil
 }
 
-// release undoes pin and removes the file if that was waited for. Unlike remove it does so in a
-// closed store too.
-func (s *Store) release(e *entry) error {
+// unpin undoes pin. The last unpin removes a file that is marked for removal, even if the store is closed.
+func (s *Store) unpin(e *entry) error {
 	s.mu.Lock()
 	e.pins--
-	last := e.doomed && e.pins == 0
+	last := e.removeLater && e.pins == 0
 	s.mu.Unlock()
 	if !last {
 		return nil
 	}
-	s.names.Lock()
-	defer s.names.Unlock()
-	return s.unlinkNamed([]*entry{e})
+	s.namesMu.Lock()
+	defer s.namesMu.Unlock()
+	return s.removeLocked([]*entry{e})
 }
 
-// condemn records damage found in a file, so that it is no longer listed.
-func (s *Store) condemn(e *entry, err error) {
+// markDamaged stops listing a file if err is a *DamageError.
+func (s *Store) markDamaged(e *entry, err error) {
 	damage, ok := errors.AsType[*DamageError](err)
 	if !ok {
 		return

@@ -15,24 +15,22 @@ import (
 
 // Options of a [Store]. The zero value is ready to use.
 type Options struct {
-	// Logger takes one line for each damaged or removed file; nil discards them.
+	// Logger gets one record for each damaged or removed file; nil discards them.
 	Logger *slog.Logger
 }
 
 // Store is a directory of snapshots. Only one Store of one process may use a directory.
 //
-// All methods may be called from many goroutines at once. What a Store has handed out (Writers,
-// Readers, Files) is used by one goroutine at a time.
+// All methods may be called concurrently. Each Writer, Reader and File is used by one goroutine at a time.
 type Store struct {
 	dir    string
 	logger *slog.Logger
 
-	// names is held around every rename and unlink in dir together with the change of the index
-	// that goes with it, so that the two agree; serialising this I/O is all it is for. It is
-	// taken before mu.
-	names sync.Mutex
+	// namesMu is held across every rename and unlink in dir and the matching change of the index, so that
+	// directory and index agree. It is locked before mu.
+	namesMu sync.Mutex
 
-	// unfinished are files that writes have left which had not ended when the store was opened.
+	// unfinished are the paths of the temporary files that Open has found.
 	unfinished []string
 	partials   partials
 
@@ -47,11 +45,11 @@ type Store struct {
 
 // entry is a file under its final name. Its fields are guarded by Store.mu.
 type entry struct {
-	id       identity
-	manifest Manifest     // zero when damage is set from the beginning
-	damage   *DamageError // why the file is not to be used; nil for a good one
-	pins     int          // open Readers and Files, which keep the file in its place
-	doomed   bool         // to be removed with the last pin; no longer listed
+	id          identity
+	manifest    Manifest     // may be zero if Open found the damage
+	damage      *DamageError // nil unless the file is known to be damaged
+	pins        int          // open Readers and Files, which delay the removal
+	removeLater bool         // marked for removal at the last unpin; no longer listed
 }
 
 // Open opens the store in dir and creates the directory if it does not exist. It reads the trailer of
@@ -79,8 +77,8 @@ func Open(dir string, o Options) (*Store, error) {
 	return s, nil
 }
 
-// discover takes one name found in the directory: it notes a leftover, indexes a snapshot and leaves
-// everything else alone.
+// discover adds one file of the directory to the store: a temporary file, a partial file or a snapshot. It
+// ignores other names.
 func (s *Store) discover(name string) error {
 	path := filepath.Join(s.dir, name)
 	if strings.HasSuffix(name, tempSuffix) {
@@ -110,7 +108,7 @@ func (s *Store) discover(name string) error {
 		e.damage, err = damage, nil
 	}
 	if err != nil {
-		// One bad sector in an old snapshot must not take the others along.
+		// One bad sector in an old snapshot must not keep the store from opening.
 		s.logger.Warn("snapshot cannot be read", "file", path, "error", err)
 		e.damage = &DamageError{File: path, Offset: -1, What: "trailer",
 			Expected: "one that can be read", Found: err.Error()}
@@ -119,7 +117,7 @@ func (s *Store) discover(name string) error {
 	return nil
 }
 
-// checkIdentity compares what a file says of itself with what its name says.
+// checkIdentity checks that the trailer of a file matches its name.
 func checkIdentity(path string, m Manifest, id identity) error {
 	if m.identity() == id {
 		return nil
@@ -128,8 +126,8 @@ func checkIdentity(path string, m Manifest, id identity) error {
 		Expected: id.name(), Found: m.identity().name()}
 }
 
-// List returns the snapshots of a group, the newest first. It tells what the trailers say and does
-// not verify the bodies. Damaged files, as far as they are known to be, are left out.
+// List returns the snapshots of a group, the newest first. It reports the trailers and does not verify the
+// bodies. Files that are known to be damaged are left out.
 func (s *Store) List(group uint64) []Manifest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,7 +146,7 @@ func (s *Store) Groups() []uint64 {
 	var groups []uint64
 	for group, entries := range s.mu.entries {
 		for _, e := range entries {
-			if !e.doomed {
+			if !e.removeLater {
 				groups = append(groups, group)
 				break
 			}
@@ -158,19 +156,19 @@ func (s *Store) Groups() []uint64 {
 	return groups
 }
 
-// Close ends the store. Open Readers and Files stay usable and remove a pruned file when they are
-// closed; open Writers can only be aborted. Close is idempotent.
+// Close closes the store. Open Readers and Files stay usable, and closing them still removes a file that is
+// marked for removal. Open Writers can only be aborted. Close is idempotent.
 func (s *Store) Close() error {
-	s.names.Lock() // waits for a rename or unlink under way
-	defer s.names.Unlock()
+	s.namesMu.Lock() // waits for a rename or unlink under way
+	defer s.namesMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.closed = true
 	return nil
 }
 
-// putLocked lists an entry in the place of one with the same identity. Open calls it before anybody
-// else knows the store.
+// putLocked adds an entry to the index, replacing one with the same identity. Open calls it without the lock,
+// before the store is shared.
 func (s *Store) putLocked(e *entry) {
 	entries := s.mu.entries[e.id.group]
 	if entries == nil {
@@ -184,7 +182,7 @@ func (s *Store) putLocked(e *entry) {
 func (s *Store) goodLocked(group uint64) []*entry {
 	var entries []*entry
 	for _, e := range s.mu.entries[group] {
-		if e.damage == nil && !e.doomed {
+		if e.damage == nil && !e.removeLater {
 			entries = append(entries, e)
 		}
 	}
@@ -207,8 +205,8 @@ func (s *Store) tempName(id identity) (string, error) {
 // publish gives a complete, synced file its final name and lists it: steps 3 and 4 of the package
 // comment. It replaces a snapshot of the same group, index and term.
 func (s *Store) publish(temp string, m Manifest) error {
-	s.names.Lock()
-	defer s.names.Unlock()
+	s.namesMu.Lock()
+	defer s.namesMu.Unlock()
 	if s.isClosed() {
 		return ErrClosed
 	}
@@ -219,8 +217,7 @@ func (s *Store) publish(temp string, m Manifest) error {
 	s.mu.Lock()
 	s.putLocked(&entry{id: id, manifest: m})
 	s.mu.Unlock()
-	// When this fails the file is complete and listed, but a crash may take it away: the caller
-	// is not told that it is durable.
+	// If this fails, the file is complete and listed, but a crash may lose it. So the caller gets an error.
 	if err := syncDir(s.dir); err != nil {
 		return &WriteError{Op: "sync", File: s.dir, Err: err}
 	}

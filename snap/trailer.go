@@ -17,7 +17,7 @@ const (
 	hashBytes = 256 << 10
 )
 
-// castagnoli makes the table of CRC-32C; the standard library keeps it and computes it once.
+// castagnoli returns the CRC-32C of b. The standard library computes the table only once.
 func castagnoli(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
 
 // appendFooter appends the fixed end of a trailer to the encoded meta.
@@ -43,8 +43,8 @@ func readTrailer(f *os.File) (Manifest, error) {
 	return parseTrailer(f.Name(), info.Size(), tail)
 }
 
-// parseTrailer takes the last bytes of a file of size bytes. The checksum comes before everything
-// that is believed, the magic before the checksum so that a foreign file is called what it is.
+// parseTrailer parses tail, the last bytes of a file of size bytes. It checks the magic first, so that a file
+// of another kind is reported as such, and then the checksum, before it trusts any field.
 func parseTrailer(file string, size int64, tail []byte) (Manifest, error) {
 	damage := func(offset int64, what string, expected, found any) (Manifest, error) {
 		return Manifest{}, &DamageError{File: file, Offset: offset, What: what,
@@ -101,7 +101,7 @@ func verify(f *os.File) (Manifest, error) {
 	return m, nil
 }
 
-// hashFile returns the SHA-256 of the first size bytes of f, which must be there.
+// hashFile returns the SHA-256 of the first size bytes of f. A shorter file is an error.
 func hashFile(f *os.File, size int64) (digest [32]byte, err error) {
 	hash := sha256.New()
 	n, err := io.CopyBuffer(hash, io.NewSectionReader(f, 0, size), make([]byte, hashBytes))

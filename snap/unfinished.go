@@ -8,13 +8,12 @@ import (
 	"time"
 )
 
-// partialAgeMax is after what time without a new byte a partial file is of no use at a start: the cluster has newer
+// A partial file that has not grown for partialAgeMax is removed at a start, because the cluster has newer
 // snapshots by then.
 const partialAgeMax = 24 * time.Hour
 
-// RemoveUnfinished removes what unfinished writes have left that began before Open, but for partial files that a
-// transfer may go on with. The caller knows that no other process is at them. It is called before anything else is
-// written.
+// RemoveUnfinished removes the temporary files and the outdated partial files that Open has found. The caller
+// must know that no other process is writing them, and must call it before writing to the store.
 func (s *Store) RemoveUnfinished() error {
 	for _, name := range s.partials.names() {
 		if path := filepath.Join(s.dir, name); s.isOutdated(path, name) {
@@ -29,13 +28,14 @@ func (s *Store) RemoveUnfinished() error {
 		s.logger.Info("removed unfinished snapshot", "file", path)
 	}
 	s.unfinished = nil
-	if err := syncDir(s.dir); err != nil { // one makes all of them durable
+	if err := syncDir(s.dir); err != nil { // one sync covers all removals
 		return fmt.Errorf("snap: remove unfinished snapshots: %w", err)
 	}
 	return nil
 }
 
-// isOutdated reports whether a partial file is older than partialAgeMax, or than a snapshot of its group.
+// isOutdated reports whether a partial file is older than partialAgeMax, or is not newer than a snapshot of its
+// group.
 func (s *Store) isOutdated(path, name string) bool {
 	info, err := os.Stat(path)
 	if err != nil || time.Since(info.ModTime()) > partialAgeMax {

@@ -13,12 +13,12 @@ import (
 const (
 	chunkBytes    = 256 << 10
 	chunkCRCBytes = 4
-	// batchChunks is how many chunks one bbolt transaction writes. It bounds what a Writer holds:
-	// the batch, and the pages that bbolt makes of it, about 8 MiB together.
+	// batchChunks is how many chunks one bbolt transaction writes. It bounds the memory of a Writer: the batch
+	// and bbolt's pages for it, about 8 MiB together.
 	batchChunks = 16
 	// pageBytes is fixed so that a file does not depend on the machine that wrote it.
 	pageBytes = 4096
-	// lockTimeout bounds the wait for the lock that bbolt takes on its file. No other process has one.
+	// lockTimeout bounds the wait for bbolt's file lock, which no other process should hold.
 	lockTimeout = time.Second
 )
 
@@ -29,35 +29,36 @@ var (
 	streamKey    = []byte("stream")
 )
 
-// Writer takes the stream of a state machine and makes a snapshot of it. It is used by one
-// goroutine at a time; Commit may run on another one than the Writes did.
+// Writer writes the stream of a state machine to a new snapshot. It is used by one goroutine at a time; Commit
+// may run in another goroutine than Write did.
 //
-// Every Writer ends with Commit or Abort. The first error ends it by itself and leaves no file.
+// The caller finishes every Writer with Commit or Abort. The first error also finishes it, and removes its
+// file.
 type Writer struct {
 	store *Store
 	meta  Meta
 	temp  string
 	db    *bbolt.DB // nil until the first batch is full
 
-	chunk  []byte   // the chunk that is being filled, its checksum's place in front
-	batch  [][]byte // full chunks that are not in the database yet
-	spare  [][]byte // memory of chunks that are
-	chunks uint64   // chunks in the database
-	bytes  uint64   // length of the stream so far
-	err    error    // why no more can be written; ErrFinished in the end
-	along  bool     // see SyncAlong
+	chunk         []byte   // the chunk that is being filled; it starts with room for its checksum
+	batch         [][]byte // full chunks that are not in the database yet
+	spare         [][]byte // reusable memory of chunks that are in the database
+	chunks        uint64   // chunks in the database
+	bytes         uint64   // length of the stream so far
+	err           error    // returned by later calls: the first error, or ErrFinished
+	syncEachBatch bool     // see SyncAlong
 }
 
-// restMax bounds the pause after a batch that is synced at once.
-const restMax = 500 * time.Millisecond
+// pauseMax bounds the pause after each batch with SyncAlong.
+const pauseMax = 500 * time.Millisecond
 
-// SyncAlong has each Write of a full batch wait for the disk. A system that is given a large file to sync at the end lets the
-// syncs of others wait for all of it, those of the log among them. So this is for snapshots that are written beside commands.
-// After each batch the disk and the processor belong to the commands for four times as long as it took.
-func (w *Writer) SyncAlong() { w.along = true }
+// SyncAlong makes Write sync each full batch, and then pause four times as long as the batch took, to leave
+// disk and processor to the commands. Use it for snapshots that are written while commands run: one large sync
+// at the end would block other syncs, including those of the log.
+func (w *Writer) SyncAlong() { w.syncEachBatch = true }
 
-// Create begins a snapshot. It touches no disk; the file is begun when 4 MiB have been written or
-// at Commit. It returns [ErrInvalid] for a meta that does not fit into a manifest.
+// Create starts a snapshot. It does no I/O; the file is created after the first 4 MiB or at Commit. It returns
+// [ErrInvalid] for a meta that does not fit into a manifest.
 func (s *Store) Create(meta Meta) (*Writer, error) {
 	if _, err := meta.appendBinary(nil); err != nil {
 		return nil, err
@@ -72,9 +73,9 @@ func (s *Store) Create(meta Meta) (*Writer, error) {
 // newChunk makes a chunk without data; it grows with what is written to it.
 func newChunk() []byte { return make([]byte, chunkCRCBytes, 4<<10) }
 
-// Write appends to the stream and keeps nothing of p. It costs a copy, and every 4 MiB a write to
-// the operating system; it does not wait for the disk but for one small sync when the file is
-// begun. It returns a [*WriteError], after which the Writer is finished.
+// Write appends a copy of p to the stream, and writes to the file every 4 MiB. Without SyncAlong it waits for
+// the disk only once, for a small sync when the file is created. It returns a [*WriteError], after which the
+// Writer is finished.
 func (w *Writer) Write(p []byte) (int, error) {
 	if w.err != nil {
 		return 0, w.err
@@ -82,11 +83,11 @@ func (w *Writer) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {
 		room := chunkCRCBytes + chunkBytes - len(w.chunk)
-		take := min(room, len(p))
-		w.chunk = append(w.chunk, p[:take]...)
-		p = p[take:]
-		if take == room {
-			if err := w.seal(); err != nil {
+		fits := min(room, len(p))
+		w.chunk = append(w.chunk, p[:fits]...)
+		p = p[fits:]
+		if fits == room {
+			if err := w.sealChunk(); err != nil {
 				return 0, err
 			}
 		}
@@ -95,8 +96,8 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// seal ends a full chunk, and a full batch with it.
-func (w *Writer) seal() error {
+// sealChunk adds the full chunk to the batch, and flushes the batch if that is full.
+func (w *Writer) sealChunk() error {
 	w.batch = append(w.batch, w.chunk)
 	w.chunk = newChunkFrom(&w.spare)
 	if len(w.batch) < batchChunks {
@@ -123,7 +124,7 @@ func newChunkFrom(spare *[][]byte) []byte {
 // flush writes the batch as one transaction.
 func (w *Writer) flush() error {
 	if w.db == nil {
-		if err := w.begin(); err != nil {
+		if err := w.createDB(); err != nil {
 			return err
 		}
 	}
@@ -145,21 +146,21 @@ func (w *Writer) flush() error {
 	})
 	w.chunks += uint64(len(w.batch))
 	if err == nil {
-		unmapRead(w.db, size)
+		releasePages(w.db, size)
 	}
-	if err == nil && w.along {
+	if err == nil && w.syncEachBatch {
 		err = w.db.Sync()
-		time.Sleep(min(restMax, 4*time.Since(began)))
+		time.Sleep(min(pauseMax, 4*time.Since(began)))
 	}
 	return err
 }
 
 func chunkKey(number uint64) []byte { return binary.BigEndian.AppendUint64(nil, number) }
 
-// begin makes the temporary file with its buckets. Nothing is synced before Commit does it for the
-// whole file, except that bbolt syncs the first four pages of a new one. The array freelist always
-// takes the first pages that fit, so the same stream makes the same file; the map takes any.
-func (w *Writer) begin() error {
+// createDB creates the temporary file with its buckets. bbolt's syncs are off, except for the first four pages
+// of a new file; Commit syncs the whole file. It uses the array freelist, which always picks the first pages
+// that fit, so the same stream yields the same file. The map freelist picks any.
+func (w *Writer) createDB() error {
 	return guard(func() error {
 		db, err := bbolt.Open(w.temp, 0o600, &bbolt.Options{
 			Timeout: lockTimeout, PageSize: pageBytes, NoSync: true, NoGrowSync: true,
@@ -190,18 +191,18 @@ func (w *Writer) Commit() (Manifest, error) {
 	if len(w.chunk) > chunkCRCBytes {
 		w.batch = append(w.batch, w.chunk)
 	}
-	size, err := w.finish()
+	size, err := w.closeDB()
 	if err != nil {
 		return Manifest{}, w.fail("write", err)
 	}
-	m, err := w.prove(size)
+	m, err := w.writeTrailer(size)
 	if err != nil {
 		return Manifest{}, w.fail("write", err)
 	}
 	if err := w.store.publish(w.temp, m); err != nil {
 		return Manifest{}, w.fail("rename", err)
 	}
-	w.end(ErrFinished)
+	w.cleanUp(ErrFinished)
 	return m, nil
 }
 
@@ -210,11 +211,12 @@ func (w *Writer) Abort() error {
 	if w.err != nil {
 		return nil
 	}
-	return w.end(ErrFinished)
+	return w.cleanUp(ErrFinished)
 }
 
-// finish writes what is left and closes the database. It returns the bytes the database takes.
-func (w *Writer) finish() (size int64, err error) {
+// closeDB writes the last batch and the meta bucket, and closes the database. It returns the size of the
+// database.
+func (w *Writer) closeDB() (size int64, err error) {
 	if err := w.flush(); err != nil {
 		return 0, err
 	}
@@ -245,9 +247,9 @@ func (w *Writer) finish() (size int64, err error) {
 	return size, db.Close()
 }
 
-// prove puts the trailer after the first size bytes and makes the file durable under its
-// temporary name: step 2 of the package comment.
-func (w *Writer) prove(size int64) (m Manifest, err error) {
+// writeTrailer writes the trailer after the first size bytes and syncs the temporary file: step 2 of the
+// package comment.
+func (w *Writer) writeTrailer(size int64) (m Manifest, err error) {
 	f, err := os.OpenFile(w.temp, os.O_RDWR, 0)
 	if err != nil {
 		return m, err
@@ -279,16 +281,16 @@ func (w *Writer) prove(size int64) (m Manifest, err error) {
 	return readTrailer(f)
 }
 
-// fail ends the Writer with err as the work of op and removes the file.
+// fail finishes the Writer with a *WriteError for op, and removes the file.
 func (w *Writer) fail(op string, err error) error {
 	if _, ok := errors.AsType[*WriteError](err); !ok && !errors.Is(err, ErrClosed) {
 		err = &WriteError{Op: op, File: w.temp, Err: err}
 	}
-	return errors.Join(err, w.end(err))
+	return errors.Join(err, w.cleanUp(err))
 }
 
-// end releases everything; why is what later calls return.
-func (w *Writer) end(why error) error {
+// cleanUp releases the Writer's memory and removes its temporary file. Later calls return why.
+func (w *Writer) cleanUp(why error) error {
 	w.err = why
 	w.chunk, w.batch, w.spare = nil, nil, nil
 	var err error
@@ -302,9 +304,9 @@ func (w *Writer) end(why error) error {
 	return err
 }
 
-// guard calls into bbolt and turns a panic or a fault of its mapped memory into an error.
+// guard runs call, which uses bbolt, and turns a panic or a fault in mapped memory into an error.
 func guard(call func() error) (err error) {
-	defer faultsPanic()()
+	defer panicOnFault()()
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("bbolt: %v", p)

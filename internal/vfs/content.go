@@ -40,7 +40,7 @@ func (c *content) clone() content {
 	}
 }
 
-// readAt copies bytes out and says how many there were before the end of the file.
+// readAt copies bytes to p and returns how many it copied before the end of the file.
 func (c *content) readAt(p []byte, off int64) int {
 	if off >= c.size {
 		return 0
@@ -149,7 +149,7 @@ const fingerprintSeed = 0x9e3779b97f4a7c15
 // zeroChunkSum is the hash of a chunk of zeros.
 var zeroChunkSum = hashBytes(make([]byte, chunkBytes))
 
-// mix folds a word into a hash. It tells images apart; it is no defence against malice.
+// mix folds a word into a hash. The hash tells images apart; it is not cryptographic.
 func mix(sum, word uint64) uint64 {
 	sum = (sum ^ word) * 0xff51afd7ed558ccd
 	return sum ^ sum>>32

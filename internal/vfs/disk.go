@@ -8,43 +8,44 @@ import (
 // rootID is the inode of the root directory.
 const rootID = 1
 
-// graveyardMax bounds how many removed files are remembered as a source of stale bytes.
-const graveyardMax = 4
+// removedFilesMax bounds how many removed files are remembered as a source of stale bytes.
+const removedFilesMax = 4
 
-// disk is the model below Mem: what is durable, what the running system sees, and the ordered
+// disk is the model below Mem: the durable state, the live state that the running system sees, and the ordered
 // operations between the two. It knows no paths, handles, locks or faults.
 //
-// Invariant: the live state is the durable state with all of pending applied in order, but for
-// the bytes that a lying sync dropped (opDrop), which stay visible until the crash.
+// Invariant: the live state is the durable state with all pending operations applied in order. The exception is
+// bytes that a failed sync has dropped (opDrop): they stay visible until the crash.
 type disk struct {
 	inodes map[uint64]*inode
 	nextID uint64
 	seq    uint64
 	// pending holds the data and entry operations since the last sync that covered them, in order.
 	pending []*Op
-	// graveyard is the bytes of the last removed files, the oldest first.
-	graveyard []content
+	// removedFiles holds the content of the files that were removed last, the oldest first.
+	removedFiles []content
 }
 
 // inode is a file or a directory.
 type inode struct {
 	id            uint64
 	isDir         bool
-	durable, live bytesAndNames
-	// handles counts the open files of a Mem. entryRefs counts pending entry operations that may
-	// still name this inode, and links the names it has: together they say when it is unreachable.
+	durable, live inodeState
+	// handles counts the open files of a Mem. entryRefs counts the pending directory operations on this inode;
+	// see reachable.
 	handles, entryRefs int
 }
 
-// bytesAndNames is one state of an inode: a file has data, a directory has names.
-type bytesAndNames struct {
+// inodeState is the durable or the live state of an inode. A file has data, a directory has names. links counts
+// the names of the inode itself.
+type inodeState struct {
 	data  content
 	names map[string]uint64
 	links int
 }
 
-func (b *bytesAndNames) clone() bytesAndNames {
-	return bytesAndNames{data: b.data.clone(), names: maps.Clone(b.names), links: b.links}
+func (b *inodeState) clone() inodeState {
+	return inodeState{data: b.data.clone(), names: maps.Clone(b.names), links: b.links}
 }
 
 func newDisk() *disk {
@@ -61,8 +62,8 @@ func newInode(id uint64, isDir bool) *inode {
 	return n
 }
 
-// apply performs an operation. The caller has checked that it is possible. An operation on an inode
-// that nothing reaches any more is ignored.
+// apply performs an operation that the caller has validated. It ignores an operation on an inode that was
+// pruned.
 func (d *disk) apply(op *Op) {
 	d.seq++
 	op.seq = d.seq
@@ -74,26 +75,26 @@ func (d *disk) apply(op *Op) {
 		return
 	}
 	if op.Kind == OpRemove && !d.inodes[op.inode].isDir {
-		d.bury(&d.inodes[op.inode].live.data)
+		d.rememberRemoved(&d.inodes[op.inode].live.data)
 	}
 	if op.Kind&(opData|opEntry|OpMkdir) != 0 {
-		change(d.inodes, op, liveState)
+		applyTo(d.inodes, op, liveState)
 	}
 	switch op.Kind {
 	case OpMkdir:
-		change(d.inodes, op, durableState)
+		applyTo(d.inodes, op, durableState)
 	case OpSyncData, OpSync:
-		d.drain(func(p *Op) bool { return p.Kind&opData != 0 && p.inode == op.inode })
+		d.makeDurable(func(p *Op) bool { return p.Kind&opData != 0 && p.inode == op.inode })
 	case OpSyncDir:
 		d.syncDir(op.inode)
 	case opDrop:
-		d.forget(op.inode)
+		d.dropPending(op.inode)
 	default:
-		d.pend(op)
+		d.addPending(op)
 	}
 }
 
-func (d *disk) pend(op *Op) {
+func (d *disk) addPending(op *Op) {
 	n := d.inodes[op.inode]
 	if op.Kind&opEntry != 0 {
 		n.entryRefs++
@@ -103,17 +104,17 @@ func (d *disk) pend(op *Op) {
 	}
 }
 
-// reachable says whether any crash from now on can leave the inode under a name.
+// reachable reports whether the inode can still have a name after a crash.
 func (n *inode) reachable() bool {
 	return n.live.links > 0 || n.durable.links > 0 || n.entryRefs > 0
 }
 
-func liveState(n *inode) *bytesAndNames    { return &n.live }
-func durableState(n *inode) *bytesAndNames { return &n.durable }
+func liveState(n *inode) *inodeState    { return &n.live }
+func durableState(n *inode) *inodeState { return &n.durable }
 
-// change applies a data or entry operation to one of the two states. An entry operation may find
-// its predecessors missing, because a crash may lose them: it then does what is left to do.
-func change(inodes map[uint64]*inode, op *Op, state func(*inode) *bytesAndNames) {
+// applyTo applies a data or directory operation to the durable or the live state. A crash may have lost the
+// operations that a directory operation depends on; it then does as much as still applies.
+func applyTo(inodes map[uint64]*inode, op *Op, state func(*inode) *inodeState) {
 	n := inodes[op.inode]
 	if n == nil {
 		return
@@ -138,7 +139,7 @@ func change(inodes map[uint64]*inode, op *Op, state func(*inode) *bytesAndNames)
 
 func setName(
 	inodes map[uint64]*inode, dir uint64, base string, id uint64,
-	state func(*inode) *bytesAndNames,
+	state func(*inode) *inodeState,
 ) {
 	parent := inodes[dir]
 	if parent == nil {
@@ -155,7 +156,7 @@ func setName(
 // dropName removes a name if it still leads to the inode.
 func dropName(
 	inodes map[uint64]*inode, dir uint64, base string, id uint64,
-	state func(*inode) *bytesAndNames,
+	state func(*inode) *inodeState,
 ) {
 	parent := inodes[dir]
 	if parent == nil || state(parent).names[base] != id {
@@ -165,13 +166,13 @@ func dropName(
 	state(inodes[id]).links--
 }
 
-// drain makes the chosen pending operations durable, in order.
-func (d *disk) drain(chosen func(*Op) bool) {
+// makeDurable makes the chosen pending operations durable, in order.
+func (d *disk) makeDurable(chosen func(*Op) bool) {
 	d.pending = slices.DeleteFunc(d.pending, func(op *Op) bool {
 		if !chosen(op) {
 			return false
 		}
-		change(d.inodes, op, durableState)
+		applyTo(d.inodes, op, durableState)
 		if op.Kind&opEntry != 0 {
 			d.inodes[op.inode].entryRefs--
 		}
@@ -179,8 +180,9 @@ func (d *disk) drain(chosen func(*Op) bool) {
 	})
 }
 
-// syncDir drains the names of a directory. A rename from another directory is one operation, so it
-// takes along what is older in that directory; otherwise an old name could come back later.
+// syncDir makes the pending operations on a directory's names durable. A rename between two directories is one
+// operation, so the older operations of the other directory become durable with it. Otherwise an old name could
+// come back later.
 func (d *disk) syncDir(dir uint64) {
 	const all = ^uint64(0)
 	upTo := map[uint64]uint64{dir: all}
@@ -195,19 +197,18 @@ func (d *disk) syncDir(dir uint64) {
 			upTo[op.newDir] = max(upTo[op.newDir], op.seq)
 		}
 	}
-	d.drain(func(op *Op) bool { return chosen[op] })
+	d.makeDurable(func(op *Op) bool { return chosen[op] })
 	d.prune()
 }
 
-// forget drops the pending bytes of a file without making them durable.
-func (d *disk) forget(id uint64) {
+// dropPending drops the pending bytes of a file without making them durable.
+func (d *disk) dropPending(id uint64) {
 	d.pending = slices.DeleteFunc(d.pending, func(op *Op) bool {
 		return op.Kind&opData != 0 && op.inode == id
 	})
 }
 
-// prune drops what no crash can leave any more: the pending bytes of inodes that nothing reaches,
-// and the inodes themselves unless a handle is open.
+// prune drops the pending operations of unreachable inodes, and the inodes themselves unless a handle is open.
 func (d *disk) prune() {
 	d.pending = slices.DeleteFunc(d.pending, func(op *Op) bool {
 		return !d.inodes[op.inode].reachable()
@@ -217,18 +218,18 @@ func (d *disk) prune() {
 	})
 }
 
-func (d *disk) bury(data *content) {
-	if len(d.graveyard) == graveyardMax {
-		d.graveyard = slices.Delete(d.graveyard, 0, 1)
+func (d *disk) rememberRemoved(data *content) {
+	if len(d.removedFiles) == removedFilesMax {
+		d.removedFiles = slices.Delete(d.removedFiles, 0, 1)
 	}
-	d.graveyard = append(d.graveyard, data.clone())
+	d.removedFiles = append(d.removedFiles, data.clone())
 }
 
 // clone copies the whole model, without handles. The copy shares bytes until one side writes.
 func (d *disk) clone() *disk {
 	c := &disk{
 		inodes: make(map[uint64]*inode, len(d.inodes)), nextID: d.nextID, seq: d.seq,
-		pending: slices.Clone(d.pending), graveyard: slices.Clone(d.graveyard),
+		pending: slices.Clone(d.pending), removedFiles: slices.Clone(d.removedFiles),
 	}
 	for id, n := range d.inodes {
 		c.inodes[id] = &inode{
@@ -243,13 +244,13 @@ func (d *disk) clone() *disk {
 func (d *disk) crash(kept []*Op) *disk {
 	c := &disk{
 		inodes: make(map[uint64]*inode, len(d.inodes)), nextID: d.nextID, seq: d.seq,
-		graveyard: slices.Clone(d.graveyard),
+		removedFiles: slices.Clone(d.removedFiles),
 	}
 	for id, n := range d.inodes {
 		c.inodes[id] = &inode{id: id, isDir: n.isDir, durable: n.durable.clone()}
 	}
 	for _, op := range kept {
-		change(c.inodes, op, durableState)
+		applyTo(c.inodes, op, durableState)
 	}
 	for _, n := range c.inodes {
 		n.live = n.durable.clone()

@@ -2,8 +2,8 @@ package vfs
 
 import "errors"
 
-// ErrLocked is returned by FS.Lock when somebody else, in this process or in another, holds the
-// lock. Nothing has changed; the caller tells its user which directory is in use and gives up.
+// ErrLocked is returned by FS.Lock when the lock is held, by this process or another one. Nothing has changed;
+// the caller reports which directory is in use and gives up.
 var ErrLocked = errors.New("vfs: file is locked by somebody else")
 
 // ErrNoSpace is matched by every error that a full disk or an exhausted quota causes. A write that
@@ -11,18 +11,18 @@ var ErrLocked = errors.New("vfs: file is locked by somebody else")
 // so the caller may free space and try again.
 var ErrNoSpace = errors.New("vfs: no space left")
 
-// ErrNoHandles is matched by the error of opening a file when the process or the host has as many
-// open as it may have. Nothing has happened; the caller may try again when others are closed.
+// ErrNoHandles is matched by the error of opening a file when the process or the host has reached its limit of
+// open files. Nothing has changed; the caller may try again later.
 var ErrNoHandles = errors.New("vfs: no file handle left")
 
-// classError keeps the host's own error, with its path and operation, and matches its class.
+// classError wraps an error of the host, and also matches one of this package's errors.
 type classError struct{ err, class error }
 
 func (e *classError) Error() string        { return e.err.Error() }
 func (e *classError) Unwrap() error        { return e.err }
 func (e *classError) Is(target error) bool { return target == e.class }
 
-// mapError gives the errors of the host the classes of this package.
+// mapError makes an error of the host match ErrNoSpace or ErrNoHandles where that applies.
 func mapError(err error) error {
 	switch {
 	case err == nil:

@@ -9,12 +9,12 @@ import (
 // ErrIO is the error of a failing device, EIO.
 var ErrIO error = syscall.EIO
 
-// Fault makes live operations of a Mem fail or lie. It hits an operation whose kind is in Ops and
-// whose path matches Glob, from the Nth such operation on, Times times.
+// Fault makes operations of a Mem fail or misbehave. It hits an operation whose kind is in Ops and whose path
+// matches Glob, from the Nth such operation on, Times times.
 type Fault struct {
 	// Ops is the union of the kinds to hit.
 	Ops OpKind
-	// Glob is a path.Match pattern; without a slash it is for the last element of the path. Empty
+	// Glob is a path.Match pattern; without a slash it is matched against the last element of the path. Empty
 	// matches every path. A rename is matched by its old name.
 	Glob string
 	// Nth is the first matching operation to hit, counted from 1 since Inject; 0 is 1.
@@ -31,9 +31,8 @@ type Effect struct {
 	Err error
 	// Short is how many bytes a write that returns Err has written.
 	Short int
-	// DropPending makes a sync of a file forget what it should have made durable: the bytes stay
-	// visible until a crash, and no later sync saves them. With Err it is the sync that fails once
-	// and then lies.
+	// DropPending makes the sync of a file drop the pending bytes: they stay visible until a crash, and no
+	// later sync makes them durable. Together with Err this is SyncFailsOnce.
 	DropPending bool
 	// LoseSync makes a sync return nil and do nothing; a later sync makes the bytes durable.
 	LoseSync bool
@@ -48,9 +47,10 @@ type Effect struct {
 
 // Misdirect is where a write goes instead.
 type Misdirect struct {
-	// Name is the file it goes to; empty is the right one. One that does not exist swallows it.
+	// Name is the file that gets the write; empty means the intended file. If it does not exist, the write is
+	// lost.
 	Name string
-	// Shift is added to the offset; before the start of the file the write is swallowed.
+	// Shift is added to the offset. If the result is negative, the write is lost.
 	Shift int64
 }
 
@@ -64,7 +64,7 @@ type liveFault struct {
 	seen int
 }
 
-// outcome is what the faults make of one operation.
+// outcome is the combined effect of all faults on one operation.
 type outcome struct {
 	err       error
 	short     int

@@ -31,8 +31,8 @@ const (
 	ClassGarbage
 	// ClassRename keeps one rename without anything else, and everything else without it.
 	ClassRename
-	// ClassSharedSector has noise in the whole first sector of the last write, with the durable bytes
-	// before it: a disk that is not power-safe. It is made only when it is asked for by name.
+	// ClassSharedSector has noise in the whole first sector of the last write, including the durable bytes
+	// before the write, as on a disk that is not power-safe. It is not part of ClassDefault.
 	ClassSharedSector
 )
 
@@ -60,16 +60,18 @@ type ImagePolicy struct {
 	Classes Class
 	// SubsetMax is how many pending operations get all their subsets; zero is 6.
 	SubsetMax int
-	// Samples is how many subsets, of operations or of sectors, are drawn beyond that; zero is 16.
+	// Samples is how many random subsets of operations, or of sectors, are drawn when there are more than
+	// SubsetMax; zero is 16.
 	Samples int
 	// PendingMax bounds how many of the newest pending operations are varied one by one; zero is 32.
 	PendingMax int
-	// CutsMax bounds the cuts of one torn write; zero is 48. The first and the last stay.
+	// CutsMax bounds the number of lengths at which one write is torn; zero is 48. The first and the last are
+	// always used.
 	CutsMax int
 	// SectorBytes is the unit that the disk writes as a whole; zero is 512.
 	SectorBytes int
-	// Edges gives places within the bytes of a write where to tear it, such as the borders of a
-	// header. Places outside of the write are ignored. Nil is none.
+	// Edges returns further offsets within a write at which to tear it, such as the borders of a header.
+	// Offsets outside the write are ignored. It may be nil.
 	Edges func(*Op) []int
 }
 
@@ -117,8 +119,8 @@ func (i Image) String() string {
 	return i.Class.String() + ": " + i.detail()
 }
 
-// CrashImages yields what a crash at this moment may leave. The file system may go on meanwhile;
-// the images are of the moment at which the iteration starts.
+// CrashImages yields the images that a crash may leave at the moment when the iteration starts. The file system
+// may stay in use meanwhile.
 func (m *Mem) CrashImages(policy ImagePolicy) iter.Seq[Image] {
 	return func(yield func(Image) bool) {
 		m.mu.Lock()
@@ -148,7 +150,7 @@ func (m *Mem) Crash(seed uint64) *Mem {
 		}
 	}
 	if last := len(kept) - 1; last >= 0 && kept[last].Kind == OpWrite && rng.IntN(2) == 0 {
-		kept[last] = cutWrite(kept[last], rng.IntN(len(kept[last].Data)))
+		kept[last] = tornWrite(kept[last], rng.IntN(len(kept[last].Data)))
 	}
 	return newMem(m.disk.crash(kept))
 }

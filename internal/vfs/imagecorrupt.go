@@ -9,8 +9,8 @@ import (
 // staleSourcesMax bounds how many files are tried as a source of stale bytes.
 const staleSourcesMax = 6
 
-// zero keeps the sizes that pending writes gave their files without the bytes: of the newest write
-// alone, and of all of them.
+// zero emits images in which pending writes have grown their files but the bytes are lost: those of the newest
+// write, and those of all writes.
 func (g *imageGenerator) zero(pending []*Op) {
 	last := lastWrite(pending)
 	if last < 0 {
@@ -37,7 +37,7 @@ func (g *imageGenerator) zero(pending []*Op) {
 	g.emit(ClassZero, sized, func() string { return "bytes of every write" })
 }
 
-// stale puts old bytes where the newest write should be: all of them, or all but its first sector.
+// stale emits images with old bytes in place of the newest write: of all of it, or of all but its first sector.
 func (g *imageGenerator) stale(pending []*Op) {
 	last := lastWrite(pending)
 	if last < 0 {
@@ -54,13 +54,13 @@ func (g *imageGenerator) stale(pending []*Op) {
 		}
 		emit(bytes, "")
 		if n := len(first.Data); n < len(bytes) {
-			emit(slices.Concat(first.Data, bytes[n:]), " behind its first sector")
+			emit(slices.Concat(first.Data, bytes[n:]), " after its first sector")
 		}
 	}
 }
 
-// staleSources returns the bytes of removed and other files at the place of a write, and of its
-// own file one and two sectors before; sources of zeros alone are left out.
+// staleSources returns candidates for the old bytes: those of removed and other files at the offset of the
+// write, and earlier ones of its own file. Candidates that are all zero are left out.
 func (g *imageGenerator) staleSources(op *Op) [][]byte {
 	var sources [][]byte
 	add := func(data *content, off int64) {
@@ -72,8 +72,8 @@ func (g *imageGenerator) staleSources(op *Op) [][]byte {
 			sources = append(sources, bytes)
 		}
 	}
-	for i := range g.disk.graveyard {
-		add(&g.disk.graveyard[i], op.Offset)
+	for i := range g.disk.removedFiles {
+		add(&g.disk.removedFiles[i], op.Offset)
 	}
 	own := &g.disk.inodes[op.inode].live.data
 	for back := range int64(2) {
@@ -88,8 +88,8 @@ func (g *imageGenerator) staleSources(op *Op) [][]byte {
 	return sources
 }
 
-// garbage spoils one sector of the newest write: its first, middle or last one, with noise or with
-// zeros, while its other sectors arrived or did not.
+// garbage emits images in which the first, middle or last sector of the newest write holds noise or zeros, with
+// and without the write's other sectors.
 func (g *imageGenerator) garbage(pending []*Op) {
 	last := lastWrite(pending)
 	if last < 0 {
@@ -116,8 +116,8 @@ func (g *imageGenerator) noise(n int) []byte {
 	return bytes
 }
 
-// sharedSector spoils the whole sector in which the newest write begins, with what was durable
-// in it before the write.
+// sharedSector emits images with noise in the whole sector in which the newest write begins, including the
+// durable bytes before the write.
 func (g *imageGenerator) sharedSector(pending []*Op) {
 	last := lastWrite(pending)
 	if last < 0 || g.stopped {

@@ -46,13 +46,13 @@ func (g *imageGenerator) none([]*Op) { g.emit(ClassNone, nil, nil) }
 
 func (g *imageGenerator) all(pending []*Op) { g.emit(ClassAll, pending, nil) }
 
-// varied is the first index of the operations that are varied one by one.
-func (g *imageGenerator) varied(pending []*Op) int {
+// firstVaried returns the index of the first operation that is varied individually.
+func (g *imageGenerator) firstVaried(pending []*Op) int {
 	return max(0, len(pending)-g.policy.PendingMax)
 }
 
 func (g *imageGenerator) prefixes(pending []*Op) {
-	for n := g.varied(pending) + 1; n < len(pending); n++ {
+	for n := g.firstVaried(pending) + 1; n < len(pending); n++ {
 		g.emit(ClassPrefix, pending[:n], func() string {
 			return fmt.Sprintf("%d of %d, next %v", n, len(pending), pending[n])
 		})
@@ -66,7 +66,7 @@ func (g *imageGenerator) missing(pending []*Op) {
 		}
 		return
 	}
-	for i := g.varied(pending); i < len(pending); i++ {
+	for i := g.firstVaried(pending); i < len(pending); i++ {
 		g.subset(pending, func(j int) bool { return j != i })
 		g.subset(pending, func(j int) bool { return j == i })
 	}
@@ -124,8 +124,8 @@ func rewritten(op *Op, data []byte, off int64) *Op {
 	return &changed
 }
 
-// cutWrite is a write that got no further than its first n bytes.
-func cutWrite(op *Op, n int) *Op { return rewritten(op, op.Data[:n:n], op.Offset) }
+// tornWrite returns a write of only the first n bytes of op.
+func tornWrite(op *Op, n int) *Op { return rewritten(op, op.Data[:n:n], op.Offset) }
 
 // sectorsOf splits a write at the sector borders of its file.
 func sectorsOf(op *Op, sectorBytes int) []*Op {

@@ -7,12 +7,12 @@ import (
 	"slices"
 )
 
-// torn tears the newest pending write at every cut and in every choice of its sectors, with
-// everything else kept; and tears it alone, and each older write in the middle, because a disk
-// may do the pending writes in any order.
+// torn tears the newest pending write at every length of tearLengths and into subsets of its sectors, and keeps
+// all other operations. Because a disk may reorder pending writes, it also emits half of that write alone, and
+// tears each older write in the middle.
 func (g *imageGenerator) torn(pending []*Op) {
 	last := lastWrite(pending)
-	for i := g.varied(pending); i < last; i++ {
+	for i := g.firstVaried(pending); i < last; i++ {
 		if op := pending[i]; op.Kind == OpWrite {
 			g.tear(pending, i, len(op.Data)/2)
 		}
@@ -21,8 +21,8 @@ func (g *imageGenerator) torn(pending []*Op) {
 		return
 	}
 	op := pending[last]
-	for _, cut := range g.cuts(op) {
-		g.tear(pending, last, cut)
+	for _, length := range g.tearLengths(op) {
+		g.tear(pending, last, length)
 	}
 	if len(pending) > 1 {
 		g.tear(pending[last:last+1], 0, len(op.Data)/2)
@@ -30,14 +30,15 @@ func (g *imageGenerator) torn(pending []*Op) {
 	g.tearSectors(pending, last)
 }
 
-func (g *imageGenerator) tear(pending []*Op, index, cut int) {
+func (g *imageGenerator) tear(pending []*Op, index, length int) {
 	op := pending[index]
-	g.emit(ClassTorn, replaced(pending, index, cutWrite(op, cut)), func() string {
-		return fmt.Sprintf("%v cut at %d", op, cut)
+	g.emit(ClassTorn, replaced(pending, index, tornWrite(op, length)), func() string {
+		return fmt.Sprintf("%v cut at %d", op, length)
 	})
 }
 
-// pieces are the sectors of a write. Zeros at its end are one piece: it hardly matters how many of them are lost.
+// pieces splits a write into sectors. Trailing zero sectors form one piece, because it hardly matters how many
+// of them are lost.
 func (g *imageGenerator) pieces(op *Op) []*Op {
 	sectors := sectorsOf(op, g.policy.SectorBytes)
 	isData := func(sector *Op) bool { return len(bytes.TrimRight(sector.Data, "\x00")) > 0 }
@@ -87,9 +88,9 @@ func (g *imageGenerator) tearSectors(pending []*Op, index int) {
 	}
 }
 
-// cuts are the lengths at which a write is torn: 0, 1, the edges that the caller names, the sector
-// borders and the last byte.
-func (g *imageGenerator) cuts(op *Op) []int {
+// tearLengths returns the lengths at which a write is torn: 0, 1, the policy's edges, the sector borders, and
+// all but the last byte.
+func (g *imageGenerator) tearLengths(op *Op) []int {
 	set := map[int]bool{0: true, 1: true, len(op.Data) - 1: true}
 	if g.policy.Edges != nil {
 		for _, edge := range g.policy.Edges(op) {
@@ -99,11 +100,11 @@ func (g *imageGenerator) cuts(op *Op) []int {
 	for _, sector := range g.pieces(op) {
 		set[int(sector.Offset-op.Offset)] = true
 	}
-	maps.DeleteFunc(set, func(cut int, _ bool) bool { return cut < 0 || cut >= len(op.Data) })
-	cuts := slices.Sorted(maps.Keys(set))
-	for len(cuts) > g.policy.CutsMax {
-		drop := 2 + g.rng.IntN(len(cuts)-3)
-		cuts = slices.Delete(cuts, drop, drop+1)
+	maps.DeleteFunc(set, func(length int, _ bool) bool { return length < 0 || length >= len(op.Data) })
+	lengths := slices.Sorted(maps.Keys(set))
+	for len(lengths) > g.policy.CutsMax {
+		drop := 2 + g.rng.IntN(len(lengths)-3)
+		lengths = slices.Delete(lengths, drop, drop+1)
 	}
-	return cuts
+	return lengths
 }

@@ -14,12 +14,11 @@ import (
 
 // Mem is a file system in memory that knows what a crash may leave behind.
 //
-// Each file keeps its durable bytes apart from the ordered operations since its last sync, each
-// directory its durable names apart from the ordered creates, removes and renames since its last
-// SyncDir. Only a sync of the very file or directory moves them over; in particular a synced file
-// in a directory that is not synced is gone after a crash. CrashImages builds what may be left,
-// Record keeps a workload to build the images of each of its moments, and Inject makes live
-// operations fail or lie.
+// For each file, Mem keeps the durable bytes and the operations since its last sync. For each directory it
+// keeps the durable names and the creates, removes and renames since its last SyncDir. Only a sync of that file
+// or directory makes them durable; in particular, a synced file in an unsynced directory can vanish in a crash.
+// CrashImages builds the possible results of a crash, Record records a workload so that images can be built for
+// each of its moments, and Inject makes operations fail or misbehave.
 //
 // Names are rooted: "a/b" and "/a/b" are the same file. All methods may be called concurrently; one
 // operation runs at a time.
@@ -30,7 +29,7 @@ type Mem struct {
 	faults    []*liveFault
 	locks     map[string]*memLock
 	recording *Recording
-	// limit is the room for file sizes in bytes; zero is without limit.
+	// limit bounds the sum of all file sizes; zero means no limit.
 	limit int64
 	// epoch counts the kills. Handles and locks of an earlier epoch are dead.
 	epoch uint64
@@ -81,7 +80,7 @@ func (m *Mem) OpenFile(name string, flag int) (File, error) {
 	return m.handleLocked(n, name, flag), nil
 }
 
-// createLocked makes an empty file unless somebody else made it meanwhile.
+// createLocked creates an empty file, or returns the existing one.
 func (m *Mem) createLocked(name string) (*inode, error) {
 	parent, base, err := m.parentLocked(name)
 	if err != nil {
@@ -235,7 +234,7 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 	return lock, nil
 }
 
-// applyLocked performs an operation and notes it in the recording, if there is one.
+// applyLocked performs an operation and adds it to the recording, if there is one.
 func (m *Mem) applyLocked(op *Op) {
 	m.disk.apply(op)
 	if m.recording != nil {

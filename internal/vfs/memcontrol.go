@@ -1,7 +1,7 @@
 package vfs
 
-// Kill ends the process that uses the file system, as kill -9 does: its handles and locks are gone,
-// while everything written stays visible. What was pending is still pending.
+// Kill simulates kill -9 of the process that uses the file system. Its handles and locks are gone, everything
+// written stays visible, and pending operations stay pending.
 func (m *Mem) Kill() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -14,7 +14,7 @@ func (m *Mem) Kill() {
 	m.disk.prune()
 }
 
-// OpenHandles counts the files and locks that are open, so that tests find the forgotten ones.
+// OpenHandles counts the open files and locks, so that tests can find leaks.
 func (m *Mem) OpenHandles() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -28,8 +28,8 @@ func (m *Mem) Operations() uint64 {
 	return m.disk.seq
 }
 
-// SetLimit bounds the sum of all file sizes to bytes; zero lifts the bound. Files that are too big
-// already stay; what needs more room gives ErrNoSpace, a write after the part that fits.
+// SetLimit bounds the sum of all file sizes; zero removes the bound. Existing data stays. An operation that
+// needs more space returns ErrNoSpace; a write first writes the part that fits.
 func (m *Mem) SetLimit(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

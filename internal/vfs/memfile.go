@@ -18,7 +18,7 @@ type memFile struct {
 
 var _ File = (*memFile)(nil)
 
-// checkLocked says why the handle may not be used.
+// checkLocked returns an error if the handle is closed, or is read-only and kind writes.
 func (f *memFile) checkLocked(kind OpKind) error {
 	if f.closed || f.epoch != f.m.epoch {
 		return pathError(kind.String(), f.name, fs.ErrClosed)
@@ -84,7 +84,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// writeLocked records a write, at the place that a fault has chosen if there is one.
+// writeLocked applies a write, redirected by misdirect if that is not nil.
 func (f *memFile) writeLocked(data []byte, off int64, misdirect *Misdirect) {
 	op := &Op{Kind: OpWrite, Name: f.name, Offset: off, Data: data, inode: f.n.id}
 	if misdirect != nil {
@@ -92,7 +92,7 @@ func (f *memFile) writeLocked(data []byte, off int64, misdirect *Misdirect) {
 		if misdirect.Name != "" {
 			n, err := f.m.lookupLocked(misdirect.Name)
 			if err != nil || n.isDir {
-				return // The write is lost: the place it went to is not in this file system.
+				return // The target does not exist, so the write is lost.
 			}
 			op.Name, op.inode = clean(misdirect.Name), n.id
 		}

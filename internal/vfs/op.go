@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// OpKind is a kind of operation; kinds may be joined with | where a set is asked for.
+// OpKind is a kind of operation. Kinds may be combined with | to form a set.
 type OpKind uint32
 
 // The operations. Those up to OpSyncDir change what a crash leaves behind and are recorded; the

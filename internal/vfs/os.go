@@ -11,9 +11,8 @@ import (
 
 // OS is the file system of the host. The zero value is ready for use.
 //
-// It is honest about durability on every system it builds for: SyncData is fdatasync on Linux,
-// F_FULLFSYNC on macOS (plain fsync there stops at the cache of the drive), FlushFileBuffers on
-// Windows and fsync elsewhere.
+// Its syncs reach the medium on every supported system: SyncData is fdatasync on Linux, F_FULLFSYNC on macOS
+// (where plain fsync stops at the drive's cache), FlushFileBuffers on Windows and fsync elsewhere.
 type OS struct{}
 
 var _ FS = OS{}
@@ -65,9 +64,9 @@ func (OS) List(dir string) ([]string, error) {
 
 // MkdirAll makes a directory and its missing parents, each durable before the next is made.
 //
-// The deepest directory that exists already may have been left by a process that died between
-// making it and syncing its parent, so its name is made durable as well; there a parent that may
-// not be read is accepted, because then this process cannot have made it.
+// It also syncs the name of the deepest directory that already exists, because a process may have died between
+// creating that directory and syncing its parent. If that parent is not readable, the sync is skipped: this
+// program cannot have created the directory there.
 func (o OS) MkdirAll(dir string) error {
 	dir = filepath.Clean(dir)
 	info, err := os.Stat(dir)
@@ -100,8 +99,8 @@ func (o OS) MkdirAll(dir string) error {
 // nothing.
 func (OS) SyncDir(dir string) error { return mapError(syncDir(dir)) }
 
-// SyncName makes the name of a file or directory durable, after it was created or renamed. It does nothing
-// if the process may write to the directory above and not read it, because then it cannot sync it.
+// SyncName makes the name of a file or directory durable, after it was created or renamed. It does nothing if
+// the parent directory is not readable, because syncing a directory needs read permission.
 func (o OS) SyncName(path string) error {
 	if err := o.SyncDir(filepath.Dir(path)); !errors.Is(err, fs.ErrPermission) {
 		return err
@@ -125,7 +124,8 @@ func (OS) Lock(name string) (io.Closer, error) {
 // heldLock is a file that is locked.
 type heldLock struct{ *os.File }
 
-// Close unlocks before it closes. A process that is being started has a copy of the descriptor, which would keep the lock.
+// Close unlocks before it closes. A child process that is just being started has a copy of the descriptor,
+// which would keep the lock.
 func (l heldLock) Close() error { return errors.Join(unlockFile(l.File), l.File.Close()) }
 
 // osFile is a file of the host.

@@ -13,8 +13,8 @@ func syncData(f *os.File) error { return f.Sync() }
 
 func syncFull(f *os.File) error { return f.Sync() }
 
-// preallocate asks for room after the end (F_PREALLOCATE), then moves the end. A volume that
-// knows no such call gets zeros written.
+// preallocate allocates space past the end (F_PREALLOCATE), then extends the file. On a volume that does not
+// support the call it writes zeros.
 func preallocate(f *os.File, size int64) error {
 	info, err := f.Stat()
 	if err != nil {
@@ -38,5 +38,5 @@ func preallocate(f *os.File, size int64) error {
 	return f.Truncate(size)
 }
 
-// overwriteInPlace does nothing: no file system here has to be asked.
+// overwriteInPlace is needed only on Linux.
 func overwriteInPlace(*os.File) {}

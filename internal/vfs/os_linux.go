@@ -39,9 +39,9 @@ func preallocate(f *os.File, size int64) error {
 	return nil
 }
 
-// overwriteInPlace asks btrfs to write a file that is still empty in place. By default btrfs writes all
-// data to new blocks, so on a full disk not even room that was reserved could be written. It then keeps no
-// checksums of the file; the log has its own. Where it refuses, the file works as any other one there.
+// overwriteInPlace turns off copy-on-write for an empty file on btrfs. With copy-on-write, even preallocated
+// space cannot be overwritten on a full disk. btrfs then keeps no checksums for the file, but the log has its
+// own. If btrfs refuses, the file stays copy-on-write.
 func overwriteInPlace(f *os.File) {
 	var system unix.Statfs_t
 	if err := unix.Fstatfs(int(f.Fd()), &system); err != nil || uint32(system.Type) != unix.BTRFS_SUPER_MAGIC {

@@ -36,10 +36,9 @@ func lockFile(f *os.File) error {
 
 func unlockFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_UN) }
 
-// syncDir makes the names in a directory durable as far as its file system can. Some cannot sync a
-// directory at all and answer EINVAL or EBADF, such as squashfs or the shared folders of VirtualBox: they
-// keep their names in order by themselves, or nothing that a program does keeps them. Any other error, and
-// every error of a file, stands.
+// syncDir makes the names in a directory durable, if its file system supports that. Some, such as squashfs and
+// VirtualBox's shared folders, return EINVAL or EBADF. Those two errors are ignored, because a program can do
+// nothing more there. They are not ignored for files.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

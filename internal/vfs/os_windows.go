@@ -63,5 +63,5 @@ func syncFull(f *os.File) error { return f.Sync() }
 
 func preallocate(f *os.File, size int64) error { return preallocateByWriting(f, size) }
 
-// overwriteInPlace does nothing: no file system here has to be asked.
+// overwriteInPlace is needed only on Linux.
 func overwriteInPlace(*os.File) {}

@@ -6,13 +6,13 @@ import (
 	"os"
 )
 
-// writeBlockBytes is the smallest unit in which file systems give out room.
+// writeBlockBytes is the smallest unit in which file systems allocate space.
 const writeBlockBytes = 4096
 
-// preallocateByWriting takes room for the first size bytes where the host has no call for it.
+// preallocateByWriting allocates the first size bytes of a file on hosts that have no system call for it.
 //
-// After the end of the file it writes zeros. Before the end a block that reads zero may be a
-// hole, so it is written again as zeros; any other block has its room already and is left alone.
+// Past the end of the file it writes zeros. Before the end, a block of zeros may be a hole, so it is written
+// again; any other block is already allocated.
 func preallocateByWriting(f *os.File, size int64) error {
 	var buf [16 * writeBlockBytes]byte
 	var zeros [writeBlockBytes]byte

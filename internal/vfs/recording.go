@@ -10,8 +10,8 @@ type Recording struct {
 	m     *Mem
 }
 
-// Record notes every operation from now on that a crash could undo, or that prevents that. It ends
-// an earlier recording of the same file system.
+// Record starts to record every operation that changes or syncs something. It stops an earlier recording of the
+// same file system.
 func (m *Mem) Record() *Recording {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -43,15 +43,15 @@ func (r *Recording) Op(position int) *Op {
 	return r.ops[position]
 }
 
-// Replay returns a walk through the recording that stands before its first operation. Replays are
-// independent of each other and of the file system, which may go on; each belongs to one goroutine.
+// Replay returns a replay that is positioned before the first operation. Replays are independent of each other
+// and of the file system, which may stay in use. Each belongs to one goroutine.
 func (r *Recording) Replay() *Replay {
 	r.m.mu.Lock()
 	defer r.m.mu.Unlock()
 	return &Replay{disk: r.start.clone(), ops: r.ops[:len(r.ops):len(r.ops)]}
 }
 
-// Replay stands at a moment of a recording.
+// Replay steps through a recording, one operation at a time.
 type Replay struct {
 	disk     *disk
 	ops      []*Op

@@ -7,6 +7,7 @@ import (
 )
 
 func startWriting(f *os.File) {
-	// An error is no loss: the kernel writes the bytes later, and the next sync of the file reports what is wrong.
+	// An error can be ignored: the kernel writes the bytes later, and the next sync of the file reports any
+	// problem.
 	_ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
 }

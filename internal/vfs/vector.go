@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// vectorMax is how many parts go into one call. The system reads the block in which a call ends from the disk, unless it has
-// it in memory, so there should be few calls. For more than eight parts unix.Pwritev allocates.
+// vectorMax is how many parts go into one system call. Few calls are better, because the kernel has to read the
+// block in which a call ends unless it is cached. For more than eight parts unix.Pwritev allocates.
 const vectorMax = 64
 
 // writeVector writes parts one after the other, with as many calls as the host needs.

@@ -4,8 +4,8 @@ package vfs
 
 import "os"
 
-// writeVector writes the parts in turn. Until a sync a crash may leave any of their sectors in any
-// case, so this promises no less than one write does.
+// writeVector writes the parts one by one. That is as safe as a single write, of which a crash before the sync
+// may also leave any subset of sectors.
 func writeVector(f *os.File, parts [][]byte, off int64) (n int, _ error) {
 	for _, part := range parts {
 		wrote, err := f.WriteAt(part, off+int64(n))

@@ -1,18 +1,17 @@
 // Package vfs is the small file system that the write-ahead log is written against.
 //
-// It exists so that storage code can be tested against what a disk may do: [OS] is the real
-// thing, and [Mem] keeps every operation since the last sync apart, builds the images that a
-// crash can leave behind and injects faults. Nothing here keeps a cursor: the caller owns
-// offsets.
+// [OS] is the host's file system. [Mem] is one in memory: it tracks unsynced operations, builds the images that
+// a crash can leave, and injects faults, so that storage code can be tested against everything a disk may do. A
+// node also uses a Mem for the empty log that stands in for a lost one. Files have no cursor: every read and
+// write names its offset.
 package vfs
 
 import "io"
 
-// FS is a file system. All methods may be called from several goroutines at once. Names use
-// the slash of path/filepath on the host.
+// FS is a file system. All methods may be called concurrently. Names use the host's path separator.
 //
-// A name becomes durable when SyncDir on its directory returns, the bytes of a file when Sync or
-// SyncData on the file returns; nothing else promises anything about a crash.
+// A name becomes durable when SyncDir on its directory returns, and the bytes of a file when Sync or SyncData
+// on the file returns. Nothing else is guaranteed to survive a crash.
 type FS interface {
 	// OpenFile opens a regular file. flag is a union of os.O_RDONLY, os.O_RDWR, os.O_CREATE and
 	// os.O_EXCL; no other flag is allowed. A missing file gives an error that matches fs.ErrNotExist.
@@ -27,28 +26,28 @@ type FS interface {
 	MkdirAll(dir string) error
 	// SyncDir makes the names in a directory durable.
 	SyncDir(dir string) error
-	// Lock takes an exclusive advisory lock on a file, creating it if it is missing. It never waits:
-	// a lock held by anybody else gives an error that matches ErrLocked. Close of the result
-	// releases it; so does the end of the process.
+	// Lock takes an exclusive advisory lock on a file, creating the file if it is missing. It never waits: if
+	// the lock is held, the error matches ErrLocked. Closing the result releases the lock; so does the end of
+	// the process.
 	Lock(name string) (io.Closer, error)
 }
 
-// File is an open file. ReadAt, WriteAt and WriteVectorAt may run beside each other on disjoint
-// ranges; at most one goroutine calls the other methods.
+// File is an open file. ReadAt, WriteAt and WriteVectorAt may run concurrently on disjoint ranges; at most one
+// goroutine calls the other methods.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// WriteVectorAt does what WriteAt does with the parts put together, without putting them
-	// together first. A part may be empty. It returns how many bytes were written in all.
+	// WriteVectorAt is WriteAt for the concatenation of parts, without copying them. A part may be empty. It
+	// returns the total number of bytes written.
 	WriteVectorAt(parts [][]byte, off int64) (n int, err error)
 	// Truncate sets the size; a longer file reads zero after its old end.
 	Truncate(size int64) error
 	// Preallocate makes sure that the disk has room for the first size bytes and that the file is
 	// at least that long; new bytes read zero. An error that matches ErrNoSpace leaves the file usable.
 	Preallocate(size int64) error
-	// SyncData makes the bytes and the size durable (fdatasync). After an error nothing is known
-	// about the bytes written since the last success, and calling it again proves nothing.
+	// SyncData makes the bytes and the size durable (fdatasync). After an error the bytes written since the
+	// last successful sync may be lost, even if a second call succeeds.
 	SyncData() error
 	// Sync is SyncData with all metadata (fsync).
 	Sync() error
