@@ -20,7 +20,7 @@ import (
 // one file only (see superblockrefresh.go). Little endian:
 //
 //	  0  [8]  "connsup\n"
-//	  8  u32  format version, 1           12  u32  bytes of all, a multiple of 8
+//	  8  u32  format version, 1           12  u32  total bytes, a multiple of 8
 //	 16  u64  counter
 //	 24  u64  node id                     32  u64  incarnation
 //	 40  u64  segment                     48  u64  durable offset in it
