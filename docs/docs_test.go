@@ -55,10 +55,21 @@ func blocks(t *testing.T, page, language string) (found []string) {
 }
 
 // sources returns the text of every Go file of the repository.
-func sources(t *testing.T) (all []string) {
+func sources(t *testing.T) []string {
 	t.Helper()
-	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || filepath.Ext(path) != ".go" {
+	return goFiles(t, "..", func(string) bool { return true })
+}
+
+// productSources returns the text of the Go files in and below a directory, without tests.
+func productSources(t *testing.T, dir string) []string {
+	t.Helper()
+	return goFiles(t, dir, func(path string) bool { return !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "testdata") })
+}
+
+func goFiles(t *testing.T, dir string, wanted func(path string) bool) (all []string) {
+	t.Helper()
+	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() || filepath.Ext(path) != ".go" || !wanted(path) {
 			return err
 		}
 		text, err := os.ReadFile(path)

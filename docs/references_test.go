@@ -1,7 +1,9 @@
 package docs_test
 
 import (
+	"bytes"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
@@ -51,5 +53,27 @@ func TestWhatTheCodeNamesExists(t *testing.T) {
 	}
 	if sections == 0 {
 		t.Error("no message names a section: the pattern does not match the code any more")
+	}
+}
+
+// A page that has moved leaves only a pointer behind. Every other page is in the index.
+func TestEveryPageIsInTheIndex(t *testing.T) {
+	index, err := os.ReadFile("README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pointers := []string{"architecture.md", "durability.md", "operations.md", "peer-protocol.md", "protocol.md", "testing.md", "wal-format.md"}
+	for _, page := range pages(t) {
+		text, err := os.ReadFile(page)
+		switch page = filepath.ToSlash(page); {
+		case err != nil:
+			t.Error(err)
+		case slices.Contains(pointers, page):
+			if n := bytes.Count(text, []byte("\n")); n > 30 {
+				t.Errorf("%s has %d lines, but should only point to where its text has moved", page, n)
+			}
+		case filepath.Base(page) != "README.md" && !bytes.Contains(index, []byte("]("+page+")")):
+			t.Errorf("docs/README.md has no link to %s", page)
+		}
 	}
 }

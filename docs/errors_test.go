@@ -1,0 +1,43 @@
+package docs_test
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+)
+
+// captured returns what the first group of a pattern matches in the texts, sorted and without repetitions.
+func captured(pattern string, texts ...string) (found []string) {
+	re := regexp.MustCompile(pattern)
+	for _, text := range texts {
+		for _, m := range re.FindAllStringSubmatch(text, -1) {
+			found = append(found, m[1])
+		}
+	}
+	slices.Sort(found)
+	return slices.Compact(found)
+}
+
+func TestThePageHasEveryClientError(t *testing.T) {
+	text, err := os.ReadFile("errors.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page := string(text)
+
+	// The server writes an error as a string that begins with its code. Routes of HTTP look the same.
+	sent := captured(`"([A-Z]{3,}) [A-Za-z%']`, productSources(t, "../server")...)
+	sent = slices.DeleteFunc(sent, func(word string) bool { return slices.Contains([]string{"GET", "POST", "DELETE"}, word) })
+	listed := captured("`([A-Z]{3,})`", page)
+	listed = slices.DeleteFunc(listed, func(word string) bool { return word == "EXEC" || word == "HELLO" })
+	if len(sent) == 0 || !slices.Equal(sent, listed) {
+		t.Errorf("the server sends the codes\n%v\nand errors.md has\n%v", sent, listed)
+	}
+
+	declared := captured(`\b(Err[A-Z]\w*) += errors\.New`, productSources(t, "../client")...)
+	rows := captured("(?m)^\\| `(Err\\w+)` \\|", page)
+	if len(declared) == 0 || !slices.Equal(declared, rows) {
+		t.Errorf("package client has the errors\n%v\nand errors.md has rows for\n%v", declared, rows)
+	}
+}
