@@ -36,9 +36,6 @@ const (
 	askLook     = "look"     // what the node knows of the members, and of how far they are if it leads
 	askChange   = "change"   // make one change of the configuration
 	askTransfer = "transfer" // hand the leadership over
-	askOffer    = "offer"    // which snapshot could the node send for the leader? See delegate.go
-	askSend     = "send"     // send it to a peer
-	askSending  = "sending"  // is it still being sent?
 	askRemoved  = "gone"     // a notice: the receiver is not a member any more
 	askMoved    = "moved"    // a notice: where members are, as of a version
 	askKnows    = "knows"    // a notice: which commands the program of the sender knows; its group is 0
@@ -59,7 +56,6 @@ type controlRequest struct {
 	Commands map[string]string `json:"commands,omitempty"` // see Options.Commands
 	Sum      uint64            `json:"sum,omitempty"`      // see checksum.go
 	Cut      *drive.CutNote    `json:"cut,omitempty"`
-	Message  []byte            `json:"message,omitempty"` // of the leader, to go with a snapshot
 }
 
 // memberStep is one part of a change of the configuration: what an id becomes.
@@ -87,9 +83,7 @@ type controlAnswer struct {
 	// Unplaced is the members whose address the membership does not have: Now has what the options of
 	// the node that answers say.
 	Unplaced []uint64         `json:"unplaced,omitempty"`
-	Members  []memberPosition `json:"members,omitempty"`  // of a leader
-	Manifest []byte           `json:"manifest,omitempty"` // of the snapshot that is offered
-	Sending  bool             `json:"sending,omitempty"`
+	Members  []memberPosition `json:"members,omitempty"` // of a leader
 	// Applied is how far the state machine of the node that answers is. Earlier releases do not tell: 0.
 	Applied   uint64 `json:"applied,omitempty"`
 	Restoring bool   `json:"restoring,omitempty"` // it is reading a snapshot
@@ -292,8 +286,6 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 		now := g.membership()
 		return controlAnswer{Now: &now, Leader: g.leader(), Passes: true, Unplaced: g.unplaced(),
 			Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
-	case askOffer, askSend, askSending:
-		return g.snapshots.errands.serve(g, r)
 	case askLook:
 		if r.Confirm {
 			err = g.confirm(ctx)
@@ -302,8 +294,8 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 		err = g.serveChange(ctx, r)
 	case askTransfer:
 		err = g.serveTransfer(ctx, r.To)
-	default:
-		err = fmt.Errorf("%w: node %d does not know %q: it is of an older version",
+	default: // includes "offer" of an earlier release: that leader then sends its snapshot itself
+		err = fmt.Errorf("%w: node %d does not know %q: it runs another version",
 			ErrInvalidChange, c.node.options.ID, r.Ask)
 	}
 	if err != nil {

@@ -165,19 +165,7 @@ func ForgetReady(g *Group) {
 // BeginReceiving has g receive its own newest snapshot as if a peer sent it. Half of it has come when it
 // returns; the rest comes with finish, unless g takes no more, and finish returns how it ended.
 func BeginReceiving(g *Group) (finish func() error) {
-	m, err := g.drive.SnapshotForPeers()
-	if err != nil {
-		panic(err)
-	}
-	file, err := g.node.snaps.OpenFile(g.id, m.GetMetadata().GetIndex())
-	if err != nil {
-		panic(err)
-	}
-	defer file.Close()
-	b, err := io.ReadAll(file)
-	if err != nil {
-		panic(err)
-	}
+	m, b := NewestSnapshot(g)
 	body, peer := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
@@ -215,11 +203,22 @@ func WasToldOfRemoval(g *Group) bool {
 	return gone != nil && gone.Told
 }
 
-// SendsForLeader reports whether g was asked by its leader to send a peer a snapshot.
-func SendsForLeader(g *Group, to uint64) bool {
-	g.snapshots.errands.mu.Lock()
-	defer g.snapshots.errands.mu.Unlock()
-	return g.snapshots.errands.all[to] != nil
+// NewestSnapshot returns the newest snapshot of g as raft names it, and its file.
+func NewestSnapshot(g *Group) (*pb.Snapshot, []byte) {
+	m, err := g.drive.SnapshotForPeers()
+	if err != nil {
+		panic(err)
+	}
+	file, err := g.node.snaps.OpenFile(g.id, m.GetMetadata().GetIndex())
+	if err != nil {
+		panic(err)
+	}
+	defer file.Close()
+	b, err := io.ReadAll(file)
+	if err != nil {
+		panic(err)
+	}
+	return m, b
 }
 
 // ReplaceSnapshot has another file take the place of the newest snapshot of g, as one does that a peer sends twice: with the same

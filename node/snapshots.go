@@ -23,7 +23,6 @@ type snapshots struct {
 	loading  atomic.Pointer[loading]  // the snapshot that the state machine is taking
 	unstored atomic.Pointer[unstored] // the last one from a peer, if it could not be stored
 	moving   transfers
-	errands  errands // snapshots that are sent for the leader
 }
 
 var _ drive.SnapshotStore = (*snapshots)(nil)
@@ -79,9 +78,6 @@ func (s *snapshots) send(to uint64, m *pb.Message, ended func(error)) {
 // transfer streams the snapshot that m names to a peer, and tells how it ended.
 func (s *snapshots) transfer(to uint64, m *pb.Message) error {
 	g, index, begin := s.group, m.GetSnapshot().GetMetadata().GetIndex(), time.Now()
-	if s.delegate(g.node.ctx, to, m) {
-		return nil
-	}
 	if err := s.stream(g.node.ctx, to, m); err != nil {
 		g.log.Warn("snapshot not sent", "to", to, "index", index, "err", err)
 		s.distrust(index, err)
@@ -99,7 +95,11 @@ func (s *snapshots) stream(ctx context.Context, to uint64, m *pb.Message) error 
 		return err
 	}
 	defer file.Close()
-	return s.streamFile(ctx, to, m, file)
+	g, size := s.group, file.Manifest().Size
+	moving, end := s.moving.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size},
+		&g.drive.GroupRemoved)
+	defer end()
+	return g.node.transport.SendSnapshot(ctx, to, g.id, m, size, outgoing{file, moving})
 }
 
 // open opens the snapshot that m names. One that a peer has sent since may have its place: with the same state, but other bytes.
@@ -113,14 +113,6 @@ func (s *snapshots) open(m *pb.Message) (*snap.File, error) {
 		return nil, errors.Join(fmt.Errorf("%w: snapshot %d is another one by now", snap.ErrNotFound, wanted.Index), file.Close())
 	}
 	return file, err
-}
-
-func (s *snapshots) streamFile(ctx context.Context, to uint64, m *pb.Message, file *snap.File) error {
-	g, size := s.group, file.Manifest().Size
-	moving, end := s.moving.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size},
-		&g.drive.GroupRemoved)
-	defer end()
-	return g.node.transport.SendSnapshot(ctx, to, g.id, m, size, outgoing{file, moving})
 }
 
 // distrust lets go of a snapshot if it is why a transfer has failed. A peer that has refused it has read all of it, which
@@ -160,7 +152,8 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 		if err := s.keep(ctx, from, manifest, body); err != nil {
 			return err
 		}
-		// The message is that of the leader, also if a follower has sent its snapshot: see delegate.go.
+		// The sender need not be the leader: a follower of an earlier release sends its own snapshot with the leader's message.
+		// The leader has checked that its log continues that snapshot.
 		g.post(drive.Mail{Kind: drive.MailSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
 		return nil
 	case repair.TakesSnapshot(manifest.Index): // of no leader: the group has asked for it

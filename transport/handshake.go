@@ -60,8 +60,10 @@ const (
 // The features of an acceptor, as its welcome tells them. A dialler uses those that it knows, and says in its frames that
 // it does.
 const (
-	featureResume    = 1 << 0 // a snapshot can go on in the middle: see frameResume
-	featureDelegated = 1 << 1 // a snapshot may come from another node than its message
+	featureResume = 1 << 0 // a snapshot can go on in the middle: see frameResume
+	// featureDelegated says that the acceptor takes a snapshot from another node than the sender of its message. Only followers of
+	// an earlier release send such snapshots, and only to an acceptor that has this feature.
+	featureDelegated = 1 << 1
 )
 
 // refusalReason tells the dialler why it is not welcome.

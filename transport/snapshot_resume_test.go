@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"testing"
 	"time"
 
@@ -148,16 +147,12 @@ func TestSnapshotToAnOldPeer(t *testing.T) {
 	}
 }
 
-// An old peer would read the whole body of a snapshot that a follower sends, and then drop the leader's message.
-func TestSnapshotForALeaderNeedsANewPeer(t *testing.T) {
-	address := rawPeer(t, 2, func(net.Conn, byte) {})
-	sender := startNode(t, 1)
-	sender.SetPeer(2, address)
-	m := snapshotMessage()
-	m.From = new(uint64(3))
-	err := sender.SendSnapshot(t.Context(), 2, 4, m, 1, bytes.NewReader([]byte{1}))
-	if err == nil || !strings.Contains(err.Error(), "version") {
-		t.Errorf("sent with %v", err)
+// A follower of an earlier release sends a snapshot for its leader only to a peer whose welcome has feature 1.
+func TestWelcomeAcceptsSnapshotsOfFollowers(t *testing.T) {
+	n := startNode(t, 2)
+	reason, rest := readReply(t, dialRaw(t, n, helloTo(n, 1, 2).bytes())) // no text, then the features
+	if reason != 0 || len(rest) != 4 || rest[0]&(1<<1) == 0 {
+		t.Errorf("the welcome has reason %d and ends with %x, want feature 1", reason, rest)
 	}
 }
 

@@ -26,8 +26,6 @@ const snapshotChunkBytes = 256 << 10
 // body is not read after SendSnapshot has returned, which therefore waits for a Read in
 // progress.
 //
-// m may be the message of another node, whose snapshot this one sends.
-//
 // If body is an io.Seeker at its beginning, and the peer has a part of it already, only the rest is sent. All snapshots
 // together are sent at Options.SnapshotRate.
 func (t *Transport) SendSnapshot(
@@ -75,9 +73,6 @@ func (t *Transport) sendSnapshot(
 		return err
 	}
 	defer conn.Close()
-	if m.GetFrom() != t.self.Load().id && w.features&featureDelegated == 0 {
-		return errOldPeer
-	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 
@@ -114,9 +109,6 @@ func (t *Transport) sendSnapshot(
 
 // errRemoved is why a snapshot ends when RemovePeer is called meanwhile.
 var errRemoved = errors.New("peer was removed")
-
-// errOldPeer says that a peer takes no snapshot with the message of a third node.
-var errOldPeer = errors.New("the peer runs a version that takes snapshots from its leader alone")
 
 // errBody marks errors of the body given to SendSnapshot.
 var errBody = errors.New("body")

@@ -138,7 +138,8 @@ func newSnapshotForPeers(t *testing.T) (*Driver, *keptFiles, *pb.Snapshot) {
 	d.Snapshots.Store = files
 	manifest := snap.Manifest{Meta: snap.Meta{Group: 1, Index: 40, Term: 1, ConfState: d.Applier.Membership().State}, Size: 1}
 	d.Snapshots.newest.Store(&manifest)
-	sent, err := snapshotOf(&manifest)
+	d.conf.Store(manifest.ConfState)
+	sent, err := d.SnapshotForPeers()
 	if err != nil {
 		t.Fatal(err)
 	}

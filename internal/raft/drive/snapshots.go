@@ -104,11 +104,6 @@ func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	g.Snapshots.used.Store(g.Node.Peers.Ticks())
-	return snapshotOf(m)
-}
-
-// snapshotOf returns what raft sends of a snapshot.
-func snapshotOf(m *snap.Manifest) (*pb.Snapshot, error) {
 	data, err := m.AppendBinary(nil)
 	if err != nil {
 		return nil, fmt.Errorf("node: manifest of snapshot %d: %w", m.Index, err)

@@ -318,14 +318,14 @@ func (n *network) delay() time.Duration {
 }
 
 // sendSnapshot is Transport.SendSnapshot: done is told whether the receiver has the body and the
-// message. through is the process that sends the body for from, or from itself.
-func (n *network) sendSnapshot(from, through *process, to, group uint64, m *pb.Message, body *snapshot,
+// message.
+func (n *network) sendSnapshot(from *process, to, group uint64, m *pb.Message, body *snapshot,
 	done func(error)) {
 	payload, err := transport.EncodeMessages([]*pb.Message{m})
 	if err != nil {
 		n.w.violated("gate", "node %d sends what cannot be sent: %v", from.h.id, err)
 	}
-	sender, target := through.id, n.w.running(to)
+	sender, target := from.id, n.w.running(to)
 	copied := *body
 	copied.ConfState = proto.CloneOf(body.ConfState)
 	most := n.w.plan.config.transferMax
@@ -335,7 +335,7 @@ func (n *network) sendSnapshot(from, through *process, to, group uint64, m *pb.M
 	took := n.w.between(5*time.Millisecond, most)
 	var arrive func()
 	arrive = func() {
-		if target == nil || target.dead || through.dead || target.id != to || !through.isConnected(to) ||
+		if target == nil || target.dead || from.dead || target.id != to || !from.isConnected(to) ||
 			!n.quiet && n.w.rng.network.IntN(20) == 0 {
 			from.after(n.delay(), func() { done(errNotConnected) })
 			return
@@ -350,5 +350,5 @@ func (n *network) sendSnapshot(from, through *process, to, group uint64, m *pb.M
 		}
 		from.after(n.delay(), func() { done(err) })
 	}
-	n.w.at(max(n.w.now+int64(took), n.clog[through.h.id][lifeid.Member(to)]), arrive)
+	n.w.at(max(n.w.now+int64(took), n.clog[from.h.id][lifeid.Member(to)]), arrive)
 }

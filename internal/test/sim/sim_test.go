@@ -99,7 +99,6 @@ func TestSeeds(t *testing.T) {
 		total.damages += r.stats.damages
 		total.mended += r.stats.mended
 		total.refetched += r.stats.refetched
-		total.delegated += r.stats.delegated
 		total.reopened += r.stats.reopened
 		total.changes += r.stats.changes
 		total.rests += r.stats.rests
@@ -114,10 +113,10 @@ func TestSeeds(t *testing.T) {
 	}
 	took := time.Since(began).Seconds()
 	t.Logf("%d seeds, %.0f virtual seconds in %.1f s (%.0f per second), %d events, %d elections, "+
-		"%d entries, hash %x, %d damaged logs, %d mended, %d lost snapshots, %d delegated ones, %d states opened again, outcomes %v, %d repeats, %d detours, "+
+		"%d entries, hash %x, %d damaged logs, %d mended, %d lost snapshots, %d states opened again, outcomes %v, %d repeats, %d detours, "+
 		"%d changes of members, %d transfers, %d rests, %d standstills, %d of them not permitted, %d disks set back, %d groups caught up, faults %v",
 		*flags.seeds, virtual.Seconds(), took, virtual.Seconds()/took, events, elections, committed,
-		hash, total.damages, total.mended, total.refetched, total.delegated, total.reopened, total.outcomes,
+		hash, total.damages, total.mended, total.refetched, total.reopened, total.outcomes,
 		total.repeats, total.detours, total.changes, total.transfers, total.rests, total.standstills, total.unpermitted, total.setBack,
 		total.caughtUp,
 		total.faults)

@@ -133,54 +133,16 @@ func (g *group) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 			ended(err)
 		}
 	}
-	own := func() {
-		body := g.p.h.snaps.find(g.id, index)
-		switch {
-		case body == nil:
-			g.p.after(0, func() { done(errors.New("snapshot is gone")) })
-		case body.rotten:
-			g.drive.Distrust(index)
-			g.p.after(0, func() { done(errRotten) })
-		default:
-			g.w.net.sendSnapshot(g.p, g.p, to, g.id, m, body, done)
-		}
+	body := g.p.h.snaps.find(g.id, index)
+	switch {
+	case body == nil:
+		g.p.after(0, func() { done(errors.New("snapshot is gone")) })
+	case body.rotten:
+		g.drive.Distrust(index)
+		g.p.after(0, func() { done(errRotten) })
+	default:
+		g.w.net.sendSnapshot(g.p, to, g.id, m, body, done)
 	}
-	if !g.delegate(to, m, done, own) {
-		own()
-	}
-}
-
-// delegate has a follower send a snapshot for this leader in half of the cases, as node/delegate.go does. If that fails
-// the leader sends its own. It reports false when none has one that fits.
-func (g *group) delegate(to uint64, m *pb.Message, done func(error), own func()) bool {
-	if m.GetTerm() == 0 || g.w.rng.network.IntN(2) == 0 {
-		return false
-	}
-	for _, id := range g.drive.Delegates(to) {
-		p := g.w.running(id)
-		if p == nil || p.dead || p.group(g.id) == nil {
-			continue
-		}
-		offer := p.group(g.id).drive.Offer()
-		if offer == nil {
-			continue
-		}
-		message, body := g.drive.Delegated(m, *offer), p.h.snaps.find(g.id, offer.Index)
-		if message == nil || body == nil || body.rotten {
-			continue
-		}
-		g.note("snapshot delegated", id, to, offer.Index)
-		g.w.stats.delegated++
-		g.w.net.sendSnapshot(g.p, p, to, g.id, message, body, func(err error) {
-			if err != nil {
-				own()
-				return
-			}
-			done(nil)
-		})
-		return true
-	}
-	return false
 }
 
 // receive takes the snapshot of a peer as node/snapshots.go does, when its body has come.

@@ -49,7 +49,6 @@ type stats struct {
 	judged      int    // operations that porcupine has seen
 	reopened    int    // states on disk that a group has begun with, or could have
 	refetched   int    // snapshots, by groups that needed one to begin
-	delegated   int    // snapshots that followers were to send for leaders
 	setBack     int    // disks to an older copy
 	caughtUp    int    // groups that have all again that they had acknowledged before
 	refused     [2]int // entries and snapshots of the next release, by the present one

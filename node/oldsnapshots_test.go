@@ -1,0 +1,80 @@
+package node_test
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"log/slog"
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/transport"
+)
+
+// A leader of an earlier release asks its followers to send a large snapshot for it. After an answer with an error code, it sends
+// the snapshot itself.
+func TestFollowerDeclinesToSendForAnOldLeader(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		const kindControl, kindAnswer = 7, 8
+		_, g, leader := underFakeLeader(t)
+		for i, request := range []string{`{"ask":"offer"}`, `{"ask":"send","to":3,"message":"AAAA"}`, `{"ask":"sending","to":3}`} {
+			id := binary.LittleEndian.AppendUint64(nil, uint64(i+1))
+			if err := leader.Send(1, 1, kindControl, append(id, request...)); err != nil {
+				t.Fatal(err)
+			}
+			f := leader.next(t)
+			for f.kind != kindAnswer {
+				f = leader.next(t)
+			}
+			var answer struct{ Code string }
+			body, answers := bytes.CutPrefix(f.payload, id)
+			if err := json.Unmarshal(body, &answer); err != nil || !answers || answer.Code == "" {
+				t.Errorf("%s is answered with %q, want its id and an error code", request, f.payload)
+			}
+		}
+		if s := g.Status(); s.Failed != "" || s.Leader != 2 {
+			t.Errorf("the follower no longer follows: %+v", s)
+		}
+	})
+}
+
+// A follower of an earlier release sends its snapshot with the message of its leader. No other node runs meanwhile.
+func TestSnapshotOfAnOldFollowerIsTaken(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c, behind, leader := lacksEntries(t)
+		follower := 1 + 2 + 3 - behind - leader
+		c.agree()
+		index, err := c.groups[follower].Snapshot(background(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		snapshot, file := node.NewestSnapshot(c.groups[follower])
+		m := &pb.Message{Type: pb.MsgSnap.Enum(), From: &leader, To: &behind, Term: new(c.groups[leader].Status().Term),
+			Snapshot: snapshot}
+		c.stopAllBut(behind)
+		c.start(behind)
+
+		address := c.options.Members[follower-1].Address
+		listener, err := network.Listen(address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		old := &fakePeer{}
+		old.Transport, err = transport.New(transport.Options{Dial: network.Dial, ClusterID: "test", NodeID: follower, Incarnation: 7,
+			Address: address, Listener: listener, Handler: old, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer old.Close()
+		old.SetPeer(behind, c.options.Members[behind-1].Address)
+		old.Start()
+		g := c.groups[behind]
+		c.within("the member has begun", func() bool { return g.Status().Term != 0 })
+		if err := old.SendSnapshot(t.Context(), behind, 1, m, int64(len(file)), bytes.NewReader(file)); err != nil {
+			t.Fatal(err)
+		}
+		c.within("the member restores the snapshot", func() bool { return g.Status().Applied == index })
+	})
+}
