@@ -41,7 +41,7 @@ func (r *Replica) hear(m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		if m.GetTerm() >= r.term {
-			r.silence, r.heard = r.config.ElectionTicks, m.GetFrom()
+			r.silence = r.config.ElectionTicks
 		}
 	}
 }

@@ -105,9 +105,7 @@ type Replica struct {
 	acks     acks
 	// silence is for how many ticks the replica gives no vote, except to a forced candidate.
 	silence int
-	overdue int    // ticks since silence ended
-	refused bool   // a pre-vote; see TickRemoved
-	heard   uint64 // the leader that was heard last
+	refused bool // a pre-vote; see TickRemoved
 	// forced is the last term in which this replica, as the leader, has forced an election.
 	forced uint64
 	empty  bool // nothing is durable in the log yet: see empty.go
@@ -202,13 +200,8 @@ func (r *Replica) TickHung() { r.tick(false) }
 
 func (r *Replica) tick(raft bool) {
 	r.tickMembers()
-	switch {
-	case !raft:
-	case !r.takesTurns():
+	if raft {
 		r.rn.Tick()
-	case r.hasTurn():
-		_ = r.Campaign()
-		r.forgetSilentLeader() // raft may have refused to stand
 	}
 	r.silence = max(0, r.silence-1)
 	r.stalled, r.held = false, false
@@ -217,14 +210,12 @@ func (r *Replica) tick(raft bool) {
 	r.reads.tick(r.config.ElectionTicks)
 	r.tickTransfer()
 	r.giveUpCut()
-	if !raft || isLearner(r.members.state, r.config.ID) || r.overdue > 2*r.config.ElectionTicks {
-		r.forgetSilentLeader()
-	}
+	r.forgetSilentLeader()
 }
 
-// forgetSilentLeader has a replica that stands for no election notice that its leader is gone: a learner, an empty
-// replica, one whose disk hangs, or one that was removed. Any other one notices when it stands for election. Without
-// this, reads and commands would wait for the old leader, and a node that misses its removal would never ask for it.
+// forgetSilentLeader has the replica forget a leader that was silent for an election timeout. Raft forgets the leader only when the
+// replica stands for election, and some replicas do not stand: a learner, an empty replica, a replica whose disk hangs, and a removed
+// one. Their reads and commands would wait for the old leader, and a node that misses its removal would never ask about it.
 //
 // Raft also refuses to stand while a committed membership change is not applied here, but restarts its election timer. While it
 // knows a leader, it refuses its vote for an election timeout after each restart. With the shortest timer it would never vote.
@@ -232,7 +223,7 @@ func (r *Replica) tick(raft bool) {
 // The promise to the leader (lease.go) has ended by then: silence is 0.
 func (r *Replica) forgetSilentLeader() {
 	if r.silence == 0 && r.rn.BasicStatus().Lead != raft.None {
-		_ = r.rn.ForgetLeader()
+		_ = r.rn.ForgetLeader() // a leader ignores it
 	}
 }
 

@@ -1,7 +1,10 @@
 package replica_test
 
 import (
+	"math/rand/v2"
+	"slices"
 	"testing"
+	"testing/cryptotest"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -48,5 +51,52 @@ func TestSilentLeaderIsForgottenWithoutAnElection(t *testing.T) {
 				t.Errorf("the leader is not forgotten after an election timeout: %+v", s)
 			}
 		})
+	}
+}
+
+// TestSilentLeaderIsReplacedSoon has leaders fall silent at random moments. Raft's timers end after one to two election
+// timeouts, of 1 s each. Only a split vote takes longer.
+func TestSilentLeaderIsReplacedSoon(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 1)
+	rng := rand.New(rand.NewPCG(1, 1))
+	var took []int64
+	for range 100 {
+		l := newTimeline(t, rng, 0)
+		old := l.leader()
+		l.write(old)
+		l.pass(old, rng.IntN(1500))
+		l.cut[old] = true
+		begun := l.now
+		l.leader()
+		took = append(took, l.now-begun)
+	}
+	slices.Sort(took)
+	t.Logf("p50 %d ms, p95 %d ms, longest %d ms", took[50], took[95], took[99])
+	if took[95] > 2000 {
+		t.Errorf("one in twenty silent leaders is missed for %d ms or more, want at most 2000", took[95])
+	}
+}
+
+// The leader of three nodes dies while the slow state machine of node 2 has yet to apply a membership change. Node 2 cannot
+// stand for election until then, so it must vote for node 3.
+func TestMemberThatCannotStandVotes(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 1) // raft draws when its timer ends
+	for trial := range 50 {
+		c := newCluster(t)
+		c.elect(1)
+		c.stuck = 2
+		_, err := c.change(1, "l4", 0)
+		must(t, err)
+		c.tick()
+		c.cut[1] = true
+		for ticks := 0; !c.leads(3); ticks++ {
+			if ticks == 100 {
+				t.Fatalf("trial %d: no leader is elected in ten election timeouts: node 2 has %+v, node 3 %+v", trial, c.cores[2].Status(),
+					c.cores[3].Status())
+			}
+			c.cores[2].Tick()
+			c.cores[3].Tick()
+			c.settle()
+		}
 	}
 }

@@ -41,12 +41,6 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/replica.go", "	silence := config.ElectionTicks\n", "	silence := 0\n"}},
 		under(faultPartial).with(cluster(3, 0, 4), slowHeartbeats, load(1, 20, 100),
 			pace(500, 500))},
-	{"turn to stand for election taken within the promise to a leader", []mutanttest.Edit{
-		{"internal/raft/replica/turns.go", "	if r.silence > 0 ||", "	if r.silence >= r.config.ElectionTicks-1 ||"},
-		{"internal/raft/replica/replica.go", "	case r.hasTurn():\n		_ = r.Campaign()",
-			"	case r.hasTurn():\n		_ = r.rn.Campaign()"}},
-		under(faultPartial, faultPartial, faultIsolate).with(elections(50, 10), cluster(3, 0, 1), fastDisks,
-			leased(8, 5), pace(200, 800))},
 	{"answer to another round of reads accepted", []mutanttest.Edit{
 		{"internal/raft/replica/reads.go",
 			"(state.RequestCtx) != r.round.id", "(state.RequestCtx) == 0"}},
