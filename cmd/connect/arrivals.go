@@ -119,18 +119,6 @@ func (c *cluster) fitToJoin(s *admin.Status) error {
 	return fmt.Errorf("it does not wait to be added: %s", cmp.Or(s.NotReady, "it serves"))
 }
 
-// fitToReplaceItself accepts a member that has a new log. One that has only just started may still be about to begin it.
-func fitToReplaceItself(s *admin.Status) error {
-	switch {
-	case hasNewLog(s):
-		return nil
-	case s.State == admin.StateServing || len(s.Groups) > 0 && s.Groups[0].Term != 0:
-		return &planError{fmt.Errorf("it is member %d itself, and has its log: there is nothing to replace. To move the member to "+
-			"another node, start that with an empty directory, with join = true and an id that was never used", s.Self.ID)}
-	}
-	return fmt.Errorf("it does not wait for the place of member %d: %s", s.Self.ID, s.NotReady)
-}
-
 // checkFirst refuses nodes that are to join another group before the first one. A node learns there which others there are,
 // and never answers for a group that it does not know. Others that came earlier may have been added.
 func (c *cluster) checkFirst(group uint64, nodes []admin.Member) error {
@@ -162,7 +150,7 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 			if err = fit(s); err == nil {
 				return s, nil
 			}
-			if _, never := errors.AsType[*planError](err); never {
+			if _, never := errors.AsType[*finalError](err); never {
 				return nil, err
 			}
 		}

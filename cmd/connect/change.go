@@ -14,147 +14,114 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// plan says what a membership still lacks; an empty change says nothing. An error says that it can
-// never be reached from there.
-type plan func(m *admin.Membership) (admin.ChangeRequest, error)
+// groupRequest returns the request that a command sends to a group with these members. The request names the state that the
+// operator wants. The node plans the steps and skips those that are done (node.Group.Change), so the same request also
+// resumes a change that was interrupted. An empty request leaves the group alone, and an error refuses the command.
+type groupRequest func(m *admin.Membership) (admin.ChangeRequest, error)
 
-// reach changes a group until nothing is lacking. What is there already is not done again, so a
-// command that was cut off goes on where it was when it is given again; and it survives the death
-// of the node that it asks, and changes of the leader.
-func (c *cluster) reach(ctx context.Context, group uint64, lacks plan) (*admin.Membership, error) {
-	r := &reaching{cluster: c, group: group, lacks: lacks}
+// changeGroup sends a request to one group until a node reports it done, and returns the members after it. It survives the
+// failure of the node that it asks.
+func (c *cluster) changeGroup(ctx context.Context, group uint64, request groupRequest) (*admin.Membership, error) {
+	g := &groupChange{retrier: retrier{group: group}, cluster: c, request: request}
 	for {
-		membership, err := r.step(ctx)
-		switch {
-		case err == nil && membership != nil:
-			return membership, nil
-		case err != nil && !r.again(err):
+		after, err := g.attempt(ctx)
+		if err == nil {
+			if g.before != nil && g.before.Version != after.Version {
+				c.changed.Store(true)
+			}
+			return after, nil
+		}
+		if !g.again(err) {
 			return nil, &exitError{exitBad, fmt.Errorf("group %d: %w", group, err)}
-		case err != nil:
+		}
+		if !errors.Is(err, errOutdated) {
 			c.sayAgain(group, err)
 		}
 		if !pause(ctx) {
-			return nil, r.end(ctx, err)
+			return nil, g.end(ctx, err)
 		}
 	}
 }
 
-// sayAgain tells why a group is asked again.
-func (c *cluster) sayAgain(group uint64, err error) {
-	if _, lost := errors.AsType[*majorityError](err); lost {
-		c.say("group %d: %v", group, err) // it says what has to be done before
-		return
-	}
-	c.say("group %d: %v; trying again", group, err)
-}
-
-// reaching is one call of reach.
-type reaching struct {
+// groupChange is one call of changeGroup.
+type groupChange struct {
 	*cluster
-	group   uint64
-	lacks   plan
-	unknown bool   // a change was sent, and its end was not learned
-	avoid   string // the address that failed last
+	retrier
+	request groupRequest
+	before  *admin.Membership // when the request was first sent; nil = it was not
+	avoid   string            // the address that failed last
 }
 
-// step looks at the membership and asks for what it lacks. It returns the membership when that is
-// nothing, and neither that nor an error when something has been done.
-func (r *reaching) step(ctx context.Context) (*admin.Membership, error) {
-	membership, holders, err := r.membership(ctx, r.group)
+// errOutdated says that an attempt went by a node whose members are out of date. The next attempt follows without a message.
+var errOutdated = errors.New("the node that answered lags")
+
+// attempt sends the request to one member, and returns the members after the change.
+func (g *groupChange) attempt(ctx context.Context) (*admin.Membership, error) {
+	seen, holders, err := g.membership(ctx, g.group)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.majority(ctx, membership, holders); err != nil {
+	if err := g.checkMajority(ctx, seen, holders); err != nil {
 		return nil, err
 	}
-	change, err := r.lacks(membership)
+	request, err := g.request(seen)
 	if err != nil {
-		return nil, &planError{err}
+		return nil, &finalError{err}
 	}
-	address := r.choose(holders, membership, change.Remove)
-	if change.Empty() {
-		// A member may be behind: only what the leader knows counts as done.
-		if membership, err = r.current(ctx, address); err != nil {
-			r.avoid = address
-			return nil, err
-		}
-		if change, err = r.lacks(membership); err != nil || !change.Empty() {
-			return nil, err
-		}
-		if membership.Joint {
-			return nil, errors.New("a change is between its two halves")
-		}
-		return membership, nil
+	address := g.choose(holders, seen, request.Remove)
+	if request.Empty() {
+		return g.confirmUnconcerned(ctx, address)
 	}
-	change.Group = r.group
-	after, err := r.change(ctx, address, change)
+	request.Group, g.before = g.group, cmp.Or(g.before, seen)
+	after, err := g.postChange(ctx, address, request)
+	if err == nil && after.Version < seen.Version { // in earlier releases a deposed leader can report a change done
+		err = errOutdated
+	}
 	if err != nil {
-		r.unknown, r.avoid = r.unknown || unknownOutcome(err), address
+		g.unknown, g.avoid = g.unknown || unknownOutcome(err), address
 		return nil, err
 	}
-	r.unknown, r.avoid = false, ""
-	if change, err := r.lacks(after); err == nil && change.Empty() {
-		return after, nil
+	return after, nil
+}
+
+// confirmUnconcerned returns the members of a group for which the request was empty. The member that told them may lag, so the
+// request must also be empty for the members that the leader knows.
+func (g *groupChange) confirmUnconcerned(ctx context.Context, address string) (*admin.Membership, error) {
+	now, err := g.current(ctx, address)
+	if err != nil {
+		g.avoid = address
+		return nil, err
 	}
-	return nil, nil
+	switch request, err := g.request(now); {
+	case err != nil:
+		return nil, err
+	case !request.Empty():
+		return nil, errOutdated
+	case now.Joint:
+		return nil, errors.New("a change is between its two halves")
+	}
+	return now, nil
 }
 
 // current asks a member for the membership as the leader of the group knows it.
-func (r *reaching) current(ctx context.Context, address string) (*admin.Membership, error) {
+func (g *groupChange) current(ctx context.Context, address string) (*admin.Membership, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	m := new(admin.Membership)
-	path := fmt.Sprintf("/v1/members?group=%d&current=true", r.group)
-	if err := r.call(ctx, http.MethodGet, address, path, nil, m); err != nil {
+	path := fmt.Sprintf("/v1/members?group=%d&current=true", g.group)
+	if err := g.call(ctx, http.MethodGet, address, path, nil, m); err != nil {
 		return nil, err
 	}
 	return m, nil
 }
 
-// planError says that what is wanted can never be.
-type planError struct{ error }
-
-func (e *planError) Unwrap() error { return e.error }
-
-// again reports whether an error is one that passes.
-func (r *reaching) again(err error) bool {
-	if _, never := errors.AsType[*planError](err); never {
-		return false
-	}
-	e, answered := errors.AsType[*admin.Error](err)
-	if !answered {
-		return true
-	}
-	switch e.Kind {
-	case admin.KindInvalid, admin.KindForbidden, admin.KindDenied, admin.KindNoQuorum:
-		return false
-	}
-	return true
-}
-
-// end is the error when the time is over.
-func (r *reaching) end(ctx context.Context, last error) error {
-	reason := why(ctx)
-	if last != nil {
-		reason += "; at last: " + last.Error()
-	}
-	again := "give the same command again: it goes on where it stands"
-	if _, lost := errors.AsType[*majorityError](last); lost {
-		again = "when a majority answers, " + again
-	}
-	if r.unknown {
-		return &exitError{exitUnknown, fmt.Errorf("group %d: outcome unknown, the change may go on or "+
-			"may stand half-way: %s\n%s", r.group, reason, again)}
-	}
-	return bad("group %d: not done: %s\n%s", r.group, reason, again)
-}
-
-// choose prefers a member, one that stays and has not just failed.
-func (r *reaching) choose(holders []string, m *admin.Membership, leave []uint64) string {
+// choose returns the address to send a request to. It avoids the node that has just failed, and then nodes that are no
+// members or are to be removed.
+func (g *groupChange) choose(holders []string, m *admin.Membership, leave []uint64) string {
 	members := slices.Concat(m.Voters, m.Learners)
 	weight := func(address string) int {
 		w := 0
-		if address == r.avoid {
+		if address == g.avoid {
 			w += 2
 		}
 		i := slices.IndexFunc(members, func(member admin.Member) bool {
@@ -168,8 +135,8 @@ func (r *reaching) choose(holders []string, m *admin.Membership, leave []uint64)
 	return slices.MinFunc(holders, func(a, b string) int { return weight(a) - weight(b) })
 }
 
-// membership asks everybody, and returns the newest answer with the addresses of those that run the
-// group.
+// membership asks all known nodes for the members of a group. It returns the newest answer, and the addresses of the
+// nodes that run the group.
 func (c *cluster) membership(ctx context.Context, group uint64) (*admin.Membership, []string,
 	error) {
 	answers := make([]*admin.Membership, len(c.asked))
@@ -182,7 +149,7 @@ func (c *cluster) membership(ctx context.Context, group uint64) (*admin.Membersh
 			answer := new(admin.Membership)
 			path := fmt.Sprintf("/v1/members?group=%d", group)
 			errs[i] = c.call(ctx, http.MethodGet, m.Admin, path, nil, answer)
-			if errs[i] == nil && answer.ToMembers() { // it would not find that member by its number
+			if errs[i] == nil && answer.ToMembers() { // that node cannot address such a member by its id
 				errs[i] = fmt.Errorf("%s runs a release that does not know members with a new disk", m.Admin)
 			}
 			if errs[i] == nil {
@@ -203,7 +170,7 @@ func (c *cluster) membership(ctx context.Context, group uint64) (*admin.Membersh
 		}
 	}
 	if best == nil && !slices.ContainsFunc(errs, func(err error) bool { return !isNotFound(err) }) {
-		return nil, nil, &planError{errNowhere}
+		return nil, nil, &finalError{errNowhere}
 	}
 	if best == nil {
 		return nil, nil, fmt.Errorf("no member tells who the members are: %w", cmp.Or(errors.Join(errs...),
@@ -221,8 +188,9 @@ func isNotFound(err error) bool {
 	return ok && e.Kind == admin.KindNotFound
 }
 
-// change asks a node for a change and follows it to its end.
-func (c *cluster) change(ctx context.Context, address string, change admin.ChangeRequest) (
+// postChange sends a request to a node, prints the progress that the node reports, and returns the members after the
+// change.
+func (c *cluster) postChange(ctx context.Context, address string, change admin.ChangeRequest) (
 	*admin.Membership, error) {
 	var last admin.Line
 	err := c.stream(ctx, http.MethodPost, address, "/v1/members", &change, func(data []byte) error {
@@ -233,7 +201,7 @@ func (c *cluster) change(ctx context.Context, address string, change admin.Chang
 		}
 		if last.Progress != nil {
 			c.tell(change.Group, last.Progress)
-			if last.Progress.Step == admin.StepNoLeader { // perhaps there can be none
+			if last.Progress.Step == admin.StepNoLeader { // perhaps the majority is lost
 				if m, _, err := c.membership(ctx, change.Group); err == nil {
 					err = c.askVoters(ctx, m)
 					if err != nil {

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -40,6 +41,8 @@ type cluster struct {
 	clientCerts string
 	// members are those of the first group when a command that changes them began.
 	members *admin.Membership
+	// changed says that the members of some group have changed since the command asked for it. Any goroutine may set it.
+	changed atomic.Bool
 	// catalogAt is the address that has told last which groups there are, "" = none.
 	catalogAt string
 

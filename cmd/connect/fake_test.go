@@ -330,8 +330,12 @@ func list(members []admin.Member) []uint64 {
 }
 
 func changed(m *admin.Membership, c *admin.ChangeRequest) *admin.Membership {
-	after := admin.Membership{Group: m.Group, Version: m.Version + 1,
-		Removed: slices.Concat([]uint64{}, m.Removed, c.Remove)}
+	after := admin.Membership{Group: m.Group, Version: m.Version + 1, Removed: append([]uint64{}, m.Removed...)}
+	for _, id := range c.Remove {
+		if isIn(m, id) {
+			after.Removed = append(after.Removed, id)
+		}
+	}
 	keep := func(v admin.Member) bool { return !slices.Contains(c.Remove, v.ID) }
 	move := func(v admin.Member) admin.Member {
 		for _, r := range c.Readdress {
@@ -353,6 +357,9 @@ func changed(m *admin.Membership, c *admin.ChangeRequest) *admin.Membership {
 		case keep(l):
 			after.Learners = append(after.Learners, move(l))
 		}
+	}
+	if slices.Equal(after.Voters, m.Voters) && slices.Equal(after.Learners, m.Learners) {
+		return m // like a real node, which makes no step for what is so already
 	}
 	return &after
 }

@@ -14,21 +14,20 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// groupOrder is what a command does to all groups. The log of the first group says which others there are, so a
-// node joins it before any other and leaves it after all of them: first is for the first group, then rest for
-// the others, then last for the first one again. nil is for nothing. Where only one group is changed, rest
-// says how.
+// groupOrder says in which order a command changes the groups. The log of the first group lists all other groups, so a
+// node joins the first group before any other and is removed from it last. With --group, or in a cluster of one group,
+// only rest is used.
 type groupOrder struct {
-	first, rest, last plan
-	// named are the members that some group must have at the end.
-	named []uint64
+	first groupRequest // for the first group, before the others; nil = none
+	rest  groupRequest // for the other groups
+	last  groupRequest // for the first group, after the others; nil = none
+	named []uint64     // members that some group must have at the end
 }
 
 // groupsAtOnce bounds the groups that are changed at the same time.
 const groupsAtOnce = 32
 
-// newChange makes a command that changes members. work does it, from the arguments; group is that of --group, 0
-// for all.
+// newChange makes a command that changes members. work gets the value of --group, 0 for all groups.
 func newChange(command *cobra.Command,
 	work func(ctx context.Context, c *cluster, group uint64, args []string) error) *cobra.Command {
 	var group uint64
@@ -42,42 +41,66 @@ func newChange(command *cobra.Command,
 	})
 }
 
-// follow carries a course out, in one group or for 0 in all, and prints what the groups are like then.
-func (c *cluster) follow(ctx context.Context, group uint64, way groupOrder) error {
-	var touched atomic.Bool
-	watch := func(p plan) plan {
-		return func(m *admin.Membership) (admin.ChangeRequest, error) {
-			change, err := p(m)
-			if !change.Empty() {
-				touched.Store(true)
-			}
-			return change, err
-		}
-	}
-	for _, p := range []*plan{&way.first, &way.rest, &way.last} {
-		if *p != nil {
-			*p = watch(*p)
-		}
-	}
-	results, err := c.carryOut(ctx, group, way)
+// checkMembers refuses ids for which has is false. For group 0 it looks at the first group, which every member joins
+// first and leaves last, and then looks for the remaining ids in all other groups.
+func (c *cluster) checkMembers(ctx context.Context, group uint64, list []uint64,
+	has func(m *admin.Membership, id uint64) bool) error {
+	m, err := c.changeGroup(ctx, max(group, firstGroup), func(*admin.Membership) (admin.ChangeRequest, error) {
+		return admin.ChangeRequest{}, nil
+	})
 	if err != nil {
 		return err
 	}
-	for _, id := range way.named {
+	unknown := slices.DeleteFunc(slices.Clone(list), func(id uint64) bool { return has(m, id) })
+	if len(unknown) > 0 && group == 0 {
+		err = c.everyGroup(ctx, func(_ *admin.Status, g *admin.Group) {
+			unknown = slices.DeleteFunc(unknown, func(id uint64) bool { return isMember(&g.Membership, id) })
+		})
+	}
+	switch {
+	case err != nil:
+		return err
+	case len(unknown) == 0:
+		return nil
+	case group != 0:
+		return bad("group %d has no member %s; the members are %s", group, ids(unknown), ids(memberIDs(m)))
+	}
+	return bad("no group has a member %s; the members are %s", ids(unknown), ids(memberIDs(m)))
+}
+
+// wasMember reports whether a group has or had a member. It is true for any id if the node is of a release that does
+// not list removed members.
+func wasMember(m *admin.Membership, id uint64) bool {
+	return isMember(m, id) || m.Removed == nil || slices.Contains(m.Removed, id)
+}
+
+func memberIDs(m *admin.Membership) []uint64 {
+	list := idsOf(slices.Concat(m.Voters, m.Learners))
+	slices.Sort(list)
+	return list
+}
+
+// changeGroups changes one group, or all for group 0, and prints their members afterwards.
+func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrder) error {
+	results, err := c.changeInOrder(ctx, group, order)
+	if err != nil {
+		return err
+	}
+	for _, id := range order.named {
 		if !slices.ContainsFunc(results, func(m *admin.Membership) bool { return isMember(m, id) }) {
 			return bad("no group has member %d: see connect member list", id)
 		}
 	}
-	if !touched.Load() {
+	if !c.changed.Load() {
 		c.say("nothing to do: it is so already")
 	}
 	return c.printMemberships(results)
 }
 
-// carryOut changes one group, or for 0 all, and returns what they are like then in the order of their ids.
-func (c *cluster) carryOut(ctx context.Context, group uint64, way groupOrder) ([]*admin.Membership, error) {
+// changeInOrder changes one group, or all for group 0, and returns their members sorted by group id.
+func (c *cluster) changeInOrder(ctx context.Context, group uint64, order groupOrder) ([]*admin.Membership, error) {
 	if group != 0 {
-		m, err := c.reach(ctx, group, way.rest)
+		m, err := c.changeGroup(ctx, group, order.rest)
 		return []*admin.Membership{m}, err
 	}
 	groups, err := c.groups(ctx)
@@ -85,23 +108,23 @@ func (c *cluster) carryOut(ctx context.Context, group uint64, way groupOrder) ([
 		return nil, err
 	}
 	if len(groups) == 1 {
-		way.first, way.last = way.rest, nil
+		order.first, order.last = order.rest, nil
 	}
 	done := make(map[uint64]*admin.Membership)
-	if way.first != nil {
-		if done[firstGroup], err = c.reach(ctx, firstGroup, way.first); err != nil {
+	if order.first != nil {
+		if done[firstGroup], err = c.changeGroup(ctx, firstGroup, order.first); err != nil {
 			return nil, err
 		}
 	}
-	if err = c.reachOthers(ctx, way.rest, done); err != nil {
+	if err = c.changeOthers(ctx, order.rest, done); err != nil {
 		return nil, err
 	}
-	if way.last != nil {
-		if done[firstGroup], err = c.reach(ctx, firstGroup, way.last); err != nil {
+	if order.last != nil {
+		if done[firstGroup], err = c.changeGroup(ctx, firstGroup, order.last); err != nil {
 			return nil, err
 		}
-		// A group that was created before this step began with the members of then.
-		if err = c.reachOthers(ctx, way.rest, done); err != nil {
+		// A group that was created before this step began with the members that the first group had then.
+		if err = c.changeOthers(ctx, order.rest, done); err != nil {
 			return nil, err
 		}
 	}
@@ -112,8 +135,9 @@ func (c *cluster) carryOut(ctx context.Context, group uint64, way groupOrder) ([
 	return results, nil
 }
 
-// reachOthers changes every group but the first one that is not done yet, until there are none.
-func (c *cluster) reachOthers(ctx context.Context, lacks plan, done map[uint64]*admin.Membership) error {
+// changeOthers changes every group that is not in done, except the first, and adds it to done. It lists the groups
+// again until it finds no new one.
+func (c *cluster) changeOthers(ctx context.Context, request groupRequest, done map[uint64]*admin.Membership) error {
 	for {
 		groups, err := c.groups(ctx)
 		if err != nil {
@@ -123,7 +147,7 @@ func (c *cluster) reachOthers(ctx context.Context, lacks plan, done map[uint64]*
 		if len(groups) == 0 {
 			return nil
 		}
-		results, err := c.reachAll(ctx, groups, lacks)
+		results, err := c.changeAll(ctx, groups, request)
 		if err != nil {
 			return err
 		}
@@ -132,7 +156,7 @@ func (c *cluster) reachOthers(ctx context.Context, lacks plan, done map[uint64]*
 				done[groups[i]] = m
 				continue
 			}
-			// It was just created, or was removed meanwhile: the next list says which.
+			// The group was just created, or has been removed meanwhile: the next list shows which.
 			c.say("waiting for group %d: it runs on no member that answers", groups[i])
 			if !pause(ctx) {
 				return bad("group %d: not done: %s; it runs on no member that answers", groups[i], why(ctx))
@@ -141,9 +165,9 @@ func (c *cluster) reachOthers(ctx context.Context, lacks plan, done map[uint64]*
 	}
 }
 
-// reachAll changes several groups, some at once, and returns their memberships in the same order, nil for one
-// that no member runs. After an error it begins no other.
-func (c *cluster) reachAll(ctx context.Context, groups []uint64, lacks plan) (
+// changeAll changes groups concurrently, and returns their members in the same order, nil for a group that no member
+// runs. After an error it starts on no further group.
+func (c *cluster) changeAll(ctx context.Context, groups []uint64, request groupRequest) (
 	[]*admin.Membership, error) {
 	results := make([]*admin.Membership, len(groups))
 	var next atomic.Int64
@@ -157,7 +181,7 @@ func (c *cluster) reachAll(ctx context.Context, groups []uint64, lacks plan) (
 					return
 				}
 				var err error
-				results[i], err = c.reach(ctx, groups[i], lacks)
+				results[i], err = c.changeGroup(ctx, groups[i], request)
 				if err != nil && !errors.Is(err, errNowhere) {
 					failed.CompareAndSwap(nil, &err)
 					return

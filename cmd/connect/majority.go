@@ -11,9 +11,9 @@ import (
 
 type majorityError = overview.MajorityError
 
-// majority returns a majorityError when too few voters answer. holders are the addresses of the members that
-// have just answered; only when they are too few is each voter asked again.
-func (r *reaching) majority(ctx context.Context, m *admin.Membership, holders []string) error {
+// checkMajority returns a majorityError when too few voters answer. holders are the addresses of the members that have
+// just answered; the voters are asked again only if these are too few.
+func (c *cluster) checkMajority(ctx context.Context, m *admin.Membership, holders []string) error {
 	heard := 0
 	for _, v := range m.Voters {
 		if slices.Contains(holders, admin.Dialable(v.Admin, v.Peer)) {
@@ -23,12 +23,12 @@ func (r *reaching) majority(ctx context.Context, m *admin.Membership, holders []
 	if heard > len(m.Voters)/2 {
 		return nil
 	}
-	return r.askVoters(ctx, m)
+	return c.askVoters(ctx, m)
 }
 
-// askVoters asks every voter of a group whether it runs it, and returns a majorityError when too few do. It
-// returns nil when one of them knows a leader, because that has a majority: the others may only be out of reach
-// from here, or have moved.
+// askVoters asks every voter whether it runs the group, and returns a majorityError when too few do. It returns nil
+// when a voter knows a leader, because a leader has a majority: the silent voters may only be unreachable from here, or
+// have moved.
 func (c *cluster) askVoters(ctx context.Context, m *admin.Membership) error {
 	answers := make([]answer, len(m.Voters))
 	var asking sync.WaitGroup

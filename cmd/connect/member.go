@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -78,10 +77,39 @@ for a few seconds only.`}
 			if err := c.checkFirst(group, nodes); err != nil {
 				return err
 			}
-			add := addPlan(nodes, learner)
-			return c.follow(ctx, group, groupOrder{first: add, rest: add})
+			add := addRequest(nodes, learner)
+			return c.changeGroups(ctx, group, groupOrder{first: add, rest: add})
 		})
 	})
+}
+
+// addRequest asks for nodes to be voters, or with learner for them to be members at least.
+func addRequest(nodes []admin.Member, learner bool) groupRequest {
+	return func(m *admin.Membership) (r admin.ChangeRequest, err error) {
+		for _, n := range nodes {
+			if err := requestMember(&r, m, n, learner); err != nil {
+				return r, err
+			}
+		}
+		return r, nil
+	}
+}
+
+// requestMember adds one node to a request. A node that is a member already keeps the addresses that the group knows, and
+// never loses its vote.
+func requestMember(r *admin.ChangeRequest, m *admin.Membership, n admin.Member, learner bool) error {
+	switch found, _ := m.Find(n.ID); {
+	case found == nil && learner:
+		r.Learn = append(r.Learn, n)
+	case found == nil:
+		r.Add = append(r.Add, n)
+	case found.Incarnation != 0 && n.Incarnation != 0 && found.Incarnation != n.Incarnation:
+		return fmt.Errorf("member %d is another node, or the same with another data directory: to put this node in "+
+			"its place: connect member replace %d=%s", n.ID, n.ID, n.Admin)
+	case !learner:
+		r.Promote = append(r.Promote, n.ID)
+	}
+	return nil
 }
 
 func newMemberPromote() *cobra.Command {
@@ -95,77 +123,12 @@ func newMemberPromote() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		promote := promotePlan(list)
-		return c.follow(ctx, group, groupOrder{first: promote, rest: promote, named: list})
+		promote := func(m *admin.Membership) (admin.ChangeRequest, error) {
+			isStranger := func(id uint64) bool { return !isMember(m, id) }
+			return admin.ChangeRequest{Promote: slices.DeleteFunc(slices.Clone(list), isStranger)}, nil
+		}
+		return c.changeGroups(ctx, group, groupOrder{first: promote, rest: promote, named: list})
 	})
-}
-
-func newMemberReplace() *cobra.Command {
-	command := &cobra.Command{Use: "replace OLD=HOST:PORT...", Args: wantSome(checkPairs),
-		Short: "Put new nodes in the place of members, all at once",
-		Long: `Put the node at an admin address in the place of member OLD, which may be dead. The new
-node gets what it lacks; then, in one step, it becomes a voter and OLD is removed. The new node
-has an id of its own, which no member had before, or it is member OLD itself and has lost its log. Such
-a node needs this command only with replace_after = "never", or to rejoin before that time is over.`}
-	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
-		old, addresses, err := parsePairs(distinct(args))
-		if err == nil {
-			err = c.checkMembers(ctx, group, old, wasMember)
-		}
-		if err != nil {
-			return err
-		}
-		nodes, err := c.arrivals(ctx, addresses, startJoining, func(s *admin.Status) error {
-			if slices.Contains(old, s.Self.ID) {
-				return fitToReplaceItself(s)
-			}
-			return c.fitToJoin(s)
-		})
-		if err == nil {
-			err = c.checkFirst(group, nodes)
-		}
-		if err == nil {
-			err = c.checkReplace(ctx, old, nodes)
-		}
-		if err != nil {
-			return err
-		}
-		replace := replacePlan(old, nodes)
-		return c.follow(ctx, group, groupOrder{first: substitutePlan(old, nodes), rest: replace, last: replace,
-			named: idsOf(nodes)})
-	})
-}
-
-// checkReplace refuses a node that votes already wherever the old member is: the groups would only lose that.
-// Where it votes in some of them, or in the place of the old member in another one, and where no voter stays, a
-// replacement that was cut off goes on.
-func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.Member) error {
-	stays := func(v admin.Member) bool {
-		return !slices.Contains(old, v.ID) && !slices.Contains(idsOf(nodes), v.ID)
-	}
-	votes, lacks, begun := make([]bool, len(old)), make([]bool, len(old)), make([]bool, len(old))
-	err := c.everyGroup(ctx, func(_ *admin.Status, g *admin.Group) {
-		m := &g.Membership
-		for i, id := range old {
-			if nodes[i].ID == id {
-				continue
-			}
-			_, both := m.Find(nodes[i].ID)
-			if found, _ := m.Find(id); found == nil {
-				begun[i] = begun[i] || both
-				continue
-			}
-			both = both && !m.Joint && slices.ContainsFunc(m.Voters, stays)
-			votes[i], lacks[i] = votes[i] || both, lacks[i] || !both
-		}
-	})
-	for i, id := range old {
-		if err == nil && votes[i] && !lacks[i] && !begun[i] {
-			return bad("the node in the place of member %d is member %d already, and would replace nobody; "+
-				"to take member %d out: connect member remove %d", id, nodes[i].ID, id, id)
-		}
-	}
-	return err
 }
 
 func newMemberReaddress() *cobra.Command {
@@ -179,9 +142,25 @@ on its old data directory and with its new addresses, and tells its id and addre
 		if err != nil {
 			return err
 		}
-		move := readdressPlan(nodes)
-		return c.follow(ctx, group, groupOrder{first: move, rest: move, named: idsOf(nodes)})
+		move := readdressRequest(nodes)
+		return c.changeGroups(ctx, group, groupOrder{first: move, rest: move, named: idsOf(nodes)})
 	})
+}
+
+// readdressRequest asks for members to be known by their present addresses. It leaves out those that are not in the group.
+func readdressRequest(nodes []admin.Member) groupRequest {
+	return func(m *admin.Membership) (r admin.ChangeRequest, err error) {
+		for _, n := range nodes {
+			switch found, _ := m.Find(n.ID); {
+			case found == nil:
+			case found.Incarnation != 0 && n.Incarnation != 0 && found.Incarnation != n.Incarnation:
+				return r, fmt.Errorf("member %d has another data directory than this node", n.ID)
+			default:
+				r.Readdress = append(r.Readdress, n)
+			}
+		}
+		return r, nil
+	}
 }
 
 // wantSome requires arguments, and looks at them before anybody is asked.
@@ -193,11 +172,6 @@ func wantSome(check func(args []string) error) cobra.PositionalArgs {
 
 func checkIDs(args []string) error {
 	_, err := parseIDs(args)
-	return err
-}
-
-func checkPairs(args []string) error {
-	_, _, err := parsePairs(distinct(args))
 	return err
 }
 
@@ -243,19 +217,17 @@ func distinct[T comparable](list []T) (once []T) {
 	return once
 }
 
-func parsePairs(args []string) (old []uint64, addresses []string, err error) {
-	for _, arg := range args {
-		id, address, ok := strings.Cut(arg, "=")
-		list, err := parseIDs([]string{id})
-		if err != nil || !ok || checkAddress(address) != nil {
-			return nil, nil, fmt.Errorf("%q: want the id of a member and the admin address of the node "+
-				"in its place, such as 3=127.0.0.1:7204", arg)
-		}
-		if slices.Contains(old, list[0]) || slices.Contains(addresses, address) {
-			return nil, nil, fmt.Errorf("%q: want one new node for each member, and one member for each new node",
-				arg)
-		}
-		old, addresses = append(old, list...), append(addresses, address)
+func isMember(membership *admin.Membership, id uint64) bool {
+	m, _ := membership.Find(id)
+	return m != nil
+}
+
+func voterIDs(m *admin.Membership) []uint64 { return idsOf(m.Voters) }
+
+func idsOf(members []admin.Member) []uint64 {
+	list := []uint64{} // in JSON no null
+	for _, m := range members {
+		list = append(list, m.ID)
 	}
-	return old, addresses, nil
+	return list
 }

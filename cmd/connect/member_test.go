@@ -62,7 +62,7 @@ func TestOrderOfGroups(t *testing.T) {
 	r := expect(t, 0, "member", "replace", "1="+four.self.Admin, "--admin="+f.address(2))
 	asked := f.changes()
 	if len(asked) != 11 || asked[0] != "group 1 add [4] learn [] promote [] remove [] readdress []" ||
-		asked[10] != "group 1 add [] learn [] promote [] remove [1] readdress []" ||
+		asked[10] != "group 1 add [] learn [] promote [4] remove [1] readdress []" ||
 		!slices.Contains(asked, "group 7 add [4] learn [] promote [] remove [1] readdress []") {
 		t.Errorf("changes: %s", strings.Join(asked, "\n"))
 	}
@@ -284,6 +284,20 @@ func TestRemovedNodesAreNotGoneBy(t *testing.T) {
 	f.set(func() { forsaken.own = map[uint64]*admin.Membership{} })
 	if r := expect(t, 1, "group", "list", only); !strings.Contains(r.stderr, "node: removed") {
 		t.Errorf("list says %q", r.stderr)
+	}
+}
+
+// A leader that was deposed, and does not know it yet, finds nothing to do in members that are out of date.
+func TestDoneByOutdatedMembersIsNotDone(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, 3, 1)
+	f.set(func() {
+		f.groups[1].Version = 5
+		f.nodes[1].own = map[uint64]*admin.Membership{1: {Group: 1, Version: 4, Voters: f.groups[1].Voters[:2]}}
+	})
+	expect(t, 0, "member", "remove", "3", "--admin="+f.address(1)+","+f.address(2)+","+f.address(3))
+	if voters := f.voters(1); voters != "[1 2]" {
+		t.Errorf("the voters are %s", voters)
 	}
 }
 

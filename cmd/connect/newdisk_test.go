@@ -379,6 +379,45 @@ func TestRecoverFromALaterLife(t *testing.T) {
 	s.serves(1)
 }
 
+// Real nodes find nothing to do in a command that is given again.
+func TestChangesAreRepeated(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 3, "never")
+	s.begin(1, 2, 3)
+	s.run("group", "create", "2")
+	twice := func(args ...string) {
+		t.Helper()
+		for _, wantIdle := range []bool{false, true} {
+			r := s.try(append([]string{"member"}, args...)...)
+			if r.code != 0 || strings.Contains(r.stderr, "nothing to do") != wantIdle {
+				t.Fatalf("member %s, repeated: %v; exit code %d\n%s%s", args, wantIdle, r.code, r.stdout, r.stderr)
+			}
+		}
+	}
+	// The file of a first member already shows its new address, which the group has yet to store.
+	peer := s.config(1).Self().Peer
+	s.stop(1)
+	s.members[1] = strings.Replace(s.members[1], peer, porttest.Address(t), 1)
+	s.write()
+	s.start(1)
+	s.serves(1)
+	twice("readdress", s.admin(1))
+
+	s.name(4, "join = true\n")
+	s.name(5, "join = true\n")
+	s.start(4, 5)
+	twice("add", "--learner", s.admin(4))
+	twice("promote", "4")
+	twice("replace", "2="+s.admin(5))
+	twice("remove", "4")
+	s.stop(2, 4)
+	s.loseDisk(3)
+	s.says(3, "connect member replace 3=")
+	s.run("member", "replace", "3="+s.admin(3))
+	s.hasVoters("1 3 5")
+	s.serves(5)
+}
+
 // A cluster of one grows by two more members in its file.
 func TestOneNodeBecomesThree(t *testing.T) {
 	t.Parallel()

@@ -34,54 +34,39 @@ with --force.`}
 		if err != nil {
 			return err
 		}
-		remove := removePlan(list, force)
-		return c.follow(ctx, group, groupOrder{rest: remove, last: remove})
+		remove := func(m *admin.Membership) (admin.ChangeRequest, error) {
+			return admin.ChangeRequest{Remove: list}, checkVotersLeft(m, list, force)
+		}
+		return c.changeGroups(ctx, group, groupOrder{rest: remove, last: remove})
 	})
 }
 
-// checkMembers refuses ids that no group has, or that none has had, as has says. Without a group it looks at
-// the first one, which every member joins first and leaves last, and then at all others.
-func (c *cluster) checkMembers(ctx context.Context, group uint64, list []uint64,
-	has func(m *admin.Membership, id uint64) bool) error {
-	m, err := c.reach(ctx, max(group, firstGroup), func(*admin.Membership) (admin.ChangeRequest, error) {
-		return admin.ChangeRequest{}, nil
-	})
-	if err != nil {
-		return err
-	}
-	unknown := slices.DeleteFunc(slices.Clone(list), func(id uint64) bool { return has(m, id) })
-	if len(unknown) > 0 && group == 0 {
-		err = c.everyGroup(ctx, func(_ *admin.Status, g *admin.Group) {
-			unknown = slices.DeleteFunc(unknown, func(id uint64) bool { return isMember(&g.Membership, id) })
-		})
-	}
+// checkVotersLeft refuses a removal that leaves a group no voter, and without force one that leaves fewer than half of them.
+func checkVotersLeft(m *admin.Membership, remove []uint64, force bool) error {
+	voters := voterIDs(m)
+	left := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { return slices.Contains(remove, id) })
 	switch {
-	case err != nil:
-		return err
-	case len(unknown) == 0:
+	case len(left) == 0:
+		return fmt.Errorf("nobody would be left: the voters are %s", ids(voters))
+	case force || 2*len(left) >= len(voters):
 		return nil
-	case group != 0:
-		return bad("group %d has no member %s; the members are %s", group, ids(unknown), ids(memberIDs(m)))
+	case len(left) == 1:
+		return &fewLeftError{fmt.Sprintf("of the %d voters %s one would be left, member %d, and the "+
+			"only copy of the data with it", len(voters), ids(voters), left[0])}
 	}
-	return bad("no group has a member %s; the members are %s", ids(unknown), ids(memberIDs(m)))
+	return &fewLeftError{fmt.Sprintf("of the %d voters %s only %s would be left, fewer than half",
+		len(voters), ids(voters), ids(left))}
 }
 
-// wasMember reports whether a group has or had a member. An older node does not tell which it had.
-func wasMember(m *admin.Membership, id uint64) bool {
-	return isMember(m, id) || m.Removed == nil || slices.Contains(m.Removed, id)
-}
+// fewLeftError says that a removal would leave so few voters that it has to be confirmed.
+type fewLeftError struct{ text string }
 
-func memberIDs(m *admin.Membership) []uint64 {
-	list := idsOf(slices.Concat(m.Voters, m.Learners))
-	slices.Sort(list)
-	return list
-}
+func (e *fewLeftError) Error() string { return e.text + "; if that is what you want, add --force" }
 
 // confirmRemoval asks whether members are to be removed that leave few voters. It reports false when there is
 // no need to ask.
 func (c *cluster) confirmRemoval(ctx context.Context, group uint64, list []uint64) (confirmed bool, err error) {
 	var few error
-	remove := removePlan(list, false)
 	newest := make(map[uint64]*admin.Membership)
 	err = c.everyGroup(ctx, func(_ *admin.Status, g *admin.Group) {
 		m := newest[g.Group]
@@ -96,7 +81,7 @@ func (c *cluster) confirmRemoval(ctx context.Context, group uint64, list []uint6
 		if group != 0 && group != id {
 			continue
 		}
-		_, err := remove(m)
+		err := checkVotersLeft(m, list, false)
 		if _, is := errors.AsType[*fewLeftError](err); is {
 			few = fmt.Errorf("group %d: %w", id, err)
 		}

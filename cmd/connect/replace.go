@@ -1,0 +1,154 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+func newMemberReplace() *cobra.Command {
+	command := &cobra.Command{Use: "replace OLD=HOST:PORT...", Args: wantSome(checkPairs),
+		Short: "Put new nodes in the place of members, all at once",
+		Long: `Put the node at an admin address in the place of member OLD, which may be dead. The new
+node gets what it lacks; then, in one step, it becomes a voter and OLD is removed. The new node
+has an id of its own, which no member had before, or it is member OLD itself and has lost its log. Such
+a node needs this command only with replace_after = "never", or to rejoin before that time is over.`}
+	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
+		old, addresses, err := parsePairs(distinct(args))
+		if err == nil {
+			err = c.checkMembers(ctx, group, old, wasMember)
+		}
+		if err != nil {
+			return err
+		}
+		nodes, err := c.arrivals(ctx, addresses, startJoining, func(s *admin.Status) error {
+			if slices.Contains(old, s.Self.ID) {
+				return fitToReplaceItself(s)
+			}
+			return c.fitToJoin(s)
+		})
+		if err == nil {
+			err = c.checkFirst(group, nodes)
+		}
+		if err == nil {
+			err = c.checkReplace(ctx, old, nodes)
+		}
+		if err != nil {
+			return err
+		}
+		replace := replaceRequest(old, nodes)
+		return c.changeGroups(ctx, group, groupOrder{first: keepingOld(replace, nodes), rest: replace, last: replace,
+			named: idsOf(nodes)})
+	})
+}
+
+// replaceRequest asks to remove each old member, and to give its role to the node at the same index. It leaves out the
+// pairs whose old member is not in the group.
+func replaceRequest(old []uint64, nodes []admin.Member) groupRequest {
+	return func(m *admin.Membership) (r admin.ChangeRequest, err error) {
+		for i, id := range old {
+			found, votes := m.Find(id)
+			switch n := nodes[i]; {
+			case found == nil:
+			case n.ID != id:
+				if err := requestMember(&r, m, n, !votes); err != nil {
+					return r, err
+				}
+				r.Remove = append(r.Remove, id)
+			case found.Incarnation == n.Incarnation && !slices.Contains(m.NewDisks, id):
+				// The member replaces itself, and the group has taken its new log in already.
+			case votes:
+				r.Add, r.Remove = append(r.Add, n), append(r.Remove, id)
+			default:
+				r.Learn = append(r.Learn, n) // the node removes the learner's lost log by itself
+			}
+		}
+		return r, nil
+	}
+}
+
+// keepingOld is the first half of a replacement in the first group: the new nodes join, and the old members stay until the
+// other groups no longer need them. An old member whose id or peer address a new node has taken is removed at once,
+// because two members can share neither.
+func keepingOld(replace groupRequest, nodes []admin.Member) groupRequest {
+	return func(m *admin.Membership) (admin.ChangeRequest, error) {
+		r, err := replace(m)
+		r.Remove = slices.DeleteFunc(r.Remove, func(id uint64) bool {
+			found, _ := m.Find(id)
+			return !slices.ContainsFunc(nodes, func(n admin.Member) bool { return n.ID == id || n.Peer == found.Peer })
+		})
+		return r, err
+	}
+}
+
+// checkReplace refuses a node that already votes in every group of the old member: the command would only remove a
+// voter. It accepts the states that an interrupted replacement leaves: the node votes in only some of these groups, or
+// votes in a group that no longer has the old member, or no other voter remains.
+func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.Member) error {
+	stays := func(v admin.Member) bool {
+		return !slices.Contains(old, v.ID) && !slices.Contains(idsOf(nodes), v.ID)
+	}
+	votes, lacks, begun := make([]bool, len(old)), make([]bool, len(old)), make([]bool, len(old))
+	err := c.everyGroup(ctx, func(_ *admin.Status, g *admin.Group) {
+		m := &g.Membership
+		for i, id := range old {
+			if nodes[i].ID == id {
+				continue
+			}
+			_, both := m.Find(nodes[i].ID)
+			if found, _ := m.Find(id); found == nil {
+				begun[i] = begun[i] || both
+				continue
+			}
+			both = both && !m.Joint && slices.ContainsFunc(m.Voters, stays)
+			votes[i], lacks[i] = votes[i] || both, lacks[i] || !both
+		}
+	})
+	for i, id := range old {
+		if err == nil && votes[i] && !lacks[i] && !begun[i] {
+			return bad("the node in the place of member %d is member %d already, and would replace nobody; "+
+				"to take member %d out: connect member remove %d", id, nodes[i].ID, id, id)
+		}
+	}
+	return err
+}
+
+// fitToReplaceItself accepts a member that has a new log. A node that has only just started may be about to begin one,
+// so it is waited for.
+func fitToReplaceItself(s *admin.Status) error {
+	switch {
+	case hasNewLog(s):
+		return nil
+	case s.State == admin.StateServing || len(s.Groups) > 0 && s.Groups[0].Term != 0:
+		return &finalError{fmt.Errorf("it is member %d itself, and has its log: there is nothing to replace. To move the member to "+
+			"another node, start that with an empty directory, with join = true and an id that was never used", s.Self.ID)}
+	}
+	return fmt.Errorf("it does not wait for the place of member %d: %s", s.Self.ID, s.NotReady)
+}
+
+func checkPairs(args []string) error {
+	_, _, err := parsePairs(distinct(args))
+	return err
+}
+
+func parsePairs(args []string) (old []uint64, addresses []string, err error) {
+	for _, arg := range args {
+		id, address, ok := strings.Cut(arg, "=")
+		list, err := parseIDs([]string{id})
+		if err != nil || !ok || checkAddress(address) != nil {
+			return nil, nil, fmt.Errorf("%q: want the id of a member and the admin address of the node "+
+				"in its place, such as 3=127.0.0.1:7204", arg)
+		}
+		if slices.Contains(old, list[0]) || slices.Contains(addresses, address) {
+			return nil, nil, fmt.Errorf("%q: want one new node for each member, and one member for each new node",
+				arg)
+		}
+		old, addresses = append(old, list...), append(addresses, address)
+	}
+	return old, addresses, nil
+}
