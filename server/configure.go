@@ -42,7 +42,7 @@ func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.O
 		Logger:           logger,
 	}
 	for _, m := range c.Members {
-		member := node.Member{ID: m.ID, Address: m.Peer, Client: m.Client, Admin: m.Admin}
+		member := configuredMember(m)
 		if m.Join && m.ID != c.Node.ID {
 			// The cluster did not begin with it, and the group knows whether it is a member since.
 			o.Others = append(o.Others, member)
@@ -59,4 +59,9 @@ func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.O
 func commandBytes(c *config.Config) int {
 	const besides, most = 4 << 10, 32 << 20
 	return int(min(c.Limits.Command+besides, most))
+}
+
+// configuredMember returns a member of the cluster file as package node knows it.
+func configuredMember(m config.Member) node.Member {
+	return node.Member{ID: m.ID, Address: m.Peer, Client: m.Client, Admin: m.Admin}
 }

@@ -277,8 +277,12 @@ func progressOf(p *node.ChangeProgress) *admin.Progress {
 func adminMembers(list []node.Member) []admin.Member {
 	members := []admin.Member{}
 	for _, m := range list {
-		members = append(members, admin.Member{ID: m.ID, Peer: m.Address, Client: m.Client,
-			Admin: m.Admin, Incarnation: m.Incarnation})
+		members = append(members, adminMember(m))
 	}
 	return members
+}
+
+// adminMember returns a member as the admin API shows it. The two types differ in their JSON.
+func adminMember(m node.Member) admin.Member {
+	return admin.Member{ID: m.ID, Peer: m.Address, Client: m.Client, Admin: m.Admin, Incarnation: m.Incarnation}
 }

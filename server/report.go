@@ -67,8 +67,7 @@ func (s *Server) report(only uint64) *admin.Status {
 		Disk: diskOf(s.config.Node.Data),
 	}
 	for _, m := range s.config.Members {
-		st.Configured = append(st.Configured, admin.Member{ID: m.ID, Peer: m.Peer, Client: m.Client,
-			Admin: m.Admin})
+		st.Configured = append(st.Configured, adminMember(configuredMember(m)))
 	}
 	ready := s.ready(0)
 	st.State = stateOf(ready)
@@ -123,9 +122,9 @@ func (s *Server) fullReport(only uint64) *admin.Status {
 
 // self is this node with the addresses of its own configuration.
 func (s *Server) self() admin.Member {
-	m := s.config.Self()
-	return admin.Member{ID: m.ID, Peer: m.Peer, Client: m.Client, Admin: m.Admin,
-		Incarnation: s.node.Incarnation()}
+	m := configuredMember(s.config.Self())
+	m.Incarnation = s.node.Incarnation()
+	return adminMember(m)
 }
 
 // stateOf says what kind of reason keeps a node from serving.

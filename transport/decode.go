@@ -63,8 +63,9 @@ func makeSlots(count int) ([]messageSlot, []*raftpb.Message) {
 	return make([]messageSlot, count), make([]*raftpb.Message, count)
 }
 
-// cursor reads a payload. A read beyond the end sets failed and yields zeros; the caller looks
-// at failed once for each message and entry.
+// cursor reads the payload of a raft frame. A read beyond the end sets failed and yields zeros; the caller looks at
+// failed once for each message and entry. It is not a codec.Reader because every raft message passes through it, and an
+// index is cheaper to advance than a slice: see BenchmarkDecode.
 type cursor struct {
 	data   []byte
 	at     int

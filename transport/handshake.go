@@ -8,6 +8,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/codec"
 )
 
 // The dialler opens a connection with a hello, the acceptor answers with a welcome. Both are
@@ -159,13 +161,13 @@ func readHello(r io.Reader) (hello, error) {
 		return hello{}, err
 	}
 	h := hello{versionMin: first, versionMax: second}
-	h.node = body.uint64()
-	h.target = body.uint64()
-	h.incarnation = body.uint64()
-	h.lane = body.uint8()
-	h.cluster = body.string()
-	h.address = body.string()
-	return h, body.err()
+	h.node = body.U64()
+	h.target = body.U64()
+	h.incarnation = body.U64()
+	h.lane = body.U8()
+	h.cluster = handshakeString(&body)
+	h.address = handshakeString(&body)
+	return h, handshakeError(&body)
 }
 
 func readWelcome(r io.Reader) (welcome, error) {
@@ -174,21 +176,21 @@ func readWelcome(r io.Reader) (welcome, error) {
 		return welcome{}, err
 	}
 	w := welcome{version: first, reason: refusalReason(second)}
-	w.node = body.uint64()
-	w.incarnation = body.uint64()
-	w.cluster = body.string()
-	w.text = body.string()
-	if len(body.rest) > 0 {
-		w.features = body.uint32()
+	w.node = body.U64()
+	w.incarnation = body.U64()
+	w.cluster = handshakeString(&body)
+	w.text = handshakeString(&body)
+	if len(body.Rest()) > 0 {
+		w.features = body.U32()
 	}
-	return w, body.err()
+	return w, handshakeError(&body)
 }
 
 // readHandshake reads one handshake message and not a byte more. It gives up at the first byte
 // that is not the magic's, so that a stranger is told apart without waiting for more.
 func readHandshake(
 	r io.Reader, magic string,
-) (first, second uint16, body handshakeBody, err error) {
+) (first, second uint16, body codec.Reader, err error) {
 	prefix := make([]byte, handshakePrefixBytes)
 	for n := 0; n < len(prefix); {
 		m, err := r.Read(prefix[n:])
@@ -213,35 +215,15 @@ func readHandshake(
 		return 0, 0, body, fmt.Errorf("%w: handshake checksum", errDamaged)
 	}
 	first, second = binary.LittleEndian.Uint16(prefix[8:]), binary.LittleEndian.Uint16(prefix[10:])
-	return first, second, handshakeBody{rest: rest[:length]}, nil
+	return first, second, codec.NewReader(rest[:length]), nil
 }
 
-// handshakeBody reads a body; short is set when it ends early.
-type handshakeBody struct {
-	rest  []byte
-	short bool
-}
+// handshakeString reads a string after its length in two bytes.
+func handshakeString(body *codec.Reader) string { return string(body.Take(uint64(body.U16()))) }
 
-func (b *handshakeBody) next(n int) []byte {
-	if len(b.rest) < n {
-		b.short = true
-		return make([]byte, n)
-	}
-	p := b.rest[:n]
-	b.rest = b.rest[n:]
-	return p
-}
-
-func (b *handshakeBody) uint8() uint8   { return b.next(1)[0] }
-func (b *handshakeBody) uint32() uint32 { return binary.LittleEndian.Uint32(b.next(4)) }
-func (b *handshakeBody) uint64() uint64 { return binary.LittleEndian.Uint64(b.next(8)) }
-
-func (b *handshakeBody) string() string {
-	return string(b.next(int(binary.LittleEndian.Uint16(b.next(2)))))
-}
-
-func (b *handshakeBody) err() error {
-	if b.short {
+// handshakeError returns an error if the body has ended early. Bytes that are left over are those of a later release.
+func handshakeError(body *codec.Reader) error {
+	if body.Failed() {
 		return fmt.Errorf("%w: handshake body cut short", errDamaged)
 	}
 	return nil

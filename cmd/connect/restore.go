@@ -100,7 +100,7 @@ func restoredState(v *verifiedBackup) string {
 }
 
 // writeMembers writes the data directories that an interrupted command has not written already.
-func writeMembers(out io.Writer, members []restore.Member, backups []string) error {
+func writeMembers(out io.Writer, members []restore.Target, backups []string) error {
 	for _, m := range members {
 		what := "is ready to start"
 		if restore.IsWritten(m) {
@@ -121,7 +121,7 @@ func writeMembers(out io.Writer, members []restore.Member, backups []string) err
 }
 
 // restored returns the members that are to be written, and where.
-func restored(file, id, data string) ([]restore.Member, error) {
+func restored(file, id, data string) ([]restore.Target, error) {
 	cfg, err := config.Load(file, config.Overrides{ID: id, Data: data, NoNode: id == "", Environ: os.Getenv})
 	if err != nil {
 		return nil, err
@@ -135,9 +135,9 @@ func restored(file, id, data string) ([]restore.Member, error) {
 			voters = append(voters, m.ID)
 		}
 	}
-	var members []restore.Member
+	var members []restore.Target
 	for _, voter := range voters {
-		m := restore.Member{Cluster: cfg.Cluster.ID, ID: voter, Voters: voters, Dir: cfg.Node.Data,
+		m := restore.Target{Cluster: cfg.Cluster.ID, ID: voter, Voters: voters, Dir: cfg.Node.Data,
 			SegmentBytes: cfg.Log.Segment}
 		if id == "" {
 			m.Dir = filepath.Join(cfg.Node.Data, strconv.FormatUint(voter, 10))

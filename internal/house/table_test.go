@@ -43,6 +43,7 @@ func edges() []edge {
 
 		{"internal/raft/apply", "internal/system/codec", "what is replicated is read from bytes"},
 		{"internal/raft/replica", "internal/system/codec", "a leader's history is read from bytes"},
+		{"transport", "internal/system/codec", "handshakes are read from bytes"},
 		{"internal/protocol/wire", "internal/system/codec", "frames are read from bytes"},
 		{"internal/raft/drive", "internal/raft/lifeid", "a member comes back in a later life"},
 		{"internal/raft/replica", "internal/raft/lifeid", "errors name members"},

@@ -27,18 +27,18 @@ type Cluster struct {
 	Self    uint64    `json:"self"` // the node that answers
 	Time    time.Time `json:"time"` // by its clock
 	// Verdict is "" when every member is healthy and a leader serves, else what is not so.
-	Verdict string     `json:"verdict,omitempty"`
-	Serves  bool       `json:"serves"`
-	Spare   int        `json:"spare"` // voters that may still fail before nothing can be written any more
-	Advice  []Advice   `json:"advice"`
-	Members []Member   `json:"members"`
-	Changes []Activity `json:"changes"`
-	Groups  Groups     `json:"groups"`
-	Events  []Event    `json:"events"` // the newest first
+	Verdict string          `json:"verdict,omitempty"`
+	Serves  bool            `json:"serves"`
+	Spare   int             `json:"spare"` // voters that may still fail before nothing can be written any more
+	Advice  []Advice        `json:"advice"`
+	Members []MemberFigures `json:"members"`
+	Changes []Activity      `json:"changes"`
+	Groups  Groups          `json:"groups"`
+	Events  []Event         `json:"events"` // the newest first
 }
 
-// Member is a node with the figures of all its groups.
-type Member struct {
+// MemberFigures is a node with the figures of all its groups.
+type MemberFigures struct {
 	Row
 	Votes   bool   `json:"votes"`
 	Version string `json:"version,omitempty"`
@@ -96,14 +96,14 @@ type Event struct {
 // without an answer have given none; find chooses the groups whose id begins with it.
 func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster {
 	rows := Rows(answers, firstGroup)
-	c := &Cluster{Advice: append([]Advice{}, Next(answers, rows, firstGroup)...), Members: []Member{}, Changes: []Activity{}}
+	c := &Cluster{Advice: append([]Advice{}, Next(answers, rows, firstGroup)...), Members: []MemberFigures{}, Changes: []Activity{}}
 	if err := Verdict(rows); err != nil {
 		c.Verdict = err.Error()
 	}
 	membership := Newest(answers, firstGroup)
 	able := 0
 	for i := range rows {
-		m := Member{Row: rows[i], Silent: silent[rows[i].ID].Seconds()}
+		m := MemberFigures{Row: rows[i], Silent: silent[rows[i].ID].Seconds()}
 		if membership != nil {
 			_, m.Votes = membership.Find(m.ID)
 		}
@@ -119,7 +119,7 @@ func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster
 	groups := groupsOf(answers)
 	for i := range answers {
 		if s := answers[i].Status; s != nil {
-			at := slices.IndexFunc(c.Members, func(m Member) bool { return m.ID == s.Self.ID })
+			at := slices.IndexFunc(c.Members, func(m MemberFigures) bool { return m.ID == s.Self.ID })
 			if at >= 0 {
 				c.Members[at].add(s, groups)
 			}
@@ -132,7 +132,7 @@ func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster
 }
 
 // add fills in what only the page shows of a member.
-func (m *Member) add(s *admin.Status, groups map[uint64]*Group) {
+func (m *MemberFigures) add(s *admin.Status, groups map[uint64]*Group) {
 	m.Version, m.Uptime, m.Log, m.Disk = s.Version, s.UptimeSeconds, s.Log, s.Disk
 	if s.Recent == nil {
 		return

@@ -38,8 +38,8 @@ import (
 // ErrNotEmpty is returned for a directory that has something in it. It stays as it is.
 var ErrNotEmpty = errors.New("restore: the directory has something in it, and stays as it is")
 
-// Member is a member of the new cluster, and where its data goes.
-type Member struct {
+// Target is a member of the new cluster, and where its data goes.
+type Target struct {
 	Cluster      string
 	Generation   generation.ID // of the new cluster, the same for all members
 	ID           uint64
@@ -50,7 +50,7 @@ type Member struct {
 
 // Write writes the data directory of a member from backups, each of which goes on where the ones before it end. The
 // backups are whole: [backup.Verify] has read them. An error leaves nothing that starts. After Write comes [Finish].
-func Write(m Member, backups []string) error {
+func Write(m Target, backups []string) error {
 	if err := CheckEmpty(m.Dir); err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func publish(dir, temp string) error {
 
 // IsWritten reports whether Write has written this member for a caller that was interrupted before Finish. Its node may have
 // run since.
-func IsWritten(m Member) bool {
+func IsWritten(m Target) bool {
 	if _, err := os.Stat(filepath.Join(m.Dir, generation.Restoring)); err != nil {
 		return false
 	}
@@ -196,7 +196,7 @@ func Finish(dir string) error {
 
 // writer writes the snapshots and the log of one member.
 type writer struct {
-	Member
+	Target
 	members *pb.ConfState
 	snaps   *snap.Store
 	log     *wal.Log
@@ -205,8 +205,8 @@ type writer struct {
 	terms   uint64 // see termsSince
 }
 
-func write(m Member, dir string, backups []string) (err error) {
-	w := &writer{Member: m, members: &pb.ConfState{Voters: slices.Sorted(slices.Values(m.Voters))},
+func write(m Target, dir string, backups []string) (err error) {
+	w := &writer{Target: m, members: &pb.ConfState{Voters: slices.Sorted(slices.Values(m.Voters))},
 		ends: make(backup.Ends), terms: termsSince(m.Generation.Time())}
 	if w.snaps, err = snap.Open(filepath.Join(dir, "snap"), snap.Options{}); err != nil {
 		return err

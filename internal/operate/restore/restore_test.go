@@ -76,8 +76,8 @@ func write(t *testing.T, sections ...section) string {
 	return f.Name()
 }
 
-func member(dir string) restore.Member {
-	return restore.Member{Cluster: "new", Generation: generation.New(""), ID: 2, Voters: []uint64{2, 1}, Dir: dir,
+func member(dir string) restore.Target {
+	return restore.Target{Cluster: "new", Generation: generation.New(""), ID: 2, Voters: []uint64{2, 1}, Dir: dir,
 		SegmentBytes: 64 << 10}
 }
 

@@ -4,20 +4,19 @@ import "time"
 
 // The events that this package reports; package node says what they mean.
 const (
-	LeaderChanged     = "leader_changed"
-	MembershipChanged = "membership_changed"
-	SnapshotCut       = "snapshot_cut"
-	SnapshotPutOff    = "snapshot_put_off"
-	SnapshotRestored  = "snapshot_restored"
-	SnapshotFailed    = "snapshot_failed"
-	DamageFound       = "damage_found"
-	DamageRepaired    = "damage_mended"
-	GroupStarted      = "group_started"
-	GroupFailed       = "group_failed"
-	DiskFull          = "disk_full"
-	DiskRoom          = "disk_room"
-	DiskHung          = "disk_hung"
-	DiskReturned      = "disk_returned"
+	LeaderChanged    = "leader_changed"
+	SnapshotCut      = "snapshot_cut"
+	SnapshotPutOff   = "snapshot_put_off"
+	SnapshotRestored = "snapshot_restored"
+	SnapshotFailed   = "snapshot_failed"
+	DamageFound      = "damage_found"
+	DamageRepaired   = "damage_mended"
+	GroupStarted     = "group_started"
+	GroupFailed      = "group_failed"
+	DiskFull         = "disk_full"
+	DiskRoom         = "disk_room"
+	DiskHung         = "disk_hung"
+	DiskReturned     = "disk_returned"
 )
 
 // Event is something that has happened. Fields that a kind does not name are zero.

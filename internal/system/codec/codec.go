@@ -44,6 +44,22 @@ func (r *Reader) U8() byte {
 	return 0
 }
 
+// U16 reads two bytes, the lowest first.
+func (r *Reader) U16() uint16 {
+	if b := r.Take(2); b != nil {
+		return binary.LittleEndian.Uint16(b)
+	}
+	return 0
+}
+
+// U32 reads four bytes, the lowest first.
+func (r *Reader) U32() uint32 {
+	if b := r.Take(4); b != nil {
+		return binary.LittleEndian.Uint32(b)
+	}
+	return 0
+}
+
 // U64 reads eight bytes, the lowest first.
 func (r *Reader) U64() uint64 {
 	if b := r.Take(8); b != nil {

@@ -11,6 +11,9 @@ func TestReader(t *testing.T) {
 	if a, b, c, d := r.U8(), r.U64(), r.Uvarint(), r.String(); a != 7 || b != 1 || c != 129 || d != "ab" {
 		t.Errorf("read %d, %d, %d and %q", a, b, c, d)
 	}
+	if short := codec.NewReader([]byte{1, 2, 3, 4, 5, 6}); short.U16() != 0x0201 || short.U32() != 0x06050403 || !short.Done() {
+		t.Error("two and four bytes are not read with the lowest first")
+	}
 	if r.Done() || r.Failed() {
 		t.Error("a byte and its length are left")
 	}
@@ -22,6 +25,8 @@ func TestReader(t *testing.T) {
 func TestReaderFailsForGood(t *testing.T) {
 	for name, read := range map[string]func(*codec.Reader){
 		"a byte":            func(r *codec.Reader) { r.Take(3); r.U8() },
+		"two bytes":         func(r *codec.Reader) { r.Take(2); r.U16() },
+		"four bytes":        func(r *codec.Reader) { r.U32() },
 		"eight bytes":       func(r *codec.Reader) { r.U64() },
 		"a varint":          func(r *codec.Reader) { r.Take(2); r.Uvarint() },
 		"bytes":             func(r *codec.Reader) { r.Take(1); r.Bytes() },
