@@ -194,17 +194,6 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 	return c.node.transport.SendUrgent(to, group, kindControl, append(make([]byte, 8), b...))
 }
 
-// tellRemoved tells a node that it is not a member any more. It is a courtesy: the transport refuses
-// the node afterwards, which tells it the same.
-func (c *control) tellRemoved(g *Group, id uint64, now Membership) {
-	if id == c.node.id() {
-		return
-	}
-	if err := c.send(id, g.id, kindControl, 0, controlRequest{Ask: askRemoved, Now: &now}); err != nil {
-		g.log.Debug("removed node not told", "peer", id, "err", err)
-	}
-}
-
 // handle takes a frame of a peer. What it asks for is done on a goroutine of its own.
 func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte) error {
 	if len(payload) < 8 || len(payload) > controlBytesMax {

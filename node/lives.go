@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -73,58 +72,4 @@ func (m *Membership) public() Membership {
 		}
 	}
 	return p
-}
-
-// resolve finds the lives that the change means. A member that is added, or replaced by itself, comes in the life that runs, and its
-// other lives leave.
-func (o *operation) resolve() error {
-	now, asked, connected := &o.now, o.asked, o.group.node.connected()
-	c := Change{Version: asked.Version}
-	for _, member := range asked.Remove {
-		c.Remove = append(c.Remove, now.livesOf(member)...)
-		if self := o.group.node.id(); lifeid.Same(member, self) {
-			c.Remove = append(c.Remove, self) // also when it has left
-		}
-		c.Remove = append(c.Remove, member)
-	}
-	coming := func(members []Member) (lives []Member) {
-		for _, m := range members {
-			member := m.ID
-			m.ID = now.lifeOf(member)
-			if connected[m.ID] == 0 && (slices.Contains(asked.Remove, member) || !now.votes(m.ID)) {
-				for id := range connected {
-					if lifeid.Same(id, member) {
-						o.runs[member] = id
-					}
-				}
-				if id, ok := o.runs[member]; ok {
-					m.ID = id
-				}
-			}
-			if !now.votes(m.ID) { // else a new disk that learns beside it stays
-				c.Remove = append(c.Remove, now.livesOf(member)...)
-			}
-			c.Remove = slices.DeleteFunc(c.Remove, func(id uint64) bool { return id == m.ID })
-			lives = append(lives, m)
-		}
-		return lives
-	}
-	c.Add, c.Learn = coming(asked.Add), coming(asked.Learn)
-	for _, member := range asked.Promote {
-		c.Promote = append(c.Promote, now.lifeOf(member))
-	}
-	for _, m := range asked.Readdress {
-		m.ID = now.lifeOf(m.ID)
-		c.Readdress = append(c.Readdress, m)
-	}
-	slices.Sort(c.Remove)
-	c.Remove = slices.Compact(c.Remove)
-	o.change = c
-	for _, m := range c.Add {
-		if member := lifeid.Member(m.ID); slices.Contains(asked.Remove, member) && (m.ID == member || connected[m.ID] == 0 && o.runs[member] == 0) {
-			return fmt.Errorf("%w: node %d cannot be replaced by itself: no node with a new disk is connected as member %d; start it "+
-				"at the member's address, or give the new node another id: an id is never used again", ErrInvalidChange, member, member)
-		}
-	}
-	return nil
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 
@@ -133,6 +134,59 @@ func (g *Group) followMembers(d *apply.Membership, same bool) {
 	g.emit(Event{Kind: MembershipChanged, Index: m.Version, Detail: m.String()})
 }
 
+// tellRemoved tells a node that it is not a member any more. It is a courtesy: the transport refuses
+// the node afterwards, which tells it the same.
+func (c *control) tellRemoved(g *Group, id uint64, now Membership) {
+	if id == c.node.id() {
+		return
+	}
+	if err := c.send(id, g.id, kindControl, 0, controlRequest{Ask: askRemoved, Now: &now}); err != nil {
+		g.log.Debug("removed node not told", "peer", id, "err", err)
+	}
+}
+
+// askWhetherRemoved asks on behalf of groups that have had no leader for long. A node may miss the
+// entry that removes it, because the others send it nothing any more.
+func (s *membershipLoop) askWhetherRemoved() {
+	left := askedAtOnce
+	s.node.groups.each(func(g *Group) {
+		others := g.drive.MissesLeader(left > 0)
+		if len(others) == 0 {
+			return
+		}
+		left--
+		to := others[rand.IntN(len(others))]
+		if a, ok := g.membersAt(to); ok {
+			g.hearMembers(to, a.Now)
+		}
+	})
+}
+
+// hearMembers takes a peer's word of what the members are: it counts when it is newer than what this node has
+// applied, because the peer tells what is committed. A node that has applied its own removal takes a member's word
+// that it has done so too.
+func (g *Group) hearMembers(from uint64, now *Membership) {
+	self := g.node.id()
+	if now == nil || !g.drive.HearMembers(from, now.Version, now.has(self)) {
+		return
+	}
+	g.log.Info("a peer tells that this node is no member", "from", from)
+	g.learnRemoval(fmt.Sprintf("node %d is no member any more: %s", g.node.options.ID, now), now)
+}
+
+// learnRemoval notes what a peer says of the members that this node is not one of any more.
+func (g *Group) learnRemoval(how string, now *Membership) {
+	gone := drive.Removal{How: how}
+	if now != nil {
+		if before := g.toldMembers.Load(); before != nil && before.Version > now.Version {
+			now = before // this peer lags
+		}
+		g.toldMembers.Store(now)
+		gone.Told, gone.Version = true, now.Version
+	}
+	g.drive.LearnRemoval(gone)
+}
+
 // firstMembers are those of the options that a group begins with.
 func (n *Node) firstMembers() []uint64 {
 	if n.options.Join {
@@ -162,19 +216,6 @@ func (n *Node) hasPeers() bool {
 		}
 	}
 	return false
-}
-
-// learnRemoval notes what a peer says of the members that this node is not one of any more.
-func (g *Group) learnRemoval(how string, now *Membership) {
-	gone := drive.Removal{How: how}
-	if now != nil {
-		if before := g.toldMembers.Load(); before != nil && before.Version > now.Version {
-			now = before // this peer lags
-		}
-		g.toldMembers.Store(now)
-		gone.Told, gone.Version = true, now.Version
-	}
-	g.drive.LearnRemoval(gone)
 }
 
 // roleHere names the part of this node in the group, for Status.

@@ -22,6 +22,34 @@ const (
 	transfersMax = 8
 )
 
+// Change makes a change of the membership and returns when it has finished, with what is then, or
+// says in a [ChangeError] why it has not and what stands. It may be asked on any node, and goes on
+// when the leader changes. New members are learners first; once they are close behind the leader,
+// all members that are added and removed change in one step. A leader that is removed hands over
+// before. progress, unless nil, is called from this goroutine at every look at the state.
+//
+// With a Version the change is refused with ErrConflict when the membership is another one. What
+// another change does meanwhile is taken into account, unless it contradicts: then it is
+// ErrConflict as well.
+func (g *Group) Change(ctx context.Context, c Change, progress func(ChangeProgress)) (Membership,
+	error) {
+	o := &operation{group: g, asked: c, report: progress, seen: map[uint64]bool{}, runs: map[uint64]uint64{},
+		close: map[uint64]time.Time{}}
+	err := c.check()
+	if err == nil {
+		_ = o.resolve() // for a node that has left, and finds no leader; the first look decides
+		err = o.run(ctx)
+	}
+	if err == nil {
+		return o.now.public(), nil
+	}
+	if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
+		err = fmt.Errorf("%w, last: %w", context.Cause(ctx), err)
+	}
+	return o.now.public(), &ChangeError{Phase: o.phase, Now: o.now.public(), Members: o.behind, Done: o.standing(),
+		Begun: o.begun, Err: err}
+}
+
 // operation is a Change under way. It belongs to the goroutine of its caller, asks the leader for
 // one step after the other, and decides each on what the leader says the membership is: so a step
 // that was lost with a leader is found done, or is done again.
@@ -205,6 +233,60 @@ func (o *operation) look(ctx context.Context) error {
 			return errors.Join(waitErr, err)
 		}
 	}
+}
+
+// resolve finds the lives that the change means. A member that is added, or replaced by itself, comes in the life that runs, and its
+// other lives leave.
+func (o *operation) resolve() error {
+	now, asked, connected := &o.now, o.asked, o.group.node.connected()
+	c := Change{Version: asked.Version}
+	for _, member := range asked.Remove {
+		c.Remove = append(c.Remove, now.livesOf(member)...)
+		if self := o.group.node.id(); lifeid.Same(member, self) {
+			c.Remove = append(c.Remove, self) // also when it has left
+		}
+		c.Remove = append(c.Remove, member)
+	}
+	coming := func(members []Member) (lives []Member) {
+		for _, m := range members {
+			member := m.ID
+			m.ID = now.lifeOf(member)
+			if connected[m.ID] == 0 && (slices.Contains(asked.Remove, member) || !now.votes(m.ID)) {
+				for id := range connected {
+					if lifeid.Same(id, member) {
+						o.runs[member] = id
+					}
+				}
+				if id, ok := o.runs[member]; ok {
+					m.ID = id
+				}
+			}
+			if !now.votes(m.ID) { // else a new disk that learns beside it stays
+				c.Remove = append(c.Remove, now.livesOf(member)...)
+			}
+			c.Remove = slices.DeleteFunc(c.Remove, func(id uint64) bool { return id == m.ID })
+			lives = append(lives, m)
+		}
+		return lives
+	}
+	c.Add, c.Learn = coming(asked.Add), coming(asked.Learn)
+	for _, member := range asked.Promote {
+		c.Promote = append(c.Promote, now.lifeOf(member))
+	}
+	for _, m := range asked.Readdress {
+		m.ID = now.lifeOf(m.ID)
+		c.Readdress = append(c.Readdress, m)
+	}
+	slices.Sort(c.Remove)
+	c.Remove = slices.Compact(c.Remove)
+	o.change = c
+	for _, m := range c.Add {
+		if member := lifeid.Member(m.ID); slices.Contains(asked.Remove, member) && (m.ID == member || connected[m.ID] == 0 && o.runs[member] == 0) {
+			return fmt.Errorf("%w: node %d cannot be replaced by itself: no node with a new disk is connected as member %d; start it "+
+				"at the member's address, or give the new node another id: an id is never used again", ErrInvalidChange, member, member)
+		}
+	}
+	return nil
 }
 
 // notice remembers the members, and since when those that catch up are close. A member that this change has added may have

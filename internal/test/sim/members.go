@@ -104,7 +104,7 @@ func (g *group) tellMembers(to uint64, d *apply.Membership) {
 	})
 }
 
-// tend is a round of the membership loop (node/identity.go), every half election timeout.
+// tend is a round of the membership loop (node/membershiploop.go), every half election timeout.
 func (p *process) tend() {
 	p.dial()
 	p.registerIncarnations()

@@ -17,7 +17,7 @@ import (
 )
 
 // The operator changes the members of groups while everything else goes on, one step at a time, as
-// node/plan.go would and in ways that it would not: with versions that are outdated, on nodes that do
+// node/change.go would and in ways that it would not: with versions that are outdated, on nodes that do
 // not lead, several at once. It never makes a configuration that cannot bear the disks that have lost
 // what they had promised.
 
