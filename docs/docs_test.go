@@ -63,7 +63,9 @@ func sources(t *testing.T) []string {
 // productSources returns the text of the Go files in and below a directory, without tests.
 func productSources(t *testing.T, dir string) []string {
 	t.Helper()
-	return goFiles(t, dir, func(path string) bool { return !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "testdata") })
+	return goFiles(t, dir, func(path string) bool {
+		return !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "testdata")
+	})
 }
 
 func goFiles(t *testing.T, dir string, wanted func(path string) bool) (all []string) {
