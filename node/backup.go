@@ -33,7 +33,7 @@ func (g *Group) OpenSnapshot(ctx context.Context) (*SnapshotReader, error) {
 func (g *Group) openNewest(ctx context.Context) (*SnapshotReader, error) {
 	index, err := g.Snapshot(ctx)
 	if err == nil && g.state != nil { // the state is on disk as of index, and there may be no snapshot of it
-		err = g.cutCommitted(ctx, index)
+		err = g.snapshotCommitted(ctx, index)
 	}
 	if err != nil {
 		return nil, err
@@ -61,8 +61,8 @@ func (g *Group) catchUpSoon(ctx context.Context) error {
 	return g.CatchUp(ctx)
 }
 
-// cutCommitted has a snapshot cut from the state on disk that reaches index, as for a member that needs one.
-func (g *Group) cutCommitted(ctx context.Context, index uint64) error {
+// snapshotCommitted has a snapshot cut from the state on disk that reaches index, as for a member that needs one.
+func (g *Group) snapshotCommitted(ctx context.Context, index uint64) error {
 	events := g.node.Subscribe(1 << 10)
 	defer events.Close()
 	again := time.NewTicker(g.node.options.Tick)

@@ -21,22 +21,22 @@ type SnapshotTransfer struct {
 	Bytes int64 `json:"bytes"`
 }
 
-// transfers are those of a group.
-type transfers struct {
+// snapshotsInFlight are those of a group.
+type snapshotsInFlight struct {
 	mu  sync.Mutex
-	all []*moving // in the order in which they have begun
+	all []*snapshotProgress // in the order in which they have begun
 }
 
-// moving counts the bytes of a transfer, and ends it when its group is removed: a large snapshot can be on its way for long,
+// snapshotProgress counts the bytes of a transfer, and ends it when its group is removed: a large snapshot can be on its way for long,
 // and keeps the file and the state machine of the group until then.
-type moving struct {
+type snapshotProgress struct {
 	SnapshotTransfer
 	done    atomic.Int64
 	removed *atomic.Bool // of the group
 }
 
 // check returns an error when the transfer is of no use any more.
-func (m *moving) check() error {
+func (m *snapshotProgress) check() error {
 	if m.removed.Load() {
 		return ErrGroupRemoved
 	}
@@ -44,20 +44,20 @@ func (m *moving) check() error {
 }
 
 // begin takes a transfer in until end is called. removed tells whether the group was removed.
-func (t *transfers) begin(one SnapshotTransfer, removed *atomic.Bool) (m *moving, end func()) {
-	m = &moving{SnapshotTransfer: one, removed: removed}
+func (t *snapshotsInFlight) begin(one SnapshotTransfer, removed *atomic.Bool) (m *snapshotProgress, end func()) {
+	m = &snapshotProgress{SnapshotTransfer: one, removed: removed}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.all = append(t.all, m)
 	return m, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.all = slices.DeleteFunc(t.all, func(other *moving) bool { return other == m })
+		t.all = slices.DeleteFunc(t.all, func(other *snapshotProgress) bool { return other == m })
 	}
 }
 
 // list returns how far they are.
-func (t *transfers) list() (list []SnapshotTransfer) {
+func (t *snapshotsInFlight) list() (list []SnapshotTransfer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.all {
@@ -71,22 +71,22 @@ func (t *transfers) list() (list []SnapshotTransfer) {
 // outgoing is the file that is sent.
 type outgoing struct {
 	*snap.File
-	moving *moving
+	progress *snapshotProgress
 }
 
 func (o outgoing) Read(p []byte) (int, error) {
-	if err := o.moving.check(); err != nil {
+	if err := o.progress.check(); err != nil {
 		return 0, err
 	}
 	n, err := o.File.Read(p)
-	o.moving.done.Add(int64(n))
+	o.progress.done.Add(int64(n))
 	return n, err
 }
 
 func (o outgoing) Seek(offset int64, whence int) (int64, error) {
 	at, err := o.File.Seek(offset, whence)
 	if err == nil {
-		o.moving.done.Store(at)
+		o.progress.done.Store(at)
 	}
 	return at, err
 }
@@ -94,17 +94,17 @@ func (o outgoing) Seek(offset int64, whence int) (int64, error) {
 // incoming is the body that a peer sends.
 type incoming struct {
 	io.Reader
-	moving *moving
+	progress *snapshotProgress
 }
 
 var _ snap.Resumer = incoming{}
 
 func (i incoming) Read(p []byte) (int, error) {
-	if err := i.moving.check(); err != nil {
+	if err := i.progress.check(); err != nil {
 		return 0, err
 	}
 	n, err := i.Reader.Read(p)
-	i.moving.done.Add(int64(n))
+	i.progress.done.Add(int64(n))
 	return n, err
 }
 
@@ -113,7 +113,7 @@ func (i incoming) Resume(have int64) (from int64, err error) {
 	if r, ok := i.Reader.(transport.Resumer); ok {
 		from, err = r.Resume(have)
 	}
-	i.moving.done.Store(from)
+	i.progress.done.Store(from)
 	return from, err
 }
 

@@ -77,7 +77,7 @@ func TestTransferEndsWhenItsGroupIsRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	moving, end := g.snapshots.moving.begin(SnapshotTransfer{Peer: 2, Sending: true}, &g.drive.GroupRemoved)
+	moving, end := g.snapshots.inFlight.begin(SnapshotTransfer{Peer: 2, Sending: true}, &g.drive.GroupRemoved)
 	defer end()
 	one, body := make([]byte, 1), zeros{make(chan struct{}, 1)}
 	if _, err := (outgoing{file, moving}).Read(one); err != nil {

@@ -22,7 +22,7 @@ type snapshots struct {
 	work     sync.WaitGroup           // what runs beside the stages
 	loading  atomic.Pointer[loading]  // the snapshot that the state machine is taking
 	unstored atomic.Pointer[unstored] // the last one from a peer, if it could not be stored
-	moving   transfers
+	inFlight snapshotsInFlight
 }
 
 var _ drive.SnapshotStore = (*snapshots)(nil)
@@ -96,7 +96,7 @@ func (s *snapshots) stream(ctx context.Context, to uint64, m *pb.Message) error 
 	}
 	defer file.Close()
 	g, size := s.group, file.Manifest().Size
-	moving, end := s.moving.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size},
+	moving, end := s.inFlight.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size},
 		&g.drive.GroupRemoved)
 	defer end()
 	return g.node.transport.SendSnapshot(ctx, to, g.id, m, size, outgoing{file, moving})
@@ -167,7 +167,7 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 // keep makes a snapshot from a peer durable.
 func (s *snapshots) keep(ctx context.Context, from uint64, manifest snap.Manifest, body io.Reader) error {
 	g, begin := s.group, time.Now()
-	moving, end := s.moving.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
+	moving, end := s.inFlight.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
 		&g.drive.GroupRemoved)
 	err := s.store().ReceiveContext(ctx, manifest, incoming{body, moving})
 	end()

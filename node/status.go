@@ -31,7 +31,7 @@ type Status struct {
 }
 
 // Transfers returns the snapshots of the group that are on their way to other nodes or from them.
-func (g *Group) Transfers() []SnapshotTransfer { return g.snapshots.moving.list() }
+func (g *Group) Transfers() []SnapshotTransfer { return g.snapshots.inFlight.list() }
 
 // Applied returns the index up to which this node has applied the log.
 func (g *Group) Applied() uint64 { return g.drive.Applier.Applied() }

@@ -25,9 +25,9 @@ type Task struct {
 	came     clocks.Moment       // when they did
 	Reads    []replica.ReadRound // confirmed reads
 	sweep    bool                // end the reads whose callers have left
-	cut      *cut                // a snapshot was made durable
+	taken    *takenSnapshot      // a snapshot was made durable
 	snapshot bool                // cut one now, for a peer
-	want     func(uint64, error) // cut one now, and call this: see WantSnapshot
+	waiter   func(uint64, error) // cut one now, and call this: see WantSnapshot
 	commit   bool                // commit the state on disk
 	drop     bool                // remove the snapshot that was cut for peers
 	stop     bool                // end everything that comes from now on
@@ -65,18 +65,18 @@ type Applier struct {
 	learner        atomic.Bool   // this node learns
 	busy           atomic.Int64  // since which tick the stage is at one task; 0 = it has none
 
-	stage     Stage
-	batch     *replica.Batch // of the entry under way
-	completed int            // of the commands of batch
-	done      func(i int, answer []byte, refusal error)
-	parked    parked
-	stopped   bool
-	soiled    bool // the machine may hold a part of a snapshot that was not restored
-	cutting   bool // a snapshot is being made durable
-	forPeers  bool // one is to be cut that peers can be sent
-	misses    int  // consecutive snapshots that could not be cut
-	wants     []want
-	commits   commits // of a state on disk
+	stage            Stage
+	batch            *replica.Batch // of the entry under way
+	completed        int            // of the commands of batch
+	done             func(i int, answer []byte, refusal error)
+	parked           parked
+	stopped          bool
+	partlyRestored   bool // the machine may hold a part of a snapshot that was not restored
+	snapshotting     bool // a snapshot is being made durable
+	neededForPeers   bool // one is to be cut that peers can be sent
+	snapshotFailures int  // consecutive snapshots that could not be cut
+	snapshotWaiters  []snapshotWaiter
+	commits          commits // of a state on disk
 	// What was applied since the last snapshot, or since the log of a state on disk was truncated.
 	entriesSince uint64
 	bytesSince   int64
@@ -174,17 +174,17 @@ func (a *Applier) perform(t *Task) error {
 	if err := a.read(t); err != nil {
 		return err
 	}
-	if t.cut != nil {
-		a.endCut(t.cut)
+	if t.taken != nil {
+		a.finishSnapshot(t.taken)
 	}
 	if err := a.tendState(t); err != nil {
 		return err
 	}
-	if t.want != nil {
-		a.wants = append(a.wants, want{a.Applied(), t.want})
-		t.want = nil
+	if t.waiter != nil {
+		a.snapshotWaiters = append(a.snapshotWaiters, snapshotWaiter{a.Applied(), t.waiter})
+		t.waiter = nil
 	}
-	a.endWants(nil)
+	a.answerWaiters(nil)
 	a.maybeSnapshot(t.snapshot)
 	return nil
 }
@@ -300,7 +300,7 @@ func (a *Applier) load(index uint64) error {
 	if err != nil {
 		return err
 	}
-	a.soiled = true // until all has gone well
+	a.partlyRestored = true // until all has gone well
 	err = a.restoreStage(r)
 	if err == nil {
 		_, err = io.Copy(io.Discard, r) // what the machine left unread must be whole too
@@ -311,7 +311,7 @@ func (a *Applier) load(index uint64) error {
 	if err != nil {
 		return fmt.Errorf("node: restore snapshot %d of group %d: %w", index, g.ID, err)
 	}
-	a.soiled = false
+	a.partlyRestored = false
 	g.time.Note(a.stage.Position().Clock, g.Node.Clock.Now())
 	a.publish()
 	a.observeCatalog()
@@ -346,7 +346,7 @@ func (a *Applier) restore(s *pb.Snapshot) error {
 	took := time.Duration(clock.Now().Mono - begun)
 	a.group.Log.Info("snapshot restored", "index", index, "took", took)
 	a.group.Shell.Emit(Event{Kind: SnapshotRestored, Index: index, Took: took})
-	if err := a.settle(index); err != nil {
+	if err := a.adoptSnapshot(index); err != nil {
 		return err
 	}
 	if a.group.State != nil {
@@ -367,10 +367,10 @@ func (a *Applier) fail(t *Task, err error) {
 // committed, so other nodes apply them: their outcome is not known here.
 func (a *Applier) Refuse(t Task) {
 	err := a.group.StopError()
-	if t.want != nil {
-		t.want(0, err)
+	if t.waiter != nil {
+		t.waiter(0, err)
 	}
-	a.endWants(err)
+	a.answerWaiters(err)
 	if t.apply != nil {
 		for _, m := range t.apply.Members {
 			if m.Change != nil {

@@ -234,7 +234,7 @@ func (g *Group) recoverState() error {
 	if err := g.giveUpState(); err != nil {
 		return err
 	}
-	if a.soiled { // what it holds of the snapshot would be applied once more
+	if a.partlyRestored { // what it holds of the snapshot would be applied once more
 		return fmt.Errorf("the state machine does not take its snapshot: %w", errors.Join(failures...))
 	}
 	if mark.Index > 1 {

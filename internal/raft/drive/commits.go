@@ -24,14 +24,14 @@ const dropTimeouts = 10
 
 // commits is how far the state on disk is. The apply stage has it; what is atomic any goroutine may read.
 type commits struct {
-	index   atomic.Uint64 // of the last commit
-	first   atomic.Int64  // the tick of the first entry since, 0 = there is none
-	last    atomic.Int64  // the tick of the last entry
-	asked   atomic.Bool   // a commit is on its way to the stage
-	bytes   int64         // applied since
-	tail    uint64        // the log is truncated up to here next
-	cut     uint64        // index of the snapshot that is being cut
-	failure error         // why the state on disk was of no use at the start
+	index    atomic.Uint64 // of the last commit
+	first    atomic.Int64  // the tick of the first entry since, 0 = there is none
+	last     atomic.Int64  // the tick of the last entry
+	asked    atomic.Bool   // a commit is on its way to the stage
+	bytes    int64         // applied since
+	tail     uint64        // the log is truncated up to here next
+	snapshot uint64        // index of the snapshot that is being cut
+	failure  error         // why the state on disk was of no use at the start
 }
 
 // beginCommits notes that the state is committed up to an index, from which the group goes on.
@@ -121,13 +121,13 @@ func (a *Applier) trim() {
 // until it is sent, no pin says so.
 func (a *Applier) trimTo(index uint64) {
 	s := &a.group.Snapshots
-	if held := s.held.Load(); a.cutting {
-		index = min(index, a.commits.cut)
+	if held := s.pinned.Load(); a.snapshotting {
+		index = min(index, a.commits.snapshot)
 	} else if newest := s.index(); newest != 0 && (held == nil || len(*held) == 0) {
 		index = min(index, newest)
 	}
 	s.oldest.Store(index)
-	a.group.tidy()
+	a.group.removeUnneeded()
 }
 
 // serveBeside answers a read that may take long, beside the stage and from the last commit. If that lacks what the read must find
@@ -180,19 +180,19 @@ func (a *Applier) tendState(t *Task) error {
 	}
 	// Raft asks for a snapshot with every heartbeat, also while one is being cut. Each commit would make the file grow by its list of
 	// free pages then, because a transaction reads it.
-	cuts := t.snapshot && !a.cutting && a.group.Snapshots.forPeers(a.Membership().State) == nil
-	if t.commit || cuts || t.want != nil {
+	cuts := t.snapshot && !a.snapshotting && a.group.Snapshots.forPeers(a.Membership().State) == nil
+	if t.commit || cuts || t.waiter != nil {
 		if err := a.commit(); err != nil {
 			return err
 		}
 	}
-	if t.want != nil {
+	if t.waiter != nil {
 		var err error
 		if a.commits.index.Load() != a.stage.Index() {
 			err = ErrDiskFull
 		}
-		t.want(a.commits.index.Load(), err)
-		t.want = nil
+		t.waiter(a.commits.index.Load(), err)
+		t.waiter = nil
 	}
 	if t.drop {
 		a.dropSnapshot()
@@ -202,7 +202,7 @@ func (a *Applier) tendState(t *Task) error {
 
 // commitLast commits when the stage has done its last task, unless the state is not to be trusted.
 func (a *Applier) commitLast() {
-	if a.group.State == nil || a.stopped || a.soiled || !a.group.Begun.Load() {
+	if a.group.State == nil || a.stopped || a.partlyRestored || !a.group.Begun.Load() {
 		return
 	}
 	if err := a.commitState(); err != nil {
@@ -234,8 +234,8 @@ func (d *Driver) tendState() {
 // removed.
 func (a *Applier) dropSnapshot() {
 	g, s := a.group, &a.group.Snapshots
-	index, held := s.index(), s.held.Load()
-	if index == 0 || a.cutting || held != nil && len(*held) > 0 {
+	index, held := s.index(), s.pinned.Load()
+	if index == 0 || a.snapshotting || held != nil && len(*held) > 0 {
 		return
 	}
 	s.newest.Store(nil)

@@ -108,7 +108,7 @@ func TestNoCommitForASnapshotThatIsBeingCut(t *testing.T) {
 	d, s := newCounted(t, []uint64{1, 2, 3}, 50)
 	a := d.Applier
 	for i, cutting := range []bool{false, true, true} {
-		s.index, a.cutting = uint64(10+i), cutting
+		s.index, a.snapshotting = uint64(10+i), cutting
 		if err := a.tendState(&Task{snapshot: true}); err != nil {
 			t.Fatal(err)
 		}
@@ -149,7 +149,7 @@ func newSnapshotForPeers(t *testing.T) (*Driver, *keptFiles, *pb.Snapshot) {
 // One peer has got a snapshot and goes on with the log after it. The file stays, because raft offers it to the next peer too.
 func TestSnapshotStaysForTheNextPeer(t *testing.T) {
 	d, files, sent := newSnapshotForPeers(t)
-	d.pin(2, pin{snapshot: sent, index: 40, sent: true})
+	d.setPin(2, pin{snapshot: sent, index: 40, sent: true})
 	d.Applier.trimTo(60)
 	if m := d.Snapshots.forPeers(d.Applier.Membership().State); m != nil && files.before > 40 && !slices.Contains(files.except, 40) {
 		t.Error("raft is offered a snapshot whose file was removed")
@@ -214,7 +214,7 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 // A snapshot that no peer has needed for a while is to be removed. Raft sends it to a peer before the apply stage does so.
 func TestSnapshotStaysThatIsSentMeanwhile(t *testing.T) {
 	d, files, sent := newSnapshotForPeers(t)
-	d.pin(2, pin{snapshot: sent, index: 40, moving: true})
+	d.setPin(2, pin{snapshot: sent, index: 40, moving: true})
 	d.Applier.Do(Task{drop: true})
 	if files.before > 40 && !slices.Contains(files.except, 40) {
 		t.Error("the file is removed while it is sent")

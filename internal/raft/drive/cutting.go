@@ -73,7 +73,7 @@ func (d *Driver) tickCut() {
 		switch {
 		case s.phase.Load() == cutPermitted:
 			if d.State != nil {
-				d.cutForPeers() // again: a full disk may have kept the stage from the commit before it
+				d.requestSnapshot() // again: a full disk may have kept the stage from the commit before it
 			}
 		case d.Leads() && d.StandsStill() != 0: // 0 = it is over sooner than another member leads
 			d.makeWay(now)

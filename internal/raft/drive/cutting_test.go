@@ -240,7 +240,7 @@ func TestPermittedCutIsTriedAgain(t *testing.T) {
 	c.State = aheadStage{c.Applier.stage, 1}
 	c.follow()
 	c.apply(5)
-	c.cutForPeers()
+	c.requestSnapshot()
 	c.work()
 	c.Node.Disk.full.Store(true)
 	for range 2 * c.Node.ElectionTicks {

@@ -175,7 +175,7 @@ func (d *Driver) tick(diskHung bool) {
 		d.Applier.sweepSoon() // nobody tells that a node has given up the reads that it has forwarded
 	}
 	d.tickCut()
-	d.unpin()
+	d.tickPins()
 	d.tendState()
 	if calls := d.retries; len(calls) > 0 {
 		d.retries = nil

@@ -38,14 +38,14 @@ func (g *Group) logRequests() []logRequest {
 	return slices.DeleteFunc(slices.Clone(*list), func(r logRequest) bool { return now-r.tick > patience })
 }
 
-// heldForReaders returns what the log keeps for its readers.
-func (g *Group) heldForReaders() (all []held) {
+// readerRetentions returns what the log keeps for its readers.
+func (g *Group) readerRetentions() (all []retention) {
 	size := int64(0)
 	if m := g.Snapshots.Newest(); m != nil {
 		size = m.Size
 	}
 	for _, r := range g.logRequests() {
-		all = append(all, held{index: r.after, budget: g.Node.budget(size)})
+		all = append(all, retention{index: r.after, budget: g.Node.budget(size)})
 	}
 	return all
 }

@@ -49,8 +49,8 @@ type pin struct {
 // end returns the index that the snapshot reaches.
 func (p *pin) end() uint64 { return p.snapshot.GetMetadata().GetIndex() }
 
-// held is what others than the event loop need to know of a pin.
-type held struct {
+// retention is what others than the event loop need to know of a pin.
+type retention struct {
 	index    uint64 // the log keeps the entries after it
 	snapshot uint64 // the index of the file that is kept; 0 = none
 	budget   int64  // the most bytes that the log may have for it
@@ -69,7 +69,7 @@ func (o *Options) budget(size int64) int64 { return max(size, pinnedLogFactor*o.
 func (d *Driver) sendSnapshot(to uint64, m *pb.Message) {
 	snapshot := m.GetSnapshot()
 	p := pin{snapshot: snapshot, index: snapshot.GetMetadata().GetIndex(), moving: true, failures: d.pins[to].failures}
-	d.pin(to, p)
+	d.setPin(to, p)
 	d.Shell.SendSnapshot(to, m, func(err error) { // raft waits for that
 		d.Do(func(r *replica.Replica) {
 			if d.pins[to].snapshot != snapshot { // a newer transfer to this peer has replaced the pin
@@ -77,29 +77,29 @@ func (d *Driver) sendSnapshot(to uint64, m *pb.Message) {
 			}
 			if err == nil {
 				p.failures = 0
-				d.endSnapshot(r, to, p, nil)
+				d.reportSend(r, to, p, nil)
 				return
 			}
 			p.damaged = p.end() == d.Snapshots.distrusted.Load() // that names only the last one
 			pause := min(1<<min(p.failures, 10)-1, d.Node.ElectionTicks)
 			p.failures++
 			if pause == 0 {
-				d.endSnapshot(r, to, p, err)
+				d.reportSend(r, to, p, err)
 				return
 			}
 			p.retry = d.Node.Peers.Ticks() + int64(pause)
-			d.pin(to, p)
+			d.setPin(to, p)
 		})
 	})
 }
 
-var errTransferBroke = errors.New("the transfer of the snapshot broke")
+var errSendFailed = errors.New("the transfer of the snapshot broke")
 
-// endSnapshot tells raft whether the snapshot of a pin has reached the peer.
-func (d *Driver) endSnapshot(r *replica.Replica, to uint64, p pin, err error) {
+// reportSend tells raft whether the snapshot of a pin has reached the peer.
+func (d *Driver) reportSend(r *replica.Replica, to uint64, p pin, err error) {
 	r.SnapshotSent(to, err)
 	p.moving, p.sent, p.retry = false, err == nil, 0
-	d.pin(to, p)
+	d.setPin(to, p)
 	if err != nil || !d.connected(to) { // lost meanwhile
 		d.noteLoss(to)
 	}
@@ -120,7 +120,7 @@ func (d *Driver) LosePeer(peer uint64) {
 	})
 }
 
-func (d *Driver) pin(to uint64, p pin) {
+func (d *Driver) setPin(to uint64, p pin) {
 	if d.pins == nil {
 		d.pins = pins{}
 	}
@@ -132,18 +132,18 @@ func (d *Driver) pin(to uint64, p pin) {
 func (d *Driver) noteLoss(peer uint64) {
 	if p, ok := d.pins[peer]; ok && !p.moving && p.lost == 0 {
 		p.lost = max(1, d.Node.Peers.Ticks())
-		d.pin(peer, p)
+		d.setPin(peer, p)
 	}
 }
 
-// unpin moves pins on with the logs of their peers. It lets go of those whose peers are past the newest snapshot or lost
+// tickPins moves pins on with the logs of their peers. It lets go of those whose peers are past the newest snapshot or lost
 // for too long, and of all when this replica does not lead.
-func (d *Driver) unpin() {
+func (d *Driver) tickPins() {
 	moved, gone := false, false
 	for to, p := range d.pins {
 		if p.moving {
 			if p.retry != 0 && d.Node.Peers.Ticks() >= p.retry {
-				d.endSnapshot(d.core, to, p, errTransferBroke)
+				d.reportSend(d.core, to, p, errSendFailed)
 			}
 			continue
 		}
@@ -168,15 +168,15 @@ func (d *Driver) unpin() {
 		d.publishPins()
 	}
 	if gone {
-		d.tidy()
+		d.removeUnneeded()
 	}
 }
 
 // publishPins tells the other stages what is held, the lowest index first.
 func (d *Driver) publishPins() {
-	var all []held
+	var all []retention
 	for _, p := range d.pins {
-		h := held{index: p.index}
+		h := retention{index: p.index}
 		if !p.sent {
 			h.snapshot = p.end()
 		}
@@ -184,12 +184,12 @@ func (d *Driver) publishPins() {
 		h.budget = d.Node.budget(m.Size)
 		all = append(all, h)
 	}
-	slices.SortFunc(all, func(a, b held) int { return cmp.Compare(a.index, b.index) })
-	d.Snapshots.held.Store(&all)
+	slices.SortFunc(all, func(a, b retention) int { return cmp.Compare(a.index, b.index) })
+	d.Snapshots.pinned.Store(&all)
 }
 
-// unfinished returns a snapshot whose transfer broke, if the peer can still go on after it; else nil.
-func (d *Driver) unfinished() *pb.Snapshot {
+// resumableSnapshot returns a snapshot whose transfer broke, if the peer can still go on after it; else nil.
+func (d *Driver) resumableSnapshot() *pb.Snapshot {
 	var found *pb.Snapshot
 	s, now := &d.Snapshots, d.conf.Load()
 	for _, p := range d.pins {
@@ -203,15 +203,15 @@ func (d *Driver) unfinished() *pb.Snapshot {
 	return found
 }
 
-// tidy removes the snapshots, and the part of the log, that neither this node needs nor a peer that is brought up.
-func (g *Group) tidy() {
+// removeUnneeded removes the snapshots, and the part of the log, that neither this node needs nor a peer that is brought up.
+func (g *Group) removeUnneeded() {
 	s := &g.Snapshots
 	oldest := s.oldest.Load()
 	if oldest == 0 {
 		return // too few snapshots
 	}
 	upTo, files := oldest, []uint64(nil)
-	for _, h := range g.affordable(oldest) {
+	for _, h := range g.retentions(oldest) {
 		upTo = min(upTo, h.index)
 		if h.snapshot != 0 {
 			files = append(files, h.snapshot)
@@ -230,16 +230,16 @@ func (g *Group) tidy() {
 	g.truncate(upTo)
 }
 
-// affordable returns what the log is kept for, within the budget. When the log is too large, only those that need its oldest
+// retentions returns what the log is kept for, within the budget. When the log is too large, only those that need its oldest
 // entries are dropped: that may free enough.
-func (g *Group) affordable(oldest uint64) []held {
-	all := g.heldForReaders()
-	if published := g.Snapshots.held.Load(); published != nil {
+func (g *Group) retentions(oldest uint64) []retention {
+	all := g.readerRetentions()
+	if published := g.Snapshots.pinned.Load(); published != nil {
 		all = append(all, *published...)
 	}
 	first := g.Wal().FirstIndex()
-	all = slices.DeleteFunc(all, func(h held) bool { return h.index+1 < first })
-	slices.SortFunc(all, func(a, b held) int { return cmp.Compare(a.index, b.index) })
+	all = slices.DeleteFunc(all, func(h retention) bool { return h.index+1 < first })
+	slices.SortFunc(all, func(a, b retention) int { return cmp.Compare(a.index, b.index) })
 	if len(all) == 0 || all[0].index >= oldest {
 		return all
 	}
@@ -253,7 +253,7 @@ func (g *Group) affordable(oldest uint64) []held {
 	if size := g.Wal().Bytes(); size > budget {
 		g.Log.Info("log over budget: no longer kept for the peer or backup that lags most", "index", lowest, "bytes", size,
 			"budget", budget)
-		return slices.DeleteFunc(all, func(h held) bool { return h.index == lowest })
+		return slices.DeleteFunc(all, func(h retention) bool { return h.index == lowest })
 	}
 	return all
 }

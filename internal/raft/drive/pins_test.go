@@ -27,31 +27,31 @@ func TestPinnedLogIsBounded(t *testing.T) {
 	const kib = 1 << 10
 	for _, test := range []struct {
 		name  string
-		held  []held
+		held  []retention
 		first uint64
 	}{
 		{"nothing is held", nil, 81},
-		{"a peer holds the log", []held{{index: 40, budget: 200 * kib}}, 41},
-		{"two peers do", []held{{index: 30, budget: 200 * kib}, {index: 40, budget: 200 * kib}}, 31},
-		{"a peer that is far enough", []held{{index: 90, budget: 1}}, 81},
-		{"a peer is over its budget", []held{{index: 40, budget: 50 * kib}}, 81},
-		{"one of two is", []held{{index: 30, budget: 50 * kib}, {index: 40, budget: 50 * kib}}, 41},
-		{"two of one snapshot are", []held{{index: 40, budget: 50 * kib}, {index: 40, budget: 50 * kib}}, 81},
-		{"a small snapshot and a large one", []held{{index: 40, budget: 50 * kib}, {index: 40, budget: 200 * kib}}, 41},
+		{"a peer holds the log", []retention{{index: 40, budget: 200 * kib}}, 41},
+		{"two peers do", []retention{{index: 30, budget: 200 * kib}, {index: 40, budget: 200 * kib}}, 31},
+		{"a peer that is far enough", []retention{{index: 90, budget: 1}}, 81},
+		{"a peer is over its budget", []retention{{index: 40, budget: 50 * kib}}, 81},
+		{"one of two is", []retention{{index: 30, budget: 50 * kib}, {index: 40, budget: 50 * kib}}, 41},
+		{"two of one snapshot are", []retention{{index: 40, budget: 50 * kib}, {index: 40, budget: 50 * kib}}, 81},
+		{"a small snapshot and a large one", []retention{{index: 40, budget: 50 * kib}, {index: 40, budget: 200 * kib}}, 41},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f, d := newFake(t, 1)
 			f.grow(100)
 			d.Snapshots.oldest.Store(80)
-			d.Snapshots.held.Store(&test.held)
-			d.tidy()
+			d.Snapshots.pinned.Store(&test.held)
+			d.removeUnneeded()
 			if first := d.Wal().FirstIndex(); first != test.first {
 				t.Errorf("the log begins at %d, want %d", first, test.first)
 			}
 			// What is gone holds nothing back later.
 			d.Snapshots.oldest.Store(95)
-			d.Snapshots.held.Store(&[]held{{index: test.first - 2, budget: 200 * kib}})
-			d.tidy()
+			d.Snapshots.pinned.Store(&[]retention{{index: test.first - 2, budget: 200 * kib}})
+			d.removeUnneeded()
 			if first := d.Wal().FirstIndex(); first != 96 {
 				t.Errorf("the log begins at %d, want 96: a pin whose log is gone counts", first)
 			}
@@ -82,7 +82,7 @@ func TestLogIsKeptForReaders(t *testing.T) {
 		}
 		d.Node.Peers.now.Add(step.ticks)
 		d.Snapshots.oldest.Store(step.oldest)
-		d.tidy()
+		d.removeUnneeded()
 		if first := d.Wal().FirstIndex(); first != step.first {
 			t.Errorf("%+v: the log begins at %d", step, first)
 		}
@@ -123,7 +123,7 @@ func TestBrokenTransferGoesOnWithItsSnapshot(t *testing.T) {
 			if test.change != nil {
 				test.change(d)
 			}
-			if got := d.unfinished().GetMetadata().GetIndex(); got != test.want {
+			if got := d.resumableSnapshot().GetMetadata().GetIndex(); got != test.want {
 				t.Errorf("the snapshot of index %d is sent, want %d", got, test.want)
 			}
 		})
@@ -227,7 +227,7 @@ func TestTwoDamagedSnapshotsAreNotSentAgain(t *testing.T) {
 		s.ends[i](snap.ErrNotFound)
 		c.work()
 	}
-	if again := c.unfinished(); again != nil {
+	if again := c.resumableSnapshot(); again != nil {
 		t.Errorf("the snapshot of index %d is sent again", again.GetMetadata().GetIndex())
 	}
 }

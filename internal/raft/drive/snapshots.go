@@ -50,16 +50,16 @@ type Snapshots struct {
 	// asked says that the apply stage has been asked for one for peers, and has not come to that. Raft asks with every
 	// heartbeat, and a state machine may be at one task for hours.
 	asked atomic.Bool
-	// pause is the tick before which raft gets none cut: see missSnapshot.
-	pause atomic.Int64
+	// pausedUntil is the tick before which raft gets none cut: see failSnapshot.
+	pausedUntil atomic.Int64
 	// unreadable says that something in the log cannot be read: the next snapshot stands for all before it.
 	unreadable atomic.Bool
 	used       atomic.Int64  // the tick at which a peer was last to be sent newest
 	restoring  atomic.Int64  // installed snapshots on their way to the state machine
 	distrusted atomic.Uint64 // the index of the last one that could not be read
 	oldest     atomic.Uint64 // the index of the older one of those that are kept; 0 = there are too few
-	// held is what peers need that are brought up with a snapshot: see pins.go. The event loop writes it.
-	held    atomic.Pointer[[]held]
+	// pinned is what peers need that are brought up with a snapshot: see pins.go. The event loop writes it.
+	pinned  atomic.Pointer[[]retention]
 	readers logReaders
 }
 
@@ -98,8 +98,8 @@ func covers(state, now *pb.ConfState) bool {
 func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 	m := g.Snapshots.forPeers(g.conf.Load())
 	if m == nil {
-		if g.Node.Peers.Ticks() >= g.Snapshots.pause.Load() {
-			g.cutForPeers()
+		if g.Node.Peers.Ticks() >= g.Snapshots.pausedUntil.Load() {
+			g.requestSnapshot()
 		}
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
@@ -112,8 +112,8 @@ func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 		ConfState: proto.CloneOf(m.ConfState)}}, nil
 }
 
-// cutForPeers has a snapshot cut that peers can be sent.
-func (g *Group) cutForPeers() {
+// requestSnapshot has a snapshot cut that peers can be sent.
+func (g *Group) requestSnapshot() {
 	if g.Snapshots.asked.CompareAndSwap(false, true) {
 		g.Shell.Apply(Task{snapshot: true})
 	}
@@ -126,15 +126,15 @@ func (a *Applier) maybeSnapshot(asked bool) {
 	g, o := a.group, &a.group.Node.Options
 	if asked {
 		g.Snapshots.asked.Store(false) // first: a later request may need a newer snapshot
-		a.forPeers = true
+		a.neededForPeers = true
 	}
-	if a.Applied() == 0 || a.cutting || g.State != nil && (!asked || a.Committed() != a.Applied()) {
+	if a.Applied() == 0 || a.snapshotting || g.State != nil && (!asked || a.Committed() != a.Applied()) {
 		return // while one is being cut the next entry asks again; one of a state on disk follows a commit
 	}
 	// What raft waits for may have been cut meanwhile.
-	a.forPeers = a.forPeers && g.Snapshots.forPeers(a.Membership().State) == nil
+	a.neededForPeers = a.neededForPeers && g.Snapshots.forPeers(a.Membership().State) == nil
 	due := g.State == nil && (a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes)
-	called := a.forPeers || len(a.wants) > 0
+	called := a.neededForPeers || len(a.snapshotWaiters) > 0
 	if !due && !called {
 		g.standstill.needNone()
 		return
@@ -146,7 +146,7 @@ func (a *Applier) maybeSnapshot(asked bool) {
 	} else if !a.mayStandStill(called) {
 		return
 	}
-	a.forPeers = false // if this one fails raft asks again
+	a.neededForPeers = false // if this one fails raft asks again
 	if g.State == nil {
 		a.entriesSince, a.bytesSince = 0, 0 // also after an error: the next try comes when as much again was applied
 	}
@@ -160,19 +160,19 @@ func (a *Applier) maybeSnapshot(asked bool) {
 		if g.State != nil && write != nil {
 			err = errors.Join(err, write(noWriter{})) // it has a part of the store open until it is called
 		}
-		a.missSnapshot(err)
+		a.failSnapshot(err)
 		return
 	}
-	a.cutting, a.commits.cut = true, a.Applied()
+	a.snapshotting, a.commits.snapshot = true, a.Applied()
 	g.Shell.Beside(func() {
 		if write != nil {
 			if err := g.writeFrozen(write, w); err != nil {
-				g.Shell.Apply(Task{cut: &cut{err: errors.Join(err, w.Abort())}})
+				g.Shell.Apply(Task{taken: &takenSnapshot{err: errors.Join(err, w.Abort())}})
 				return
 			}
 		}
 		m, err := w.Commit()
-		g.Shell.Apply(Task{cut: &cut{m, time.Duration(g.Node.Clock.Now().Mono - begun), stood, err}})
+		g.Shell.Apply(Task{taken: &takenSnapshot{m, time.Duration(g.Node.Clock.Now().Mono - begun), stood, err}})
 	})
 }
 
@@ -232,26 +232,26 @@ func (u untilClosed) Write(b []byte) (int, error) {
 	return u.Writer.Write(b)
 }
 
-// cut is a snapshot that was made durable, or could not be.
-type cut struct {
+// takenSnapshot is a snapshot that was made durable, or could not be.
+type takenSnapshot struct {
 	manifest snap.Manifest
 	took     time.Duration // in all
 	stood    time.Duration // for how long of it nothing was applied
 	err      error
 }
 
-// endCut takes the end of a snapshot that was cut.
-func (a *Applier) endCut(c *cut) {
-	a.cutting = false
+// finishSnapshot takes the end of a snapshot that was cut.
+func (a *Applier) finishSnapshot(c *takenSnapshot) {
+	a.snapshotting = false
 	err := c.err
 	if err == nil {
-		err = a.settle(c.manifest.Index)
+		err = a.adoptSnapshot(c.manifest.Index)
 	}
 	if err != nil {
-		a.missSnapshot(err)
+		a.failSnapshot(err)
 		return
 	}
-	a.misses = 0
+	a.snapshotFailures = 0
 	m := &c.manifest
 	a.group.Log.Info("snapshot cut", "index", m.Index, "bytes", m.Size, "took", c.took,
 		"stood_still", c.stood)
@@ -260,8 +260,8 @@ func (a *Applier) endCut(c *cut) {
 		Stood: c.stood})
 }
 
-// want is a caller that waits for a snapshot of its own node.
-type want struct {
+// snapshotWaiter is a caller that waits for a snapshot of its own node.
+type snapshotWaiter struct {
 	index uint64 // that the snapshot must reach
 	end   func(index uint64, err error)
 }
@@ -269,15 +269,15 @@ type want struct {
 // WantSnapshot has the group cut a snapshot now, unless the newest one is of use and has everything that is applied. end is
 // called once, with the index that the snapshot reaches when it is on disk. One that a leader has sent meanwhile will do.
 func (g *Group) WantSnapshot(end func(index uint64, err error)) {
-	if !g.Shell.Apply(Task{want: end}) {
+	if !g.Shell.Apply(Task{waiter: end}) {
 		end(0, g.StopError())
 	}
 }
 
-// endWants ends the calls that wait for a snapshot which is there now, or all of them with the reason why there is none.
-func (a *Applier) endWants(err error) {
+// answerWaiters ends the calls that wait for a snapshot which is there now, or all of them with the reason why there is none.
+func (a *Applier) answerWaiters(err error) {
 	newest, stale := a.group.Snapshots.index(), a.group.Snapshots.stale.Load()
-	a.wants = slices.DeleteFunc(a.wants, func(w want) bool {
+	a.snapshotWaiters = slices.DeleteFunc(a.snapshotWaiters, func(w snapshotWaiter) bool {
 		switch {
 		case w.index <= newest && !stale: // else it may be damaged
 			w.end(newest, nil)
@@ -290,24 +290,24 @@ func (a *Applier) endWants(err error) {
 	})
 }
 
-// missSnapshot notes a snapshot that could not be cut. The log keeps everything meanwhile.
+// failSnapshot notes a snapshot that could not be cut. The log keeps everything meanwhile.
 //
 // Raft asks again with the next heartbeat, and a state machine that cannot be frozen would hardly do anything else. So from the
 // third miss in a row on, raft gets the next one after a growing pause, an election timeout at most.
-func (a *Applier) missSnapshot(err error) {
-	pause := min(1<<min(max(a.misses-1, 0), 10)-1, a.group.Node.ElectionTicks)
-	a.group.Snapshots.pause.Store(a.group.Node.Peers.Ticks() + int64(pause))
-	a.misses++
+func (a *Applier) failSnapshot(err error) {
+	pause := min(1<<min(max(a.snapshotFailures-1, 0), 10)-1, a.group.Node.ElectionTicks)
+	a.group.Snapshots.pausedUntil.Store(a.group.Node.Peers.Ticks() + int64(pause))
+	a.snapshotFailures++
 	if !errors.Is(err, ErrClosed) {
 		a.group.Log.Error("snapshot not cut", "err", err)
 		a.group.Shell.Emit(Event{Kind: SnapshotFailed, Detail: "not cut: " + err.Error()})
 	}
-	a.endWants(fmt.Errorf("node: group %d: snapshot not cut: %w", a.group.ID, err))
+	a.answerWaiters(fmt.Errorf("node: group %d: snapshot not cut: %w", a.group.ID, err))
 }
 
-// settle makes the snapshot at index the newest that counts, removes those it replaces, and has the log truncated up to
+// adoptSnapshot makes the snapshot at index the newest that counts, removes those it replaces, and has the log truncated up to
 // the oldest one that is kept. Snapshots beyond index came from a leader and wait for raft to take them.
-func (a *Applier) settle(index uint64) error {
+func (a *Applier) adoptSnapshot(index uint64) error {
 	g, s := a.group, &a.group.Snapshots
 	if index < s.index() {
 		return nil // a newer one has settled meanwhile
@@ -332,7 +332,7 @@ func (a *Applier) settle(index uint64) error {
 		return nil
 	}
 	s.oldest.Store(kept[len(kept)-1].Index)
-	g.tidy()
+	g.removeUnneeded()
 	return nil
 }
 
@@ -354,6 +354,6 @@ func (g *Group) GiveUpLog() {
 			return
 		}
 		g.Snapshots.stale.Store(true)
-		g.cutForPeers()
+		g.requestSnapshot()
 	}
 }

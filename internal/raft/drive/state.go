@@ -96,7 +96,7 @@ func (g *Group) takeCommitted(mark wal.Mark) (taken bool, err error) {
 
 // giveUpState makes room for another state: that on disk does not fit the log, or a snapshot was restored in part.
 func (g *Group) giveUpState() error {
-	if g.State == nil || g.committed.Load() == nil && !g.Applier.soiled {
+	if g.State == nil || g.committed.Load() == nil && !g.Applier.partlyRestored {
 		return nil
 	}
 	if m := g.committed.Load(); m != nil {
@@ -104,6 +104,6 @@ func (g *Group) giveUpState() error {
 		g.Log.Error("state on disk of no use", "index", m.Index, "term", m.Term, "log_begins", g.Wal().Mark().Index+1)
 	}
 	g.committed.Store(nil)
-	g.Applier.soiled = false
+	g.Applier.partlyRestored = false
 	return g.State.Replace()
 }

@@ -104,7 +104,7 @@ var errUnreadable = errors.New("cannot be read")
 
 // Snapshot returns the manifest of the newest snapshot, or of an older one whose transfer broke.
 func (s *storage) Snapshot() (*pb.Snapshot, error) {
-	if unfinished := s.driver.unfinished(); unfinished != nil {
+	if unfinished := s.driver.resumableSnapshot(); unfinished != nil {
 		return unfinished, nil
 	}
 	snapshot, err := s.driver.SnapshotForPeers()

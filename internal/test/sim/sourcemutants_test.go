@@ -162,8 +162,8 @@ var sourceMutants = []sourceMutant{
 			"			c.Release()\n			f.group.retry([]replica.Proposal{c})\n"}},
 		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
-		{"internal/raft/drive/snapshots.go", "	a.cutting, a.commits.cut = true, a.Applied()\n",
-			"	a.cutting, a.commits.cut = true, a.Applied()\n	g.truncate(a.Applied())\n"}}, shape{}},
+		{"internal/raft/drive/snapshots.go", "	a.snapshotting, a.commits.snapshot = true, a.Applied()\n",
+			"	a.snapshotting, a.commits.snapshot = true, a.Applied()\n	g.truncate(a.Applied())\n"}}, shape{}},
 	{"wiped node under its old identity", []mutanttest.Edit{
 		{"internal/raft/drive/begin.go", "damage != nil || d.New.Load() && !alone", "damage != nil"}},
 		under(faultWipe, faultIsolate, faultOneWay, faultKill)},
