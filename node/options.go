@@ -38,7 +38,7 @@ type Options struct {
 	Members []Member
 	// Others are nodes that no cluster begins with, and that may know of one that lives, such as those of a
 	// cluster file that have joined since. They are dialled like Members, and a fresh data directory asks
-	// them too before it begins a new cluster: see the comment of found.go. This node is ignored here.
+	// them too before it begins a new cluster: see the comment of foreigncluster.go. This node is ignored here.
 	Others []Member
 	// Join says that this node is none of the first voters: a fresh data directory waits until
 	// Group.Change adds it. Members are then this node and, if wanted, others that it can ask.

@@ -13,7 +13,7 @@ import (
 //
 // If an earlier log of this member had voted or acknowledged, another first member would have a higher term on its disk: a candidate
 // stores its term before it asks. So the log is new when all of them have said, at any time since this process began, that nothing
-// has happened, and no other node knows better (node/found.go). Fewer answers would not do: the one that is missing may be that
+// has happened, and no other node knows better (node/foreigncluster.go). Fewer answers would not do: the one that is missing may be that
 // candidate.
 //
 // Whoever hears that something has happened knows that a majority has begun, and comes in as a later life.

@@ -71,7 +71,7 @@ func newGroup(p *process, id uint64) *group {
 	return g
 }
 
-// start begins the group, or has it ask the others first (node/repair.go).
+// start begins the group, or has it ask the others first (node/start.go).
 func (g *group) start() error {
 	asks, err := g.drive.Start()
 	if err == nil && asks {

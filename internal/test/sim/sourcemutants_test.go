@@ -165,13 +165,13 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/snapshots.go", "	a.snapshotting, a.commits.snapshot = true, a.Applied()\n",
 			"	a.snapshotting, a.commits.snapshot = true, a.Applied()\n	g.truncate(a.Applied())\n"}}, shape{}},
 	{"wiped node under its old identity", []mutanttest.Edit{
-		{"internal/raft/drive/begin.go", "damage != nil || d.New.Load() && !alone", "damage != nil"}},
+		{"internal/raft/drive/start.go", "damage != nil || d.New.Load() && !alone", "damage != nil"}},
 		under(faultWipe, faultIsolate, faultOneWay, faultKill)},
 	{"answer to a poll told to raft", []mutanttest.Edit{
 		{"internal/raft/replica/poll.go", "	m.Context = nil\n", ""}},
 		under(faultChange).with(shortElections, load(4, 50, 20), pace(300, 300))},
 	{"last first member takes itself for the only voter", []mutanttest.Edit{
-		{"internal/raft/drive/begin.go", "return known && (len(g.Snapshots.Store.List()) > 0 || g.committed.Load() != nil || !g.Node.NamesOthers)",
+		{"internal/raft/drive/start.go", "return known && (len(g.Snapshots.Store.List()) > 0 || g.committed.Load() != nil || !g.Node.NamesOthers)",
 			"return known"}},
 		under(faultChange, faultChange, faultWipe).with(shortElections, cluster(1, 2, 1), fastDisks, load(1, 0, 200),
 			pace(300, 300))},
@@ -230,7 +230,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/life.go", "			_ = n.EndLife(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"}},
 		under(faultFlip).with(lives(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
 	{"life goes on although its state is ahead of its log", []mutanttest.Edit{
-		{"internal/raft/drive/begin.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
+		{"internal/raft/drive/start.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
 		under(faultWipe).with(lives(3, 1), onDisk, load(2, 20, 50))},
 	{"life goes on although the leader knows its log to be too short", []mutanttest.Edit{
 		{"internal/raft/drive/driver.go", "			fault = d.Node.EndLife(d.ID, fault)\n", ""}},
@@ -248,7 +248,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/founding.go", "case d.Created || !n.isLogEmpty():", "case d.Created:"}},
 		under(faultKill).with(lives(3, 4), lossy)},
 	{"empty log begins one group after an election in another", []mutanttest.Edit{
-		{"internal/raft/drive/serve.go", "p.Last = 1 - p.Term", "p.Last = p.Term"}},
+		{"internal/raft/drive/startupframes.go", "p.Last = 1 - p.Term", "p.Last = p.Term"}},
 		under(faultEarly).with(lives(3, 2), elections(100, 10), pace(10_000, 1000))},
 	{"group waits for the answer of a first life that has ended", []mutanttest.Edit{
 		{"internal/raft/drive/founding.go", "return peer != id && lifeid.Same(peer, id)", "return false"}},
@@ -295,7 +295,7 @@ var sourceMutants = []sourceMutant{
 			"		return len(OtherLives(members, self)) > 0 && g.Learner()\n"}},
 		under(faultLate).with(lives(3, 1))},
 	{"state that names this life inherited", []mutanttest.Edit{
-		{"internal/raft/drive/begin.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
+		{"internal/raft/drive/start.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
 		under(faultWipe).with(lives(3, 1), onDisk, load(2, 20, 50))},
 	{"empty replica answers the poll before a change", []mutanttest.Edit{
 		{"internal/raft/replica/empty.go", "if pollID(m) != 0 {", "if false {"}},
