@@ -116,7 +116,7 @@ func (d *door) knock(g *Group) error {
 		}
 		return at
 	}
-	steps := d.rules.Next(g.drive.Group, drive.Look{Members: a.Now.state(), CaughtUp: position(self).isNear(),
+	steps := d.rules.Next(g.drive.Group, drive.LeaderReport{Members: a.Now.state(), CaughtUp: position(self).isNear(),
 		Connected: func(id uint64) bool { return position(id).Connected },
 		Dialled:   func(id uint64) bool { return d.isSought(a.Now, id) }})
 	if len(steps) == 0 {

@@ -76,7 +76,7 @@ func (g *Group) contradiction() string {
 	if why := n.refusals.byStranger(isStranger); why != "" {
 		return why
 	}
-	told := g.drive.Repair.Load().Told()
+	told := g.drive.Startup.Load().Positions()
 	for _, id := range n.transport.Peers() {
 		p, answered := told[id]
 		switch {

@@ -41,7 +41,7 @@ type Group struct {
 	checks    checks
 
 	starting    sync.WaitGroup
-	repairs     chan struct{}              // holds a token when a peer has answered
+	startupWake chan struct{}              // holds a token when a peer has answered
 	detours     atomic.Bool                // a way around the leader is looked for
 	founded     atomic.Pointer[time.Time]  // when this life of the node began the group as new, nil = it did not
 	toldMembers atomic.Pointer[Membership] // as the peer has told it that says that this node was removed
@@ -50,7 +50,7 @@ type Group struct {
 // newGroup makes a group that no other part of the node knows of yet. first has the members that it begins with.
 func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64) *Group {
 	w := n.workerOf(id)
-	g := &Group{id: id, node: n, worker: w, log: n.log.With("group", id), repairs: make(chan struct{}, 1)}
+	g := &Group{id: id, node: n, worker: w, log: n.log.With("group", id), startupWake: make(chan struct{}, 1)}
 	g.snapshots.group = g
 	g.timer.observation, g.timer.group = &n.observation, id
 	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, Shell: groupShell{g}, First: first}

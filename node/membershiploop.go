@@ -17,7 +17,7 @@ type membershipLoop struct {
 	// waited counts the rounds for which this node leads and members without an incarnation are
 	// not connected: the first registration waits for them a while, to be one entry.
 	waited int
-	// contradictedSince is since when strangers contradict a group that was begun here: see found.go.
+	// contradictedSince is since when strangers contradict a group that was begun here: see foreigncluster.go.
 	contradictedSince map[uint64]time.Time
 	// namesakes is what was logged about nodes of another cluster with the same id: see namesake.go.
 	namesakes map[uint64]string

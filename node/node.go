@@ -30,20 +30,20 @@ const readyChannelSize = 4096
 
 // Node hosts the groups of one process over one log, one snapshot store and one transport.
 type Node struct {
-	options    Options
-	log        *slog.Logger
-	flushLog   func() // writes what waits in the log
-	snaps      *snap.Store
-	transport  *transport.Transport
-	drive      *drive.Node
-	fetches    chan struct{} // one token for each read for a damaged peer
-	together   together
-	control    *control
-	reconciler *groupReconciler
-	door       *door
-	renewal    renewal
-	events     events
-	groups     groupTable
+	options      Options
+	log          *slog.Logger
+	flushLog     func() // writes what waits in the log
+	snaps        *snap.Store
+	transport    *transport.Transport
+	drive        *drive.Node
+	fetches      chan struct{} // one token for each read for a damaged peer
+	startupBatch startupBatch
+	control      *control
+	reconciler   *groupReconciler
+	door         *door
+	renewal      renewal
+	events       events
+	groups       groupTable
 
 	generation  atomic.Pointer[generation.ID] // of the cluster that the data directory belongs to
 	observation observation
@@ -385,7 +385,7 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 		err = n.control.handle(from, group, kind, payload)
 	case drive.KindFetch, drive.KindEntries, drive.KindAskTerm, drive.KindTerm, drive.KindAskSnapshot:
 		if g := n.driven(group); g != nil {
-			err = g.HearRepair(from, kind, payload)
+			err = g.HearStartup(from, kind, payload)
 		}
 	case drive.KindQuiesce, drive.KindWake, drive.KindBeat:
 		err = n.drive.Hear(from, kind, payload, n.driven)

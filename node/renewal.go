@@ -17,12 +17,12 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// renewal takes a node from a life that is over to the next one (package drive, life.go), within the process. No group has begun,
-// so programs keep their Node and their Groups.
+// renewal moves a node from a life that is over to the next one, within the process (package drive, life.go). No group has started, so
+// programs keep their Node and their Groups.
 type renewal struct {
-	// swap is held for writing while the log is replaced, and for reading by what begins groups or reads the log beside them.
+	// swap is held for writing while the log is replaced, and for reading while a group starts or reads the log.
 	swap  sync.RWMutex
-	waits atomic.Pointer[string] // what for
+	waits atomic.Pointer[string] // what the renewal waits for
 	// lostLog is why a log in memory stands in for that of the data directory; nil = none does.
 	lostLog error
 	lock    io.Closer // of the directory of that log; nil = none is held
@@ -38,7 +38,7 @@ func (r *renewal) unlock() (err error) {
 
 // renew returns when the next life has its log, or the node closes or has failed.
 func (n *Node) renew(e *drive.Ending) {
-	// Peers may refuse the life that is over, so the next one asks. It has nothing on the disk until they have answered.
+	// Peers may refuse the old life, so the node asks under its next id. It stores nothing until they have answered.
 	incarnation := rand.Uint64() | 1
 	n.transport.BeginLife(e.Next, incarnation)
 	n.refusals.clear()
@@ -63,7 +63,7 @@ func (n *Node) renew(e *drive.Ending) {
 		if log, err = wal.Open(n.logOptions(e.Next, incarnation)); !errors.Is(err, wal.ErrDiskFull) {
 			break
 		}
-		n.renewalWaits(fmt.Sprintf("the new log waits for room on the disk: %s.%s can be moved away", n.path(walDir), ended))
+		n.setRenewalWait(fmt.Sprintf("the new log waits for room on the disk: %s.%s can be moved away", n.path(walDir), ended))
 		if err = nil; !n.rest() {
 			return
 		}
@@ -75,7 +75,7 @@ func (n *Node) renew(e *drive.Ending) {
 	n.drive.BeginLife(log)
 	n.log.Info("new log begun", "old_one_kept", len(groups) > 0, "snapshots_used", known)
 	n.emit(Event{Kind: LogRenewed, Detail: e.Cause.Error()})
-	n.groups.each(func(g *Group) { signal(g.repairs) })
+	n.groups.each(func(g *Group) { signal(g.startupWake) })
 }
 
 // groupsWithData returns the groups of which the disk may have something, in order. It waits until the program has started one.
@@ -100,9 +100,10 @@ func (n *Node) groupsWithData() (ids []uint64, ok bool) {
 	return slices.Compact(ids), true
 }
 
-// askWhetherGoesOn asks the peers whether a group lives without this node, or is used nowhere any more. now is the newest membership told.
+// askWhetherGoesOn asks the peers whether a group runs without this node, or is no longer used anywhere. now is the newest reported
+// membership.
 func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
-	told, unused := map[uint64]drive.Report{}, map[uint64]bool{}
+	told, unused := map[uint64]drive.PeerReport{}, map[uint64]bool{}
 	for _, peer := range n.transport.Peers() {
 		a, err := n.control.askSoon(group, peer, controlRequest{Ask: askLook})
 		if a.GroupRemoved {
@@ -112,13 +113,13 @@ func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
 		if err != nil || a.Now == nil {
 			continue
 		}
-		told[peer] = drive.Report{Version: a.Now.Version, Leader: a.Leader, Members: a.Now.state()}
+		told[peer] = drive.PeerReport{Version: a.Now.Version, Leader: a.Leader, Members: a.Now.state()}
 		if now == nil || a.Now.Version > now.Version {
 			now = a.Now
 		}
 	}
 	goesOn, silent := n.drive.GoesOnWithout(told)
-	// Voters that do not run the group have their logs of it all the same.
+	// A majority of voters that do not run the group still has its log.
 	if goesOn || now == nil && n.Group(group) == nil && drive.IsMajority(n.storedMembers(group), func(id uint64) bool { return unused[id] }) {
 		return now, true
 	}
@@ -127,7 +128,7 @@ func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
 		n.dialMembers(now)
 		who = "no answer, or no other leader than this member, at " + listed(silent)
 	}
-	n.renewalWaits(fmt.Sprintf("nothing is changed until a majority of group %d goes on without this node (%s); if no majority "+
+	n.setRenewalWait(fmt.Sprintf("nothing is changed until a majority of group %d goes on without this node (%s); if no majority "+
 		"comes back, see: connect recover", group, who))
 	return now, false
 }
@@ -140,15 +141,15 @@ func (n *Node) storedMembers(group uint64) *pb.ConfState {
 	return n.wal().Group(group).Mark().ConfState
 }
 
-func (n *Node) renewalWaits(what string) {
+func (n *Node) setRenewalWait(what string) {
 	if before := n.renewal.waits.Swap(&what); before == nil || *before != what {
 		n.log.Warn("the node waits to begin a new log", "reason", what)
 	}
 }
 
-// endLog closes the log and puts it aside. Snapshots and states hold only what was committed, so the next life begins with them, if
-// the cluster has known that very log. Otherwise they may be of another cluster with the same name, and follow the log. After a crash
-// in between the log is missing, which ends the same way.
+// endLog closes the log and puts it aside. If the cluster knew this very log, the snapshots and states stay and the next life starts
+// from them. Otherwise they may belong to another cluster with the same name, and are put aside too. A crash in between leaves a
+// missing log, which leads here again.
 func (n *Node) endLog(hasData, known bool) error {
 	if err := errors.Join(n.wal().Close(), n.renewal.unlock()); err != nil {
 		return err
@@ -175,8 +176,8 @@ func (n *Node) endLog(hasData, known bool) error {
 	return err
 }
 
-// whyOver says what a node waits for whose life is over; nil when it is not.
-func (n *Node) whyOver() error {
+// renewalError says what a node waits for whose life is over; nil when it is not.
+func (n *Node) renewalError() error {
 	e, waits := n.drive.Ending(), "beginning a new log"
 	if e == nil {
 		return nil

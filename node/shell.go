@@ -71,13 +71,13 @@ func (s groupShell) FollowMembers(d *apply.Membership, same bool) { s.followMemb
 
 func (s groupShell) Started(first bool) {
 	if first && !s.drive.Created {
-		s.drive.Repair.CompareAndSwap(nil, drive.NewRepair(s.drive)) // takes the answers of strangers
+		s.drive.Startup.CompareAndSwap(nil, drive.NewStartup(s.drive)) // takes the answers of strangers
 		s.founded.Store(new(time.Now()))
 	}
 	s.tasks.begin()
 }
 
-func (s groupShell) Answered() { signal(s.repairs) }
+func (s groupShell) Answered() { signal(s.startupWake) }
 
 func (s groupShell) CaughtUp() {
 	if s.id == apply.FirstGroup {

@@ -143,7 +143,7 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 		return fmt.Errorf("node: the manifest of snapshot %d is of another snapshot",
 			meta.GetIndex())
 	}
-	repair := g.drive.Repair.Load()
+	repair := g.drive.Startup.Load()
 	switch {
 	case m.GetTerm() != 0:
 		if !g.drive.Begun.Load() || g.drive.Failure() != nil {
@@ -156,7 +156,7 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 		// The leader has checked that its log continues that snapshot.
 		g.post(drive.Mail{Kind: drive.MailSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
 		return nil
-	case repair.TakesSnapshot(manifest.Index): // of no leader: the group has asked for it
+	case repair.AcceptsSnapshot(manifest.Index): // of no leader: the group has asked for it
 		err := s.keep(ctx, from, manifest, body)
 		repair.StoredSnapshot(from, m, err)
 		return err

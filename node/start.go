@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// launch begins a group. One whose log is damaged or empty, or that lacks the snapshot before it, begins
-// when the peers have told what is missing.
+// launch starts a group, usually from its own log. If the log is empty or damaged, or its snapshot is lost, a goroutine asks the peers
+// first.
 func (g *Group) launch() error {
 	g.node.renewal.swap.RLock()
 	defer g.node.renewal.swap.RUnlock()
@@ -24,20 +24,20 @@ func (g *Group) launch() error {
 	if !asks {
 		return g.node.Err()
 	}
-	r := drive.NewRepair(g.drive)
-	g.drive.Repair.Store(r)
+	r := drive.NewStartup(g.drive)
+	g.drive.Startup.Store(r)
 	g.starting.Add(1)
 	g.node.starting.Go(func() {
 		defer g.starting.Done()
-		if err := g.repair(r); err != nil && !errors.Is(err, ErrClosed) {
+		if err := g.runStartup(r); err != nil && !errors.Is(err, ErrClosed) {
 			g.drive.Fail(err)
 		}
 	})
 	return nil
 }
 
-// repair returns when the group has begun, or cannot.
-func (g *Group) repair(r *drive.Repair) error {
+// runStartup returns when the group has started, or cannot start.
+func (g *Group) runStartup(r *drive.Startup) error {
 	ticker := time.NewTicker(g.node.options.Tick)
 	defer ticker.Stop()
 	for {
@@ -49,7 +49,7 @@ func (g *Group) repair(r *drive.Repair) error {
 		}
 		select {
 		case <-ticker.C:
-		case <-g.repairs:
+		case <-g.startupWake:
 		case <-g.node.stopping:
 			return ErrClosed
 		}
@@ -64,14 +64,14 @@ func (g *Group) repair(r *drive.Repair) error {
 
 // waitsFor says what a group that has not begun waits for, and what to do about it.
 func (g *Group) waitsFor() error {
-	r := g.drive.Repair.Load()
-	if r != nil && r.Wanted() != 0 {
+	r := g.drive.Startup.Load()
+	if r != nil && r.WantedIndex() != 0 {
 		return fmt.Errorf("the log begins at index %d and its snapshots are lost, asking the other "+
-			"members for one", r.Wanted()+1)
+			"members for one", r.WantedIndex()+1)
 	}
 	members := ""
 	if r != nil {
-		members = g.waitsForMembers(r.Waits(), r.PatienceTicks())
+		members = g.waitsForMembers(r.Awaited(), r.PatienceTicks())
 	}
 	if damage := g.drive.Wal().Damage(); damage != nil {
 		return fmt.Errorf("the log is damaged, asking the other members%s: %w", members, damage)
@@ -79,16 +79,16 @@ func (g *Group) waitsFor() error {
 	return fmt.Errorf("the data directory is new, asking the other members how far they are%s", members)
 }
 
-func (g *Group) waitsForMembers(w drive.Waits, patience int64) string {
+func (g *Group) waitsForMembers(w drive.Awaited, patience int64) string {
 	switch {
-	case len(w.Unheard) > 0:
+	case len(w.Joiners) > 0:
 		hint := "they run but have not answered"
 		if patience > 0 {
 			left := time.Duration(patience) * g.node.options.Tick
 			hint = "if they cannot be reached, a new cluster begins without them in " +
 				max(left.Truncate(time.Second), time.Second).String()
 		}
-		return " (no answer from " + listed(w.Unheard) + ", which may know a cluster that lives; " + hint + ")"
+		return " (no answer from " + listed(w.Joiners) + ", which may know a cluster that lives; " + hint + ")"
 	case len(w.Missing) > 0 && len(w.Answered) == 0:
 		return " (none of " + listed(w.Missing) + " has answered)"
 	case len(w.Missing) > 0 && g.drive.New.Load():

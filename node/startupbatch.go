@@ -6,15 +6,15 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// together is updates of groups that begin, which wait to be appended to the log together: a group
-// that is new to the log costs a sync and a write that names all groups, so ten thousand that begin
-// at once must not come one by one. It is bounded by the groups that begin at a time.
-type together struct {
+// startupBatch collects the first updates of new groups, to append them in one write. A group that is new to the log costs a sync and
+// a write that names all groups, so ten thousand of them must not come one by one. It holds at most one update for each starting
+// group.
+type startupBatch struct {
 	sync.Mutex
-	waiting []sharedUpdate
+	waiting []startupUpdate
 }
 
-type sharedUpdate struct {
+type startupUpdate struct {
 	update wal.Update
 	result chan error
 }
@@ -22,12 +22,12 @@ type sharedUpdate struct {
 // appendNow has the log writer persist an update, and waits for it.
 func (n *Node) appendNow(u wal.Update) error {
 	result := make(chan error, 1)
-	n.together.Lock()
-	n.together.waiting = append(n.together.waiting, sharedUpdate{u, result})
-	first := len(n.together.waiting) == 1
-	n.together.Unlock()
+	n.startupBatch.Lock()
+	n.startupBatch.waiting = append(n.startupBatch.waiting, startupUpdate{u, result})
+	first := len(n.startupBatch.waiting) == 1
+	n.startupBatch.Unlock()
 	if first {
-		n.appender.upkeep.put(n.appendTogether)
+		n.appender.upkeep.put(n.appendStartupBatch)
 	}
 	return n.await(result)
 }
@@ -35,13 +35,12 @@ func (n *Node) appendNow(u wal.Update) error {
 // updatesAtOnce bounds one write.
 const updatesAtOnce = 512
 
-// appendTogether runs on the log writer. An update that the log refuses must not take the others
-// along, so after an error each is tried alone.
-func (n *Node) appendTogether() {
-	n.together.Lock()
-	waiting := n.together.waiting
-	n.together.waiting = nil
-	n.together.Unlock()
+// appendStartupBatch runs on the log writer. One refused update must not fail the others, so after an error each is tried alone.
+func (n *Node) appendStartupBatch() {
+	n.startupBatch.Lock()
+	waiting := n.startupBatch.waiting
+	n.startupBatch.waiting = nil
+	n.startupBatch.Unlock()
 	for len(waiting) > 0 {
 		some := waiting[:min(len(waiting), updatesAtOnce)]
 		waiting = waiting[len(some):]

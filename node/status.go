@@ -87,7 +87,7 @@ func (g *Group) Ready() error {
 	} else if err != nil {
 		return err
 	}
-	if err := g.node.whyOver(); err != nil {
+	if err := g.node.renewalError(); err != nil {
 		return err
 	}
 	restoring := g.snapshots.waitsFor()

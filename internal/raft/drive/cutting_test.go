@@ -22,7 +22,7 @@ func newCutter(t *testing.T) *cutter {
 	d.Node.SnapshotEntries = 10
 	c := &cutter{f, d, &memSnapshots{}}
 	d.Snapshots.Store = c.store
-	if err := d.begin(); err != nil {
+	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
 	c.work()

@@ -25,19 +25,19 @@ type Door struct {
 // NewDoor makes the door of a node. Its methods may be called from any goroutine.
 func NewDoor(n *Node) *Door { return &Door{node: n} }
 
-// Look is what the leader of a group has told, and what this node adds.
-type Look struct {
+// LeaderReport is what the leader of a group has answered, with what this node knows itself.
+type LeaderReport struct {
 	Members   *pb.ConfState
-	Connected func(id uint64) bool // the leader is, to a life
+	Connected func(id uint64) bool // whether the leader is connected to a life
 	// Dialled reports whether a member looks for a life at the address of this node. Otherwise this is not the machine that the
 	// cluster means: it may belong to another cluster of the same name.
 	Dialled  func(id uint64) bool
-	CaughtUp bool // this node is close behind the leader
+	CaughtUp bool // this node lacks only a few entries
 }
 
-// knock is how far a group is at the door.
-type knock struct {
-	waits   string // what for; "" = the member has no part in the group
+// doorStatus is how far this life is with entering a group.
+type doorStatus struct {
+	waits   string // what it waits for; "" = the member is not in the group
 	dialled bool
 }
 
@@ -46,8 +46,8 @@ func OtherLives(c *pb.ConfState, self uint64) []uint64 {
 	return slices.DeleteFunc(AllIDs(c), func(id uint64) bool { return id == self || !lifeid.Same(id, self) })
 }
 
-// Knocks reports whether the door has something to do for the group. A first life never asks to be let in: its id does not tell
-// which cluster its log is of. A life that was removed does not either.
+// Knocks reports whether the door has work in this group. A first life never asks to be let in, because its id does not tell which
+// cluster its log belongs to. A removed life does not ask either.
 func (g *Group) Knocks() bool {
 	if !g.Begun.Load() || g.Failure() != nil || g.NodeRemoved() {
 		return false
@@ -65,16 +65,17 @@ func (g *Group) WaitsToBeAdded() bool {
 	return !lifeid.IsLater(g.Node.ID()) && g.Applier.Applied() == 0 && g.Leader.Load() == 0
 }
 
-// Next returns the change to ask the leader for, on the version that it has told; nil when there is none now.
-func (d *Door) Next(g *Group, l Look) (steps []*pb.ConfChangeSingle) {
+// Next returns the change to request from the leader, on the reported version of the membership. It returns nil when there is none
+// now.
+func (d *Door) Next(g *Group, l LeaderReport) (steps []*pb.ConfChangeSingle) {
 	self, others := d.node.ID(), OtherLives(l.Members, d.node.ID())
 	isIn := IsMember(l.Members, self)
-	k := knock{dialled: isIn || slices.ContainsFunc(others, l.Dialled)}
-	defer func() { g.noteKnock(k) }()
+	k := doorStatus{dialled: isIn || slices.ContainsFunc(others, l.Dialled)}
+	defer func() { g.setDoorStatus(k) }()
 	if len(others) == 0 && !isIn {
 		return nil // it waits for a person to add it
 	}
-	if k.waits = d.holdsBack(l, others, k.dialled); k.waits != "" {
+	if k.waits = d.reasonToWait(l, others, k.dialled); k.waits != "" {
 		return nil
 	}
 	k.waits = catchingUp
@@ -101,8 +102,8 @@ func (d *Door) Next(g *Group, l Look) (steps []*pb.ConfChangeSingle) {
 
 const catchingUp = "catching up"
 
-// holdsBack says why the other lives keep their place for now, "" when they do not.
-func (d *Door) holdsBack(l Look, others []uint64, dialled bool) string {
+// reasonToWait says why the other lives keep their place for now, "" when they do not.
+func (d *Door) reasonToWait(l LeaderReport, others []uint64, dialled bool) string {
 	n := d.node
 	now, member, silence := n.Peers.Ticks(), lifeid.Member(n.ID()), n.ReplaceAfter
 	for _, id := range others {
@@ -117,17 +118,17 @@ func (d *Door) holdsBack(l Look, others []uint64, dialled bool) string {
 			"if this node is of another cluster, correct the addresses in its cluster file", member)
 	case !dialled:
 		return fmt.Sprintf("the cluster does not look for member %d at this address: if this node is of another cluster, correct "+
-			"the addresses in its cluster file; if the member has moved, run: %s", member, n.replacing())
+			"the addresses in its cluster file; if the member has moved, run: %s", member, n.replaceCommand())
 	case n.ReplaceAfter < 0:
-		return "replace_after is \"never\", so run: " + n.replacing()
+		return "replace_after is \"never\", so run: " + n.replaceCommand()
 	case silence < n.ReplaceAfter:
 		return fmt.Sprintf("it is let in when the member's former disk has been away for %v", n.ReplaceAfter)
 	}
 	return ""
 }
 
-// replacing is the command that lets this node in at once.
-func (n *Node) replacing() string {
+// replaceCommand is the command that lets this node in at once.
+func (n *Node) replaceCommand() string {
 	return fmt.Sprintf("connect member replace %d=%s --admin HOST:PORT of a member", lifeid.Member(n.ID()),
 		cmp.Or(n.AdminAddress, "HOST:PORT"))
 }
@@ -136,19 +137,19 @@ func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: &kind, NodeId: &id}
 }
 
-func (g *Group) noteKnock(k knock) {
-	if before := g.knock.Swap(&k); k.waits != "" && (before == nil || before.waits != k.waits) {
+func (g *Group) setDoorStatus(k doorStatus) {
+	if before := g.door.Swap(&k); k.waits != "" && (before == nil || before.waits != k.waits) {
 		g.Log.Info("new disk", "state", k.waits)
 	}
 }
 
 // HasNoPart reports whether the leader has told that the group has no life of this member.
 func (g *Group) HasNoPart() bool {
-	k := g.knock.Load()
+	k := g.door.Load()
 	return k != nil && k.waits == ""
 }
 
-// AtDoor says what a later life waits for that does not have its member's part in the group yet; nil for any other.
+// AtDoor says what a later life still waits for before it has the role of its member in the group. It returns nil for any other life.
 func (g *Group) AtDoor() error {
 	self, members := g.Node.ID(), g.Applier.Membership().State
 	if !lifeid.IsLater(self) || g.NodeRemoved() {
@@ -161,7 +162,7 @@ func (g *Group) AtDoor() error {
 		return nil
 	}
 	waits := "looking for the leader; if a majority of the members is lost for good, see: connect recover"
-	if k := g.knock.Load(); g.Leader.Load() != 0 && (k == nil || k.waits == "") {
+	if k := g.door.Load(); g.Leader.Load() != 0 && (k == nil || k.waits == "") {
 		waits = catchingUp
 	} else if k != nil {
 		waits = cmp.Or(k.waits, waits)
@@ -169,9 +170,9 @@ func (g *Group) AtDoor() error {
 	return fmt.Errorf("%w: group %d: %s", ErrNewDisk, g.ID, waits)
 }
 
-// notAdded says why a node takes no calls that the group has not taken in yet.
+// notAdded says why a node refuses calls while it is not in the group yet.
 func (g *Group) notAdded() error {
-	err, k := g.AtDoor(), g.knock.Load()
+	err, k := g.AtDoor(), g.door.Load()
 	switch {
 	case err == nil:
 		return fmt.Errorf("%w: group %d does not have node %d yet: connect member add %s --admin HOST:PORT of a member",

@@ -25,7 +25,7 @@ func newKnocker(t *testing.T, id uint64) knocker {
 	t.Helper()
 	_, d := newLife(t, id, 1, 2, 3)
 	d.Node.ReplaceAfter, d.Node.AdminAddress = replaceTicks*d.Node.Tick, "one:7101"
-	if err := d.begin(); err != nil {
+	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
 	return knocker{d, NewDoor(d.Node)}
@@ -38,7 +38,7 @@ func (k knocker) applies(members *pb.ConfState) {
 }
 
 // after returns the step that the door asks for so many ticks later, in the words of raft: v makes a voter, l a learner, r removes.
-func (k knocker) after(ticks int64, l Look) string {
+func (k knocker) after(ticks int64, l LeaderReport) string {
 	k.Node.Peers.now.Add(ticks)
 	var words []string
 	for _, step := range k.door.Next(k.Group, l) {
@@ -52,7 +52,9 @@ func (k knocker) after(ticks int64, l Look) string {
 func all(uint64) bool { return true }
 
 // look is that of a leader which dials this address in vain for the other lives.
-func look(members *pb.ConfState) Look { return Look{Members: members, Connected: none, Dialled: all} }
+func look(members *pb.ConfState) LeaderReport {
+	return LeaderReport{Members: members, Connected: none, Dialled: all}
+}
 
 func learning(voters []uint64, learners ...uint64) *pb.ConfState {
 	return &pb.ConfState{Voters: voters, Learners: learners}
@@ -110,7 +112,7 @@ func TestWhatKeepsTheDoorShut(t *testing.T) {
 			k := newKnocker(t, newDisk)
 			k.Node.ReplaceAfter = c.replaceAfter
 			for range 2 {
-				if got := k.after(1e6, Look{voters(1, 2, 3), c.connected, c.dialled, true}); got != "" {
+				if got := k.after(1e6, LeaderReport{voters(1, 2, 3), c.connected, c.dialled, true}); got != "" {
 					t.Errorf("asks for %q", got)
 				}
 			}

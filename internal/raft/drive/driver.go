@@ -64,7 +64,7 @@ func (d *Driver) Turn(in *Input) {
 		return
 	}
 	if d.core == nil {
-		if r := d.Repair.Load(); r != nil && len(in.messages) > 0 && !r.called.Swap(true) {
+		if r := d.Startup.Load(); r != nil && len(in.messages) > 0 && !r.contacted.Swap(true) {
 			d.Shell.Answered()
 		}
 		return // a group that has not begun has admitted nothing, and messages are sent again
@@ -153,7 +153,7 @@ func (d *Driver) tick(diskHung bool) {
 		return
 	}
 	defer d.recover()
-	if d.endsRefused() {
+	if d.endLifeIfRefused() {
 		return
 	}
 	leads := d.Leads()

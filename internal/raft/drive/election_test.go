@@ -27,7 +27,7 @@ func TestLeaderless(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, d := newFake(t, 1, 2, 3)
-			if err := d.begin(); err != nil {
+			if err := d.startCore(); err != nil {
 				t.Fatal(err)
 			}
 			d.Node.Peers.now.Store(1000)

@@ -13,7 +13,7 @@ import (
 // asker is a group that could not begin by itself.
 type asker struct {
 	*fake
-	repair *Repair
+	repair *Startup
 }
 
 // outcome is what has become of an asker.
@@ -26,7 +26,7 @@ const (
 )
 
 // elected is the answer of a peer that has seen an election.
-var elected = Position{Term: 2, Last: 1}
+var elected = PeerPosition{Term: 2, Last: 1}
 
 // startAsking starts a group that has to ask its peers.
 func startAsking(f *fake, d *Driver) *asker {
@@ -34,8 +34,8 @@ func startAsking(f *fake, d *Driver) *asker {
 	if asks, err := d.Start(); err != nil || !asks {
 		f.t.Fatalf("asks %t, %v", asks, err)
 	}
-	d.Repair.Store(NewRepair(d))
-	return &asker{f, d.Repair.Load()}
+	d.Startup.Store(NewStartup(d))
+	return &asker{f, d.Startup.Load()}
 }
 
 // newAsker starts node 1 with an empty log.
@@ -46,13 +46,13 @@ func newAsker(t *testing.T, first ...uint64) *asker {
 
 func (a *asker) hearFrame(from uint64, kind transport.Kind, payload []byte) {
 	a.t.Helper()
-	if err := a.group.HearRepair(from, kind, payload); err != nil {
+	if err := a.group.HearStartup(from, kind, payload); err != nil {
 		a.t.Fatal(err)
 	}
 }
 
 // hear has peers tell how far they are.
-func (a *asker) hear(p Position, from ...uint64) {
+func (a *asker) hear(p PeerPosition, from ...uint64) {
 	a.t.Helper()
 	payload := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, p.Term), p.Last)
 	for _, peer := range from {
@@ -90,23 +90,23 @@ func TestWhatAnEmptyLogMeans(t *testing.T) {
 		happens func(*asker)
 		want    outcome
 	}{
-		"nothing has happened at all others": {func(a *asker) { a.hear(Position{}, 2); a.hear(Position{Term: 1, Last: 1}, 3) }, hasBegun},
-		"one is silent":                      {func(a *asker) { a.hear(Position{}, 2, 9) }, waiting},
-		"one has seen an election":           {func(a *asker) { a.hear(Position{}, 2); a.hear(elected, 3) }, isOver},
-		"one has seen it in another group":   {func(a *asker) { a.hear(Position{}, 2); a.hear(Position{Term: 1}, 3) }, waiting},
+		"nothing has happened at all others": {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1, Last: 1}, 3) }, hasBegun},
+		"one is silent":                      {func(a *asker) { a.hear(PeerPosition{}, 2, 9) }, waiting},
+		"one has seen an election":           {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(elected, 3) }, isOver},
+		"one has seen it in another group":   {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1}, 3) }, waiting},
 		"one has, and the other is silent":   {func(a *asker) { a.hear(elected, 3) }, isOver},
-		"a stranger has seen one":            {func(a *asker) { a.hear(Position{}, 2, 3); a.hear(elected, 9) }, isOver},
-		"the election came after the answer": {func(a *asker) { a.hear(Position{}, 2, 3); a.hear(elected, 2, 3) }, hasBegun},
+		"a stranger has seen one":            {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.hear(elected, 9) }, isOver},
+		"the election came after the answer": {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.hear(elected, 2, 3) }, hasBegun},
 		"the last answer is on its way": {func(a *asker) {
-			a.hear(Position{}, 2)
+			a.hear(PeerPosition{}, 2)
 			a.wait(100)
 			a.hear(elected, 2)
 			a.wait(lateTimeouts*a.group.Node.ElectionTicks - 1)
-			a.hear(Position{}, 3)
+			a.hear(PeerPosition{}, 3)
 		}, hasBegun},
-		"refused as removed":           {func(a *asker) { a.hear(Position{}, 2, 3); a.group.HearRefusal(9, "removed") }, isOver},
-		"refused by a peer that dials": {func(a *asker) { a.hear(Position{}, 2, 3); a.refusal, a.dials = "wiped", true }, isOver},
-		"refused by a namesake":        {func(a *asker) { a.hear(Position{}, 2, 3); a.refusal = "wiped" }, waiting},
+		"refused as removed":           {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.group.HearRefusal(9, "removed") }, isOver},
+		"refused by a peer that dials": {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.refusal, a.dials = "wiped", true }, isOver},
+		"refused by a namesake":        {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.refusal = "wiped" }, waiting},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := newAsker(t, 1, 2, 3)
@@ -127,7 +127,7 @@ func TestFounderWaitsForJoiningNodes(t *testing.T) {
 		a := newAsker(t, 1, 2)
 		n := a.group.Node
 		n.Joining, n.JoinTimeouts = []uint64{3}, 5
-		a.hear(Position{}, 2)
+		a.hear(PeerPosition{}, 2)
 		if got := a.wait(5*n.ElectionTicks - 1); got != waiting || len(a.asked(2)) > 0 {
 			t.Fatalf("%s, and answers with %v", got, a.sent)
 		}
@@ -136,7 +136,7 @@ func TestFounderWaitsForJoiningNodes(t *testing.T) {
 			if got := a.wait(100); got != waiting {
 				t.Fatalf("node 3 is connected and has not answered: %s", got)
 			}
-			a.hear(Position{}, 3)
+			a.hear(PeerPosition{}, 3)
 		}
 		if got := a.wait(1); got != hasBegun {
 			t.Errorf("node 3 is connected: %t; %s", connected, got)
@@ -150,7 +150,7 @@ func TestFounderAsksBackBeforeItAnswers(t *testing.T) {
 	if got := a.asked(2); !slices.Equal(got, []transport.Kind{KindAskTerm, KindTerm}) {
 		t.Errorf("sends %v, want a question and then the answer", got)
 	}
-	a.hear(Position{}, 2)
+	a.hear(PeerPosition{}, 2)
 	if got := a.asked(2); !slices.Equal(got, []transport.Kind{KindTerm}) {
 		t.Errorf("sends %v to a peer that has answered, want only the answer", got)
 	}
@@ -213,7 +213,7 @@ func (f *founder) SendRaft(to, _ uint64, messages []*pb.Message) {
 }
 
 // votesFor has member 1 hear how far some of the others are, and then asks it for its vote in term 2.
-func votesFor(t *testing.T, candidate uint64, first []uint64, told map[uint64]Position) bool {
+func votesFor(t *testing.T, candidate uint64, first []uint64, told map[uint64]PeerPosition) bool {
 	t.Helper()
 	f, d := newFake(t, first...)
 	member := &founder{fake: f}
@@ -234,12 +234,12 @@ func votesFor(t *testing.T, candidate uint64, first []uint64, told map[uint64]Po
 // A first member loses its directory right after it has voted for node 5, whose requests have not reached the others. With another
 // vote in the same term two of the five could lead it: 5 with the votes of 1 and 4, and 2 with those of 1 and 3.
 func TestFounderThatLostItsVoteDoesNotVoteAgain(t *testing.T) {
-	five, begun := []uint64{1, 2, 3, 4, 5}, Position{Term: bootstrapTerm, Last: 1}
-	if !votesFor(t, 5, five, map[uint64]Position{2: {}, 3: {}, 4: {}, 5: {}}) {
+	five, begun := []uint64{1, 2, 3, 4, 5}, PeerPosition{Term: bootstrapTerm, Last: 1}
+	if !votesFor(t, 5, five, map[uint64]PeerPosition{2: {}, 3: {}, 4: {}, 5: {}}) {
 		t.Error("a member of a new cluster does not vote")
 	}
 	for _, first := range [][]uint64{five, five[:4]} {
-		told := map[uint64]Position{}
+		told := map[uint64]PeerPosition{}
 		for _, id := range first[1 : len(first)-1] {
 			told[id] = begun
 		}

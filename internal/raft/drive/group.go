@@ -28,10 +28,10 @@ type Group struct {
 	Snapshots Snapshots
 	State     StateStore                    // nil = the machine has its state in memory
 	committed atomic.Pointer[snap.Manifest] // what the state on disk was committed with when it was opened; nil = there is none
-	Repair    atomic.Pointer[Repair]        // nil for a group that has begun without one
+	Startup   atomic.Pointer[Startup]       // nil for a group that has begun without one
 	wal       atomic.Pointer[wal.Group]
-	knock     atomic.Pointer[knock] // nil until the door has looked at the leader
-	latecomer atomic.Bool           // the group has begun without this node, although First names it
+	door      atomic.Pointer[doorStatus] // nil until the door has looked at the leader
+	latecomer atomic.Bool                // the group has begun without this node, although First names it
 	View
 	Life
 	time       clocks.Replicated
@@ -102,7 +102,7 @@ type Shell interface {
 	FollowMembers(d *apply.Membership, same bool)
 	// Started is called when the group begins; first says that it never did before.
 	Started(first bool)
-	// Answered says that a peer has answered the Repair of the group.
+	// Answered says that a peer has answered the Startup of the group.
 	Answered()
 	// CaughtUp is called once, when the group has served its first linearizable read.
 	CaughtUp()

@@ -23,18 +23,18 @@ type life struct {
 	id  uint64
 	wal *wal.Log
 	end atomic.Pointer[Ending] // nil until a group begins or the life is over, whichever is first
-	// fails says that the life is over although a group has begun, so that the node is about to fail.
-	fails atomic.Bool
+	// failing says that the life is over after a group has started, so the node is about to fail.
+	failing atomic.Bool
 }
 
-// Ending is the end of a life in which no group has begun since the process did. The process can go on with the next life.
+// Ending describes a life that is over before any group has started in this process. The process can then go on with the next life.
 type Ending struct {
 	Cause error
 	Next  uint64 // the id of the next life; 0 = the number of the member is too large to have one
 }
 
-// speaking stands for the ending of a life in which a group has begun.
-var speaking = new(Ending)
+// active is the value of life.end once a group has started.
+var active = new(Ending)
 
 // ID returns the id of the node's life.
 func (n *Node) ID() uint64 { return n.life.Load().id }
@@ -63,24 +63,24 @@ var errMarked = errors.New("an earlier start has found that the log is damaged o
 // isHole reports whether intact entries follow the damage, and nothing says that the end is lost too.
 func isHole(d *wal.DamageError) bool { return d.Resume != 0 && !d.OpenEnd && d.Rejoined == 0 }
 
-// Ending returns why the node's life is over, nil when it is not. Until the next one begins no group does.
+// Ending returns why the life of the node is over, nil when it is not. No group starts before the next life begins.
 func (n *Node) Ending() *Ending {
-	if e := n.life.Load().end.Load(); e != speaking {
+	if e := n.life.Load().end.Load(); e != active {
 		return e
 	}
 	return nil
 }
 
-// speak reports whether a group may begin.
-func (n *Node) speak() bool {
+// markActive records that a group starts in this life. It reports false if the life is over.
+func (n *Node) markActive() bool {
 	l := n.life.Load()
-	l.end.CompareAndSwap(nil, speaking)
-	return l.end.Load() == speaking && !l.fails.Load()
+	l.end.CompareAndSwap(nil, active)
+	return l.end.Load() == active && !l.failing.Load()
 }
 
-// EndLife ends the node's life, for a cause that a group has found. Once a group has begun, its state machine cannot begin again in
-// this process. Then the log is marked and the node fails, and its next start goes on from there. EndLife returns the cause with
-// that advice.
+// EndLife ends the life of the node for a cause that a group has found, and returns the error to report. A state machine that has
+// started cannot start again in the same process. So if any group has started, EndLife marks the log and fails the node, and the next
+// start renews it.
 func (n *Node) EndLife(group uint64, cause error) error {
 	l, e := n.life.Load(), &Ending{Cause: cause}
 	if member := lifeid.Member(l.id); member <= lifeid.RenewableMax {
@@ -93,7 +93,7 @@ func (n *Node) EndLife(group uint64, cause error) error {
 		return cause
 	}
 	cause = fmt.Errorf("%w: when this node is started again it begins a new log, and fetches the data from the other members", cause)
-	l.fails.Store(true)
+	l.failing.Store(true)
 	n.Process.Upkeep(func() {
 		// One mark would do, but an earlier release goes by that of each group.
 		others := slices.DeleteFunc(l.wal.Groups(), func(id uint64) bool { return id == group })
@@ -111,16 +111,17 @@ func (n *Node) EndLife(group uint64, cause error) error {
 	return cause
 }
 
-// Report is what a peer tells of a group to a node whose life is over.
-type Report struct {
+// PeerReport is what a peer tells of a group to a node whose life is over.
+type PeerReport struct {
 	Version, Leader uint64
 	Members         *pb.ConfState
 }
 
-// GoesOnWithout reports whether a group lives without this node: by the newest members told, a majority follows a leader. Only
-// then may the node put its log aside, which else may be needed to recover the cluster. silent are the voters that have not said so.
-func (n *Node) GoesOnWithout(told map[uint64]Report) (goesOn bool, silent []uint64) {
-	var newest Report
+// GoesOnWithout reports whether a majority of the newest reported membership follows a leader other than this member. Only then may
+// the node put its log aside; otherwise the log may be needed to recover the cluster. silent are the voters that have reported no such
+// leader.
+func (n *Node) GoesOnWithout(told map[uint64]PeerReport) (goesOn bool, silent []uint64) {
+	var newest PeerReport
 	for _, peer := range sortedKeys(told) {
 		if r := told[peer]; r.Version > newest.Version {
 			newest = r

@@ -117,7 +117,7 @@ func TestLifeEndsWithinTheProcess(t *testing.T) {
 // Once a group has begun the node stops, and its next start knows that the life is over.
 func TestLifeThatHasSpokenEndsAtTheNextStart(t *testing.T) {
 	f, d := newDamaged(t, 0)
-	if err := d.begin(); err != nil {
+	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
 	f.fails = true
@@ -144,21 +144,21 @@ func TestGoesOnWithout(t *testing.T) {
 	three, five := voters(1, 2, 3), voters(1, 2, 3, 4, 5)
 	joint := &pb.ConfState{Voters: []uint64{1, 2, 4}, VotersOutgoing: []uint64{1, 2, 3}}
 	for name, c := range map[string]struct {
-		told   map[uint64]Report
+		told   map[uint64]PeerReport
 		goesOn bool
 		silent []uint64
 	}{
 		"no answer":           {},
-		"one of three":        {map[uint64]Report{2: {1, 2, three}}, false, []uint64{3}},
-		"two of three":        {map[uint64]Report{2: {1, 2, three}, 3: {1, 2, three}}, true, nil},
-		"one of two":          {map[uint64]Report{2: {1, 2, voters(1, 2)}}, false, nil},
-		"no leader":           {map[uint64]Report{2: {1, 0, three}, 3: {1, 0, three}}, false, []uint64{2, 3}},
-		"this member leads":   {map[uint64]Report{2: {1, 1, three}, 3: {1, deadDisk, three}}, false, []uint64{2, 3}},
-		"one knows of more":   {map[uint64]Report{2: {7, 2, five}, 3: {1, 2, three}}, false, []uint64{4, 5}},
-		"three of five":       {map[uint64]Report{2: {1, 2, three}, 3: {1, 2, three}, 4: {7, 2, five}}, true, []uint64{5}},
-		"half of a joint one": {map[uint64]Report{2: {7, 2, joint}, 4: {7, 2, joint}}, false, []uint64{3}},
-		"both halves":         {map[uint64]Report{2: {7, 2, joint}, 3: {7, 2, joint}, 4: {7, 2, joint}}, true, nil},
-		"a stranger":          {map[uint64]Report{2: {1, 2, three}, 9: {1, 2, three}}, false, []uint64{3}},
+		"one of three":        {map[uint64]PeerReport{2: {1, 2, three}}, false, []uint64{3}},
+		"two of three":        {map[uint64]PeerReport{2: {1, 2, three}, 3: {1, 2, three}}, true, nil},
+		"one of two":          {map[uint64]PeerReport{2: {1, 2, voters(1, 2)}}, false, nil},
+		"no leader":           {map[uint64]PeerReport{2: {1, 0, three}, 3: {1, 0, three}}, false, []uint64{2, 3}},
+		"this member leads":   {map[uint64]PeerReport{2: {1, 1, three}, 3: {1, deadDisk, three}}, false, []uint64{2, 3}},
+		"one knows of more":   {map[uint64]PeerReport{2: {7, 2, five}, 3: {1, 2, three}}, false, []uint64{4, 5}},
+		"three of five":       {map[uint64]PeerReport{2: {1, 2, three}, 3: {1, 2, three}, 4: {7, 2, five}}, true, []uint64{5}},
+		"half of a joint one": {map[uint64]PeerReport{2: {7, 2, joint}, 4: {7, 2, joint}}, false, []uint64{3}},
+		"both halves":         {map[uint64]PeerReport{2: {7, 2, joint}, 3: {7, 2, joint}, 4: {7, 2, joint}}, true, nil},
+		"a stranger":          {map[uint64]PeerReport{2: {1, 2, three}, 9: {1, 2, three}}, false, []uint64{3}},
 	} {
 		_, d := newFake(t, 1, 2, 3)
 		if goesOn, silent := d.Node.GoesOnWithout(c.told); goesOn != c.goesOn || !slices.Equal(silent, c.silent) {

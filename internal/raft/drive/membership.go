@@ -225,7 +225,7 @@ func (g *Group) HearRefusal(peer uint64, text string) {
 	if g.New.Load() && g.beginsEmpty() {
 		return // it is to join
 	}
-	asks := g.New.Load() || !g.Begun.Load() && g.Repair.Load() != nil
+	asks := g.New.Load() || !g.Begun.Load() && g.Startup.Load() != nil
 	alone := g.Leader.Load() == 0 || g.RemovalUnconfirmed()
 	members := g.Applier.Membership().State
 	if asks || g.Begun.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID())) > 0 {

@@ -165,7 +165,7 @@ func TestWhoBelievesARefusal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, d := newFake(t, 1, 2, 3)
-			if err := d.begin(); err != nil {
+			if err := d.startCore(); err != nil {
 				t.Fatal(err)
 			}
 			if test.voters != nil {
@@ -177,7 +177,7 @@ func TestWhoBelievesARefusal(t *testing.T) {
 			d.Begun.Store(test.begun)
 			d.Leader.Store(test.leader)
 			if test.asks {
-				d.Repair.Store(new(Repair))
+				d.Startup.Store(new(Startup))
 			}
 			d.HearRefusal(2, "node 1 was removed")
 			if got := d.Removal() != nil; got != test.want {
@@ -191,7 +191,7 @@ func TestWhoBelievesARefusal(t *testing.T) {
 // member there. All voters may have taken themselves for removed meanwhile, and then none of them stands for election.
 func TestRefusalIsTakenBack(t *testing.T) {
 	_, d := newFake(t, 1, 2, 3)
-	if err := d.begin(); err != nil {
+	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
 	d.HearRefusal(2, "node 1 was removed")

@@ -32,7 +32,7 @@ func TestRoundsOfTwoRunsDiffer(t *testing.T) {
 		f, d := newFake(t, 1, 2, 3)
 		l := &run{fake: f, number: 1000 * (number + 1)}
 		d.Node.Process, d.Node.Network = l, l
-		if err := d.begin(); err != nil {
+		if err := d.startCore(); err != nil {
 			t.Fatal(err)
 		}
 		c := &cutter{f, d, &memSnapshots{}}

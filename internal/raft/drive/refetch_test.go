@@ -81,8 +81,8 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 	if asks, err := d.Start(); err != nil || !asks {
 		t.Fatalf("the group asks the others: %t, %v", asks, err)
 	}
-	r := NewRepair(d)
-	if done, err := r.Step(); done || err != nil || !r.TakesSnapshot(meta.Index) {
+	r := NewStartup(d)
+	if done, err := r.Step(); done || err != nil || !r.AcceptsSnapshot(meta.Index) {
 		t.Fatalf("the group does not wait for a snapshot: %t, %v", done, err)
 	}
 	store.body = body.Bytes()

@@ -15,15 +15,15 @@ import (
 // All peers are asked for the entries of a hole. What they send when the group has begun does not stay in memory.
 func TestLateEntriesAreDropped(t *testing.T) {
 	f, d := newFake(t, 1)
-	r := NewRepair(d)
-	d.Repair.Store(r)
+	r := NewStartup(d)
+	d.Startup.Store(r)
 	answer, err := encodeEntries(&changingLog{}, 5, 5)
 	if err != nil {
 		t.Fatal(err)
 	}
 	hear := func(peer uint64) {
 		t.Helper()
-		if err := d.HearRepair(peer, KindEntries, answer); err != nil {
+		if err := d.HearStartup(peer, KindEntries, answer); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -120,8 +120,8 @@ func TestPeersAreNotAskedAgainForTheirAnswers(t *testing.T) {
 	if asks, err := d.Start(); err != nil || !asks {
 		t.Fatalf("asks %t, %v", asks, err)
 	}
-	r := NewRepair(d)
-	d.Repair.Store(r)
+	r := NewStartup(d)
+	d.Startup.Store(r)
 	for range 10 * 11 { // one tick, in which 10 members answer each question at once, and the last one never does
 		if _, err := r.Step(); err != nil {
 			t.Fatal(err)
@@ -145,7 +145,7 @@ func TestPeersAreNotAskedAgainForTheirAnswers(t *testing.T) {
 func TestGroupWaitsForRoomToBegin(t *testing.T) {
 	a := newAsker(t, 1, 2, 3)
 	a.full = true
-	a.hear(Position{}, 2, 3)
+	a.hear(PeerPosition{}, 2, 3)
 	if a.wait(3*askAgainTicks) != waiting {
 		t.Fatal("the group does not wait while the disk is full")
 	}
@@ -195,9 +195,9 @@ func TestHoleIsFilledOrEndsTheLife(t *testing.T) {
 // not those of today.
 func TestLongerLogDoesNotTellNewerMembers(t *testing.T) {
 	a := startAsking(newDamaged(t, 4))
-	a.hear(Position{Term: 5, Last: 100, Members: voters(1, 2, 3, 7)}, 2)
-	a.hear(Position{Term: 6, Last: 90, Members: voters(1, 2, 3, 4, 5)}, 3)
-	if w := a.repair.Waits(); !slices.Equal(w.Missing, []uint64{4, 5}) {
+	a.hear(PeerPosition{Term: 5, Last: 100, Members: voters(1, 2, 3, 7)}, 2)
+	a.hear(PeerPosition{Term: 6, Last: 90, Members: voters(1, 2, 3, 4, 5)}, 3)
+	if w := a.repair.Awaited(); !slices.Equal(w.Missing, []uint64{4, 5}) {
 		t.Errorf("the group waits for %v, want 4 and 5", w.Missing)
 	}
 }

@@ -84,7 +84,7 @@ func TestSnapshotsThatFailArePaced(t *testing.T) {
 	c, times := &cutter{f, d, &memSnapshots{}}, 0
 	d.Snapshots.Store = c.store
 	d.Applier = NewApplier(f.group, apply.New(countedShy{times: &times}))
-	if err := d.begin(); err != nil {
+	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
 	c.work()

@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Start begins the group if this node alone knows enough for that. Otherwise it reports that the group has to wait, with a
-// Repair. A group of which no other node can know anything does not start without its log.
+// Start starts the group from what this node has on disk. If that is not enough, it reports that the caller has to ask the peers with
+// a Startup. It fails if the log is damaged and no peer can have the data.
 func (d *Driver) Start() (asks bool, err error) {
 	n := d.Node
 	d.life = n.ID()
@@ -27,7 +27,7 @@ func (d *Driver) Start() (asks bool, err error) {
 		return false, err
 	}
 	alone, damage := d.alone(), d.Wal().Damage()
-	if damage != nil && n.Ending() != nil { // else the Repair tells
+	if damage != nil && n.Ending() != nil { // else the Startup reports it
 		d.Shell.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
 	}
 	// A hole may be all that the log lacks.
@@ -46,13 +46,13 @@ func (d *Driver) Start() (asks bool, err error) {
 	if damage != nil && alone && !IsOwnFence(damage) {
 		return false, OnlyVoterError(damage)
 	}
-	if d.beginsEmpty() && (lifeid.IsLater(n.ID()) || n.life.Load().end.Load() == speaking) {
+	if d.beginsEmpty() && (lifeid.IsLater(n.ID()) || n.life.Load().end.Load() == active) {
 		d.New.Store(false) // there is nothing to find out
 	}
 	if damage != nil || d.New.Load() && !alone {
 		return true, nil
 	}
-	err = d.begin()
+	err = d.startCore()
 	if errors.Is(err, errLifeOver) || !alone && errors.Is(err, errNoSnapshot) {
 		return true, nil
 	}
@@ -62,9 +62,9 @@ func (d *Driver) Start() (asks bool, err error) {
 // errLifeOver is why a group does not begin before the node has a new log.
 var errLifeOver = errors.New("the life of the node is over")
 
-// begin starts the group: from its log and its newest snapshot, or as a new one.
-func (d *Driver) begin() error {
-	if !d.Node.speak() {
+// startCore restores the state machine, makes the core, and hands it to the event loop.
+func (d *Driver) startCore() error {
+	if !d.Node.markActive() {
 		return errLifeOver
 	}
 	if covered := d.Wal().Covered(); covered != nil { // whose repair is done, but the disk may damage more
@@ -96,14 +96,14 @@ func (d *Driver) begin() error {
 	return nil
 }
 
-// markBegun lets the group admit commands, which follow its core in the inbox. The goroutine that begins the group and the event
-// loop both call it, because either may be first: the group has begun when Start returns, and before its core does anything.
+// markBegun lets the group admit commands, which follow its core in the inbox. Both the starting goroutine and the event loop call it,
+// because either may be first. So the group counts as begun when Start returns, and before its core does anything.
 func (g *Group) markBegun() {
 	g.New.Store(false)
 	g.Begun.Store(true)
 }
 
-// newCore makes the core of the group on its log. begins says that this is the first life of the group.
+// newCore makes the core of the group on its log. begins says that the group is being founded.
 func (d *Driver) newCore(state wal.State, begins bool) (*replica.Replica, error) {
 	o, members := &d.Node.Options, d.Applier.Membership()
 	return replica.New(replica.Config{
@@ -132,9 +132,8 @@ const appendsAhead = 1
 // bootstrapTerm is the term of the imaginary snapshot.
 const bootstrapTerm = 1
 
-// bootstrap gives a group that is new to the log its beginning: each of the first members
-// starts from the same imaginary snapshot at index 1 that holds the membership and an empty state machine. Any other
-// node begins with nothing, until a leader sends it a snapshot.
+// bootstrap writes the first state of a new group. All first members start from the same imaginary snapshot at index 1, which holds
+// the membership and an empty state machine. Any other node starts with nothing, until a leader sends it a snapshot.
 func (g *Group) bootstrap() error {
 	if g.Wal().LastIndex() > 0 || g.Wal().State() != (wal.State{}) || g.beginsEmpty() {
 		return nil
@@ -151,34 +150,34 @@ func (g *Group) firstVoters() *pb.ConfState {
 	return &pb.ConfState{Voters: slices.Sorted(slices.Values(g.First))}
 }
 
-// IsNew reports whether the log has nothing of the group, and knows of nothing that it has lost.
+// IsNew reports whether the log has neither data nor damage of the group.
 func (g *Group) IsNew() bool {
 	return g.Wal().LastIndex() == 0 && g.Wal().State() == (wal.State{}) && g.Wal().Damage() == nil
 }
 
-// beginsEmpty reports whether the group has nothing here before a leader sends it a snapshot: nothing is in the log, or
-// left of it, and this node is not one of the first members. It does not know the first ones either, so it must not
-// begin with them: to apply changes to an empty membership would make members of its own.
+// beginsEmpty reports whether the group has to wait for a snapshot from a leader: its log is empty, and this node does not found it.
+// Such a node must not bootstrap, because it does not know the first members for sure. Changes applied to a wrong first membership
+// would give wrong members.
 func (g *Group) beginsEmpty() bool {
 	isFirst := slices.Contains(g.First, g.Node.ID()) && !g.latecomer.Load() && g.Wal().State() == (wal.State{})
 	return g.Wal().LastIndex() == 0 && !isFirst
 }
 
-// inherits reports whether the life before has left a snapshot or a state, and this one has nothing yet. The group begins with
-// that: it holds only what was committed.
+// inherits reports whether a snapshot or state was left by the previous life, while this life has nothing yet. The group starts from
+// it, because it holds only committed entries.
 func (g *Group) inherits(m *snap.Manifest) bool {
 	self := g.Node.ID()
 	return lifeid.IsLater(self) && g.Wal().LastIndex() == 0 && !IsMember(m.ConfState, self)
 }
 
-// alone reports whether no other node can know anything of a group that has not begun. A node that learned at the newest
-// snapshot may vote since. Without a snapshot it is known only how the group began.
+// alone reports whether no other node can have data of a group that has not started. A learner in the newest snapshot counts, because
+// it may vote by now. Without a snapshot only the first members are known, so the options decide.
 func (g *Group) alone() bool {
 	known := slices.Equal(AllIDs(g.knownMembers()), []uint64{g.Node.ID()})
 	return known && (len(g.Snapshots.Store.List()) > 0 || g.committed.Load() != nil || !g.Node.NamesOthers)
 }
 
-// knownMembers are the members that a group which has not begun knows of.
+// knownMembers returns the newest membership on disk, for a group that has not started.
 func (g *Group) knownMembers() *pb.ConfState {
 	snapshots, mark := g.Snapshots.Store.List(), g.Wal().Mark()
 	if m := g.committed.Load(); m != nil && m.Index >= mark.Index && (len(snapshots) == 0 || m.Index >= snapshots[0].Index) {
@@ -193,8 +192,8 @@ func (g *Group) knownMembers() *pb.ConfState {
 	return g.firstVoters()
 }
 
-// IsOwnFence reports whether damage is only the mark that EndLife has left in the log, or an earlier release.
-// There are others to ask then, although neither the options nor a snapshot may name them.
+// IsOwnFence reports whether damage is only a mark that EndLife or an earlier release has put into the log. Such a node has peers to
+// ask, even if neither the options nor a snapshot names them.
 func IsOwnFence(d *wal.DamageError) bool { return d.File == "" && d.Group != 0 }
 
 // errNoSnapshot is why a group does not begin whose log begins after a snapshot that is gone, or cannot be read.
@@ -204,19 +203,19 @@ var errNoSnapshot = errors.New("no usable snapshot reaches it")
 // hands them out.
 func (g *Group) recoverState() error {
 	mark, a := g.Wal().Mark(), g.Applier
-	if taken, err := g.takeCommitted(mark); taken || err != nil {
+	if taken, err := g.startFromState(mark); taken || err != nil {
 		return err
 	}
 	var failures []error
 	if a.commits.failure != nil {
 		failures = append(failures, a.commits.failure)
 	}
-	for _, m := range g.usable(mark) {
+	for _, m := range g.usableSnapshots(mark) {
 		err := a.load(m.Index)
 		if err == nil {
 			g.Snapshots.newest.Store(&m)
 			g.committed.Store(nil)
-			if err := g.resetAfter(&m); err != nil {
+			if err := g.resetLogAfter(&m); err != nil {
 				return err
 			}
 			return a.commitRestored()
@@ -227,11 +226,11 @@ func (g *Group) recoverState() error {
 		g.Log.Error("snapshot of no use, trying an older one", "index", m.Index, "err", err)
 		g.Shell.Emit(Event{Kind: DamageFound, Index: m.Index, Detail: err.Error()})
 		failures = append(failures, err)
-		if err := g.giveUpState(); err != nil {
+		if err := g.discardState(); err != nil {
 			return err
 		}
 	}
-	if err := g.giveUpState(); err != nil {
+	if err := g.discardState(); err != nil {
 		return err
 	}
 	if a.partlyRestored { // what it holds of the snapshot would be applied once more
@@ -245,22 +244,20 @@ func (g *Group) recoverState() error {
 	if g.beginsEmpty() {
 		first = &pb.ConfState{}
 	}
-	// The addresses of the first members is empty: each node has them in its own options, which may differ, and the
-	// membership may not.
+	// The first members get no addresses here: the options of the nodes may differ, and the membership must be the same on all.
 	a.stage.Begin(apply.Position{Index: mark.Index, Term: mark.Term, Members: first}, nil)
 	a.publish()
 	return a.commitRestored()
 }
 
-// usable returns the snapshots that the group can go on from, the best first. One that replaces the log came from a
-// peer, and the node stopped before the log was told. Raft decides about it again, unless the log is
-// of no use without it.
-func (g *Group) usable(mark wal.Mark) []snap.Manifest {
+// usableSnapshots returns the snapshots that the group can start from, the best first. A snapshot that replaces the log came from a
+// peer just before the node stopped. It is used only if the log is useless without it; otherwise raft decides about it again.
+func (g *Group) usableSnapshots(mark wal.Mark) []snap.Manifest {
 	var fit, replace []snap.Manifest
 	for _, m := range g.Snapshots.Store.List() {
-		if g.replaces(&m) && !g.inherits(&m) {
+		if g.replacesLog(&m) && !g.inherits(&m) {
 			replace = append(replace, m)
-		} else if g.fits(&m, mark) || g.inherits(&m) {
+		} else if g.continuesFrom(&m, mark) || g.inherits(&m) {
 			fit = append(fit, m)
 		}
 	}
@@ -270,8 +267,8 @@ func (g *Group) usable(mark wal.Mark) []snap.Manifest {
 	return fit
 }
 
-// fits reports whether the log goes on where a snapshot ends.
-func (g *Group) fits(m *snap.Manifest, mark wal.Mark) bool {
+// continuesFrom reports whether the log goes on where a snapshot ends.
+func (g *Group) continuesFrom(m *snap.Manifest, mark wal.Mark) bool {
 	if m.Index < mark.Index || m.Index > g.Wal().LastIndex() {
 		return false
 	}
@@ -279,9 +276,9 @@ func (g *Group) fits(m *snap.Manifest, mark wal.Mark) bool {
 	return err == nil && term == m.Term
 }
 
-// replaces reports whether a snapshot ends beyond the log, or where that has another entry. What it holds was committed,
+// replacesLog reports whether a snapshot ends beyond the log, or where that has another entry. What it holds was committed,
 // so the log may begin after it.
-func (g *Group) replaces(m *snap.Manifest) bool {
+func (g *Group) replacesLog(m *snap.Manifest) bool {
 	if m.Index > g.Wal().LastIndex() {
 		return true
 	}
@@ -289,9 +286,9 @@ func (g *Group) replaces(m *snap.Manifest) bool {
 	return err == nil && term != m.Term
 }
 
-// resetAfter lets the log begin after a snapshot that replaces it.
-func (g *Group) resetAfter(m *snap.Manifest) error {
-	if !g.replaces(m) {
+// resetLogAfter makes the log begin after a snapshot, if that snapshot replaces it.
+func (g *Group) resetLogAfter(m *snap.Manifest) error {
+	if !g.replacesLog(m) {
 		return nil
 	}
 	state := g.Wal().State()

@@ -14,23 +14,22 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// What a group answers to the Repair of a peer:
+// The frames between a Startup and the peers that it asks:
 //
 //	fetch:    u64 first │ u64 last
 //	entries:  u64 first │ uvarint count │ { uvarint term │ u8 type │ uvarint length │ bytes } × count
 //	ask term: nothing
 //	term:     u64 term │ u64 last index │ members (protobuf of raft's ConfState, may be missing);
-//	          term and index are 0 or 1 before anything has happened (see Position.hasElectionElsewhere)
+//	          term and index are 0 or 1 before anything has happened (see PeerPosition.hasElectionElsewhere)
 //
-// Integers are little endian. A peer that lacks any of the entries answers with none, unless its own log is still being
-// repaired: then it is asked again. One that is damaged itself does not tell a term, and one whose log may have a change of
-// the members that it has not made yet (View.settled) is asked again when it has.
+// Integers are little endian. A peer that lacks any of the entries answers with none. It stays silent instead while its own log is
+// being repaired, and is asked again.
 
 // repairBytesMax bounds one answer. A larger hole is left to the leader, or to a snapshot.
 const repairBytesMax = 32 << 20
 
-// HearRepair takes a question of a peer that repairs its log, or the answer to one of this node's.
-func (g *Group) HearRepair(from uint64, kind transport.Kind, payload []byte) error {
+// HearStartup handles a question from the Startup of a peer, or an answer to the Startup of this group.
+func (g *Group) HearStartup(from uint64, kind transport.Kind, payload []byte) error {
 	switch kind {
 	case KindFetch:
 		return g.serveFetch(from, payload)
@@ -39,14 +38,14 @@ func (g *Group) HearRepair(from uint64, kind transport.Kind, payload []byte) err
 	case KindAskTerm:
 		return g.serveTerm(from)
 	case KindEntries:
-		return g.Repair.Load().hearEntries(from, payload)
+		return g.Startup.Load().hearEntries(from, payload)
 	case KindTerm:
-		return g.Repair.Load().hearTerm(from, payload)
+		return g.Startup.Load().hearTerm(from, payload)
 	}
 	return nil
 }
 
-func (r *Repair) hearEntries(from uint64, payload []byte) error {
+func (r *Startup) hearEntries(from uint64, payload []byte) error {
 	first, entries, err := decodeEntries(payload)
 	if err == nil && r != nil {
 		r.entries.add(from, fetched{first, entries}, func(fetched) bool { return true })
@@ -56,10 +55,11 @@ func (r *Repair) hearEntries(from uint64, payload []byte) error {
 	return err
 }
 
-// hearTerm notes how far a peer is. What it told before it lost its own data directory still holds.
-func (r *Repair) hearTerm(from uint64, payload []byte) error {
+// hearTerm records the position of a peer. An earlier answer with a higher term still holds: the peer may have lost its directory
+// since.
+func (r *Startup) hearTerm(from uint64, payload []byte) error {
 	d := codec.NewReader(payload)
-	p := Position{Term: d.U64(), Last: d.U64()}
+	p := PeerPosition{Term: d.U64(), Last: d.U64()}
 	if d.Failed() {
 		return ErrFrame
 	}
@@ -75,16 +75,16 @@ func (r *Repair) hearTerm(from uint64, payload []byte) error {
 	if p.isNew() {
 		r.wasNew.add(from, true, func(bool) bool { return false })
 	}
-	r.terms.add(from, p, func(before Position) bool { return p.Term >= before.Term })
+	r.positions.add(from, p, func(before PeerPosition) bool { return p.Term >= before.Term })
 	r.driver.Shell.Answered()
 	return nil
 }
 
-// serveTerm tells a peer how far this replica has come. One whose log is damaged does not, and a later life never says that nothing
-// has happened. Nor does one answer whose members are not those that its log ends with: earlier releases count on that.
+// serveTerm tells a peer the position of this replica. A replica does not answer while its log is damaged or has an unapplied
+// membership change: earlier releases count on that. A later life never answers that nothing has happened.
 func (g *Group) serveTerm(from uint64) error {
-	var p Position
-	switch r := g.Repair.Load(); {
+	var p PeerPosition
+	switch r := g.Startup.Load(); {
 	case g.New.Load():
 		if !r.saysNothingHappened() {
 			return nil
@@ -158,7 +158,7 @@ func (g *Group) serveSnapshot(to uint64, payload []byte) error {
 	if err != nil {
 		return nil // one is being cut
 	}
-	// Without a Term the message does not count as one from a leader. LogTerm is the term of this node: see Repair.takeTerm.
+	// Without a Term the message does not count as one from a leader. LogTerm is the term of this node: see Startup.adoptTerm.
 	g.Shell.SendSnapshot(to, &pb.Message{Type: pb.MsgSnap.Enum(), From: new(g.Node.ID()), To: &to, LogTerm: new(g.Term.Load()),
 		Snapshot: snapshot}, func(error) {})
 	return nil
@@ -170,8 +170,8 @@ type entryReader interface {
 	Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error)
 }
 
-// encodeEntries encodes entries first to last as they stand in a log at one moment. A later look may see others in the place
-// of those that the first has not given, and the two together are part of no log, also when their last term fits.
+// encodeEntries encodes entries first to last from a single read of the log. The log may be overwritten between two reads, and the two
+// parts together would belong to no log, even if their last term fits.
 func encodeEntries(log entryReader, first, last uint64) ([]byte, error) {
 	if last-first >= repairBytesMax {
 		return nil, fmt.Errorf("node: entries %d to %d are too many for one answer", first, last)

@@ -13,7 +13,7 @@ import (
 //
 //   - What it was committed with says how far it is, and a restart applies the log from there. The log is truncated up to
 //     the last commit, but for a tail that spares followers a snapshot.
-//   - A snapshot is cut for a peer that needs one, and removed when none does any more.
+//   - A snapshot is written for a peer that needs one, and removed when none does any more.
 //   - A state that is damaged, missing, or older than the log is replaced by a snapshot: one of this disk, or a peer's.
 //
 // The order on the disk is what makes this safe. An entry is in the log before it is applied, so a state that is ahead of its
@@ -31,8 +31,8 @@ type StateStore interface {
 	Commit() error
 }
 
-// openState opens the state on disk and notes what it was committed with. The group begins with that if it fits the log. It
-// tells whether the log has lost its end.
+// openState opens the state on disk and records its committed position. lostEnd reports that the state is ahead of the log, so the log
+// has lost its end.
 func (g *Group) openState() (lostEnd bool, err error) {
 	if g.State == nil {
 		return false, nil
@@ -52,7 +52,7 @@ func (g *Group) openState() (lostEnd bool, err error) {
 	}
 	at := g.Applier.stage.Position()
 	g.committed.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
-	return g.replaces(g.committed.Load()) && !g.inherits(g.committed.Load()), nil
+	return g.replacesLog(g.committed.Load()) && !g.inherits(g.committed.Load()), nil
 }
 
 // HasState reports whether a group that has not begun has found a state on disk with something in it.
@@ -72,14 +72,14 @@ func (g *Group) openGuarded() (found bool, err error) {
 	return g.State.Open()
 }
 
-// takeCommitted begins with the state on disk if the group can go on from it. What it holds was committed, so a log that ends
-// before it, or has another entry there, begins anew after it.
-func (g *Group) takeCommitted(mark wal.Mark) (taken bool, err error) {
+// startFromState starts from the state on disk if the log allows that. The state holds only committed entries. So a log that ends
+// before it, or has another entry there, is reset to begin after it.
+func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	m, a := g.committed.Load(), g.Applier
-	if m == nil || m.Index < mark.Index || !g.fits(m, mark) && !g.replaces(m) {
+	if m == nil || m.Index < mark.Index || !g.continuesFrom(m, mark) && !g.replacesLog(m) {
 		return false, nil
 	}
-	if err := g.resetAfter(m); err != nil {
+	if err := g.resetLogAfter(m); err != nil {
 		return false, err
 	}
 	g.time.Note(m.Time, g.Node.Clock.Now())
@@ -94,8 +94,9 @@ func (g *Group) takeCommitted(mark wal.Mark) (taken bool, err error) {
 	return true, nil
 }
 
-// giveUpState makes room for another state: that on disk does not fit the log, or a snapshot was restored in part.
-func (g *Group) giveUpState() error {
+// discardState replaces the state on disk with an empty one, if it does not fit the log or a snapshot was only partly restored into
+// it.
+func (g *Group) discardState() error {
 	if g.State == nil || g.committed.Load() == nil && !g.Applier.partlyRestored {
 		return nil
 	}

@@ -25,7 +25,7 @@ func TestElectionReadsNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, d := newFake(t, 1, 2, 3)
-			if err := d.begin(); err != nil {
+			if err := d.startCore(); err != nil {
 				t.Fatal(err)
 			}
 			term, first := d.Wal().State().Term, d.Wal().LastIndex()+1

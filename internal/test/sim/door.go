@@ -85,7 +85,7 @@ func (g *group) knock(leader uint64, done func()) {
 			done()
 			return
 		}
-		steps := p.door.rules.Next(g.drive.Group, drive.Look{Members: v.now.State, CaughtUp: slices.Contains(v.near, self),
+		steps := p.door.rules.Next(g.drive.Group, drive.LeaderReport{Members: v.now.State, CaughtUp: slices.Contains(v.near, self),
 			Connected: func(id uint64) bool { return slices.Contains(v.connected, id) },
 			Dialled:   func(id uint64) bool { return p.isSought(v.now.State, id) }})
 		g.checkKnock(v, steps)

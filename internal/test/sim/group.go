@@ -75,7 +75,7 @@ func newGroup(p *process, id uint64) *group {
 func (g *group) start() error {
 	asks, err := g.drive.Start()
 	if err == nil && asks {
-		g.drive.Repair.Store(drive.NewRepair(g.drive))
+		g.drive.Startup.Store(drive.NewStartup(g.drive))
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func (g *group) repairAfter(d time.Duration) {
 		if step != g.steps || g.p.failed != nil {
 			return
 		}
-		switch done, err := g.drive.Repair.Load().Step(); {
+		switch done, err := g.drive.Startup.Load().Step(); {
 		case err != nil:
 			g.drive.Fail(err)
 		case !done:

@@ -103,7 +103,7 @@ func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) 
 	case drive.KindQuiesce, drive.KindWake, drive.KindBeat:
 		err = p.node.Hear(from, kind, payload, p.driven)
 	default:
-		err = p.driven(group).HearRepair(from, kind, payload)
+		err = p.driven(group).HearStartup(from, kind, payload)
 	}
 	if errors.Is(err, drive.ErrFrame) {
 		p.w.violated("gate", "node %d cannot read a frame of node %d: %v", p.h.id, from, err)

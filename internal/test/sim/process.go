@@ -176,7 +176,7 @@ func (p *process) run() {
 	p.after(0, p.tend)
 	p.after(0, p.doorRound)
 	for _, g := range p.groups {
-		if g.drive.Repair.Load() != nil {
+		if g.drive.Startup.Load() != nil {
 			g.repairAfter(0)
 		}
 	}

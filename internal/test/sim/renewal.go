@@ -43,14 +43,14 @@ func (r *renewal) ask() {
 		r.endLog()
 		return
 	}
-	p, told := r.p, map[uint64]drive.Report{}
+	p, told := r.p, map[uint64]drive.PeerReport{}
 	peers := slices.Clone(p.Peers())
 	open := len(peers)
 	var now *apply.Membership
 	for _, peer := range peers {
 		p.ask(peer, r.groups[r.next], p.soon(), (*group).look, func(v *view) {
 			if v != nil {
-				told[peer] = drive.Report{Version: v.now.Version, Leader: v.leader, Members: v.now.State}
+				told[peer] = drive.PeerReport{Version: v.now.Version, Leader: v.leader, Members: v.now.State}
 				if now == nil || v.now.Version > now.Version {
 					now = v.now
 				}
@@ -65,7 +65,7 @@ func (r *renewal) ask() {
 	}
 }
 
-func (r *renewal) decide(told map[uint64]drive.Report, now *apply.Membership) {
+func (r *renewal) decide(told map[uint64]drive.PeerReport, now *apply.Membership) {
 	p := r.p
 	if goesOn, _ := p.node.GoesOnWithout(told); !goesOn {
 		p.rest(r.ask)

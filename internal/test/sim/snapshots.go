@@ -153,9 +153,9 @@ func (g *group) receive(from uint64, m *pb.Message, body *snapshot) error {
 	}
 	stored := *body
 	stored.body, stored.ConfState = bytes.Clone(body.body), proto.CloneOf(body.ConfState)
-	switch repair := g.drive.Repair.Load(); {
+	switch repair := g.drive.Startup.Load(); {
 	case m.GetTerm() == 0:
-		if !repair.TakesSnapshot(body.Index) {
+		if !repair.AcceptsSnapshot(body.Index) {
 			return errors.New("no such snapshot is waited for")
 		}
 		g.p.h.snaps.put(&stored)

@@ -239,7 +239,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/repair.go", " || IsMajority(r.members(), cannot) {", " {"}},
 		under(faultFlip).with(lives(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
 	{"first member begins with the answers of a majority", []mutanttest.Edit{
-		{"internal/raft/drive/founding.go", "len(r.unanswered()) == 0", "2*len(r.unanswered()) < len(d.First)"}},
+		{"internal/raft/drive/founding.go", "len(r.silentFounders()) == 0", "2*len(r.silentFounders()) < len(d.First)"}},
 		under(faultEarly).with(lives(3, 1), pace(10_000, 1000))},
 	{"first member waits for ever when the cluster has begun", []mutanttest.Edit{
 		{"internal/raft/drive/founding.go", "case r.now-r.newUntil >= int64(lateTimeouts*n.ElectionTicks):", "case false:"}},

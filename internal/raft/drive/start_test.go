@@ -19,7 +19,7 @@ func TestGroupTakesCommandsOnceItsCoreRuns(t *testing.T) {
 			t.Errorf("the leader is %d, and a command is refused with %v", d.Leader.Load(), err)
 		}
 	}
-	if err := d.begin(); err != nil || f.onPost != nil {
+	if err := d.startCore(); err != nil || f.onPost != nil {
 		t.Fatalf("the event loop was not given a core: %v", err)
 	}
 }

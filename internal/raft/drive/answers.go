@@ -1,0 +1,43 @@
+package drive
+
+import (
+	"maps"
+	"sync/atomic"
+)
+
+// answers has the newest answer of each peer. Any goroutine may add one.
+type answers[T any] struct {
+	all atomic.Pointer[map[uint64]T] // replaced as a whole
+}
+
+func (a *answers[T]) get() map[uint64]T {
+	if all := a.all.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// add stores the answer of a peer. It replaces an earlier one only if better says so.
+func (a *answers[T]) add(peer uint64, answer T, better func(before T) bool) {
+	for {
+		all := a.all.Load()
+		next := map[uint64]T{}
+		if all != nil {
+			next = maps.Clone(*all)
+		}
+		if before, ok := next[peer]; ok && !better(before) {
+			return
+		}
+		next[peer] = answer
+		if a.all.CompareAndSwap(all, &next) {
+			return
+		}
+	}
+}
+
+func (a *answers[T]) clear() map[uint64]T {
+	if all := a.all.Swap(nil); all != nil {
+		return *all
+	}
+	return nil
+}
