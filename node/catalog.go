@@ -17,51 +17,48 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// The log of group 1 says which other groups exist: it is the catalog. Every node that runs group 1
-// starts and stops what the catalog says, when it is applied and after a start of the node, with
-// state machines of Options.Machines.
+// The log of group 1 is the catalog: it says which other groups exist. Every node that runs group 1 starts and stops
+// groups to match the catalog, when it applies a change of it and after a restart. The state machines come from
+// Options.Machines.
 //
-// A group begins with the voters of group 1 as its own at the entry that creates it,
-// on every node from the same imaginary snapshot. Such a beginning must not happen twice, so a node
-// whose log has nothing of the group asks the others first:
+// The founders of a group are the voters of group 1 at the entry that creates it. Each founder begins the group from
+// the same imaginary snapshot. A node must never do that twice, so if its log has nothing of the group:
 //
-//   - It waits until group 1 has caught up. After a start the catalog is that of a snapshot or of
-//     the part of the log that is known to be committed, and a group in it may be one that was
-//     removed.
-//   - A founder whose data directory is the one that it had when the group was created knows that
-//     the group is new to it: ids never return, and the log names every group that it has taken in
-//     even when it has lost it (wal.Group.Damage). So the group begins at once. The entry names the
-//     incarnations of the founders' directories, which the node that created the group has from
-//     their handshakes.
-//   - Any other founder may have had another directory then. It asks the others, and begins empty if they have begun.
-//   - A node that is no founder waits to be added, as it does to any group.
+//   - It waits until group 1 has caught up. Right after a restart the catalog comes from a snapshot or from the part of
+//     the log that is known to be committed, and may list a group that has been removed since.
+//   - A founder that still has the data directory that it had when the group was created begins the group at once. It
+//     knows that the group is new to it: ids are never reused, and the log records every group that it has had, even
+//     one whose entries are lost (wal.Group.Damage). The creating entry has the incarnations of the founders'
+//     directories, which the creating node knows from their handshakes.
+//   - Any other founder may have had another directory then. It asks its peers, and begins empty if they have begun.
+//   - A node that is no founder waits to be added, as for any group.
 //
-// A removed group is stopped and forgotten (stop.go). A crash in the midst leaves it in the log;
-// the catalog still says that it was removed, and the next start forgets it.
+// A removed group is stopped and its data deleted (stop.go). After a crash in between, the catalog still says that the
+// group was removed, and the next run deletes the data.
 
-// reconciledAtOnce is how many groups of the catalog a node starts or removes at a time. Their beginnings
-// share the syncs of the log.
+// reconciledAtOnce is how many groups a node starts or removes concurrently. Groups that start together share the syncs
+// of the log.
 const reconciledAtOnce = 256
 
-// retryTicks is after how many ticks is tried again what has failed.
+// retryTicks is the time between two attempts to start or remove a group.
 const retryTicks = 20
 
-// groupReconciler keeps the groups of a node as the catalog says. Its goroutine runs as long as the node.
-// What it has done for a group runs beside it, because a state machine may keep that waiting.
+// groupReconciler starts and removes the groups of a node to match the catalog. Its goroutine runs until the node
+// closes. Each start or removal has a goroutine of its own, because a state machine may block it.
 type groupReconciler struct {
 	node   *Node
 	wake   chan struct{}
 	ended  chan struct{}
 	turns  chan struct{}            // a token for each group that is being started or removed
-	forget func(group uint64) error // removes what the disk has
+	forget func(group uint64) error // deletes the data of a group
 	// wanted is the catalog as of the newest entry applied here, nil before group 1 runs.
 	wanted atomic.Pointer[apply.Catalog]
-	swept  bool // for the goroutine only: removed groups that do not run have nothing left on disk
+	swept  bool // owned by run: removed groups have nothing left on disk
 	mu     struct {
 		sync.Mutex
 		busy     map[uint64]bool  // groups that are being started or removed
-		failures map[uint64]error // of groups that could not be
-		changed  chan struct{}    // closed when something was done
+		failures map[uint64]error // why a group could not be started or removed
+		changed  chan struct{}    // closed when a job has ended
 	}
 }
 
@@ -104,7 +101,7 @@ func (k *groupReconciler) run() {
 	}
 }
 
-// follow makes the groups that run those of the catalog.
+// follow removes and starts groups until those that run match the catalog.
 func (k *groupReconciler) follow(c *apply.Catalog, jobs *sync.WaitGroup) {
 	n := k.node
 	n.groups.each(func(g *Group) {
@@ -120,8 +117,8 @@ func (k *groupReconciler) follow(c *apply.Catalog, jobs *sync.WaitGroup) {
 	}
 }
 
-// do starts or removes a group, unless that is being done, and looks at the catalog again
-// afterwards.
+// do starts or removes a group in the background, unless such a job is under way for it. If the catalog has removed the
+// group in the meantime, another round follows.
 func (k *groupReconciler) do(jobs *sync.WaitGroup, group uint64, work func() error) {
 	k.mu.Lock()
 	busy := k.mu.busy[group]
@@ -143,7 +140,7 @@ func (k *groupReconciler) do(jobs *sync.WaitGroup, group uint64, work func() err
 		delete(k.mu.busy, group)
 		close(k.mu.changed)
 		k.mu.changed = make(chan struct{})
-		runs := err == nil && k.runsRemoved(group) // what has failed waits for its next try
+		runs := err == nil && k.runsRemoved(group) // a failed job waits for the retry ticker
 		k.mu.Unlock()
 		if runs {
 			k.kick()
@@ -195,16 +192,16 @@ func (k *groupReconciler) isBusy(group uint64) bool {
 	return k.mu.busy[group]
 }
 
-// mayStart reports whether a group may start now: with something in the log it goes on, and without
-// it must be sure that the catalog is not an old one. The one that it was found in may have been
-// read before group 1 had caught up, so the newest one counts.
+// mayStart reports whether a group may start now. A group with something in the log always may. Any other must wait
+// until the catalog is known to be current. created may come from a catalog that was read before group 1 had caught up,
+// so the newest catalog is checked again.
 func (k *groupReconciler) mayStart(created apply.CreatedGroup) bool {
 	log := k.node.wal().Group(created.ID)
 	return log.LastIndex() > 0 || log.Damage() != nil ||
 		k.caughtUp() && !k.wanted.Load().Removed(created.ID)
 }
 
-// caughtUp reports whether a catalog that is read from now on is not an old one.
+// caughtUp reports whether any catalog that is read from now on is current.
 func (k *groupReconciler) caughtUp() bool {
 	first := k.node.Group(apply.FirstGroup)
 	return first != nil && first.drive.CaughtUp.Load()
@@ -262,9 +259,9 @@ func (n *Node) Unstarted() map[uint64]error {
 // startCreated starts a group of the catalog.
 func (n *Node) startCreated(created apply.CreatedGroup) error {
 	if n.Group(created.ID) != nil {
-		return nil // it was started since the keeper has looked
+		return nil // it was started after the reconciler had looked
 	}
-	if n.reconciler.wanted.Load().Removed(created.ID) { // since then too, and sweep leaves what is being started
+	if n.reconciler.wanted.Load().Removed(created.ID) { // removed meanwhile; sweep skips a group that is being started
 		return n.reconciler.forget(created.ID)
 	}
 	if n.options.Machines == nil {
@@ -291,7 +288,7 @@ func (n *Node) startCreated(created apply.CreatedGroup) error {
 	return n.startNew(g)
 }
 
-// makeMachine has user code make a state machine. Its panic concerns that group alone.
+// makeMachine calls Options.Machines. A panic in it fails only this group.
 func (n *Node) makeMachine(group uint64) (_ statemachine.Machine, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -336,10 +333,10 @@ func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 	return cmp.Or(err, failed)
 }
 
-// RemoveGroup removes a group from the cluster, with everything in it, and returns when it has
-// stopped on this node; the others follow as soon as they know. Its id never returns. Commands on
-// their way end with [ErrGroupRemoved], or [ErrUnknown]. It may be called on any node that runs
-// group 1, and repeated. [ErrNoGroup] says that it was never there.
+// RemoveGroup removes a group with all its data from the cluster, and returns when the group has stopped on this node;
+// the other nodes follow when they apply the removal. The id cannot be used again. Commands in flight end with
+// [ErrGroupRemoved] or [ErrUnknown]. It may be called on any node that runs group 1, and repeated. [ErrNoGroup] says
+// that the group never existed.
 func (n *Node) RemoveGroup(ctx context.Context, id uint64) error {
 	first, err := n.catalogGroup(id)
 	if err != nil {
@@ -349,19 +346,18 @@ func (n *Node) RemoveGroup(ctx context.Context, id uint64) error {
 		return fmt.Errorf("node: remove group %d: %w", id, err)
 	}
 	return n.awaitGroup(ctx, id, func() (done, counts bool) {
-		// The answer to the command comes before the catalog that it makes, and the group may be about
-		// to start: what has failed is the removal only once that has begun.
+		// The command is answered before the new catalog is published, and the group may be about to start. So a recorded
+		// failure concerns the removal only once the removal has begun.
 		removed, busy := n.reconciler.wanted.Load().Removed(id), n.reconciler.isBusy(id)
-		g := n.Group(id) // after the look at the busy groups: what was started since is here
+		g := n.Group(id) // after isBusy, so that a start that has just ended is seen
 		here := g != nil && g.drive.Created
 		return removed && !busy && !here, here && g.drive.GroupRemoved.Load()
 	})
 }
 
-// Catalog returns the ids of the groups that exist in the cluster: the first one, whose log says which others
-// there are, and those. It asks the leader of the first group, so the answer has every group whose
-// creation was acknowledged before the call, and none whose removal was. It may be called on any node that
-// runs the first group.
+// Catalog returns the ids of all groups of the cluster, including the first. It asks the leader of the first group, so
+// the answer has every group whose creation was acknowledged before the call, and none whose removal was. It may be
+// called on any node that runs the first group.
 func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 	first, err := n.firstGroup()
 	if err == nil {
@@ -373,7 +369,7 @@ func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 	return n.KnownGroups(), nil
 }
 
-// KnownGroups returns the ids of the groups that exist as far as this node has heard, also of those that do not run on it.
+// KnownGroups returns the ids of the groups in this node's copy of the catalog, whether or not they run here.
 func (n *Node) KnownGroups() []uint64 {
 	ids := []uint64{apply.FirstGroup}
 	if c := n.reconciler.wanted.Load(); c != nil {
@@ -384,7 +380,7 @@ func (n *Node) KnownGroups() []uint64 {
 	return ids
 }
 
-// catalogGroup returns the group that has the catalog, for a change that concerns id.
+// catalogGroup checks the id of a group to create or remove, and returns the group that has the catalog.
 func (n *Node) catalogGroup(id uint64) (*Group, error) {
 	if id <= apply.FirstGroup || id > apply.GroupIDMax {
 		return nil, fmt.Errorf("node: group %d: %w", id, ErrGroupID)
@@ -401,8 +397,8 @@ func (n *Node) firstGroup() (*Group, error) {
 	return first, nil
 }
 
-// changeCatalog replicates a command of the catalog. The error is one of its refusals, or that of
-// the command.
+// changeCatalog replicates a command of the catalog. It returns the error of the replication, or else the catalog's
+// refusal.
 func (g *Group) changeCatalog(ctx context.Context, command []byte) error {
 	result, uncertain, err := g.proposeSystem(ctx, command)
 	if err != nil && uncertain && !errors.Is(err, ErrUnknown) {
@@ -432,8 +428,8 @@ func (n *Node) founders(first *Group) []apply.Founder {
 	return founders
 }
 
-// awaitGroup waits until the keeper has brought about what the catalog says of a group: state tells
-// whether it has, and whether a failure that is known now would be one of that.
+// awaitGroup waits until the reconciler has started or removed a group. state reports whether that is done, and whether
+// a failure that is recorded now concerns this start or removal.
 func (n *Node) awaitGroup(ctx context.Context, id uint64,
 	state func() (done, counts bool)) error {
 	for {
@@ -447,7 +443,7 @@ func (n *Node) awaitGroup(ctx context.Context, id uint64,
 		}
 		select {
 		case <-changed:
-		case <-time.After(n.options.Tick): // a group may begin later than it was taken in
+		case <-time.After(n.options.Tick): // a group may begin some time after its start has returned
 		case <-n.stopping:
 			return notFollowed(id, ErrClosed)
 		case <-ctx.Done():
@@ -457,8 +453,8 @@ func (n *Node) awaitGroup(ctx context.Context, id uint64,
 	}
 }
 
-// notFollowed is the error of a change of the catalog that is made, but not on this node: whatever has
-// kept it from that, the change must not count as refused.
+// notFollowed is the error for a change of the catalog that is committed, and that this node could not carry out. It
+// wraps ErrUnknown so that callers do not take the change for refused.
 func notFollowed(id uint64, err error) error {
 	return fmt.Errorf("%w: group %d: the catalog has changed, and this node has not followed: %w",
 		ErrUnknown, id, err)

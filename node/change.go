@@ -10,17 +10,17 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// Change is everything that is to become different in the membership of a group. To replace a node
-// is to Add the new one and to Remove the old one in one Change. With the same id in both, a member's node that has lost
-// its log gets its place back without waiting for Options.ReplaceAfter.
+// Change is everything that is to become different in the membership of a group. To replace a node, Add the new one and
+// Remove the old one in the same Change. With the same id in both lists, a member that has lost its log gets its place
+// back without waiting for Options.ReplaceAfter.
 type Change struct {
-	// Version is that of the Membership the change was decided on; 0 = whatever it is now.
+	// Version is that of the Membership that the change was decided on; 0 accepts any.
 	Version uint64
 	Add     []Member // become voters once they have caught up; ids that were never used before
-	Learn   []Member // become learners and catch up: they get everything, and have no vote
+	Learn   []Member // become learners and catch up: they get the whole log, and have no vote
 	Promote []uint64 // learners that become voters once they have caught up
 	Remove  []uint64
-	// Readdress has members with the addresses they have from now on. What is empty stays.
+	// Readdress has members with their new addresses. An empty address keeps its value.
 	Readdress []Member
 }
 
@@ -32,7 +32,7 @@ const (
 	PhaseReaddressing Phase = "changing addresses"
 	PhaseCatchingUp   Phase = "catching up" // the new members are sent the state and the log
 	PhaseTransferring Phase = "transferring the leadership"
-	PhaseSwitching    Phase = "switching voters" // those that are added and removed, at once
+	PhaseSwitching    Phase = "switching voters" // all promotions and removals, in one step
 )
 
 // MemberProgress is how far a member is from the leader.
@@ -48,18 +48,17 @@ type MemberProgress struct {
 // ChangeProgress is how far a change is.
 type ChangeProgress struct {
 	Phase   Phase            `json:"phase"`
-	Members []MemberProgress `json:"members,omitempty"` // those that the phase waits for
+	Members []MemberProgress `json:"members,omitempty"` // the members that the phase waits for
 	Now     Membership       `json:"now"`
 }
 
-// ChangeError says why a change did not finish, and what stands. The same change can be asked for
-// again: it goes on from there.
+// ChangeError says why a change did not finish, and how far it got. Asking for the same change again resumes it.
 type ChangeError struct {
 	Phase   Phase
 	Now     Membership       // as last seen; zero when no leader was found
-	Members []MemberProgress // those that the phase waited for
+	Members []MemberProgress // the members that the phase waited for
 	Done    string           // what became of each part, for people
-	Begun   bool             // something of it may have been done
+	Begun   bool             // some step may have been made
 	Err     error            // [ErrConflict], [ErrNoQuorum] and so on, or that of the context
 }
 
@@ -94,7 +93,7 @@ func (e *ChangeError) Error() string {
 
 func (e *ChangeError) Unwrap() error { return e.Err }
 
-// check refuses what is wrong whatever the membership is.
+// check refuses a change that is invalid for every membership.
 func (c *Change) check() error {
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("%w: "+format, append([]any{ErrInvalidChange}, args...)...)
@@ -147,19 +146,20 @@ func idsOf(list []Member) (ids []uint64) {
 	return ids
 }
 
-// step is what a change does next: one change of the configuration, one transfer, a wait, or
-// nothing because it is complete.
+// step is what a change does next: change the configuration once, transfer the leadership, wait, or nothing because the
+// change is complete.
 type step struct {
 	phase    Phase
 	request  *controlRequest // nil = none
-	wait     []uint64        // for these to catch up; with neither, for the end of a joint one
+	wait     []uint64        // learners to wait for; with no request and none, wait until the joint configuration is left
 	complete bool
 }
 
-// plan finds the next step of a change from what is now. It is a function of the two alone, so a
-// change goes on wherever another one, or an earlier attempt, has left it.
+// plan returns the next step of a change. It depends only on its arguments and not on earlier steps, so a change
+// resumes wherever an earlier attempt or another change has left the membership.
 //
-// seen are the ids that this change has found to be members; closeBehind tells which of them have caught up.
+// seen has the ids that were members at some time during this change. closeBehind reports whether a learner has caught
+// up.
 func (c *Change) plan(now *Membership, leader uint64, seen map[uint64]bool,
 	closeBehind func(uint64) bool) (step, error) {
 	if err := c.contradicts(now, seen); err != nil {
@@ -196,7 +196,7 @@ func (c *Change) plan(now *Membership, leader uint64, seen map[uint64]bool,
 // joining returns the nodes that have to catch up.
 func (c *Change) joining() []uint64 { return slices.Concat(idsOf(c.Add), c.Promote, idsOf(c.Learn)) }
 
-// contradicts says what in the membership makes the change impossible.
+// contradicts returns an error if the membership makes the change impossible.
 func (c *Change) contradicts(now *Membership, seen map[uint64]bool) error {
 	for _, m := range slices.Concat(c.Add, c.Learn) {
 		is, ok := now.Member(m.ID)
@@ -237,8 +237,8 @@ func (c *Change) contradicts(now *Membership, seen map[uint64]bool) error {
 	return nil
 }
 
-// planAddresses puts into the membership what it does not say yet. That the leader has been told the
-// same by its own options does not help the others.
+// planAddresses stores the new addresses that the membership does not have yet. An address that the leader knows only
+// from its own options is stored too, because the other members do not have these options.
 func (c *Change) planAddresses(now *Membership) (step, bool) {
 	var members []Member
 	for _, m := range c.Readdress {
@@ -256,7 +256,7 @@ func (c *Change) planAddresses(now *Membership) (step, bool) {
 		Steps: []memberStep{{members[0].ID, becomesKnown}}}}, true
 }
 
-// at returns the member at the addresses of to, as far as to has any.
+// at returns m with the addresses that are set in to.
 func (m Member) at(to Member) Member {
 	m.Address = cmp.Or(to.Address, m.Address)
 	m.Client = cmp.Or(to.Client, m.Client)
@@ -264,21 +264,22 @@ func (m Member) at(to Member) Member {
 	return m
 }
 
+// planLearners adds all nodes that are not members yet as learners.
 func (c *Change) planLearners(now *Membership) (step, bool) {
 	r := &controlRequest{Ask: askChange, Version: now.Version}
 	for _, m := range slices.Concat(c.Add, c.Learn) {
 		if now.has(m.ID) {
 			continue
 		}
-		m.Incarnation = 0 // the leader registers what it finds
+		m.Incarnation = 0 // the leader registers the incarnation that is connected
 		r.Members = append(r.Members, m)
 		r.Steps = append(r.Steps, memberStep{m.ID, becomesLearner})
 	}
 	return step{phase: PhaseAdding, request: r}, len(r.Steps) > 0
 }
 
-// planSwitch promotes and removes in one change. A leader that is removed hands over to a voter
-// that stays; when none does, the new voters come first.
+// planSwitch promotes and removes members in one step. A leader that is to be removed first transfers the leadership to
+// a remaining voter. If no voter remains, the new voters are promoted first.
 func planSwitch(now *Membership, leader uint64, promote, remove []uint64) step {
 	if slices.Contains(remove, leader) {
 		stays := slices.ContainsFunc(now.Voters, func(m Member) bool {

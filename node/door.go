@@ -15,13 +15,13 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// door gives this node a new log when its life is over, and has it take its member's place in each group. Package drive decides on
-// the steps (door.go). The node asks the leaders for them as Group.Change does, so the other members need to know nothing of this.
-// One goroutine runs it until the node closes.
+// door gives this node a new log when its life has ended, and brings the new life into each group in the place of the
+// old one. Package drive decides on the steps (door.go). The node asks the leaders for these steps as Group.Change
+// does, so the other members need no special code. One goroutine runs the door until the node closes.
 type door struct {
 	node  *Node
 	rules *drive.Door
-	// suspected is since when the cluster seems to have another life in the place of this one.
+	// suspected is since when the cluster seems to have replaced this life with another one; zero if it does not.
 	suspected time.Time
 	mu        struct {
 		sync.Mutex
@@ -33,9 +33,9 @@ type door struct {
 type seek struct{ peer, incarnation, life uint64 }
 
 const (
-	groupsAtOnce = 16               // that knock
-	absentRounds = 10               // between two looks at a group in which the member has no part
-	seekTime     = 10 * time.Second // for which a seek counts; peers dial about once a second
+	groupsAtOnce = 16               // groups that knock concurrently
+	absentRounds = 10               // rounds between two knocks at a group that does not have this member
+	seekTime     = 10 * time.Second // how long a seek counts; peers dial about once a second
 )
 
 func newDoor(n *Node) *door {
@@ -52,7 +52,7 @@ func (h handler) PeerSeeks(peer, incarnation, life uint64) {
 	d.mu.seeks[seek{peer, incarnation, life}] = time.Now()
 }
 
-// seeks returns those since a moment.
+// seeks returns the seeks that were heard after since, and drops expired ones.
 func (d *door) seeks(since time.Time) (list []seek) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -88,7 +88,7 @@ func (d *door) run() {
 	}
 }
 
-// rest waits for half an election timeout, and reports whether the node goes on.
+// rest waits for half an election timeout, and reports whether the node is still running.
 func (n *Node) rest() bool {
 	select {
 	case <-time.After(n.drive.ElectionTimeout() / 2):
@@ -99,7 +99,7 @@ func (n *Node) rest() bool {
 	return false
 }
 
-// knock looks at the leader of a group, and asks it for the next step if there is one.
+// knock asks the leader of a group for its state, and then for the next step if there is one.
 func (d *door) knock(g *Group) error {
 	n, self := d.node, d.node.id()
 	leader, err := d.findLeader(g)
@@ -127,10 +127,10 @@ func (d *door) knock(g *Group) error {
 		r.Steps = append(r.Steps, stepOf(s))
 		if s.GetType() == pb.ConfChangeAddLearnerNode {
 			m, _ := a.Now.Member(a.Now.lifeOf(n.options.ID))
-			if m.Address == "" { // the leader knows it only from a handshake
+			if m.Address == "" { // the leader knows the address only from a handshake
 				m = n.options.named(self)
 			} else if slices.Contains(a.Unplaced, m.ID) {
-				m.Address = "" // each node goes on with the one of its own options
+				m.Address = "" // each node keeps using the address in its own options
 			}
 			m.ID, m.Incarnation = self, n.Incarnation()
 			r.Members = append(r.Members, m)
@@ -140,7 +140,8 @@ func (d *door) knock(g *Group) error {
 	return err
 }
 
-// findLeader asks a peer for the leader of a group that has not taken this node in.
+// findLeader returns the leader of a group. A node that is no member yet does not hear from the leader, and asks a
+// random peer.
 func (d *door) findLeader(g *Group) (uint64, error) {
 	n := d.node
 	if leader := g.leader(); leader != 0 {
@@ -160,7 +161,8 @@ func (d *door) findLeader(g *Group) (uint64, error) {
 	return a.Leader, nil
 }
 
-// dialMembers dials members that the options do not name. Those of earlier releases do not come by themselves.
+// dialMembers dials the members that the options do not name. Members of earlier releases do not dial this life by
+// themselves.
 func (n *Node) dialMembers(now *Membership) {
 	for _, m := range now.all() {
 		if m.Address != "" && n.peer(m.ID).ID == 0 && n.options.named(m.ID).Address == "" {
@@ -169,7 +171,8 @@ func (n *Node) dialMembers(now *Membership) {
 	}
 }
 
-// isSought reports whether one of these members looks for a life at this address, or the lowest group has taken this node in.
+// isSought reports whether a member in now dials this address for the given life, or the lowest group already has this
+// node's life.
 func (d *door) isSought(now *Membership, life uint64) bool {
 	n := d.node
 	if g := n.registry.lowest(); g != nil && drive.IsMember(g.drive.Applier.Membership().State, n.id()) {
@@ -180,8 +183,8 @@ func (d *door) isSought(now *Membership, life uint64) bool {
 	})
 }
 
-// findSuccessor ends this life when the cluster has put another one in its place, and goes on to look for that at this address: the
-// disk of that life is gone, and this one's has come back.
+// findSuccessor ends this life if the cluster has replaced it with another life and keeps dialling this address for
+// that one. This happens when the disk of the newer life is lost and the older disk has come back.
 func (d *door) findSuccessor() {
 	n := d.node
 	replaces := func(s seek) bool {
@@ -189,12 +192,12 @@ func (d *door) findSuccessor() {
 			return true
 		}
 		return slices.ContainsFunc(n.Groups(), func(g *Group) bool {
-			now, isOut := g.toldMembers.Load(), g.drive.NodeRemoved()
-			if !isOut && g.drive.WaitsToBeAdded() {
+			now, isRemoved := g.toldMembers.Load(), g.drive.NodeRemoved()
+			if !isRemoved && g.drive.WaitsToBeAdded() {
 				a, ok := g.membersAt(s.peer)
-				now, isOut = a.Now, ok && !a.Now.has(n.id())
+				now, isRemoved = a.Now, ok && !a.Now.has(n.id())
 			}
-			return isOut && now != nil && (now.votes(s.life) || now.learns(s.life)) // a life that leaves too is no successor
+			return isRemoved && now != nil && (now.votes(s.life) || now.learns(s.life)) // a life in Leaving is no successor
 		})
 	}
 	switch {
@@ -207,7 +210,8 @@ func (d *door) findSuccessor() {
 	}
 }
 
-// refusedByMajority reports whether so many voters refuse this life that it is in no majority. Fewer may only lag.
+// refusedByMajority reports whether so many voters refuse this life that the rest is no majority. A few refusals prove
+// nothing: these voters may lag.
 func (d *door) refusedByMajority() bool {
 	g, refusing := d.node.registry.lowest(), lifeid.Members(d.node.refusals.peers())
 	admits := func(id uint64) bool { return !slices.Contains(refusing, lifeid.Member(id)) }

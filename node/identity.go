@@ -7,28 +7,31 @@ import (
 	"sync"
 )
 
-// The id of a first life is the member's number, which an empty directory has too. So a life also has an incarnation: the number
-// drawn when its log was made. The lowest group's leader registers in the membership which incarnation each member has, and
-// AdmitPeer refuses a node that comes with another one: that node goes on as a later life. A voter that was added is registered in
-// the entry that gives it its vote. One of the first members is registered as soon as it takes entries; until then, what cannot be
-// known here is left to the newcomer's questions (package drive, founding.go).
+// The first life of a member has the member's id, and so has a node that starts on an empty directory. To tell them
+// apart, each life also has an incarnation: a random number that is drawn when its log is made. The leader of the
+// lowest group registers each member's incarnation in the membership. AdmitPeer refuses a node with another
+// incarnation, and that node continues as a later life.
+//
+// An added voter is registered by the entry that gives it its vote. A first member is registered as soon as it takes
+// entries. Until then only the questions that a node with an empty log asks its peers can show that it has lost a
+// directory (package drive, founding.go).
 
-// refusals are the peers that do not take this node, and why.
+// refusals records which peers refuse this node, and why.
 type refusals struct {
 	mu struct {
 		sync.Mutex
-		texts map[uint64]refusal // of those that know this node with another directory
-		gone  map[uint64]string  // of those that have seen this node leave
+		texts   map[uint64]refusal // by peers that know this member with another directory
+		removed map[uint64]string  // by peers that have applied the removal of this node
 	}
 }
 
-// refusal is why a peer that knows this node with another directory does not take it.
+// refusal is the reason of a peer that knows this member with another data directory.
 type refusal struct {
 	text  string
-	dials bool // the peer dials this node, so this is the machine that it means: see namesake.go
+	dials bool // the peer also dials this node, so this machine is the member that it knows: see namesake.go
 }
 
-// PeerRefused is called by the transport at every attempt to connect.
+// PeerRefused is called by the transport each time a peer refuses a connection.
 func (h handler) PeerRefused(peer uint64, removed bool, text string) {
 	n := h.node
 	if removed {
@@ -42,7 +45,7 @@ func (h handler) PeerRefused(peer uint64, removed bool, text string) {
 	}
 }
 
-// AdmitPeer judges a peer before anything is exchanged with it.
+// AdmitPeer decides during the handshake whether a peer may connect.
 func (h handler) AdmitPeer(peer, incarnation uint64, _ string) error {
 	return h.node.registry.admit(peer, incarnation)
 }
@@ -61,42 +64,42 @@ func (r *refusals) add(peer uint64, why refusal) (news bool) {
 func (r *refusals) addRemoved(peer uint64, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mu.gone == nil {
-		r.mu.gone = map[uint64]string{}
+	if r.mu.removed == nil {
+		r.mu.removed = map[uint64]string{}
 	}
-	r.mu.gone[peer] = text
+	r.mu.removed[peer] = text
 }
 
-// saysRemoved reports whether a peer refuses this node because it has seen it leave.
+// saysRemoved reports whether a peer refuses this node because it has applied this node's removal.
 func (r *refusals) saysRemoved(peer uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.mu.gone[peer] != ""
+	return r.mu.removed[peer] != ""
 }
 
-// peers returns those that refuse this node, for whatever reason.
+// peers returns the peers that refuse this node, for either reason.
 func (r *refusals) peers() []uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.AppendSeq(slices.Collect(maps.Keys(r.mu.gone)), maps.Keys(r.mu.texts))
+	return slices.AppendSeq(slices.Collect(maps.Keys(r.mu.removed)), maps.Keys(r.mu.texts))
 }
 
-// clear forgets what was said of the life before.
+// clear forgets the refusals of the previous life.
 func (r *refusals) clear() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.texts, r.mu.gone = nil, nil
+	r.mu.texts, r.mu.removed = nil, nil
 }
 
-// lifted notes that a peer has taken this node after all.
+// lifted notes that a peer has accepted this node after all.
 func (r *refusals) lifted(peer uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.mu.texts, peer)
-	delete(r.mu.gone, peer)
+	delete(r.mu.removed, peer)
 }
 
-// byStranger returns the reason of a refusal by a node that is a stranger, "" when there is none.
+// byStranger returns the reason of some peer for which isStranger is true, or "".
 func (r *refusals) byStranger(isStranger func(id uint64) bool) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,7 +108,7 @@ func (r *refusals) byStranger(isStranger func(id uint64) bool) string {
 			return why.text
 		}
 	}
-	for peer, text := range r.mu.gone {
+	for peer, text := range r.mu.removed {
 		if isStranger(peer) {
 			return text
 		}
@@ -113,7 +116,8 @@ func (r *refusals) byStranger(isStranger func(id uint64) bool) string {
 	return ""
 }
 
-// best returns one of the refusals, if possible that of a peer that dials this node. Its text is "" when there is none.
+// best returns a refusal for another data directory, preferably from a peer that dials this node. Its text is "" if
+// there is none.
 func (r *refusals) best() (why refusal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,7 +129,8 @@ func (r *refusals) best() (why refusal) {
 	return why
 }
 
-// apart says, after a semicolon, why this node may have no leader while others have one, "" when it knows of no reason.
+// apart explains why this node may have no leader while other nodes have one. The text begins with a semicolon, to be
+// appended to an error, and is "" if no reason is known.
 func (n *Node) apart() string {
 	if ids := n.registry.refusing(); len(ids) > 0 {
 		return fmt.Sprintf("; this node refuses others (%s), whose data directories are not those that it knows: if they were restored "+

@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Raft, the log and the peers know lives (package lifeid). Callers of this package know members: they compare Group.Leader with
-// Options.ID. This file translates between the two.
+// Raft, the log and the peers use the ids of lives (package lifeid). Callers of this package use the ids of members:
+// for example, they compare Group.Leader with Options.ID. This file translates between the two.
 
 // id returns the id of this node's life.
 func (n *Node) id() uint64 { return n.drive.ID() }
@@ -30,15 +30,16 @@ func (n *Node) Peers() (list []transport.PeerStats) {
 	return list
 }
 
-// livesOf returns the lives of a member, those with a vote first.
+// livesOf returns the lives of a member, voters first.
 func (m *Membership) livesOf(member uint64) []uint64 {
 	return slices.DeleteFunc(idsOf(slices.Concat(m.Voters, m.Leaving, m.Learners)), func(id uint64) bool { return !lifeid.Same(id, member) })
 }
 
-// lifeOf returns the life that stands for a member, or its first one if it has none here.
+// lifeOf returns the life that represents a member, or the id of its first life if the membership has none.
 func (m *Membership) lifeOf(member uint64) uint64 { return append(m.livesOf(member), member)[0] }
 
-// state returns raft's form of the membership. Of a joint one it knows only those of the outgoing voters that leave.
+// state returns the membership as a raft configuration. In a joint one the outgoing voters are approximated by Voters
+// and Leaving, because Membership does not record which voters are new.
 func (m *Membership) state() *pb.ConfState {
 	s := &pb.ConfState{Voters: idsOf(m.Voters), Learners: idsOf(m.Learners)}
 	if m.Joint {
@@ -47,7 +48,7 @@ func (m *Membership) state() *pb.ConfState {
 	return s
 }
 
-// public returns the membership with each member once.
+// public returns the membership with ids of members, each listed once.
 func (m *Membership) public() Membership {
 	p := Membership{Version: m.Version, Joint: m.Joint}
 	members := func(lives []Member) []Member {

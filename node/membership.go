@@ -15,24 +15,24 @@ import (
 
 // Membership is the members of a group, as of one entry of its log.
 type Membership struct {
-	Version  uint64   `json:"version"` // index of the entry that made it so
+	Version  uint64   `json:"version"` // index of the last entry that changed it
 	Voters   []Member `json:"voters"`
 	Learners []Member `json:"learners"`
-	// Joint says that a change is between its two halves: what is committed needs a majority of
-	// Voters and one of the voters before.
+	// Joint says that the group is in a joint configuration: a commit needs a majority of Voters and a majority of the
+	// previous voters.
 	Joint   bool     `json:"joint"`
-	Leaving []Member `json:"leaving,omitempty"` // vote until the change is complete, and not after
-	// Removed has the ids of those that were members and have left; of many only the last ones, and none of
-	// those that left while the leader ran a program that does not keep them.
+	Leaving []Member `json:"leaving,omitempty"` // previous voters, removed when the joint configuration is left
+	// Removed has the ids of former members. Only the most recent ones are kept, and members that were removed under a
+	// leader of a release without this list are missing.
 	Removed []uint64 `json:"removed,omitempty"`
-	// NewDisks has the members whose node has lost its log and catches up with a new one. Such a member keeps its part in the
-	// lists above, but the group cannot count on its vote yet.
+	// NewDisks has the members that have lost their log and are catching up with a new one. Such a member keeps its role
+	// in the lists above, but the group cannot count on its vote yet.
 	NewDisks []uint64 `json:"new_disks,omitempty"`
 
-	unplaced []uint64 // for a change under way: see controlAnswer
+	unplaced []uint64 // controlAnswer.Unplaced, for planAddresses
 }
 
-// Member returns the member of an id, in whatever part.
+// Member returns the member with an id, whatever its role.
 func (m *Membership) Member(id uint64) (Member, bool) {
 	for _, list := range [][]Member{m.Voters, m.Learners, m.Leaving} {
 		if i := slices.IndexFunc(list, func(x Member) bool { return x.ID == id }); i >= 0 {
@@ -83,7 +83,7 @@ func (g *Group) Membership() Membership {
 	return m.public()
 }
 
-// membership is Membership with lives, as peers are told.
+// membership is Membership with ids of lives, which is the form that peers exchange.
 func (g *Group) membership() Membership {
 	d := g.drive.Applier.Membership()
 	m := g.node.registry.membership(d)
@@ -102,7 +102,7 @@ func (g *Group) unplaced() (list []uint64) {
 	return list
 }
 
-// Member returns a member of the group as Membership does, and takes no memory for it.
+// Member returns one member as Membership would list it, without allocating.
 func (g *Group) Member(id uint64) (Member, bool) {
 	d := g.drive.Applier.Membership()
 	s := d.State
@@ -117,25 +117,25 @@ func (g *Group) Member(id uint64) (Member, bool) {
 	return Member{}, false
 }
 
-// followMembers runs in the apply stage when the members have changed there, and at the
-// beginning. same says that they are those of before but for their incarnations.
+// followMembers runs in the apply stage when the group begins, and after each change of the membership. It updates the
+// peer registry and notifies removed members. same says that only incarnations have changed.
 func (g *Group) followMembers(d *apply.Membership, same bool) {
-	left := g.node.registry.update(g.id, d)
-	g.checks.forget(left)
+	removed := g.node.registry.update(g.id, d)
+	g.checks.forget(removed)
 	g.node.programs.update()
 	m := g.node.registry.membership(d)
-	for _, id := range left {
+	for _, id := range removed {
 		g.node.control.tellRemoved(g, id, m)
 	}
 	if !g.drive.Begun.Load() || same {
-		return // it is the beginning, or an incarnation was registered
+		return // the group is beginning, or only an incarnation was registered
 	}
 	g.log.Info("membership changed", "membership", m.String())
 	g.emit(Event{Kind: MembershipChanged, Index: m.Version, Detail: m.String()})
 }
 
-// tellRemoved tells a node that it is not a member any more. It is a courtesy: the transport refuses
-// the node afterwards, which tells it the same.
+// tellRemoved notifies a node of its removal. The notice may get lost: the node then finds out when the transport
+// refuses it, or through askWhetherRemoved.
 func (c *control) tellRemoved(g *Group, id uint64, now Membership) {
 	if id == c.node.id() {
 		return
@@ -145,8 +145,8 @@ func (c *control) tellRemoved(g *Group, id uint64, now Membership) {
 	}
 }
 
-// askWhetherRemoved asks on behalf of groups that have had no leader for long. A node may miss the
-// entry that removes it, because the others send it nothing any more.
+// askWhetherRemoved asks a random member of each group that has long had no leader whether this node was removed. A
+// node can miss the entry that removes it, because the leader stops replicating to it.
 func (s *membershipLoop) askWhetherRemoved() {
 	left := askedAtOnce
 	s.node.groups.each(func(g *Group) {
@@ -162,9 +162,8 @@ func (s *membershipLoop) askWhetherRemoved() {
 	})
 }
 
-// hearMembers takes a peer's word of what the members are: it counts when it is newer than what this node has
-// applied, because the peer tells what is committed. A node that has applied its own removal takes a member's word
-// that it has done so too.
+// hearMembers takes the membership that a peer has reported, and notes it if it shows that this node was removed: see
+// drive.Group.HearMembers.
 func (g *Group) hearMembers(from uint64, now *Membership) {
 	self := g.node.id()
 	if now == nil || !g.drive.HearMembers(from, now.Version, now.has(self)) {
@@ -174,20 +173,20 @@ func (g *Group) hearMembers(from uint64, now *Membership) {
 	g.learnRemoval(fmt.Sprintf("node %d is no member any more: %s", g.node.options.ID, now), now)
 }
 
-// learnRemoval notes what a peer says of the members that this node is not one of any more.
+// learnRemoval notes that this node was removed. now is the membership without it as a peer has reported it, or nil.
 func (g *Group) learnRemoval(how string, now *Membership) {
-	gone := drive.Removal{How: how}
+	removal := drive.Removal{How: how}
 	if now != nil {
 		if before := g.toldMembers.Load(); before != nil && before.Version > now.Version {
 			now = before // this peer lags
 		}
 		g.toldMembers.Store(now)
-		gone.Told, gone.Version = true, now.Version
+		removal.Told, removal.Version = true, now.Version
 	}
-	g.drive.LearnRemoval(gone)
+	g.drive.LearnRemoval(removal)
 }
 
-// firstMembers are those of the options that a group begins with.
+// firstMembers returns the voters that a new group begins with, according to the options.
 func (n *Node) firstMembers() []uint64 {
 	if n.options.Join {
 		return nil
@@ -201,9 +200,10 @@ func (n *Node) namesOthers() bool {
 	return slices.ContainsFunc(n.options.Members, isOther) || slices.ContainsFunc(n.options.Others, isOther)
 }
 
-// hasPeers reports whether there may be others to ask when the log is damaged: the options name
-// some, or a snapshot does. A member that was added was sent a snapshot with itself in it, so
-// whoever grew from one voter has one. A state on disk tells when its group begins, which refuses a damaged log then.
+// hasPeers reports whether there may be peers that can repair a damaged log: the options or a snapshot name another
+// node. An added member is sent a snapshot that lists it, so a group that has grown from one voter has such a snapshot.
+// The members in a state on disk are not known yet, so it counts as having peers; if it has none, its group refuses the
+// damaged log when it begins.
 func (n *Node) hasPeers() bool {
 	if n.options.Join || n.namesOthers() || n.hasStates() {
 		return true
@@ -218,7 +218,7 @@ func (n *Node) hasPeers() bool {
 	return false
 }
 
-// roleHere names the part of this node in the group, for Status.
+// roleHere names the role of this node in the group, for Status.
 func (g *Group) roleHere() string {
 	if g.drive.Absence() != nil {
 		return "absent"

@@ -8,25 +8,25 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// membershipLoop does what a node does about members every half election timeout, or when a peer came: it
-// forgets members that left, registers incarnations, tells where members are, and asks whether this
-// node was removed. One goroutine runs it until the node closes.
+// membershipLoop does a node's periodic work on members, every half election timeout and whenever a peer connects. It
+// disconnects removed members, registers incarnations, tells peers of new addresses, asks whether this node was
+// removed, and looks for foreign clusters. One goroutine runs it until the node closes.
 type membershipLoop struct {
 	node *Node
 	wake chan struct{}
-	// waited counts the rounds for which this node leads and members without an incarnation are
-	// not connected: the first registration waits for them a while, to be one entry.
+	// waited counts the rounds in which this node has led and some member without an incarnation was not ready to be
+	// registered. The first registration waits a while for these members, so that one entry registers all.
 	waited int
 	// contradictedSince is since when strangers contradict a group that was begun here: see foreigncluster.go.
 	contradictedSince map[uint64]time.Time
-	// namesakes is what was logged about nodes of another cluster with the same id: see namesake.go.
+	// namesakes has the last warning about each node of another cluster with the same id: see namesake.go.
 	namesakes map[uint64]string
 }
 
 const (
-	registerRounds = 6  // waited for members that are not connected
-	askedAtOnce    = 16 // groups that ask in a round
-	greetTimeouts  = 2  // election timeouts between two greetings to nodes that have left
+	registerRounds = 6  // see waited
+	askedAtOnce    = 16 // groups for which askWhetherRemoved asks in one round
+	greetTimeouts  = 2  // election timeouts between two calls of greetRemoved
 )
 
 func newMembershipLoop(n *Node) *membershipLoop {
@@ -34,7 +34,7 @@ func newMembershipLoop(n *Node) *membershipLoop {
 		contradictedSince: map[uint64]time.Time{}, namesakes: map[uint64]string{}}
 }
 
-// kick makes the next round come at once.
+// kick starts the next round at once.
 func (s *membershipLoop) kick() { signal(s.wake) }
 
 func (s *membershipLoop) run() {
@@ -59,7 +59,7 @@ func (s *membershipLoop) run() {
 	}
 }
 
-// runGreetings is beside run because it waits for machines that may be off.
+// runGreetings has a goroutine of its own because it dials machines that may be off.
 func (s *membershipLoop) runGreetings() {
 	ticker := time.NewTicker(greetTimeouts * s.node.drive.ElectionTimeout())
 	defer ticker.Stop()
@@ -73,7 +73,7 @@ func (s *membershipLoop) runGreetings() {
 	}
 }
 
-// register has the lowest group say which incarnations its members have.
+// register stores the incarnations of the members in the lowest group, if this node leads it: see identity.go.
 func (s *membershipLoop) register() {
 	g := s.node.registry.lowest()
 	if g == nil || !g.drive.Leads() {
@@ -131,9 +131,9 @@ func (g *Group) replicating() map[uint64]bool {
 	return members
 }
 
-// tellAddresses tells peers that do not connect to this node where the members are. They may look for
-// it where it was before a change that they have not applied, and apply nothing until they find it:
-// when it leads, it hears nothing of what they acknowledge.
+// tellAddresses sends the members' addresses to peers that this node has dialled and that do not dial back. Such a peer
+// may have missed a change of this node's address. If this node leads, the peer cannot catch up either, because its
+// acknowledgements do not arrive.
 func (s *membershipLoop) tellAddresses() {
 	g := s.node.registry.lowest()
 	if g == nil {

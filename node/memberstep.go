@@ -15,11 +15,11 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// confCall is one change of the configuration on its way through the core.
+// confCall is one change of the raft configuration on its way through the core.
 type confCall struct {
 	conf    *pb.ConfChangeV2
 	version uint64
-	done    chan error // has room for one; nil when the change is applied here
+	done    chan error // buffered; receives nil when the change is applied here
 }
 
 var _ drive.ConfCall = (*confCall)(nil)
@@ -27,7 +27,7 @@ var _ drive.ConfCall = (*confCall)(nil)
 func (c *confCall) ConfChange() *pb.ConfChangeV2 { return c.conf }
 func (c *confCall) Version() uint64              { return c.version }
 
-// End is called by the event loop when the change does not happen, and by the apply stage when it has.
+// End is called by the event loop if the change fails, and by the apply stage once it is applied.
 func (c *confCall) End(err error, isUnknown bool) {
 	switch {
 	case isUnknown && err == nil:
@@ -39,11 +39,11 @@ func (c *confCall) End(err error, isUnknown bool) {
 	}
 	select {
 	case c.done <- err:
-	default: // it has ended before
+	default: // End was called before
 	}
 }
 
-// serveChange makes one change as the leader, and returns when it is applied here.
+// serveChange makes one step of a change as the leader, and returns when the step is applied here.
 func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	if !g.drive.Leads() {
 		return drive.ErrNotLeader
@@ -75,7 +75,7 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	return g.await(ctx, c.done)
 }
 
-// becomings has what a member becomes, by raft's type of the change.
+// becomings returns the values of memberStep.Becomes, indexed by raft's ConfChangeType.
 func becomings() []string {
 	return []string{pb.ConfChangeAddNode: becomesVoter, pb.ConfChangeAddLearnerNode: becomesLearner,
 		pb.ConfChangeRemoveNode: becomesRemoved, pb.ConfChangeUpdateNode: becomesKnown}
@@ -93,8 +93,8 @@ func (s memberStep) single() (*pb.ConfChangeSingle, error) {
 	return &pb.ConfChangeSingle{Type: new(pb.ConfChangeType(kind)), NodeId: new(s.ID)}, nil
 }
 
-// identify adds the incarnation of a member to what a change says. A voter gets its vote together
-// with its incarnation: from its first vote on, another directory under its id is refused.
+// identify adds the incarnation of a new voter to the members that a step stores. The vote and the incarnation are
+// stored in one entry, so from its first vote on, another directory under the same id is refused.
 func (g *Group) identify(members []apply.Member, id uint64) ([]apply.Member, error) {
 	i := slices.IndexFunc(members, func(m apply.Member) bool { return m.ID == id })
 	if i < 0 {
@@ -110,7 +110,7 @@ func (g *Group) identify(members []apply.Member, id uint64) ([]apply.Member, err
 	return members, nil
 }
 
-// await waits for what the worker or the apply stage ends.
+// await waits for a result from the event loop or the apply stage.
 func (g *Group) await(ctx context.Context, done <-chan error) error {
 	select {
 	case err := <-done:
@@ -124,9 +124,9 @@ func (g *Group) await(ctx context.Context, done <-chan error) error {
 	}
 }
 
-// look tells what this node knows of the members, and of how far they are if it leads. A leader says
-// that it leads when it has applied an entry of its term: before, it may know less of the members than
-// the one before it has told.
+// look reports the membership as this node knows it, and on a leader the progress of each member. The answer has Leads
+// only once the leader has applied an entry of its own term: until then its membership may be older than one that the
+// previous leader has reported.
 func (g *Group) look(ctx context.Context, joining []uint64) (controlAnswer, error) {
 	type view struct {
 		progress []replica.Progress
@@ -154,8 +154,9 @@ func (g *Group) look(ctx context.Context, joining []uint64) (controlAnswer, erro
 	}
 }
 
-// confirm returns when this node has applied whatever was committed before. A leader that was replaced hears of that here. The
-// only voter cannot be, and need not wait for a state machine that writes a snapshot.
+// confirm waits until this node has applied everything that was committed before the call. It fails on a deposed
+// leader. The only voter cannot be deposed, so it skips the wait, which may be long while the state machine writes a
+// snapshot.
 func (g *Group) confirm(ctx context.Context) error {
 	if g.drive.VotesAlone() {
 		return nil
@@ -180,7 +181,7 @@ func (n *Node) connected() map[uint64]uint64 {
 // incarnationOf returns the incarnation of a node that is connected now, else 0.
 func (n *Node) incarnationOf(id uint64) uint64 { return n.connected()[id] }
 
-// exactEntriesMax is up to how many entries their bytes are counted; of more they are estimated.
+// exactEntriesMax is the largest number of entries whose bytes are counted. Beyond it the bytes are estimated.
 const exactEntriesMax = closeEntries
 
 func (g *Group) position(p replica.Progress, last uint64,
@@ -220,8 +221,8 @@ func (g *Group) askApplied(ctx context.Context, members []memberPosition, joinin
 	}
 }
 
-// bytesAfter returns how many bytes the entries after match have. Those that the log has no more
-// are not counted: a snapshot takes their place.
+// bytesAfter returns the size of the entries after match, up to last. Truncated entries are not counted: a snapshot
+// takes their place.
 func (g *Group) bytesAfter(match, last uint64) int64 {
 	from, end := max(match+1, g.drive.Wal().FirstIndex()), min(last, g.drive.Wal().LastIndex())
 	if from > end {

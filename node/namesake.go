@@ -9,19 +9,19 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Namesakes: two clusters with the same id.
+// Namesakes are two clusters with the same id.
 //
 // The handshake cannot tell them apart, so their nodes meet when a cluster file is copied, or when nodes that began
-// apart get a common one. This node notices that in two ways.
+// separately get a common file. This node notices that in two ways.
 //
-// A member refuses this node because it knows the id with another data directory. If that member also dials this node, then
-// this is the machine that the cluster means, and it has lost its directory. Otherwise it may belong to another cluster, and
-// must neither be told to replace the member nor send its clients there. Addresses are not compared: a name may lead to
-// different machines in different networks, and a machine may have several names.
+// First, a peer refuses this node because it knows this member's id with another data directory. If the peer also dials
+// this node, then this machine is that member and has lost its directory. Otherwise this node may belong to another
+// cluster, and must neither advise replacing the member nor send its clients there. Addresses are not compared: a name
+// may lead to different machines in different networks, and a machine may have several names.
 //
-// A node that the options name turns out to be in another cluster than this one. Both clusters log that. This node stops
-// serving, until it is started again, unless its cluster is the one that its options describe: see isDescribed. Only the
-// answers of nodes that this one dials by its own options count, so a mistake in the options of another node stops nothing here.
+// Second, a node that the options name turns out to be in another cluster. Both clusters log that. Unless this node's
+// cluster is the one that its options describe (isDescribed), this node stops serving until it is restarted. Only the
+// answers of nodes that its own options name count, so a mistake in the options of another node stops nothing here.
 
 // MeetsNamesake reports whether this node does not serve because its options name a node that is, or may be, of another cluster
 // with the same id. [Group.Ready] then returns ErrRefused with the details.
@@ -43,7 +43,8 @@ func (n *Node) peer(id uint64) transport.PeerStats {
 	return transport.PeerStats{}
 }
 
-// refusalBy returns what this node makes of a peer that knows it with another data directory. text is the peer's reason.
+// refusalBy interprets the refusal of a peer that knows this member with another data directory. text is the peer's
+// reason.
 func (n *Node) refusalBy(peer uint64, text string) refusal {
 	p := n.peer(peer)
 	if p.DialledBy != 0 && p.DialledBy == p.RefusedBy {
@@ -56,7 +57,8 @@ func (n *Node) refusalBy(peer uint64, text string) refusal {
 		lifeid.Member(peer), p.Address, n.options.ClusterID, self, self, cmp.Or(named.adminAddress(), "HOST:PORT"))}
 }
 
-// findNamesakes asks the nodes of the options that are not members of this cluster whether they are in another one.
+// findNamesakes asks the nodes that the options name, and that this cluster has never had, whether they are in another
+// cluster.
 func (s *membershipLoop) findNamesakes() {
 	n, g := s.node, s.node.registry.lowest()
 	if g == nil || n.drive.Namesake.Load() != nil || g.leader() == 0 || !g.drive.CaughtUp.Load() || g.drive.NodeRemoved() {
@@ -88,8 +90,7 @@ const namesakeAdvice = "their data cannot be merged: to keep both, give each a c
 	"stop the nodes of the other, put their data directories aside, give them join = true and ids that were never used, start all " +
 	"nodes again with that file, and run: connect member add"
 
-// namesakeAt returns what shows that a node of the options, which is not among these members, is in another cluster; "" when
-// nothing does.
+// namesakeAt returns the evidence that m, which the options name and own does not have, is in another cluster, or "".
 func (g *Group) namesakeAt(m Member, own *Membership) string {
 	n := g.node
 	p := n.peer(m.ID)
@@ -135,8 +136,8 @@ func (g *Group) isDescribed(m *Membership) bool {
 // knows reports whether a node is a member, or is remembered as a former one.
 func (m *Membership) knows(id uint64) bool { return m.has(id) || slices.Contains(m.Removed, id) }
 
-// neverGrew reports whether the cluster began with one member and never had another. Incarnations are registered from the
-// second member on, which also shows those that Removed has forgotten.
+// neverGrew reports whether the cluster began with one member and never had another. Incarnations are registered only
+// once there are two members, so an incarnation reveals former members that Removed no longer lists.
 func (m *Membership) neverGrew() bool {
 	all := m.all()
 	return len(all) == 1 && all[0].Incarnation == 0 && len(m.Removed) == 0

@@ -18,26 +18,27 @@ const (
 	// closeEntries and closeBytes are how far behind the leader a learner may be to become a voter.
 	closeEntries = 1000
 	closeBytes   = 4 << 20
-	// transfersMax is how many voters a leader that is removed is asked to hand over to.
+	// transfersMax is how often a leader that is to be removed is asked to transfer the leadership.
 	transfersMax = 8
 )
 
-// Change makes a change of the membership and returns when it has finished, with what is then, or
-// says in a [ChangeError] why it has not and what stands. It may be asked on any node, and goes on
-// when the leader changes. New members are learners first; once they are close behind the leader,
-// all members that are added and removed change in one step. A leader that is removed hands over
-// before. progress, unless nil, is called from this goroutine at every look at the state.
+// Change changes the membership and returns the new one when the change is complete. Otherwise a [ChangeError] says why
+// it is not, and how far it got. It may be called on any node, and continues when the leader changes. Parts of the
+// change that are already true are skipped.
 //
-// With a Version the change is refused with ErrConflict when the membership is another one. What
-// another change does meanwhile is taken into account, unless it contradicts: then it is
-// ErrConflict as well.
+// New members are learners first. Once they are close behind the leader, all promotions and removals happen in one
+// step. A leader that is to be removed transfers the leadership before that. progress, unless nil, is called on the
+// caller's goroutine each time the leader has reported its state.
+//
+// With a Version the change is refused with ErrConflict if the membership has changed since. A concurrent change is
+// taken into account, unless it contradicts this one: that is ErrConflict as well.
 func (g *Group) Change(ctx context.Context, c Change, progress func(ChangeProgress)) (Membership,
 	error) {
 	o := &operation{group: g, asked: c, report: progress, seen: map[uint64]bool{}, runs: map[uint64]uint64{},
 		close: map[uint64]time.Time{}}
 	err := c.check()
 	if err == nil {
-		_ = o.resolve() // for a node that has left, and finds no leader; the first look decides
+		_ = o.resolve() // for removedSelf if no leader answers; look resolves again and keeps the error
 		err = o.run(ctx)
 	}
 	if err == nil {
@@ -50,32 +51,33 @@ func (g *Group) Change(ctx context.Context, c Change, progress func(ChangeProgre
 		Begun: o.begun, Err: err}
 }
 
-// operation is a Change under way. It belongs to the goroutine of its caller, asks the leader for
-// one step after the other, and decides each on what the leader says the membership is: so a step
-// that was lost with a leader is found done, or is done again.
+// operation is a Change under way, run by the caller's goroutine. It asks the leader for the membership, plans one
+// step, has the leader make that step, and asks again. So after a change of the leader it either finds a step done, or
+// repeats it.
 type operation struct {
 	group   *Group
-	asked   Change            // names members
-	change  Change            // names their lives: see resolve
-	runs    map[uint64]uint64 // by member that is added: the life that was connected last
-	invalid error             // why the lives that it means were not found
+	asked   Change            // as the caller gave it, with ids of members
+	change  Change            // the same with ids of lives: see resolve
+	runs    map[uint64]uint64 // for each member to add, the life that was connected last
+	invalid error             // of the last resolve
 	report  func(ChangeProgress)
 
 	phase     Phase
-	now       Membership       // as the leader said last
+	now       Membership       // as the leader reported it last
 	since     uint64           // the oldest version with the same members
-	leader    uint64           // the node that said it
-	positions []memberPosition // with it
-	behind    []MemberProgress // of those that are waited for
-	// confirm has the leader make sure that it still leads before it says how things are. One that was replaced may not
-	// know that yet, nor what has changed since. Steps need no such look: that leader cannot make them.
+	leader    uint64           // the node that reported now
+	positions []memberPosition // reported with now
+	behind    []MemberProgress // the members that the phase waits for
+	// confirm makes the leader verify its leadership before it reports the membership. A deposed leader may know neither
+	// that it was deposed nor what has changed since. Only the end of a change needs this: a deposed leader cannot commit
+	// a step.
 	confirm       bool
-	begun         bool            // a step may have been made: the version is not the caller's any more
-	seen          map[uint64]bool // ids that were members since the change began
-	removedBefore map[uint64]bool // ids that had been members before; nil = the leader was not asked yet
-	close         map[uint64]time.Time
+	begun         bool                 // a step may have been made, so the version may differ from the caller's
+	seen          map[uint64]bool      // ids that were members since the change began
+	removedBefore map[uint64]bool      // ids removed before the change began; nil = no leader has answered yet
+	close         map[uint64]time.Time // since when each member is close behind the leader
 	transfers     int
-	silent        time.Time // since when the leader that is removed has no member to hand over to
+	silent        time.Time // since when no remaining voter is connected to the leader
 }
 
 func (o *operation) run(ctx context.Context) error {
@@ -121,8 +123,8 @@ func (o *operation) run(ctx context.Context) error {
 	}
 }
 
-// lags reports whether the leader has not applied yet what the change was decided on, and this node has. Whom it has called a member
-// may have left before the change was asked for.
+// lags reports whether this node has applied the version that the change was decided on, and the leader has not. The
+// members that the leader has listed may then have been removed before the change was asked for, so lags forgets them.
 func (o *operation) lags() bool {
 	v := o.change.Version
 	if v <= o.now.Version || v > o.group.membership().Version {
@@ -135,7 +137,7 @@ func (o *operation) lags() bool {
 	return true
 }
 
-// decide finds the next step, or what in the membership is against the change.
+// decide returns the next step, or why the change cannot be made.
 func (o *operation) decide() (step, error) {
 	if o.invalid != nil {
 		return step{}, o.invalid
@@ -147,10 +149,10 @@ func (o *operation) decide() (step, error) {
 	return o.change.plan(&o.now, o.leader, o.seen, o.closeBehind)
 }
 
-// isKnown reports whether a majority of the voters has applied the membership, and so has on its disk that it is
-// committed. The caller may switch off for good what the change has removed. Those that stay can elect a leader
-// without it only when one of them knows that it has left, and the leader may be the next node to fail. What
-// removes no member has no need of it.
+// isKnown reports whether a majority of the voters has applied the new membership, which means that their disks record
+// it as committed. A change that removes members must wait for this, because the caller may then switch the removed
+// nodes off for good. The remaining voters can elect a leader without those nodes only if one of them knows of the
+// removal, and the present leader may be the next node to fail.
 func (o *operation) isKnown(ctx context.Context) bool {
 	if len(o.change.Remove) == 0 {
 		return true
@@ -160,13 +162,13 @@ func (o *operation) isKnown(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	n, version, voters := o.group.node, o.now.Version, idsOf(o.now.Voters)
-	isLeft := slices.Contains(o.change.Remove, n.id())
+	removesSelf := slices.Contains(o.change.Remove, n.id())
 	answers := make(chan bool, len(voters))
 	for _, id := range voters {
 		asking.Go(func() {
 			a, err := n.control.ask(ctx, o.group, id, controlRequest{Ask: askMembers})
 			knows := err == nil && a.Now != nil && a.Now.Version >= version
-			answers <- knows || isLeft && n.refusals.saysRemoved(id) // a member that has applied the removal refuses this node
+			answers <- knows || removesSelf && n.refusals.saysRemoved(id) // a member that has applied the removal refuses this node
 		})
 	}
 	known := 0
@@ -181,8 +183,9 @@ func (o *operation) isKnown(ctx context.Context) bool {
 	return false
 }
 
-// awaitKnown ends a change that has removed this very node: one member that stays has said so, which may be the next to fail. Of a
-// change that was made before it was asked for, no more is known than that.
+// awaitKnown waits for isKnown after a change that has removed this node. So far only one remaining member has
+// confirmed the removal, and that member may fail next. If no leader has ever answered, the node was removed before the
+// change began, and there is nothing more to learn.
 func (o *operation) awaitKnown(ctx context.Context) error {
 	for o.leader != 0 && !o.isKnown(ctx) {
 		if err := o.rest(ctx); err != nil {
@@ -192,10 +195,10 @@ func (o *operation) awaitKnown(ctx context.Context) error {
 	return nil
 }
 
-// removedSelf reports whether the change has removed this very node and is complete: no member answers
-// it any more, but it has seen how things are, or one of the others has told it. Of a change that
-// began when the node was gone already it knows nothing but that: what became of the others since
-// then it has not seen.
+// removedSelf reports whether the change has removed this node and is complete. The leader no longer answers a removed
+// node, so this goes by the newest membership that the node has applied or was told. If the node was removed before the
+// change began, it cannot know what became of other members, so only a change that names no other node counts as
+// complete.
 func (o *operation) removedSelf() bool {
 	if !slices.Contains(o.change.Remove, o.group.node.id()) {
 		return false
@@ -204,17 +207,17 @@ func (o *operation) removedSelf() bool {
 		return false
 	}
 	now := o.group.membership()
-	if gone := o.group.drive.Removal(); gone != nil && gone.Told {
+	if removal := o.group.drive.Removal(); removal != nil && removal.Told {
 		now = *o.group.toldMembers.Load()
 	}
-	if now.Version > o.now.Version { // else the leader has said more than this node was told
+	if now.Version > o.now.Version { // else the leader's report is newer
 		o.now = now
 	}
 	s, err := o.change.plan(&o.now, 0, o.seen, func(uint64) bool { return true })
 	return err == nil && s.complete
 }
 
-// look asks the leader how things are, until there is one.
+// look asks the leader for the membership and the members' progress, and waits for a leader if there is none.
 func (o *operation) look(ctx context.Context) error {
 	for {
 		a, leader, err := o.group.askLeader(ctx, controlRequest{Ask: askLook, Joining: o.change.joining(),
@@ -235,15 +238,15 @@ func (o *operation) look(ctx context.Context) error {
 	}
 }
 
-// resolve finds the lives that the change means. A member that is added, or replaced by itself, comes in the life that runs, and its
-// other lives leave.
+// resolve translates the members that the caller has named into lives (see lives.go). A member that is added, or that
+// replaces itself, is taken in the life that is connected, and its other lives are removed.
 func (o *operation) resolve() error {
 	now, asked, connected := &o.now, o.asked, o.group.node.connected()
 	c := Change{Version: asked.Version}
 	for _, member := range asked.Remove {
 		c.Remove = append(c.Remove, now.livesOf(member)...)
 		if self := o.group.node.id(); lifeid.Same(member, self) {
-			c.Remove = append(c.Remove, self) // also when it has left
+			c.Remove = append(c.Remove, self) // even if it was removed already
 		}
 		c.Remove = append(c.Remove, member)
 	}
@@ -261,7 +264,7 @@ func (o *operation) resolve() error {
 					m.ID = id
 				}
 			}
-			if !now.votes(m.ID) { // else a new disk that learns beside it stays
+			if !now.votes(m.ID) { // beside a voter, a later life that is catching up stays
 				c.Remove = append(c.Remove, now.livesOf(member)...)
 			}
 			c.Remove = slices.DeleteFunc(c.Remove, func(id uint64) bool { return id == m.ID })
@@ -289,8 +292,8 @@ func (o *operation) resolve() error {
 	return nil
 }
 
-// notice remembers the members, and since when those that catch up are close. A member that this change has added may have
-// been removed again before the first look at it.
+// notice records the ids that are members, and since when each member is close behind the leader. It also records
+// members that were removed since the change began: another change may remove a new member before this one has seen it.
 func (o *operation) notice() {
 	for _, m := range o.now.all() {
 		o.seen[m.ID] = true
@@ -322,7 +325,7 @@ func (o *operation) closeBehind(id uint64) bool {
 	return ok && time.Since(since) >= o.group.node.drive.ElectionTimeout()/2
 }
 
-// tell reports the step that comes.
+// tell reports the next step to the caller.
 func (o *operation) tell(s step) {
 	o.phase, o.behind = s.phase, nil
 	for _, id := range s.wait {
@@ -354,7 +357,7 @@ func (o *operation) step(ctx context.Context, s step) error {
 	if errors.Is(err, drive.ErrNewVoters) {
 		clear(o.close) // wait until they have been close for a while again: their disks may still be busy with the snapshot
 	}
-	// Unless it was surely not made, what the membership is now may be this change's own doing.
+	// If the step may have been made, a new version may be the work of this change, and is no conflict.
 	o.begun = o.begun || !surelyNotMade(err)
 	return err
 }
@@ -366,11 +369,11 @@ func surelyNotMade(err error) bool {
 		ErrInvalidChange)
 }
 
-// errChanged: the membership is not what the step was decided on; the next one is decided anew.
+// errChanged says that the membership is no longer the one that the step was planned for. The operation plans again.
 var errChanged = errors.New("node: the membership has changed meanwhile")
 
-// transfer has the leader, which is to be removed, hand over to the voter that stays and is closest
-// after.
+// transfer has a leader that is to be removed transfer the leadership to a remaining voter. The first attempt goes to
+// the voter with the longest log, and each further attempt to the next one.
 func (o *operation) transfer(ctx context.Context) error {
 	stays := slices.DeleteFunc(slices.Clone(o.positions), func(p memberPosition) bool {
 		return !p.Connected || !o.now.votes(p.ID) || slices.Contains(o.change.Remove, p.ID)
@@ -395,18 +398,18 @@ func (o *operation) transfer(ctx context.Context) error {
 	_, err := o.group.node.control.ask(ctx, o.group, o.leader,
 		controlRequest{Ask: askTransfer, To: to})
 	if err == nil || isAny(err, ErrTransferFailed, ErrInvalidChange) {
-		return errChanged // the next look tells the leader
+		return errChanged // the next look finds out who leads
 	}
 	return err
 }
 
-// goesOn reports whether an error passes by itself, or by asking another node.
+// goesOn reports whether an error is temporary, or specific to the node that was asked.
 func (o *operation) goesOn(err error) bool {
 	return isAny(err, errChanged, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrNotHere, ErrChangePending,
 		ErrUnknown, ErrNoLeader, ErrGroupFailed) || errors.Is(err, ErrClosed) && !o.group.node.drive.Closing.Load()
 }
 
-// pause waits a moment, and says why there is no point in waiting any longer.
+// pause waits for a tick, and returns an error if this node can no longer finish the change.
 func (o *operation) pause(ctx context.Context) error {
 	g := o.group
 	if err := o.rest(ctx); err != nil {
@@ -416,12 +419,12 @@ func (o *operation) pause(ctx context.Context) error {
 		return g.drive.StopError()
 	}
 	if g.drive.RemovalUnconfirmed() {
-		return nil // soon a member that stays tells
+		return nil // a remaining member will confirm the removal soon
 	}
 	return g.drive.Absence()
 }
 
-// rest waits a moment.
+// rest waits for a tick, unless ctx ends or the node stops.
 func (o *operation) rest(ctx context.Context) error {
 	g := o.group
 	timer := time.NewTimer(g.node.options.Tick)
@@ -438,7 +441,7 @@ func (o *operation) rest(ctx context.Context) error {
 	return nil
 }
 
-// standing says what has become of each part of the change.
+// standing describes the present role of each node that the change names.
 func (o *operation) standing() string {
 	if o.now.Version == 0 {
 		return ""
@@ -452,7 +455,7 @@ func (o *operation) standing() string {
 	return fmt.Sprintf("%s (version %d)", strings.Join(slices.Compact(parts), ", "), o.now.Version)
 }
 
-// part names what a node is.
+// part names the role of a node.
 func (m *Membership) part(id uint64) string {
 	switch {
 	case m.votes(id):

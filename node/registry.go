@@ -16,30 +16,30 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// registry is the members of all groups of this node: what the transport's peers
-// follow, and what AdmitPeer knows.
+// registry has the members of all groups of this node. It keeps the transport's peers up to date, and decides for
+// AdmitPeer.
 //
-// Where a member is, the membership of the lowest group says. The first members have no address
-// there until a change gives them one: they are where this node's own options say, or else where
-// their own handshake says. A peer that has applied more of the lowest group may tell where they
-// have gone since.
+// A member's address comes from the membership of the lowest group. The first members have no address there until a
+// change stores one; until then this node's options count, or else the member's own handshake. A peer that has applied
+// more of the lowest group may report newer addresses.
 type registry struct {
 	node *Node
-	// known is the members of the lowest group by id, for readers without the mutex.
+	// known has the members of the lowest group by id. It is read without the mutex.
 	known atomic.Pointer[map[uint64]apply.Member]
 	mu    struct {
 		sync.Mutex
 		lowest uint64                       // group; 0 = none yet
 		groups map[uint64]*apply.Membership // of every group that has begun
 		counts map[uint64]int               // how many groups have the member
-		// leaving is members that no group has any more, until when their connections stay, so
-		// that what is on its way to them arrives. They stay in it until a group has their member again.
-		leaving map[uint64]time.Time
-		refused map[uint64]uint64 // incarnation that was refused last, by id
-		// left is other nodes of the options that were members and are none any more.
-		left map[uint64]bool
-		// heard is where members are by id, as a peer told it, and as of which version of the
-		// lowest group. It counts until that is applied here.
+		// removedUntil has the members that no group has any more, each with the time until which its connections stay open
+		// so that messages on their way still arrive. An id stays here until a group has it again, or has another life of its
+		// member.
+		removedUntil map[uint64]time.Time
+		refused      map[uint64]uint64 // incarnation that was refused last, by id
+		// toGreet has the removed members that the options name, without this node: see greetRemoved.
+		toGreet map[uint64]bool
+		// heard has the addresses that a peer has reported, by id, as of version heardVersion of the lowest group. They count
+		// until that version is applied here.
 		heard        map[uint64]string
 		heardVersion uint64
 	}
@@ -50,23 +50,23 @@ func newRegistry(n *Node) *registry {
 	r.known.Store(&map[uint64]apply.Member{})
 	r.mu.groups = map[uint64]*apply.Membership{}
 	r.mu.counts = map[uint64]int{}
-	r.mu.leaving = map[uint64]time.Time{}
+	r.mu.removedUntil = map[uint64]time.Time{}
 	r.mu.refused = map[uint64]uint64{}
-	r.mu.left = map[uint64]bool{}
+	r.mu.toGreet = map[uint64]bool{}
 	return r
 }
 
-// update takes the membership of a group as of now. It calls the transport with the mutex held, so
-// that the peers follow the memberships in their order; none of these calls waits.
-func (r *registry) update(group uint64, d *apply.Membership) (left []uint64) {
+// update takes the new membership of a group, and returns the ids that were removed from it. It calls the transport
+// with the mutex held, so that the transport sees memberships in their order. None of these calls blocks.
+func (r *registry) update(group uint64, d *apply.Membership) (removed []uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.lowest == 0 || group < r.mu.lowest {
 		r.setLowestLocked(group)
 	}
-	left = r.replaceLocked(group, d)
+	removed = r.replaceLocked(group, d)
 	for _, m := range d.Members {
-		// As learnLocked, for a peer of which only this group knows. It may have been admitted before the group began.
+		// Like learnLocked, for an incarnation that only this group has. The peer may have been admitted before the group began.
 		if group != r.mu.lowest && m.Incarnation != 0 && (*r.known.Load())[m.ID].Incarnation == 0 &&
 			r.node.peer(m.ID).Incarnation != m.Incarnation {
 			r.node.transport.Reconnect(m.ID)
@@ -79,19 +79,19 @@ func (r *registry) update(group uint64, d *apply.Membership) (left []uint64) {
 		}
 	}
 	r.placeLocked(d)
-	return left
+	return removed
 }
 
-// setLowestLocked makes another group the lowest one. Versions of two groups do not compare, so what
-// was heard of the one before does not count any more.
+// setLowestLocked makes another group the lowest one. Versions of different groups cannot be compared, so heard is
+// dropped.
 func (r *registry) setLowestLocked(group uint64) {
 	r.mu.lowest, r.mu.heard, r.mu.heardVersion = group, nil, 0
 }
 
-// placeLocked tells the transport where the members of a membership are.
+// placeLocked gives the transport the addresses of the members in d.
 func (r *registry) placeLocked(d *apply.Membership) {
 	if self := r.node.id(); lifeid.IsLater(self) && !drive.IsMember(d.State, self) {
-		return // the snapshot of the life before may be old, and this one gets no entries before it has found the leader
+		return // d is from the previous life: with its old addresses this life might never find the leader
 	}
 	for _, id := range drive.AllIDs(d.State) {
 		m, _ := d.Member(id)
@@ -100,16 +100,17 @@ func (r *registry) placeLocked(d *apply.Membership) {
 			r.node.transport.SetPeer(id, address)
 			r.node.transport.SetFallback(id, r.fallback(id, address))
 		} else {
-			r.node.transport.Readmit(id) // it may have left another group before this one began
+			r.node.transport.Readmit(id) // it may have been removed from another group before this one began
 		}
-		if first := lifeid.Member(id); r.mu.counts[first] == 0 && r.mu.leaving[first].IsZero() {
-			r.node.transport.ForgetPeer(first) // the options name it
+		if first := lifeid.Member(id); r.mu.counts[first] == 0 && r.mu.removedUntil[first].IsZero() {
+			r.node.transport.ForgetPeer(first) // the first life is a peer only because the options name it
 		}
 	}
 }
 
-// fallback is where to look for a member if another node answers at its address: where the options say. If they say nothing
-// else and that node is this one, the two may have swapped their addresses.
+// fallback returns the address to try if another node answers at a member's address. That is the address in the
+// options. If the options have no different one and the member's address is now this node's, the two may have swapped,
+// so it is this node's stored address.
 func (r *registry) fallback(id uint64, address string) string {
 	o := &r.node.options
 	named := o.named(id).Address
@@ -119,8 +120,8 @@ func (r *registry) fallback(id uint64, address string) string {
 	return named
 }
 
-// hear takes a peer's word of where members are. It counts when it is newer than what this node has
-// applied, because the peer tells what is committed.
+// hear takes the addresses that a peer has reported. They count if their version is newer than the one applied here,
+// because a peer reports only what is committed.
 func (r *registry) hear(from, group, version uint64, members []Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,8 +138,8 @@ func (r *registry) hear(from, group, version uint64, members []Member) {
 	r.placeLocked(d)
 }
 
-// replaceLocked counts the members of a group anew and returns those that have left it.
-func (r *registry) replaceLocked(group uint64, d *apply.Membership) (left []uint64) {
+// replaceLocked replaces the membership of a group, with nil for none, and returns the ids that were removed from it.
+func (r *registry) replaceLocked(group uint64, d *apply.Membership) (removed []uint64) {
 	var before, after []uint64
 	if old := r.mu.groups[group]; old != nil {
 		before = drive.AllIDs(old.State)
@@ -149,8 +150,8 @@ func (r *registry) replaceLocked(group uint64, d *apply.Membership) (left []uint
 		r.mu.groups[group] = d
 	}
 	for _, id := range after {
-		delete(r.mu.leaving, id)
-		maps.DeleteFunc(r.mu.left, func(life uint64, _ bool) bool { return lifeid.Same(life, id) })
+		delete(r.mu.removedUntil, id)
+		maps.DeleteFunc(r.mu.toGreet, func(life uint64, _ bool) bool { return lifeid.Same(life, id) })
 		if !slices.Contains(before, id) {
 			r.mu.counts[id]++
 		}
@@ -159,17 +160,17 @@ func (r *registry) replaceLocked(group uint64, d *apply.Membership) (left []uint
 		if slices.Contains(after, id) {
 			continue
 		}
-		left = append(left, id)
+		removed = append(removed, id)
 		if r.mu.counts[id]--; r.mu.counts[id] == 0 {
 			delete(r.mu.counts, id)
-			r.mu.leaving[id] = time.Now().Add(r.node.drive.ElectionTimeout())
+			r.mu.removedUntil[id] = time.Now().Add(r.node.drive.ElectionTimeout())
 		}
 	}
-	return left
+	return removed
 }
 
-// learnLocked takes the members of the lowest group. A peer that was admitted before its
-// incarnation was known is judged anew.
+// learnLocked takes the members of the lowest group. A peer that was admitted before its incarnation was registered,
+// and has another one, is reconnected so that admit judges it again.
 func (r *registry) learnLocked(d *apply.Membership) {
 	before, known := *r.known.Load(), map[uint64]apply.Member{}
 	for _, m := range d.Members {
@@ -185,7 +186,7 @@ func (r *registry) learnLocked(d *apply.Membership) {
 	}
 }
 
-// members returns the other nodes that are members of a group.
+// members returns the other nodes that are members of any group.
 func (r *registry) members() []uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -221,12 +222,12 @@ func (r *registry) isReplaced(id uint64) bool {
 	return !lifeid.IsLater(id) && r.mu.counts[id] == 0 && r.hasOtherLifeLocked(id)
 }
 
-// forget drops a group that is no more. Its members stay peers.
+// forget drops a group that has stopped, or could not start. Its members remain peers.
 func (r *registry) forget(group uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range r.replaceLocked(group, nil) {
-		delete(r.mu.leaving, id)
+		delete(r.mu.removedUntil, id)
 	}
 	if group != r.mu.lowest {
 		return
@@ -243,36 +244,37 @@ func (r *registry) forget(group uint64) {
 	}
 }
 
-// sweep closes the connections of members that have left. From then on the transport refuses them,
-// which tells them that they were removed, except while this node may have missed that they were added again.
+// sweep closes the connections of removed members. From then on the transport refuses them, which tells them of their
+// removal. They are admitted again while this node may have missed that they were added back.
 func (r *registry) sweep() {
 	mayRefuse := r.node.drive.MayRefuse()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for id, until := range r.mu.leaving {
+	for id, until := range r.mu.removedUntil {
 		switch isReplaced := r.hasOtherLifeLocked(id); {
 		case !isReplaced && !mayRefuse(id):
 			r.node.transport.Readmit(id)
 		case !time.Now().After(until):
-		case isReplaced: // it does not come back
+		case isReplaced: // a replaced life never returns
 			r.node.transport.RemovePeer(id)
-			delete(r.mu.leaving, id)
+			delete(r.mu.removedUntil, id)
 		default:
 			r.node.transport.RemovePeer(id)
 			if !lifeid.Same(id, r.node.options.ID) && r.node.options.named(id).Address != "" {
-				r.mu.left[id] = true
+				r.mu.toGreet[id] = true
 			}
 		}
 	}
 }
 
-// greetRemoved says hello to the nodes of the options that have left. One that was installed anew, with a file from before
-// others joined, can ask no member that knows that: it dials this node then, and is refused.
+// greetRemoved sends a handshake to the removed members that the options name. Such a node may have been reinstalled
+// with an old cluster file that names no present member, so it has no way to learn of its removal. After the greeting
+// it dials this node, and is refused.
 func (r *registry) greetRemoved() {
 	r.mu.Lock()
-	left := slices.Collect(maps.Keys(r.mu.left))
+	removed := slices.Collect(maps.Keys(r.mu.toGreet))
 	r.mu.Unlock()
-	for _, id := range left {
+	for _, id := range removed {
 		if err := r.node.transport.Knock(r.node.ctx, id, r.node.options.named(id).Address); err != nil {
 			r.node.log.Debug("node that has left not reached", "peer", id, "err", err)
 		}
@@ -287,7 +289,7 @@ func (r *registry) lowest() *Group {
 	return r.node.Group(id)
 }
 
-// registered returns a life as the lowest group has it that knows its incarnation.
+// registered returns a life as stored in the lowest group that knows its incarnation, or the zero Member.
 func (r *registry) registered(id uint64) apply.Member {
 	if m := (*r.known.Load())[id]; m.Incarnation != 0 {
 		return m
@@ -302,9 +304,8 @@ func (r *registry) registered(id uint64) apply.Member {
 	return apply.Member{}
 }
 
-// admit refuses a node that comes under a known id with another directory than the one it is known
-// with. What the lost directory had acknowledged and voted may still be counted on, and the new one
-// does not know it.
+// admit refuses a node that has a known id and another data directory than the registered one. The group may still rely
+// on acknowledgements and votes of the lost directory, which the new one does not remember.
 func (r *registry) admit(peer, incarnation uint64) error {
 	m, member := r.registered(peer), lifeid.Member(peer)
 	if (m.Incarnation == 0 || m.Incarnation == incarnation) && !r.isReplaced(peer) {
@@ -330,7 +331,7 @@ func (r *registry) admit(peer, incarnation uint64) error {
 	return err
 }
 
-// refusing returns the members that this node refuses, and to no life of which it is connected.
+// refusing returns the ids that this node refuses, leaving out members of which another life is connected.
 func (r *registry) refusing() (ids []uint64) {
 	connected := lifeid.Members(r.node.transport.Peers())
 	r.mu.Lock()
@@ -344,15 +345,15 @@ func (r *registry) refusing() (ids []uint64) {
 	return ids
 }
 
-// replacing is what a person does about a member that cannot come back by itself.
+// replacing returns the instructions for an operator to replace a member that cannot rejoin by itself.
 func (r *registry) replacing(member uint64) string {
 	at := r.fill(apply.Member{}, member)
 	return fmt.Sprintf("stop the node, start it with an empty directory, with join = true and an id that was never used, and run: "+
 		"connect member replace %d=%s --admin HOST:PORT of a member", member, cmp.Or(at.adminAddress(), "HOST:PORT"))
 }
 
-// adminAddress is where operators reach a member, "" when it is not known. One that listens on
-// every address is reached where its peers find it.
+// adminAddress returns where operators reach a member, or "" if that is not known. If the admin listener is bound to
+// all addresses, the host of the peer address is used.
 func (m *Member) adminAddress() string {
 	host, port, err := net.SplitHostPort(m.Admin)
 	if err != nil {
@@ -367,7 +368,7 @@ func (m *Member) adminAddress() string {
 	return net.JoinHostPort(host, port)
 }
 
-// fill completes what a membership says about a member.
+// fill completes a member from the lowest group, and then from the options.
 func (r *registry) fill(m apply.Member, id uint64) Member {
 	known, own := (*r.known.Load())[id], r.node.options.named(id)
 	return Member{
@@ -379,7 +380,7 @@ func (r *registry) fill(m apply.Member, id uint64) Member {
 	}
 }
 
-// membership shows a membership to callers.
+// membership converts the stored membership of a group, with each member completed by fill.
 func (r *registry) membership(d *apply.Membership) Membership {
 	list := func(of []uint64, without ...[]uint64) []Member {
 		members := []Member{}

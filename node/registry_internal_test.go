@@ -99,15 +99,15 @@ func TestRemovedNodeDoesNotGreetItself(t *testing.T) {
 		r.update(3, &apply.Membership{Version: 2, State: &pb.ConfState{Voters: []uint64{1, 2}}})
 		r.update(3, &apply.Membership{Version: 3, State: &pb.ConfState{Voters: []uint64{2}}})
 		r.mu.Lock()
-		for id := range r.mu.leaving {
-			r.mu.leaving[id] = time.Time{}
+		for id := range r.mu.removedUntil {
+			r.mu.removedUntil[id] = time.Time{}
 		}
 		r.mu.Unlock()
 		r.sweep()
 		r.greetRemoved()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.mu.left[1] {
+		if r.mu.toGreet[1] {
 			t.Error("node 1 greets itself from now on")
 		}
 	})

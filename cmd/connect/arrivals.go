@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// companionWait is how long nodes that can be added wait for those that are named with them, to become voters
-// in one step. It is a part of --timeout at most.
+// Nodes that are ready to be added wait up to companionWait for the other nodes of the command, so that all become
+// voters in one step. They wait at most --timeout divided by companionPart.
 const (
 	companionWait = 10 * time.Second
 	companionPart = 4
@@ -22,15 +22,16 @@ const (
 // startJoining says how a node that is to join is started.
 const startJoining = "with join = true in its [[member]]"
 
-// arrival is what became of waiting for a node.
+// arrival is the result of waiting for one node.
 type arrival struct {
 	at   int // in the list of addresses
 	node admin.Member
 	err  error
 }
 
-// await waits for nodes, all at once, and tells of each when it answers and fits, or when it never will.
-// start says how they are to be started. The channel has room for all of them.
+// await waits for several nodes concurrently. It sends an arrival for each, when the node answers and fit accepts it,
+// or when waiting has become pointless. start tells the operator how to start such a node. The channel has room for all
+// arrivals.
 func (c *cluster) await(ctx context.Context, addresses []string, start string,
 	fit func(s *admin.Status) error) <-chan arrival {
 	arrived := make(chan arrival, len(addresses))
@@ -46,7 +47,7 @@ func (c *cluster) await(ctx context.Context, addresses []string, start string,
 				self.Admin = address // it listens on every address, and this is one of them
 			}
 			if isEmpty(s) && !isMember(c.members, self.ID) {
-				self.Incarnation = 0 // it draws another one if it learns that the cluster has had its id before
+				self.Incarnation = 0 // the node draws a new incarnation if the cluster has had its id before
 			}
 			arrived <- arrival{at: i, node: self}
 		}()
@@ -57,7 +58,8 @@ func (c *cluster) await(ctx context.Context, addresses []string, start string,
 // isEmpty reports whether a node has nothing of the first group.
 func isEmpty(s *admin.Status) bool { return len(s.Groups) > 0 && s.Groups[0].LastIndex == 0 }
 
-// hasNewLog reports whether a node has lost its log and begun another one. Until then it tells the incarnation of the lost one.
+// hasNewLog reports whether a node has lost its log and begun a new one. Before that it still reports the incarnation
+// of the lost log.
 func hasNewLog(s *admin.Status) bool {
 	return s.NewDisk && (s.State == admin.StateWaiting || s.State == admin.StateRefused || len(s.Groups) > 0 && s.Groups[0].Term != 0)
 }
@@ -79,15 +81,15 @@ func (c *cluster) arrivals(ctx context.Context, addresses []string, start string
 	return nodes, nil
 }
 
-// newcomers waits for nodes that are to be added, and calls add with those that are there: with all at once
-// if they come within a few seconds of each other, else with each part as it comes.
+// newcomers waits for nodes that are to be added, and calls add once for all that arrive within companionWait of the
+// first. It repeats that for the nodes that arrive later.
 func (c *cluster) newcomers(ctx context.Context, addresses []string, add func([]admin.Member) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	arrived := c.await(ctx, addresses, startJoining, c.fitToJoin)
 	for left := len(addresses); left > 0; {
 		var nodes []admin.Member
-		var over <-chan time.Time // the others are not waited for any more
+		var over <-chan time.Time // ends the wait for the other nodes
 		for waits := true; waits && left > 0; {
 			select {
 			case a := <-arrived:
@@ -119,8 +121,9 @@ func (c *cluster) fitToJoin(s *admin.Status) error {
 	return fmt.Errorf("it does not wait to be added: %s", cmp.Or(s.NotReady, "it serves"))
 }
 
-// checkFirst refuses nodes that are to join another group before the first one. A node learns there which others there are,
-// and never answers for a group that it does not know. Others that came earlier may have been added.
+// checkFirst refuses nodes that are to join another group before the first one. A node learns from the first group
+// which other groups exist, and never answers for a group that it does not know. Nodes of the same command that arrived
+// earlier may have been added by then.
 func (c *cluster) checkFirst(group uint64, nodes []admin.Member) error {
 	for _, n := range nodes {
 		if group > firstGroup && !isMember(c.members, n.ID) {
@@ -134,17 +137,17 @@ func (c *cluster) checkFirst(group uint64, nodes []admin.Member) error {
 // awaitNode asks a node until it answers and fits.
 func (c *cluster) awaitNode(ctx context.Context, address, start string,
 	fit func(s *admin.Status) error) (*admin.Status, error) {
-	var before error // why it was not there at the last look
+	var before error // of the previous attempt
 	for {
 		s, err := c.ask(ctx, admin.Member{Admin: address}, firstGroup)
 		if err != nil && ctx.Err() != nil {
-			err = cmp.Or(before, err) // that a question was cut short says nothing of the node
+			err = cmp.Or(before, err) // an interrupted request says nothing about the node
 		}
 		if err == nil {
 			switch {
-			case s.State == admin.StateRefused && (!s.NewDisk || s.Namesake): // which says what to do
+			case s.State == admin.StateRefused && (!s.NewDisk || s.Namesake): // NotReady says what to do
 				return nil, errors.New(s.NotReady)
-			case s.State == admin.StateRemoved && !s.NewDisk && !isEmpty(s): // an empty one is about to begin a new log
+			case s.State == admin.StateRemoved && !s.NewDisk && !isEmpty(s): // an empty node is about to begin a new log
 				return nil, fmt.Errorf("%s; to have it back: stop it, and start it with an empty directory", s.NotReady)
 			}
 			if err = fit(s); err == nil {

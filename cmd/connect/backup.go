@@ -59,7 +59,7 @@ Exit codes: 0 the backup is whole, 1 there is none, 2 wrong command line.`}
 	return command
 }
 
-// toOutput writes a backup to standard output, and what it has to stderr.
+// toOutput writes a backup to stdout, and its summary to stderr.
 func (t *backupClient) toOutput(ctx context.Context) error {
 	out := t.OutOrStdout()
 	if isTerminal(os.Stdout) {
@@ -79,7 +79,7 @@ func (t *backupClient) toOutput(ctx context.Context) error {
 	return printBackup(t.ErrOrStderr(), s, t.json, "standard output")
 }
 
-// toFile writes a backup beside its place, and moves it there when it is whole.
+// toFile writes a backup to a temporary file beside path, and renames it when it is complete.
 func (t *backupClient) toFile(ctx context.Context, path string) error {
 	if err := checkReplaces(path); err != nil {
 		return bad("%w", err)
@@ -96,9 +96,9 @@ func (t *backupClient) toFile(ctx context.Context, path string) error {
 	return printBackup(t.OutOrStdout(), s, t.json, path)
 }
 
-// checkReplaces lets a backup take the place of another one only.
+// checkReplaces refuses to overwrite a file that is not a backup.
 func checkReplaces(path string) error {
-	info, err := os.Stat(path) // to open a pipe would wait for its other side
+	info, err := os.Stat(path) // opening a pipe would block
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil
@@ -120,8 +120,8 @@ func checkReplaces(path string) error {
 	return nil
 }
 
-// checkAnew keeps the backup that a file has from being replaced by one of a cluster that has lost everything and begun anew:
-// what is in the file may be all that is left. One of another cluster, or of a restored one, is replaced.
+// checkAnew refuses to overwrite a backup with one of the same cluster after that has lost everything and begun anew:
+// the old file may be all that is left. A backup of another cluster, or of a restored one, may overwrite it.
 func checkAnew(path string, h *backup.Header) error {
 	before, err := headerOf(path)
 	if err != nil {
@@ -160,7 +160,7 @@ func (t *backupClient) save(ctx context.Context, wanted *admin.Backup, path stri
 // partSuffix ends the name of a file that is not whole yet.
 const partSuffix = ".part"
 
-// publish reads a file once more, and gives it its name.
+// publish verifies a file by reading it back, and gives it its final name.
 func publish(f *os.File, path string, s *backup.Summary) error {
 	err := f.Sync()
 	if err == nil {
@@ -211,7 +211,7 @@ func show(s *backup.Summary, path string) backupShown {
 	return shown
 }
 
-// printBackup says what a whole backup has.
+// printBackup prints the summary of a whole backup.
 func printBackup(w io.Writer, s *backup.Summary, json bool, path string) error {
 	shown := show(s, path)
 	if json {

@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/backup"
 )
 
-// backupSilence is after what time a member that sends nothing is given up. While it prepares something it says so
-// every 5 s.
+// backupSilence is how long a member may send nothing before the client gives up on it. A member that is preparing a
+// backup sends a sign of life every 5 s.
 const backupSilence = 15 * time.Second
 
 // backupClient takes backups from the members of a cluster.
@@ -27,13 +27,13 @@ type backupClient struct {
 	begins func(*backup.Group)
 	// accepts, unless it is nil, refuses a whole backup before it gets its name.
 	accepts func(*backup.Header) error
-	// source is the member that has given the last backup. It is asked first, without a look at the others, by who
-	// follows the log.
+	// source is the member that gave the last backup. backup --follow sets it, so that it is asked first, without a
+	// survey.
 	source admin.Member
 }
 
-// take gets a backup from the first member that can give a whole one, and writes it to what begin returns for each
-// attempt.
+// take gets a backup from the first member that can deliver it completely. Each attempt writes to a new writer from
+// begin.
 func (t *backupClient) take(ctx context.Context, wanted *admin.Backup,
 	begin func() (io.Writer, error)) (*backup.Summary, error) {
 	var errs []error
@@ -83,10 +83,11 @@ func (t *backupClient) takeOnce(ctx context.Context, m admin.Member, wanted *adm
 	return s, nil
 }
 
-// errNotWritten says that the backup came and had no place, such as on a full disk. Another member would not help.
+// errNotWritten says that the backup could not be written here, for example to a full disk. Asking another member would
+// not help.
 var errNotWritten = errors.New("what a member sends cannot be written")
 
-// output remembers why something could not be written to it.
+// output remembers the first write error.
 type output struct {
 	io.Writer
 	err error
@@ -146,14 +147,14 @@ func (t *backupClient) takeFrom(ctx context.Context, address string, wanted *adm
 	return nil, cmp.Or(context.Cause(ctx), plainError(from.err))
 }
 
-// pacedReader reads an answer no faster than it may, and knows whether it comes.
+// pacedReader limits the rate at which an answer is read, and runs the silence timer while it waits for data.
 type pacedReader struct {
 	ctx     context.Context
 	from    io.Reader
 	rate    int64
-	silence *time.Timer // runs while something is waited for
+	silence *time.Timer // runs during each read
 	next    time.Time   // when the next part may be read
-	err     error       // of from, unless it has ended
+	err     error       // the last error of from, except io.EOF
 }
 
 const pacedBytes = 64 << 10 // read at once

@@ -65,7 +65,7 @@ func verifyFile(name string) (*backup.Summary, error) {
 	return s, nil
 }
 
-// headerOf reads what a file is a backup of, and nothing more of it.
+// headerOf reads only the header of a backup file.
 func headerOf(name string) (*backup.Header, error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -177,7 +177,7 @@ type endOf struct {
 	Lost bool `json:"lost,omitempty"` // what came after it
 }
 
-// print says how far a directory leads.
+// print says up to which point a directory restores each group.
 func (v *verifiedBackup) print(w io.Writer, asJSON bool, dir string) error {
 	shown := followedShown{Directory: dir, Whole: true, Files: len(v.files), Bytes: v.whole.Bytes + v.logBytes,
 		Last: v.last.Taken, AsOf: v.asOf(), Header: v.whole.Header}

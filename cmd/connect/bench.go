@@ -159,7 +159,7 @@ func (b *benchmark) check() (*caller.Commands, error) {
 	switch {
 	case b.Protocol != "native" && b.Protocol != "resp":
 		return nil, fmt.Errorf("--protocol %q: want native or resp", b.Protocol)
-	case !(b.Rate >= 0 && b.Rate <= 1e9): // not a number is neither
+	case !(b.Rate >= 0 && b.Rate <= 1e9): // also refuses NaN
 		return nil, fmt.Errorf("--rate %v: want 0 to 1e9", b.Rate)
 	case b.Duration <= 0 || b.WarmUp < 0 || b.timeout <= 0:
 		return nil, errors.New("--duration and --timeout must be more than 0, and --warmup not less")
@@ -175,7 +175,7 @@ func (b *benchmark) check() (*caller.Commands, error) {
 	return commands, errors.Join(errWrite, errRead)
 }
 
-// dial returns what connects the clients, and what ends it.
+// dial returns a function that connects one client, and a function that cleans up after the run.
 func (b *benchmark) dial(addresses []string, secure *tls.Config, commands *caller.Commands) (load.Dial, func(), error) {
 	if b.Protocol == "resp" {
 		r := &caller.Redis{Addresses: addresses, TLS: secure, Group: b.Group, Timeout: b.timeout, Commands: commands,
@@ -216,7 +216,7 @@ func (c *cluster) clientAddresses(ctx context.Context, group uint64) ([]string, 
 	return addresses, nil
 }
 
-// rank is less for the member whose admin address is that of the leader.
+// rank sorts the leader, given by its admin address, before the other members.
 func rank(m admin.Member, leader string) int {
 	if admin.Dialable(m.Admin, m.Peer) == leader {
 		return 0

@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// tellSecond tells on stderr how a load goes.
+// tellSecond prints the figures of one second on stderr.
 func (c *cluster) tellSecond(s load.Second) {
 	at, failed := fmt.Sprintf("%5.0f s", s.Elapsed.Seconds()), ""
 	if s.Elapsed <= 0 {

@@ -127,7 +127,7 @@ func (m *certMaker) issue(file, name string, hosts []string) error {
 	return m.write(file, pair)
 }
 
-// write writes the key first: a certificate that is there has one.
+// write writes the key before the certificate, so that a crash leaves no certificate without its key.
 func (m *certMaker) write(file string, pair certs.Pair) error {
 	if err := replaceFile(keyFile(m.dir, file), pair.Key, 0o600); err != nil {
 		return err
@@ -140,7 +140,7 @@ func (m *certMaker) write(file string, pair certs.Pair) error {
 	return nil
 }
 
-// makeDir durably makes a directory that others may read, and those above it.
+// makeDir durably makes a directory that others may read, with its parents.
 func makeDir(dir string) error {
 	dir = filepath.Clean(dir)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
@@ -155,7 +155,7 @@ func makeDir(dir string) error {
 	return vfs.OS{}.SyncName(dir)
 }
 
-// replaceFile writes a file at once or not at all, and durably.
+// replaceFile writes a file atomically and durably.
 func replaceFile(path string, text []byte, mode os.FileMode) error {
 	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
 	if err != nil {

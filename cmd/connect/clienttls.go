@@ -23,8 +23,8 @@ func clientCerts(cfg *config.Config, named string) string {
 	return cmp.Or(named, os.Getenv("CONNECT_CERTS"), filepath.Dir(t.CA))
 }
 
-// clientTLS returns how the client ports are spoken to, nil for no TLS. The certificate of a client is shown if it is
-// in the directory: only some clusters ask for it.
+// clientTLS returns the TLS configuration for the client ports, nil for no TLS. It includes the client certificate if
+// the directory has one: only some clusters require it.
 func (c *cluster) clientTLS() (*tls.Config, error) {
 	dir := c.clientCerts
 	if dir == "" {

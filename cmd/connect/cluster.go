@@ -23,8 +23,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// cluster is one call of a command that asks the members of a cluster. But for say, and for
-// requests, it belongs to the goroutine that runs the command.
+// cluster is one run of a command that talks to the members of a cluster. Any goroutine may call say and send requests;
+// everything else belongs to the goroutine that runs the command.
 type cluster struct {
 	*cobra.Command
 	admin   []string // flags
@@ -33,17 +33,17 @@ type cluster struct {
 	timeout time.Duration
 	self    identity
 
-	id    string         // of the cluster, once a file or a member has told
+	id    string         // of the cluster, from the cluster file or the first answer
 	asked []admin.Member // members to ask, at Admin; ID is 0 where only the address is known
 	certs string         // directory; a flag
 	way   route
 	// clientCerts is the directory with the certificates for the client ports, "" = they speak no TLS.
 	clientCerts string
-	// members are those of the first group when a command that changes them began.
+	// members is the membership of the first group at the start of a command that changes members.
 	members *admin.Membership
 	// changed says that the members of some group have changed since the command asked for it. Any goroutine may set it.
 	changed atomic.Bool
-	// catalogAt is the address that has told last which groups there are, "" = none.
+	// catalogAt is the address of the node that last listed the groups, "" = none.
 	catalogAt string
 
 	saying sync.Mutex           // held while a line of progress is written
@@ -52,15 +52,15 @@ type cluster struct {
 	told   map[uint64]told
 }
 
-// askTimeout is for a member to answer a question. Only tests change it.
+// askTimeout is how long a member has to answer one request. Only tests change it.
 var askTimeout = 3 * time.Second
 
 const (
-	pollPeriod  = 250 * time.Millisecond // between two looks at what is waited for
+	pollPeriod  = 250 * time.Millisecond // between two attempts
 	tellPeriod  = time.Second            // between two lines about a step that lasts
 	sayPeriod   = 30 * time.Second       // until the same reason to wait is told again
 	saidMax     = 1000                   // reasons that are remembered
-	askedMax    = 256                    // addresses, whatever the members claim
+	askedMax    = 256                    // addresses that are asked, however many the members list
 	firstGroup  = 1
 	changeLimit = 10 * time.Minute // a new member may have to fetch a large snapshot
 	quickLimit  = 30 * time.Second
@@ -104,7 +104,7 @@ func newAsk(command *cobra.Command, timeout time.Duration,
 
 // locate takes the addresses to ask from the command line or from a cluster file.
 func (c *cluster) locate() error {
-	if c.Flags().Changed("admin") && len(c.admin) == 0 { // not what the cluster file says: that may be another cluster
+	if c.Flags().Changed("admin") && len(c.admin) == 0 { // do not fall back to the cluster file: it may be of another cluster
 		return errors.New("--admin is empty: want host:port")
 	}
 	for _, address := range c.admin {
@@ -140,8 +140,8 @@ func (c *cluster) locate() error {
 	return err
 }
 
-// reachedBy returns the flags with which another command reaches the cluster as this one does. One that names a member
-// with --admin does not read the cluster file, which says where the certificates are.
+// reachedBy returns the flags that let a suggested command reach the same cluster. With namesMember that command has
+// its own --admin and does not read the cluster file, so it needs --certs.
 func (c *cluster) reachedBy(namesMember bool) (words []string) {
 	asked, file, certs := strings.Join(c.admin, ","), c.file, c.certs
 	if namesMember {
@@ -169,7 +169,7 @@ func checkAddress(address string) error {
 	return nil
 }
 
-// learn remembers other members to ask. The file may have another member at an address.
+// learn adds members to those that are asked. An address is added again if the cluster file has it under another id.
 func (c *cluster) learn(membership *admin.Membership) {
 	for _, m := range slices.Concat(membership.Voters, membership.Learners) {
 		m.Admin = admin.Dialable(m.Admin, m.Peer)
@@ -182,7 +182,7 @@ func (c *cluster) learn(membership *admin.Membership) {
 	}
 }
 
-// printf writes to stdout; what goes wrong shows when the buffer is flushed.
+// printf writes to stdout. A write error is reported when the buffer is flushed.
 func (c *cluster) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(c.OutOrStdout(), format, args...)
 }
@@ -200,7 +200,7 @@ func printLines[T any](c *cluster, values []T) error {
 	return nil
 }
 
-// say tells on stderr what is waited for, and again now and then while it is. Several things may be at once.
+// say prints on stderr what the command waits for. It prints the same line at most once in sayPeriod.
 func (c *cluster) say(format string, args ...any) {
 	c.saying.Lock()
 	defer c.saying.Unlock()
@@ -226,8 +226,8 @@ type told struct {
 	at   time.Time
 }
 
-// tell tells on stderr how far the change of a group is: at once when a step begins, and now and
-// then while it lasts.
+// tell prints the progress of a group's change on stderr: at once when a step begins, and at most once in tellPeriod
+// while it lasts.
 func (c *cluster) tell(group uint64, p *admin.Progress) {
 	c.saying.Lock()
 	defer c.saying.Unlock()
@@ -243,7 +243,7 @@ func (c *cluster) tell(group uint64, p *admin.Progress) {
 	}
 }
 
-// pause waits a moment; false when the time is over.
+// pause waits for pollPeriod, and returns false if ctx ends first.
 func pause(ctx context.Context) bool { return sleepFor(ctx, pollPeriod) }
 
 // why says how a context ended.

@@ -105,7 +105,7 @@ func runDev(ctx context.Context, out io.Writer, file, program string, http bool)
 	return nil
 }
 
-// devConfig returns the cluster file to use, and what it says. Without one it writes one.
+// devConfig returns the path and the content of the cluster file to use. It writes a file if there is none.
 func devConfig(file string, http bool) (string, *config.Config, error) {
 	if file == "" {
 		file = "cluster.toml"
@@ -151,9 +151,9 @@ func buildProgram(ctx context.Context, program string) (string, error) {
 	return binary, nil
 }
 
-// ownsData refuses a program when another one has left data here: its nodes would stop at the first command in the log that
-// they do not know. Versions of a program are built from the same package. What was not built from a package is taken, and so
-// are data that do not say whose they are, because an earlier release has left them.
+// ownsData refuses to run a program on data that another program has left: its nodes would stop at the first command in
+// the log that they do not know. Programs are the same if they are built from the same package. A program whose package
+// is not known is accepted, and so is data of an earlier release, which does not record its program.
 func ownsData(binary string) error {
 	info, err := buildinfo.ReadFile(binary)
 	if err != nil || info.Path == "" || info.Path == "command-line-arguments" {
@@ -182,7 +182,7 @@ func ownsData(binary string) error {
 
 const (
 	devPause    = time.Second      // before a process that has ended is started again
-	devLife     = 3 * time.Second  // one that ends sooner does not start
+	devLife     = 3 * time.Second  // a process that ends sooner has failed to start
 	devTries    = 3                // how often that may happen in a row
 	devStopTime = 15 * time.Second // for a process that was asked to end
 )
@@ -221,7 +221,7 @@ func lastLine(path string, from int) string {
 	return string(text[bytes.LastIndexByte(text, '\n')+1:])
 }
 
-// run is one life of a node.
+// run starts the process of a node once, and waits for its end.
 func (d *dev) run(ctx context.Context, id uint64) error {
 	log, err := os.OpenFile(d.logOf(id), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
@@ -340,6 +340,6 @@ func (d *dev) say(format string, args ...any) {
 	defer d.mu.Unlock()
 	_, _ = fmt.Fprintf(d.out, format+"\n", args...)
 	if b, ok := d.out.(*bufio.Writer); ok {
-		_ = b.Flush() // the next line may be long in coming
+		_ = b.Flush() // the next line may come much later
 	}
 }

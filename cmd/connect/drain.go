@@ -38,7 +38,7 @@ Exit codes: 0 it leads no group, 1 it still leads one, 2 wrong command line, 3 i
 			answers[i].Status.Summary.Groups)
 		err = c.call(ctx, http.MethodPost, answers[i].Member.Admin, "/v1/drain", &admin.Drain{},
 			new(admin.Done))
-		if err != nil && unknownOutcome(err) { // but the member knows, if it still answers
+		if err != nil && unknownOutcome(err) { // the member knows the outcome, if it still answers
 			s, asked := c.ask(context.WithoutCancel(ctx), answers[i].Member, firstGroup)
 			switch {
 			case asked == nil && s.Summary.Leading > 0:

@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// lookPeriod is how often it is looked for members that are new or back.
+// lookPeriod is the time between two searches for members that are new or have come back.
 const lookPeriod = 2 * time.Second
 
 func newEvents() *cobra.Command {
@@ -62,8 +62,7 @@ type follower struct {
 	streams map[string]bool // addresses that are being followed
 }
 
-// follow begins to follow those that answer and are not followed yet, and returns how many these
-// are.
+// follow opens a stream to each member that answers and has none yet, and returns how many it has opened.
 func (f *follower) follow(ctx context.Context, answers []answer) (begun int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -87,7 +86,7 @@ func (f *follower) follow(ctx context.Context, answers []answer) (begun int) {
 	return begun
 }
 
-// print writes one event at once: somebody is waiting for it.
+// print writes one event and flushes it, because the operator is watching.
 func (f *follower) print(line []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

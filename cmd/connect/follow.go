@@ -16,33 +16,33 @@ import (
 
 const (
 	followPeriod = time.Second
-	// followBytes is how much of the log may come after a whole backup before there is another one, if that is not
-	// larger: a restored cluster has to apply it.
+	// followBytes is how much log may follow a whole backup before the next whole backup is taken, because a restored
+	// cluster has to apply that log. If the whole backup is larger, its size is the limit.
 	followBytes = 256 << 20
-	// wholePause is how long the next whole backup waits after one that has failed: each has a member write snapshots.
+	// wholePause is the wait after a whole backup has failed. Each attempt makes a member write snapshots.
 	wholePause = 10 * time.Second
 )
 
-// chain is a directory that is kept up to date with a cluster: see chain.go of package backup for its files. While a
-// whole backup is taken the log is followed beside it, so the directory always leads to the newest state that it can.
+// chain is a directory that is kept up to date with a cluster: see chain.go of package backup for its files. The log is
+// still followed while a whole backup is taken, so the directory always restores the newest state that it can.
 type chain struct {
 	*backupClient
 	dir    string
 	every  time.Duration
 	number uint64 // of the last file
 
-	whole *backup.Summary // the last whole one that is in the directory, nil = there is none
+	whole *backup.Summary // the last whole backup in the directory, nil = there is none
 	at    time.Time       // when that was begun
 	since int64           // bytes of the log after it
-	wants bool            // another one, whatever its age
-	rests time.Time       // none is begun before, because the last one has failed
-	taken chan wholeTaken // has the one that is being taken; nil = none is
+	wants bool            // a new whole backup is needed, whatever the age of the last
+	rests time.Time       // no whole backup begins before this time, because the last one has failed
+	taken chan wholeTaken // receives the whole backup under way; nil = there is none
 
 	mu struct {
 		sync.Mutex
 		have map[uint64]backup.Position // where the log of each group is to be followed from
 		lost map[uint64]bool            // groups whose log was lost: the next whole backup has their state
-		// history is that of the directory, also if some of it is damaged.
+		// history is the history that the directory belongs to, known even if some files are damaged.
 		history backup.History
 	}
 }
@@ -90,7 +90,7 @@ func follow(ctx context.Context, t *backupClient, dir string, every time.Duratio
 	}
 }
 
-// resume goes on where the directory ends. One that is damaged keeps its files until there is a whole backup again.
+// resume continues where the directory ends. A damaged directory keeps its files until a new whole backup is complete.
 func (c *chain) resume() error {
 	entries, err := os.ReadDir(c.dir)
 	if err != nil {
@@ -126,12 +126,12 @@ func (c *chain) resume() error {
 	return nil
 }
 
-// recall learns from the headers in the directory which history it is of. A damaged file does not hide that: what is whole
-// beside it may be all that is left of the cluster.
+// recall reads the history of the directory from the headers of its files. It skips damaged files, because the intact
+// ones may be all that is left of the cluster and must not be overwritten by another history.
 func (c *chain) recall() {
 	files, err := backup.Chain(c.dir)
 	if err != nil {
-		return // resume says so
+		return // resume reports the error
 	}
 	for _, name := range files {
 		if h, err := headerOf(name); err == nil {
@@ -140,7 +140,7 @@ func (c *chain) recall() {
 	}
 }
 
-// step does what is due. The error is one that does not pass.
+// step does the work that is due. It returns only errors that a retry cannot mend.
 func (c *chain) step(ctx context.Context) error {
 	select {
 	case w := <-c.taken:
@@ -176,8 +176,9 @@ func (c *chain) beginWhole(ctx context.Context) {
 	}()
 }
 
-// beginGroup follows the log of a group from where its state ends, if nothing else has that state. That of a group that was
-// created since the last whole backup comes with the log: the one that is being taken counts only when it is whole.
+// beginGroup is called when a whole backup reaches a group. For the first whole backup, and for a group whose log was
+// lost, it starts to follow the log from the position of that state. A group that was created since the last whole
+// backup gets its state with the log instead, because the backup under way counts only once it is complete.
 func (c *chain) beginGroup(g *backup.Group, isFirst bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -187,7 +188,7 @@ func (c *chain) beginGroup(g *backup.Group, isFirst bool) {
 	}
 }
 
-// endWhole removes what a whole backup replaces.
+// endWhole handles the result of a whole backup, and removes the files that it replaces.
 func (c *chain) endWhole(w *wholeTaken) error {
 	if errors.Is(w.err, errOtherHistory) {
 		return w.err
@@ -210,7 +211,7 @@ func (c *chain) endWhole(w *wholeTaken) error {
 	return c.report(backup.FileName(w.number, true), w.Summary)
 }
 
-// check refuses what is of another history: an entry with the same index and term may be another one there.
+// check refuses a backup of another history, in which the same index and term may mean another entry.
 func (c *chain) check(h *backup.Header) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -21,7 +21,7 @@ func newGroup() *cobra.Command {
 	return c
 }
 
-// groupRow is one group, as its leader sees it, or else the one that knows most.
+// groupRow is one group as its leader sees it, or without a leader as the best informed member does.
 type groupRow struct {
 	Group    uint64   `json:"group"`
 	Leader   uint64   `json:"leader"` // 0 = no member says that it leads
@@ -75,9 +75,9 @@ func (c *cluster) groupRows(ctx context.Context) ([]groupRow, error) {
 	return rows, nil
 }
 
-// compareCatalog drops groups that were removed, which a member that lags still runs, and adds those that no member runs. A
-// program may run a group that is in no catalog, so one that has a leader, or runs on that of the first group, stays.
-// Without a leader of the first group the rows stay as the members tell them.
+// compareCatalog drops removed groups that a lagging member still runs, and adds groups that no member runs. A program
+// may run a group that is in no catalog, so a group stays if it has a leader or runs on the leader of the first group.
+// If the first group has no leader, the rows stay as the members have reported them.
 func (c *cluster) compareCatalog(ctx context.Context, byID map[uint64]*groupRow) {
 	if c.catalogAt == "" {
 		return

@@ -50,7 +50,7 @@ const (
 	exitUnknown = 3 // it is not known whether, or how far, it was done; or the output is not whole
 )
 
-// errBad ends a command with exitBad. What is bad has been printed.
+// errBad ends a command with exitBad, after the command has printed the reason.
 var errBad = errors.New("not good")
 
 // exitError ends a command with a code of its own.
@@ -88,7 +88,7 @@ func endAtOnce(ctx context.Context) error {
 	return nil
 }
 
-// run is the whole program but for the process around it.
+// run is the whole program, without signal handling and exit.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	out := bufio.NewWriterSize(stdout, 64<<10)
 	root := newRoot()
@@ -116,7 +116,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return exitUsage
 }
 
-// longConfig takes -config, as the programs of nodes call it, for --config.
+// longConfig accepts -config, which is how the programs of nodes spell it, for --config.
 func longConfig(args []string) []string {
 	var long []string
 	for _, arg := range args {
@@ -143,7 +143,7 @@ not be written.`
 	return root
 }
 
-// family is a command that has only others in it. It takes no word that is none of them.
+// family makes a command that only groups subcommands, and refuses any other argument.
 func family(use, short string) *cobra.Command {
 	return &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {

@@ -163,7 +163,7 @@ func readdressRequest(nodes []admin.Member) groupRequest {
 	}
 }
 
-// wantSome requires arguments, and looks at them before anybody is asked.
+// wantSome requires at least one argument, and checks the arguments before any node is asked.
 func wantSome(check func(args []string) error) cobra.PositionalArgs {
 	return cobra.MatchAll(cobra.MinimumNArgs(1), func(_ *cobra.Command, args []string) error {
 		return check(args)
@@ -207,7 +207,7 @@ func parseIDsOf(what string, args []string) ([]uint64, error) {
 	return distinct(list), nil
 }
 
-// distinct leaves out what came before in a list. To want something twice is to want it.
+// distinct returns a list without duplicates, in its order.
 func distinct[T comparable](list []T) (once []T) {
 	for _, v := range list {
 		if !slices.Contains(once, v) {

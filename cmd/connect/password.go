@@ -25,7 +25,7 @@ func askPassword(c *cobra.Command, user string) (string, error) {
 		}
 		return firstLine(c.InOrStdin())
 	}
-	before, err := term.MakeRaw(int(in.Fd())) // before anybody is asked, so that nothing is shown
+	before, err := term.MakeRaw(int(in.Fd())) // before the prompt, so that no key is echoed
 	if err != nil {
 		return "", err
 	}
@@ -71,7 +71,7 @@ func typeTwice(t *term.Terminal, user string) (string, error) {
 	return first, nil
 }
 
-// firstLine is for what another program writes.
+// firstLine reads a password that another program has piped in.
 func firstLine(r io.Reader) (string, error) {
 	line, err := bufio.NewReader(io.LimitReader(r, passwordBytesMax)).ReadString('\n')
 	if err != nil && err != io.EOF {

@@ -192,7 +192,7 @@ func (r *rescue) decide(v *recovery.Verdict, apply, abandon bool) error {
 	if living := slices.Concat(r.unclear, v.Living); len(living) > 0 && !abandon {
 		return bad("nothing was changed: %s", strings.Join(living, "\n  "))
 	}
-	// What goes on is on a disk, and no node is at it.
+	// The survivor that is recovered must be a directory that no node runs on.
 	v, err := recovery.Judge(r.stopped)
 	if err == nil {
 		err = v.Refuse()

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/recovery"
 )
 
-// compareBackup says of which groups a backup has more than all survivors. What is in a backup was committed.
+// compareBackup reports the groups of which a backup has more than any survivor. Everything in a backup was committed.
 func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
 	given, err := verifyBackup(path)
 	if err != nil {

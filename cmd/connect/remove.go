@@ -63,8 +63,8 @@ type fewLeftError struct{ text string }
 
 func (e *fewLeftError) Error() string { return e.text + "; if that is what you want, add --force" }
 
-// confirmRemoval asks whether members are to be removed that leave few voters. It reports false when there is
-// no need to ask.
+// confirmRemoval asks the operator to confirm a removal that leaves some group few voters. It returns false and no
+// error if no group needs that.
 func (c *cluster) confirmRemoval(ctx context.Context, group uint64, list []uint64) (confirmed bool, err error) {
 	var few error
 	newest := make(map[uint64]*admin.Membership)
@@ -104,7 +104,7 @@ func (c *cluster) yes(ctx context.Context, warning error) bool {
 	c.say("%v\ngo on? [y/N]", warning)
 	said := make(chan string, 1)
 	go func() { // ends with the process at the latest
-		line, _ := bufio.NewReader(in).ReadString('\n') // what cannot be read is no yes
+		line, _ := bufio.NewReader(in).ReadString('\n') // a read error counts as no
 		said <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {

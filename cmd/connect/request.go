@@ -30,7 +30,7 @@ type wayError struct {
 func (e *wayError) Error() string { return fmt.Sprintf("%s: %v", e.address, e.err) }
 func (e *wayError) Unwrap() error { return e.err }
 
-// unknownOutcome reports whether what was asked may have been done although there was an error.
+// unknownOutcome reports whether a request may have had its effect in spite of the error.
 func unknownOutcome(err error) bool {
 	if e, ok := errors.AsType[*wayError](err); ok {
 		return e.sent
@@ -68,7 +68,7 @@ func (c *cluster) request(ctx context.Context, method, address, path string, in 
 	}
 	defer func() { _ = response.Body.Close() }()
 	var f admin.Failure
-	data, _ := io.ReadAll(io.LimitReader(response.Body, lineBytesMax)) // half an answer is none
+	data, _ := io.ReadAll(io.LimitReader(response.Body, lineBytesMax)) // a partial body fails to parse below
 	if json.Unmarshal(data, &f) == nil && f.Error != nil {
 		c.self.explain(f.Error)
 		return nil, f.Error
@@ -126,13 +126,13 @@ func wasSent(err error) bool {
 	return !ok || op.Op != "dial"
 }
 
-// errNoAnswer: the machine may be gone, or only slow.
+// errNoAnswer says that a request has timed out. The machine may be down, or only slow.
 var errNoAnswer = errors.New("no answer in time")
 
 // errInterrupted: the command was interrupted, and the member may be healthy.
 var errInterrupted = errors.New("interrupted")
 
-// plainError says only what went wrong on the way, not which URL was asked.
+// plainError shortens a network error for the operator: it drops the URL and the local port.
 func plainError(err error) error {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
@@ -144,7 +144,7 @@ func plainError(err error) error {
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		plain := *op
-		plain.Source = nil // a port that is another one each time
+		plain.Source = nil // the local port differs each time, which would defeat say
 		return &plain
 	}
 	return err

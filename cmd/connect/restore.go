@@ -60,8 +60,8 @@ Exit codes: 0 written; 1 not written, or the backup is damaged; 2 wrong command 
 		if err != nil {
 			return err
 		}
-		// The members find each other by this, so it must not depend on the machine. Those of another attempt, or with
-		// another backup, must not.
+		// Only members of the same generation accept each other. So it must be the same on every machine, and differ for
+		// another attempt or another backup.
 		content := fmt.Appendf(nil, "attempt %d of %s with %v: %x", attempt, members[0].Cluster, members[0].Voters,
 			v.digests)
 		g := generation.Of(max(earlier, generation.ID(v.whole.Generation)),
@@ -76,7 +76,7 @@ Exit codes: 0 written; 1 not written, or the backup is damaged; 2 wrong command 
 				return bad("nothing was written: %w; stop its node and move the directory away, or name another one with --data", err)
 			}
 		}
-		isWriting = true // from now on the same command goes on where this one ends
+		isWriting = true // from now on, repeating the command resumes it
 		if err := writeMembers(c.OutOrStdout(), members, v.files); err != nil {
 			return err
 		}

@@ -35,13 +35,13 @@ type route struct {
 	certs  string // directory with the certificate that is shown; "" = none is
 }
 
-// plainRoute returns the one without TLS.
+// plainRoute returns a route without TLS.
 func plainRoute() route {
 	return route{scheme: "http", http: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, Proxy: nil}}}
 }
 
-// routeTo returns the one that a cluster file asks for. dir has the certificate of the operator; empty =
-// $CONNECT_CERTS, or where the file says that the CA is.
+// routeTo returns the route that a cluster file requires. dir has the operator's certificate; if it is empty,
+// $CONNECT_CERTS or else the directory of the CA is used.
 func routeTo(cfg *config.Config, dir string) (route, error) {
 	t := cfg.TLS.Of(0)
 	if !t.Enabled() || isPlain(t.Operators) {
@@ -53,7 +53,7 @@ func routeTo(cfg *config.Config, dir string) (route, error) {
 // isPlain reports whether ports with a value of [tls] take connections without TLS.
 func isPlain(demand string) bool { return demand == "off" || demand == "optional" }
 
-// secureRoute is that with the certificates in a directory. cluster is empty when only they know its id.
+// secureRoute returns a route with the certificates in dir. If cluster is empty, the id in the certificates is used.
 func secureRoute(dir, cluster string) (route, error) {
 	files := certs.Files{Cert: certFile(dir, operatorFile), Key: keyFile(dir, operatorFile), CA: certFile(dir, caFile)}
 	set, err := certs.Load(files, "")

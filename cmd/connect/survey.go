@@ -15,7 +15,7 @@ import (
 
 type answer = overview.Answer
 
-// survey asks every member that it knows or learns of for its status with one group.
+// survey asks every known member for its status in one group, and then the members that the answers name.
 func (c *cluster) survey(ctx context.Context, group uint64) []answer {
 	var answers []answer
 	for len(answers) < len(c.asked) {
@@ -46,8 +46,8 @@ func (c *cluster) survey(ctx context.Context, group uint64) []answer {
 	return overview.OneForEach(answers)
 }
 
-// groups returns the ids of all groups, in order. The leader of the first group knows them: another member may
-// be behind, and a node that is being added knows only of the groups that it was added to.
+// groups returns the ids of all groups, in order, as the leader of the first group knows them. Another member may lag,
+// and a node that is being added knows only the groups that it has joined.
 func (c *cluster) groups(ctx context.Context) ([]uint64, error) {
 	for {
 		groups, err := c.catalog(ctx)
@@ -64,7 +64,8 @@ func (c *cluster) groups(ctx context.Context) ([]uint64, error) {
 	}
 }
 
-// catalog asks the member that has answered last, or else looks for the leader of the first group.
+// catalog makes one attempt for groups. It asks the member that answered last time, or else looks for the leader of the
+// first group.
 func (c *cluster) catalog(ctx context.Context) ([]uint64, error) {
 	if c.catalogAt != "" {
 		if list, err := c.groupsAt(ctx, c.catalogAt); err == nil && list.Catalog != nil {
@@ -98,7 +99,7 @@ func (c *cluster) catalog(ctx context.Context) ([]uint64, error) {
 	case !leads:
 		return nil, errNoLeader
 	}
-	for _, g := range list.Groups { // of an older node, which runs all groups as it leads the first one
+	for _, g := range list.Groups { // an older node sends no catalog; as the leader of the first group it runs all groups
 		list.Catalog = append(list.Catalog, g.Group)
 	}
 	return list.Catalog, nil
@@ -114,9 +115,9 @@ func (c *cluster) groupsAt(ctx context.Context, address string) (list admin.Grou
 	return list, err
 }
 
-// everyGroup calls do with every group that a member runs, once for each member. A node that is out
-// of the cluster is not asked: it does not learn which groups were removed since. Nor does one that is
-// out of the first group only: a group that no other member has, and no member leads, is gone.
+// everyGroup calls do for each group on each member. Removed nodes do not learn which groups were removed after them.
+// So it skips nodes that are removed from all groups, and groups that only nodes removed from the first group have and
+// that have no leader.
 func (c *cluster) everyGroup(ctx context.Context, do func(on *admin.Status, g *admin.Group)) error {
 	answers := c.survey(ctx, firstGroup)
 	heard := false

@@ -14,7 +14,7 @@ const (
 	passwordVariable = "CONNECT_PASSWORD"
 )
 
-// identity shows members who asks them.
+// identity is the token that the command shows to members.
 type identity struct {
 	file  string // flag
 	token string // "" = there is none
@@ -36,7 +36,7 @@ func (i *identity) sign(request *http.Request) {
 	}
 }
 
-// explain adds to the refusal of a member what helps.
+// explain adds advice to a member's refusal of the token.
 func (i *identity) explain(e *admin.Error) {
 	if e.Kind == admin.KindDenied && i.token == "" {
 		e.Message += " Name a token with --token-file, $" + access.TokenFileVariable + " or $" + access.TokenVariable

@@ -29,7 +29,7 @@ Exit codes: 0 it leads, 1 it does not, 2 wrong command line, 3 it is not known.`
 	})
 }
 
-// transfer asks until the member leads, or somebody says that it never will.
+// transfer repeats the request until the member leads, or until a node refuses it for good.
 func (c *cluster) transfer(ctx context.Context, group, to uint64) error {
 	r := &retrier{group: group}
 	for {
@@ -41,7 +41,7 @@ func (c *cluster) transfer(ctx context.Context, group, to uint64) error {
 		if m == nil && !r.unknown {
 			return noMembership(answers, group)
 		}
-		if m == nil { // it may be so by now: the next member that answers will tell
+		if m == nil { // the transfer may have succeeded: the next member that answers will tell
 			if !pause(ctx) {
 				return r.end(ctx, noMembership(answers, group))
 			}

@@ -79,7 +79,7 @@ func logDir(dir string) (string, error) {
 	return "", fmt.Errorf("there is no log in %s", dir)
 }
 
-// read reads the log. The report has members where the log has their lives.
+// read reads the log. The report has the ids of members where the log has those of their lives.
 func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
 	began := time.Now()
 	p := newProgress(n.ErrOrStderr(), began)
@@ -102,7 +102,7 @@ func (n *inspection) printJSON(v any) error {
 	return json.NewEncoder(n.OutOrStdout()).Encode(v)
 }
 
-// printf writes to stdout; what goes wrong shows when the buffer is flushed.
+// printf writes to stdout. A write error is reported when the buffer is flushed.
 func (n *inspection) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(n.OutOrStdout(), format, args...)
 }

@@ -70,7 +70,7 @@ func otherFiles(dir string) ([]otherFile, error) {
 		}
 		info, err := entry.Info()
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // it went while we looked
+			continue // the file was deleted meanwhile
 		}
 		if err != nil {
 			return nil, err

@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// finishLost ends commands that left the core without being applied here. Those that surely were not are tried again
-// when their caller has asked for it.
+// finishLost ends the commands that the core has dropped without applying them here. A command whose entry was
+// overwritten was surely not applied, and is retried if its caller has asked for that.
 func (d *Driver) finishLost(lost replica.Lost) {
 	for _, p := range lost.Proposals {
 		c := p.(*Call)
@@ -28,8 +28,8 @@ func (d *Driver) finishLost(lost replica.Lost) {
 	}
 }
 
-// endHeld ends what the core of a node that was removed holds: no member answers it any more. What is in the log may have
-// been applied elsewhere.
+// endHeld ends all commands, reads and changes that wait in the core of a removed node, which no member answers any
+// more. Commands that are in the log end as unknown: other members may have applied them.
 func (d *Driver) endHeld() {
 	err := fmt.Errorf("%w: group %d", ErrRemoved, d.ID)
 	queued, placed := d.core.Pending()
@@ -38,7 +38,7 @@ func (d *Driver) endHeld() {
 	for _, r := range d.core.PendingReads() {
 		finishRead(r, err)
 	}
-	d.probing = d.CaughtUp.Load() // else the node's own read was among them
+	d.probing = d.CaughtUp.Load() // if not caught up, the node's own read has just ended, and must be sent again
 	ends := d.core.PendingChanges()
 	for i := range ends {
 		ends[i].Err = cmp.Or(ends[i].Err, err)
@@ -47,8 +47,8 @@ func (d *Driver) endHeld() {
 	d.Applier.sweepSoon()
 }
 
-// refuse ends everything that waits in the inbox and the core of a group that has stopped. What is in the log may have
-// been applied elsewhere.
+// refuse ends everything that waits in the inbox and the core of a stopped group. Commands that are in the log end as
+// unknown: other members may have applied them.
 func (d *Driver) refuse(in *Input) {
 	err := d.StopError()
 	finishAll(append(append(in.calls, in.retries...), d.retries...), err)
@@ -73,20 +73,21 @@ func (d *Driver) refuse(in *Input) {
 	d.transfers = nil
 }
 
-// tell calls event with the core of a group that has stopped, from which nothing leaves any more. It may panic once more.
+// tell runs event on the core of a stopped group, whose output is discarded. The core may have stopped with a panic,
+// and may panic again.
 func (d *Driver) tell(event func(*replica.Replica)) {
 	defer d.recover()
 	event(d.core)
 }
 
-// Close ends what is left when the node has closed and its event loops have ended.
+// Close ends all remaining calls, after the node has closed and its event loops have ended.
 func (d *Driver) Close() {
 	in := d.Shell.Close()
 	d.refuse(&in)
 }
 
-// leave gives the group up after Halt, and calls ended when the log writer has done all that was put into the Ready
-// channel for it. It may have to wait for room there.
+// leave takes the group out of its event loop after Halt. ended is called once the log writer has handled everything
+// that the group has put into the Ready channel. If that channel is full, a later turn continues.
 func (d *Driver) leave(ended func()) {
 	if ended != nil {
 		d.ended = ended

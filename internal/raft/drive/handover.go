@@ -10,23 +10,23 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// transferBackoffs says when a leader may hand over again for want of room, or for a state machine that hangs.
+// transferBackoffs limits how often a leader transfers the leadership because its disk is full, or because its state
+// machine hangs.
 type transferBackoffs struct{ full, hung transferBackoff }
 
-// transferBackoff is the time between two hand-overs for one reason, in ticks.
+// transferBackoff allows the next transfer at tick until. pause is the backoff after that one, in ticks.
 type transferBackoff struct{ until, pause int64 }
 
-// At first retryTimeouts election timeouts lie between two times that a leader hands over for want of room, or for a state
-// machine that does not return: the leadership may come back because the next leader is no better off. Each time it is twice
-// as long, up to backoffMaxTimeouts: when no disk has any room the leadership must not go round and fill what is left, and what one
-// machine hangs on, all may. After a time that no node took over it is retryTimeouts again, which leaves time for a change of
-// the membership.
+// The backoff, in election timeouts, starts at retryTimeouts and doubles up to backoffMaxTimeouts. The leadership may
+// come back because the next leader is no better off: all disks may be full, and a command that hangs one state machine
+// may hang all. It must not circle then, because each election uses up more of the remaining space. After a transfer
+// that no node accepted the wait is retryTimeouts, which leaves time for a change of the membership.
 const (
 	backoffMaxTimeouts = 60
 	retryTimeouts      = 5
 )
 
-// begin notes that the leadership is handed over now.
+// begin starts the backoff for a transfer at tick now.
 func (s *transferBackoff) begin(now, timeout int64) {
 	if s.pause == 0 || now-s.until > backoffMaxTimeouts*timeout {
 		s.pause = retryTimeouts * timeout
@@ -35,8 +35,8 @@ func (s *transferBackoff) begin(now, timeout int64) {
 	s.pause = min(2*s.pause, backoffMaxTimeouts*timeout)
 }
 
-// handOver hands the leadership over when the disk of this node hangs or has no room, or its state machine hangs: the
-// others may be better off, and only the leader refuses commands, or answers them.
+// handOver transfers the leadership when this node's disk hangs or is full, or its state machine hangs. Only the leader
+// accepts and answers commands, so another member may be able to keep the group serving.
 func (d *Driver) handOver(diskHangs bool) {
 	now, why, again := d.Node.Peers.Ticks(), "the disk hangs", (*transferBackoff)(nil)
 	handOver := d.core.HandOver
@@ -60,7 +60,8 @@ func (d *Driver) handOver(diskHangs bool) {
 	d.Log.Warn(why+": handing the leadership over", "to", to)
 }
 
-// stuckSyncs is after how many times SyncTimeout a leader hands over although no majority has better disks.
+// stuckSyncs is after how many times SyncTimeout a leader transfers the leadership even if no majority has faster
+// disks.
 const stuckSyncs = 5
 
 // handOverToBetterDisk hands over to a member whose recent syncs took at most half as long as the one that hangs here, and
@@ -83,13 +84,14 @@ func (d *Driver) handOverToBetterDisk() (to uint64) {
 	})
 }
 
-// declines reports whether m hands a leadership over to a node whose state machine writes a snapshot, or may hang too.
+// declines reports whether m transfers the leadership to this node while its state machine is writing a snapshot, or
+// may hang too.
 func (d *Driver) declines(m *pb.Message) bool {
 	return m.GetType() == pb.MsgTimeoutNow &&
 		(d.standsStill() || d.Applier.busyFor() > int64(busyTimeouts*d.Node.ElectionTicks/2))
 }
 
-// transferWait is a caller that waits for the end of a transfer.
+// transferWait is a caller that waits for the end of a leadership transfer.
 type transferWait struct {
 	to  uint64
 	end func(error)
@@ -108,7 +110,7 @@ func (d *Driver) Transfer(to uint64, end func(error)) bool {
 
 // endTransfer tells the callers how a transfer has ended.
 func (d *Driver) endTransfer(ended *replica.TransferEnd) {
-	if d.Leads() { // still
+	if d.Leads() { // the transfer has failed
 		retry := d.Node.Peers.Ticks() + int64(retryTimeouts*d.Node.ElectionTicks)
 		d.backoffs.full.until, d.backoffs.hung.until = min(d.backoffs.full.until, retry), min(d.backoffs.hung.until, retry)
 	}

@@ -13,42 +13,47 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// ConfCall is a change of the membership that was asked for on this node.
+// ConfCall is a change of the raft configuration that was asked for on this node, with a caller that waits for it.
 type ConfCall interface {
 	replica.ConfProposal
-	// End is called once: with nil when the change is applied here; with isUnknown when it may happen all the same.
+	// End is called once. err is nil and isUnknown false if the change is applied here. isUnknown says that the change may
+	// still be committed.
 	End(err error, isUnknown bool)
 }
 
-// Removal is how a node knows that it is no member any more.
+// Removal is a peer's evidence that this node was removed from a group.
+//
+// A node learns of its removal in two ways, in either order: it applies the entry (Applier.removalApplied), or a peer
+// tells it (Removal). With either, NodeRemoved is true. With only the first, RemovalUnconfirmed is true as well.
 type Removal struct {
-	How     string
-	Told    bool   // a member has told who the members are now
-	Version uint64 // of these members
-	By      uint64 // the peer whose refusal is the only sign of the removal; 0 = there is a better one
+	How     string // for people
+	Told    bool   // a member has reported a membership without this node
+	Version uint64 // of that membership
+	By      uint64 // the peer whose refusal is the only evidence; 0 = there is better evidence
 }
 
-// AllIDs returns every id of a configuration once, in order.
+// AllIDs returns the ids of a configuration, sorted and without duplicates.
 func AllIDs(state *pb.ConfState) []uint64 {
 	list := slices.Concat(state.GetVoters(), state.GetLearners(), state.GetVotersOutgoing(), state.GetLearnersNext())
 	slices.Sort(list)
 	return slices.Compact(list)
 }
 
-// IsMember reports whether a configuration has an id in any of its parts.
+// IsMember reports whether a configuration has an id, in any role.
 func IsMember(state *pb.ConfState, id uint64) bool {
 	return slices.Contains(state.GetVoters(), id) || slices.Contains(state.GetLearners(), id) ||
 		slices.Contains(state.GetVotersOutgoing(), id) || slices.Contains(state.GetLearnersNext(), id)
 }
 
-// OtherVoters returns the voters of both halves of a configuration but for the lives of self's member.
+// OtherVoters returns the incoming and outgoing voters of a configuration, without the lives of self's member.
 func OtherVoters(c *pb.ConfState, self uint64) []uint64 {
 	list := slices.Concat(c.GetVoters(), c.GetVotersOutgoing())
 	slices.Sort(list)
 	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return lifeid.Same(id, self) })
 }
 
-// IsMajority reports whether the voters that has says yes to are a majority in both halves of a configuration.
+// IsMajority reports whether the voters for which has is true are a quorum. A joint configuration needs both
+// majorities.
 func IsMajority(c *pb.ConfState, has func(id uint64) bool) bool {
 	voters, yes := quorum.JointConfig{{}, {}}, make(map[uint64]bool)
 	for half, ids := range [][]uint64{c.GetVoters(), c.GetVotersOutgoing()} {
@@ -59,8 +64,8 @@ func IsMajority(c *pb.ConfState, has func(id uint64) bool) bool {
 	return len(c.GetVoters()) > 0 && voters.VoteResult(yes) == quorum.VoteWon
 }
 
-// publishMembers shows what the core knows of the members. It comes before any peer can hear of the same Ready: a peer that
-// repairs its log must not be told of a configuration that is over.
+// publishMembers publishes the core's configuration to the other stages. It must run before the messages of the same
+// Ready are sent: a peer that repairs its log must not be told an outdated configuration.
 func (d *Driver) publishMembers(core *replica.Replica) {
 	settled := core.MembersSettled()
 	if !settled {
@@ -74,7 +79,7 @@ func (d *Driver) publishMembers(core *replica.Replica) {
 	}
 }
 
-// endChanges ends changes of the configuration that are not applied here.
+// endChanges ends the changes of the configuration that the core has given up.
 func (g *Group) endChanges(ends []replica.ChangeEnd) {
 	for _, e := range ends {
 		err := e.Err
@@ -85,8 +90,8 @@ func (g *Group) endChanges(ends []replica.ChangeEnd) {
 	}
 }
 
-// endChanges ends this node's changes of the members up to index, which are applied, or surely are in the snapshot that
-// was restored, and returns the rest.
+// endChanges reports success for this node's changes up to index, and returns the later ones. The changes up to index
+// are applied, or are part of a restored snapshot.
 func endChanges(members []replica.Membership, index uint64) []replica.Membership {
 	for len(members) > 0 && members[0].Index <= index {
 		if c := members[0].Change; c != nil {
@@ -97,8 +102,9 @@ func endChanges(members []replica.Membership, index uint64) []replica.Membership
 	return members
 }
 
-// noteSince notes since when the members are those of d. It comes before d can be seen: a stage that sees it must not
-// find an older version, which would pass for one that has these members.
+// noteSince updates Since for the new membership d, and reports whether only incarnations have changed. It must run
+// before d is published. Otherwise a reader could see d with the previous Since, and accept a version that has other
+// members.
 func (a *Applier) noteSince(before, d *apply.Membership) (same bool) {
 	same = a.group.Begun.Load() && sameMembers(before, d)
 	if !same {
@@ -107,8 +113,8 @@ func (a *Applier) noteSince(before, d *apply.Membership) (same bool) {
 	return same
 }
 
-// Since returns the oldest version whose members are the same as those now, but for incarnations: to have read any of
-// these is to have decided on what is now.
+// Since returns the oldest version that differs from the present membership only in incarnations. A change that was
+// decided on any version from there on is no conflict.
 func (a *Applier) Since() uint64 { return a.since.Load() }
 
 // sameMembers reports whether two memberships differ in incarnations at most.
@@ -129,30 +135,31 @@ func sameMembers(a, b *apply.Membership) bool {
 	return true
 }
 
-// follow notes what a new membership says about this node.
+// follow notes this node's role in a new membership, and passes the membership on to the node.
 func (a *Applier) follow(d *apply.Membership, same bool) {
 	g, self := a.group, a.group.Node.ID()
-	isOne := IsMember(d.State, self)
-	toCome := lifeid.IsLater(self) && !slices.Contains(d.Removed, self) // these are the members of the life before
-	a.removalApplied.Store(len(d.State.GetVoters()) > 0 && !isOne && !toCome)
+	isMember := IsMember(d.State, self)
+	toCome := lifeid.IsLater(self) && !slices.Contains(d.Removed, self) // this later life has yet to be added
+	a.removalApplied.Store(len(d.State.GetVoters()) > 0 && !isMember && !toCome)
 	a.learner.Store(slices.Contains(d.State.GetLearners(), g.Node.ID()))
 	g.Shell.FollowMembers(d, same)
-	if isOne {
+	if isMember {
 		g.removal.Store(nil)
 	}
 }
 
-// RemovalUnconfirmed reports whether this node has applied its removal and no remaining member has said that it has done the same.
-// The log of a leader tells others of a commit before it is durable in its own: until a remaining member has it on the
-// disk, the group may need the vote of this node once more, and it must not be switched off.
+// RemovalUnconfirmed reports whether this node has applied its removal, and no remaining member has confirmed that it
+// has applied it too. A leader announces a commit before the commit index is durable in its own log. Until a remaining
+// member has it on disk, the group may need this node's vote once more, so the node must not be switched off.
 func (g *Group) RemovalUnconfirmed() bool {
 	return g.Applier.removalApplied.Load() && g.removal.Load() == nil
 }
 
-// NodeRemoved reports whether this node takes itself for removed: it takes nothing, and stands for no election but for onlyRefused.
+// NodeRemoved reports whether this node considers itself removed from the group. It then accepts no commands or reads,
+// and does not stand for election unless onlyRefused is true.
 func (g *Group) NodeRemoved() bool { return g.removal.Load() != nil || g.Applier.removalApplied.Load() }
 
-// VotesAlone reports whether this node is the only voter, which no other one can replace as the leader without it.
+// VotesAlone reports whether this node is the only voter, so that no other node can be elected without it.
 func (g *Group) VotesAlone() bool {
 	return g.MembersSettled() && len(OtherVoters(g.conf.Load(), g.Node.ID())) == 0
 }
@@ -161,50 +168,50 @@ func (g *Group) VotesAlone() bool {
 // the peer may have refused it only because it has not started this group yet, and the other voters may need this node's vote or
 // log. If the node really was removed, it gets no votes.
 func (g *Group) onlyRefused() bool {
-	gone := g.removal.Load()
-	return gone != nil && gone.By != 0 && !g.Applier.removalApplied.Load()
+	removal := g.removal.Load()
+	return removal != nil && removal.By != 0 && !g.Applier.removalApplied.Load()
 }
 
-// Learner reports whether this node learns, as of what is applied here.
+// Learner reports whether this node is a learner in the membership that is applied here.
 func (g *Group) Learner() bool { return g.Applier.learner.Load() }
 
-// Removal returns how this node knows that it is no member any more, nil when it does not.
+// Removal returns a peer's evidence that this node was removed, or nil.
 func (g *Group) Removal() *Removal { return g.removal.Load() }
 
-// LearnRemoval notes that this node is no member any more, told by a node that has seen it leave.
-func (g *Group) LearnRemoval(gone Removal) {
-	if before := g.removal.Load(); before != nil && before.Told && !gone.Told {
-		return // nothing that is not known
+// LearnRemoval notes a peer's evidence that this node was removed.
+func (g *Group) LearnRemoval(removal Removal) {
+	if before := g.removal.Load(); before != nil && before.Told && !removal.Told {
+		return // the stored evidence is better
 	}
-	before := g.removal.Swap(&gone)
-	if g.outdated(&gone) {
-		g.removal.CompareAndSwap(&gone, nil)
+	before := g.removal.Swap(&removal)
+	if g.outdated(&removal) {
+		g.removal.CompareAndSwap(&removal, nil)
 		return
 	}
 	if before == nil {
-		g.Log.Warn("this node was removed from the group, and can be stopped when the command that removed it has ended", "how", gone.How)
+		g.Log.Warn("this node was removed from the group, and can be stopped when the command that removed it has ended", "how", removal.How)
 	}
 }
 
-// outdated reports whether this node has learned of a leader, or that it was added again, after the word was judged that it is
-// no member. That stage had nothing to take back yet. Were the word to stand, a leader would go on to lead, and take no
-// commands.
-func (g *Group) outdated(gone *Removal) bool {
-	if !gone.Told {
+// outdated reports whether this node has heard of a leader, or was added again, since the caller judged the evidence.
+// Either event clears the stored Removal, but may have come before it was stored. If the Removal then stayed, a leader
+// would keep leading and refuse all commands.
+func (g *Group) outdated(removal *Removal) bool {
+	if !removal.Told {
 		return g.Leader.Load() != 0 && !g.Applier.removalApplied.Load()
 	}
 	d := g.Applier.Membership()
-	return d.Version > gone.Version && IsMember(d.State, g.Node.ID())
+	return d.Version > removal.Version && IsMember(d.State, g.Node.ID())
 }
 
-// HearMembers takes a peer's word of what the members are. It counts when it is newer than what this node has applied,
-// because the peer tells what is committed. A node that has applied its own removal takes a member's word that it has
-// done so too. It reports whether this node learns from it that it was removed. A peer that has refused this node, and now
-// counts it as a member, takes the refusal back.
+// HearMembers takes a membership that a peer has reported: its version, and whether it has this node. It reports
+// whether that proves this node's removal. A peer reports only what is committed, so a newer version without this node
+// does. So does the same version from a remaining member, if this node has applied its removal and waits for
+// confirmation. If the membership has this node, a refusal by the same peer is withdrawn.
 func (g *Group) HearMembers(from, version uint64, has bool) bool {
 	d := g.Applier.Membership()
 	if has {
-		if gone := g.removal.Load(); gone != nil && gone.By == from && g.removal.CompareAndSwap(gone, nil) {
+		if removal := g.removal.Load(); removal != nil && removal.By == from && g.removal.CompareAndSwap(removal, nil) {
 			g.Log.Info("this node is a member all the same", "from", from)
 		}
 		return false
@@ -214,16 +221,18 @@ func (g *Group) HearMembers(from, version uint64, has bool) bool {
 	return missed || confirmed
 }
 
-// HearRefusal takes the word of a peer that refuses this node because it was removed. A group with a leader knows better
-// than a peer that lags; without one the next attempt to connect tells the same. A group that is new here, or asks the others
-// because its log is damaged, may be refused by all of them. One that only loads its state will hear from a leader.
+// HearRefusal takes the refusal of a peer that says that this node was removed. The peer may lag, so a group with a
+// leader ignores it; if the group loses its leader, the next attempt to connect brings the refusal again. A group that
+// is new here, or that asks its peers because its log is damaged, believes it, because all peers may refuse it. A group
+// that is only loading its state waits to hear from a leader.
 //
-// The peer only says that this node is in none of the groups that it has begun. This one may not be among them yet. So the
-// only voter, without which no member can be removed, does not believe it, and any other node goes on asking the members: see
-// MissesLeader. The peer may take its connections again, and another one may never have refused them.
+// The refusal only means that this node is in none of the groups that the peer has begun, and the peer may not have
+// begun this group yet. So the only voter, without which no member can be removed, ignores it. Any other node keeps
+// asking the members (MissesLeader): the peer may accept connections again, and other members may never have refused
+// them.
 func (g *Group) HearRefusal(peer uint64, text string) {
 	if g.New.Load() && g.beginsEmpty() {
-		return // it is to join
+		return // it waits to be added
 	}
 	asks := g.New.Load() || !g.Begun.Load() && g.Startup.Load() != nil
 	alone := g.Leader.Load() == 0 || g.RemovalUnconfirmed()
@@ -233,15 +242,16 @@ func (g *Group) HearRefusal(peer uint64, text string) {
 	}
 }
 
-// loneRounds is for how many half election timeouts a group has no leader before it asks whether this node was removed.
+// loneRounds is how many half election timeouts a group goes without a leader before it asks whether this node was
+// removed.
 const loneRounds = 4
 
-// MissesLeader is called every half election timeout. It returns the other members when one of them is to be asked
-// whether this node was removed: a node may miss the entry that removes it, because the others send it nothing any more. If
-// the caller may not ask now the group stays due.
+// MissesLeader is called every half election timeout. It returns the other members when it is time to ask one of them
+// whether this node was removed. A node can miss the entry that removes it, because the leader stops replicating to it.
+// If mayAsk is false the group stays due for the next call.
 func (g *Group) MissesLeader(mayAsk bool) (others []uint64) {
-	gone := g.removal.Load()
-	if g.Leader.Load() != 0 && !g.RemovalUnconfirmed() || !g.Begun.Load() || gone != nil && gone.By == 0 {
+	removal := g.removal.Load()
+	if g.Leader.Load() != 0 && !g.RemovalUnconfirmed() || !g.Begun.Load() || removal != nil && removal.By == 0 {
 		g.lone = 0
 		return nil
 	}
@@ -252,8 +262,8 @@ func (g *Group) MissesLeader(mayAsk bool) (others []uint64) {
 	return slices.DeleteFunc(AllIDs(g.Applier.Membership().State), func(id uint64) bool { return id == g.Node.ID() })
 }
 
-// Absence says why this node has no part in the group when that is not an election's doing: it was removed, it is
-// refused, it was never added, or it is in another cluster than its options describe. nil when none of these is known.
+// Absence returns why this node cannot take part in the group, apart from elections: it was removed, is refused, was
+// never added, or is in another cluster than its options describe. It returns nil if none of these is known.
 func (g *Group) Absence() error {
 	if err := g.absenceForPeers(); err != nil {
 		return err
@@ -267,11 +277,11 @@ func (g *Group) Absence() error {
 // absenceForPeers is Absence for calls that other members forward. A mistake in this node's options does not concern those.
 func (g *Group) absenceForPeers() error {
 	if e := g.Node.Ending(); e != nil && e.Next != 0 {
-		return nil // what the others say of this life does not count for the next
+		return nil // what peers say of this life does not apply to the next one
 	}
 	self := g.Node.ID()
-	if gone := g.removal.Load(); gone != nil {
-		return fmt.Errorf("%w: group %d: %s", ErrRemoved, g.ID, gone.How)
+	if removal := g.removal.Load(); removal != nil {
+		return fmt.Errorf("%w: group %d: %s", ErrRemoved, g.ID, removal.How)
 	}
 	if g.RemovalUnconfirmed() {
 		return fmt.Errorf("%w: group %d has removed node %d, and no remaining member has confirmed it yet: "+
@@ -289,7 +299,7 @@ func (g *Group) absenceForPeers() error {
 	return nil
 }
 
-// catchUp notes that the node's own first read was served.
+// catchUp notes that the node's own first linearizable read was served.
 func (g *Group) catchUp() {
 	if !g.CaughtUp.Swap(true) {
 		g.Log.Info("caught up", "applied", g.Applier.Applied())
