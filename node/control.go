@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// What has to be asked of the leader, or of whoever knows, travels in request frames of the
-// transport, one hop, and is answered with what became of it:
+// A control request asks one peer, usually the leader, for something that is not a command: its members, a step of a
+// change, or a leadership transfer. It is never forwarded. Request and answer are frames of the transport:
 //
 //	control: u64 id │ JSON (controlRequest)
 //	answer:  u64 id │ JSON (controlAnswer)
@@ -30,14 +30,14 @@ const (
 	controlsAtOnce  = 64        // requests of peers that a node works on at a time
 )
 
-// What is asked, in controlRequest.Ask.
+// The values of controlRequest.Ask.
 const (
 	askMembers  = "members"  // the members that the node knows; the group stays quiesced
-	askLook     = "look"     // what the node knows of the members, and of how far they are if it leads
+	askLook     = "look"     // the members, and from a leader also their progress
 	askChange   = "change"   // make one change of the configuration
 	askTransfer = "transfer" // hand the leadership over
-	askRemoved  = "gone"     // a notice: the receiver is not a member any more
-	askMoved    = "moved"    // a notice: where members are, as of a version
+	askRemoved  = "gone"     // a notice: the receiver was removed
+	askMoved    = "moved"    // a notice: the members' addresses as of Version
 	askKnows    = "knows"    // a notice: which commands the program of the sender knows; its group is 0
 	askSum      = "sum"      // a notice: what the sender's state machine has answered in a block up to Version
 	askCut      = "cut"      // a notice: who writes a snapshot, and who may; see drive.CutNote
@@ -45,12 +45,12 @@ const (
 
 type controlRequest struct {
 	Ask     string       `json:"ask"`
-	Version uint64       `json:"version,omitempty"` // the change was decided on it
+	Version uint64       `json:"version,omitempty"` // of the membership that the step was planned for
 	Steps   []memberStep `json:"steps,omitempty"`
-	Members []Member     `json:"members,omitempty"` // what the directory is to say
+	Members []Member     `json:"members,omitempty"` // addresses and incarnations to store
 	To      uint64       `json:"to,omitempty"`
 	Joining []uint64     `json:"joining,omitempty"` // of askLook: ask these learners what they have applied
-	Confirm bool         `json:"confirm,omitempty"` // of askLook: make sure that nothing newer is committed; earlier releases do not
+	Confirm bool         `json:"confirm,omitempty"` // of askLook: verify the leadership first; earlier releases ignore it
 	Now     *Membership  `json:"now,omitempty"`     // of a notice
 
 	Commands map[string]string `json:"commands,omitempty"` // see Options.Commands
@@ -67,8 +67,8 @@ type memberStep struct {
 const (
 	becomesVoter   = "voter"
 	becomesLearner = "learner"
-	becomesRemoved = "nothing" // leaves
-	becomesKnown   = "known"   // stays what it is, and the membership says something else about it
+	becomesRemoved = "nothing" // is removed
+	becomesKnown   = "known"   // keeps its role; only its addresses or incarnation change
 )
 
 type controlAnswer struct {
@@ -80,18 +80,18 @@ type controlAnswer struct {
 	Passes bool        `json:"passes,omitempty"`
 	Now    *Membership `json:"now,omitempty"`
 	Since  uint64      `json:"since,omitempty"` // see drive.Applier.Since
-	// Unplaced is the members whose address the membership does not have: Now has what the options of
-	// the node that answers say.
+	// Unplaced has the members without an address in the membership. For these, Now has the address from the options of
+	// the node that answers.
 	Unplaced []uint64         `json:"unplaced,omitempty"`
 	Members  []memberPosition `json:"members,omitempty"` // of a leader
-	// Applied is how far the state machine of the node that answers is. Earlier releases do not tell: 0.
+	// Applied is the applied index of the node that answers. Earlier releases leave it 0.
 	Applied   uint64 `json:"applied,omitempty"`
 	Restoring bool   `json:"restoring,omitempty"` // it is reading a snapshot
-	// GroupRemoved: the catalog says so. Earlier releases do not tell.
+	// GroupRemoved says that the catalog has removed the group. Earlier releases never set it.
 	GroupRemoved bool `json:"group_removed,omitempty"`
 }
 
-// memberPosition is how far a leader knows a member to be.
+// memberPosition is a member's progress as the leader knows it.
 type memberPosition struct {
 	ID          uint64 `json:"id"`
 	Entries     uint64 `json:"entries"` // behind the leader, in its log or in its state machine
@@ -108,13 +108,14 @@ func (p memberPosition) isNear() bool {
 	return p.Entries <= closeEntries && p.Bytes <= closeBytes && p.Connected && p.Replicating && !p.Restoring
 }
 
-// control is the requests under way, of this node and to it.
+// control sends control requests to peers, and serves theirs.
 type control struct {
 	node   *Node
-	tokens chan struct{} // one for each request of a peer that is worked on
+	tokens chan struct{} // one for each request of a peer that is being served
 	out    *requests[asked]
 }
 
+// asked is a request that waits for its answer.
 type asked struct {
 	to     uint64
 	answer chan controlAnswer // has room for one
@@ -130,7 +131,8 @@ func (c *control) patience() time.Duration {
 	return 5 * c.node.drive.ElectionTimeout()
 }
 
-// ask has a node do something and waits for the answer. An error other than ErrUnknown says that nothing was done.
+// ask sends a request to a node, which may be this one, and waits for the answer. After an error the request may still
+// have had its effect: see surelyNotMade.
 func (c *control) ask(ctx context.Context, g *Group, to uint64, r controlRequest) (controlAnswer,
 	error) {
 	ctx, cancel := context.WithTimeout(ctx, c.patience())
@@ -185,7 +187,7 @@ func (c *control) send(to, group uint64, kind transport.Kind, id uint64, body an
 	return c.node.transport.Send(to, group, kind, payload)
 }
 
-// notify sends a small notice that bulk does not delay.
+// notify sends a small notice that bulk traffic does not delay.
 func (c *control) notify(to, group uint64, r controlRequest) error {
 	b, err := json.Marshal(r)
 	if err != nil {
@@ -194,7 +196,7 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 	return c.node.transport.SendUrgent(to, group, kindControl, append(make([]byte, 8), b...))
 }
 
-// handle takes a frame of a peer. What it asks for is done on a goroutine of its own.
+// handle takes a control frame of a peer. A notice is handled at once, a request on a goroutine of its own.
 func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte) error {
 	if len(payload) < 8 || len(payload) > controlBytesMax {
 		return drive.ErrFrame
@@ -258,7 +260,7 @@ func (c *control) answered(from, id uint64, body []byte) error {
 	return nil
 }
 
-// serve does what is asked, on this node.
+// serve carries out a request on this node.
 func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (controlAnswer, error) {
 	if g == nil {
 		return controlAnswer{}, drive.ErrNotHere
@@ -303,7 +305,7 @@ func controlAnswerOf(a controlAnswer, err error) controlAnswer {
 	return a
 }
 
-// err is the error that the answer carries, nil when what was asked is done.
+// err returns the error in the answer, nil if the request has succeeded.
 func (a *controlAnswer) err(from uint64) error {
 	if a.Code == "" {
 		return nil
