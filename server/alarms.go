@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -180,7 +181,7 @@ func (a *alarms) patience() time.Duration {
 
 // tick tells groups the time. What becomes of a tick shows when it is applied.
 func (a *alarms) tick(ctx context.Context, groups []*node.Group) {
-	if len(a.server.node.KnownElsewhere(a.server.noWait, tickCommand)) > 0 {
+	if len(a.server.node.KnownElsewhere(a.server.noWait, commands.TickFeature)) > 0 {
 		return // some member has yet to be upgraded, and a tick would stop its group
 	}
 	ctx, cancel := context.WithTimeout(ctx, alarmTime)

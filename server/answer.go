@@ -1,13 +1,11 @@
 package server
 
 import (
-	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/value"
-	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // Simple is an answer in RESP's short form, such as OK.
@@ -15,6 +13,16 @@ type Simple string
 
 // Verbatim is an answer that is a text for people: redis-cli prints it as it is.
 type Verbatim string
+
+// appendReply appends an answer, or an error if the answer has no RESP form.
+func appendReply(dst []byte, v resp.Version, answer any) []byte {
+	start := len(dst)
+	dst, ok := appendAnswer(dst, v, answer)
+	if !ok {
+		return commands.AppendError(dst[:start], noForm(answer))
+	}
+	return dst
+}
 
 // appendAnswer appends the form of an answer in a version of the protocol. The table in the documentation of [RESP] has
 // the forms. ok is false for an answer that has none, and nothing useful is in the result then.
@@ -39,7 +47,7 @@ func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 	case Verbatim:
 		return v.AppendVerbatim(dst, string(a)), true
 	case error:
-		return appendError(dst, a), true
+		return commands.AppendError(dst, a), true
 	case []byte:
 		if a == nil {
 			return v.AppendNull(dst), true
@@ -88,23 +96,6 @@ func appendMembers(dst []byte, v resp.Version, members []value.Member) (_ []byte
 		}
 	}
 	return dst, true
-}
-
-// appendError appends an error of the service.
-func appendError(dst []byte, err error) []byte { return resp.AppendError(dst, errorText(err)) }
-
-// errorText returns an error with its kind in front. One that does not tell it, by its code or by a first word in
-// capitals, as Redis names them, gets the general one: ERR.
-func errorText(err error) string {
-	text := err.Error()
-	if e, ok := errors.AsType[*statemachine.Error](err); ok {
-		return e.Code() + " " + text
-	}
-	word, _, _ := strings.Cut(text, " ")
-	if word == "" || strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
-		return "ERR " + text
-	}
-	return text
 }
 
 // noForm is the answer that stands in for one that has no RESP form.

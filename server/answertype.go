@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // answerDepthMax bounds how deep answers may be nested: a pointer may lead back to where it came from.
@@ -84,7 +85,7 @@ func (w *answerWriter) special(dst []byte, v reflect.Value) (_ []byte, ok bool) 
 	case encoding.TextMarshaler:
 		text, err := a.MarshalText()
 		if err != nil {
-			return appendError(dst, err), true
+			return commands.AppendError(dst, err), true
 		}
 		return resp.AppendBulk(dst, text), true
 	}

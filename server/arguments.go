@@ -16,10 +16,10 @@ var (
 
 // Lookup returns a copy of argument i, and reports whether there are so many. It is for arguments that may be left out.
 func (c Command) Lookup(i int) (arg string, ok bool) {
-	if i < 0 || i >= len(c.args) {
+	if i < 0 || i >= len(c.words.Args) {
 		return "", false
 	}
-	return string(c.args[i]), true
+	return string(c.words.Args[i]), true
 }
 
 // Int returns argument i as an integer. Like Redis it takes only the one way in which an integer is printed, and no

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -49,11 +50,11 @@ func (s *Server) call(ctx context.Context, g *node.Group, r statemachine.Request
 	}
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
-	result, err := s.carryOut(ctx, g, a.command, a.spec)
+	result, err := s.carryOut(ctx, g, a.Command, a.Spec)
 	if err != nil {
 		return nil, err
 	}
-	return a.answer(s.unshared(g, result.Answer)), nil
+	return a.Answer(s.unshared(g, result.Answer)), nil
 }
 
 // unshared returns an answer whose memory holds nothing else, because strings of a typed answer keep it. The answers to
@@ -80,12 +81,12 @@ func (s *Server) Start(_ context.Context, r statemachine.Request) statemachine.P
 	if err != nil {
 		return pending{err: err}
 	}
-	return pending{server: s, admitted: a, begun: time.Now(), call: startCommand(s.group, a.command, a.spec.kind)}
+	return pending{server: s, Admitted: a, begun: time.Now(), call: startCommand(s.group, a.Command, a.Spec.Kind)}
 }
 
 // pending is a command that was started.
 type pending struct {
-	admitted
+	commands.Admitted
 	server *Server
 	begun  time.Time
 	call   node.Call
@@ -102,25 +103,25 @@ func (p pending) Wait(ctx context.Context) ([]byte, error) {
 	result, err := p.call.Wait(ctx)
 	if _, lost := errors.AsType[*node.NotLeaderError](err); lost || errors.Is(err, node.ErrOverloaded) {
 		// It is surely not applied, and Call would have tried again or waited for room.
-		result, err = p.server.ask(ctx, p.server.group, p.command, p.spec.kind)
+		result, err = p.server.ask(ctx, p.server.group, p.Command, p.Spec.Kind)
 	}
-	p.server.observe(p.server.group, p.spec, p.spec.kind, err, time.Since(p.begun))
+	p.server.observe(p.server.group, p.Spec, p.Spec.Kind, err, time.Since(p.begun))
 	if err != nil {
 		return nil, err
 	}
-	return p.answer(p.server.unshared(p.server.group, result.Answer)), nil
+	return p.Answer(p.server.unshared(p.server.group, result.Answer)), nil
 }
 
 // carryOut has a group carry out a command that may enter the log.
-func (s *Server) carryOut(ctx context.Context, g *node.Group, command []byte, spec *CommandSpec) (r node.Result, err error) {
+func (s *Server) carryOut(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
 	begun := time.Now()
-	r, err = s.ask(ctx, g, command, spec.kind)
-	s.observe(g, spec, spec.kind, err, time.Since(begun))
+	r, err = s.ask(ctx, g, command, spec.Kind)
+	s.observe(g, spec, spec.Kind, err, time.Since(begun))
 	return r, err
 }
 
-func (s *Server) ask(ctx context.Context, g *node.Group, command []byte, kind commandKind) (node.Result, error) {
-	if kind == kindRead {
+func (s *Server) ask(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
+	if kind == commands.Read {
 		return g.Read(ctx, command, node.Linearizable)
 	}
 	return g.Propose(ctx, command)

@@ -8,16 +8,17 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 
 func testCodec(t *testing.T) respCodec[any] {
 	t.Helper()
-	table, err := newCommandTable([]CommandSpec{Write("set", 3), Read("get", 2), Write("del", -2)})
+	table, err := newTable([]CommandSpec{Write("set", 3), Read("get", 2), Write("del", -2)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return respCodec[any]{commands: table}
+	return respCodec[any]{table}
 }
 
 func TestCommandsPassTheLogUnchanged(t *testing.T) {
@@ -48,21 +49,21 @@ func TestArity(t *testing.T) {
 		want         bool
 	}{{1, 1, true}, {1, 2, false}, {2, 1, false}, {-2, 1, false}, {-2, 2, true}, {-2, 9, true}} {
 		spec := Write("x", test.arity)
-		if got := spec.accepts(test.words); got != test.want {
+		if got := spec.spec.Accepts(test.words); got != test.want {
 			t.Errorf("arity %d, %d words: got %v", test.arity, test.words, got)
 		}
 	}
 }
 
 func TestFindIgnoresCase(t *testing.T) {
-	table := testCodec(t).commands
+	table := testCodec(t).table
 	for _, name := range []string{"get", "GET", "gEt"} {
-		if spec := table.find([]byte(name), 2); spec == nil || spec.name != "get" {
+		if spec := table.Find([]byte(name), 2); spec == nil || spec.Name != "get" {
 			t.Errorf("%s: found %v", name, spec)
 		}
 	}
 	for _, name := range []string{"", "gets", strings.Repeat("GET", 100)} {
-		if spec := table.find([]byte(name), 2); spec != nil {
+		if spec := table.Find([]byte(name), 2); spec != nil {
 			t.Errorf("%s: found %v", name, spec)
 		}
 	}
@@ -70,7 +71,7 @@ func TestFindIgnoresCase(t *testing.T) {
 
 func TestUnknownCommandEchoesLittle(t *testing.T) {
 	long := []byte(strings.Repeat("x", 10_000))
-	if n := len(unknownCommand(long, [][]byte{long, long, long})); n > 400 {
+	if n := len(commands.Unknown(long, [][]byte{long, long, long})); n > 400 {
 		t.Errorf("the text has %d bytes", n)
 	}
 }
@@ -79,31 +80,31 @@ func TestFailures(t *testing.T) {
 	address := func(id uint64) string { return map[uint64]string{2: "127.0.0.1:7002"}[id] }
 	tests := []struct {
 		err    error
-		kind   commandKind
+		kind   commands.Kind
 		status wire.Status
 		begin  string
 	}{
-		{node.ErrNoLeader, kindWrite, wire.NoLeader, "CLUSTERDOWN "},
-		{fmt.Errorf("wrapped: %w", node.ErrOverloaded), kindWrite, wire.Overloaded, "OVERLOADED "},
-		{node.ErrTooLarge, kindWrite, wire.TooLarge, "TOOLARGE "},
-		{node.ErrDiskFull, kindWrite, wire.DiskFull, "DISKFULL "},
-		{node.ErrClosed, kindRead, wire.Closed, "CLOSED "},
-		{node.ErrGroupFailed, kindRead, wire.Failed, "FAILED "},
-		{node.ErrQueryPanic, kindRead, wire.Refused, "ERR "},
-		{&node.NotLeaderError{Leader: 2}, kindWrite, wire.NotLeader, "NOTLEADER "},
-		{&node.NotLeaderError{}, kindWrite, wire.NotLeader, "NOTLEADER "},
-		{node.ErrBehind, kindRead, wire.Behind, "BEHIND "},
-		{node.ErrGroupRemoved, kindWrite, wire.NoGroup, "NOGROUP "},
-		{node.ErrSessionExpired, kindWrite, wire.SessionExpired, "SESSIONEXPIRED "},
-		{node.ErrSequenceTooOld, kindWrite, wire.SequenceTooOld, "SEQUENCETOOOLD "},
-		{node.ErrSessionFull, kindWrite, wire.SessionFull, "SESSIONFULL "},
-		{fmt.Errorf("%w: before: %w", node.ErrUnknown, node.ErrSessionExpired), kindWrite,
+		{node.ErrNoLeader, commands.Write, wire.NoLeader, "CLUSTERDOWN "},
+		{fmt.Errorf("wrapped: %w", node.ErrOverloaded), commands.Write, wire.Overloaded, "OVERLOADED "},
+		{node.ErrTooLarge, commands.Write, wire.TooLarge, "TOOLARGE "},
+		{node.ErrDiskFull, commands.Write, wire.DiskFull, "DISKFULL "},
+		{node.ErrClosed, commands.Read, wire.Closed, "CLOSED "},
+		{node.ErrGroupFailed, commands.Read, wire.Failed, "FAILED "},
+		{node.ErrQueryPanic, commands.Read, wire.Refused, "ERR "},
+		{&node.NotLeaderError{Leader: 2}, commands.Write, wire.NotLeader, "NOTLEADER "},
+		{&node.NotLeaderError{}, commands.Write, wire.NotLeader, "NOTLEADER "},
+		{node.ErrBehind, commands.Read, wire.Behind, "BEHIND "},
+		{node.ErrGroupRemoved, commands.Write, wire.NoGroup, "NOGROUP "},
+		{node.ErrSessionExpired, commands.Write, wire.SessionExpired, "SESSIONEXPIRED "},
+		{node.ErrSequenceTooOld, commands.Write, wire.SequenceTooOld, "SEQUENCETOOOLD "},
+		{node.ErrSessionFull, commands.Write, wire.SessionFull, "SESSIONFULL "},
+		{fmt.Errorf("%w: before: %w", node.ErrUnknown, node.ErrSessionExpired), commands.Write,
 			wire.Unknown, "UNKNOWN "},
-		{fmt.Errorf("%w: before: %w", node.ErrUnknown, &node.NotLeaderError{Leader: 2}), kindWrite,
+		{fmt.Errorf("%w: before: %w", node.ErrUnknown, &node.NotLeaderError{Leader: 2}), commands.Write,
 			wire.Unknown, "UNKNOWN "},
-		{node.ErrUnknown, kindWrite, wire.Unknown, "UNKNOWN outcome unknown"},
-		{errors.New("something new"), kindWrite, wire.Unknown, "UNKNOWN outcome unknown"},
-		{node.ErrUnknown, kindRead, wire.Unknown, "UNKNOWN no answer"},
+		{node.ErrUnknown, commands.Write, wire.Unknown, "UNKNOWN outcome unknown"},
+		{errors.New("something new"), commands.Write, wire.Unknown, "UNKNOWN outcome unknown"},
+		{node.ErrUnknown, commands.Read, wire.Unknown, "UNKNOWN no answer"},
 	}
 	for _, test := range tests {
 		f := failureOf(test.err, test.kind, address)
@@ -116,7 +117,7 @@ func TestFailures(t *testing.T) {
 			t.Errorf("%v: not applied is %v, the text is %q", test.err, isSure, f.text)
 		}
 	}
-	if f := failureOf(&node.NotLeaderError{Leader: 2}, kindWrite, address); !strings.HasSuffix(
+	if f := failureOf(&node.NotLeaderError{Leader: 2}, commands.Write, address); !strings.HasSuffix(
 		f.text, "ask 127.0.0.1:7002") {
 		t.Errorf("the leader is not named: %q", f.text)
 	}
@@ -136,7 +137,7 @@ func TestFatalIsNoAnswer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	payload := appendCommand(nil, NewCommand("set", "a", "b"))
+	payload := NewCommand("set", "a", "b").words.Append(nil)
 	if answer, err := machine.Apply(statemachine.Meta{}, payload); err == nil {
 		t.Fatalf("got the answer %q", answer)
 	}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // commandTimes has how long each command of the service takes. Its series are those of the commands that the service declares
@@ -17,14 +19,14 @@ type commandTimes struct {
 // transactionLabel is the command that transactions are counted as.
 const transactionLabel = "exec"
 
-func newCommandTimes(commands commandTable) commandTimes {
+func newCommandTimes(table commands.Table) commandTimes {
 	all := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "connect_service_command_seconds",
 		Help:    "Time from the start of a command on this node to its outcome, by the name that the service has declared.",
 		Buckets: prometheus.ExponentialBuckets(100e-6, 4, 10), // 100 microseconds to 26 seconds
 	}, []string{"command"})
-	t := commandTimes{all: all, of: make(map[string]*atomic.Pointer[prometheus.Observer], len(commands))}
-	for name := range commands {
+	t := commandTimes{all: all, of: make(map[string]*atomic.Pointer[prometheus.Observer], len(table))}
+	for name := range table {
 		t.of[name] = new(atomic.Pointer[prometheus.Observer])
 	}
 	if t.of[transactionLabel] == nil {
@@ -34,10 +36,10 @@ func newCommandTimes(commands commandTable) commandTimes {
 }
 
 // observe counts one command. A transaction has no declaration: spec is nil.
-func (t *commandTimes) observe(spec *CommandSpec, took time.Duration) {
+func (t *commandTimes) observe(spec *commands.Spec, took time.Duration) {
 	name := transactionLabel
 	if spec != nil {
-		name = spec.name
+		name = spec.Name
 	}
 	series := t.of[name]
 	if series == nil {

@@ -22,7 +22,7 @@ func loadConfig(file string, over config.Overrides) (*config.Config, error) {
 func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.Options {
 	o := node.Options{
 		Machines:         service.machines,
-		Commands:         service.commands.forms(),
+		Commands:         service.commands.Forms(),
 		ClusterID:        c.Cluster.ID,
 		ID:               c.Node.ID,
 		Dir:              c.Node.Data,

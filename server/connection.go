@@ -4,10 +4,8 @@ import (
 	"fmt"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/commands"
 )
-
-// changeConnection is what [Connection] declares.
-type changeConnection func(state string, c Command) (next string, answer any, err error)
 
 // connectionBytesMax is the largest state of a connection: it goes with each of its commands.
 const connectionBytesMax = 1 << 10
@@ -23,41 +21,34 @@ func Connection(
 	name string, arity int, change func(state string, c Command) (next string, answer any, err error),
 ) CommandSpec {
 	s := Write(name, arity)
-	s.change = (*changeConnection)(&change)
+	s.spec.Change = new(commands.ChangeFunc(func(state string, w commands.Words, v resp.Version) (string, []byte, error) {
+		next, answer, err := change(state, Command{w})
+		if err != nil {
+			return "", nil, err
+		}
+		return next, appendReply(nil, v, answer), nil
+	}))
 	return s
 }
 
 // Connection returns what commands declared with [Connection] have set for the connection that the command came over.
-func (c Command) Connection() string { return c.setting.Text }
+func (c Command) Connection() string { return c.words.Setting.Text }
 
 // change carries out a command that was declared with Connection.
-func (c *respConn) change(spec *CommandSpec, words [][]byte) {
-	if !spec.accepts(len(words)) {
-		c.refuse(spec.wrongArity())
+func (c *respConn) change(spec *commands.Spec, words [][]byte) {
+	if !spec.Accepts(len(words)) {
+		c.refuse(spec.WrongArity())
 		return
 	}
-	next, answer, err := spec.changed(c.client.state, Command{name: spec.name, args: words[1:], setting: c.setting()})
+	call := commands.Words{Name: spec.Name, Args: words[1:], Setting: c.setting()}
+	next, reply, err := spec.ChangeConnection(c.client.state, call, c.client.version)
 	if err == nil && len(next) > connectionBytesMax {
 		err = fmt.Errorf("the state of a connection has at most %d bytes", connectionBytesMax)
 	}
 	if err != nil {
-		c.refuse(errorText(err))
+		c.refuse(commands.ErrorText(err))
 		return
-	}
-	reply, ok := appendAnswer(nil, c.client.version, answer)
-	if !ok {
-		reply = resp.AppendError(nil, errorText(noForm(answer)))
 	}
 	c.client.state = next
 	c.reply(reply)
-}
-
-// changed calls the service. One client's arguments must not end the process of a node.
-func (s *CommandSpec) changed(state string, c Command) (next string, answer any, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("the service panicked on '%s': %v", s.name, v)
-		}
-	}()
-	return (*s.change)(state, c)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"maps"
 	"time"
+
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // CreateGroup creates a group, as the admin listener does.
@@ -28,8 +30,8 @@ func (s Service) MachineFor(group uint64) error {
 // WithoutBlocks returns the service as a release has it that knows neither transactions nor version 3 of the Redis
 // protocol: its node tells the others another form of them.
 func (s Service) WithoutBlocks() Service {
-	table := commandTable{blockFeature: new(CommandSpec), settingFeature: new(CommandSpec),
-		textFeature: new(CommandSpec)}
+	table := commands.Table{commands.BlockFeature: new(commands.Spec), commands.SettingFeature: new(commands.Spec),
+		commands.TextFeature: new(commands.Spec)}
 	maps.Copy(table, s.commands)
 	s.commands = table
 	return s

@@ -7,34 +7,33 @@ import (
 
 // TestExtendedCommand calls a command whose newer form is another one in the log.
 func TestExtendedCommand(t *testing.T) {
-	table, err := newCommandTable([]CommandSpec{Write("set", -3), Write("set.more", -4).Extends("SET"), Write("add", 2).Later()})
+	table, err := newTable([]CommandSpec{Write("set", -3), Write("set.more", -4).Extends("SET"), Write("add", 2).Later()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	service := Service{commands: table}
 	for line, want := range map[string]string{
 		"set k v":          "set",
 		"SET k v EX 5":     "set.more",
 		"set.more k v x y": "set.more",
 	} {
 		words := strings.Fields(line)
-		if spec := table.find([]byte(words[0]), len(words)); spec.name != want {
-			t.Errorf("%s is %s in the log, want %s", line, spec.name, want)
+		if spec := table.Find([]byte(words[0]), len(words)); spec.Name != want {
+			t.Errorf("%s is %s in the log, want %s", line, spec.Name, want)
 		}
-		a, err := service.checkWords(appendCommand(nil, NewCommand(words[0], words[1:]...)))
+		a, err := table.CheckWords(NewCommand(words[0], words[1:]...).words.Append(nil), 0)
 		if err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
-		command, spec, err := table.parse(a.command)
-		if err != nil || spec != a.spec || command.Name() != want || command.Len() != len(words)-1 {
-			t.Errorf("%s, encoded by a client, is %s with %d arguments in the log, %v", line, command.Name(), command.Len(), err)
+		command, spec, err := table.Parse(a.Command)
+		if err != nil || spec != a.Spec || command.Name != want || len(command.Args) != len(words)-1 {
+			t.Errorf("%s, encoded by a client, is %s with %d arguments in the log, %v", line, command.Name, len(command.Args), err)
 		}
 	}
-	old, _, err := table.parse(appendCommand(nil, NewCommand("set", "k", "v", "EX", "5")))
-	if err != nil || old.Name() != "set" {
-		t.Errorf("an old call in the log is one of %s, %v", old.Name(), err)
+	old, _, err := table.Parse(NewCommand("set", "k", "v", "EX", "5").words.Append(nil))
+	if err != nil || old.Name != "set" {
+		t.Errorf("an old call in the log is one of %s, %v", old.Name, err)
 	}
-	forms := table.forms()
+	forms := table.Forms()
 	if forms["set"] != "" || forms["set.more"] == "" || forms["add"] == "" {
 		t.Errorf("a node that tells nothing knows what has no form: %q", forms)
 	}
@@ -47,8 +46,18 @@ func TestExtendsWhatIsNotThere(t *testing.T) {
 		"another kind":  {Read("a", 1), Write("b", 2).Extends("a")},
 		"extended once": {Write("a", 1), Write("b", 2).Extends("a"), Write("c", 3).Extends("a")},
 	} {
-		if _, err := newCommandTable(specs); err == nil {
+		if _, err := newTable(specs); err == nil {
 			t.Errorf("%s: no error", name)
+		}
+	}
+}
+
+// A program with several servers, such as a test, declares each service from the same slice.
+func TestTwoServicesOfOneList(t *testing.T) {
+	list := []CommandSpec{Write("push", 2), Write("push.many", -3).Extends("push")}
+	for i := range 2 {
+		if _, err := RESP(fatalMachine{}, list...).NewMachine(); err != nil {
+			t.Errorf("service %d: %v", i+1, err)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // failure is what a client is told when its command got no answer of the service. The table in
@@ -55,7 +56,7 @@ func notMember() failure {
 }
 
 // failureOf translates an error of the node. address gives the client address of a node.
-func failureOf(err error, kind commandKind, address func(id uint64) string) failure {
+func failureOf(err error, kind commands.Kind, address func(id uint64) string) failure {
 	isUnknown := errors.Is(err, node.ErrUnknown) // stays so, whatever else the error tells
 	for _, f := range failures {
 		if !isUnknown && errors.Is(err, f.err) {
@@ -69,7 +70,7 @@ func failureOf(err error, kind commandKind, address func(id uint64) string) fail
 		}
 		return failure{wire.NotLeader, "NOTLEADER this node does not lead; not applied, " + ask}
 	}
-	if kind == kindRead {
+	if kind == commands.Read {
 		return failure{wire.Unknown, fmt.Sprintf("UNKNOWN no answer in time: %v", err)}
 	}
 	return failure{wire.Unknown,

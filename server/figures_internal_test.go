@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 func TestFigures(t *testing.T) {
@@ -21,10 +22,10 @@ func TestFigures(t *testing.T) {
 		if i%20 == 0 {
 			took = 100 * time.Millisecond
 		}
-		m.observe(nil, kindWrite, nil, took)
+		m.observe(nil, commands.Write, nil, took)
 	}
-	m.observe(nil, kindWrite, node.ErrOverloaded, time.Millisecond)
-	m.observe(nil, kindRead, errors.New("lost"), time.Hour)
+	m.observe(nil, commands.Write, node.ErrOverloaded, time.Millisecond)
+	m.observe(nil, commands.Read, errors.New("lost"), time.Hour)
 	syncs = 10
 	f.add(now.Add(figuresPeriod))
 	f.add(now.Add(4 * figuresPeriod)) // two periods are missing

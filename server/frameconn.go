@@ -15,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 const (
@@ -55,14 +56,14 @@ type frameReply struct {
 
 // frameCall is one request on its way.
 type frameCall struct {
-	admitted // of a command of the service
-	id       uint64
-	group    *node.Group
-	kind     commandKind
-	call     node.Call   // of a command of the service, which was started
-	session  *wire.Frame // opens or closes a session, when its turn comes; nil = it is a command
-	started  time.Time
-	room     int64 // of a read, for its answer
+	commands.Admitted // of a command of the service
+	id                uint64
+	group             *node.Group
+	kind              commands.Kind
+	call              node.Call   // of a command of the service, which was started
+	session           *wire.Frame // opens or closes a session, when its turn comes; nil = it is a command
+	started           time.Time
+	room              int64 // of a read, for its answer
 }
 
 // frameCalls has the memory of calls that have ended. A line is long, and most have few calls: they are not a part of it.
@@ -173,12 +174,12 @@ func (c *frameConn) request(f wire.Frame) (wire.Status, string) {
 		return status, text
 	}
 	if c.server.clients.stopping() && f.Group != wire.ProbeGroup {
-		closed := c.server.failure(node.ErrClosed, kindWrite)
+		closed := c.server.failure(node.ErrClosed, commands.Write)
 		return closed.status, closed.text
 	}
 	switch f.Kind {
 	case frameTooLarge:
-		tooLarge := c.server.failure(node.ErrTooLarge, kindWrite)
+		tooLarge := c.server.failure(node.ErrTooLarge, commands.Write)
 		return tooLarge.status, tooLarge.text
 	case frameNoMemory:
 		return wire.Overloaded, errNoMemory.Error()
@@ -192,7 +193,7 @@ func (c *frameConn) request(f wire.Frame) (wire.Status, string) {
 	line := lineWrites
 	switch f.Kind {
 	case wire.OpenSession, wire.CloseSession:
-		if err := c.permit(kindWrite, "session"); err != nil {
+		if err := c.permit(commands.Write, "session"); err != nil {
 			return wire.Refused, err.Error()
 		}
 		session := f // of its own, so that a command's frame stays where it is
@@ -201,26 +202,26 @@ func (c *frameConn) request(f wire.Frame) (wire.Status, string) {
 		if isOfNode(f) && group.StandsStill() {
 			return wire.Behind, "BEHIND this node is writing a snapshot; not applied, ask another node"
 		}
-		line, call.kind = lineReads+int(f.Level), kindRead
+		line, call.kind = lineReads+int(f.Level), commands.Read
 		if isOfNode(f) && f.Bound <= group.Applied() {
 			line = lineLocal
 		}
 	}
 	if call.session == nil {
-		if call.kind == kindWrite && !c.server.node.KnowsPrograms() && c.server.service.isTyped() {
+		if call.kind == commands.Write && !c.server.node.KnowsPrograms() && c.server.service.commands.AreTyped() {
 			// Do not wait here: that would delay the answers to the client's liveness probes on this connection.
 			return wire.NoLeader, "CLUSTERDOWN this node has just started and waits for other members; not applied, try again"
 		}
 		var err error
-		call.admitted, err = c.server.admit(f.Payload, call.kind)
+		call.Admitted, err = c.server.admit(f.Payload, call.kind)
 		if err == nil {
-			err = c.permit(call.kind, call.spec.name)
+			err = c.permit(call.kind, call.Spec.Name)
 		}
 		if err != nil {
 			return wire.Refused, err.Error()
 		}
-		f.Payload = call.command
-		if call.kind == kindRead {
+		f.Payload = call.Command
+		if call.kind == commands.Read {
 			call.room = c.answers.take()
 		}
 		call.call = start(group, f)
@@ -390,8 +391,8 @@ func (c *frameConn) wait(calls <-chan *frameCall) {
 			ctx, cancel = context.WithDeadline(context.Background(), shared.Add(timeout))
 		}
 		result, err := call.call.Wait(ctx)
-		c.server.observe(call.group, call.spec, call.kind, err, time.Since(call.started))
-		if call.kind == kindRead {
+		c.server.observe(call.group, call.Spec, call.kind, err, time.Since(call.started))
+		if call.kind == commands.Read {
 			c.answers.learn(len(result.Answer), call.room)
 		}
 		c.replies <- frameReply{c.reply(call, result, err), call.room}
@@ -420,7 +421,7 @@ func (c *frameConn) reply(call frameCall, result node.Result, err error) wire.Fr
 	f := wire.Frame{ID: call.id, Kind: wire.Reply, Index: result.Index, Payload: result.Answer,
 		Leader: c.server.leaderHint(call.group)}
 	if err == nil {
-		f.Payload = call.answer(f.Payload)
+		f.Payload = call.Answer(f.Payload)
 		return f
 	}
 	if errors.Is(err, node.ErrRefused) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // frameLogin is who the client of a connection of the binary protocol is.
@@ -62,7 +63,7 @@ func (c *frameConn) meet(f *wire.Frame) (wire.Status, string) {
 }
 
 // permit returns why the client must not use a command, in the form of RESP.
-func (c *frameConn) permit(kind commandKind, command string) error {
+func (c *frameConn) permit(kind commands.Kind, command string) error {
 	return c.server.guard.permit(portClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
 }
 

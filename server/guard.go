@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // guard has clients and operators do what their roles allow. It is nil if the configuration has no [access]: then
@@ -116,8 +117,8 @@ func (g *guard) password(ctx context.Context, port string, from net.Addr, name, 
 }
 
 // permit returns why a client must not use a command.
-func (g *guard) permit(port string, from net.Addr, shown *access.Grant, kind commandKind, command string) error {
-	if kind == kindRead || g.role(shown) >= access.Write {
+func (g *guard) permit(port string, from net.Addr, shown *access.Grant, kind commands.Kind, command string) error {
+	if kind == commands.Read || g.role(shown) >= access.Write {
 		return nil
 	}
 	g.deny(port, from, shown.User(), deniedRole)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // httpAddr is where a request comes from.
@@ -109,9 +110,9 @@ func (g *guard) sign(request, of *http.Request) {
 }
 
 // commandAccess is that of a typed command.
-func commandAccess(kind commandKind) httpAccess {
+func commandAccess(kind commands.Kind) httpAccess {
 	needed := access.Read
-	if kind == kindWrite {
+	if kind == commands.Write {
 		needed = access.Write
 	}
 	refuse := func(w http.ResponseWriter, _ *http.Request, status int, text string) {

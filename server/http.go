@@ -16,6 +16,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -27,13 +28,13 @@ const groupHeader = "Connect-Group"
 func newClientHTTP(s *Server, l net.Listener) *httpListener {
 	mux := http.NewServeMux()
 	names := strings.Join(slices.Sorted(maps.Keys(s.service.commands)), ", ")
-	handle := func(pattern string, kind commandKind, handler http.HandlerFunc) {
+	handle := func(pattern string, kind commands.Kind, handler http.HandlerFunc) {
 		mux.Handle(pattern, s.guard.http(commandAccess(kind), handler))
 	}
-	handle("/", kindRead, func(w http.ResponseWriter, r *http.Request) {
+	handle("/", commands.Read, func(w http.ResponseWriter, r *http.Request) {
 		if spec := s.service.commands[strings.TrimPrefix(r.URL.Path, "/")]; spec != nil {
 			w.Header().Set("Allow", http.MethodPost)
-			if spec.kind == kindRead {
+			if spec.Kind == commands.Read {
 				w.Header().Set("Allow", "GET, HEAD, POST")
 			}
 			answerFailure(w, http.StatusMethodNotAllowed, "ERR", "want POST, or GET for a command that only reads", nil)
@@ -42,9 +43,9 @@ func newClientHTTP(s *Server, l net.Listener) *httpListener {
 		answerFailure(w, http.StatusNotFound, "ERR", fmt.Sprintf("there is no command %s: want %s", r.URL.Path, names), nil)
 	})
 	for name, spec := range s.service.commands {
-		handle("POST /"+name, spec.kind, s.httpCommand(spec))
-		if spec.kind == kindRead {
-			handle("GET /"+name, spec.kind, s.httpCommand(spec))
+		handle("POST /"+name, spec.Kind, s.httpCommand(spec))
+		if spec.Kind == commands.Read {
+			handle("GET /"+name, spec.Kind, s.httpCommand(spec))
 		}
 	}
 	timeout := s.config.Limits.RequestTimeout
@@ -66,7 +67,7 @@ func refusePages(next http.Handler) http.Handler {
 }
 
 // httpCommand carries out one command.
-func (s *Server) httpCommand(spec *CommandSpec) http.HandlerFunc {
+func (s *Server) httpCommand(spec *commands.Spec) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		command, err := s.readHTTP(w, r, spec)
 		if err == errNoMemory {
@@ -74,7 +75,7 @@ func (s *Server) httpCommand(spec *CommandSpec) http.HandlerFunc {
 			return
 		}
 		if err != nil {
-			s.refuseHTTP(w, http.StatusBadRequest, refusal(err))
+			s.refuseHTTP(w, http.StatusBadRequest, commands.RefusalText(err))
 			return
 		}
 		if err := s.knownToAll(spec, command); err != nil {
@@ -92,10 +93,10 @@ func (s *Server) httpCommand(spec *CommandSpec) http.HandlerFunc {
 		defer cancel()
 		result, err := s.carryOut(ctx, g, command, spec)
 		if err != nil {
-			s.answerClusterError(w, err, spec.kind)
+			s.answerClusterError(w, err, spec.Kind)
 			return
 		}
-		tree, failure, err := spec.declaration.Tree(result.Answer)
+		tree, failure, err := spec.Declaration.Tree(result.Answer)
 		switch {
 		case err != nil:
 			answerFailure(w, http.StatusInternalServerError, "ERR", err.Error(), nil)
@@ -115,7 +116,7 @@ func (s *Server) refuseHTTP(w http.ResponseWriter, status int, text string) {
 
 // readHTTP returns the command that a request asks for in the form of the log. It refuses arguments where it does not look for
 // them: without them a read would answer another question.
-func (s *Server) readHTTP(w http.ResponseWriter, r *http.Request, spec *CommandSpec) ([]byte, error) {
+func (s *Server) readHTTP(w http.ResponseWriter, r *http.Request, spec *commands.Spec) ([]byte, error) {
 	if r.Method != http.MethodPost { // GET or HEAD
 		if n, _ := r.Body.Read(make([]byte, 1)); n > 0 { // one of unknown size may be empty
 			return nil, errors.New("want the arguments in the query of the URL; a body needs POST")
@@ -124,7 +125,7 @@ func (s *Server) readHTTP(w http.ResponseWriter, r *http.Request, spec *CommandS
 		if err != nil {
 			return nil, err
 		}
-		return spec.declaration.EncodeQuery(fields)
+		return spec.Declaration.EncodeQuery(fields)
 	}
 	if r.URL.RawQuery != "" {
 		return nil, errors.New("want the arguments in the body, and not in the URL")
@@ -136,7 +137,7 @@ func (s *Server) readHTTP(w http.ResponseWriter, r *http.Request, spec *CommandS
 	if err != nil {
 		return nil, err
 	}
-	return spec.declaration.EncodeJSON(body)
+	return spec.Declaration.EncodeJSON(body)
 }
 
 // readBody reads a body whose size is -1 if it is not known. While a large one arrives it takes memory out of the budget that
@@ -161,7 +162,7 @@ func (s *Server) readBody(body io.Reader, size int64) (begun []byte, err error) 
 
 // answerClusterError says whether the command may have been applied by the status too: 503 = no, 504 = perhaps, and 400 =
 // no, and it never will be.
-func (s *Server) answerClusterError(w http.ResponseWriter, err error, kind commandKind) {
+func (s *Server) answerClusterError(w http.ResponseWriter, err error, kind commands.Kind) {
 	f, status := s.failure(err, kind), http.StatusServiceUnavailable
 	switch f.status {
 	case wire.Unknown:

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // metrics are the counters of one server, in a registry of its own. What raft and the log count is
@@ -37,8 +38,8 @@ type metrics struct {
 	processed      atomic.Int64           // commands of RESP connections, for INFO
 }
 
-func newMetrics(commands commandTable) *metrics {
-	m := &metrics{registry: prometheus.NewRegistry(), byName: newCommandTimes(commands)}
+func newMetrics(table commands.Table) *metrics {
+	m := &metrics{registry: prometheus.NewRegistry(), byName: newCommandTimes(table)}
 	outcomes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "connect_commands_total",
 		Help: "Commands of the service that clients sent to this node, by kind and outcome.",
@@ -48,7 +49,7 @@ func newMetrics(commands commandTable) *metrics {
 		Help:    "Time from the start of a command on this node to its outcome.",
 		Buckets: prometheus.ExponentialBuckets(50e-6, 2, 20), // 50 microseconds to 26 seconds
 	}, []string{"kind"})
-	for kind, kindLabel := range [2]string{kindWrite: "write", kindRead: "read"} {
+	for kind, kindLabel := range [2]string{commands.Write: "write", commands.Read: "read"} {
 		m.seconds[kind] = seconds.WithLabelValues(kindLabel)
 		for outcome, label := range outcomeWords() {
 			m.commands[kind][outcome] = outcomes.WithLabelValues(kindLabel, label)
@@ -130,7 +131,7 @@ func counter(name, help string) prometheus.Counter {
 }
 
 // observe counts one command of the service. spec is nil for a transaction.
-func (m *metrics) observe(spec *CommandSpec, kind commandKind, err error, took time.Duration) {
+func (m *metrics) observe(spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
 	m.commands[kind][node.OutcomeOf(err)].Inc()
 	m.seconds[kind].Observe(took.Seconds())
 	m.byName.observe(spec, took)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -23,7 +24,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 	if dir == "" {
 		return errors.New("-replay: name the data directory of the node with -data")
 	}
-	var read admitted
+	var read commands.Admitted
 	if len(words) > 0 {
 		if read, err = service.readOf(words); err != nil {
 			return err
@@ -66,21 +67,21 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 }
 
 // readOf returns the read that words make.
-func (s Service) readOf(words []string) (admitted, error) {
-	a, err := s.checkWords(appendCommand(nil, NewCommand(words[0], words[1:]...)))
-	if err == nil && a.spec.kind != kindRead {
+func (s Service) readOf(words []string) (commands.Admitted, error) {
+	a, err := s.commands.CheckWords(NewCommand(words[0], words[1:]...).words.Append(nil), s.databases)
+	if err == nil && a.Spec.Kind != commands.Read {
 		err = fmt.Errorf("%s changes the state: want a read", words[0])
 	}
 	return a, err
 }
 
 // answerRead prints the answer to a read: as JSON if the command is typed, else in RESP.
-func answerRead(out io.Writer, machine statemachine.Machine, read *admitted) error {
-	answer, err := machine.Query(read.command)
+func answerRead(out io.Writer, machine statemachine.Machine, read *commands.Admitted) error {
+	answer, err := machine.Query(read.Command)
 	if err != nil {
 		return err
 	}
-	if d := read.spec.declaration; d != nil {
+	if d := read.Spec.Declaration; d != nil {
 		tree, failure, err := d.Tree(answer)
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 const (
@@ -67,7 +68,7 @@ func (c *respConn) isStranger() bool { return c.server.guard.role(&c.client.gran
 func (c *respConn) meet(words [][]byte) {
 	c.transaction.end(c)
 	if b := c.server.builtin(words[0]); b != nil {
-		switch b.name {
+		switch b.Name {
 		case "auth", "hello", "quit", "reset":
 			c.other(words)
 			return
@@ -78,11 +79,11 @@ func (c *respConn) meet(words [][]byte) {
 }
 
 // permit returns why a command of the service must not be carried out for the client, in the form of RESP.
-func (c *respConn) permit(spec *CommandSpec) error {
-	if c.hasLeft && spec.kind != kindRead {
+func (c *respConn) permit(spec *commands.Spec) error {
+	if c.hasLeft && spec.Kind != commands.Read {
 		return errLeftWhileStopped
 	}
-	return c.server.guard.permit(portClient, c.conn.RemoteAddr(), &c.client.grant, spec.kind, spec.name)
+	return c.server.guard.permit(portClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
 }
 
 // limit has the parser take no more than a stranger has to say, until the client has authenticated.

@@ -5,12 +5,13 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // builtin is a command that every server answers itself, whatever its service. A command of the service with the same
 // name takes its place.
 type builtin struct {
-	CommandSpec
+	commands.Spec
 	// answer appends the reply. The number of words is right.
 	answer func(c *respConn, dst []byte, words [][]byte) []byte
 	// alone says that the command cannot be a part of a transaction.
@@ -20,38 +21,43 @@ type builtin struct {
 // builtins returns the commands by their names.
 func builtins() map[string]*builtin {
 	all := []builtin{
-		{Read("ping", -1).Doc("[message]", "Answers with PONG, or with the message."), ping, false},
-		{Read("echo", 2).Doc("message", "Answers with the message."), echo, false},
-		{Read("select", 2).Doc("index", "Chooses the group or the database of what follows."), selectGroup, false},
-		{Read("hello", -1).Doc("[protover [AUTH username password] [SETNAME name]]",
+		{declare("ping", -1, "[message]", "Answers with PONG, or with the message."), ping, false},
+		{declare("echo", 2, "message", "Answers with the message."), echo, false},
+		{declare("select", 2, "index", "Chooses the group or the database of what follows."), selectGroup, false},
+		{declare("hello", -1, "[protover [AUTH username password] [SETNAME name]]",
 			"Chooses the version of the protocol."), hello, true},
-		{Read("auth", -2).Doc("[username] password", "Authenticates the connection."), auth, true},
-		{Read("client", -2).Doc("subcommand [argument ...]", "Tells and sets facts of the connection."), client, false},
-		{Read("reset", 1).Doc("", "Forgets everything that the connection has set."), reset, true},
-		{Read("quit", -1).Doc("", "Closes the connection."), quit, true},
-		{Read("command", -1).Doc("[subcommand [argument ...]]", "Tells which commands there are."), command, false},
-		{Read("config", -2).Doc("GET parameter [parameter ...]", "Tells the configuration."), configure, false},
-		{Read("info", -1).Doc("[section ...]", "Tells about the server."), info, false},
-		{Read("multi", 1).Doc("", "Begins a transaction."), multi, true},
-		{Read("exec", 1).Doc("", "Applies the commands of a transaction together."), exec, true},
-		{Read("discard", 1).Doc("", "Ends a transaction without applying it."), discard, true},
-		{Read("watch", -2).Doc("key [key ...]", "Lets EXEC apply nothing if one of the keys has changed."), watch, true},
-		{Read("unwatch", 1).Doc("", "Forgets the watched keys."), unwatch, false},
-		{Read("cluster", -2).Doc("subcommand [argument ...]", "Is refused: any node takes any command."), noCluster, false},
-		{Read("readonly", 1).Doc("", "Is refused, like CLUSTER."), noCluster, false},
-		{Read("readwrite", 1).Doc("", "Is refused, like CLUSTER."), noCluster, false},
+		{declare("auth", -2, "[username] password", "Authenticates the connection."), auth, true},
+		{declare("client", -2, "subcommand [argument ...]", "Tells and sets facts of the connection."), client, false},
+		{declare("reset", 1, "", "Forgets everything that the connection has set."), reset, true},
+		{declare("quit", -1, "", "Closes the connection."), quit, true},
+		{declare("command", -1, "[subcommand [argument ...]]", "Tells which commands there are."), command, false},
+		{declare("config", -2, "GET parameter [parameter ...]", "Tells the configuration."), configure, false},
+		{declare("info", -1, "[section ...]", "Tells about the server."), info, false},
+		{declare("multi", 1, "", "Begins a transaction."), multi, true},
+		{declare("exec", 1, "", "Applies the commands of a transaction together."), exec, true},
+		{declare("discard", 1, "", "Ends a transaction without applying it."), discard, true},
+		{declare("watch", -2, "key [key ...]", "Lets EXEC apply nothing if one of the keys has changed."), watch, true},
+		{declare("unwatch", 1, "", "Forgets the watched keys."), unwatch, false},
+		{declare("cluster", -2, "subcommand [argument ...]", "Is refused: any node takes any command."), noCluster, false},
+		{declare("readonly", 1, "", "Is refused, like CLUSTER."), noCluster, false},
+		{declare("readwrite", 1, "", "Is refused, like CLUSTER."), noCluster, false},
 	}
 	table := make(map[string]*builtin, len(all))
 	for i := range all {
-		table[all[i].name] = &all[i]
+		table[all[i].Name] = &all[i]
 	}
 	return table
+}
+
+// declare describes a builtin command as COMMAND shows it.
+func declare(name string, arity int, syntax, summary string) commands.Spec {
+	return commands.Spec{Name: name, Arity: arity, Kind: commands.Read, Doc: commands.Doc{Syntax: syntax, Summary: summary}}
 }
 
 // builtin returns a command that the server answers itself, or nil. Names are in any case.
 func (s *Server) builtin(name []byte) *builtin {
 	var buffer [16]byte
-	return s.builtins[string(appendLower(buffer[:0], name))]
+	return s.builtins[string(commands.AppendLower(buffer[:0], name))]
 }
 
 // other answers what the service did not declare.
@@ -61,8 +67,8 @@ func (c *respConn) other(words [][]byte) {
 	switch {
 	case b == nil:
 		c.unknown(words)
-	case !b.accepts(len(words)):
-		c.refuse(wrongArity(b.name))
+	case !b.Accepts(len(words)):
+		c.refuse(commands.WrongArity(b.Name))
 	default:
 		c.server.metrics.builtin.Inc()
 		c.reply(b.answer(c, nil, words))
@@ -75,7 +81,7 @@ func (c *respConn) unknown(words [][]byte) {
 	if name := strings.ToLower(string(words[0])); name == "post" || name == "host:" {
 		c.closing = true
 	}
-	c.refuse(unknownCommand(words[0], words[1:]))
+	c.refuse(commands.Unknown(words[0], words[1:]))
 }
 
 func ping(c *respConn, dst []byte, words [][]byte) []byte {
@@ -85,7 +91,7 @@ func ping(c *respConn, dst []byte, words [][]byte) []byte {
 	case 2:
 		return resp.AppendBulk(dst, words[1])
 	}
-	return resp.AppendError(dst, wrongArity("ping"))
+	return resp.AppendError(dst, commands.WrongArity("ping"))
 }
 
 func echo(_ *respConn, dst []byte, words [][]byte) []byte { return resp.AppendBulk(dst, words[1]) }
@@ -102,7 +108,7 @@ func noCluster(_ *respConn, dst []byte, _ [][]byte) []byte {
 
 // unknownSubcommand says that a command is not there in this form.
 func unknownSubcommand(dst []byte, words [][]byte) []byte {
-	return resp.AppendError(dst, fmt.Sprintf("ERR unknown subcommand '%.*s'", echoBytes, words[1]))
+	return resp.AppendError(dst, fmt.Sprintf("ERR unknown subcommand '%.*s'", commands.EchoBytes, words[1]))
 }
 
 // is reports whether a word is a keyword, in any case.

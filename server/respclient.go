@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // redisVersion is the version of Redis by which clients decide what they can send.
@@ -40,7 +41,6 @@ func (c *respClient) isNew(s *Server) bool {
 }
 
 const (
-	noDatabase    = "ERR DB index is out of range"
 	wrongPassword = "WRONGPASS invalid username-password pair or user is disabled."
 	badName       = "ERR Client names cannot contain spaces, newlines or special characters."
 )
@@ -68,7 +68,7 @@ func (c *respConn) selected(index []byte) (group *node.Group, database uint64, p
 		case err != nil:
 			return nil, 0, "ERR invalid DB index"
 		case id >= uint64(databases):
-			return nil, 0, noDatabase
+			return nil, 0, commands.NoDatabase
 		}
 		return c.client.group, id, ""
 	}
@@ -109,7 +109,7 @@ func hello(c *respConn, dst []byte, words [][]byte) []byte {
 			next.name = string(words[i+1])
 			i++
 		default:
-			return resp.AppendError(dst, fmt.Sprintf("ERR Syntax error in HELLO option '%.*s'", echoBytes, words[i]))
+			return resp.AppendError(dst, fmt.Sprintf("ERR Syntax error in HELLO option '%.*s'", commands.EchoBytes, words[i]))
 		}
 	}
 	if login != nil {
@@ -157,7 +157,7 @@ func isClientName(name []byte) bool {
 			return false
 		}
 	}
-	return len(name) <= echoBytes
+	return len(name) <= commands.EchoBytes
 }
 
 // client answers the subcommands of CLIENT that concern the connection itself.
@@ -197,7 +197,7 @@ func (c *respConn) setInfo(dst []byte, attribute, text []byte) []byte {
 	case is(attribute, "lib-ver"):
 		i = 1
 	case !is(attribute, "lib-name"):
-		return resp.AppendError(dst, fmt.Sprintf("ERR Unrecognized option '%.*s'", echoBytes, attribute))
+		return resp.AppendError(dst, fmt.Sprintf("ERR Unrecognized option '%.*s'", commands.EchoBytes, attribute))
 	}
 	if !isClientName(text) {
 		return resp.AppendError(dst, fmt.Sprintf("ERR %s cannot contain spaces, newlines or special characters.",

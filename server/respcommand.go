@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // command answers COMMAND: which commands there are, those of the service and those of the server, as redis-cli and
@@ -39,33 +40,33 @@ func command(c *respConn, dst []byte, words [][]byte) []byte {
 }
 
 // known returns all commands that can be sent here.
-func (s *Server) known() map[string]*CommandSpec {
-	all := make(map[string]*CommandSpec, len(s.builtins)+len(s.service.commands))
+func (s *Server) known() map[string]*commands.Spec {
+	all := make(map[string]*commands.Spec, len(s.builtins)+len(s.service.commands))
 	for name, b := range s.builtins {
-		all[name] = &b.CommandSpec
+		all[name] = &b.Spec
 	}
 	for name, spec := range s.service.commands {
-		if spec.extends == "" {
-			all[name] = spec.shown()
+		if spec.Extends == "" {
+			all[name] = withExtension(spec)
 		}
 	}
 	return all
 }
 
-// shown returns a command as clients call it: with what extends it.
-func (s *CommandSpec) shown() *CommandSpec {
-	if s.extension == nil {
+// withExtension returns a command as clients call it: with what extends it.
+func withExtension(s *commands.Spec) *commands.Spec {
+	if s.Extension == nil {
 		return s
 	}
-	both, most := *s, s.extension
-	if both.arity = -min(max(s.arity, -s.arity), max(most.arity, -most.arity)); most.doc != (commandDoc{}) {
-		both.doc = most.doc
+	both, most := *s, s.Extension
+	if both.Arity = -min(max(s.Arity, -s.Arity), max(most.Arity, -most.Arity)); most.Doc != (commands.Doc{}) {
+		both.Doc = most.Doc
 	}
 	return &both
 }
 
-func (c *respConn) appendCommands(dst []byte, known map[string]*CommandSpec, names []string,
-	appendOne func([]byte, resp.Version, *CommandSpec) []byte) []byte {
+func (c *respConn) appendCommands(dst []byte, known map[string]*commands.Spec, names []string,
+	appendOne func([]byte, resp.Version, *commands.Spec) []byte) []byte {
 	dst = resp.AppendArray(dst, len(names))
 	for _, name := range names {
 		if spec := known[name]; spec != nil {
@@ -79,12 +80,12 @@ func (c *respConn) appendCommands(dst []byte, known map[string]*CommandSpec, nam
 
 // appendCommandInfo appends the ten fields that Redis has: name, arity, flags, first key, last key, step, categories,
 // tips, specifications of keys and subcommands.
-func appendCommandInfo(dst []byte, v resp.Version, s *CommandSpec) []byte {
+func appendCommandInfo(dst []byte, v resp.Version, s *commands.Spec) []byte {
 	flag := Simple("write")
-	if s.kind == kindRead {
+	if s.Kind == commands.Read {
 		flag = "readonly"
 	}
-	dst, _ = appendAnswer(dst, v, []any{s.name, s.arity, flagSet{}.with(flag), s.keys.first, s.keys.last, s.keys.step,
+	dst, _ = appendAnswer(dst, v, []any{s.Name, s.Arity, flagSet{}.with(flag), s.Keys.First, s.Keys.Last, s.Keys.Step,
 		flagSet{}, []any{}, []any{}, []any{}})
 	return dst
 }
@@ -97,14 +98,14 @@ func (s flagSet) with(flag Simple) flagSet {
 	return s
 }
 
-func appendKeysOf(dst []byte, s *CommandSpec, words [][]byte) []byte {
+func appendKeysOf(dst []byte, s *commands.Spec, words [][]byte) []byte {
 	switch {
 	case s == nil:
 		return resp.AppendError(dst, "ERR Invalid command specified")
-	case !s.accepts(len(words)):
+	case !s.Accepts(len(words)):
 		return resp.AppendError(dst, "ERR Invalid number of arguments specified for command")
 	}
-	keys := s.keys.of(words)
+	keys := keysOf(s.Keys, words)
 	if len(keys) == 0 {
 		return resp.AppendError(dst, "ERR The command has no key arguments")
 	}
@@ -112,13 +113,13 @@ func appendKeysOf(dst []byte, s *CommandSpec, words [][]byte) []byte {
 	return dst
 }
 
-// of returns the keys of a command.
-func (k keyPositions) of(words [][]byte) (keys [][]byte) {
-	last := k.last
+// keysOf returns the keys of a command.
+func keysOf(k commands.KeyPositions, words [][]byte) (keys [][]byte) {
+	last := k.Last
 	if last < 0 {
 		last += len(words)
 	}
-	for i := k.first; 0 < i && i <= last && i < len(words); i += k.step {
+	for i := k.First; 0 < i && i <= last && i < len(words); i += k.Step {
 		keys = append(keys, words[i])
 	}
 	return keys

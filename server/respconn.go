@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 const (
@@ -157,7 +158,7 @@ func (c *respConn) skipped(err error) {
 	case c.isStranger():
 		text = errNoAuth.Error()
 	case err == resp.ErrTooLarge:
-		text = c.server.failure(node.ErrTooLarge, kindWrite).text
+		text = c.server.failure(node.ErrTooLarge, commands.Write).text
 	}
 	c.transaction.abort(c)
 	c.refuse(text)

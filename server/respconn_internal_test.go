@@ -31,7 +31,7 @@ func (s *sink) Write(b []byte) (int, error) {
 func TestRepliesToShortCommandsAreBounded(t *testing.T) {
 	const commands = 32 << 10
 	conn := &sink{}
-	table, err := newCommandTable([]CommandSpec{Read("get", 1)})
+	table, err := newTable([]CommandSpec{Read("get", 1)})
 	if err != nil {
 		t.Fatal(err)
 	}

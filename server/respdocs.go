@@ -7,10 +7,11 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // appendDocs appends the documentation of commands, from which redis-cli shows hints. Without names it is that of all.
-func (c *respConn) appendDocs(dst []byte, known map[string]*CommandSpec, names []string) []byte {
+func (c *respConn) appendDocs(dst []byte, known map[string]*commands.Spec, names []string) []byte {
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(known))
 	}
@@ -18,21 +19,21 @@ func (c *respConn) appendDocs(dst []byte, known map[string]*CommandSpec, names [
 	dst = c.client.version.AppendMap(dst, len(names))
 	for _, name := range names {
 		dst = resp.AppendBulk(dst, name)
-		dst, _ = appendAnswer(dst, c.client.version, known[name].docs())
+		dst, _ = appendAnswer(dst, c.client.version, docsOf(known[name]))
 	}
 	return dst
 }
 
-// docs returns what COMMAND DOCS tells of a command. A typed one knows the names of its arguments.
-func (s *CommandSpec) docs() []value.Member {
-	doc := s.doc
-	if d := s.declaration; d != nil {
-		doc = commandDoc{strings.TrimSpace(strings.TrimPrefix(d.Usage(), d.Name)), d.Summary}
+// docsOf returns what COMMAND DOCS tells of a command. A typed one knows the names of its arguments.
+func docsOf(s *commands.Spec) []value.Member {
+	doc := s.Doc
+	if d := s.Declaration; d != nil {
+		doc = commands.Doc{Syntax: strings.TrimSpace(strings.TrimPrefix(d.Usage(), d.Name)), Summary: d.Summary}
 	}
-	members := []value.Member{{Name: "summary", Value: doc.summary}, {Name: "since", Value: "1.0.0"},
+	members := []value.Member{{Name: "summary", Value: doc.Summary}, {Name: "since", Value: "1.0.0"},
 		{Name: "group", Value: "generic"}}
 	arguments := []any{}
-	for _, text := range splitSyntax(doc.syntax) {
+	for _, text := range splitSyntax(doc.Syntax) {
 		arguments = append(arguments, argumentDoc(text))
 	}
 	if len(arguments) > 0 {

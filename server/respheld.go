@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // A client may read and write in turn without waiting for the answers. A read sees the writes that were sent before it and
@@ -31,14 +32,14 @@ type held struct {
 
 // take starts a command, or holds it back if it would have to wait for others.
 func (c *respConn) take(part queued) {
-	p, kind := &c.pipeline, part.spec.kind
+	p, kind := &c.pipeline, part.spec.Kind
 	if len(p.held.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !p.holds()) {
 		c.startPart(&part)
 		return
 	}
 	h, size := &p.held, partBytes+len(part.command)
 	most := int(min(heldBytes, c.server.config.Limits.Command-partBytes))
-	if kind == kindRead && !c.canHold(&part) || size > most {
+	if kind == commands.Read && !c.canHold(&part) || size > most {
 		c.release()
 		c.startPart(&part)
 		return
@@ -46,7 +47,7 @@ func (c *respConn) take(part queued) {
 	if h.bytes+size > most {
 		c.release()
 	}
-	if h.parts = append(h.parts, part); kind == kindRead {
+	if h.parts = append(h.parts, part); kind == commands.Read {
 		h.reads++
 	}
 	if h.bytes += size; len(h.parts) == heldCommands || h.reads == p.reads || h.reads == c.readsOfBlock() {
@@ -57,7 +58,7 @@ func (c *respConn) take(part queued) {
 // canHold reports whether a read may go into the log, where all members carry it out. The first one of its kind may
 // not, because it is not known yet whether it is quick.
 func (c *respConn) canHold(read *queued) bool {
-	return read.spec.isQuick.Load() && c.server.carriedOutByAll(read.spec, read.command) == nil
+	return read.spec.IsQuick.Load() && c.server.carriedOutByAll(read.spec, read.command) == nil
 }
 
 // readsOfBlock returns how many reads a block may have. Their answers fit into one message also if each is as large as
@@ -76,7 +77,7 @@ func (c *respConn) release() {
 		return
 	}
 	p.held = held{}
-	if h.reads == 0 || h.reads == len(h.parts) || c.server.knows(blockFeature, "") != nil {
+	if h.reads == 0 || h.reads == len(h.parts) || c.server.knows(commands.BlockFeature, "") != nil {
 		for i := range h.parts {
 			c.startPart(&h.parts[i])
 		}
@@ -87,15 +88,15 @@ func (c *respConn) release() {
 	}
 	all := block.Block{Parts: make([]block.Part, len(h.parts))}
 	for i, part := range h.parts {
-		all.Parts[i] = block.Part{IsRead: part.spec.kind == kindRead, Command: part.command}
+		all.Parts[i] = block.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command}
 	}
-	c.start(all.Append(make([]byte, 0, partBytes+h.bytes)), kindWrite,
+	c.start(all.Append(make([]byte, 0, partBytes+h.bytes)), commands.Write,
 		answerForm{version: c.client.version, block: mixed, parts: h.parts})
 	p.inBlocks += h.reads
 }
 
 func (c *respConn) startPart(part *queued) {
-	c.start(part.command, part.spec.kind, answerForm{version: c.client.version, spec: part.spec})
+	c.start(part.command, part.spec.Kind, answerForm{version: c.client.version, spec: part.spec})
 }
 
 // answerMixed appends the replies to a block. If it did not get into the log, because the disk is full or the leader has
@@ -106,7 +107,7 @@ func (c *respConn) answerMixed(ctx context.Context, i int, o outcome) {
 	form := &p.calls[i].form
 	if o.err == nil {
 		for _, part := range form.parts {
-			c.server.observe(c.client.group, part.spec, part.spec.kind, nil, time.Since(p.started))
+			c.server.observe(c.client.group, part.spec, part.spec.Kind, nil, time.Since(p.started))
 		}
 		c.out = form.append(c.out, c, o.answer)
 		return
@@ -114,11 +115,11 @@ func (c *respConn) answerMixed(ctx context.Context, i int, o outcome) {
 	reads := c.noneApplied(ctx, i, o)
 	for _, part := range form.parts {
 		o := o
-		if reads && part.spec.kind == kindRead {
+		if reads && part.spec.Kind == commands.Read {
 			result, err := c.client.group.Read(ctx, part.command, node.Linearizable)
 			o = outcome{result.Answer, err}
 		}
-		c.answer(&answerForm{version: form.version, spec: part.spec}, part.spec.kind, o)
+		c.answer(&answerForm{version: form.version, spec: part.spec}, part.spec.Kind, o)
 	}
 }
 

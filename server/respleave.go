@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // Client libraries give a command up after some seconds, close the connection and send the command again on another one. It
@@ -34,7 +35,7 @@ func (c *respConn) await() (ctx context.Context, end func()) {
 	if c.isLate {
 		ctx, cancel = context.WithTimeout(context.Background(), lookPeriod)
 	}
-	if c.pipeline.kind == kindRead {
+	if c.pipeline.kind == commands.Read {
 		return ctx, cancel // a read goes on when its client leaves: see wait
 	}
 	if c.look == nil {
@@ -56,11 +57,11 @@ func (c *respConn) wait(ctx context.Context, i int) outcome {
 	}
 	waiting, isLast := &p.calls[i], i == len(p.calls)-1
 	var look <-chan time.Time
-	if p.kind != kindRead { // a read does no harm twice, and a client that has ended its side only may wait for the answer
+	if p.kind != commands.Read { // a read does no harm twice, and a client that has ended its side only may wait for the answer
 		look = c.look.C
 	}
 	result, err := waiting.call.WaitWhile(ctx, look, c.isThere)
-	if _, lost := errors.AsType[*node.NotLeaderError](err); lost && isLast && p.kind == kindWrite && c.isThere() {
+	if _, lost := errors.AsType[*node.NotLeaderError](err); lost && isLast && p.kind == commands.Write && c.isThere() {
 		// The leader changed and the command is surely not applied. Nothing was sent after it on this connection, so trying
 		// it again keeps the order.
 		result, err = c.proposeAgain(ctx, waiting.payload)

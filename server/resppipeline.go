@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 const (
@@ -20,10 +21,10 @@ const (
 // pipeline is the commands of a connection that are in flight. They are all of one kind, so that a read sees the writes
 // that were sent before it and none that were sent after it.
 type pipeline struct {
-	calls   []respCall  // in the order of their replies
-	kind    commandKind // of all of calls
-	started time.Time   // when the first of calls was
-	arena   []byte      // its unused capacity takes the next encoded command
+	calls   []respCall    // in the order of their replies
+	kind    commands.Kind // of all of calls
+	started time.Time     // when the first of calls was
+	arena   []byte        // its unused capacity takes the next encoded command
 	held    held
 
 	reads      int  // started and not answered, at most windowCommands
@@ -50,7 +51,7 @@ type respCall struct {
 // answerForm says how the answer to a command becomes a reply.
 type answerForm struct {
 	version resp.Version
-	spec    *CommandSpec // the answer to a typed command is not RESP yet
+	spec    *commands.Spec // the answer to a typed command is not RESP yet
 	block   blockForm
 	parts   []queued // of a block
 }
@@ -69,8 +70,8 @@ func (f *answerForm) append(dst []byte, c *respConn, answer []byte) []byte {
 	switch {
 	case f.block != noBlock:
 		return c.appendBlock(dst, f, answer)
-	case f.spec.declaration != nil:
-		return appendTypedAnswer(dst, f.version, f.spec.declaration, answer)
+	case f.spec.Declaration != nil:
+		return commands.AppendTypedAnswer(dst, f.version, f.spec.Declaration, answer)
 	}
 	return append(dst, answer...)
 }
@@ -85,12 +86,12 @@ func (c *respConn) command(words [][]byte) {
 		c.queue(words)
 		return
 	}
-	spec := c.server.service.commands.find(words[0], len(words))
+	spec := c.server.service.commands.Find(words[0], len(words))
 	if spec == nil {
 		c.other(words)
 		return
 	}
-	if spec.change != nil {
+	if spec.Change != nil {
 		c.change(spec, words)
 		return
 	}
@@ -103,21 +104,21 @@ func (c *respConn) command(words [][]byte) {
 }
 
 // admit returns a command in the form of the log, or why it must not get there, in the form of RESP.
-func (c *respConn) admit(spec *CommandSpec, words [][]byte) ([]byte, error) {
-	if !spec.accepts(len(words)) {
-		return nil, errors.New(spec.wrongArity())
+func (c *respConn) admit(spec *commands.Spec, words [][]byte) ([]byte, error) {
+	if !spec.Accepts(len(words)) {
+		return nil, errors.New(spec.WrongArity())
 	}
 	if err := c.permit(spec); err != nil {
 		return nil, err
 	}
-	if spec.check != nil {
-		if err := spec.refusal(Command{name: spec.name, args: words[1:], setting: c.setting()}); err != nil {
+	if spec.Check != nil {
+		if err := spec.CheckArguments(commands.Words{Name: spec.Name, Args: words[1:], Setting: c.setting()}); err != nil {
 			return nil, err
 		}
 	}
 	payload, err := c.encode(spec, words[1:])
 	if err != nil {
-		return nil, errors.New(refusal(err))
+		return nil, errors.New(commands.RefusalText(err))
 	}
 	return payload, c.server.knownToAll(spec, payload)
 }
@@ -128,7 +129,7 @@ func (c *respConn) setting() wire.Setting {
 	if c.client.version == resp.V3 {
 		s.Version = uint8(resp.V3)
 	}
-	if s.Database == 0 && s.Text == "" && !s.IsPlain() && c.server.knows(settingFeature, "") != nil {
+	if s.Database == 0 && s.Text == "" && !s.IsPlain() && c.server.knows(commands.SettingFeature, "") != nil {
 		return wire.Setting{} // until all are upgraded, answers are in version 2, which clients of version 3 understand too
 	}
 	return s
@@ -136,25 +137,25 @@ func (c *respConn) setting() wire.Setting {
 
 // encode returns the command in the form of the log. Its memory is not touched again here, because
 // it belongs to the node now.
-func (c *respConn) encode(spec *CommandSpec, args [][]byte) ([]byte, error) {
-	if spec.declaration != nil {
-		return spec.declaration.EncodeWords(args)
+func (c *respConn) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
+	if spec.Declaration != nil {
+		return spec.Declaration.EncodeWords(args)
 	}
 	p, setting := &c.pipeline, c.setting()
-	size := wire.CommandBytes(spec.name, args) + len(setting.Text)
+	size := wire.CommandBytes(spec.Name, args) + len(setting.Text)
 	if size > arenaBytes {
-		return wire.AppendCommandWith(make([]byte, 0, size), setting, spec.name, args), nil // nothing here holds it later
+		return wire.AppendCommandWith(make([]byte, 0, size), setting, spec.Name, args), nil // nothing here holds it later
 	}
 	if cap(p.arena)-len(p.arena) < size {
 		p.arena = make([]byte, 0, max(size, min(arenaBytes, max(arenaBytesMin, 2*cap(p.arena)))))
 	}
 	start := len(p.arena)
-	p.arena = wire.AppendCommandWith(p.arena, setting, spec.name, args)
+	p.arena = wire.AppendCommandWith(p.arena, setting, spec.Name, args)
 	return p.arena[start:len(p.arena):len(p.arena)], nil
 }
 
 // start has the group carry out a command, after those in flight if they are of another kind.
-func (c *respConn) start(payload []byte, kind commandKind, form answerForm) {
+func (c *respConn) start(payload []byte, kind commands.Kind, form answerForm) {
 	p := &c.pipeline
 	if len(p.calls) >= p.window(kind) || (p.kind != kind && len(p.calls) > 0) {
 		c.settle()
@@ -166,8 +167,8 @@ func (c *respConn) start(payload []byte, kind commandKind, form answerForm) {
 }
 
 // window returns how many commands of a kind may be in flight.
-func (p *pipeline) window(kind commandKind) int {
-	if kind == kindRead {
+func (p *pipeline) window(kind commands.Kind) int {
+	if kind == commands.Read {
 		return p.reads
 	}
 	return windowCommands
@@ -203,7 +204,7 @@ func (c *respConn) settle() {
 			continue
 		}
 		o := c.wait(ctx, i)
-		if p.kind == kindRead || waiting.form.block == mixed {
+		if p.kind == commands.Read || waiting.form.block == mixed {
 			answers += len(o.answer)
 		}
 		if waiting.form.block == mixed {
@@ -213,7 +214,7 @@ func (c *respConn) settle() {
 		}
 		c.flushEarly()
 	}
-	if p.kind == kindRead {
+	if p.kind == commands.Read {
 		p.adapt(len(p.calls), answers)
 	} else if p.inBlocks > 0 {
 		p.adapt(p.inBlocks, answers)
@@ -224,11 +225,11 @@ func (c *respConn) settle() {
 }
 
 // answer counts a command, and appends the reply.
-func (c *respConn) answer(form *answerForm, kind commandKind, o outcome) {
+func (c *respConn) answer(form *answerForm, kind commands.Kind, o outcome) {
 	took := time.Since(c.pipeline.started)
 	c.server.observe(c.client.group, form.spec, kind, o.err, took)
-	if kind == kindRead {
-		form.spec.isQuick.Store(took <= slowRead)
+	if kind == commands.Read {
+		form.spec.IsQuick.Store(took <= slowRead)
 	}
 	if o.err != nil {
 		c.refused = c.refused || errors.Is(o.err, node.ErrRefused)

@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // transaction is what a connection has collected since MULTI, and the keys that it watches. EXEC makes one command of
@@ -27,7 +28,7 @@ type transaction struct {
 
 // queued is a command of a transaction.
 type queued struct {
-	spec    *CommandSpec
+	spec    *commands.Spec
 	command []byte // in the form of the log
 	builtin *builtin
 	words   [][]byte // of builtin
@@ -94,9 +95,9 @@ func (c *respConn) queue(words [][]byte) {
 	t := &c.transaction
 	b := c.server.builtin(words[0])
 	if b != nil && b.alone {
-		if !b.accepts(len(words)) {
+		if !b.Accepts(len(words)) {
 			t.abort(c)
-			c.refuse(wrongArity(b.name))
+			c.refuse(commands.WrongArity(b.Name))
 			return
 		}
 		c.inTransaction(b, words)
@@ -116,7 +117,7 @@ func (c *respConn) queue(words [][]byte) {
 
 // inTransaction answers the commands that are no part of a transaction.
 func (c *respConn) inTransaction(b *builtin, words [][]byte) {
-	switch b.name {
+	switch b.Name {
 	case "exec":
 		c.exec()
 	case "discard":
@@ -136,22 +137,22 @@ func (c *respConn) inTransaction(b *builtin, words [][]byte) {
 
 // queued makes a part of a transaction, or says why the command cannot be one.
 func (c *respConn) queued(b *builtin, words [][]byte) (q queued, err error) {
-	if spec := c.server.service.commands.find(words[0], len(words)); spec != nil {
-		if spec.change != nil {
+	if spec := c.server.service.commands.Find(words[0], len(words)); spec != nil {
+		if spec.Change != nil {
 			return q, errors.New(notInside)
 		}
 		q.spec = spec
-		if q.command, err = c.admit(spec, words); err == nil && spec.kind == kindRead {
+		if q.command, err = c.admit(spec, words); err == nil && spec.Kind == commands.Read {
 			err = c.server.carriedOutByAll(spec, q.command)
 		}
 		return q, err
 	}
 	switch {
 	case b == nil:
-		return q, fmt.Errorf("%s", unknownCommand(words[0], words[1:]))
-	case !b.accepts(len(words)):
-		return q, fmt.Errorf("%s", wrongArity(b.name))
-	case b.name == "select":
+		return q, fmt.Errorf("%s", commands.Unknown(words[0], words[1:]))
+	case !b.Accepts(len(words)):
+		return q, fmt.Errorf("%s", commands.WrongArity(b.Name))
+	case b.Name == "select":
 		group, database, problem := c.selected(words[1])
 		if problem == "" && group != c.client.group {
 			problem = otherGroup
@@ -198,7 +199,7 @@ func watch(c *respConn, dst []byte, words [][]byte) []byte {
 	if t.watched > 0 && t.group != group {
 		return resp.AppendError(dst, otherGroup)
 	}
-	if err := c.server.knows(blockFeature, "transactions"); err != nil {
+	if err := c.server.knows(commands.BlockFeature, "transactions"); err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
 	size := 0
@@ -209,17 +210,17 @@ func watch(c *respConn, dst []byte, words [][]byte) []byte {
 		size += len(key)
 	}
 	if size > commandBytes(c.server.config) { // and so would the transaction be
-		return resp.AppendError(dst, c.server.failure(node.ErrTooLarge, kindWrite).text)
+		return resp.AppendError(dst, c.server.failure(node.ErrTooLarge, commands.Write).text)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), respTimeout(&c.server.config.Limits))
 	defer cancel()
 	result, err := group.Read(ctx, block.AppendVersionsOf(nil, keys), node.Linearizable)
 	if err != nil {
-		return resp.AppendError(dst, c.server.failure(err, kindRead).text)
+		return resp.AppendError(dst, c.server.failure(err, commands.Read).text)
 	}
 	versions, err := block.ParseVersions(result.Answer, len(keys))
 	if err != nil {
-		return appendError(dst, err)
+		return commands.AppendError(dst, err)
 	}
 	t.watched, t.group = t.watched+len(keys), group
 	if versions == nil || c.client.database > 0 || c.client.state != "" {
@@ -252,7 +253,7 @@ func (c *respConn) exec() {
 				c.refuse(err.Error())
 				return
 			}
-			all.Parts = append(all.Parts, block.Part{IsRead: part.spec.kind == kindRead, Command: part.command})
+			all.Parts = append(all.Parts, block.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command})
 		}
 		hasOwn = hasOwn || part.builtin != nil
 	}
@@ -269,11 +270,11 @@ func (c *respConn) exec() {
 		c.reply(c.appendAnswers(resp.AppendArray(nil, len(t.parts)), c.client.version, t.parts, nil))
 		return
 	}
-	if err := c.server.knows(blockFeature, "transactions"); err != nil {
+	if err := c.server.knows(commands.BlockFeature, "transactions"); err != nil {
 		c.refuse(err.Error())
 		return
 	}
-	c.start(all.Append(nil), kindWrite, answerForm{version: c.client.version, block: inTransaction, parts: t.parts})
+	c.start(all.Append(nil), commands.Write, answerForm{version: c.client.version, block: inTransaction, parts: t.parts})
 	if hasOwn {
 		c.settle()
 	}
@@ -284,7 +285,7 @@ func (c *respConn) appendBlock(dst []byte, f *answerForm, answer []byte) []byte 
 	answers, isApplied, err := block.ParseAnswers(answer)
 	switch {
 	case err != nil:
-		return appendError(dst, err)
+		return commands.AppendError(dst, err)
 	case !isApplied:
 		return f.version.AppendNullArray(dst)
 	case f.block == inTransaction:
@@ -305,7 +306,7 @@ func (c *respConn) appendAnswers(dst []byte, v resp.Version, parts []queued, ans
 		}
 		switch a := answers[0]; a.Outcome {
 		case block.Panicked:
-			c.server.logger.Error("the service panicked on a read", "command", part.spec.name, "panic", string(a.Bytes))
+			c.server.logger.Error("the service panicked on a read", "command", part.spec.Name, "panic", string(a.Bytes))
 			dst = resp.AppendError(dst, readPanicked)
 		case block.TooLarge:
 			dst = resp.AppendError(dst, answersBytes)

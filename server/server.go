@@ -15,6 +15,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // groupID is the raft group that carries the service.
@@ -183,7 +184,7 @@ func (s *Server) serveHTTP(address string) error {
 	if address == "" && s.options.HTTPListener == nil {
 		return nil
 	}
-	if !s.service.isTyped() {
+	if !s.service.commands.AreTyped() {
 		return errors.New("server: there is an address for HTTP, and the commands of the service are not typed: " +
 			"make the service with Typed, or leave out http in [[member]]")
 	}
@@ -349,15 +350,15 @@ func noGroup(id uint64) string {
 
 // startCommand gives a command to the log or a query to the state machine. The payload's memory
 // passes on.
-func startCommand(g *node.Group, payload []byte, kind commandKind) node.Call {
-	if kind == kindWrite {
+func startCommand(g *node.Group, payload []byte, kind commands.Kind) node.Call {
+	if kind == commands.Write {
 		return g.Go(payload)
 	}
 	return g.GoRead(payload, node.Linearizable)
 }
 
 // failure says what a client is told about err.
-func (s *Server) failure(err error, kind commandKind) failure {
+func (s *Server) failure(err error, kind commands.Kind) failure {
 	return failureOf(err, kind, s.address)
 }
 

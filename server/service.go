@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -16,7 +17,7 @@ import (
 type Service struct {
 	// machines makes the state machine of a group.
 	machines  func(group uint64) (statemachine.Machine, error)
-	commands  commandTable
+	commands  commands.Table
 	databases int   // that SELECT chooses from; 0 = it chooses groups
 	err       error // why it cannot be served; reported when a server is opened with it
 }
@@ -34,7 +35,7 @@ func (s Service) NewMachine() (statemachine.Machine, error) {
 func (s Service) WithDatabases(count int) Service {
 	s.databases = count
 	for _, spec := range s.commands {
-		if spec.declaration != nil || count < 1 {
+		if spec.Declaration != nil || count < 1 {
 			s.err = errors.Join(s.err, fmt.Errorf("server: %d databases: want one or more, and a service of words", count))
 			break
 		}
@@ -93,14 +94,14 @@ func RESPGroups[R any](
 	newMachine func(group uint64) (statemachine.StateMachine[Command, R], error),
 	commands ...CommandSpec,
 ) Service {
-	table, err := newCommandTable(commands)
+	table, err := newTable(commands)
 	answer := reflect.TypeFor[R]()
 	if answer.Kind() != reflect.Interface {
 		if problem := answerProblem(answer, nil); problem != "" {
 			err = errors.Join(err, fmt.Errorf("server: answers of type %v have no RESP form: %s", answer, problem))
 		}
 	}
-	codec := respCodec[R]{commands: table}
+	codec := respCodec[R]{table}
 	machines := func(group uint64) (statemachine.Machine, error) {
 		machine, err := newMachine(group)
 		if err != nil {
@@ -115,15 +116,15 @@ func RESPGroups[R any](
 }
 
 // fits refuses a machine that cannot do what the commands ask of it.
-func fits[R any](machine statemachine.StateMachine[Command, R], commands commandTable) error {
+func fits[R any](machine statemachine.StateMachine[Command, R], table commands.Table) error {
 	if machine == nil {
 		return errors.New("server: the state machine is nil")
 	}
 	if _, ok := machine.(statemachine.Querier[Command, R]); ok {
 		return nil
 	}
-	for name, spec := range commands {
-		if spec.kind == kindRead {
+	for name, spec := range table {
+		if spec.Kind == commands.Read {
 			return fmt.Errorf("server: command %s is declared with Read, and %T has no method "+
 				"Query(server.Command) (%v, error)", name, machine, reflect.TypeFor[R]())
 		}
@@ -133,17 +134,17 @@ func fits[R any](machine statemachine.StateMachine[Command, R], commands command
 
 // respCodec puts commands into the log in the form of package wire, and answers into RESP, so that
 // the node which a client asked sends them on as they are.
-type respCodec[R any] struct{ commands commandTable }
+type respCodec[R any] struct{ table commands.Table }
 
 var _ statemachine.Codec[Command, any] = respCodec[any]{}
 
 func (c respCodec[R]) AppendCommand(dst []byte, command Command) []byte {
-	return appendCommand(dst, command)
+	return command.words.Append(dst)
 }
 
 func (c respCodec[R]) ParseCommand(src []byte) (Command, error) {
-	command, _, err := c.commands.parse(src)
-	return command, err
+	words, _, err := c.table.Parse(src)
+	return Command{words}, err
 }
 
 func (c respCodec[R]) AppendAnswer(dst []byte, answer R, err error) []byte {
@@ -153,14 +154,9 @@ func (c respCodec[R]) AppendAnswer(dst []byte, answer R, err error) []byte {
 // AppendReply appends an answer in the version of the protocol that the command asks for.
 func (c respCodec[R]) AppendReply(dst []byte, command Command, answer R, err error) []byte {
 	if err != nil {
-		return appendError(dst, err)
+		return commands.AppendError(dst, err)
 	}
-	start := len(dst)
-	dst, ok := appendAnswer(dst, versionOf(command.setting), answer)
-	if !ok {
-		return appendError(dst[:start], noForm(answer))
-	}
-	return dst
+	return appendReply(dst, versionOf(command.words.Setting), answer)
 }
 
 func versionOf(s wire.Setting) resp.Version {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // slowWrites logs writes that take long: one in a second, with the number of those in between. Nothing of what clients send is
@@ -53,9 +54,9 @@ func (s *slowWrites) tells(took time.Duration) bool {
 
 // observe counts one command of a group, and logs a write that took long if this node does not lead the group. spec is nil for a
 // transaction.
-func (s *Server) observe(g *node.Group, spec *CommandSpec, kind commandKind, err error, took time.Duration) {
+func (s *Server) observe(g *node.Group, spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
 	s.metrics.observe(spec, kind, err, took)
-	if kind != kindWrite || !s.slow.isSlow(took) {
+	if kind != commands.Write || !s.slow.isSlow(took) {
 		return
 	}
 	if leader := g.Leader(); leader != s.config.Node.ID {

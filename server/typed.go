@@ -2,10 +2,9 @@ package server
 
 import (
 	"errors"
-	"sync/atomic"
 
-	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -17,51 +16,25 @@ import (
 // newState returns a pointer to a state as a new cluster has it. Each group of the cluster has a state of its own.
 func Typed[S any](newState func() S, commands ...statemachine.On[S]) Service {
 	machines := func(uint64) (statemachine.Machine, error) { return statemachine.NewMachine(newState, commands...) }
-	return typedService(machines, declarations(commands))
+	return typedService(machines, commands)
 }
 
-// isTyped reports whether all commands of the service are typed.
-func (s Service) isTyped() bool {
-	for _, spec := range s.commands {
-		if spec.declaration == nil {
-			return false
-		}
-	}
-	return true
+// OnDisk makes a service of typed commands as [Typed] does, whose state is on disk and not in memory: newMachine makes a machine
+// that is [statemachine.Durable], such as bolt.Buckets("held") does. It is called for each group, and touches no file: the node
+// opens the state in its data directory.
+func OnDisk[S any](newMachine func(...statemachine.On[S]) (statemachine.Machine, error), commands ...statemachine.On[S]) Service {
+	machines := func(uint64) (statemachine.Machine, error) { return newMachine(commands...) }
+	return typedService(machines, commands)
 }
 
-// typedSpec declares a typed command for those who send words.
-func typedSpec(d *typed.Declaration) *CommandSpec {
-	spec := &CommandSpec{name: d.Name, declaration: d, kind: kindWrite, isQuick: new(atomic.Bool)}
-	if d.IsRead {
-		spec.kind = kindRead
+// typedService makes a service of typed commands. It makes one state machine on trial, so that a mistake shows before a
+// cluster starts.
+func typedService[S any](machines func(uint64) (statemachine.Machine, error), declared []statemachine.On[S]) Service {
+	declarations := make([]*typed.Declaration, len(declared))
+	for i, d := range declared {
+		declarations[i] = d.Declaration()
 	}
-	least, most := d.Words()
-	spec.arity = 1 + least
-	if most != least {
-		spec.arity = -spec.arity
-	}
-	spec.most = most
-	return spec
-}
-
-// refusal is the RESP form of an error that kept a command from entering the log.
-func refusal(err error) string {
-	if e, ok := errors.AsType[*statemachine.Error](err); ok {
-		return e.Code() + " " + err.Error()
-	}
-	return "ERR " + err.Error()
-}
-
-// appendTypedAnswer appends the answer to a typed command in RESP: a struct is a map with the names of its fields.
-func appendTypedAnswer(dst []byte, v resp.Version, d *typed.Declaration, answer []byte) []byte {
-	tree, failure, err := d.Tree(answer)
-	switch {
-	case err != nil:
-		return appendError(dst, err)
-	case failure != nil:
-		return resp.AppendError(dst, failure.Code+" "+failure.Text)
-	}
-	dst, _ = appendAnswer(dst, v, tree) // a tree has nothing without a form
-	return dst
+	table, tableErr := commands.NewTypedTable(declarations)
+	_, err := machines(groupID)
+	return Service{machines: machines, commands: table, err: errors.Join(tableErr, err)}
 }

@@ -1,0 +1,120 @@
+package commands
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// NoDatabase is the error for a database that the service does not have.
+const NoDatabase = "ERR DB index is out of range"
+
+// The two texts are those of Redis, which client libraries know. EchoBytes bounds what of a
+// client's own words comes back to it.
+const EchoBytes = 128
+
+func WrongArity(name string) string {
+	return "ERR wrong number of arguments for '" + name + "' command"
+}
+
+func (s *Spec) WrongArity() string {
+	if s.Declaration == nil {
+		return WrongArity(s.Name)
+	}
+	return WrongArity(s.Name) + ", want: " + s.Declaration.Usage()
+}
+
+func Unknown(name []byte, args [][]byte) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "ERR unknown command '%s', with args beginning with: ",
+		name[:min(len(name), EchoBytes)])
+	for echoed, i := 0, 0; i < len(args) && echoed < EchoBytes; i++ {
+		arg := args[i][:min(len(args[i]), EchoBytes-echoed)]
+		fmt.Fprintf(&b, "'%s' ", arg)
+		echoed += len(arg) + 3
+	}
+	return b.String()
+}
+
+// AppendError appends an error of the service.
+func AppendError(dst []byte, err error) []byte {
+	return resp.AppendError(dst, ErrorText(err))
+}
+
+// ErrorText returns an error with its kind in front. One that does not tell it, by its code or by a first word in
+// capitals, as Redis names them, gets the general one: ERR.
+func ErrorText(err error) string {
+	text := err.Error()
+	if e, ok := errors.AsType[*statemachine.Error](err); ok {
+		return e.Code() + " " + text
+	}
+	word, _, _ := strings.Cut(text, " ")
+	if word == "" || strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
+		return "ERR " + text
+	}
+	return text
+}
+
+// RefusalText is the RESP form of an error that kept a command from entering the log.
+func RefusalText(err error) string {
+	if e, ok := errors.AsType[*statemachine.Error](err); ok {
+		return e.Code() + " " + err.Error()
+	}
+	return "ERR " + err.Error()
+}
+
+// AppendTypedAnswer appends the answer to a typed command in RESP: a struct is a map with the names of its fields.
+func AppendTypedAnswer(dst []byte, v resp.Version, d *typed.Declaration, answer []byte) []byte {
+	tree, failure, err := d.Tree(answer)
+	switch {
+	case err != nil:
+		return AppendError(dst, err)
+	case failure != nil:
+		return resp.AppendError(dst, failure.Code+" "+failure.Text)
+	}
+	return AppendTree(dst, v, tree)
+}
+
+// AppendTree appends a value made of the types that value.Type.Tree returns.
+func AppendTree(dst []byte, v resp.Version, tree any) []byte {
+	switch t := tree.(type) {
+	case bool:
+		return v.AppendBool(dst, t)
+	case int64:
+		return resp.AppendInt(dst, t)
+	case uint64:
+		return v.AppendUint(dst, t)
+	case float64:
+		return v.AppendFloat(dst, t)
+	case string:
+		return resp.AppendBulk(dst, t)
+	case []byte:
+		if t != nil {
+			return resp.AppendBulk(dst, t)
+		}
+	case []any:
+		dst = resp.AppendArray(dst, len(t))
+		for _, item := range t {
+			dst = AppendTree(dst, v, item)
+		}
+		return dst
+	case []value.Member:
+		dst = v.AppendMap(dst, len(t))
+		for _, m := range t {
+			dst = AppendTree(resp.AppendBulk(dst, m.Name), v, m.Value)
+		}
+		return dst
+	case value.Set:
+		dst = v.AppendSet(dst, len(t))
+		for _, item := range t {
+			dst = resp.AppendBulk(dst, item)
+		}
+		return dst
+	}
+	return v.AppendNull(dst)
+}

@@ -1,0 +1,144 @@
+// Package commands describes the commands of a service, independent of the protocol that carries them: how they are
+// declared, found by name, checked and encoded, and how their answers and errors look in RESP.
+//
+// A command is either typed, with a [typed.Declaration], or a list of [Words]. Errors that are meant for clients are
+// in RESP form: their text begins with a code such as ERR. Nothing here needs a running node.
+package commands
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/typed"
+)
+
+// Kind tells writes from reads.
+type Kind uint8
+
+// The kinds of commands.
+const (
+	Write Kind = iota // goes through the log
+	Read              // is answered from the state of one node
+)
+
+// Words is a call of a command that is not typed.
+type Words struct {
+	Name    string
+	Args    [][]byte
+	Setting wire.Setting // of the connection that sent it
+}
+
+// Append appends the command as the log stores it.
+func (w Words) Append(dst []byte) []byte {
+	return wire.AppendCommandWith(dst, w.Setting, w.Name, w.Args)
+}
+
+// Spec declares one command. It holds functions by pointer, because server.CommandSpec has to be comparable.
+type Spec struct {
+	Name  string
+	Arity int // as in Redis: the number of words with the name; negative = a minimum
+	Kind  Kind
+	Keys  KeyPositions
+	Doc   Doc
+
+	Check  *CheckFunc  // nil = any arguments pass
+	Change *ChangeFunc // nil = the command goes to the state machine
+
+	Declaration *typed.Declaration // nil = the command is not typed
+	maxArgs     int                // of a typed command
+
+	IsQuick *atomic.Bool // the last read of this command, and those pipelined with it, took little time
+
+	IsLater   bool   // the first release of the service did not have the command
+	Extends   string // the older command by whose name clients call this one; "" = none
+	Extension *Spec  // the command that extends this one; nil = none
+}
+
+// CheckFunc checks the arguments of a command before it enters the log.
+type CheckFunc func(Words) error
+
+// ChangeFunc runs a command that changes the state of a Redis connection. It returns the next state and the reply in
+// version v of the protocol.
+type ChangeFunc func(state string, w Words, v resp.Version) (next string, reply []byte, err error)
+
+// KeyPositions says which words of a command are keys, as Redis counts them.
+type KeyPositions struct{ First, Last, Step int }
+
+// Doc is what COMMAND DOCS shows of a command.
+type Doc struct{ Syntax, Summary string }
+
+// typedSpec declares a typed command for those who send words.
+func typedSpec(d *typed.Declaration) *Spec {
+	spec := &Spec{Name: d.Name, Declaration: d, Kind: Write, IsQuick: new(atomic.Bool)}
+	if d.IsRead {
+		spec.Kind = Read
+	}
+	least, most := d.Words()
+	spec.Arity = 1 + least
+	if most != least {
+		spec.Arity = -spec.Arity
+	}
+	spec.maxArgs = most
+	return spec
+}
+
+// forWords returns what a client calls with so many words.
+func (s *Spec) forWords(words int) *Spec {
+	if s.Extension != nil && s.Extension.Accepts(words) {
+		return s.Extension
+	}
+	return s
+}
+
+// Accepts reports whether the arity takes a command of so many words.
+func (s *Spec) Accepts(words int) bool {
+	if s.Declaration != nil && words-1 > s.maxArgs {
+		return false
+	}
+	if s.Arity < 0 {
+		return words >= -s.Arity
+	}
+	return words == s.Arity
+}
+
+func (s *Spec) validate() error {
+	if s.Name == "" || len(s.Name) > wire.NameBytes || strings.ContainsAny(s.Name, " \t\r\n") {
+		return fmt.Errorf("server: command name %q: want 1 to %d bytes without spaces",
+			s.Name, wire.NameBytes)
+	}
+	if s.Arity == 0 {
+		return fmt.Errorf("server: command %s: arity 0: want at least 1, the name counts", s.Name)
+	}
+	if k := s.Keys; k != (KeyPositions{}) && (k.First < 1 || k.Step < 1 || k.Last >= 0 && k.Last < k.First) {
+		return fmt.Errorf("server: command %s: keys %d to %d by %d: want a first one of 1 or more, and a step",
+			s.Name, k.First, k.Last, k.Step)
+	}
+	return nil
+}
+
+// CheckArguments runs s.Check, which is not nil. The error is in RESP form.
+func (s *Spec) CheckArguments(w Words) (err error) {
+	defer func() {
+		if v := recover(); v != nil { // one client's arguments must not crash the node
+			err = fmt.Errorf("ERR the service panicked when it looked at the arguments of '%s': %v", s.Name, v)
+		}
+	}()
+	if err := (*s.Check)(w); err != nil {
+		return errors.New(ErrorText(err))
+	}
+	return nil
+}
+
+// ChangeConnection runs s.Change. A panic becomes an error: one client's arguments must not crash the node.
+func (s *Spec) ChangeConnection(state string, w Words, v resp.Version) (next string, reply []byte, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("the service panicked on '%s': %v", s.Name, v)
+		}
+	}()
+	return (*s.Change)(state, w, v)
+}

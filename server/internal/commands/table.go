@@ -1,0 +1,159 @@
+package commands
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/typed"
+)
+
+// Table holds the commands of a service by name. It never changes once it is made.
+type Table map[string]*Spec
+
+// NewTable checks the commands of a service of words, and takes ownership of them.
+func NewTable(specs []*Spec) (Table, error) {
+	table := make(Table, len(specs))
+	var errs []error
+	for _, spec := range specs {
+		spec.IsQuick = new(atomic.Bool)
+		if err := spec.validate(); err != nil {
+			errs = append(errs, err)
+		}
+		if table[spec.Name] != nil {
+			errs = append(errs, fmt.Errorf("server: command %s is declared twice", spec.Name))
+		}
+		table[spec.Name] = spec
+	}
+	for _, spec := range specs {
+		errs = append(errs, table.extend(spec))
+	}
+	if len(specs) == 0 {
+		errs = append(errs, errors.New("server: a service needs at least one command"))
+	}
+	return table, errors.Join(errs...)
+}
+
+// NewTypedTable checks the names of typed commands. statemachine.NewMachine checks the rest.
+func NewTypedTable(declarations []*typed.Declaration) (Table, error) {
+	table, errs := make(Table, len(declarations)), []error(nil)
+	for _, d := range declarations {
+		spec := typedSpec(d)
+		errs = append(errs, spec.validate())
+		table[spec.Name] = spec
+	}
+	return table, errors.Join(errs...)
+}
+
+// AreTyped reports whether all commands are typed.
+func (t Table) AreTyped() bool {
+	for _, spec := range t {
+		if spec.Declaration == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// extend ties a command to the older one that it extends.
+func (t Table) extend(spec *Spec) error {
+	if spec.Extends == "" {
+		return nil
+	}
+	older := t[spec.Extends]
+	if older == nil || older == spec || older.Extension != nil || older.Kind != spec.Kind {
+		return fmt.Errorf("server: command %s extends %s: want a command of the same kind that no other one extends",
+			spec.Name, spec.Extends)
+	}
+	older.Extension = spec
+	return nil
+}
+
+// Find returns what a client calls by that name, in any case, with so many words, or nil. It allocates only when the
+// client writes the name in upper case and it is longer than names usually are.
+func (t Table) Find(name []byte, words int) *Spec {
+	spec := t[string(name)]
+	if spec == nil {
+		var buffer [32]byte
+		spec = t[string(AppendLower(buffer[:0], name))]
+	}
+	if spec == nil {
+		return nil
+	}
+	return spec.forWords(words)
+}
+
+func AppendLower(dst, name []byte) []byte {
+	for _, b := range name {
+		if 'A' <= b && b <= 'Z' {
+			b += 'a' - 'A'
+		}
+		dst = append(dst, b)
+	}
+	return dst
+}
+
+// Parse decodes a command that is declared, with an arity that it accepts.
+func (t Table) Parse(src []byte) (Words, *Spec, error) {
+	setting, name, args, err := wire.ParseCommand(src)
+	if err != nil {
+		return Words{}, nil, err
+	}
+	spec := t[string(name)]
+	if spec == nil {
+		return Words{}, nil, errors.New(Unknown(name, args))
+	}
+	if !spec.Accepts(1 + len(args)) {
+		return Words{}, nil, errors.New(spec.WrongArity())
+	}
+	return Words{Name: spec.Name, Args: args, Setting: setting}, spec, nil
+}
+
+// Admitted is a command that may enter the log, or a read that may reach the state machine.
+type Admitted struct {
+	Command []byte // in the form of the log
+	Spec    *Spec
+	asWords bool // it came as words, so its sender wants the answer in RESP
+}
+
+// Answer returns the answer in the form that the sender of the command wants.
+func (a *Admitted) Answer(b []byte) []byte {
+	if a.asWords && a.Spec.Declaration != nil {
+		return AppendTypedAnswer(nil, resp.V2, a.Spec.Declaration, b)
+	}
+	return b
+}
+
+// CheckWords checks an encoded command of words, for a service with so many databases. Words that call a typed command
+// are converted to it. The error is in RESP form.
+func (t Table) CheckWords(payload []byte, databases int) (Admitted, error) {
+	parsed, spec, err := t.Parse(payload)
+	if err != nil {
+		return Admitted{payload, spec, true}, err
+	}
+	if called := spec.forWords(1 + len(parsed.Args)); called != spec {
+		parsed.Name = called.Name
+		payload, spec = parsed.Append(nil), called
+	}
+	if parsed.Setting.Database >= uint64(max(databases, 1)) {
+		return Admitted{payload, spec, true}, errors.New(NoDatabase)
+	}
+	switch {
+	case spec.Change != nil:
+		err = fmt.Errorf("ERR '%s' is for connections of the Redis protocol", spec.Name)
+	case parsed.Setting.Text != "": // only a command declared with Connection sets it, after the service has agreed
+		err = errors.New("ERR the state of a connection is for connections of the Redis protocol")
+	case spec.Check != nil:
+		err = spec.CheckArguments(parsed)
+	}
+	if err != nil || spec.Declaration == nil {
+		return Admitted{payload, spec, true}, err
+	}
+	command, err := spec.Declaration.EncodeWords(parsed.Args)
+	if err != nil {
+		err = errors.New(RefusalText(err))
+	}
+	return Admitted{command, spec, true}, err
+}
