@@ -10,11 +10,12 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/server/internal/page"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 // adminListener serves operators and their tools over HTTP.
 type adminListener struct {
-	*httpListener
+	*socket.HTTPServer
 	server *Server
 	// streams has a token for each request that lasts: those must not take all the slots.
 	streams chan struct{}
@@ -24,8 +25,7 @@ type adminListener struct {
 const (
 	adminConnections = 128 // they must not use up the files the log needs
 	adminStreams     = 48
-	adminWriteTime   = 2 * time.Minute        // a profile of a minute has to fit
-	adminCloseTime   = 250 * time.Millisecond // for answers under way when the server closes
+	adminWriteTime   = 2 * time.Minute // a profile of a minute has to fit
 )
 
 func newAdminListener(s *Server, l net.Listener) *adminListener {
@@ -43,8 +43,8 @@ func newAdminListener(s *Server, l net.Listener) *adminListener {
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	mux.HandleFunc("/v1/", a.whenOpened(a.operations().ServeHTTP))
 	handler := s.security.guardAdmin(s.guard.http(adminAccess(), mux))
-	a.httpListener = newHTTPListener("admin", s.security.listener(l, s.security.Operators), handler, s.logger,
-		adminConnections, httpReadTime, adminWriteTime)
+	a.HTTPServer = socket.NewHTTPServer("admin", s.security.listener(l, s.security.Operators), handler, s.logger,
+		adminConnections, socket.HTTPReadTime, adminWriteTime)
 	return a
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/deadline"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 // clientListener accepts clients and has one goroutine serve each.
@@ -48,7 +49,7 @@ type clientListener struct {
 }
 
 func newClientListener(s *Server, l net.Listener) *clientListener {
-	limits, files := s.config.Limits, openFiles()
+	limits, files := s.config.Limits, socket.OpenFiles()
 	limit := s.connectionsOfPort(files)
 	if limit < limits.Connections {
 		s.logger.Warn("fewer client connections than limits.connections: raise the limit of open files",
@@ -58,7 +59,7 @@ func newClientListener(s *Server, l net.Listener) *clientListener {
 	patience := respTimeout(&limits) // and not more: their libraries give up soon after
 	c := &clientListener{server: s, listener: l, limit: limit,
 		stop: make(chan struct{}), ended: ended, end: end,
-		proxied: make(chan struct{}, connectionsFor(2*limit, files)/2), // each has two files open
+		proxied: make(chan struct{}, socket.ConnectionsFor(2*limit, files)/2), // each has two files open
 		// A buffer may be twice its command while it grows, so one always fits.
 		memory:   semaphore.NewWeighted(limits.InflightBytes + 4*limits.Command),
 		patience: deadline.Between(patience-patience/16, patience)}
@@ -149,26 +150,26 @@ func (l *clientListener) turnAway(conn net.Conn) {
 }
 
 // serve finds out which protocol the client speaks and speaks it.
-func (l *clientListener) serve(socket net.Conn, id int64) {
-	defer l.remove(socket)
-	defer func() { _ = socket.Close() }()
-	conn, err := l.secure(socket)
+func (l *clientListener) serve(tcp net.Conn, id int64) {
+	defer l.remove(tcp)
+	defer func() { _ = tcp.Close() }()
+	conn, err := l.secure(tcp)
 	if err != nil {
-		l.server.logger.Debug("client refused", "client", socket.RemoteAddr(), "error", err)
+		l.server.logger.Debug("client refused", "client", tcp.RemoteAddr(), "error", err)
 		return
 	}
-	in := newInBuffer(l.memory)
-	defer in.release()
-	err = in.fill(conn)
+	in := socket.NewBuffer(l.memory)
+	defer in.Release()
+	err = in.Fill(conn)
 	if errors.Is(err, os.ErrDeadlineExceeded) && conn.SetReadDeadline(l.lastDeadline()) == nil {
-		err = in.fill(conn) // the server is stopping, and the first request may be in transit
+		err = in.Fill(conn) // the server is stopping, and the first request may be in transit
 	}
 	if err != nil {
 		return
 	}
-	defer l.deliver(socket)
-	if in.unused()[0] == wire.Magic {
-		newFrameConn(l.server, conn, in.unused()).serve()
+	defer l.deliver(tcp)
+	if in.Unused()[0] == wire.Magic {
+		newFrameConn(l.server, conn, in.Unused()).serve()
 		return
 	}
 	newRespConn(l.server, conn, id, in).serve()
@@ -176,17 +177,17 @@ func (l *clientListener) serve(socket net.Conn, id int64) {
 
 // deliver waits up to lingerTime until the client of a stopping server has received its last answers. Closing a socket with
 // unread input resets the connection and drops answers in transit, and the client would repeat commands that were applied.
-func (l *clientListener) deliver(socket net.Conn) {
-	half, ok := socket.(interface{ CloseWrite() error })
-	if !ok || !l.stopping() || unread(socket) == 0 || half.CloseWrite() != nil {
+func (l *clientListener) deliver(tcp net.Conn) {
+	half, ok := tcp.(interface{ CloseWrite() error })
+	if !ok || !l.stopping() || socket.Unsent(tcp) == 0 || half.CloseWrite() != nil {
 		return
 	}
 	const steps = 100
 	for range steps {
-		if socket.SetReadDeadline(time.Now().Add(lingerTime/steps)) != nil {
+		if tcp.SetReadDeadline(time.Now().Add(lingerTime/steps)) != nil {
 			return
 		}
-		if _, err := io.Copy(io.Discard, socket); !errors.Is(err, os.ErrDeadlineExceeded) || unread(socket) == 0 {
+		if _, err := io.Copy(io.Discard, tcp); !errors.Is(err, os.ErrDeadlineExceeded) || socket.Unsent(tcp) == 0 {
 			return
 		}
 	}
@@ -194,7 +195,7 @@ func (l *clientListener) deliver(socket net.Conn) {
 
 // lastDeadline returns when a server that stops now ends reading requests.
 func (l *clientListener) lastDeadline() time.Time {
-	return time.Now().Add(farewellTime)
+	return time.Now().Add(socket.LastRequestsTime)
 }
 
 // stopping reports whether drain was called.

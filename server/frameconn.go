@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 const (
@@ -83,10 +84,7 @@ func newFrameConn(s *Server, conn net.Conn, first []byte) *frameConn {
 	return c
 }
 
-// farewellTime is how long a stopping server still reads requests, to refuse them.
-const farewellTime = 200 * time.Millisecond
-
-// lastRequests reads from the connection. When the server stops, it reads on for farewellTime, and for as long as answers are
+// lastRequests reads from the connection. When the server stops, it reads on for socket.LastRequestsTime, and for as long as answers are
 // owed, so that requests in transit are refused. Without an answer, the client could not tell whether they were applied.
 type lastRequests struct{ *frameConn }
 
@@ -113,8 +111,8 @@ func (c *frameConn) serve() {
 	close(c.replies)
 	writer.Wait()
 	if c.member != nil {
-		in := newInBuffer(c.server.clients.memory)
-		defer in.release()
+		in := socket.NewBuffer(c.server.clients.memory)
+		defer in.Release()
 		c.server.clients.proxy(c.conn, c.member, in,
 			io.MultiReader(bytes.NewReader(wire.AppendPreamble(nil)), c.in))
 	}
@@ -182,7 +180,7 @@ func (c *frameConn) request(f wire.Frame) (wire.Status, string) {
 		tooLarge := c.server.failure(node.ErrTooLarge, commands.Write)
 		return tooLarge.status, tooLarge.text
 	case frameNoMemory:
-		return wire.Overloaded, errNoMemory.Error()
+		return wire.Overloaded, socket.ErrNoMemory.Error()
 	}
 	group := c.server.groupOf(f.Group)
 	if group == nil {
@@ -324,7 +322,7 @@ func (c *frameConn) readFrame(limit int) (wire.Frame, error) {
 		return wire.Frame{}, err
 	}
 	length := int64(wire.Length(header))
-	if length <= int64(min(limit, inBytesKeep)) || length > frameSkipMax {
+	if length <= int64(min(limit, socket.LargeBytes)) || length > frameSkipMax {
 		return wire.ReadFrame(c.in, limit) // which refuses the latter
 	}
 	due := time.Now().Add(c.server.config.Limits.RequestTimeout)
@@ -451,7 +449,7 @@ func (c *frameConn) write() {
 				more = false
 			}
 		}
-		if !failed && writePatiently(c.conn, out, c.server.config.Limits.RequestTimeout) != nil {
+		if !failed && socket.Write(c.conn, out, c.server.config.Limits.RequestTimeout) != nil {
 			failed = true
 			_ = c.conn.Close()
 		}

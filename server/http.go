@@ -17,6 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/socket"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -25,7 +26,7 @@ const groupHeader = "Connect-Group"
 
 // newClientHTTP serves typed commands over HTTP: POST /NAME with the arguments as JSON, and for commands that only read
 // also GET /NAME?FIELD=VALUE.
-func newClientHTTP(s *Server, l net.Listener) *httpListener {
+func newClientHTTP(s *Server, l net.Listener) *socket.HTTPServer {
 	mux := http.NewServeMux()
 	names := strings.Join(slices.Sorted(maps.Keys(s.service.commands)), ", ")
 	handle := func(pattern string, kind commands.Kind, handler http.HandlerFunc) {
@@ -49,9 +50,9 @@ func newClientHTTP(s *Server, l net.Listener) *httpListener {
 		}
 	}
 	timeout := s.config.Limits.RequestTimeout
-	bodyTime := max(timeout, httpReadTime)
-	return newHTTPListener("http", s.security.listener(l, s.security.Clients), s.security.guardClients(refusePages(mux)),
-		s.logger, s.connectionsOfPort(openFiles()), bodyTime, bodyTime+timeout)
+	bodyTime := max(timeout, socket.HTTPReadTime)
+	return socket.NewHTTPServer("http", s.security.listener(l, s.security.Clients), s.security.guardClients(refusePages(mux)),
+		s.logger, s.connectionsOfPort(socket.OpenFiles()), bodyTime, bodyTime+timeout)
 }
 
 // refusePages refuses requests of web pages: a browser on a machine that reaches the listener would carry out the
@@ -70,7 +71,7 @@ func refusePages(next http.Handler) http.Handler {
 func (s *Server) httpCommand(spec *commands.Spec) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		command, err := s.readHTTP(w, r, spec)
-		if err == errNoMemory {
+		if err == socket.ErrNoMemory {
 			s.refuseHTTP(w, http.StatusServiceUnavailable, err.Error())
 			return
 		}
@@ -144,15 +145,15 @@ func (s *Server) readHTTP(w http.ResponseWriter, r *http.Request, spec *commands
 // all clients share.
 func (s *Server) readBody(body io.Reader, size int64) (begun []byte, err error) {
 	if size < 0 {
-		begun, err = io.ReadAll(io.LimitReader(body, inBytesKeep))
-		if err != nil || len(begun) < inBytesKeep {
+		begun, err = io.ReadAll(io.LimitReader(body, socket.LargeBytes))
+		if err != nil || len(begun) < socket.LargeBytes {
 			return begun, err
 		}
 		size = s.config.Limits.Command
 	}
-	if size = min(size, s.config.Limits.Command); size > inBytesKeep {
+	if size = min(size, s.config.Limits.Command); size > socket.LargeBytes {
 		if !s.clients.memory.TryAcquire(size) {
-			return nil, errNoMemory
+			return nil, socket.ErrNoMemory
 		}
 		defer s.clients.memory.Release(size)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 // Options are what a program that embeds a server may want otherwise. The zero value changes nothing.
@@ -54,7 +55,7 @@ func (s *Server) listenOr(given net.Listener, name, address, instead string) (ne
 	if given != nil {
 		return given, nil
 	}
-	return s.listen(name, address, instead)
+	return socket.Listen(name, address, instead, s.logger)
 }
 
 // checkConfig refuses a configuration that Load would refuse.
@@ -75,8 +76,17 @@ func (s *Server) HTTPAddr() net.Addr {
 	if s.http == nil {
 		return nil
 	}
-	return s.http.listener.Addr()
+	return s.http.Addr()
 }
 
 // AdminAddr returns where operators reach it.
-func (s *Server) AdminAddr() net.Addr { return s.admin.listener.Addr() }
+func (s *Server) AdminAddr() net.Addr { return s.admin.Addr() }
+
+// connectionsOfPort returns how many connections each port for clients can take. There may be one for HTTP too.
+func (s *Server) connectionsOfPort(files int) int {
+	ports := 1
+	if s.config.Self().HTTP != "" || s.options.HTTPListener != nil {
+		ports = 2
+	}
+	return max(1, socket.ConnectionsFor(ports*s.config.Limits.Connections, files)/ports)
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 // A member that has lost its log has nothing to serve until the first group has admitted its new one. The others have
@@ -56,15 +57,15 @@ func (l *clientListener) dismiss(member net.Conn) {
 
 // proxy copies between a client and a member until both have ended: first what the buffer holds, then what comes
 // from requests, which reads from the client. A side that has sent everything can still receive.
-func (l *clientListener) proxy(client, member net.Conn, in *inBuffer, requests io.Reader) {
+func (l *clientListener) proxy(client, member net.Conn, in *socket.Buffer, requests io.Reader) {
 	defer func() { <-l.proxied }()
 	defer func() { _ = member.Close() }()
 	defer context.AfterFunc(l.ended, func() { _ = member.Close() })()
 	// The member reads no more while it works on a request, which may take the time of one.
 	due := func() time.Time { return time.Now().Add(2 * l.server.config.Limits.RequestTimeout) }
 	_ = l.readUntil(client, time.Time{})
-	out := newInBuffer(l.memory)
-	defer out.release()
+	out := socket.NewBuffer(l.memory)
+	defer out.Release()
 	var asked atomic.Bool // the client sends no more, so the member has to go on answering, or end
 	var answering sync.WaitGroup
 	answering.Go(func() {
@@ -84,13 +85,13 @@ func (l *clientListener) proxy(client, member net.Conn, in *inBuffer, requests i
 
 // relay writes to dst what the buffer holds and what comes from src, until one of them ends. before is called before
 // each write.
-func relay(dst net.Conn, src io.Reader, in *inBuffer, before func()) {
-	for err := error(nil); err == nil; err = in.fill(src) {
+func relay(dst net.Conn, src io.Reader, in *socket.Buffer, before func()) {
+	for err := error(nil); err == nil; err = in.Fill(src) {
 		before()
-		if _, err := dst.Write(in.unused()); err != nil {
+		if _, err := dst.Write(in.Unused()); err != nil {
 			break
 		}
-		in.use(len(in.unused()))
+		in.Use(len(in.Unused()))
 	}
 	if half, ok := dst.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite() // fails when it is closed already

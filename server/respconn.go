@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 type respConn struct {
 	server *Server
 	conn   net.Conn
-	in     *inBuffer
+	in     *socket.Buffer
 	parser resp.Parser
 
 	client      respClient
@@ -41,7 +42,7 @@ type respConn struct {
 	isLate bool         // a command of this batch got no answer in time
 }
 
-func newRespConn(s *Server, conn net.Conn, id int64, in *inBuffer) *respConn {
+func newRespConn(s *Server, conn net.Conn, id int64, in *socket.Buffer) *respConn {
 	return &respConn{server: s, conn: conn, in: in, refused: true, client: newRespClient(s, id),
 		pipeline: pipeline{reads: windowReads}, parser: resp.NewParser(commandBytes(s.config))}
 }
@@ -66,10 +67,10 @@ func (c *respConn) serve() {
 			return
 		}
 		err := c.receive()
-		if err == errNoMemory && c.parser.Skip(err) {
+		if err == socket.ErrNoMemory && c.parser.Skip(err) {
 			continue
 		}
-		if err == errNoMemory {
+		if err == socket.ErrNoMemory {
 			c.end(err)
 			continue
 		}
@@ -98,9 +99,9 @@ func (c *respConn) handOver() bool {
 // others may wait for the memory that it takes.
 func (c *respConn) receive() error {
 	var err error
-	switch isLarge := c.in.isLarge(); {
-	case isLarge && !c.in.isTimed:
-		c.in.isTimed, c.isTimed = true, true
+	switch isLarge := c.in.IsLarge(); {
+	case isLarge && !c.in.HasDeadline:
+		c.in.HasDeadline, c.isTimed = true, true
 		due := time.Now().Add(c.server.config.Limits.RequestTimeout)
 		err = c.server.clients.readUntil(c.conn, due)
 	case !isLarge && c.isTimed:
@@ -110,7 +111,7 @@ func (c *respConn) receive() error {
 	if err != nil {
 		return err
 	}
-	return c.in.fill(c.conn)
+	return c.in.Fill(c.conn)
 }
 
 // end makes err the last answer.
@@ -126,7 +127,7 @@ func (c *respConn) batch() {
 	c.isLate = false
 	for !c.closing {
 		c.limit()
-		words, size, err := c.parser.Next(c.in.unused())
+		words, size, err := c.parser.Next(c.in.Unused())
 		if _, isFatal := errors.AsType[resp.ProtocolError](err); isFatal {
 			c.end(err)
 			break
@@ -144,7 +145,7 @@ func (c *respConn) batch() {
 				c.forget()
 			}
 		}
-		c.in.use(size)
+		c.in.Use(size)
 	}
 	c.server.metrics.processed.Add(count)
 	c.parser.Forget()
@@ -199,7 +200,7 @@ func (c *respConn) flush() error {
 	if len(c.out) == 0 {
 		return nil
 	}
-	err := writePatiently(c.conn, c.out, c.server.config.Limits.RequestTimeout)
+	err := socket.Write(c.conn, c.out, c.server.config.Limits.RequestTimeout)
 	c.out = c.out[:0]
 	if cap(c.out) > outBytesKeep {
 		c.out = nil

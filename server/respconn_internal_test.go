@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 // sink is a connection that notes what is written to it, and the largest write.
@@ -36,9 +37,9 @@ func TestRepliesToShortCommandsAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &Server{config: config.Default(), metrics: newMetrics(table), service: Service{commands: table}}
-	in := newInBuffer(semaphore.NewWeighted(1 << 20))
-	in.b = []byte(strings.Repeat("x\n", commands))
-	in.end = len(in.b)
+	in := socket.NewBuffer(semaphore.NewWeighted(1 << 20))
+	for sent := strings.NewReader(strings.Repeat("x\n", commands)); in.Fill(sent) == nil; {
+	}
 	c := newRespConn(s, conn, 1, in)
 	c.batch()
 	if err := c.flush(); err != nil {

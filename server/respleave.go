@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 // Client libraries give a command up after some seconds, close the connection and send the command again on another one. It
@@ -90,4 +91,4 @@ func (c *respConn) proposeAgain(ctx context.Context, command []byte) (node.Resul
 }
 
 // isThere reports whether the client still sends, as far as the system tells.
-func (c *respConn) isThere() bool { return !hasLeft(c.conn) }
+func (c *respConn) isThere() bool { return !socket.PeerClosed(c.conn) }

@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 // transaction is what a connection has collected since MULTI, and the keys that it watches. EXEC makes one command of
@@ -178,7 +179,7 @@ func (t *transaction) take(c *respConn, part *queued) error {
 	for _, word := range part.words {
 		size += int64(len(word)) + queuedBytes/8
 	}
-	if t.bytes += size; t.bytes > inBytesKeep {
+	if t.bytes += size; t.bytes > socket.LargeBytes {
 		if !c.server.clients.memory.TryAcquire(t.bytes - t.taken) {
 			return fmt.Errorf("OVERLOADED too many large commands and transactions are waiting; not applied, try again later")
 		}

@@ -3,7 +3,6 @@ package server
 import (
 	"crypto/tls"
 	"log/slog"
-	"net"
 	"net/http"
 
 	"github.com/connectraft/connect/config"
@@ -101,15 +100,4 @@ func (s *security) wayToAdmin(id uint64) (string, *tls.Config) {
 func (s *security) toAdmin(config *tls.Config) *http.Transport {
 	return &http.Transport{DisableKeepAlives: true, DialContext: s.dialer.DialContext,
 		DialTLSContext: overview.DialTLS(s.dialer, config)}
-}
-
-// socketOf returns the TCP connection under what else a connection is.
-func socketOf(conn net.Conn) net.Conn {
-	for {
-		over, ok := conn.(interface{ NetConn() net.Conn })
-		if !ok {
-			return conn
-		}
-		conn = over.NetConn()
-	}
 }

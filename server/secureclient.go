@@ -10,26 +10,11 @@ import (
 
 	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/system/dial"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 // tlsTime is how long a client may take for the handshake of TLS.
 const tlsTime = 10 * time.Second
-
-// patientConn is a connection that is written to for as long as its client takes something. TLS cannot go on after a
-// write that has timed out.
-type patientConn struct {
-	net.Conn
-	period time.Duration
-}
-
-func (c *patientConn) NetConn() net.Conn { return c.Conn }
-
-func (c *patientConn) Write(b []byte) (int, error) {
-	if err := writePatiently(c.Conn, b, c.period); err != nil {
-		return 0, err
-	}
-	return len(b), nil
-}
 
 // secure returns what a client is served on: the connection itself, or TLS over it. It runs on the goroutine of the
 // connection. What goes wrong is told to the client, as far as it can be.
@@ -59,7 +44,7 @@ func (l *clientListener) secure(conn net.Conn) (net.Conn, error) {
 	if err := l.readUntil(conn, time.Now().Add(tlsTime)); err != nil {
 		return nil, err
 	}
-	c := tls.Server(&patientConn{begun, l.server.config.Limits.RequestTimeout}, s.forClients())
+	c := tls.Server(socket.UnderTLS(begun, l.server.config.Limits.RequestTimeout), s.forClients())
 	if err := c.Handshake(); err != nil {
 		l.dismissRefused(conn)
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 // groupID is the raft group that carries the service.
@@ -53,7 +54,7 @@ type Server struct {
 	slow    slowWrites
 	clients *clientListener
 	admin   *adminListener
-	http    *httpListener // nil = the configuration has none
+	http    *socket.HTTPServer // nil = the configuration has none
 
 	guard    *guard // nil = everybody may do everything
 	alarms   *alarms
@@ -126,7 +127,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 		return nil, errors.Join(err, s.Close())
 	}
 	logger.Info("serving", "node", cfg.Node.ID, "cluster", cfg.Cluster.ID, "version", s.version,
-		"client", s.clients.listener.Addr(), "admin", s.admin.listener.Addr())
+		"client", s.clients.listener.Addr(), "admin", s.admin.Addr())
 	return s, nil
 }
 
@@ -141,7 +142,7 @@ func (s *Server) open(ctx context.Context) error {
 		return fmt.Errorf("server: %w", err)
 	}
 	if s.options.ClientListener == nil {
-		client, err := s.listen("client", self.Client, self.ListenClient)
+		client, err := socket.Listen("client", self.Client, self.ListenClient, s.logger)
 		if err != nil {
 			return err
 		}
@@ -155,7 +156,7 @@ func (s *Server) open(ctx context.Context) error {
 		return err
 	}
 	s.admin = newAdminListener(s, admin)
-	s.admin.start()
+	s.admin.Start()
 	if err := s.recover(ctx); err != nil {
 		return err
 	}
@@ -193,7 +194,7 @@ func (s *Server) serveHTTP(address string) error {
 		return err
 	}
 	s.http = newClientHTTP(s, l)
-	s.http.start()
+	s.http.Start()
 	return nil
 }
 
@@ -256,7 +257,7 @@ func (s *Server) close() error {
 	s.alarms.stop()
 	var draining sync.WaitGroup // both at once, so that neither uses up the time of the other
 	if s.http != nil {
-		draining.Go(func() { s.http.drain(ctx) })
+		draining.Go(func() { s.http.Drain(ctx) })
 	}
 	if s.clients != nil {
 		s.clients.drain(ctx)
@@ -274,10 +275,10 @@ func (s *Server) close() error {
 		s.clients.close()
 	}
 	if s.http != nil {
-		s.http.close()
+		s.http.Close()
 	}
 	if s.admin != nil {
-		s.admin.close()
+		s.admin.Close()
 	}
 	if s.security != nil {
 		s.security.close()

@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"bytes"
@@ -9,18 +9,18 @@ import (
 
 func TestInBufferTakesMemoryAsBytesArrive(t *testing.T) {
 	budget := semaphore.NewWeighted(1 << 20)
-	in := newInBuffer(budget)
+	in := NewBuffer(budget)
 	source := bytes.NewReader(make([]byte, 300_000))
-	for in.fill(source) == nil {
+	for in.Fill(source) == nil {
 	}
-	if got := len(in.unused()); got != 300_000 {
+	if got := len(in.Unused()); got != 300_000 {
 		t.Fatalf("%d bytes arrived", got)
 	}
 	if len(in.b) > 2*300_000 || in.taken != int64(len(in.b)) {
 		t.Fatalf("%d bytes taken for 300,000, %d of the budget", len(in.b), in.taken)
 	}
-	in.use(300_000)
-	if err := in.fill(bytes.NewReader([]byte("x"))); err != nil || len(in.b) > inBytesKeep {
+	in.Use(300_000)
+	if err := in.Fill(bytes.NewReader([]byte("x"))); err != nil || len(in.b) > LargeBytes {
 		t.Fatalf("%d bytes kept, %v", len(in.b), err)
 	}
 	if !budget.TryAcquire(1 << 20) {
@@ -30,22 +30,22 @@ func TestInBufferTakesMemoryAsBytesArrive(t *testing.T) {
 
 func TestInBuffersShareABudget(t *testing.T) {
 	budget := semaphore.NewWeighted(256 << 10)
-	first, second := newInBuffer(budget), newInBuffer(budget)
+	first, second := NewBuffer(budget), NewBuffer(budget)
 	zeros := func(n int) *bytes.Reader { return bytes.NewReader(make([]byte, n)) }
-	for source := zeros(200_000); first.fill(source) == nil; {
+	for source := zeros(200_000); first.Fill(source) == nil; {
 	}
 	var err error
 	for source := zeros(200_000); err == nil; {
-		err = second.fill(source)
+		err = second.Fill(source)
 	}
-	if err != errNoMemory || len(second.unused()) != inBytesKeep {
-		t.Fatalf("%d bytes arrived, then %v", len(second.unused()), err)
+	if err != ErrNoMemory || len(second.Unused()) != LargeBytes {
+		t.Fatalf("%d bytes arrived, then %v", len(second.Unused()), err)
 	}
-	first.release()
-	if err := second.fill(zeros(1)); err != nil {
+	first.Release()
+	if err := second.Fill(zeros(1)); err != nil {
 		t.Fatalf("after the first buffer ended: %v", err)
 	}
-	second.release()
+	second.Release()
 	if !budget.TryAcquire(256 << 10) {
 		t.Fatal("the budget was not given back")
 	}

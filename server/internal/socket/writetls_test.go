@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"crypto/tls"
@@ -29,10 +29,10 @@ func TestSlowReaderWithTLS(t *testing.T) {
 		}
 		socket, other := pair(t)
 		const period = slowPeriod / 4
-		ours := tls.Server(&patientConn{socket, period}, &tls.Config{Certificates: []tls.Certificate{own}})
+		ours := tls.Server(UnderTLS(socket, period), &tls.Config{Certificates: []tls.Certificate{own}})
 		client := tls.Client(other, &tls.Config{InsecureSkipVerify: true})
 		written := make(chan error, 1)
-		go func() { written <- writePatiently(ours, make([]byte, largeAnswer), period) }()
+		go func() { written <- Write(ours, make([]byte, largeAnswer), period) }()
 		begun := time.Now()
 		if err := other.SetDeadline(begun.Add(time.Minute)); err != nil {
 			t.Fatal(err)

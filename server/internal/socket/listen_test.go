@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"context"
@@ -15,9 +15,9 @@ import (
 // TestNoKeyIsNamedThatIsNotThere listens at an address of another machine. The error must not suggest a key that does not
 // exist, such as listen_http.
 func TestNoKeyIsNamedThatIsNotThere(t *testing.T) {
-	s := &Server{logger: slog.New(slog.DiscardHandler)}
+	logger := slog.New(slog.DiscardHandler)
 	for name, want := range map[string]string{"client": `listen_client in [[member]]`, "http": `"0.0.0.0:7301" for all`} {
-		if _, err := s.listen(name, "192.0.2.1:7301", ""); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Listen(name, "192.0.2.1:7301", "", logger); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", name, err, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"cmp"
@@ -16,8 +16,8 @@ import (
 )
 
 // listen listens at an address, or at another one if the configuration names it.
-func (s *Server) listen(name, address, instead string) (net.Listener, error) {
-	l, err := listenAt(name, cmp.Or(instead, address), s.logger, net.DefaultResolver.LookupNetIP)
+func Listen(name, address, instead string, logger *slog.Logger) (net.Listener, error) {
+	l, err := listenAt(name, cmp.Or(instead, address), logger, net.DefaultResolver.LookupNetIP)
 	switch {
 	case !errors.Is(err, syscall.EADDRNOTAVAIL) || instead != "":
 	case name == "http": // there is no listen_http
@@ -55,7 +55,7 @@ func listenAt(name, address string, logger *slog.Logger, find lookup) (net.Liste
 	l.mu.present = first
 	ctx, cancel := context.WithCancel(context.Background())
 	l.cancel = cancel
-	l.following.Go(func() { l.follow(ctx) })
+	l.following.Go(func() { l.followName(ctx) })
 	return l, nil
 }
 
@@ -79,7 +79,7 @@ var _ net.Listener = (*namedListener)(nil)
 // lookupPeriod is how often a name is looked up.
 const lookupPeriod = 3 * time.Second
 
-func (l *namedListener) present() net.Listener {
+func (l *namedListener) current() net.Listener {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.present
@@ -88,16 +88,16 @@ func (l *namedListener) present() net.Listener {
 // Accept waits for a connection, at whatever address the name has meanwhile.
 func (l *namedListener) Accept() (net.Conn, error) {
 	for {
-		at := l.present()
+		at := l.current()
 		conn, err := at.Accept()
-		if err == nil || !errors.Is(err, net.ErrClosed) || at == l.present() {
+		if err == nil || !errors.Is(err, net.ErrClosed) || at == l.current() {
 			return conn, err
 		}
 	}
 }
 
 // Addr is the present address.
-func (l *namedListener) Addr() net.Addr { return l.present().Addr() }
+func (l *namedListener) Addr() net.Addr { return l.current().Addr() }
 
 // Close ends the listener and waits until no lookup of its name is left.
 func (l *namedListener) Close() error {
@@ -110,10 +110,10 @@ func (l *namedListener) Close() error {
 	}
 	l.cancel()
 	l.following.Wait()
-	return l.present().Close()
+	return l.current().Close()
 }
 
-func (l *namedListener) follow(ctx context.Context) {
+func (l *namedListener) followName(ctx context.Context) {
 	ticker := time.NewTicker(lookupPeriod)
 	defer ticker.Stop()
 	for {
@@ -133,7 +133,7 @@ func (l *namedListener) move(ctx context.Context) {
 	if err != nil || len(found) == 0 {
 		return
 	}
-	present := l.present()
+	present := l.current()
 	if at, ok := present.Addr().(*net.TCPAddr); !ok || slices.ContainsFunc(found, func(a netip.Addr) bool {
 		return a.Unmap() == at.AddrPort().Addr().Unmap()
 	}) {

@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"errors"
@@ -38,7 +38,7 @@ func TestSlowReader(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		ours, client := pair(t)
 		written := make(chan error, 1)
-		go func() { written <- writePatiently(ours, make([]byte, largeAnswer), slowPeriod) }()
+		go func() { written <- Write(ours, make([]byte, largeAnswer), slowPeriod) }()
 		begun := time.Now()
 		for read := 0; read < largeAnswer; read += 1 << 20 {
 			if _, err := io.CopyN(io.Discard, client, 1<<20); err != nil {
@@ -56,7 +56,7 @@ func TestSlowReader(t *testing.T) {
 func TestReaderThatHangs(t *testing.T) {
 	t.Parallel()
 	ours, _ := pair(t)
-	if err := writePatiently(ours, make([]byte, largeAnswer), slowPeriod/4); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if err := Write(ours, make([]byte, largeAnswer), slowPeriod/4); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("%v, want a missed deadline", err)
 	}
 }

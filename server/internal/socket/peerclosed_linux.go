@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"net"
@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hasLeft reports whether the other side has closed a connection, also if there is something to read before its end.
-func hasLeft(conn net.Conn) (left bool) {
-	c, ok := socketOf(conn).(syscall.Conn)
+// PeerClosed reports whether the other side has closed a connection, also if there is something to read before its end.
+func PeerClosed(conn net.Conn) (left bool) {
+	c, ok := Underlying(conn).(syscall.Conn)
 	if !ok {
 		return false
 	}

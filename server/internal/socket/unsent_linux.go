@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"net"
@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unread returns how many bytes the system holds for the other side of a connection, 0 = it does not tell.
-func unread(conn net.Conn) (bytes int) {
-	c, ok := socketOf(conn).(syscall.Conn)
+// Unsent returns how many bytes the system holds for the other side of a connection, 0 = it does not tell.
+func Unsent(conn net.Conn) (bytes int) {
+	c, ok := Underlying(conn).(syscall.Conn)
 	if !ok {
 		return 0
 	}

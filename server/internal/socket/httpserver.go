@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"context"
@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// httpListener is a listener for HTTP whose clients cannot use up the node: their connections, their requests and the
+// HTTPServer is a listener for HTTP whose clients cannot use up the node: their connections, their requests and the
 // time for each are bounded.
-type httpListener struct {
+type HTTPServer struct {
 	name     string
 	listener net.Listener
 	logger   *slog.Logger
 	http     *http.Server
 	served   sync.WaitGroup
 	bodyTime time.Duration // in which the body of a request arrives
-	most     int64         // connections
+	limit    int64         // connections
 	open     atomic.Int64  // of them
-	quiet    struct {      // those that carry no request now
+	idle     struct {      // those that carry no request now
 		sync.Mutex
 		conns map[net.Conn]struct{}
 	}
@@ -34,26 +34,27 @@ type httpListener struct {
 
 const (
 	httpHeaderBytes = 16 << 10
-	httpReadTime    = 10 * time.Second // for a header, and at least for a body
+	HTTPReadTime    = 10 * time.Second // for a header, and at least for a body
 	httpIdleTime    = time.Minute
+	httpCloseTime   = 250 * time.Millisecond // for answers under way when the server closes
 )
 
-func newHTTPListener(name string, l net.Listener, handler http.Handler, logger *slog.Logger, connections int,
+func NewHTTPServer(name string, l net.Listener, handler http.Handler, logger *slog.Logger, connections int,
 	bodyTime, writeTime time.Duration,
-) *httpListener {
-	h := &httpListener{name: name, listener: l, logger: logger, bodyTime: bodyTime, most: int64(connections),
+) *HTTPServer {
+	h := &HTTPServer{name: name, listener: l, logger: logger, bodyTime: bodyTime, limit: int64(connections),
 		slots: make(chan struct{}, connections)}
-	h.quiet.conns = make(map[net.Conn]struct{})
+	h.idle.conns = make(map[net.Conn]struct{})
 	ctx, cancel := context.WithCancel(context.Background())
 	h.cancel = cancel
 	h.http = &http.Server{
 		Handler:           h.bounded(handler),
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		MaxHeaderBytes:    httpHeaderBytes,
-		ReadHeaderTimeout: httpReadTime,
+		ReadHeaderTimeout: HTTPReadTime,
 		WriteTimeout:      writeTime,
 		IdleTimeout:       httpIdleTime,
-		ConnState:         h.count,
+		ConnState:         h.track,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
 	return h
@@ -62,7 +63,7 @@ func newHTTPListener(name string, l net.Listener, handler http.Handler, logger *
 // bounded lets close wait for requests, and gives the body of one a time to arrive. A read timeout
 // of the whole server would also end what takes long to answer, such as a profile: the server of
 // net/http keeps reading while a request is answered.
-func (h *httpListener) bounded(next http.Handler) http.Handler {
+func (h *HTTPServer) bounded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case h.slots <- struct{}{}:
@@ -78,38 +79,42 @@ func (h *httpListener) bounded(next http.Handler) http.Handler {
 	})
 }
 
-// count follows the life of a connection. Beyond the limit a quiet one makes room: else clients that keep
+// track follows the life of a connection. Beyond the limit a quiet one makes room: else clients that keep
 // connections open would take the port from the probe on which the life of the process depends.
-func (h *httpListener) count(conn net.Conn, state http.ConnState) {
-	h.quiet.Lock()
-	defer h.quiet.Unlock()
+func (h *HTTPServer) track(conn net.Conn, state http.ConnState) {
+	h.idle.Lock()
+	defer h.idle.Unlock()
 	switch state {
 	case http.StateNew:
-		if h.open.Add(1) > h.most {
+		if h.open.Add(1) > h.limit {
 			h.makeRoomLocked(conn)
 		}
-		h.quiet.conns[conn] = struct{}{}
+		h.idle.conns[conn] = struct{}{}
 	case http.StateIdle:
-		h.quiet.conns[conn] = struct{}{}
+		h.idle.conns[conn] = struct{}{}
 	case http.StateActive:
-		delete(h.quiet.conns, conn)
+		delete(h.idle.conns, conn)
 	case http.StateClosed, http.StateHijacked:
-		delete(h.quiet.conns, conn)
+		delete(h.idle.conns, conn)
 		h.open.Add(-1)
 	}
 }
 
 // makeRoomLocked closes a quiet connection, or the new one if there is none.
-func (h *httpListener) makeRoomLocked(latest net.Conn) {
-	for conn := range h.quiet.conns {
-		delete(h.quiet.conns, conn)
-		_ = socketOf(conn).Close() // at once, without a farewell of TLS
+func (h *HTTPServer) makeRoomLocked(latest net.Conn) {
+	for conn := range h.idle.conns {
+		delete(h.idle.conns, conn)
+		_ = Underlying(conn).Close() // at once, without a farewell of TLS
 		return
 	}
-	_ = socketOf(latest).Close()
+	_ = Underlying(latest).Close()
 }
 
-func (h *httpListener) start() {
+// Addr returns the address of the listener.
+func (h *HTTPServer) Addr() net.Addr { return h.listener.Addr() }
+
+// Start begins to serve.
+func (h *HTTPServer) Start() {
 	h.served.Go(func() {
 		if err := h.http.Serve(h.listener); !errors.Is(err, http.ErrServerClosed) {
 			h.logger.Error("listener stopped", "listener", h.name, "error", err)
@@ -117,28 +122,28 @@ func (h *httpListener) start() {
 	})
 }
 
-// drain takes no more requests, and waits for answers under way until ctx ends. Shutdown alone would also wait, for five
+// Drain takes no more requests, and waits for answers under way until ctx ends. Shutdown alone would also wait, for five
 // seconds, for the first request of a connection that has just been made.
-func (h *httpListener) drain(ctx context.Context) {
-	farewell := time.AfterFunc(farewellTime, h.closeQuiet)
+func (h *HTTPServer) Drain(ctx context.Context) {
+	farewell := time.AfterFunc(LastRequestsTime, h.closeIdle)
 	defer farewell.Stop()
 	_ = h.http.Shutdown(ctx)
 }
 
-// closeQuiet closes the connections that carry no request.
-func (h *httpListener) closeQuiet() {
-	h.quiet.Lock()
-	defer h.quiet.Unlock()
-	for conn := range h.quiet.conns {
-		_ = socketOf(conn).Close()
+// closeIdle closes the connections that carry no request.
+func (h *HTTPServer) closeIdle() {
+	h.idle.Lock()
+	defer h.idle.Unlock()
+	for conn := range h.idle.conns {
+		_ = Underlying(conn).Close()
 	}
 }
 
-// close ends the listener. It waits a moment for answers under way and not longer, because a
+// Close ends the listener. It waits a moment for answers under way and not longer, because a
 // connection that never carried a request counts as one of them; what lasts ends with its context.
-func (h *httpListener) close() {
+func (h *HTTPServer) Close() {
 	h.cancel()
-	ctx, cancel := context.WithTimeout(context.Background(), adminCloseTime)
+	ctx, cancel := context.WithTimeout(context.Background(), httpCloseTime)
 	defer cancel()
 	if err := h.http.Shutdown(ctx); err != nil {
 		_ = h.http.Close()
@@ -149,3 +154,6 @@ func (h *httpListener) close() {
 		h.slots <- struct{}{}
 	}
 }
+
+// LastRequestsTime is how long a stopping server still reads requests, to refuse them.
+const LastRequestsTime = 200 * time.Millisecond
