@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/server/internal/metrics"
 	"github.com/connectraft/connect/server/internal/page"
 	"github.com/connectraft/connect/server/internal/socket"
 )
@@ -99,4 +100,24 @@ func (a *adminListener) status(w http.ResponseWriter, _ *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(append(body, '\n'))
+}
+
+// metrics answers a scrape. ?group=N, which may be there several times, asks for the figures of these
+// groups, however many there are.
+func (a *adminListener) metrics(w http.ResponseWriter, r *http.Request) {
+	var groups []uint64
+	for _, given := range r.URL.Query()["group"] {
+		id, err := parseGroup(given)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		groups = append(groups, id)
+	}
+	// A node that is recovering, or cannot recover, has metrics too: alerts use connect_groups and connect_raft_ready.
+	var ofNode *metrics.NodeCollector
+	if a.server.starting.Load() != nil {
+		ofNode = a.server.nodeCollector(groups)
+	}
+	a.server.metrics.Handler(ofNode).ServeHTTP(w, r)
 }

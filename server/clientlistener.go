@@ -113,7 +113,7 @@ func (l *clientListener) add(conn net.Conn) (id int64, ok bool) {
 	}
 	l.mu.connections[conn] = struct{}{}
 	l.mu.accepted++
-	l.server.metrics.connections.Inc()
+	l.server.metrics.Connections.Inc()
 	return l.mu.accepted, true
 }
 
@@ -121,7 +121,7 @@ func (l *clientListener) remove(conn net.Conn) {
 	l.mu.Lock()
 	delete(l.mu.connections, conn)
 	l.mu.Unlock()
-	l.server.metrics.connections.Dec()
+	l.server.metrics.Connections.Dec()
 }
 
 // count returns how many connections are open, and how many there were.
@@ -142,7 +142,7 @@ func (l *clientListener) port() int {
 // turnAway says why in the words of Redis. The socket's buffer is empty, so the write does not
 // wait; whether it arrives does not matter.
 func (l *clientListener) turnAway(conn net.Conn) {
-	l.server.metrics.turnedAway.Inc()
+	l.server.metrics.TurnedAway.Inc()
 	if c := l.server.security.Clients; c == tlsOff || c == tlsOptional {
 		_, _ = conn.Write([]byte("-ERR max number of clients reached\r\n"))
 	}

@@ -117,7 +117,7 @@ func (c *frameConn) serve() {
 			io.MultiReader(bytes.NewReader(wire.AppendPreamble(nil)), c.in))
 	}
 	if err != nil {
-		c.server.metrics.protocolErrors.Inc()
+		c.server.metrics.ProtocolErrors.Inc()
 		c.server.logger.Warn("client connection closed", "client", c.conn.RemoteAddr(), "error", err)
 	}
 }
@@ -158,7 +158,7 @@ func (c *frameConn) read() error {
 		}
 		if status, text := c.request(f); status != wire.OK {
 			if f.Group != wire.ProbeGroup {
-				c.server.metrics.refused.Inc()
+				c.server.metrics.Refused.Inc()
 			}
 			c.replies <- frameReply{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Status: status,
 				Payload: []byte(text)}}

@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/metrics"
 )
 
 // frameLogin is who the client of a connection of the binary protocol is.
@@ -26,7 +27,7 @@ func (c *frameConn) logIn(f wire.Frame) bool {
 		ctx, cancel := context.WithTimeout(c.server.clients.ended, respTimeout(&c.server.config.Limits))
 		defer cancel()
 		var grant access.Grant
-		grant, l.failed = c.server.guard.password(ctx, portClient, c.conn.RemoteAddr(), user, password)
+		grant, l.failed = c.server.guard.password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
 		if l.failed == nil {
 			l.grant = grant
 		}
@@ -58,13 +59,13 @@ func (c *frameConn) meet(f *wire.Frame) (wire.Status, string) {
 	case failed != nil:
 		return loginStatus(failed), failed.Error()
 	}
-	c.server.guard.deny(portClient, c.conn.RemoteAddr(), "", deniedStranger)
+	c.server.guard.deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 	return wire.Refused, errNoAuth.Error()
 }
 
 // permit returns why the client must not use a command, in the form of RESP.
 func (c *frameConn) permit(kind commands.Kind, command string) error {
-	return c.server.guard.permit(portClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
+	return c.server.guard.permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
 }
 
 // limit bounds the frames of a client that has not logged in.

@@ -11,10 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/metrics"
 )
 
 // guard has clients and operators do what their roles allow. It is nil if the configuration has no [access]: then
@@ -23,10 +22,10 @@ import (
 // Each port has a way of its own to show a name and a password, or a token, and turns it into a Grant here. The
 // name in a client certificate could become one in the same way.
 type guard struct {
-	users  *access.Users
-	logger *slog.Logger
-	denied *prometheus.CounterVec
-	token  string // of this node, for the admin ports of others; "" = it has none
+	users   *access.Users
+	logger  *slog.Logger
+	metrics *metrics.Metrics
+	token   string // of this node, for the admin ports of others; "" = it has none
 
 	cancel context.CancelFunc
 	ended  sync.WaitGroup
@@ -47,23 +46,6 @@ type accessError string
 
 func (e accessError) Error() string { return string(e) }
 
-// denial says why somebody was refused; metrics have it.
-type denial string
-
-const (
-	deniedStranger denial = "unauthenticated" // nothing was shown
-	deniedWrong    denial = "wrong_secret"
-	deniedBusy     denial = "busy" // the password was not looked at
-	deniedRole     denial = "role"
-)
-
-// Names of the ports in metrics and in the log.
-const (
-	portClient = "client"
-	portHTTP   = "http"
-	portAdmin  = "admin"
-)
-
 // attemptsMax is after how many wrong passwords a connection is closed.
 const attemptsMax = 5
 
@@ -82,7 +64,7 @@ func (s *Server) openGuard() error {
 		return fmt.Errorf("server: the token of this node: %w", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.guard = &guard{users: users, logger: s.logger, denied: s.metrics.denied, token: token, cancel: cancel}
+	s.guard = &guard{users: users, logger: s.logger, metrics: s.metrics, token: token, cancel: cancel}
 	s.guard.ended.Go(func() { users.Run(ctx) })
 	return nil
 }
@@ -107,10 +89,10 @@ func (g *guard) password(ctx context.Context, port string, from net.Addr, name, 
 	grant, err := g.users.Password(ctx, from.String(), name, text)
 	switch {
 	case errors.Is(err, access.ErrBusy):
-		g.deny(port, from, "", deniedBusy)
+		g.deny(port, from, "", metrics.DeniedBusy)
 		return grant, errBusyPassword
 	case err != nil:
-		g.deny(port, from, "", deniedWrong)
+		g.deny(port, from, "", metrics.DeniedWrong)
 		return grant, errWrongPassword
 	}
 	return grant, nil
@@ -121,14 +103,14 @@ func (g *guard) permit(port string, from net.Addr, shown *access.Grant, kind com
 	if kind == commands.Read || g.role(shown) >= access.Write {
 		return nil
 	}
-	g.deny(port, from, shown.User(), deniedRole)
+	g.deny(port, from, shown.User(), metrics.DeniedRole)
 	return fmt.Errorf("NOPERM User %s has no permissions to run the '%s' command", shown.User(), command)
 }
 
 // deny counts a refusal, and logs one in a second. A name is logged only if a user has it: people type passwords in
 // its place.
-func (g *guard) deny(port string, from net.Addr, user string, why denial) {
-	g.denied.WithLabelValues(port, string(why)).Inc()
+func (g *guard) deny(port string, from net.Addr, user string, why metrics.Denial) {
+	g.metrics.CountDenied(port, why)
 	now, last := time.Now().UnixNano(), g.logged.Load()
 	if now-last < int64(time.Second) || !g.logged.CompareAndSwap(last, now) {
 		g.unlogged.Add(1)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/metrics"
 )
 
 // Requests whose passwords wait do not take the admin port from probes, nor from those whose password is known.
@@ -24,7 +25,7 @@ func TestGuessesLeaveTheAdminPortToOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := &guard{users: users, logger: logger, denied: newMetrics(nil).denied}
+	g := &guard{users: users, logger: logger, metrics: metrics.New(nil)}
 	a := adminAccess()
 	for range adminGuesses {
 		a.waiting <- struct{}{}

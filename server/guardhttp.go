@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/metrics"
 )
 
 // httpAddr is where a request comes from.
@@ -54,7 +55,7 @@ func (g *guard) http(a httpAccess, next http.Handler) http.Handler {
 			return
 		}
 		if g.role(&grant) < needed {
-			g.deny(a.port, httpAddr(r.RemoteAddr), grant.User(), deniedRole)
+			g.deny(a.port, httpAddr(r.RemoteAddr), grant.User(), metrics.DeniedRole)
 			a.refuse(w, r, http.StatusForbidden, "NOPERM User "+grant.User()+" needs the role "+needed.String()+" for this")
 			return
 		}
@@ -77,7 +78,7 @@ func (g *guard) identify(a *httpAccess, r *http.Request) (grant access.Grant, er
 			case a.waiting <- struct{}{}:
 				defer func() { <-a.waiting }()
 			default:
-				g.deny(port, from, "", deniedBusy)
+				g.deny(port, from, "", metrics.DeniedBusy)
 				return grant, errBusyPassword
 			}
 		}
@@ -87,11 +88,11 @@ func (g *guard) identify(a *httpAccess, r *http.Request) (grant access.Grant, er
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
-		g.deny(port, from, "", deniedStranger)
+		g.deny(port, from, "", metrics.DeniedAnonymous)
 		return grant, errNoAuth
 	}
 	if grant, err = g.users.Token(strings.TrimSpace(token)); err != nil {
-		g.deny(port, from, "", deniedWrong)
+		g.deny(port, from, "", metrics.DeniedWrong)
 		return grant, errWrongPassword
 	}
 	return grant, nil
@@ -119,12 +120,12 @@ func commandAccess(kind commands.Kind) httpAccess {
 		code, text, _ := strings.Cut(text, " ")
 		answerFailure(w, status, code, text, nil)
 	}
-	return httpAccess{portHTTP, func(*http.Request) access.Role { return needed }, refuse, nil}
+	return httpAccess{metrics.PortHTTP, func(*http.Request) access.Role { return needed }, refuse, nil}
 }
 
 // adminAccess is that of operators. Probes of the life of the process have no password.
 func adminAccess() httpAccess {
-	return httpAccess{portAdmin, func(r *http.Request) access.Role {
+	return httpAccess{metrics.PortAdmin, func(r *http.Request) access.Role {
 		isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
 		switch {
 		case isRead && (r.URL.Path == "/healthz" || r.URL.Path == "/readyz"):

@@ -110,7 +110,7 @@ func (s *Server) httpCommand(spec *commands.Spec) http.HandlerFunc {
 }
 
 func (s *Server) refuseHTTP(w http.ResponseWriter, status int, text string) {
-	s.metrics.refused.Inc()
+	s.metrics.Refused.Inc()
 	e := statemachine.ParseError(text)
 	answerFailure(w, status, e.Code(), e.Error(), nil)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/metrics"
 )
 
 // recorder remembers what has happened on the node in the last minutes, for those who look only when something is
@@ -19,7 +20,7 @@ type recorder struct {
 	ended  sync.WaitGroup
 	mu     struct {
 		sync.Mutex
-		figures *figures
+		figures *metrics.History
 		events  []admin.RecentEvent // the oldest first
 		lost    map[uint64]time.Time
 		changes map[*admin.ActiveChange]struct{}
@@ -37,7 +38,7 @@ func newRecorder(s *Server) *recorder {
 	r := &recorder{server: s, stop: make(chan struct{})}
 	r.mu.lost = make(map[uint64]time.Time)
 	r.mu.changes = make(map[*admin.ActiveChange]struct{})
-	r.mu.figures = newFigures(s.metrics, func() (uint64, time.Duration) {
+	r.mu.figures = s.metrics.NewHistory(func() (uint64, time.Duration) {
 		log := s.node.LogStats()
 		return log.Syncs, log.SyncTime
 	})
@@ -60,7 +61,7 @@ func (r *recorder) close() {
 }
 
 func (r *recorder) run(events <-chan node.Event) {
-	ticker := time.NewTicker(figuresPeriod)
+	ticker := time.NewTicker(metrics.SamplePeriod)
 	defer ticker.Stop()
 	r.look(time.Now())
 	for {
@@ -82,7 +83,7 @@ func (r *recorder) run(events <-chan node.Event) {
 func (r *recorder) look(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.figures.add(now)
+	r.mu.figures.Sample(now)
 }
 
 // note keeps an event, or counts it with one like it.
@@ -145,7 +146,7 @@ func (r *recorder) lostSince(peer uint64) time.Time {
 func (r *recorder) report() *admin.Recent {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	recent := &admin.Recent{Figures: r.mu.figures.report(), Stages: r.mu.figures.stages(),
+	recent := &admin.Recent{Figures: r.mu.figures.Figures(), Stages: r.mu.figures.Stages(),
 		Events: slices.Clone(r.mu.events)}
 	for c := range maps.Keys(r.mu.changes) {
 		recent.Changes = append(recent.Changes, *c)

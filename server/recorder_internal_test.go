@@ -6,12 +6,13 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/metrics"
 )
 
 // A thousand groups that change their leader at once, or a busy machine, must not push everything else out.
 func TestEventsThatAreAlikeAreOne(t *testing.T) {
 	t.Parallel()
-	r := newRecorder(&Server{config: &config.Config{}, metrics: newMetrics(nil)})
+	r := newRecorder(&Server{config: &config.Config{}, metrics: metrics.New(nil)})
 	at := time.Now()
 	r.note(&node.Event{Time: at, Kind: node.DiskFull})
 	for i := range 1000 {

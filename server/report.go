@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/metrics"
 )
 
 // getStatus answers the state of this node; ?group=N leaves out the other groups, and ?recent=true adds the last minutes.
@@ -64,7 +65,7 @@ func (s *Server) report(only uint64) *admin.Status {
 		Peers:         []admin.Peer{},
 		Log: admin.Log{Segments: log.Segments, DiskBytes: log.DiskBytes, LiveBytes: log.LiveBytes,
 			Syncs: log.Syncs, SyncSeconds: log.SyncTime.Seconds(), Full: log.Full},
-		Disk: diskOf(s.config.Node.Data),
+		Disk: metrics.DiskOf(s.config.Node.Data),
 	}
 	for _, m := range s.config.Members {
 		st.Configured = append(st.Configured, adminMember(configuredMember(m)))

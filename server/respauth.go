@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/metrics"
 )
 
 const (
@@ -49,7 +50,7 @@ func (c *respConn) identify(client *respClient, user, password string) error {
 	}
 	ctx, cancel := context.WithTimeout(c.server.clients.ended, respTimeout(&c.server.config.Limits))
 	defer cancel()
-	grant, err := g.password(ctx, portClient, c.conn.RemoteAddr(), user, password)
+	grant, err := g.password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
 	if errors.Is(err, errWrongPassword) {
 		c.attempts++
 		c.closing = c.closing || c.attempts >= attemptsMax
@@ -74,7 +75,7 @@ func (c *respConn) meet(words [][]byte) {
 			return
 		}
 	}
-	c.server.guard.deny(portClient, c.conn.RemoteAddr(), "", deniedStranger)
+	c.server.guard.deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 	c.refuse(errNoAuth.Error())
 }
 
@@ -83,7 +84,7 @@ func (c *respConn) permit(spec *commands.Spec) error {
 	if c.hasLeft && spec.Kind != commands.Read {
 		return errLeftWhileStopped
 	}
-	return c.server.guard.permit(portClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
+	return c.server.guard.permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
 }
 
 // limit has the parser take no more than a stranger has to say, until the client has authenticated.

@@ -116,7 +116,7 @@ func (c *respConn) receive() error {
 
 // end makes err the last answer.
 func (c *respConn) end(err error) {
-	c.server.metrics.protocolErrors.Inc()
+	c.server.metrics.ProtocolErrors.Inc()
 	c.closing = true
 	c.reply(resp.AppendError(nil, err.Error()))
 }
@@ -147,7 +147,7 @@ func (c *respConn) batch() {
 		}
 		c.in.Use(size)
 	}
-	c.server.metrics.processed.Add(count)
+	c.server.metrics.Processed.Add(count)
 	c.parser.Forget()
 	c.settle()
 }
@@ -166,7 +166,7 @@ func (c *respConn) skipped(err error) {
 }
 
 func (c *respConn) refuse(text string) {
-	c.server.metrics.refused.Inc()
+	c.server.metrics.Refused.Inc()
 	c.reply(resp.AppendError(nil, text))
 }
 

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/server/internal/metrics"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -36,7 +37,7 @@ func TestRepliesToShortCommandsAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{config: config.Default(), metrics: newMetrics(table), service: Service{commands: table}}
+	s := &Server{config: config.Default(), metrics: metrics.New(table), service: Service{commands: table}}
 	in := socket.NewBuffer(semaphore.NewWeighted(1 << 20))
 	for sent := strings.NewReader(strings.Repeat("x\n", commands)); in.Fill(sent) == nil; {
 	}

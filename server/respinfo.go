@@ -63,7 +63,7 @@ func (s *Server) info() []infoSection {
 			{"maxmemory", 0}, {"maxmemory_policy", "noeviction"}}},
 		{"Persistence", []infoField{{"loading", 0}, {"aof_enabled", 1}, {"aof_last_write_status", "ok"}}},
 		{"Stats", []infoField{{"total_connections_received", accepted},
-			{"total_commands_processed", s.metrics.processed.Load()},
+			{"total_commands_processed", s.metrics.Processed.Load()},
 			{"evicted_keys", 0}}},
 		{"Replication", []infoField{{"role", "master"}, {"connected_slaves", 0}}},
 		{"Cluster", []infoField{{"cluster_enabled", 0}}},

@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/metrics"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -50,8 +51,8 @@ type Server struct {
 
 	node    *node.Node
 	group   *node.Group
-	metrics *metrics
-	slow    slowWrites
+	metrics *metrics.Metrics
+	slow    *metrics.SlowWrites
 	clients *clientListener
 	admin   *adminListener
 	http    *socket.HTTPServer // nil = the configuration has none
@@ -110,8 +111,8 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 		version: buildVersion(),
 		begun:   time.Now(),
 		members: make(map[uint64]config.Member),
-		metrics: newMetrics(service.commands),
-		slow:    slowWrites{logger: logger, limit: cfg.Output.SlowWrite, begun: time.Now()},
+		metrics: metrics.New(service.commands),
+		slow:    metrics.NewSlowWrites(logger, cfg.Output.SlowWrite),
 
 		builtins: builtins(),
 	}
@@ -170,7 +171,7 @@ func (s *Server) open(ctx context.Context) error {
 		return err
 	}
 	if r := s.options.Registry; r != nil {
-		if err := s.metrics.addTo(r, nodeCollector{node: s.node, security: s.security, dir: s.config.Node.Data}); err != nil {
+		if err := s.metrics.Register(r, s.nodeCollector(nil)); err != nil {
 			return err
 		}
 	}
@@ -202,7 +203,7 @@ func (s *Server) serveHTTP(address string) error {
 func (s *Server) recover(ctx context.Context) error {
 	self, options := s.config.Self(), nodeOptions(s.config, &s.service, s.logger)
 	options.Machines = s.alarms.watch(s.service.machines)
-	options.Observer = writeObserver{&s.metrics.stages, &s.slow}
+	options.Observer = s.metrics.Observer(s.slow)
 	s.security.addTo(&options)
 	if d := s.options.Dialer; d != nil {
 		options.PeerDial = func(ctx context.Context, address string) (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }
@@ -217,7 +218,7 @@ func (s *Server) recover(ctx context.Context) error {
 		return err
 	}
 	s.node = n
-	s.metrics.events.follow(n)
+	s.metrics.CountEvents(n)
 	s.starting.Store(n)
 	s.recorder = newRecorder(s)
 	s.recorder.start()
@@ -253,7 +254,7 @@ func (s *Server) close() error {
 	if s.opened.Load() && s.hasOthers() {
 		s.handOver()
 	}
-	s.metrics.remove()
+	s.metrics.Unregister()
 	s.alarms.stop()
 	var draining sync.WaitGroup // both at once, so that neither uses up the time of the other
 	if s.http != nil {
@@ -266,7 +267,7 @@ func (s *Server) close() error {
 	var err error
 	if s.node != nil {
 		err = s.node.Close() // finishes the calls that are left
-		s.metrics.events.ended.Wait()
+		s.metrics.WaitForEvents()
 	}
 	if s.recorder != nil {
 		s.recorder.close()
@@ -397,4 +398,21 @@ func buildVersion() string {
 		version = "(devel)"
 	}
 	return version
+}
+
+// observe counts one command of a group, and logs a write that took long if this node does not lead the group. spec is nil for a
+// transaction.
+func (s *Server) observe(g *node.Group, spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
+	s.metrics.Observe(spec, kind, err, took)
+	if kind != commands.Write || !s.slow.IsSlow(took) {
+		return
+	}
+	if leader := g.Leader(); leader != s.config.Node.ID {
+		s.slow.LogForwarded(g.ID(), leader, took, err)
+	}
+}
+
+// nodeCollector returns the metrics of the node, which is open, with those of some groups; nil = of all.
+func (s *Server) nodeCollector(groups []uint64) *metrics.NodeCollector {
+	return &metrics.NodeCollector{Node: s.starting.Load(), Dir: s.config.Node.Data, Certificates: s.security.keeper, Groups: groups}
 }

@@ -92,6 +92,7 @@ func edges() []edge {
 		{"server", "node", "a server is a node with listeners"},
 		{"server", "server/internal/balance", "a server takes over the leaderships that it should have"},
 		{"server", "server/internal/commands", "a service declares its commands"},
+		{"server", "server/internal/metrics", "a server feeds its metrics from the node"},
 		{"server", "server/internal/page", "the admin port has a page"},
 		{"server", "server/internal/socket", "a server opens the listeners of its ports"},
 		{"server", "statemachine", "a service is made of a typed machine"},
@@ -101,6 +102,11 @@ func edges() []edge {
 		{"server/internal/commands", "internal/typed", "a typed command has a declaration"},
 		{"server/internal/commands", "internal/value", "a typed answer is a tree of values"},
 		{"server/internal/commands", "statemachine", "errors of a service have codes"},
+
+		{"server/internal/metrics", "internal/operate/admin", "the history is shown as JSON of the admin port"},
+		{"server/internal/metrics", "internal/security/certs", "the expiry of the certificate is a metric"},
+		{"server/internal/metrics", "node", "the node counts what raft, the log and the transport do"},
+		{"server/internal/metrics", "server/internal/commands", "commands are counted by kind and name"},
 
 		{"cmd/connect", "internal/security/certs", "the command line makes certificates, and shows its own"},
 		{"transport", "internal/security/certs", "a peer proves with a certificate who it is"},
@@ -223,7 +229,7 @@ func dependencies() []dependency {
 		{"github.com/tidwall/btree", "a copy of a large state at no cost", []string{"example/kv", "statemachine"}},
 		{"github.com/tidwall/redcon", "the syntax of RESP", []string{"client"}},
 		{"github.com/prometheus/client_golang", "metrics",
-			[]string{"server"}},
+			[]string{"server", "server/internal/metrics"}},
 		{"golang.org/x/sync", "groups of goroutines",
 			[]string{"client", "node", "server", "server/internal/socket", "transport"}},
 		{"golang.org/x/sys", "calls of the operating system that os does not have",

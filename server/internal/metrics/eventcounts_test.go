@@ -1,4 +1,4 @@
-package server
+package metrics
 
 import (
 	"go/ast"
@@ -14,7 +14,7 @@ import (
 // An alert does not see the first event of a kind that has no series before.
 func TestEveryKindOfEventIsCountedFromTheBeginning(t *testing.T) {
 	t.Parallel()
-	file, err := parser.ParseFile(token.NewFileSet(), "../node/events.go", nil, parser.SkipObjectResolution)
+	file, err := parser.ParseFile(token.NewFileSet(), "../../../node/events.go", nil, parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,76 +1,53 @@
-package server
+package metrics
 
 import (
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/node"
 )
 
-// groupsApart is up to how many groups each has figures of its own in /metrics. Beyond that the figures are
+// groupSeriesMax is up to how many groups each has figures of its own in /metrics. Beyond that the figures are
 // put together, because each group takes some 40 lines of every scrape, with their comments.
-const groupsApart = 100
+const groupSeriesMax = 100
 
-// nodeCollector reads what raft, the log and the transport count at the moment of a scrape.
-type nodeCollector struct {
-	node     *node.Node
-	security *security
-	dir      string   // of its data
-	groups   []uint64 // that were asked for; nil = all, summed if there are many
+// NodeCollector reads what raft, the log and the transport count at the moment of a scrape.
+type NodeCollector struct {
+	Node         *node.Node
+	Certificates *certs.Keeper // nil = no TLS
+	Dir          string        // of its data
+	Groups       []uint64      // that were asked for; nil = all, summed if there are many
 }
 
-var _ prometheus.Collector = nodeCollector{}
-
-// metrics answers a scrape. ?group=N, which may be there several times, asks for the figures of these
-// groups, however many there are.
-func (a *adminListener) metrics(w http.ResponseWriter, r *http.Request) {
-	var groups []uint64
-	for _, given := range r.URL.Query()["group"] {
-		id, err := parseGroup(given)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		groups = append(groups, id)
-	}
-	sources := prometheus.Gatherers{a.server.metrics.registry}
-	// A node that recovers, or cannot, has figures too: alerts are about connect_groups and connect_raft_ready.
-	if n := a.server.starting.Load(); n != nil {
-		ofNode := prometheus.NewRegistry()
-		ofNode.MustRegister(nodeCollector{n, a.server.security, a.server.config.Node.Data, groups})
-		sources = append(sources, ofNode)
-	}
-	promhttp.HandlerFor(sources, promhttp.HandlerOpts{}).ServeHTTP(w, r)
-}
+var _ prometheus.Collector = NodeCollector{}
 
 // Describe says nothing: the set of groups and peers is only known when they are read.
-func (c nodeCollector) Describe(chan<- *prometheus.Desc) {}
+func (c NodeCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect reads everything once.
-func (c nodeCollector) Collect(metrics chan<- prometheus.Metric) {
+func (c NodeCollector) Collect(metrics chan<- prometheus.Metric) {
 	c.collectGroups(metrics)
 	c.collectLog(metrics)
 	c.collectPeers(metrics)
 	c.collectClocks(metrics)
-	if keeper := c.security.keeper; keeper != nil {
+	if keeper := c.Certificates; keeper != nil {
 		sample{metrics: metrics}.gauge("connect_certificate_expires_timestamp_seconds",
 			"When the certificate of this node expires, in seconds since 1970.", float64(keeper.Set().Expires().Unix()))
 	}
 }
 
 // collectGroups gives each group a label of its own, or all together the label "all".
-func (c nodeCollector) collectGroups(metrics chan<- prometheus.Metric) {
-	groups := c.node.Groups()
+func (c NodeCollector) collectGroups(metrics chan<- prometheus.Metric) {
+	groups := c.Node.Groups()
 	sample{metrics: metrics}.gauge("connect_groups", "Groups that run on this node.", float64(len(groups)))
-	apart := len(groups) <= groupsApart || c.groups != nil
+	apart := len(groups) <= groupSeriesMax || c.Groups != nil
 	var sum []figure
 	for _, g := range groups {
-		if c.groups != nil && !slices.Contains(c.groups, g.ID()) {
+		if c.Groups != nil && !slices.Contains(c.Groups, g.ID()) {
 			continue
 		}
 		figures := groupFigures(g)
@@ -171,15 +148,15 @@ func transferred(transfers []node.SnapshotTransfer) (sending, receiving progress
 	return sending, receiving
 }
 
-func (c nodeCollector) collectLog(metrics chan<- prometheus.Metric) {
-	s, plain := c.node.LogStats(), sample{metrics: metrics}
+func (c NodeCollector) collectLog(metrics chan<- prometheus.Metric) {
+	s, plain := c.Node.LogStats(), sample{metrics: metrics}
 	plain.gauge("connect_log_segments", "Files of the log.", float64(s.Segments))
 	plain.gauge("connect_log_disk_bytes", "Size of the files of the log.", float64(s.DiskBytes))
 	plain.gauge("connect_log_live_bytes",
 		"Bytes of entries in the log that groups still need.", float64(s.LiveBytes))
 	plain.gauge("connect_log_full", "1 while the disk has no room for more of the log.",
 		zeroOrOne(s.Full))
-	if disk := diskOf(c.dir); disk.FreeBytes >= 0 {
+	if disk := DiskOf(c.Dir); disk.FreeBytes >= 0 {
 		plain.gauge("connect_disk_free_bytes", "Room on the file system of the data directory.",
 			float64(disk.FreeBytes))
 	}
@@ -190,8 +167,8 @@ func (c nodeCollector) collectLog(metrics chan<- prometheus.Metric) {
 		float64(s.Rotations))
 }
 
-func (c nodeCollector) collectPeers(metrics chan<- prometheus.Metric) {
-	for _, s := range c.node.Peers() {
+func (c NodeCollector) collectPeers(metrics chan<- prometheus.Metric) {
+	for _, s := range c.Node.Peers() {
 		label := sample{metrics, "peer", strconv.FormatUint(s.ID, 10)}
 		label.gauge("connect_peer_connected", "1 while messages can be sent to the peer.",
 			zeroOrOne(s.Connected))
@@ -213,8 +190,8 @@ func (c nodeCollector) collectPeers(metrics chan<- prometheus.Metric) {
 	}
 }
 
-func (c nodeCollector) collectClocks(metrics chan<- prometheus.Metric) {
-	for id, ahead := range c.node.ClockOffsets() {
+func (c NodeCollector) collectClocks(metrics chan<- prometheus.Metric) {
+	for id, ahead := range c.Node.ClockOffsets() {
 		sample{metrics, "peer", strconv.FormatUint(id, 10)}.gauge("connect_peer_clock_offset_seconds",
 			"How far the wall clock of the peer is ahead of that of this node.", ahead.Seconds())
 	}

@@ -1,4 +1,4 @@
-package server
+package metrics
 
 import (
 	"math"
@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	figuresPeriod = 5 * time.Second
-	figuresKept   = 120 // 10 minutes
-	minuteSamples = int(time.Minute / figuresPeriod)
+	SamplePeriod  = 5 * time.Second
+	pointsKept    = 120 // 10 minutes
+	minuteSamples = int(time.Minute / SamplePeriod)
 )
 
-// figures remembers rates and latencies of the last minutes. It belongs to its caller.
-type figures struct {
+// History remembers rates and latencies of the last minutes. It belongs to its caller.
+type History struct {
 	source prometheus.Gatherer
 	syncs  func() (count uint64, took time.Duration) // of the log
 	last   []counters                                // of the last minute, the oldest first
@@ -26,11 +26,11 @@ type figures struct {
 
 // counters is what the counters say at one moment.
 type counters struct {
-	at       time.Time
-	counts   map[string]float64
-	takes    map[string]histogram // by kind of command, or by stage of a write
-	syncs    uint64
-	syncTime time.Duration
+	at        time.Time
+	counts    map[string]float64
+	latencies map[string]histogram // by kind of command, or by stage of a write
+	syncs     uint64
+	syncTime  time.Duration
 }
 
 // histogram has the cumulative counts of its buckets.
@@ -47,31 +47,31 @@ type point struct {
 // unknown stands for a figure that there is none of.
 const unknown = -1
 
-// newFigures reads the metrics of the server and those of the log.
-func newFigures(m *metrics, syncs func() (uint64, time.Duration)) *figures {
+// NewHistory reads the metrics of the server and those of the log.
+func (m *Metrics) NewHistory(syncs func() (uint64, time.Duration)) *History {
 	own := prometheus.NewRegistry()
 	own.MustRegister(m.own...)
-	return &figures{source: own, syncs: syncs}
+	return &History{source: own, syncs: syncs}
 }
 
-// add looks at the counters, a period after it did so last.
-func (f *figures) add(now time.Time) {
+// Sample looks at the counters, a period after it did so last.
+func (f *History) Sample(now time.Time) {
 	s := f.read(now)
 	if len(f.last) > 0 {
 		before := f.last[len(f.last)-1]
 		// A process that was stopped, or got no processor, has missed some periods.
-		for missed := min(int(now.Sub(before.at)/figuresPeriod)-1, figuresKept); missed > 0; missed-- {
+		for missed := min(int(now.Sub(before.at)/SamplePeriod)-1, pointsKept); missed > 0; missed-- {
 			f.points = append(f.points, point{unknown, unknown, unknown, unknown, unknown, unknown, unknown, unknown})
 		}
 		f.points = append(f.points, s.since(&before))
 	}
 	f.last = append(f.last, s)
 	f.last = f.last[max(0, len(f.last)-minuteSamples-1):]
-	f.points = f.points[max(0, len(f.points)-figuresKept):]
+	f.points = f.points[max(0, len(f.points)-pointsKept):]
 }
 
-func (f *figures) read(now time.Time) counters {
-	s := counters{at: now, counts: map[string]float64{}, takes: map[string]histogram{}}
+func (f *History) read(now time.Time) counters {
+	s := counters{at: now, counts: map[string]float64{}, latencies: map[string]histogram{}}
 	s.syncs, s.syncTime = f.syncs()
 	families, _ := f.source.Gather() // what cannot be read is missing
 	for _, family := range families {
@@ -93,7 +93,7 @@ func (f *figures) read(now time.Time) counters {
 					h.bounds = append(h.bounds, h.bounds[n-1])
 					h.counts = append(h.counts, m.GetHistogram().GetSampleCount())
 				}
-				s.takes[label] = h
+				s.latencies[label] = h
 			}
 		}
 	}
@@ -109,7 +109,7 @@ func (s *counters) since(before *counters) point {
 		}
 		return rounded(sum / seconds)
 	}
-	took := func(label string, q float64) float64 { return s.takes[label].quantile(before.takes[label], q) }
+	took := func(label string, q float64) float64 { return s.latencies[label].quantile(before.latencies[label], q) }
 	p := point{
 		writes:   rate("writeapplied"),
 		reads:    rate("readapplied"),
@@ -160,8 +160,8 @@ func rounded(v float64) float64 {
 	return short
 }
 
-// report returns the points as columns.
-func (f *figures) report() admin.Figures {
+// Figures returns the points as columns.
+func (f *History) Figures() admin.Figures {
 	column := func(of func(p *point) float64) []float64 {
 		list := make([]float64, len(f.points))
 		for i := range f.points {
@@ -170,7 +170,7 @@ func (f *figures) report() admin.Figures {
 		return list
 	}
 	return admin.Figures{
-		PeriodSeconds: figuresPeriod.Seconds(),
+		PeriodSeconds: SamplePeriod.Seconds(),
 		Writes:        column(func(p *point) float64 { return p.writes }),
 		Reads:         column(func(p *point) float64 { return p.reads }),
 		Failed:        column(func(p *point) float64 { return p.failed }),
@@ -185,16 +185,16 @@ func (f *figures) report() admin.Figures {
 // stageOrder has the stages of a write, in the order of its way.
 var stageOrder = [...]string{"queue", "log", "replicate", "apply", "answer"}
 
-// stages returns how long writes took over the last minute.
-func (f *figures) stages() (list []admin.Stage) {
+// Stages returns how long writes took over the last minute.
+func (f *History) Stages() (list []admin.Stage) {
 	if len(f.last) < 2 {
 		return nil
 	}
 	now, before := f.last[len(f.last)-1], f.last[0]
 	for _, name := range stageOrder {
-		h := now.takes[name]
-		if p99 := h.quantile(before.takes[name], 0.99); p99 != unknown {
-			list = append(list, admin.Stage{Name: name, P50: h.quantile(before.takes[name], 0.5), P99: p99})
+		h := now.latencies[name]
+		if p99 := h.quantile(before.latencies[name], 0.99); p99 != unknown {
+			list = append(list, admin.Stage{Name: name, P50: h.quantile(before.latencies[name], 0.5), P99: p99})
 		}
 	}
 	return list

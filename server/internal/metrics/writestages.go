@@ -1,4 +1,4 @@
-package server
+package metrics
 
 import (
 	"time"
@@ -28,15 +28,16 @@ func newWriteStages() writeStages {
 // writeObserver is told by the node how long writes take.
 type writeObserver struct {
 	*writeStages
-	slow *slowWrites
+	slow *SlowWrites
 }
 
-var _ node.Observer = writeObserver{}
+// Observer returns what the node reports the times of its writes to.
+func (m *Metrics) Observer(slow *SlowWrites) node.Observer { return writeObserver{&m.stages, slow} }
 
 // Written is called for each entry of the log with commands.
 func (o writeObserver) Written(t node.WriteTimes) {
 	o.count(&t)
-	o.slow.timed(&t)
+	o.slow.logLed(&t)
 }
 
 func (s *writeStages) count(t *node.WriteTimes) {

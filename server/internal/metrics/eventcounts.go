@@ -1,4 +1,4 @@
-package server
+package metrics
 
 import (
 	"sync"
@@ -7,6 +7,9 @@ import (
 
 	"github.com/connectraft/connect/node"
 )
+
+// eventsBuffered is how many events may wait to be counted; more are counted as missed.
+const eventsBuffered = 1024
 
 // eventCounts counts what happens on the node, and has the figures that only events tell.
 type eventCounts struct {
@@ -46,8 +49,9 @@ func newEventCounts() *eventCounts {
 	return c
 }
 
-// follow counts the events of a node until it closes.
-func (c *eventCounts) follow(n *node.Node) {
+// CountEvents counts the events of a node until it closes.
+func (m *Metrics) CountEvents(n *node.Node) {
+	c := m.events
 	events := n.Subscribe(eventsBuffered)
 	c.ended.Go(func() {
 		for e := range events.C {
@@ -55,6 +59,9 @@ func (c *eventCounts) follow(n *node.Node) {
 		}
 	})
 }
+
+// WaitForEvents returns when the node is closed and its last event is counted.
+func (m *Metrics) WaitForEvents() { m.events.ended.Wait() }
 
 func (c *eventCounts) count(e *node.Event) {
 	c.byKind.WithLabelValues(string(e.Kind)).Inc()

@@ -1,6 +1,6 @@
 //go:build linux || darwin
 
-package server
+package metrics
 
 import (
 	"syscall"
@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// diskOf asks for the room on the file system of a directory.
-func diskOf(dir string) admin.Disk {
+// DiskOf asks for the room on the file system of a directory.
+func DiskOf(dir string) admin.Disk {
 	d := admin.Disk{Directory: dir, FreeBytes: -1, TotalBytes: -1}
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(dir, &s); err == nil {

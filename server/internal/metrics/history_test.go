@@ -1,4 +1,4 @@
-package server
+package metrics
 
 import (
 	"errors"
@@ -12,24 +12,24 @@ import (
 
 func TestFigures(t *testing.T) {
 	t.Parallel()
-	m := newMetrics(nil)
+	m := New(nil)
 	var syncs uint64
-	f := newFigures(m, func() (uint64, time.Duration) { return syncs, time.Duration(syncs) * 4 * time.Millisecond })
+	f := m.NewHistory(func() (uint64, time.Duration) { return syncs, time.Duration(syncs) * 4 * time.Millisecond })
 	now := time.Now()
-	f.add(now)
+	f.Sample(now)
 	for i := range 1000 {
 		took := time.Millisecond
 		if i%20 == 0 {
 			took = 100 * time.Millisecond
 		}
-		m.observe(nil, commands.Write, nil, took)
+		m.Observe(nil, commands.Write, nil, took)
 	}
-	m.observe(nil, commands.Write, node.ErrOverloaded, time.Millisecond)
-	m.observe(nil, commands.Read, errors.New("lost"), time.Hour)
+	m.Observe(nil, commands.Write, node.ErrOverloaded, time.Millisecond)
+	m.Observe(nil, commands.Read, errors.New("lost"), time.Hour)
 	syncs = 10
-	f.add(now.Add(figuresPeriod))
-	f.add(now.Add(4 * figuresPeriod)) // two periods are missing
-	r := f.report()
+	f.Sample(now.Add(SamplePeriod))
+	f.Sample(now.Add(4 * SamplePeriod)) // two periods are missing
+	r := f.Figures()
 	for _, column := range []struct {
 		name string
 		got  []float64
@@ -51,11 +51,11 @@ func TestFigures(t *testing.T) {
 			t.Errorf("the %s of writes is %v s, want about %v", name, is[0], is[1])
 		}
 	}
-	for range 2 * figuresKept {
-		now = now.Add(figuresPeriod)
-		f.add(now)
+	for range 2 * pointsKept {
+		now = now.Add(SamplePeriod)
+		f.Sample(now)
 	}
-	if n := len(f.report().Writes); n != figuresKept || len(f.last) != minuteSamples+1 {
+	if n := len(f.Figures().Writes); n != pointsKept || len(f.last) != minuteSamples+1 {
 		t.Errorf("%d points and %d samples are kept", n, len(f.last))
 	}
 }
