@@ -15,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/deadline"
+	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -143,7 +144,7 @@ func (l *clientListener) port() int {
 // wait; whether it arrives does not matter.
 func (l *clientListener) turnAway(conn net.Conn) {
 	l.server.metrics.TurnedAway.Inc()
-	if c := l.server.security.Clients; c == tlsOff || c == tlsOptional {
+	if c := l.server.security.Clients; c == guard.TLSOff || c == guard.TLSOptional {
 		_, _ = conn.Write([]byte("-ERR max number of clients reached\r\n"))
 	}
 	_ = conn.Close()
@@ -253,3 +254,6 @@ func (l *clientListener) connections() []net.Conn {
 	defer l.mu.Unlock()
 	return slices.Collect(maps.Keys(l.mu.connections))
 }
+
+// attemptsMax is after how many wrong passwords a connection is closed.
+const attemptsMax = 5

@@ -62,7 +62,7 @@ func (a *adminListener) getCluster(w http.ResponseWriter, r *http.Request) {
 	seen := got.(view)
 	c := overview.Of(seen.answers, seen.silent, r.URL.Query().Get("find"))
 	c.Cluster, c.Self, c.Time = a.server.config.Cluster.ID, a.server.config.Node.ID, time.Now()
-	if _, config := a.server.security.wayToAdmin(c.Self); config != nil {
+	if a.server.security.OperatorsNeedTLS() {
 		nameCertificates(c.Advice)
 	}
 	answerJSON(w, c)
@@ -157,13 +157,7 @@ func (v *clusterView) silences() map[uint64]time.Duration {
 
 // askMember asks another node for its status with what it remembers, for the sender of a request.
 func (s *Server) askMember(ctx context.Context, m admin.Member, r *http.Request) (*admin.Status, error) {
-	way, config := s.security.wayToAdmin(m.ID)
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, way+m.Admin+"/v1/status?group=1&recent=true", nil)
-	if err != nil {
-		return nil, err
-	}
-	s.guard.sign(request, r)
-	response, err := s.security.toAdmin(config).RoundTrip(request)
+	response, err := s.AskAdmin(ctx, m.ID, m.Admin, "/v1/status?group=1&recent=true", r)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, errors.New("no answer in time")

@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
 )
 
@@ -22,12 +23,12 @@ func (c *frameConn) logIn(f wire.Frame) bool {
 	l := &c.login
 	user, password, ok := wire.ParseLogin(f.Payload)
 	if !ok {
-		l.failed = errWrongPassword
+		l.failed = guard.ErrWrongPassword
 	} else {
 		ctx, cancel := context.WithTimeout(c.server.clients.ended, respTimeout(&c.server.config.Limits))
 		defer cancel()
 		var grant access.Grant
-		grant, l.failed = c.server.guard.password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
+		grant, l.failed = c.server.guard.Password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
 		if l.failed == nil {
 			l.grant = grant
 		}
@@ -36,7 +37,7 @@ func (c *frameConn) logIn(f wire.Frame) bool {
 	if l.failed != nil {
 		reply.Status, reply.Payload = loginStatus(l.failed), []byte(l.failed.Error())
 	}
-	if errors.Is(l.failed, errWrongPassword) {
+	if errors.Is(l.failed, guard.ErrWrongPassword) {
 		l.attempts++
 	}
 	c.replies <- frameReply{Frame: reply}
@@ -44,7 +45,7 @@ func (c *frameConn) logIn(f wire.Frame) bool {
 }
 
 func loginStatus(err error) wire.Status {
-	if errors.Is(err, errBusyPassword) {
+	if errors.Is(err, guard.ErrBusy) {
 		return wire.Overloaded
 	}
 	return wire.Refused
@@ -54,23 +55,23 @@ func loginStatus(err error) wire.Status {
 // refused, without waiting for the answer, is refused for the same reason.
 func (c *frameConn) meet(f *wire.Frame) (wire.Status, string) {
 	switch failed := c.login.failed; {
-	case c.server.guard.role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
+	case c.server.guard.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
 		return wire.OK, ""
 	case failed != nil:
 		return loginStatus(failed), failed.Error()
 	}
-	c.server.guard.deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
-	return wire.Refused, errNoAuth.Error()
+	c.server.guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+	return wire.Refused, guard.ErrNoAuth.Error()
 }
 
 // permit returns why the client must not use a command, in the form of RESP.
 func (c *frameConn) permit(kind commands.Kind, command string) error {
-	return c.server.guard.permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
+	return c.server.guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
 }
 
 // limit bounds the frames of a client that has not logged in.
 func (c *frameConn) limit(most int) int {
-	if c.server.guard.role(&c.login.grant) == access.None {
+	if c.server.guard.Role(&c.login.grant) == access.None {
 		return min(most, strangerBytes)
 	}
 	return most

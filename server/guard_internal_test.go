@@ -8,29 +8,29 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
 )
 
 // Requests whose passwords wait do not take the admin port from probes, nor from those whose password is known.
 func TestGuessesLeaveTheAdminPortToOthers(t *testing.T) {
-	t.Parallel()
+	t.Setenv("OPS", "pass")
 	file := filepath.Join(t.TempDir(), "users.toml")
 	text := "[[user]]\nname = \"ops\"\nrole = \"admin\"\npassword = \"env:OPS\"\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	logger := slog.New(slog.DiscardHandler)
-	users, err := access.Open(file, func(string) string { return "pass" }, logger)
+	g, err := guard.Open(file, logger, metrics.New(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := &guard{users: users, logger: logger, metrics: metrics.New(nil)}
-	a := adminAccess()
-	for range adminGuesses {
-		a.waiting <- struct{}{}
+	defer g.Close()
+	a := adminRules()
+	for range waitingPasswordsMax {
+		a.Waiting <- struct{}{}
 	}
-	handler := g.http(a, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	handler := g.HTTP(a, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for _, c := range []struct {
 		path, password string
 		want           int

@@ -15,8 +15,11 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/guard"
+	"github.com/connectraft/connect/server/internal/metrics"
 	"github.com/connectraft/connect/server/internal/socket"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -30,7 +33,7 @@ func newClientHTTP(s *Server, l net.Listener) *socket.HTTPServer {
 	mux := http.NewServeMux()
 	names := strings.Join(slices.Sorted(maps.Keys(s.service.commands)), ", ")
 	handle := func(pattern string, kind commands.Kind, handler http.HandlerFunc) {
-		mux.Handle(pattern, s.guard.http(commandAccess(kind), handler))
+		mux.Handle(pattern, s.guard.HTTP(commandRules(kind), handler))
 	}
 	handle("/", commands.Read, func(w http.ResponseWriter, r *http.Request) {
 		if spec := s.service.commands[strings.TrimPrefix(r.URL.Path, "/")]; spec != nil {
@@ -51,14 +54,18 @@ func newClientHTTP(s *Server, l net.Listener) *socket.HTTPServer {
 	}
 	timeout := s.config.Limits.RequestTimeout
 	bodyTime := max(timeout, socket.HTTPReadTime)
-	return socket.NewHTTPServer("http", s.security.listener(l, s.security.Clients), s.security.guardClients(refusePages(mux)),
+	return socket.NewHTTPServer("http", s.security.Listener(l, s.security.Clients), screen(s.security, mux),
 		s.logger, s.connectionsOfPort(socket.OpenFiles()), bodyTime, bodyTime+timeout)
 }
 
-// refusePages refuses requests of web pages: a browser on a machine that reaches the listener would carry out the
-// commands of any page that is open there.
-func refusePages(next http.Handler) http.Handler {
+// screen refuses clients without the certificate that the port demands, and requests of web pages: a browser on a machine
+// that reaches the port would run the commands of any page that is open there.
+func screen(security *guard.TLS, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := security.CheckClient(r); err != nil {
+			answerFailure(w, http.StatusForbidden, "CERT", err.Error(), nil)
+			return
+		}
 		if r.Header.Get("Origin") != "" || cmp.Or(r.Header.Get("Sec-Fetch-Site"), "none") != "none" {
 			answerFailure(w, http.StatusForbidden, "ERR", "requests of web pages are refused", nil)
 			return
@@ -188,4 +195,17 @@ func answerTree(w http.ResponseWriter, status int, tree any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_, _ = w.Write(append(value.AppendJSON(nil, tree), '\n'))
+}
+
+// commandRules is that of a typed command.
+func commandRules(kind commands.Kind) guard.Rules {
+	needed := access.Read
+	if kind == commands.Write {
+		needed = access.Write
+	}
+	refuse := func(w http.ResponseWriter, _ *http.Request, status int, text string) {
+		code, text, _ := strings.Cut(text, " ")
+		answerFailure(w, status, code, text, nil)
+	}
+	return guard.Rules{Port: metrics.PortHTTP, Needs: func(*http.Request) access.Role { return needed }, Refuse: refuse}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"net/http"
 	"sync"
 	"time"
 
@@ -71,14 +70,7 @@ func (s *Server) findMember(ctx context.Context) config.Member {
 // under the member's id. Any address in the configuration may be that of another cluster with the same id, so the node
 // that answers must have this incarnation, and confirm its client address.
 func (s *Server) isMemberWithData(ctx context.Context, m config.Member, incarnation uint64) bool {
-	way, config := s.security.wayToAdmin(m.ID)
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet,
-		way+admin.Dialable(m.Admin, m.Peer)+"/v1/status?group=1", nil)
-	if err != nil {
-		return false
-	}
-	s.guard.sign(request, nil)
-	response, err := s.security.toAdmin(config).RoundTrip(request)
+	response, err := s.AskAdmin(ctx, m.ID, admin.Dialable(m.Admin, m.Peer), "/v1/status?group=1", nil)
 	if err != nil {
 		return false
 	}

@@ -39,7 +39,9 @@ func (l *clientListener) connectMember() net.Conn {
 		return nil
 	}
 	if id, address := l.search.member(l.ended, l.server); address != "" {
-		member, err := l.server.security.dialClient(l.ended, id, address)
+		ctx, cancel := context.WithTimeout(l.ended, memberTime)
+		defer cancel()
+		member, err := l.server.security.DialClient(ctx, id, address)
 		if err == nil {
 			return member
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
 )
 
@@ -43,15 +44,15 @@ func auth(c *respConn, dst []byte, words [][]byte) []byte {
 func (c *respConn) identify(client *respClient, user, password string) error {
 	g := c.server.guard
 	if g == nil && !is([]byte(user), defaultUser) {
-		return errWrongPassword
+		return guard.ErrWrongPassword
 	}
 	if g == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(c.server.clients.ended, respTimeout(&c.server.config.Limits))
 	defer cancel()
-	grant, err := g.password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
-	if errors.Is(err, errWrongPassword) {
+	grant, err := g.Password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
+	if errors.Is(err, guard.ErrWrongPassword) {
 		c.attempts++
 		c.closing = c.closing || c.attempts >= attemptsMax
 	}
@@ -62,7 +63,7 @@ func (c *respConn) identify(client *respClient, user, password string) error {
 }
 
 // isStranger reports whether the client has to authenticate first.
-func (c *respConn) isStranger() bool { return c.server.guard.role(&c.client.grant) == access.None }
+func (c *respConn) isStranger() bool { return c.server.guard.Role(&c.client.grant) == access.None }
 
 // meet answers a command of a stranger. What a service has declared is not for strangers, whatever its name. A
 // transaction was begun by somebody who was a user then, and ends with that.
@@ -75,8 +76,8 @@ func (c *respConn) meet(words [][]byte) {
 			return
 		}
 	}
-	c.server.guard.deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
-	c.refuse(errNoAuth.Error())
+	c.server.guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+	c.refuse(guard.ErrNoAuth.Error())
 }
 
 // permit returns why a command of the service must not be carried out for the client, in the form of RESP.
@@ -84,7 +85,7 @@ func (c *respConn) permit(spec *commands.Spec) error {
 	if c.hasLeft && spec.Kind != commands.Read {
 		return errLeftWhileStopped
 	}
-	return c.server.guard.permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
+	return c.server.guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
 }
 
 // limit has the parser take no more than a stranger has to say, until the client has authenticated.

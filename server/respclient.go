@@ -41,8 +41,7 @@ func (c *respClient) isNew(s *Server) bool {
 }
 
 const (
-	wrongPassword = "WRONGPASS invalid username-password pair or user is disabled."
-	badName       = "ERR Client names cannot contain spaces, newlines or special characters."
+	badName = "ERR Client names cannot contain spaces, newlines or special characters."
 )
 
 // selectGroup chooses the group that the commands after it go to, by its id. 0, which client
@@ -117,7 +116,7 @@ func hello(c *respConn, dst []byte, words [][]byte) []byte {
 			return resp.AppendError(dst, err.Error())
 		}
 	}
-	if c.server.guard.role(&next.grant) == access.None {
+	if c.server.guard.Role(&next.grant) == access.None {
 		return resp.AppendError(dst, helloNoAuth)
 	}
 	c.client = next

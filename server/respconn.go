@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -157,7 +158,7 @@ func (c *respConn) skipped(err error) {
 	text := err.Error()
 	switch {
 	case c.isStranger():
-		text = errNoAuth.Error()
+		text = guard.ErrNoAuth.Error()
 	case err == resp.ErrTooLarge:
 		text = c.server.failure(node.ErrTooLarge, commands.Write).text
 	}

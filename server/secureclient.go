@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -9,7 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/security/certs"
-	"github.com/connectraft/connect/internal/system/dial"
+	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -20,10 +19,10 @@ const tlsTime = 10 * time.Second
 // connection. What goes wrong is told to the client, as far as it can be.
 func (l *clientListener) secure(conn net.Conn) (net.Conn, error) {
 	s := l.server.security
-	if s.Clients == tlsOff {
+	if s.Clients == guard.TLSOff {
 		return conn, nil
 	}
-	if s.Clients != tlsOptional { // else the client may be silent, as without TLS
+	if s.Clients != guard.TLSOptional { // else the client may be silent, as without TLS
 		if err := l.readUntil(conn, time.Now().Add(tlsTime)); err != nil {
 			return nil, err
 		}
@@ -34,7 +33,7 @@ func (l *clientListener) secure(conn net.Conn) (net.Conn, error) {
 	}
 	begun := certs.Unread(conn, first)
 	if first[0] != certs.RecordStart {
-		if s.Clients == tlsOptional {
+		if s.Clients == guard.TLSOptional {
 			return begun, nil
 		}
 		_, _ = conn.Write([]byte("-ERR this port speaks TLS only\r\n")) // nothing was written before, so it does not wait
@@ -44,7 +43,7 @@ func (l *clientListener) secure(conn net.Conn) (net.Conn, error) {
 	if err := l.readUntil(conn, time.Now().Add(tlsTime)); err != nil {
 		return nil, err
 	}
-	c := tls.Server(socket.UnderTLS(begun, l.server.config.Limits.RequestTimeout), s.forClients())
+	c := tls.Server(socket.UnderTLS(begun, l.server.config.Limits.RequestTimeout), s.ForClients())
 	if err := c.Handshake(); err != nil {
 		l.dismissRefused(conn)
 		return nil, err
@@ -54,21 +53,6 @@ func (l *clientListener) secure(conn net.Conn) (net.Conn, error) {
 
 var errNoTLS = errors.New("the client does not speak TLS")
 
-// forClients returns the configuration for the next connection of a client.
-func (s *security) forClients() *tls.Config {
-	if s.Clients != tlsMutual {
-		return s.keeper.Config()
-	}
-	c := s.keeper.Config().Clone()
-	c.ClientAuth = tls.RequireAnyClientCert
-	c.SessionTicketsDisabled = true // a certificate is checked each time
-	roots := c.RootCAs
-	c.VerifyConnection = func(state tls.ConnectionState) error {
-		return certs.CheckClient(state.PeerCertificates, roots, s.cluster)
-	}
-	return c
-}
-
 // dismissRefused ends a connection on which the reason was written. What the client still sends is read for a moment,
 // as in respConn.linger.
 func (l *clientListener) dismissRefused(conn net.Conn) {
@@ -76,14 +60,4 @@ func (l *clientListener) dismissRefused(conn net.Conn) {
 	if ok && half.CloseWrite() == nil && l.readUntil(conn, time.Now().Add(lingerTime)) == nil {
 		_, _ = io.CopyN(io.Discard, conn, lingerBytes)
 	}
-}
-
-// dialClient connects to the client port of another node.
-func (s *security) dialClient(ctx context.Context, id uint64, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, memberTime)
-	defer cancel()
-	if s.Clients == tlsOff || s.Clients == tlsOptional {
-		return s.dialer.DialContext(ctx, "tcp", address)
-	}
-	return dial.TLS(ctx, s.dialer, address, s.toNode(id))
 }

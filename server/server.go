@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
 	"github.com/connectraft/connect/server/internal/socket"
 )
@@ -57,11 +59,11 @@ type Server struct {
 	admin   *adminListener
 	http    *socket.HTTPServer // nil = the configuration has none
 
-	guard    *guard // nil = everybody may do everything
+	guard    *guard.Guard // nil = everybody may do everything
 	alarms   *alarms
 	balancer *balancer
-	recorder *recorder // nil until the node is open
-	security *security // nil until the certificates are read
+	recorder *recorder  // nil until the node is open
+	security *guard.TLS // nil until the certificates are read
 
 	closeOnce sync.Once
 	closeErr  error
@@ -135,11 +137,11 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 // open looks at the ports first: a port in use is found out before the data directory is touched.
 func (s *Server) open(ctx context.Context) error {
 	self := s.config.Self()
-	if err := s.openGuard(); err != nil {
+	var err error
+	if s.guard, err = guard.Open(s.config.Access.Users, s.logger, s.metrics); err != nil {
 		return err
 	}
-	var err error
-	if s.security, err = openSecurity(s.config, s.options.Dialer, s.logger); err != nil {
+	if s.security, err = guard.OpenTLS(s.config, s.options.Dialer, s.logger); err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	if s.options.ClientListener == nil {
@@ -204,7 +206,7 @@ func (s *Server) recover(ctx context.Context) error {
 	self, options := s.config.Self(), nodeOptions(s.config, &s.service, s.logger)
 	options.Machines = s.alarms.watch(s.service.machines)
 	options.Observer = s.metrics.Observer(s.slow)
-	s.security.addTo(&options)
+	s.security.Configure(&options)
 	if d := s.options.Dialer; d != nil {
 		options.PeerDial = func(ctx context.Context, address string) (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }
 	}
@@ -250,7 +252,7 @@ func (s *Server) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
 	defer cancel()
 	s.balancer.stop()
-	s.guard.stop()
+	s.guard.Close()
 	if s.opened.Load() && s.hasOthers() {
 		s.handOver()
 	}
@@ -282,7 +284,7 @@ func (s *Server) close() error {
 		s.admin.Close()
 	}
 	if s.security != nil {
-		s.security.close()
+		s.security.Close()
 	}
 	s.endLog()
 	return err
@@ -414,5 +416,16 @@ func (s *Server) observe(g *node.Group, spec *commands.Spec, kind commands.Kind,
 
 // nodeCollector returns the metrics of the node, which is open, with those of some groups; nil = of all.
 func (s *Server) nodeCollector(groups []uint64) *metrics.NodeCollector {
-	return &metrics.NodeCollector{Node: s.starting.Load(), Dir: s.config.Node.Data, Certificates: s.security.keeper, Groups: groups}
+	return &metrics.NodeCollector{Node: s.starting.Load(), Dir: s.config.Node.Data, Certificates: s.security.Keeper, Groups: groups}
+}
+
+// AskAdmin sends a GET request to the admin port of a member. onBehalfOf is the request that this one is made for, or nil.
+func (s *Server) AskAdmin(ctx context.Context, id uint64, address, path string, onBehalfOf *http.Request) (*http.Response, error) {
+	scheme, transport := s.security.ToAdmin(id)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+address+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	s.guard.Sign(request, onBehalfOf)
+	return transport.RoundTrip(request)
 }

@@ -1,4 +1,6 @@
-package server
+// Package guard decides who may connect to the ports of a server and what they may do there. [TLS] has the certificates
+// and what each port demands of them; [Guard] has the users and their roles. docs/security.md is the manual.
+package guard
 
 import (
 	"context"
@@ -21,7 +23,7 @@ import (
 //
 // Each port has a way of its own to show a name and a password, or a token, and turns it into a Grant here. The
 // name in a client certificate could become one in the same way.
-type guard struct {
+type Guard struct {
 	users   *access.Users
 	logger  *slog.Logger
 	metrics *metrics.Metrics
@@ -36,9 +38,9 @@ type guard struct {
 
 // What clients are told, in any protocol. The words are those of Redis where it has some.
 const (
-	errNoAuth        = accessError("NOAUTH Authentication required.")
-	errWrongPassword = accessError(wrongPassword)
-	errBusyPassword  = accessError("OVERLOADED too many clients authenticate at the same time; try again later")
+	ErrNoAuth        = accessError("NOAUTH Authentication required.")
+	ErrWrongPassword = accessError("WRONGPASS invalid username-password pair or user is disabled.")
+	ErrBusy          = accessError("OVERLOADED too many clients authenticate at the same time; try again later")
 )
 
 // accessError is an error in the form of RESP.
@@ -46,70 +48,66 @@ type accessError string
 
 func (e accessError) Error() string { return string(e) }
 
-// attemptsMax is after how many wrong passwords a connection is closed.
-const attemptsMax = 5
-
 // openGuard reads the file of users, if there is one, and follows its changes until the guard stops.
-func (s *Server) openGuard() error {
-	file := s.config.Access.Users
+func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) {
 	if file == "" {
-		return nil
+		return nil, nil
 	}
-	users, err := access.Open(file, os.Getenv, s.logger)
+	users, err := access.Open(file, os.Getenv, logger)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	token, err := access.OwnToken(os.Getenv)
 	if err != nil {
-		return fmt.Errorf("server: the token of this node: %w", err)
+		return nil, fmt.Errorf("server: the token of this node: %w", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.guard = &guard{users: users, logger: s.logger, metrics: s.metrics, token: token, cancel: cancel}
-	s.guard.ended.Go(func() { users.Run(ctx) })
-	return nil
+	g := &Guard{users: users, logger: logger, metrics: m, token: token, cancel: cancel}
+	g.ended.Go(func() { users.Run(ctx) })
+	return g, nil
 }
 
-func (g *guard) stop() {
+func (g *Guard) Close() {
 	if g != nil {
 		g.cancel()
 		g.ended.Wait()
 	}
 }
 
-// role returns what a client may do that has shown a grant.
-func (g *guard) role(shown *access.Grant) access.Role {
+// Role returns what a client may do that has shown a grant.
+func (g *Guard) Role(shown *access.Grant) access.Role {
 	if g == nil {
 		return access.Admin
 	}
 	return g.users.Role(shown)
 }
 
-// password recognizes a user, or returns errWrongPassword or errBusyPassword.
-func (g *guard) password(ctx context.Context, port string, from net.Addr, name, text string) (access.Grant, error) {
+// Password recognizes a user, or returns ErrWrongPassword or ErrBusy.
+func (g *Guard) Password(ctx context.Context, port string, from net.Addr, name, text string) (access.Grant, error) {
 	grant, err := g.users.Password(ctx, from.String(), name, text)
 	switch {
 	case errors.Is(err, access.ErrBusy):
-		g.deny(port, from, "", metrics.DeniedBusy)
-		return grant, errBusyPassword
+		g.Deny(port, from, "", metrics.DeniedBusy)
+		return grant, ErrBusy
 	case err != nil:
-		g.deny(port, from, "", metrics.DeniedWrong)
-		return grant, errWrongPassword
+		g.Deny(port, from, "", metrics.DeniedWrong)
+		return grant, ErrWrongPassword
 	}
 	return grant, nil
 }
 
-// permit returns why a client must not use a command.
-func (g *guard) permit(port string, from net.Addr, shown *access.Grant, kind commands.Kind, command string) error {
-	if kind == commands.Read || g.role(shown) >= access.Write {
+// Permit returns why a client must not use a command.
+func (g *Guard) Permit(port string, from net.Addr, shown *access.Grant, kind commands.Kind, command string) error {
+	if kind == commands.Read || g.Role(shown) >= access.Write {
 		return nil
 	}
-	g.deny(port, from, shown.User(), metrics.DeniedRole)
+	g.Deny(port, from, shown.User(), metrics.DeniedRole)
 	return fmt.Errorf("NOPERM User %s has no permissions to run the '%s' command", shown.User(), command)
 }
 
-// deny counts a refusal, and logs one in a second. A name is logged only if a user has it: people type passwords in
+// Deny counts a refusal, and logs one in a second. A name is logged only if a user has it: people type passwords in
 // its place.
-func (g *guard) deny(port string, from net.Addr, user string, why metrics.Denial) {
+func (g *Guard) Deny(port string, from net.Addr, user string, why metrics.Denial) {
 	g.metrics.CountDenied(port, why)
 	now, last := time.Now().UnixNano(), g.logged.Load()
 	if now-last < int64(time.Second) || !g.logged.CompareAndSwap(last, now) {

@@ -1,0 +1,112 @@
+package guard
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/metrics"
+)
+
+// httpAddr is where a request comes from.
+type httpAddr string
+
+func (httpAddr) Network() string  { return "tcp" }
+func (a httpAddr) String() string { return string(a) }
+
+// Rules is what a port of HTTP has to say to the guard.
+type Rules struct {
+	Port string
+	// Needs returns the role that a request needs; None is for everybody.
+	Needs func(r *http.Request) access.Role
+	// Refuse answers a request in the form of the port. text begins with a code.
+	Refuse func(w http.ResponseWriter, r *http.Request, status int, text string)
+	// Waiting has a token for each request whose password is being checked, or waits for that; nil = any number may.
+	Waiting chan struct{}
+	// Unlogged is a path whose requests need the role admin and are too frequent to log; "" = none.
+	Unlogged string
+}
+
+// passwordTime is how long a request waits for its password to be checked.
+const passwordTime = 2500 * time.Millisecond
+
+// HTTP has requests show who sends them.
+func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
+	if g == nil {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		needed := a.Needs(r)
+		if needed == access.None {
+			next.ServeHTTP(w, r)
+			return
+		}
+		grant, err := g.identify(&a, r)
+		if err != nil {
+			status := http.StatusUnauthorized
+			if err == ErrBusy {
+				status = http.StatusServiceUnavailable
+			} else {
+				w.Header().Set("WWW-Authenticate", `Basic realm="Connect", charset="UTF-8"`)
+			}
+			w.Header().Set("Connection", "close") // whoever guesses has to connect again
+			a.Refuse(w, r, status, err.Error())
+			return
+		}
+		if g.Role(&grant) < needed {
+			g.Deny(a.Port, httpAddr(r.RemoteAddr), grant.User(), metrics.DeniedRole)
+			a.Refuse(w, r, http.StatusForbidden, "NOPERM User "+grant.User()+" needs the role "+needed.String()+" for this")
+			return
+		}
+		if needed == access.Admin && r.URL.Path != a.Unlogged {
+			g.logger.Info("change asked for", "user", grant.User(), "from", r.RemoteAddr, "method", r.Method, "path", r.URL.Path)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// identify recognizes the user of a request, or returns what its sender is told.
+func (g *Guard) identify(a *Rules, r *http.Request) (grant access.Grant, err error) {
+	port, from := a.Port, httpAddr(r.RemoteAddr)
+	if name, password, ok := r.BasicAuth(); ok {
+		if grant, ok = g.users.Known(name, password); ok {
+			return grant, nil
+		}
+		if a.Waiting != nil {
+			select {
+			case a.Waiting <- struct{}{}:
+				defer func() { <-a.Waiting }()
+			default:
+				g.Deny(port, from, "", metrics.DeniedBusy)
+				return grant, ErrBusy
+			}
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), passwordTime)
+		defer cancel()
+		return g.Password(ctx, port, from, name, password)
+	}
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		g.Deny(port, from, "", metrics.DeniedAnonymous)
+		return grant, ErrNoAuth
+	}
+	if grant, err = g.users.Token(strings.TrimSpace(token)); err != nil {
+		g.Deny(port, from, "", metrics.DeniedWrong)
+		return grant, ErrWrongPassword
+	}
+	return grant, nil
+}
+
+// Sign has a request to another node show who sends it: this node if it has a token, else the sender of the request
+// that it is made for, nil if there is none. Users are the same on all nodes.
+func (g *Guard) Sign(request, of *http.Request) {
+	switch {
+	case g == nil:
+	case g.token != "":
+		request.Header.Set("Authorization", "Bearer "+g.token)
+	case of != nil:
+		request.Header.Set("Authorization", of.Header.Get("Authorization"))
+	}
+}

@@ -1,0 +1,127 @@
+package guard
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"net/http"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/system/dial"
+	"github.com/connectraft/connect/node"
+)
+
+// TLS is what a server does with TLS. That of a server without TLS has no keeper.
+type TLS struct {
+	config.TLS // as they are for this node
+	cluster    string
+	Keeper     *certs.Keeper
+	dialer     dial.Dialer // to other members
+}
+
+// What [tls] asks of those who connect; the fourth word is tls.
+const (
+	TLSOff      = "off"
+	TLSOptional = "optional"
+	TLSMutual   = "mutual"
+)
+
+// OpenTLS reads the certificates, if there are any, and says in the log what is open to everyone.
+func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, error) {
+	s := &TLS{TLS: c.TLS.Of(c.Node.ID), cluster: c.Cluster.ID, dialer: dial.Or(dialer)}
+	if !s.Enabled() {
+		s.Peers, s.Clients, s.Operators = TLSOff, TLSOff, TLSOff
+		if c.Listen.Public {
+			logger.Warn("there is no TLS, and public = true in [listen]: " + exposure(c))
+		}
+		return s, nil
+	}
+	var err error
+	files := certs.Files{Cert: s.Cert, Key: s.Key, CA: s.CA}
+	s.Keeper, err = certs.Open(files, certs.NodeName(s.cluster, c.Node.ID), logger)
+	if err != nil {
+		return nil, err
+	}
+	if s.Peers == TLSOptional {
+		logger.Warn("nodes are taken without TLS too: whoever reaches the peer port can pretend to be one, until peers is " +
+			"mutual in [tls]")
+	}
+	if c.Listen.Public && s.Operators != TLSMutual && c.Access.Users == "" {
+		logger.Warn("operators need no certificate: whoever reaches the admin port can remove members, until operators is "+
+			"mutual in [tls]", "operators", s.Operators)
+	}
+	return s, nil
+}
+
+// exposure says what anyone can do who reaches the ports of a node without TLS.
+func exposure(c *config.Config) string {
+	if c.Access.Users != "" {
+		return "whoever reaches the peer port can pretend to be a node and so change everything, and passwords can be read " +
+			"on their way; see docs/security.md"
+	}
+	return "whoever reaches the ports of this node can read and change everything, remove members and pretend " +
+		"to be one; see docs/security.md"
+}
+
+func (s *TLS) Close() {
+	if s.Keeper != nil {
+		s.Keeper.Close()
+	}
+}
+
+// Configure has the node speak TLS with the others.
+func (s *TLS) Configure(o *node.Options) {
+	if s.Keeper != nil {
+		o.PeerTLS, o.PeerTLSOptional = s.Keeper.Config, s.Peers == TLSOptional
+	}
+}
+
+// toNode is for connections to the listeners of another node.
+func (s *TLS) toNode(id uint64) *tls.Config {
+	c := s.Keeper.Config().Clone()
+	roots := c.RootCAs
+	c.InsecureSkipVerify = true // the id is checked instead of the name of a host
+	c.VerifyConnection = func(state tls.ConnectionState) error {
+		return certs.CheckNode(state.PeerCertificates, roots, s.cluster, id)
+	}
+	return c
+}
+
+// OperatorsNeedTLS reports whether admin ports take TLS only.
+func (s *TLS) OperatorsNeedTLS() bool { return s.Operators != TLSOff && s.Operators != TLSOptional }
+
+// ToAdmin returns the beginning of the URLs of a node's admin port, and a transport for one request to it.
+func (s *TLS) ToAdmin(id uint64) (scheme string, _ http.RoundTripper) {
+	scheme, config := "http://", (*tls.Config)(nil)
+	if s.OperatorsNeedTLS() {
+		scheme, config = "https://", s.toNode(id)
+	}
+	return scheme, &http.Transport{DisableKeepAlives: true, DialContext: s.dialer.DialContext,
+		DialTLSContext: overview.DialTLS(s.dialer, config)}
+}
+
+// ForClients returns the configuration for the next connection of a client.
+func (s *TLS) ForClients() *tls.Config {
+	if s.Clients != TLSMutual {
+		return s.Keeper.Config()
+	}
+	c := s.Keeper.Config().Clone()
+	c.ClientAuth = tls.RequireAnyClientCert
+	c.SessionTicketsDisabled = true // a certificate is checked each time
+	roots := c.RootCAs
+	c.VerifyConnection = func(state tls.ConnectionState) error {
+		return certs.CheckClient(state.PeerCertificates, roots, s.cluster)
+	}
+	return c
+}
+
+// DialClient connects to the client port of another node.
+func (s *TLS) DialClient(ctx context.Context, id uint64, address string) (net.Conn, error) {
+	if s.Clients == TLSOff || s.Clients == TLSOptional {
+		return s.dialer.DialContext(ctx, "tcp", address)
+	}
+	return dial.TLS(ctx, s.dialer, address, s.toNode(id))
+}
