@@ -46,8 +46,8 @@ func newAdminListener(s *Server, l net.Listener) *adminListener {
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	mux.HandleFunc("/v1/", a.whenOpened(a.operations().ServeHTTP))
-	handler := requireCertificate(s.security, s.guard.HTTP(adminRules(), mux))
-	a.HTTPServer = socket.NewHTTPServer("admin", s.security.Listener(l, s.security.Operators), handler, s.logger,
+	handler := requireCertificate(s.backend.TLS, s.backend.Guard.HTTP(adminRules(), mux))
+	a.HTTPServer = socket.NewHTTPServer("admin", s.backend.TLS.Listener(l, s.backend.TLS.Operators), handler, s.backend.Logger,
 		adminConnections, socket.HTTPReadTime, adminWriteTime)
 	return a
 }
@@ -55,9 +55,9 @@ func newAdminListener(s *Server, l net.Listener) *adminListener {
 // whenOpened answers why not while the node is still recovering.
 func (a *adminListener) whenOpened(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !a.server.opened.Load() {
+		if !a.server.backend.IsOpen() {
 			answerError(w, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone,
-				Message: a.server.recovery().Error()})
+				Message: a.server.backend.Recovery().Error()})
 			return
 		}
 		next(w, r)
@@ -68,7 +68,7 @@ func (a *adminListener) whenOpened(next http.HandlerFunc) http.HandlerFunc {
 // process that does not answer would end each recovery that takes long.
 func (a *adminListener) healthz(w http.ResponseWriter, _ *http.Request) {
 	var err error
-	if n := a.server.starting.Load(); n != nil {
+	if n := a.server.backend.EarlyNode(); n != nil {
 		err = n.Err()
 	}
 	answerReady(w, err)
@@ -81,7 +81,7 @@ func (a *adminListener) readyz(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	answerReady(w, a.server.ready(only))
+	answerReady(w, a.server.backend.Ready(only))
 }
 
 func answerReady(w http.ResponseWriter, err error) {
@@ -119,10 +119,10 @@ func (a *adminListener) metrics(w http.ResponseWriter, r *http.Request) {
 	}
 	// A node that is recovering, or cannot recover, has metrics too: alerts use connect_groups and connect_raft_ready.
 	var ofNode *metrics.NodeCollector
-	if a.server.starting.Load() != nil {
-		ofNode = a.server.nodeCollector(groups)
+	if a.server.backend.EarlyNode() != nil {
+		ofNode = a.server.backend.NodeCollector(groups)
 	}
-	a.server.metrics.Handler(ofNode).ServeHTTP(w, r)
+	a.server.backend.Metrics.Handler(ofNode).ServeHTTP(w, r)
 }
 
 // waitingPasswordsMax bounds the requests whose passwords wait, so that they leave the admin port to probes.

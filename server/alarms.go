@@ -154,8 +154,8 @@ func (a *alarms) take() (groups []*node.Group, wait time.Duration) {
 	defer a.mu.Unlock()
 	wait = time.Hour
 	for id, at := range a.mu.due {
-		g := a.server.groupOf(id) // nil = it is about to start, or was removed
-		if g != nil && g.Leader() != a.server.config.Node.ID {
+		g := a.server.backend.Group(id) // nil = it is about to start, or was removed
+		if g != nil && g.Leader() != a.server.backend.Config.Node.ID {
 			at = at.Add(a.patience())
 		}
 		if left := at.Sub(now); left > 0 {
@@ -175,13 +175,13 @@ func (a *alarms) take() (groups []*node.Group, wait time.Duration) {
 
 // patience is how long a follower waits for the leader's tick: an election may be needed before it comes.
 func (a *alarms) patience() time.Duration {
-	raft := &a.server.config.Raft
+	raft := &a.server.backend.Config.Raft
 	return 3 * time.Duration(raft.ElectionTicks) * raft.Tick
 }
 
 // tick tells groups the time. What becomes of a tick shows when it is applied.
 func (a *alarms) tick(ctx context.Context, groups []*node.Group) {
-	if len(a.server.node.KnownElsewhere(a.server.noWait, commands.TickFeature)) > 0 {
+	if !a.server.backend.IsKnownNow(commands.TickFeature) {
 		return // some member has yet to be upgraded, and a tick would stop its group
 	}
 	ctx, cancel := context.WithTimeout(ctx, alarmTime)
@@ -192,7 +192,7 @@ func (a *alarms) tick(ctx context.Context, groups []*node.Group) {
 	}
 	for i, call := range calls {
 		if _, err := call.Wait(ctx); err != nil {
-			a.server.logger.Debug("a group was not told the time", "group", groups[i].ID(), "error", err)
+			a.server.backend.Logger.Debug("a group was not told the time", "group", groups[i].ID(), "error", err)
 		}
 	}
 }

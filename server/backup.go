@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
 )
 
 const (
@@ -45,10 +46,10 @@ func (a *adminListener) postBackup(w http.ResponseWriter, r *http.Request) {
 	for _, h := range wanted.Have {
 		b.have[h.Group] = h
 	}
-	h := backup.Header{Cluster: a.server.config.Cluster.ID, Generation: a.server.node.Generation(),
-		Member: a.server.config.Node.ID, Taken: time.Now().UTC().Truncate(time.Millisecond), Program: a.server.version,
+	h := backup.Header{Cluster: a.server.backend.Config.Cluster.ID, Generation: a.server.backend.Node.Generation(),
+		Member: a.server.backend.Config.Node.ID, Taken: time.Now().UTC().Truncate(time.Millisecond), Program: a.server.backend.Version,
 		Incarnations: a.server.incarnations()}
-	if first := a.server.node.Group(groupID); first != nil {
+	if first := a.server.backend.Node.Group(backend.FirstGroup); first != nil {
 		h.MembersChanged, h.Applied = first.Membership().Version, first.Applied()
 	}
 	b.out, err = backup.NewWriter(backupWriter{s}, h)
@@ -56,7 +57,7 @@ func (a *adminListener) postBackup(w http.ResponseWriter, r *http.Request) {
 		return // the caller has left
 	}
 	if err := b.send(r.Context()); err != nil {
-		a.server.logger.Warn("backup not sent", "to", r.RemoteAddr, "err", err)
+		a.server.backend.Logger.Warn("backup not sent", "to", r.RemoteAddr, "err", err)
 		_ = b.out.Fail(err) // the caller may be gone
 		return
 	}
@@ -67,7 +68,7 @@ func (a *adminListener) postBackup(w http.ResponseWriter, r *http.Request) {
 // members have met; this node knows its own from the beginning.
 func (s *Server) incarnations() map[uint64]uint64 {
 	known := make(map[uint64]uint64)
-	if first := s.node.Group(groupID); first != nil {
+	if first := s.backend.Node.Group(backend.FirstGroup); first != nil {
 		m := first.Membership()
 		for _, member := range slices.Concat(m.Voters, m.Learners, m.Leaving) {
 			if member.Incarnation != 0 {
@@ -75,7 +76,7 @@ func (s *Server) incarnations() map[uint64]uint64 {
 			}
 		}
 	}
-	known[s.config.Node.ID] = s.node.Incarnation()
+	known[s.backend.Config.Node.ID] = s.backend.Node.Incarnation()
 	return known
 }
 
@@ -130,9 +131,9 @@ func (b *backupStream) send(ctx context.Context) error {
 // ask the leader would wake the first group every time.
 func (b *backupStream) groups(ctx context.Context) ([]uint64, error) {
 	if b.follows {
-		return b.server.node.KnownGroups(), nil
+		return b.server.backend.Node.KnownGroups(), nil
 	}
-	return b.server.node.Catalog(ctx)
+	return b.server.backend.Node.Catalog(ctx)
 }
 
 func (b *backupStream) group(ctx context.Context, id uint64) error {
@@ -163,7 +164,7 @@ func (b *backupStream) find(ctx context.Context, id uint64) (*node.Group, error)
 	ctx, cancel := context.WithTimeout(ctx, backupGroupWait)
 	defer cancel()
 	for {
-		g := b.server.node.Group(id)
+		g := b.server.backend.Node.Group(id)
 		if g != nil && g.Ready() == nil {
 			return g, nil
 		}

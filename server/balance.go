@@ -31,7 +31,7 @@ func newBalancer(s *Server) *balancer {
 }
 
 func (b *balancer) start() {
-	if !b.server.config.Raft.Balance {
+	if !b.server.backend.Config.Raft.Balance {
 		return
 	}
 	var ctx context.Context
@@ -62,33 +62,33 @@ func (b *balancer) drained() { b.rests.Store(time.Now().Add(drainedFor).UnixNano
 // to wait for its new leader.
 func (b *balancer) look(ctx context.Context) {
 	s, taken := b.server, 0
-	if s.node.DiskFull() { // it has just given its leaderships away
+	if s.backend.Node.DiskFull() { // it has just given its leaderships away
 		return
 	}
 	for _, move := range balance.Plan(b.groups(), b.members()) {
 		if taken == balanceMoves || ctx.Err() != nil || time.Now().UnixNano() < b.rests.Load() {
 			break
 		}
-		g := s.node.Group(move.Group)
-		if move.To != s.config.Node.ID || g == nil || g.Leader() != move.From || g.Ready() != nil {
+		g := s.backend.Node.Group(move.Group)
+		if move.To != s.backend.Config.Node.ID || g == nil || g.Leader() != move.From || g.Ready() != nil {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, balanceTime)
 		err := g.Transfer(limited, move.To)
 		cancel()
 		if err != nil { // the next look finds out whether it is still wanted
-			s.logger.Debug("leadership not taken over", "group", move.Group, "from", move.From, "error", err)
+			s.backend.Logger.Debug("leadership not taken over", "group", move.Group, "from", move.From, "error", err)
 			break
 		}
 		taken++
 	}
 	if taken > 0 {
-		s.logger.Info("took over leaderships, to spread them over the members", "groups", taken)
+		s.backend.Logger.Info("took over leaderships, to spread them over the members", "groups", taken)
 	}
 }
 
 func (b *balancer) groups() (groups []balance.Group) {
-	for _, g := range b.server.node.Groups() {
+	for _, g := range b.server.backend.Node.Groups() {
 		about := balance.Group{ID: g.ID(), Leader: g.Leader()}
 		for _, m := range g.Membership().Voters {
 			about.Voters = append(about.Voters, m.ID)
@@ -99,17 +99,17 @@ func (b *balancer) groups() (groups []balance.Group) {
 }
 
 func (b *balancer) members() balance.Members {
-	up := map[uint64]bool{b.server.config.Node.ID: true}
-	for _, p := range b.server.node.Peers() {
+	up := map[uint64]bool{b.server.backend.Config.Node.ID: true}
+	for _, p := range b.server.backend.Node.Peers() {
 		up[p.ID] = p.Connected && p.Heard
 	}
 	ranks := map[uint64]balance.Rank{}
-	for id, m := range b.server.members {
+	for _, m := range b.server.backend.Config.Members {
 		switch m.Leads {
 		case config.LeadsPreferred:
-			ranks[id] = balance.Preferred
+			ranks[m.ID] = balance.Preferred
 		case config.LeadsSpared:
-			ranks[id] = balance.Spared
+			ranks[m.ID] = balance.Spared
 		}
 	}
 	return balance.Members{Rank: ranks, Up: func(id uint64) bool { return up[id] }}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -24,7 +25,7 @@ var _ statemachine.Starter = (*Server)(nil)
 // have been applied, and node.AdviceOf what to do about it. Without a deadline in ctx the call ends after
 // limits.request_timeout.
 func (s *Server) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	return s.call(ctx, s.group, request)
+	return s.call(ctx, s.backend.First, request)
 }
 
 // Group returns what calls commands of a group, by its id.
@@ -36,9 +37,9 @@ type groupCaller struct {
 }
 
 func (c groupCaller) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	g := c.server.groupOf(c.id)
+	g := c.server.backend.Group(c.id)
 	if g == nil {
-		return nil, refuse(errors.New(noGroup(c.id)))
+		return nil, refuse(errors.New(backend.NoGroup(c.id)))
 	}
 	return c.server.call(ctx, g, request)
 }
@@ -50,7 +51,7 @@ func (s *Server) call(ctx context.Context, g *node.Group, r statemachine.Request
 	}
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
-	result, err := s.carryOut(ctx, g, a.Command, a.Spec)
+	result, err := s.backend.Execute(ctx, g, a.Command, a.Spec)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +61,7 @@ func (s *Server) call(ctx context.Context, g *node.Group, r statemachine.Request
 // unshared returns an answer whose memory holds nothing else, because strings of a typed answer keep it. The answers to
 // commands that the leader got from this node come in one message, and share its memory.
 func (s *Server) unshared(g *node.Group, answer []byte) []byte {
-	if g.Leader() == s.config.Node.ID {
+	if g.Leader() == s.backend.Config.Node.ID {
 		return answer
 	}
 	return bytes.Clone(answer)
@@ -71,7 +72,7 @@ func (s *Server) bound(ctx context.Context) (context.Context, context.CancelFunc
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, s.config.Limits.RequestTimeout)
+	return context.WithTimeout(ctx, s.backend.Config.Limits.RequestTimeout)
 }
 
 // Start sends a command to the first group and returns without its answer; see [Server.Call]. Each command must be waited
@@ -81,7 +82,7 @@ func (s *Server) Start(_ context.Context, r statemachine.Request) statemachine.P
 	if err != nil {
 		return pending{err: err}
 	}
-	return pending{server: s, Admitted: a, begun: time.Now(), call: startCommand(s.group, a.Command, a.Spec.Kind)}
+	return pending{server: s, Admitted: a, begun: time.Now(), call: backend.Start(s.backend.First, a.Command, a.Spec.Kind)}
 }
 
 // pending is a command that was started.
@@ -103,43 +104,28 @@ func (p pending) Wait(ctx context.Context) ([]byte, error) {
 	result, err := p.call.Wait(ctx)
 	if _, lost := errors.AsType[*node.NotLeaderError](err); lost || errors.Is(err, node.ErrOverloaded) {
 		// It is surely not applied, and Call would have tried again or waited for room.
-		result, err = p.server.ask(ctx, p.server.group, p.Command, p.Spec.Kind)
+		result, err = backend.Ask(ctx, p.server.backend.First, p.Command, p.Spec.Kind)
 	}
-	p.server.observe(p.server.group, p.Spec, p.Spec.Kind, err, time.Since(p.begun))
+	p.server.backend.Observe(p.server.backend.First, p.Spec, p.Spec.Kind, err, time.Since(p.begun))
 	if err != nil {
 		return nil, err
 	}
-	return p.Answer(p.server.unshared(p.server.group, result.Answer)), nil
-}
-
-// carryOut has a group carry out a command that may enter the log.
-func (s *Server) carryOut(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
-	begun := time.Now()
-	r, err = s.ask(ctx, g, command, spec.Kind)
-	s.observe(g, spec, spec.Kind, err, time.Since(begun))
-	return r, err
-}
-
-func (s *Server) ask(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
-	if kind == commands.Read {
-		return g.Read(ctx, command, node.Linearizable)
-	}
-	return g.Propose(ctx, command)
+	return p.Answer(p.server.unshared(p.server.backend.First, result.Answer)), nil
 }
 
 // Node returns the node of the server, for its events, its status and changes of its members. It is the server's: do not
 // close it.
-func (s *Server) Node() *node.Node { return s.node }
+func (s *Server) Node() *node.Node { return s.backend.Node }
 
 // Snapshot has this node write the state of the first group to disk now; see node.Group.Snapshot.
 func (s *Server) Snapshot(ctx context.Context) error {
-	_, err := s.group.Snapshot(ctx)
+	_, err := s.backend.First.Snapshot(ctx)
 	return err
 }
 
 // Leading reports whether this node leads the first group. Its term may end at any moment, so use it to choose what does
 // some work and not to protect it: a command of the service can do that.
-func (s *Server) Leading() bool { return s.group.Leader() == s.config.Node.ID }
+func (s *Server) Leading() bool { return s.backend.First.Leader() == s.backend.Config.Node.ID }
 
 // WaitReady returns when the node serves clients well, as /readyz has it, or when ctx ends, with the reason why it does
 // not yet. It fails at once when the node, or the service on it, cannot go on, or is closed.
@@ -147,7 +133,7 @@ func (s *Server) WaitReady(ctx context.Context) error {
 	ticker := time.NewTicker(readyPeriod)
 	defer ticker.Stop()
 	for {
-		err := s.ready(0)
+		err := s.backend.Ready(0)
 		if err == nil || errors.Is(err, node.ErrClosed) || errors.Is(err, node.ErrGroupFailed) {
 			return err
 		}
@@ -163,3 +149,50 @@ func (s *Server) WaitReady(ctx context.Context) error {
 
 // readyPeriod is how often WaitReady looks.
 const readyPeriod = 10 * time.Millisecond
+
+// admitRequest is admit for a request of this process. One that a declaration of the service has made was checked by
+// it.
+func (s *Server) admitRequest(r statemachine.Request) (a commands.Admitted, err error) {
+	if d := r.Declaration(); d != nil {
+		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {
+			return commands.Admitted{Command: r.Command, Spec: spec}, refuse(s.backend.CheckKnown(spec, r.Command))
+		}
+	}
+	a, err = s.backend.Admit(r.Command, kindOf(r))
+	return a, refuse(err)
+}
+
+func kindOf(r statemachine.Request) commands.Kind {
+	if r.IsRead {
+		return commands.Read
+	}
+	return commands.Write
+}
+
+// refusedError is why a command of this process did not get to the node. An error of the service, such as one that
+// Validate returned, is found in it by errors.Is.
+type refusedError struct{ why *statemachine.Error }
+
+// refuse makes an error for this process out of one in the form of RESP.
+func refuse(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &refusedError{statemachine.ParseError(err.Error())}
+}
+
+func (e *refusedError) Error() string { return e.why.Error() }
+
+func (e *refusedError) Unwrap() error { return e.why }
+
+// Advice is for node.AdviceOf.
+func (e *refusedError) Advice() node.Advice {
+	a := node.Advice{Outcome: node.NotApplied, RetrySafe: true}
+	switch e.why.Code() {
+	case "UPGRADING":
+		a.Ask = node.AskAnyone
+	case "NOGROUP":
+		a.Ask = node.AskAnother
+	}
+	return a
+}

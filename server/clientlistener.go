@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/deadline"
 	"github.com/connectraft/connect/server/internal/guard"
@@ -34,10 +32,7 @@ type clientListener struct {
 	proxied chan struct{}
 	search  memberSearch
 
-	// memory is what all connections together may take for large commands that are still
-	// arriving. What has arrived is admitted, or not, by the node.
-	memory *semaphore.Weighted
-	beats  beats
+	beats beats
 	// patience is how long clients of the Redis protocol wait for answers.
 	patience *deadline.Shared
 
@@ -50,19 +45,17 @@ type clientListener struct {
 }
 
 func newClientListener(s *Server, l net.Listener) *clientListener {
-	limits, files := s.config.Limits, socket.OpenFiles()
+	limits, files := s.backend.Config.Limits, socket.OpenFiles()
 	limit := s.connectionsOfPort(files)
 	if limit < limits.Connections {
-		s.logger.Warn("fewer client connections than limits.connections: raise the limit of open files",
+		s.backend.Logger.Warn("fewer client connections than limits.connections: raise the limit of open files",
 			"connections", limit, "configured", limits.Connections, "open_files", files)
 	}
 	ended, end := context.WithCancel(context.Background())
 	patience := respTimeout(&limits) // and not more: their libraries give up soon after
 	c := &clientListener{server: s, listener: l, limit: limit,
 		stop: make(chan struct{}), ended: ended, end: end,
-		proxied: make(chan struct{}, socket.ConnectionsFor(2*limit, files)/2), // each has two files open
-		// A buffer may be twice its command while it grows, so one always fits.
-		memory:   semaphore.NewWeighted(limits.InflightBytes + 4*limits.Command),
+		proxied:  make(chan struct{}, socket.ConnectionsFor(2*limit, files)/2), // each has two files open
 		patience: deadline.Between(patience-patience/16, patience)}
 	c.mu.connections = make(map[net.Conn]struct{})
 	return c
@@ -88,7 +81,7 @@ func (l *clientListener) accept() {
 			return
 		}
 		if err != nil {
-			l.server.logger.Warn("client listener cannot accept", "error", err, "pause", pause)
+			l.server.backend.Logger.Warn("client listener cannot accept", "error", err, "pause", pause)
 			select {
 			case <-time.After(pause):
 			case <-l.stop:
@@ -114,7 +107,7 @@ func (l *clientListener) add(conn net.Conn) (id int64, ok bool) {
 	}
 	l.mu.connections[conn] = struct{}{}
 	l.mu.accepted++
-	l.server.metrics.Connections.Inc()
+	l.server.backend.Metrics.Connections.Inc()
 	return l.mu.accepted, true
 }
 
@@ -122,7 +115,7 @@ func (l *clientListener) remove(conn net.Conn) {
 	l.mu.Lock()
 	delete(l.mu.connections, conn)
 	l.mu.Unlock()
-	l.server.metrics.Connections.Dec()
+	l.server.backend.Metrics.Connections.Dec()
 }
 
 // count returns how many connections are open, and how many there were.
@@ -143,8 +136,8 @@ func (l *clientListener) port() int {
 // turnAway says why in the words of Redis. The socket's buffer is empty, so the write does not
 // wait; whether it arrives does not matter.
 func (l *clientListener) turnAway(conn net.Conn) {
-	l.server.metrics.TurnedAway.Inc()
-	if c := l.server.security.Clients; c == guard.TLSOff || c == guard.TLSOptional {
+	l.server.backend.Metrics.TurnedAway.Inc()
+	if c := l.server.backend.TLS.Clients; c == guard.TLSOff || c == guard.TLSOptional {
 		_, _ = conn.Write([]byte("-ERR max number of clients reached\r\n"))
 	}
 	_ = conn.Close()
@@ -156,10 +149,10 @@ func (l *clientListener) serve(tcp net.Conn, id int64) {
 	defer func() { _ = tcp.Close() }()
 	conn, err := l.secure(tcp)
 	if err != nil {
-		l.server.logger.Debug("client refused", "client", tcp.RemoteAddr(), "error", err)
+		l.server.backend.Logger.Debug("client refused", "client", tcp.RemoteAddr(), "error", err)
 		return
 	}
-	in := socket.NewBuffer(l.memory)
+	in := socket.NewBuffer(l.server.backend.Memory)
 	defer in.Release()
 	err = in.Fill(conn)
 	if errors.Is(err, os.ErrDeadlineExceeded) && conn.SetReadDeadline(l.lastDeadline()) == nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/server/internal/backend"
 )
 
 // clusterView asks the other members for what the page of the admin port shows: a browser may reach this one alone.
@@ -61,8 +62,8 @@ func (a *adminListener) getCluster(w http.ResponseWriter, r *http.Request) {
 	})
 	seen := got.(view)
 	c := overview.Of(seen.answers, seen.silent, r.URL.Query().Get("find"))
-	c.Cluster, c.Self, c.Time = a.server.config.Cluster.ID, a.server.config.Node.ID, time.Now()
-	if a.server.security.OperatorsNeedTLS() {
+	c.Cluster, c.Self, c.Time = a.server.backend.Config.Cluster.ID, a.server.backend.Config.Node.ID, time.Now()
+	if a.server.backend.TLS.OperatorsNeedTLS() {
 		nameCertificates(c.Advice)
 	}
 	answerJSON(w, c)
@@ -80,7 +81,7 @@ func nameCertificates(list []overview.Advice) {
 
 // ask asks all members at once, for the sender of a request.
 func (v *clusterView) ask(r *http.Request) []overview.Answer {
-	self := v.server.fullReport(groupID)
+	self := v.server.fullReport(backend.FirstGroup)
 	members := []admin.Member{self.Self}
 	for _, m := range v.members(self) {
 		if m.ID != self.Self.ID && len(members) < viewMembers {
@@ -118,7 +119,7 @@ func (v *clusterView) ask(r *http.Request) []overview.Answer {
 // unheardOf has an answer for each member that others name and this node does not know yet. It is not asked: only the
 // membership here says where members are.
 func unheardOf(answers []overview.Answer) (missing []overview.Answer) {
-	newest := overview.Newest(answers, groupID)
+	newest := overview.Newest(answers, backend.FirstGroup)
 	if newest == nil {
 		return nil
 	}
@@ -157,7 +158,7 @@ func (v *clusterView) silences() map[uint64]time.Duration {
 
 // askMember asks another node for its status with what it remembers, for the sender of a request.
 func (s *Server) askMember(ctx context.Context, m admin.Member, r *http.Request) (*admin.Status, error) {
-	response, err := s.AskAdmin(ctx, m.ID, m.Admin, "/v1/status?group=1&recent=true", r)
+	response, err := s.backend.AskAdmin(ctx, m.ID, m.Admin, "/v1/status?group=1&recent=true", r)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, errors.New("no answer in time")
@@ -183,7 +184,7 @@ func (s *Server) askMember(ctx context.Context, m admin.Member, r *http.Request)
 	if err := json.NewDecoder(body).Decode(status); err != nil {
 		return nil, errors.New("answered something that is no status")
 	}
-	if err := overview.Check(status, m.ID, s.config.Cluster.ID); err != nil {
+	if err := overview.Check(status, m.ID, s.backend.Config.Cluster.ID); err != nil {
 		return nil, err
 	}
 	status.ToMembers()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
 )
 
 // defaultFile is the cluster file when neither flag nor environment names one.
@@ -35,14 +36,14 @@ func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.O
 		SnapshotEntries:  c.Snapshot.Entries,
 		SnapshotBytes:    c.Snapshot.Bytes,
 		SnapshotRate:     cmp.Or(c.Snapshot.Rate, -1), // which is no limit there
-		CommandBytes:     commandBytes(c),
+		CommandBytes:     backend.CommandBytes(c),
 		EntryBytes:       int(c.Limits.Entry),
 		InflightCommands: c.Limits.InflightCommands,
 		InflightBytes:    c.Limits.InflightBytes,
 		Logger:           logger,
 	}
 	for _, m := range c.Members {
-		member := configuredMember(m)
+		member := backend.NodeMember(m)
 		if m.Join && m.ID != c.Node.ID {
 			// The cluster did not begin with it, and the group knows whether it is a member since.
 			o.Others = append(o.Others, member)
@@ -52,16 +53,4 @@ func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.O
 	}
 	o.Join = c.Self().Join
 	return o
-}
-
-// commandBytes is how large a command of words may be. A value of limits.command bytes fits, which is 1 MiB by default, with its
-// key, the name of the command and their lengths.
-func commandBytes(c *config.Config) int {
-	const besides, most = 4 << 10, 32 << 20
-	return int(min(c.Limits.Command+besides, most))
-}
-
-// configuredMember returns a member of the cluster file as package node knows it.
-func configuredMember(m config.Member) node.Member {
-	return node.Member{ID: m.ID, Address: m.Peer, Client: m.Client, Admin: m.Admin}
 }

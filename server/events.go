@@ -19,7 +19,7 @@ func (a *adminListener) getEvents(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
-	subscription := a.server.node.Subscribe(eventsBuffered)
+	subscription := a.server.backend.Node.Subscribe(eventsBuffered)
 	defer subscription.Close()
 	ticker := time.NewTicker(streamPeriod)
 	defer ticker.Stop()
@@ -29,7 +29,7 @@ func (a *adminListener) getEvents(w http.ResponseWriter, r *http.Request) {
 			if !more {
 				return
 			}
-			err = s.send(eventOf(a.server.config.Node.ID, &e))
+			err = s.send(eventOf(a.server.backend.Config.Node.ID, &e))
 		case <-ticker.C:
 			err = s.alive()
 		case <-r.Context().Done():

@@ -10,15 +10,15 @@ import (
 
 // CreateGroup creates a group, as the admin listener does.
 func (s *Server) CreateGroup(ctx context.Context, id uint64) error {
-	return s.node.CreateGroup(ctx, id)
+	return s.backend.Node.CreateGroup(ctx, id)
 }
 
 // Begun returns when the server was opened.
-func (s *Server) Begun() time.Time { return s.begun }
+func (s *Server) Begun() time.Time { return s.backend.Started }
 
 // RemoveGroup removes a group, as the admin listener does.
 func (s *Server) RemoveGroup(ctx context.Context, id uint64) error {
-	return s.node.RemoveGroup(ctx, id)
+	return s.backend.Node.RemoveGroup(ctx, id)
 }
 
 // MachineFor makes the state machine of a group.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/socket"
 )
@@ -111,14 +112,14 @@ func (c *frameConn) serve() {
 	close(c.replies)
 	writer.Wait()
 	if c.member != nil {
-		in := socket.NewBuffer(c.server.clients.memory)
+		in := socket.NewBuffer(c.server.backend.Memory)
 		defer in.Release()
 		c.server.clients.proxy(c.conn, c.member, in,
 			io.MultiReader(bytes.NewReader(wire.AppendPreamble(nil)), c.in))
 	}
 	if err != nil {
-		c.server.metrics.ProtocolErrors.Inc()
-		c.server.logger.Warn("client connection closed", "client", c.conn.RemoteAddr(), "error", err)
+		c.server.backend.Metrics.ProtocolErrors.Inc()
+		c.server.backend.Logger.Warn("client connection closed", "client", c.conn.RemoteAddr(), "error", err)
 	}
 }
 
@@ -128,7 +129,7 @@ func (c *frameConn) read() error {
 	if err := wire.ReadPreamble(c.in); err != nil {
 		return protocolFault(err)
 	}
-	limit := int(c.server.config.Limits.Command) + wire.Overhead
+	limit := int(c.server.backend.Config.Limits.Command) + wire.Overhead
 	for {
 		if _, err := c.in.Peek(1); err != nil {
 			return nil
@@ -150,7 +151,7 @@ func (c *frameConn) read() error {
 		if f.Kind == wire.Reply {
 			return wire.ErrFrame
 		}
-		if c.server.guard != nil && f.IsLogin() {
+		if c.server.backend.Guard != nil && f.IsLogin() {
 			if !c.logIn(f) {
 				return nil
 			}
@@ -158,7 +159,7 @@ func (c *frameConn) read() error {
 		}
 		if status, text := c.request(f); status != wire.OK {
 			if f.Group != wire.ProbeGroup {
-				c.server.metrics.Refused.Inc()
+				c.server.backend.Metrics.Refused.Inc()
 			}
 			c.replies <- frameReply{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Status: status,
 				Payload: []byte(text)}}
@@ -172,20 +173,20 @@ func (c *frameConn) request(f wire.Frame) (wire.Status, string) {
 		return status, text
 	}
 	if c.server.clients.stopping() && f.Group != wire.ProbeGroup {
-		closed := c.server.failure(node.ErrClosed, commands.Write)
-		return closed.status, closed.text
+		closed := c.server.backend.Failure(node.ErrClosed, commands.Write)
+		return closed.Status, closed.Text
 	}
 	switch f.Kind {
 	case frameTooLarge:
-		tooLarge := c.server.failure(node.ErrTooLarge, commands.Write)
-		return tooLarge.status, tooLarge.text
+		tooLarge := c.server.backend.Failure(node.ErrTooLarge, commands.Write)
+		return tooLarge.Status, tooLarge.Text
 	case frameNoMemory:
 		return wire.Overloaded, socket.ErrNoMemory.Error()
 	}
-	group := c.server.groupOf(f.Group)
+	group := c.server.backend.Group(f.Group)
 	if group == nil {
 		c.refused.Store(true)
-		return wire.NoGroup, noGroup(f.Group)
+		return wire.NoGroup, backend.NoGroup(f.Group)
 	}
 	call := frameCall{id: f.ID, group: group, started: time.Now()}
 	line := lineWrites
@@ -206,12 +207,12 @@ func (c *frameConn) request(f wire.Frame) (wire.Status, string) {
 		}
 	}
 	if call.session == nil {
-		if call.kind == commands.Write && !c.server.node.KnowsPrograms() && c.server.service.commands.AreTyped() {
+		if call.kind == commands.Write && !c.server.backend.Node.KnowsPrograms() && c.server.backend.Commands.AreTyped() {
 			// Do not wait here: that would delay the answers to the client's liveness probes on this connection.
 			return wire.NoLeader, "CLUSTERDOWN this node has just started and waits for other members; not applied, try again"
 		}
 		var err error
-		call.Admitted, err = c.server.admit(f.Payload, call.kind)
+		call.Admitted, err = c.server.backend.Admit(f.Payload, call.kind)
 		if err == nil {
 			err = c.permit(call.kind, call.Spec.Name)
 		}
@@ -325,7 +326,7 @@ func (c *frameConn) readFrame(limit int) (wire.Frame, error) {
 	if length <= int64(min(limit, socket.LargeBytes)) || length > frameSkipMax {
 		return wire.ReadFrame(c.in, limit) // which refuses the latter
 	}
-	due := time.Now().Add(c.server.config.Limits.RequestTimeout)
+	due := time.Now().Add(c.server.backend.Config.Limits.RequestTimeout)
 	if err := c.readUntil(due); err != nil {
 		return wire.Frame{}, err
 	}
@@ -347,7 +348,7 @@ func (c *frameConn) readUntil(deadline time.Time) error {
 // readLarge takes memory for a frame out of the budget that all connections share, until the frame is
 // there. One that cannot be taken is skipped: it concerns none of the other requests of the connection.
 func (c *frameConn) readLarge(length int64, limit int) (f wire.Frame, err error) {
-	memory := c.server.clients.memory
+	memory := c.server.backend.Memory
 	switch {
 	case length > int64(limit):
 		f.Kind = frameTooLarge
@@ -376,7 +377,7 @@ func protocolFault(err error) error {
 // wait answers the calls of one line in the order in which they were started. Calls that were
 // started at about the same time share a context, because one costs as much as the rest of a call.
 func (c *frameConn) wait(calls <-chan *frameCall) {
-	timeout := c.server.config.Limits.RequestTimeout
+	timeout := c.server.backend.Config.Limits.RequestTimeout
 	ctx, cancel := context.WithCancel(context.Background())
 	var shared time.Time
 	for waiting := range calls {
@@ -389,7 +390,7 @@ func (c *frameConn) wait(calls <-chan *frameCall) {
 			ctx, cancel = context.WithDeadline(context.Background(), shared.Add(timeout))
 		}
 		result, err := call.call.Wait(ctx)
-		c.server.observe(call.group, call.Spec, call.kind, err, time.Since(call.started))
+		c.server.backend.Observe(call.group, call.Spec, call.kind, err, time.Since(call.started))
 		if call.kind == commands.Read {
 			c.answers.learn(len(result.Answer), call.room)
 		}
@@ -401,7 +402,7 @@ func (c *frameConn) wait(calls <-chan *frameCall) {
 
 // waitForSessions opens and closes sessions, many at a time: each waits for the log.
 func (c *frameConn) waitForSessions(calls <-chan *frameCall) {
-	timeout, slots := c.server.config.Limits.RequestTimeout, make(chan struct{}, frameSessions)
+	timeout, slots := c.server.backend.Config.Limits.RequestTimeout, make(chan struct{}, frameSessions)
 	for call := range calls {
 		slots <- struct{}{}
 		c.waiters.Go(func() {
@@ -417,7 +418,7 @@ func (c *frameConn) waitForSessions(calls <-chan *frameCall) {
 
 func (c *frameConn) reply(call frameCall, result node.Result, err error) wire.Frame {
 	f := wire.Frame{ID: call.id, Kind: wire.Reply, Index: result.Index, Payload: result.Answer,
-		Leader: c.server.leaderHint(call.group)}
+		Leader: c.server.backend.LeaderHint(call.group)}
 	if err == nil {
 		f.Payload = call.Answer(f.Payload)
 		return f
@@ -425,8 +426,8 @@ func (c *frameConn) reply(call frameCall, result node.Result, err error) wire.Fr
 	if errors.Is(err, node.ErrRefused) {
 		c.refused.Store(true)
 	}
-	failure := c.server.failure(err, call.kind)
-	f.Status, f.Payload = failure.status, []byte(failure.text)
+	failure := c.server.backend.Failure(err, call.kind)
+	f.Status, f.Payload = failure.Status, []byte(failure.Text)
 	return f
 }
 
@@ -449,7 +450,7 @@ func (c *frameConn) write() {
 				more = false
 			}
 		}
-		if !failed && socket.Write(c.conn, out, c.server.config.Limits.RequestTimeout) != nil {
+		if !failed && socket.Write(c.conn, out, c.server.backend.Config.Limits.RequestTimeout) != nil {
 			failed = true
 			_ = c.conn.Close()
 		}

@@ -25,10 +25,10 @@ func (c *frameConn) logIn(f wire.Frame) bool {
 	if !ok {
 		l.failed = guard.ErrWrongPassword
 	} else {
-		ctx, cancel := context.WithTimeout(c.server.clients.ended, respTimeout(&c.server.config.Limits))
+		ctx, cancel := context.WithTimeout(c.server.clients.ended, respTimeout(&c.server.backend.Config.Limits))
 		defer cancel()
 		var grant access.Grant
-		grant, l.failed = c.server.guard.Password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
+		grant, l.failed = c.server.backend.Guard.Password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
 		if l.failed == nil {
 			l.grant = grant
 		}
@@ -55,23 +55,23 @@ func loginStatus(err error) wire.Status {
 // refused, without waiting for the answer, is refused for the same reason.
 func (c *frameConn) meet(f *wire.Frame) (wire.Status, string) {
 	switch failed := c.login.failed; {
-	case c.server.guard.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
+	case c.server.backend.Guard.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
 		return wire.OK, ""
 	case failed != nil:
 		return loginStatus(failed), failed.Error()
 	}
-	c.server.guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+	c.server.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 	return wire.Refused, guard.ErrNoAuth.Error()
 }
 
 // permit returns why the client must not use a command, in the form of RESP.
 func (c *frameConn) permit(kind commands.Kind, command string) error {
-	return c.server.guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
+	return c.server.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
 }
 
 // limit bounds the frames of a client that has not logged in.
 func (c *frameConn) limit(most int) int {
-	if c.server.guard.Role(&c.login.grant) == access.None {
+	if c.server.backend.Guard.Role(&c.login.grant) == access.None {
 		return min(most, strangerBytes)
 	}
 	return most

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/server/internal/backend"
 )
 
 // postGroups creates a group.
@@ -13,7 +14,7 @@ func (a *adminListener) postGroups(w http.ResponseWriter, r *http.Request) {
 	if err == nil && wanted.Group == 0 {
 		err = invalid("group = 0: want a number of 1 or more")
 	}
-	if err == nil && wanted.Group != groupID { // which is there
+	if err == nil && wanted.Group != backend.FirstGroup { // which is there
 		// A group that no node can start must not get into the catalog.
 		if _, cannot := a.server.service.machines(wanted.Group); cannot != nil {
 			err = invalid("%v", cannot)
@@ -25,14 +26,14 @@ func (a *adminListener) postGroups(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := limited(r)
 	defer cancel()
-	a.server.logger.Info("new group asked for", "group", wanted.Group, "from", r.RemoteAddr)
-	answerDone(w, a.server.node.CreateGroup(ctx, wanted.Group))
+	a.server.backend.Logger.Info("new group asked for", "group", wanted.Group, "from", r.RemoteAddr)
+	answerDone(w, a.server.backend.Node.CreateGroup(ctx, wanted.Group))
 }
 
 // deleteGroup removes a group with everything in it.
 func (a *adminListener) deleteGroup(w http.ResponseWriter, r *http.Request) {
 	id, err := parseGroup(r.PathValue("group"))
-	if err == nil && id == groupID {
+	if err == nil && id == backend.FirstGroup {
 		err = invalid("group %d: the first group knows of all others and cannot be removed", id)
 	}
 	if err != nil {
@@ -41,6 +42,6 @@ func (a *adminListener) deleteGroup(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := limited(r)
 	defer cancel()
-	a.server.logger.Info("removal of a group asked for", "group", id, "from", r.RemoteAddr)
-	answerDone(w, a.server.node.RemoveGroup(ctx, id))
+	a.server.backend.Logger.Info("removal of a group asked for", "group", id, "from", r.RemoteAddr)
+	answerDone(w, a.server.backend.Node.RemoveGroup(ctx, id))
 }

@@ -31,12 +31,12 @@ const groupHeader = "Connect-Group"
 // also GET /NAME?FIELD=VALUE.
 func newClientHTTP(s *Server, l net.Listener) *socket.HTTPServer {
 	mux := http.NewServeMux()
-	names := strings.Join(slices.Sorted(maps.Keys(s.service.commands)), ", ")
+	names := strings.Join(slices.Sorted(maps.Keys(s.backend.Commands)), ", ")
 	handle := func(pattern string, kind commands.Kind, handler http.HandlerFunc) {
-		mux.Handle(pattern, s.guard.HTTP(commandRules(kind), handler))
+		mux.Handle(pattern, s.backend.Guard.HTTP(commandRules(kind), handler))
 	}
 	handle("/", commands.Read, func(w http.ResponseWriter, r *http.Request) {
-		if spec := s.service.commands[strings.TrimPrefix(r.URL.Path, "/")]; spec != nil {
+		if spec := s.backend.Commands[strings.TrimPrefix(r.URL.Path, "/")]; spec != nil {
 			w.Header().Set("Allow", http.MethodPost)
 			if spec.Kind == commands.Read {
 				w.Header().Set("Allow", "GET, HEAD, POST")
@@ -46,16 +46,16 @@ func newClientHTTP(s *Server, l net.Listener) *socket.HTTPServer {
 		}
 		answerFailure(w, http.StatusNotFound, "ERR", fmt.Sprintf("there is no command %s: want %s", r.URL.Path, names), nil)
 	})
-	for name, spec := range s.service.commands {
+	for name, spec := range s.backend.Commands {
 		handle("POST /"+name, spec.Kind, s.httpCommand(spec))
 		if spec.Kind == commands.Read {
 			handle("GET /"+name, spec.Kind, s.httpCommand(spec))
 		}
 	}
-	timeout := s.config.Limits.RequestTimeout
+	timeout := s.backend.Config.Limits.RequestTimeout
 	bodyTime := max(timeout, socket.HTTPReadTime)
-	return socket.NewHTTPServer("http", s.security.Listener(l, s.security.Clients), screen(s.security, mux),
-		s.logger, s.connectionsOfPort(socket.OpenFiles()), bodyTime, bodyTime+timeout)
+	return socket.NewHTTPServer("http", s.backend.TLS.Listener(l, s.backend.TLS.Clients), screen(s.backend.TLS, mux),
+		s.backend.Logger, s.connectionsOfPort(socket.OpenFiles()), bodyTime, bodyTime+timeout)
 }
 
 // screen refuses clients without the certificate that the port demands, and requests of web pages: a browser on a machine
@@ -86,20 +86,20 @@ func (s *Server) httpCommand(spec *commands.Spec) http.HandlerFunc {
 			s.refuseHTTP(w, http.StatusBadRequest, commands.RefusalText(err))
 			return
 		}
-		if err := s.knownToAll(spec, command); err != nil {
+		if err := s.backend.CheckKnown(spec, command); err != nil {
 			s.refuseHTTP(w, http.StatusServiceUnavailable, err.Error())
 			return
 		}
 		id, err := strconv.ParseUint(cmp.Or(r.Header.Get(groupHeader), "0"), 10, 64)
-		g := s.groupOf(id)
+		g := s.backend.Group(id)
 		if err != nil || g == nil {
 			answerFailure(w, http.StatusNotFound, "NOGROUP", fmt.Sprintf("group %q does not run on this node; not applied",
 				r.Header.Get(groupHeader)), nil)
 			return
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), s.config.Limits.RequestTimeout)
+		ctx, cancel := context.WithTimeout(r.Context(), s.backend.Config.Limits.RequestTimeout)
 		defer cancel()
-		result, err := s.carryOut(ctx, g, command, spec)
+		result, err := s.backend.Execute(ctx, g, command, spec)
 		if err != nil {
 			s.answerClusterError(w, err, spec.Kind)
 			return
@@ -117,7 +117,7 @@ func (s *Server) httpCommand(spec *commands.Spec) http.HandlerFunc {
 }
 
 func (s *Server) refuseHTTP(w http.ResponseWriter, status int, text string) {
-	s.metrics.Refused.Inc()
+	s.backend.Metrics.Refused.Inc()
 	e := statemachine.ParseError(text)
 	answerFailure(w, status, e.Code(), e.Error(), nil)
 }
@@ -138,7 +138,7 @@ func (s *Server) readHTTP(w http.ResponseWriter, r *http.Request, spec *commands
 	if r.URL.RawQuery != "" {
 		return nil, errors.New("want the arguments in the body, and not in the URL")
 	}
-	body, err := s.readBody(http.MaxBytesReader(w, r.Body, s.config.Limits.Command), r.ContentLength)
+	body, err := s.readBody(http.MaxBytesReader(w, r.Body, s.backend.Config.Limits.Command), r.ContentLength)
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, statemachine.NewError("TOOLARGE", fmt.Sprintf("the body exceeds limits.command, %d bytes", tooLarge.Limit))
 	}
@@ -156,13 +156,13 @@ func (s *Server) readBody(body io.Reader, size int64) (begun []byte, err error) 
 		if err != nil || len(begun) < socket.LargeBytes {
 			return begun, err
 		}
-		size = s.config.Limits.Command
+		size = s.backend.Config.Limits.Command
 	}
-	if size = min(size, s.config.Limits.Command); size > socket.LargeBytes {
-		if !s.clients.memory.TryAcquire(size) {
+	if size = min(size, s.backend.Config.Limits.Command); size > socket.LargeBytes {
+		if !s.backend.Memory.TryAcquire(size) {
 			return nil, socket.ErrNoMemory
 		}
-		defer s.clients.memory.Release(size)
+		defer s.backend.Memory.Release(size)
 	}
 	rest, err := io.ReadAll(body)
 	return append(begun, rest...), err
@@ -171,14 +171,14 @@ func (s *Server) readBody(body io.Reader, size int64) (begun []byte, err error) 
 // answerClusterError says whether the command may have been applied by the status too: 503 = no, 504 = perhaps, and 400 =
 // no, and it never will be.
 func (s *Server) answerClusterError(w http.ResponseWriter, err error, kind commands.Kind) {
-	f, status := s.failure(err, kind), http.StatusServiceUnavailable
-	switch f.status {
+	f, status := s.backend.Failure(err, kind), http.StatusServiceUnavailable
+	switch f.Status {
 	case wire.Unknown:
 		status = http.StatusGatewayTimeout
 	case wire.TooLarge, wire.Refused:
 		status = http.StatusBadRequest
 	}
-	e := statemachine.ParseError(f.text)
+	e := statemachine.ParseError(f.Text)
 	answerFailure(w, status, e.Code(), e.Error(), nil)
 }
 

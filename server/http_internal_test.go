@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -13,7 +14,7 @@ import (
 // TestHeadAsksForTheSameAsGet checks that HEAD takes its arguments from the query, as GET does.
 func TestHeadAsksForTheSameAsGet(t *testing.T) {
 	holder := statemachine.Read("holder", func(_ *struct{}, seat string) (string, error) { return seat, nil })
-	s, spec := &Server{config: config.Default()}, &commands.Spec{Declaration: holder.Declaration()}
+	s, spec := &Server{backend: &backend.Backend{Config: config.Default()}}, &commands.Spec{Declaration: holder.Declaration()}
 	var asked [2]string
 	for i, method := range []string{http.MethodGet, http.MethodHead} {
 		command, err := s.readHTTP(httptest.NewRecorder(), httptest.NewRequest(method, "/holder?seat=1A", nil), spec)

@@ -72,7 +72,7 @@ func (a *adminListener) postLog(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	a.server.options.Level.Set(level)
-	a.server.logger.Info("log level changed", "level", wanted.Level)
+	a.server.backend.Logger.Info("log level changed", "level", wanted.Level)
 	answerJSON(w, wanted)
 }
 

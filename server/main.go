@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/logqueue"
+	"github.com/connectraft/connect/server/internal/backend"
 )
 
 // Exit codes of a program that calls Main.
@@ -59,7 +60,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	level := flags.String("level", "", "least `level` of the log (default $CONNECT_OUTPUT_LEVEL or the file's)")
 	version := flags.Bool("version", false, "print the version and exit")
 	replayTo := flags.String("replay", "", "apply the log in the data directory up to `index` and show the state; 0 = all")
-	group := flags.Uint64("group", groupID, "the `group` of -replay")
+	group := flags.Uint64("group", backend.FirstGroup, "the `group` of -replay")
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -70,7 +71,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	case err != nil:
 		return exitConfig
 	case *version:
-		_, _ = fmt.Fprintln(stdout, buildVersion())
+		_, _ = fmt.Fprintln(stdout, backend.BuildVersion())
 		return 0
 	}
 	if *replayTo != "" {

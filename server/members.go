@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
 )
 
 // changeMembersMax bounds what one change names.
@@ -45,12 +46,12 @@ func (a *adminListener) getMembers(w http.ResponseWriter, r *http.Request) {
 
 // find returns a group that runs here; 0 is the first one.
 func (s *Server) find(id uint64) (*node.Group, error) {
-	if g := s.node.Group(cmp.Or(id, groupID)); g != nil {
+	if g := s.backend.Node.Group(cmp.Or(id, backend.FirstGroup)); g != nil {
 		return g, nil
 	}
 	return nil, &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone, Message: fmt.Sprintf(
-		"group %d does not run on node %d; GET /v1/groups lists those that do", cmp.Or(id, groupID),
-		s.config.Node.ID)}
+		"group %d does not run on node %d; GET /v1/groups lists those that do", cmp.Or(id, backend.FirstGroup),
+		s.backend.Config.Node.ID)}
 }
 
 // postMembers changes the members of a group: lines of progress, then one with the end.
@@ -74,7 +75,7 @@ func (a *adminListener) postMembers(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
-	a.server.logger.Info("change of members asked for", "group", g.ID(), "from", r.RemoteAddr,
+	a.server.backend.Logger.Info("change of members asked for", "group", g.ID(), "from", r.RemoteAddr,
 		"change", fmt.Sprintf("%+v", wanted))
 	a.followChange(r.Context(), s, g, changeOf(&wanted))
 }
@@ -173,7 +174,7 @@ func (a *adminListener) postDrain(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := limited(r)
 	defer cancel()
 	a.server.balancer.drained()
-	answerDone(w, a.server.node.Drain(ctx))
+	answerDone(w, a.server.backend.Node.Drain(ctx))
 }
 
 // checkChange finds what can be seen to be wrong without asking the group; all of it.

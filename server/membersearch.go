@@ -40,16 +40,16 @@ func (m *memberSearch) member(ctx context.Context, s *Server) (id uint64, client
 
 // findMember asks all nodes of the configuration, and takes the first that is a running member.
 func (s *Server) findMember(ctx context.Context) config.Member {
-	found := make(chan config.Member, len(s.config.Members))
+	found := make(chan config.Member, len(s.backend.Config.Members))
 	var asked sync.WaitGroup
 	defer asked.Wait()
 	ctx, cancel := context.WithTimeout(ctx, memberTime)
 	defer cancel()
 	dialledBy := make(map[uint64]uint64)
-	for _, p := range s.node.Peers() {
+	for _, p := range s.backend.Node.Peers() {
 		dialledBy[p.ID] = p.DialledBy
 	}
-	for _, m := range s.config.Members {
+	for _, m := range s.backend.Config.Members {
 		asked.Go(func() {
 			if dialledBy[m.ID] == 0 || !s.isMemberWithData(ctx, m, dialledBy[m.ID]) {
 				m = config.Member{}
@@ -57,7 +57,7 @@ func (s *Server) findMember(ctx context.Context) config.Member {
 			found <- m
 		})
 	}
-	for range s.config.Members {
+	for range s.backend.Config.Members {
 		if m := <-found; m.ID != 0 {
 			return m
 		}
@@ -70,21 +70,21 @@ func (s *Server) findMember(ctx context.Context) config.Member {
 // under the member's id. Any address in the configuration may be that of another cluster with the same id, so the node
 // that answers must have this incarnation, and confirm its client address.
 func (s *Server) isMemberWithData(ctx context.Context, m config.Member, incarnation uint64) bool {
-	response, err := s.AskAdmin(ctx, m.ID, admin.Dialable(m.Admin, m.Peer), "/v1/status?group=1", nil)
+	response, err := s.backend.AskAdmin(ctx, m.ID, admin.Dialable(m.Admin, m.Peer), "/v1/status?group=1", nil)
 	if err != nil {
 		return false
 	}
 	defer func() { _ = response.Body.Close() }()
 	var status admin.Status
 	err = json.NewDecoder(io.LimitReader(response.Body, statusBytesMax)).Decode(&status)
-	if err != nil || status.Cluster != s.config.Cluster.ID || status.Self.ID != m.ID || len(status.Groups) != 1 {
+	if err != nil || status.Cluster != s.backend.Config.Cluster.ID || status.Self.ID != m.ID || len(status.Groups) != 1 {
 		return false
 	}
 	if status.Self.Incarnation != incarnation || admin.Dialable(status.Self.Client, m.Peer) != admin.Dialable(m.Client, m.Peer) {
 		return false
 	}
 	group := &status.Groups[0]
-	self, _ := group.Membership.Find(s.config.Node.ID)
+	self, _ := group.Membership.Find(s.backend.Config.Node.ID)
 	return group.Role != "absent" && group.Role != "failed" && status.State != admin.StateRefused &&
-		self != nil && self.Incarnation != 0 && self.Incarnation != s.node.Incarnation()
+		self != nil && self.Incarnation != 0 && self.Incarnation != s.backend.Node.Incarnation()
 }

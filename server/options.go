@@ -55,7 +55,7 @@ func (s *Server) listenOr(given net.Listener, name, address, instead string) (ne
 	if given != nil {
 		return given, nil
 	}
-	return socket.Listen(name, address, instead, s.logger)
+	return socket.Listen(name, address, instead, s.backend.Logger)
 }
 
 // checkConfig refuses a configuration that Load would refuse.
@@ -85,8 +85,8 @@ func (s *Server) AdminAddr() net.Addr { return s.admin.Addr() }
 // connectionsOfPort returns how many connections each port for clients can take. There may be one for HTTP too.
 func (s *Server) connectionsOfPort(files int) int {
 	ports := 1
-	if s.config.Self().HTTP != "" || s.options.HTTPListener != nil {
+	if s.backend.Config.Self().HTTP != "" || s.options.HTTPListener != nil {
 		ports = 2
 	}
-	return max(1, socket.ConnectionsFor(ports*s.config.Limits.Connections, files)/ports)
+	return max(1, socket.ConnectionsFor(ports*s.backend.Config.Limits.Connections, files)/ports)
 }

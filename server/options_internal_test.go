@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/server/internal/backend"
 )
 
 // TestPortsShareTheFiles has a port for HTTP beside that for other clients.
@@ -11,7 +12,7 @@ func TestPortsShareTheFiles(t *testing.T) {
 	for http, want := range map[string]struct{ few, enough int }{"": {512, 10_000}, "127.0.0.1:0": {256, 10_000}} {
 		cfg := config.Default()
 		cfg.Node.ID, cfg.Members = 1, []config.Member{{ID: 1, HTTP: http}}
-		s := &Server{config: cfg}
+		s := &Server{backend: &backend.Backend{Config: cfg}}
 		if few, enough := s.connectionsOfPort(1024), s.connectionsOfPort(1<<20); few != want.few || enough != want.enough {
 			t.Errorf("HTTP at %q: %d and %d connections, want %+v", http, few, enough, want)
 		}

@@ -29,7 +29,7 @@ const memberTime = time.Second
 // connectMember returns a connection to a member that can serve a client of this node, for proxy. It is nil unless
 // this node is refused and has no log that counts, and when no member runs: then the client is answered here.
 func (l *clientListener) connectMember() net.Conn {
-	group := l.server.group
+	group := l.server.backend.First
 	if err := group.Ready(); !errors.Is(err, node.ErrRefused) || !errors.Is(err, node.ErrNewDisk) && group.Status().LastIndex > 0 {
 		return nil
 	}
@@ -41,11 +41,11 @@ func (l *clientListener) connectMember() net.Conn {
 	if id, address := l.search.member(l.ended, l.server); address != "" {
 		ctx, cancel := context.WithTimeout(l.ended, memberTime)
 		defer cancel()
-		member, err := l.server.security.DialClient(ctx, id, address)
+		member, err := l.server.backend.TLS.DialClient(ctx, id, address)
 		if err == nil {
 			return member
 		}
-		l.server.logger.Debug("member not reached for a client", "address", address, "error", err)
+		l.server.backend.Logger.Debug("member not reached for a client", "address", address, "error", err)
 	}
 	<-l.proxied
 	return nil
@@ -64,9 +64,9 @@ func (l *clientListener) proxy(client, member net.Conn, in *socket.Buffer, reque
 	defer func() { _ = member.Close() }()
 	defer context.AfterFunc(l.ended, func() { _ = member.Close() })()
 	// The member reads no more while it works on a request, which may take the time of one.
-	due := func() time.Time { return time.Now().Add(2 * l.server.config.Limits.RequestTimeout) }
+	due := func() time.Time { return time.Now().Add(2 * l.server.backend.Config.Limits.RequestTimeout) }
 	_ = l.readUntil(client, time.Time{})
-	out := socket.NewBuffer(l.memory)
+	out := socket.NewBuffer(l.server.backend.Memory)
 	defer out.Release()
 	var asked atomic.Bool // the client sends no more, so the member has to go on answering, or end
 	var answering sync.WaitGroup

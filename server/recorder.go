@@ -38,8 +38,8 @@ func newRecorder(s *Server) *recorder {
 	r := &recorder{server: s, stop: make(chan struct{})}
 	r.mu.lost = make(map[uint64]time.Time)
 	r.mu.changes = make(map[*admin.ActiveChange]struct{})
-	r.mu.figures = s.metrics.NewHistory(func() (uint64, time.Duration) {
-		log := s.node.LogStats()
+	r.mu.figures = s.backend.Metrics.NewHistory(func() (uint64, time.Duration) {
+		log := s.backend.Node.LogStats()
 		return log.Syncs, log.SyncTime
 	})
 	return r
@@ -47,7 +47,7 @@ func newRecorder(s *Server) *recorder {
 
 // start begins to listen; the node is open.
 func (r *recorder) start() {
-	subscription := r.server.node.Subscribe(eventsBuffered)
+	subscription := r.server.backend.Node.Subscribe(eventsBuffered)
 	r.ended.Go(func() {
 		defer subscription.Close()
 		r.run(subscription.C)
@@ -96,7 +96,7 @@ func (r *recorder) note(e *node.Event) {
 	case node.PeerUp:
 		delete(r.mu.lost, e.Peer)
 	}
-	list, latest := r.mu.events, admin.RecentEvent{Event: *eventOf(r.server.config.Node.ID, e)}
+	list, latest := r.mu.events, admin.RecentEvent{Event: *eventOf(r.server.backend.Config.Node.ID, e)}
 	for i := len(list) - 1; i >= max(0, len(list)-alikeAmong); i-- {
 		k := &list[i]
 		if k.Kind != latest.Kind || k.Peer != e.Peer || k.Detail != e.Detail {

@@ -6,13 +6,13 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/metrics"
+	"github.com/connectraft/connect/server/internal/backend"
 )
 
 // A thousand groups that change their leader at once, or a busy machine, must not push everything else out.
 func TestEventsThatAreAlikeAreOne(t *testing.T) {
 	t.Parallel()
-	r := newRecorder(&Server{config: &config.Config{}, metrics: metrics.New(nil)})
+	r := newRecorder(&Server{backend: backend.New(config.Default(), nil, 0, nil)})
 	at := time.Now()
 	r.note(&node.Event{Time: at, Kind: node.DiskFull})
 	for i := range 1000 {

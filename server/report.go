@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/metrics"
 )
 
@@ -38,7 +39,7 @@ func (a *adminListener) getGroups(w http.ResponseWriter, r *http.Request) {
 	if err == nil && all {
 		ctx, cancel := limited(r)
 		defer cancel()
-		catalog, err = a.server.node.Catalog(ctx)
+		catalog, err = a.server.backend.Node.Catalog(ctx)
 	}
 	if err != nil {
 		answerError(w, err)
@@ -49,37 +50,37 @@ func (a *adminListener) getGroups(w http.ResponseWriter, r *http.Request) {
 
 // report is the state of this node with one group, or with all if only is 0.
 func (s *Server) report(only uint64) *admin.Status {
-	log := s.node.LogStats()
+	log := s.backend.Node.LogStats()
 	bytes := make(map[uint64]int64, len(log.Groups))
 	for _, g := range log.Groups {
 		bytes[g.Group] = g.Bytes
 	}
 	st := &admin.Status{
-		Cluster:       s.config.Cluster.ID,
-		Generation:    s.node.Generation(),
-		Version:       s.version,
+		Cluster:       s.backend.Config.Cluster.ID,
+		Generation:    s.backend.Node.Generation(),
+		Version:       s.backend.Version,
 		PID:           os.Getpid(),
-		UptimeSeconds: int64(time.Since(s.begun).Seconds()),
+		UptimeSeconds: int64(time.Since(s.backend.Started).Seconds()),
 		Self:          s.self(),
 		Groups:        []admin.Group{},
 		Peers:         []admin.Peer{},
 		Log: admin.Log{Segments: log.Segments, DiskBytes: log.DiskBytes, LiveBytes: log.LiveBytes,
 			Syncs: log.Syncs, SyncSeconds: log.SyncTime.Seconds(), Full: log.Full},
-		Disk: metrics.DiskOf(s.config.Node.Data),
+		Disk: metrics.DiskOf(s.backend.Config.Node.Data),
 	}
-	for _, m := range s.config.Members {
-		st.Configured = append(st.Configured, adminMember(configuredMember(m)))
+	for _, m := range s.backend.Config.Members {
+		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))
 	}
-	ready := s.ready(0)
+	ready := s.backend.Ready(0)
 	st.State = stateOf(ready)
-	if errors.Is(ready, node.ErrNewDisk) && s.group.Ready() == nil { // only other groups have not admitted this node yet
+	if errors.Is(ready, node.ErrNewDisk) && s.backend.First.Ready() == nil { // only other groups have not admitted this node yet
 		st.State = admin.StateNotReady
 	}
 	if ready != nil {
 		st.NotReady = ready.Error()
-		st.Namesake = st.State == admin.StateRefused && s.node.MeetsNamesake()
+		st.Namesake = st.State == admin.StateRefused && s.backend.Node.MeetsNamesake()
 	}
-	for _, g := range s.node.Groups() {
+	for _, g := range s.backend.Node.Groups() {
 		status, notReady := g.Status(), g.Ready()
 		count(&st.Summary, &status, notReady)
 		st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrNewDisk)
@@ -90,8 +91,8 @@ func (s *Server) report(only uint64) *admin.Status {
 		report.LogBytes = bytes[report.Group]
 		st.Groups = append(st.Groups, report)
 	}
-	st.Manual = st.NewDisk && s.config.Raft.ReplaceAfter < 0
-	for _, p := range s.node.Peers() {
+	st.Manual = st.NewDisk && s.backend.Config.Raft.ReplaceAfter < 0
+	for _, p := range s.backend.Node.Peers() {
 		report := admin.Peer{ID: p.ID, Address: p.Address, Connected: p.Connected,
 			Incarnation: p.Incarnation, QueueBytes: p.QueueBytes, Dropped: p.Drops}
 		if p.LastError != "" {
@@ -106,7 +107,7 @@ func (s *Server) report(only uint64) *admin.Status {
 func (s *Server) fullReport(only uint64) *admin.Status {
 	st := s.report(only)
 	st.Recent = s.recorder.report()
-	for _, g := range s.node.Groups() {
+	for _, g := range s.backend.Node.Groups() {
 		status, trouble := g.Status(), ""
 		if err := g.Ready(); err != nil {
 			trouble = err.Error()
@@ -123,8 +124,8 @@ func (s *Server) fullReport(only uint64) *admin.Status {
 
 // self is this node with the addresses of its own configuration.
 func (s *Server) self() admin.Member {
-	m := configuredMember(s.config.Self())
-	m.Incarnation = s.node.Incarnation()
+	m := backend.NodeMember(s.backend.Config.Self())
+	m.Incarnation = s.backend.Node.Incarnation()
 	return adminMember(m)
 }
 

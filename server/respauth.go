@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
@@ -30,7 +31,7 @@ func auth(c *respConn, dst []byte, words [][]byte) []byte {
 		return resp.AppendError(dst, "ERR syntax error")
 	case len(words) == 3:
 		user = string(words[1])
-	case c.server.guard == nil:
+	case c.server.backend.Guard == nil:
 		return resp.AppendError(dst, "ERR AUTH <password> called without any password configured for the default user. "+
 			"Are you sure your configuration is correct?")
 	}
@@ -42,14 +43,14 @@ func auth(c *respConn, dst []byte, words [][]byte) []byte {
 
 // identify recognizes the user of a client. A server without users has one, "default", with any password, like Redis.
 func (c *respConn) identify(client *respClient, user, password string) error {
-	g := c.server.guard
+	g := c.server.backend.Guard
 	if g == nil && !is([]byte(user), defaultUser) {
 		return guard.ErrWrongPassword
 	}
 	if g == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(c.server.clients.ended, respTimeout(&c.server.config.Limits))
+	ctx, cancel := context.WithTimeout(c.server.clients.ended, respTimeout(&c.server.backend.Config.Limits))
 	defer cancel()
 	grant, err := g.Password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
 	if errors.Is(err, guard.ErrWrongPassword) {
@@ -63,7 +64,9 @@ func (c *respConn) identify(client *respClient, user, password string) error {
 }
 
 // isStranger reports whether the client has to authenticate first.
-func (c *respConn) isStranger() bool { return c.server.guard.Role(&c.client.grant) == access.None }
+func (c *respConn) isStranger() bool {
+	return c.server.backend.Guard.Role(&c.client.grant) == access.None
+}
 
 // meet answers a command of a stranger. What a service has declared is not for strangers, whatever its name. A
 // transaction was begun by somebody who was a user then, and ends with that.
@@ -76,7 +79,7 @@ func (c *respConn) meet(words [][]byte) {
 			return
 		}
 	}
-	c.server.guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+	c.server.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 	c.refuse(guard.ErrNoAuth.Error())
 }
 
@@ -85,15 +88,15 @@ func (c *respConn) permit(spec *commands.Spec) error {
 	if c.hasLeft && spec.Kind != commands.Read {
 		return errLeftWhileStopped
 	}
-	return c.server.guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
+	return c.server.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
 }
 
 // limit has the parser take no more than a stranger has to say, until the client has authenticated.
 func (c *respConn) limit() {
-	if c.server.guard == nil {
+	if c.server.backend.Guard == nil {
 		return
 	}
-	most := commandBytes(c.server.config)
+	most := backend.CommandBytes(c.server.backend.Config)
 	if c.isStranger() {
 		most = min(most, strangerBytes)
 	}

@@ -70,7 +70,7 @@ func (c *respConn) other(words [][]byte) {
 	case !b.Accepts(len(words)):
 		c.refuse(commands.WrongArity(b.Name))
 	default:
-		c.server.metrics.Builtin.Inc()
+		c.server.backend.Metrics.Builtin.Inc()
 		c.reply(b.answer(c, nil, words))
 	}
 }

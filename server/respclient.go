@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
@@ -31,12 +32,12 @@ type respClient struct {
 }
 
 func newRespClient(s *Server, id int64) respClient {
-	return respClient{id: id, begun: time.Now(), version: resp.V2, group: s.group}
+	return respClient{id: id, begun: time.Now(), version: resp.V2, group: s.backend.First}
 }
 
 // isNew reports whether the connection is as it was at its beginning, as far as the client can notice.
 func (c *respClient) isNew(s *Server) bool {
-	return c.version == resp.V2 && c.group == s.group && c.database == 0 && c.name == "" && c.state == "" &&
+	return c.version == resp.V2 && c.group == s.backend.First && c.database == 0 && c.name == "" && c.state == "" &&
 		c.caching == notCaching && c.grant.User() == ""
 }
 
@@ -62,7 +63,7 @@ func selectGroup(c *respConn, dst []byte, words [][]byte) []byte {
 // selected returns what an argument of SELECT means, or why it means nothing.
 func (c *respConn) selected(index []byte) (group *node.Group, database uint64, problem string) {
 	id, err := strconv.ParseUint(string(index), 10, 64)
-	if databases := c.server.service.databases; databases > 0 {
+	if databases := c.server.backend.Databases; databases > 0 {
 		switch {
 		case err != nil:
 			return nil, 0, "ERR invalid DB index"
@@ -74,9 +75,9 @@ func (c *respConn) selected(index []byte) (group *node.Group, database uint64, p
 	if err != nil {
 		return nil, 0, "ERR invalid DB index: want the id of a group"
 	}
-	if group = c.server.groupOf(id); group == nil {
+	if group = c.server.backend.Group(id); group == nil {
 		c.refused = true
-		return nil, 0, noGroup(id)
+		return nil, 0, backend.NoGroup(id)
 	}
 	return group, 0, ""
 }
@@ -116,7 +117,7 @@ func hello(c *respConn, dst []byte, words [][]byte) []byte {
 			return resp.AppendError(dst, err.Error())
 		}
 	}
-	if c.server.guard.Role(&next.grant) == access.None {
+	if c.server.backend.Guard.Role(&next.grant) == access.None {
 		return resp.AppendError(dst, helloNoAuth)
 	}
 	c.client = next

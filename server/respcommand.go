@@ -41,11 +41,11 @@ func command(c *respConn, dst []byte, words [][]byte) []byte {
 
 // known returns all commands that can be sent here.
 func (s *Server) known() map[string]*commands.Spec {
-	all := make(map[string]*commands.Spec, len(s.builtins)+len(s.service.commands))
+	all := make(map[string]*commands.Spec, len(s.builtins)+len(s.backend.Commands))
 	for name, b := range s.builtins {
 		all[name] = &b.Spec
 	}
-	for name, spec := range s.service.commands {
+	for name, spec := range s.backend.Commands {
 		if spec.Extends == "" {
 			all[name] = withExtension(spec)
 		}

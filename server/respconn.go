@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/socket"
@@ -45,7 +46,7 @@ type respConn struct {
 
 func newRespConn(s *Server, conn net.Conn, id int64, in *socket.Buffer) *respConn {
 	return &respConn{server: s, conn: conn, in: in, refused: true, client: newRespClient(s, id),
-		pipeline: pipeline{reads: windowReads}, parser: resp.NewParser(commandBytes(s.config))}
+		pipeline: pipeline{reads: windowReads}, parser: resp.NewParser(backend.CommandBytes(s.backend.Config))}
 }
 
 // serve answers commands until the client leaves, breaks the protocol, or the server stops.
@@ -103,7 +104,7 @@ func (c *respConn) receive() error {
 	switch isLarge := c.in.IsLarge(); {
 	case isLarge && !c.in.HasDeadline:
 		c.in.HasDeadline, c.isTimed = true, true
-		due := time.Now().Add(c.server.config.Limits.RequestTimeout)
+		due := time.Now().Add(c.server.backend.Config.Limits.RequestTimeout)
 		err = c.server.clients.readUntil(c.conn, due)
 	case !isLarge && c.isTimed:
 		c.isTimed = false
@@ -117,7 +118,7 @@ func (c *respConn) receive() error {
 
 // end makes err the last answer.
 func (c *respConn) end(err error) {
-	c.server.metrics.ProtocolErrors.Inc()
+	c.server.backend.Metrics.ProtocolErrors.Inc()
 	c.closing = true
 	c.reply(resp.AppendError(nil, err.Error()))
 }
@@ -148,7 +149,7 @@ func (c *respConn) batch() {
 		}
 		c.in.Use(size)
 	}
-	c.server.metrics.Processed.Add(count)
+	c.server.backend.Metrics.Processed.Add(count)
 	c.parser.Forget()
 	c.settle()
 }
@@ -160,14 +161,14 @@ func (c *respConn) skipped(err error) {
 	case c.isStranger():
 		text = guard.ErrNoAuth.Error()
 	case err == resp.ErrTooLarge:
-		text = c.server.failure(node.ErrTooLarge, commands.Write).text
+		text = c.server.backend.Failure(node.ErrTooLarge, commands.Write).Text
 	}
 	c.transaction.abort(c)
 	c.refuse(text)
 }
 
 func (c *respConn) refuse(text string) {
-	c.server.metrics.Refused.Inc()
+	c.server.backend.Metrics.Refused.Inc()
 	c.reply(resp.AppendError(nil, text))
 }
 
@@ -201,7 +202,7 @@ func (c *respConn) flush() error {
 	if len(c.out) == 0 {
 		return nil
 	}
-	err := socket.Write(c.conn, c.out, c.server.config.Limits.RequestTimeout)
+	err := socket.Write(c.conn, c.out, c.server.backend.Config.Limits.RequestTimeout)
 	c.out = c.out[:0]
 	if cap(c.out) > outBytesKeep {
 		c.out = nil
@@ -227,6 +228,6 @@ func (c *respConn) linger() {
 	}
 	_, err := io.CopyN(io.Discard, c.conn, lingerBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
-		c.server.logger.Debug("client connection ended", "client", c.conn.RemoteAddr(), "error", err)
+		c.server.backend.Logger.Debug("client connection ended", "client", c.conn.RemoteAddr(), "error", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/server/internal/metrics"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -37,7 +37,7 @@ func TestRepliesToShortCommandsAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{config: config.Default(), metrics: metrics.New(table), service: Service{commands: table}}
+	s := &Server{backend: backend.New(config.Default(), table, 0, nil)}
 	in := socket.NewBuffer(semaphore.NewWeighted(1 << 20))
 	for sent := strings.NewReader(strings.Repeat("x\n", commands)); in.Fill(sent) == nil; {
 	}

@@ -63,13 +63,13 @@ func (s *Server) info() []infoSection {
 			{"maxmemory", 0}, {"maxmemory_policy", "noeviction"}}},
 		{"Persistence", []infoField{{"loading", 0}, {"aof_enabled", 1}, {"aof_last_write_status", "ok"}}},
 		{"Stats", []infoField{{"total_connections_received", accepted},
-			{"total_commands_processed", s.metrics.Processed.Load()},
+			{"total_commands_processed", s.backend.Metrics.Processed.Load()},
 			{"evicted_keys", 0}}},
 		{"Replication", []infoField{{"role", "master"}, {"connected_slaves", 0}}},
 		{"Cluster", []infoField{{"cluster_enabled", 0}}},
 		{"Raft", []infoField{
 			{"cluster", st.Cluster}, {"node", st.ID}, {"raft_role", st.Role}, {"raft_leader", st.Leader},
-			{"raft_leader_address", s.address(st.Leader)}, {"raft_term", st.Term}, {"raft_commit_index", st.Commit},
+			{"raft_leader_address", s.backend.ClientAddress(st.Leader)}, {"raft_term", st.Term}, {"raft_commit_index", st.Commit},
 			{"raft_applied_index", st.Applied}}},
 	}
 }
@@ -96,8 +96,8 @@ func configure(c *respConn, dst []byte, words [][]byte) []byte {
 // parameters are those of Redis that say something about this server.
 func (s *Server) parameters() []infoField {
 	return []infoField{
-		{"appendfsync", "always"}, {"appendonly", "yes"}, {"databases", max(s.service.databases, 1)},
+		{"appendfsync", "always"}, {"appendonly", "yes"}, {"databases", max(s.backend.Databases, 1)},
 		{"maxclients", s.clients.limit}, {"maxmemory", 0}, {"maxmemory-policy", "noeviction"}, {"port", s.clients.port()},
-		{"proto-max-bulk-len", s.config.Limits.Command}, {"save", ""}, {"timeout", 0},
+		{"proto-max-bulk-len", s.backend.Config.Limits.Command}, {"save", ""}, {"timeout", 0},
 	}
 }

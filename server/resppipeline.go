@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
@@ -86,7 +87,7 @@ func (c *respConn) command(words [][]byte) {
 		c.queue(words)
 		return
 	}
-	spec := c.server.service.commands.Find(words[0], len(words))
+	spec := c.server.backend.Commands.Find(words[0], len(words))
 	if spec == nil {
 		c.other(words)
 		return
@@ -120,7 +121,7 @@ func (c *respConn) admit(spec *commands.Spec, words [][]byte) ([]byte, error) {
 	if err != nil {
 		return nil, errors.New(commands.RefusalText(err))
 	}
-	return payload, c.server.knownToAll(spec, payload)
+	return payload, c.server.backend.CheckKnown(spec, payload)
 }
 
 // setting returns what the state machine gets to know of the connection.
@@ -129,7 +130,7 @@ func (c *respConn) setting() wire.Setting {
 	if c.client.version == resp.V3 {
 		s.Version = uint8(resp.V3)
 	}
-	if s.Database == 0 && s.Text == "" && !s.IsPlain() && c.server.knows(commands.SettingFeature, "") != nil {
+	if s.Database == 0 && s.Text == "" && !s.IsPlain() && c.server.backend.CheckFeature(commands.SettingFeature, "") != nil {
 		return wire.Setting{} // until all are upgraded, answers are in version 2, which clients of version 3 understand too
 	}
 	return s
@@ -163,7 +164,7 @@ func (c *respConn) start(payload []byte, kind commands.Kind, form answerForm) {
 	if len(p.calls) == 0 {
 		p.kind, p.started = kind, time.Now()
 	}
-	p.calls = append(p.calls, respCall{call: startCommand(c.client.group, payload, kind), payload: payload, form: form})
+	p.calls = append(p.calls, respCall{call: backend.Start(c.client.group, payload, kind), payload: payload, form: form})
 }
 
 // window returns how many commands of a kind may be in flight.
@@ -227,13 +228,13 @@ func (c *respConn) settle() {
 // answer counts a command, and appends the reply.
 func (c *respConn) answer(form *answerForm, kind commands.Kind, o outcome) {
 	took := time.Since(c.pipeline.started)
-	c.server.observe(c.client.group, form.spec, kind, o.err, took)
+	c.server.backend.Observe(c.client.group, form.spec, kind, o.err, took)
 	if kind == commands.Read {
 		form.spec.IsQuick.Store(took <= slowRead)
 	}
 	if o.err != nil {
 		c.refused = c.refused || errors.Is(o.err, node.ErrRefused)
-		c.out = resp.AppendError(c.out, c.server.failure(o.err, kind).text)
+		c.out = resp.AppendError(c.out, c.server.backend.Failure(o.err, kind).Text)
 		return
 	}
 	c.out = form.append(c.out, c, o.answer)

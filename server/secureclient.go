@@ -18,7 +18,7 @@ const tlsTime = 10 * time.Second
 // secure returns what a client is served on: the connection itself, or TLS over it. It runs on the goroutine of the
 // connection. What goes wrong is told to the client, as far as it can be.
 func (l *clientListener) secure(conn net.Conn) (net.Conn, error) {
-	s := l.server.security
+	s := l.server.backend.TLS
 	if s.Clients == guard.TLSOff {
 		return conn, nil
 	}
@@ -43,7 +43,7 @@ func (l *clientListener) secure(conn net.Conn) (net.Conn, error) {
 	if err := l.readUntil(conn, time.Now().Add(tlsTime)); err != nil {
 		return nil, err
 	}
-	c := tls.Server(socket.UnderTLS(begun, l.server.config.Limits.RequestTimeout), s.ForClients())
+	c := tls.Server(socket.UnderTLS(begun, l.server.backend.Config.Limits.RequestTimeout), s.ForClients())
 	if err := c.Handshake(); err != nil {
 		l.dismissRefused(conn)
 		return nil, err

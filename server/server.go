@@ -7,23 +7,16 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
-	"runtime/debug"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/guard"
-	"github.com/connectraft/connect/server/internal/metrics"
 	"github.com/connectraft/connect/server/internal/socket"
 )
-
-// groupID is the raft group that carries the service.
-const groupID = 1
 
 // shutdownTime is how long Close waits for commands in flight before it ends them.
 const shutdownTime = 5 * time.Second
@@ -33,37 +26,20 @@ const handOverTime = 2 * time.Second
 
 // Server is a running node of the cluster with its client and admin listeners.
 type Server struct {
-	config  *config.Config
+	backend *backend.Backend // the node, and all else that the ports share
 	service Service
-	logger  *slog.Logger
-	version string
-	begun   time.Time
-	members map[uint64]config.Member
+	options Options
+	endLog  func() // writes the lines that are still queued
 
 	builtins map[string]*builtin // commands that the server answers itself
 
-	options Options
-	noWait  context.Context // has ended
-	endLog  func()          // writes what waits in the log
-
-	// starting is the node from when its log is open; group is nil until everything is recovered. What
-	// the admin listener answers before that needs no more.
-	starting atomic.Pointer[node.Node]
-	opened   atomic.Bool // all that follows is there, and stays as it is
-
-	node    *node.Node
-	group   *node.Group
-	metrics *metrics.Metrics
-	slow    *metrics.SlowWrites
 	clients *clientListener
 	admin   *adminListener
-	http    *socket.HTTPServer // nil = the configuration has none
+	http    *socket.HTTPServer // nil = the configuration has no address for it
 
-	guard    *guard.Guard // nil = everybody may do everything
 	alarms   *alarms
 	balancer *balancer
-	recorder *recorder  // nil until the node is open
-	security *guard.TLS // nil until the certificates are read
+	recorder *recorder // nil until the node is open
 
 	closeOnce sync.Once
 	closeErr  error
@@ -104,48 +80,30 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 		return nil, err
 	}
 	logger, endLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
-	s := &Server{
-		options: o,
-		config:  cfg,
-		service: service,
-		logger:  logger,
-		endLog:  endLog,
-		version: buildVersion(),
-		begun:   time.Now(),
-		members: make(map[uint64]config.Member),
-		metrics: metrics.New(service.commands),
-		slow:    metrics.NewSlowWrites(logger, cfg.Output.SlowWrite),
-
-		builtins: builtins(),
-	}
-	for _, m := range cfg.Members {
-		s.members[m.ID] = m
-	}
-	var end context.CancelFunc
-	s.noWait, end = context.WithCancel(context.Background())
-	end()
+	b := backend.New(cfg, service.commands, service.databases, logger)
+	s := &Server{backend: b, service: service, options: o, endLog: endLog, builtins: builtins()}
 	s.alarms = newAlarms(s)
 	s.balancer = newBalancer(s)
 	if err := s.open(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
-	logger.Info("serving", "node", cfg.Node.ID, "cluster", cfg.Cluster.ID, "version", s.version,
+	logger.Info("serving", "node", cfg.Node.ID, "cluster", cfg.Cluster.ID, "version", s.backend.Version,
 		"client", s.clients.listener.Addr(), "admin", s.admin.Addr())
 	return s, nil
 }
 
 // open looks at the ports first: a port in use is found out before the data directory is touched.
 func (s *Server) open(ctx context.Context) error {
-	self := s.config.Self()
+	self := s.backend.Config.Self()
 	var err error
-	if s.guard, err = guard.Open(s.config.Access.Users, s.logger, s.metrics); err != nil {
+	if s.backend.Guard, err = guard.Open(s.backend.Config.Access.Users, s.backend.Logger, s.backend.Metrics); err != nil {
 		return err
 	}
-	if s.security, err = guard.OpenTLS(s.config, s.options.Dialer, s.logger); err != nil {
+	if s.backend.TLS, err = guard.OpenTLS(s.backend.Config, s.options.Dialer, s.backend.Logger); err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	if s.options.ClientListener == nil {
-		client, err := socket.Listen("client", self.Client, self.ListenClient, s.logger)
+		client, err := socket.Listen("client", self.Client, self.ListenClient, s.backend.Logger)
 		if err != nil {
 			return err
 		}
@@ -173,13 +131,13 @@ func (s *Server) open(ctx context.Context) error {
 		return err
 	}
 	if r := s.options.Registry; r != nil {
-		if err := s.metrics.Register(r, s.nodeCollector(nil)); err != nil {
+		if err := s.backend.Metrics.Register(r, s.backend.NodeCollector(nil)); err != nil {
 			return err
 		}
 	}
 	s.alarms.start()
 	s.balancer.start()
-	s.opened.Store(true)
+	s.backend.MarkServing()
 	return nil
 }
 
@@ -188,7 +146,7 @@ func (s *Server) serveHTTP(address string) error {
 	if address == "" && s.options.HTTPListener == nil {
 		return nil
 	}
-	if !s.service.commands.AreTyped() {
+	if !s.backend.Commands.AreTyped() {
 		return errors.New("server: there is an address for HTTP, and the commands of the service are not typed: " +
 			"make the service with Typed, or leave out http in [[member]]")
 	}
@@ -203,10 +161,10 @@ func (s *Server) serveHTTP(address string) error {
 
 // recover opens the node and starts its first group, unless ctx ends.
 func (s *Server) recover(ctx context.Context) error {
-	self, options := s.config.Self(), nodeOptions(s.config, &s.service, s.logger)
+	self, options := s.backend.Config.Self(), nodeOptions(s.backend.Config, &s.service, s.backend.Logger)
 	options.Machines = s.alarms.watch(s.service.machines)
-	options.Observer = s.metrics.Observer(s.slow)
-	s.security.Configure(&options)
+	options.Observer = s.backend.Observer()
+	s.backend.TLS.Configure(&options)
 	if d := s.options.Dialer; d != nil {
 		options.PeerDial = func(ctx context.Context, address string) (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }
 	}
@@ -219,27 +177,26 @@ func (s *Server) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.node = n
-	s.metrics.CountEvents(n)
-	s.starting.Store(n)
+	s.backend.Metrics.CountEvents(n)
+	s.backend.SetNode(n)
 	s.recorder = newRecorder(s)
 	s.recorder.start()
 	stop := context.AfterFunc(ctx, func() { _ = n.Close() }) // Close tells the error
 	defer stop()
-	machine, err := options.Machines(groupID)
+	machine, err := options.Machines(backend.FirstGroup)
 	if err != nil {
 		return err
 	}
-	s.group, err = n.StartGroup(groupID, machine)
+	s.backend.First, err = n.StartGroup(backend.FirstGroup, machine)
 	return err
 }
 
 // Done is closed when the node cannot go on, for example because a sync of its log failed. Err
 // tells why; all that is left to do is Close.
-func (s *Server) Done() <-chan struct{} { return s.node.Done() }
+func (s *Server) Done() <-chan struct{} { return s.backend.Node.Done() }
 
 // Err returns why the node cannot go on, or nil.
-func (s *Server) Err() error { return s.node.Err() }
+func (s *Server) Err() error { return s.backend.Node.Err() }
 
 // Close stops accepting, lets commands in flight finish for at most five seconds, and ends
 // everything that Open started. What was acknowledged is on disk. Close may be called again.
@@ -252,12 +209,13 @@ func (s *Server) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
 	defer cancel()
 	s.balancer.stop()
-	s.guard.Close()
-	if s.opened.Load() && s.hasOthers() {
+	s.backend.Guard.Close()
+	if s.backend.IsOpen() && s.hasOthers() {
 		s.handOver()
 	}
-	s.metrics.Unregister()
+	s.backend.Metrics.Unregister()
 	s.alarms.stop()
+	s.backend.MarkStopping()
 	var draining sync.WaitGroup // both at once, so that neither uses up the time of the other
 	if s.http != nil {
 		draining.Go(func() { s.http.Drain(ctx) })
@@ -267,9 +225,9 @@ func (s *Server) close() error {
 	}
 	draining.Wait()
 	var err error
-	if s.node != nil {
-		err = s.node.Close() // finishes the calls that are left
-		s.metrics.WaitForEvents()
+	if s.backend.Node != nil {
+		err = s.backend.Node.Close() // finishes the calls that are left
+		s.backend.Metrics.WaitForEvents()
 	}
 	if s.recorder != nil {
 		s.recorder.close()
@@ -283,8 +241,8 @@ func (s *Server) close() error {
 	if s.admin != nil {
 		s.admin.Close()
 	}
-	if s.security != nil {
-		s.security.Close()
+	if s.backend.TLS != nil {
+		s.backend.TLS.Close()
 	}
 	s.endLog()
 	return err
@@ -292,7 +250,7 @@ func (s *Server) close() error {
 
 // hasOthers reports whether any group has a voter to hand over to.
 func (s *Server) hasOthers() bool {
-	for _, g := range s.node.Groups() {
+	for _, g := range s.backend.Node.Groups() {
 		if len(g.Membership().Voters) > 1 {
 			return true
 		}
@@ -304,8 +262,8 @@ func (s *Server) hasOthers() bool {
 func (s *Server) handOver() {
 	ctx, cancel := context.WithTimeout(context.Background(), handOverTime)
 	defer cancel()
-	if err := s.node.Drain(ctx); err != nil {
-		s.logger.Warn("leadership not handed over", "error", err)
+	if err := s.backend.Node.Drain(ctx); err != nil {
+		s.backend.Logger.Warn("leadership not handed over", "error", err)
 	}
 }
 
@@ -336,96 +294,4 @@ func runWith(ctx context.Context, cfg *config.Config, service Service, o Options
 		logger.Info("stopped")
 	}
 	return err
-}
-
-// groupOf returns a group by what clients call it: 0 is the first one. It is nil for a group that
-// does not run on this node.
-func (s *Server) groupOf(id uint64) *node.Group {
-	if id == 0 || id == groupID {
-		return s.group
-	}
-	return s.node.Group(id)
-}
-
-// noGroup is what a client is told whose group groupOf does not find.
-func noGroup(id uint64) string {
-	return fmt.Sprintf("NOGROUP group %d does not run on this node; not applied", id)
-}
-
-// startCommand gives a command to the log or a query to the state machine. The payload's memory
-// passes on.
-func startCommand(g *node.Group, payload []byte, kind commands.Kind) node.Call {
-	if kind == commands.Write {
-		return g.Go(payload)
-	}
-	return g.GoRead(payload, node.Linearizable)
-}
-
-// failure says what a client is told about err.
-func (s *Server) failure(err error, kind commands.Kind) failure {
-	return failureOf(err, kind, s.address)
-}
-
-// address returns the client address of a node, or "" for an unknown one. What the group
-// says of its members counts, and the configuration for what it does not say.
-func (s *Server) address(id uint64) string {
-	if m, ok := s.group.Member(id); ok && m.Client != "" {
-		return m.Client
-	}
-	return s.members[id].Client
-}
-
-// leaderHint returns the client address of a group's leader when it is another node, else "".
-func (s *Server) leaderHint(g *node.Group) string {
-	leader := g.Leader()
-	if leader == s.config.Node.ID {
-		return ""
-	}
-	return s.address(leader)
-}
-
-// buildVersion is the version of the module that the program was built from.
-func buildVersion() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "unknown"
-	}
-	version := info.Main.Version
-	for _, setting := range info.Settings {
-		if setting.Key == "vcs.revision" && (version == "" || version == "(devel)") {
-			version = setting.Value[:min(len(setting.Value), 12)]
-		}
-	}
-	if version == "" {
-		version = "(devel)"
-	}
-	return version
-}
-
-// observe counts one command of a group, and logs a write that took long if this node does not lead the group. spec is nil for a
-// transaction.
-func (s *Server) observe(g *node.Group, spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
-	s.metrics.Observe(spec, kind, err, took)
-	if kind != commands.Write || !s.slow.IsSlow(took) {
-		return
-	}
-	if leader := g.Leader(); leader != s.config.Node.ID {
-		s.slow.LogForwarded(g.ID(), leader, took, err)
-	}
-}
-
-// nodeCollector returns the metrics of the node, which is open, with those of some groups; nil = of all.
-func (s *Server) nodeCollector(groups []uint64) *metrics.NodeCollector {
-	return &metrics.NodeCollector{Node: s.starting.Load(), Dir: s.config.Node.Data, Certificates: s.security.Keeper, Groups: groups}
-}
-
-// AskAdmin sends a GET request to the admin port of a member. onBehalfOf is the request that this one is made for, or nil.
-func (s *Server) AskAdmin(ctx context.Context, id uint64, address, path string, onBehalfOf *http.Request) (*http.Response, error) {
-	scheme, transport := s.security.ToAdmin(id)
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+address+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	s.guard.Sign(request, onBehalfOf)
-	return transport.RoundTrip(request)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -27,7 +28,7 @@ func (s Service) NewMachine() (statemachine.Machine, error) {
 	if s.err != nil || s.machines == nil {
 		return nil, errors.Join(errors.New("server: the service cannot be served"), s.err)
 	}
-	return s.machines(groupID)
+	return s.machines(backend.FirstGroup)
 }
 
 // WithDatabases returns the service with so many databases, as Redis has 16: SELECT chooses one of them instead of a
@@ -72,9 +73,9 @@ func (s Service) WithDatabases(count int) Service {
 func RESP[R any](machine statemachine.StateMachine[Command, R], commands ...CommandSpec) Service {
 	var served atomic.Bool
 	service := RESPGroups(func(group uint64) (statemachine.StateMachine[Command, R], error) {
-		if group != groupID {
+		if group != backend.FirstGroup {
 			return nil, fmt.Errorf("server: the service has one state machine, for group %d: "+
-				"use RESPGroups", groupID)
+				"use RESPGroups", backend.FirstGroup)
 		}
 		// The log would be applied to a state that has it already.
 		if served.Swap(true) {

@@ -36,11 +36,11 @@ type memberStatus struct {
 }
 
 func (s *Server) status() status {
-	group := s.group.Status()
+	group := s.backend.First.Status()
 	st := status{
-		ID:            s.config.Node.ID,
-		Cluster:       s.config.Cluster.ID,
-		Generation:    s.node.Generation(),
+		ID:            s.backend.Config.Node.ID,
+		Cluster:       s.backend.Config.Cluster.ID,
+		Generation:    s.backend.Node.Generation(),
 		Role:          group.Role,
 		Term:          group.Term,
 		Leader:        group.Leader,
@@ -50,16 +50,16 @@ func (s *Server) status() status {
 		LastIndex:     group.LastIndex,
 		SnapshotIndex: group.SnapshotIndex,
 		PID:           os.Getpid(),
-		Version:       s.version,
-		UptimeSeconds: int64(time.Since(s.begun).Seconds()),
+		Version:       s.backend.Version,
+		UptimeSeconds: int64(time.Since(s.backend.Started).Seconds()),
 	}
-	if err := s.ready(0); err != nil {
+	if err := s.backend.Ready(0); err != nil {
 		st.NotReady = err.Error()
 	}
-	for _, m := range s.config.Members {
+	for _, m := range s.backend.Config.Members {
 		st.Members = append(st.Members, memberStatus{m.ID, m.Peer, m.Client, m.Admin})
 	}
-	for _, g := range s.node.Groups() {
+	for _, g := range s.backend.Node.Groups() {
 		st.Groups = append(st.Groups, g.Status())
 	}
 	return st

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -35,6 +36,6 @@ func typedService[S any](machines func(uint64) (statemachine.Machine, error), de
 		declarations[i] = d.Declaration()
 	}
 	table, tableErr := commands.NewTypedTable(declarations)
-	_, err := machines(groupID)
+	_, err := machines(backend.FirstGroup)
 	return Service{machines: machines, commands: table, err: errors.Join(tableErr, err)}
 }

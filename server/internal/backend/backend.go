@@ -1,0 +1,196 @@
+// Package backend is the node of a server as its ports see it. Every protocol admits a command with [Backend.Admit] or
+// [Backend.CheckKnown], starts it on a [Backend.Group], counts it with [Backend.Observe] and explains an error with
+// [Backend.Failure], so that all of them behave alike.
+package backend
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/guard"
+	"github.com/connectraft/connect/server/internal/metrics"
+)
+
+// FirstGroup is the group that every cluster has. Commands go to it unless the client names another one.
+const FirstGroup = 1
+
+// Backend is the state that the ports of a server share. Package server fills it in while it opens; no field changes
+// once it is set.
+type Backend struct {
+	Config    *config.Config
+	Commands  commands.Table
+	Databases int // that SELECT chooses from; 0 = it chooses groups
+	Logger    *slog.Logger
+	Metrics   *metrics.Metrics
+	Version   string // of the program
+	Started   time.Time
+	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that
+	// have arrived.
+	Memory *semaphore.Weighted
+
+	// These are set before any port starts.
+	Guard *guard.Guard // nil = everybody may do everything
+	TLS   *guard.TLS
+
+	// These are set before the ports for clients start. The admin port starts earlier, and uses them once IsOpen is true.
+	Node  *node.Node // see SetNode
+	First *node.Group
+
+	phase     atomic.Int32 // see ready.go
+	earlyNode atomic.Pointer[node.Node]
+
+	members map[uint64]config.Member // of the configuration
+	slow    *metrics.SlowWrites
+	noWait  context.Context // is cancelled
+}
+
+// New makes a backend without a node.
+func New(cfg *config.Config, table commands.Table, databases int, logger *slog.Logger) *Backend {
+	noWait, cancel := context.WithCancel(context.Background())
+	cancel()
+	b := &Backend{
+		Config:    cfg,
+		Commands:  table,
+		Databases: databases,
+		Logger:    logger,
+		Metrics:   metrics.New(table),
+		Version:   BuildVersion(),
+		Started:   time.Now(),
+		// A growing buffer may be twice as large as its command, so one command always fits.
+		Memory:  semaphore.NewWeighted(cfg.Limits.InflightBytes + 4*cfg.Limits.Command),
+		members: make(map[uint64]config.Member),
+		slow:    metrics.NewSlowWrites(logger, cfg.Output.SlowWrite),
+		noWait:  noWait,
+	}
+	for _, m := range cfg.Members {
+		b.members[m.ID] = m
+	}
+	return b
+}
+
+// Group returns a group by what clients call it: 0 is the first one. It is nil for a group that
+// does not run on this node.
+func (b *Backend) Group(id uint64) *node.Group {
+	if id == 0 || id == FirstGroup {
+		return b.First
+	}
+	return b.Node.Group(id)
+}
+
+// NoGroup is what a client is told whose group Group does not find.
+func NoGroup(id uint64) string {
+	return fmt.Sprintf("NOGROUP group %d does not run on this node; not applied", id)
+}
+
+// Start gives a command to the log or a query to the state machine. The payload's memory
+// passes on.
+func Start(g *node.Group, payload []byte, kind commands.Kind) node.Call {
+	if kind == commands.Write {
+		return g.Go(payload)
+	}
+	return g.GoRead(payload, node.Linearizable)
+}
+
+func Ask(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
+	if kind == commands.Read {
+		return g.Read(ctx, command, node.Linearizable)
+	}
+	return g.Propose(ctx, command)
+}
+
+// Execute has a group carry out a command that may enter the log.
+func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
+	begun := time.Now()
+	r, err = Ask(ctx, g, command, spec.Kind)
+	b.Observe(g, spec, spec.Kind, err, time.Since(begun))
+	return r, err
+}
+
+// Observe counts one command of a group, and logs a write that took long if this node does not lead the group. spec is nil for a
+// transaction.
+func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
+	b.Metrics.Observe(spec, kind, err, took)
+	if kind != commands.Write || !b.slow.IsSlow(took) {
+		return
+	}
+	if leader := g.Leader(); leader != b.Config.Node.ID {
+		b.slow.LogForwarded(g.ID(), leader, took, err)
+	}
+}
+
+// Observer returns what the node reports the times of its writes to.
+func (b *Backend) Observer() node.Observer { return b.Metrics.Observer(b.slow) }
+
+// LeaderHint returns the client address of a group's leader when it is another node, else "".
+func (b *Backend) LeaderHint(g *node.Group) string {
+	leader := g.Leader()
+	if leader == b.Config.Node.ID {
+		return ""
+	}
+	return b.ClientAddress(leader)
+}
+
+// ClientAddress returns the client address of a node, or "" for an unknown one. What the group
+// says of its members counts, and the configuration for what it does not say.
+func (b *Backend) ClientAddress(id uint64) string {
+	if m, ok := b.First.Member(id); ok && m.Client != "" {
+		return m.Client
+	}
+	return b.members[id].Client
+}
+
+// NodeCollector returns the metrics of the node, which is open, with those of some groups; nil = of all.
+func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {
+	return &metrics.NodeCollector{Node: b.EarlyNode(), Dir: b.Config.Node.Data, Certificates: b.TLS.Keeper, Groups: groups}
+}
+
+// AskAdmin sends a GET request to the admin port of a member. onBehalfOf is the request that this one is made for, or nil.
+func (b *Backend) AskAdmin(ctx context.Context, id uint64, address, path string, onBehalfOf *http.Request) (*http.Response, error) {
+	scheme, transport := b.TLS.ToAdmin(id)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+address+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	b.Guard.Sign(request, onBehalfOf)
+	return transport.RoundTrip(request)
+}
+
+// CommandBytes is how large a command of words may be. A value of limits.command bytes fits, which is 1 MiB by default, with its
+// key, the name of the command and their lengths.
+func CommandBytes(c *config.Config) int {
+	const besides, most = 4 << 10, 32 << 20
+	return int(min(c.Limits.Command+besides, most))
+}
+
+// NodeMember returns a member of the cluster file as package node knows it.
+func NodeMember(m config.Member) node.Member {
+	return node.Member{ID: m.ID, Address: m.Peer, Client: m.Client, Admin: m.Admin}
+}
+
+// BuildVersion is the version of the module that the program was built from.
+func BuildVersion() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return "unknown"
+	}
+	version := info.Main.Version
+	for _, setting := range info.Settings {
+		if setting.Key == "vcs.revision" && (version == "" || version == "(devel)") {
+			version = setting.Value[:min(len(setting.Value), 12)]
+		}
+	}
+	if version == "" {
+		version = "(devel)"
+	}
+	return version
+}

@@ -1,0 +1,120 @@
+package backend
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/connectraft/connect/node"
+)
+
+// The phases of a server, in their order.
+const (
+	starting = iota // only the admin port answers
+	serving
+	stopping // the ports for clients refuse new commands
+)
+
+// SetNode sets the node once its log is open, while its groups are still recovering.
+func (b *Backend) SetNode(n *node.Node) {
+	b.Node = n
+	b.earlyNode.Store(n)
+}
+
+// EarlyNode returns the node, or nil while its log is being read. Unlike the field Node it may be used at any time.
+func (b *Backend) EarlyNode() *node.Node { return b.earlyNode.Load() }
+
+// MarkServing records that all fields are set and all ports have started.
+func (b *Backend) MarkServing() { b.phase.Store(serving) }
+
+// MarkStopping records that the ports for clients are closing. A server that never opened stays starting.
+func (b *Backend) MarkStopping() { b.phase.CompareAndSwap(serving, stopping) }
+
+// IsOpen reports whether the server has finished opening. It stays true when the server stops.
+func (b *Backend) IsOpen() bool { return b.phase.Load() != starting }
+
+// Ready returns nil when clients are served well on this node, else why they are not. With only other than
+// 0 that is about one group alone.
+func (b *Backend) Ready(only uint64) error {
+	if !b.IsOpen() {
+		return b.Recovery()
+	}
+	if err := b.Node.Err(); err != nil {
+		return err
+	}
+	if b.phase.Load() == stopping {
+		return node.ErrClosed
+	}
+	if only != 0 {
+		g := b.Node.Group(only)
+		if g == nil {
+			if err := b.Node.Unstarted()[only]; err != nil {
+				return notStarted(only, err)
+			}
+			return fmt.Errorf("group %d does not run on this node", only)
+		}
+		return g.Ready()
+	}
+	if err := b.First.Ready(); err != nil {
+		return err
+	}
+	return b.checkOtherGroups()
+}
+
+// Recovery says how far a node is that has not opened yet.
+func (b *Backend) Recovery() error {
+	n := b.EarlyNode()
+	if n == nil {
+		return errors.New("starting: reading the log")
+	}
+	if g := n.Group(FirstGroup); g != nil {
+		if err := g.Ready(); err != nil {
+			return fmt.Errorf("starting: %w", err)
+		}
+	}
+	return errors.New("starting")
+}
+
+// checkOtherGroups looks for groups besides the first that this very node does not serve, and names one. Groups that
+// it has no part in do not count, nor those without a leader: another node would serve them no better.
+func (b *Backend) checkOtherGroups() (first error) {
+	unstarted := b.Node.Unstarted()
+	count := len(unstarted)
+	if count > 0 {
+		id := slices.Min(slices.Collect(maps.Keys(unstarted)))
+		first = notStarted(id, unstarted[id])
+	}
+	for _, g := range b.Node.Groups() {
+		err := g.Ready()
+		if g == b.First || err == nil || isNotThisNodes(err) {
+			continue
+		}
+		if count++; first == nil {
+			first = err
+		}
+	}
+	if count > 1 {
+		return fmt.Errorf("%d groups are not served here: %w", count, first)
+	}
+	return first
+}
+
+// notStarted is why a group that the cluster has does not serve on a node that could not start it.
+func notStarted(group uint64, err error) error {
+	return fmt.Errorf("group %d could not be started: %w", group, err)
+}
+
+// isNotThisNodes reports whether a group does not serve for a reason that is not this node's.
+func isNotThisNodes(err error) bool {
+	if errors.Is(err, node.ErrNewDisk) { // which may be ErrRefused too
+		return false
+	}
+	for _, reason := range []error{node.ErrNotAdded, node.ErrRemoved, node.ErrRefused,
+		node.ErrGroupRemoved, node.ErrNoLeader} {
+		if errors.Is(err, reason) {
+			return true
+		}
+	}
+	return false
+}
