@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
@@ -61,14 +60,6 @@ func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 		return appendArray(dst, v, a)
 	case Map, Set, Pairs:
 		return appendList(dst, v, a)
-	case []value.Member:
-		return appendMembers(dst, v, a)
-	case value.Set:
-		dst = v.AppendSet(dst, len(a))
-		for _, item := range a {
-			dst = resp.AppendBulk(dst, item)
-		}
-		return dst, true
 	}
 	return appendOther(dst, v, answer)
 }
@@ -80,18 +71,6 @@ func appendArray[T any](dst []byte, v resp.Version, items []T) (_ []byte, ok boo
 func appendItems[T any](dst []byte, v resp.Version, items []T) (_ []byte, ok bool) {
 	for _, item := range items {
 		if dst, ok = appendAnswer(dst, v, item); !ok {
-			return dst, false
-		}
-	}
-	return dst, true
-}
-
-// appendMembers appends the fields of a struct or the entries of a map.
-func appendMembers(dst []byte, v resp.Version, members []value.Member) (_ []byte, ok bool) {
-	dst = v.AppendMap(dst, len(members))
-	for _, m := range members {
-		dst = resp.AppendBulk(dst, m.Name)
-		if dst, ok = appendAnswer(dst, v, m.Value); !ok {
 			return dst, false
 		}
 	}

@@ -1,14 +1,9 @@
 package server
 
 import (
-	"fmt"
-
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/server/internal/commands"
 )
-
-// connectionBytesMax is the largest state of a connection: it goes with each of its commands.
-const connectionBytesMax = 1 << 10
 
 // Connection declares a command that sets what the service keeps for a connection, such as a tenant or a user. The node
 // that the client has reached carries it out: change gets the state of the connection, which is empty at first, and
@@ -33,22 +28,3 @@ func Connection(
 
 // Connection returns what commands declared with [Connection] have set for the connection that the command came over.
 func (c Command) Connection() string { return c.words.Setting.Text }
-
-// change carries out a command that was declared with Connection.
-func (c *respConn) change(spec *commands.Spec, words [][]byte) {
-	if !spec.Accepts(len(words)) {
-		c.refuse(spec.WrongArity())
-		return
-	}
-	call := commands.Words{Name: spec.Name, Args: words[1:], Setting: c.setting()}
-	next, reply, err := spec.ChangeConnection(c.client.state, call, c.client.version)
-	if err == nil && len(next) > connectionBytesMax {
-		err = fmt.Errorf("the state of a connection has at most %d bytes", connectionBytesMax)
-	}
-	if err != nil {
-		c.refuse(commands.ErrorText(err))
-		return
-	}
-	c.client.state = next
-	c.reply(reply)
-}

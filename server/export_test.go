@@ -49,7 +49,7 @@ func (s *Server) WaitsToWake(group uint64) bool {
 }
 
 // Stopping is closed when the server begins to stop.
-func (s *Server) Stopping() <-chan struct{} { return s.clients.stop }
+func (s *Server) Stopping() <-chan struct{} { return s.clients.Stopping() }
 
 // ReplayLog is what -replay does.
 var ReplayLog = replayLog

@@ -69,7 +69,7 @@ func checkConfig(cfg *config.Config) error {
 }
 
 // ClientAddr returns where clients reach the server: the port, where the configuration says 0.
-func (s *Server) ClientAddr() net.Addr { return s.clients.listener.Addr() }
+func (s *Server) ClientAddr() net.Addr { return s.clients.Addr() }
 
 // HTTPAddr returns where clients send typed commands as JSON, nil when there is no such listener.
 func (s *Server) HTTPAddr() net.Addr {

@@ -14,7 +14,10 @@ import (
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/clientport"
+	"github.com/connectraft/connect/server/internal/frames"
 	"github.com/connectraft/connect/server/internal/guard"
+	"github.com/connectraft/connect/server/internal/redis"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -31,9 +34,7 @@ type Server struct {
 	options Options
 	endLog  func() // writes the lines that are still queued
 
-	builtins map[string]*builtin // commands that the server answers itself
-
-	clients *clientListener
+	clients *clientport.Port
 	admin   *adminListener
 	http    *socket.HTTPServer // nil = the configuration has no address for it
 
@@ -81,14 +82,14 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	}
 	logger, endLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
 	b := backend.New(cfg, service.commands, service.databases, logger)
-	s := &Server{backend: b, service: service, options: o, endLog: endLog, builtins: builtins()}
+	s := &Server{backend: b, service: service, options: o, endLog: endLog}
 	s.alarms = newAlarms(s)
 	s.balancer = newBalancer(s)
 	if err := s.open(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	logger.Info("serving", "node", cfg.Node.ID, "cluster", cfg.Cluster.ID, "version", s.backend.Version,
-		"client", s.clients.listener.Addr(), "admin", s.admin.Addr())
+		"client", s.clients.Addr(), "admin", s.admin.Addr())
 	return s, nil
 }
 
@@ -125,8 +126,9 @@ func (s *Server) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.clients = newClientListener(s, client)
-	s.clients.start()
+	s.clients = clientport.New(s.backend, client, s.connectionsOfPort(socket.OpenFiles()),
+		frames.New(s.backend), redis.New(s.backend))
+	s.clients.Start()
 	if err := s.serveHTTP(self.HTTP); err != nil {
 		return err
 	}
@@ -221,7 +223,7 @@ func (s *Server) close() error {
 		draining.Go(func() { s.http.Drain(ctx) })
 	}
 	if s.clients != nil {
-		s.clients.drain(ctx)
+		s.clients.Drain(ctx)
 	}
 	draining.Wait()
 	var err error
@@ -233,7 +235,7 @@ func (s *Server) close() error {
 		s.recorder.close()
 	}
 	if s.clients != nil {
-		s.clients.close()
+		s.clients.Close()
 	}
 	if s.http != nil {
 		s.http.Close()

@@ -1,4 +1,4 @@
-package server
+package clientport
 
 import (
 	"context"
@@ -26,47 +26,47 @@ import (
 // memberTime is how long a member has to answer, and to accept a connection.
 const memberTime = time.Second
 
-// connectMember returns a connection to a member that can serve a client of this node, for proxy. It is nil unless
+// DialMember returns a connection to a member that can serve a client of this node, for proxy. It is nil unless
 // this node is refused and has no log that counts, and when no member runs: then the client is answered here.
-func (l *clientListener) connectMember() net.Conn {
-	group := l.server.backend.First
+func (p *Port) DialMember() net.Conn {
+	group := p.backend.First
 	if err := group.Ready(); !errors.Is(err, node.ErrRefused) || !errors.Is(err, node.ErrNewDisk) && group.Status().LastIndex > 0 {
 		return nil
 	}
 	select {
-	case l.proxied <- struct{}{}:
+	case p.proxied <- struct{}{}:
 	default:
 		return nil
 	}
-	if id, address := l.search.member(l.ended, l.server); address != "" {
-		ctx, cancel := context.WithTimeout(l.ended, memberTime)
+	if id, address := p.search.member(p.ended, p.backend); address != "" {
+		ctx, cancel := context.WithTimeout(p.ended, memberTime)
 		defer cancel()
-		member, err := l.server.backend.TLS.DialClient(ctx, id, address)
+		member, err := p.backend.TLS.DialClient(ctx, id, address)
 		if err == nil {
 			return member
 		}
-		l.server.backend.Logger.Debug("member not reached for a client", "address", address, "error", err)
+		p.backend.Logger.Debug("member not reached for a client", "address", address, "error", err)
 	}
-	<-l.proxied
+	<-p.proxied
 	return nil
 }
 
-// dismiss ends a connection that proxy does not get.
-func (l *clientListener) dismiss(member net.Conn) {
+// CancelProxy ends a connection that proxy does not get.
+func (p *Port) CancelProxy(member net.Conn) {
 	_ = member.Close()
-	<-l.proxied
+	<-p.proxied
 }
 
-// proxy copies between a client and a member until both have ended: first what the buffer holds, then what comes
+// Proxy copies between a client and a member until both have ended: first what the buffer holds, then what comes
 // from requests, which reads from the client. A side that has sent everything can still receive.
-func (l *clientListener) proxy(client, member net.Conn, in *socket.Buffer, requests io.Reader) {
-	defer func() { <-l.proxied }()
+func (p *Port) Proxy(client, member net.Conn, in *socket.Buffer, requests io.Reader) {
+	defer func() { <-p.proxied }()
 	defer func() { _ = member.Close() }()
-	defer context.AfterFunc(l.ended, func() { _ = member.Close() })()
+	defer context.AfterFunc(p.ended, func() { _ = member.Close() })()
 	// The member reads no more while it works on a request, which may take the time of one.
-	due := func() time.Time { return time.Now().Add(2 * l.server.backend.Config.Limits.RequestTimeout) }
-	_ = l.readUntil(client, time.Time{})
-	out := socket.NewBuffer(l.server.backend.Memory)
+	due := func() time.Time { return time.Now().Add(2 * p.backend.Config.Limits.RequestTimeout) }
+	_ = p.ReadUntil(client, time.Time{})
+	out := socket.NewBuffer(p.backend.Memory)
 	defer out.Release()
 	var asked atomic.Bool // the client sends no more, so the member has to go on answering, or end
 	var answering sync.WaitGroup
@@ -77,7 +77,7 @@ func (l *clientListener) proxy(client, member net.Conn, in *socket.Buffer, reque
 				_ = member.SetReadDeadline(due())
 			}
 		})
-		_ = l.readUntil(client, time.Now().Add(lingerTime)) // as in respConn.linger
+		_ = p.ReadUntil(client, time.Now().Add(lingerTime)) // as in respConn.linger
 	})
 	relay(member, requests, in, func() { _ = member.SetWriteDeadline(due()) })
 	asked.Store(true)

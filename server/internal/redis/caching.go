@@ -1,4 +1,4 @@
-package server
+package redis
 
 import (
 	"github.com/connectraft/connect/internal/protocol/resp"

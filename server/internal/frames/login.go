@@ -1,11 +1,11 @@
-package server
+package frames
 
 import (
-	"context"
 	"errors"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/clientport"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
@@ -25,10 +25,8 @@ func (c *frameConn) logIn(f wire.Frame) bool {
 	if !ok {
 		l.failed = guard.ErrWrongPassword
 	} else {
-		ctx, cancel := context.WithTimeout(c.server.clients.ended, respTimeout(&c.server.backend.Config.Limits))
-		defer cancel()
 		var grant access.Grant
-		grant, l.failed = c.server.backend.Guard.Password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
+		grant, l.failed = c.port.LogIn(c.conn, user, password)
 		if l.failed == nil {
 			l.grant = grant
 		}
@@ -41,7 +39,7 @@ func (c *frameConn) logIn(f wire.Frame) bool {
 		l.attempts++
 	}
 	c.replies <- frameReply{Frame: reply}
-	return l.attempts < attemptsMax
+	return l.attempts < clientport.LoginAttempts
 }
 
 func loginStatus(err error) wire.Status {
@@ -55,24 +53,24 @@ func loginStatus(err error) wire.Status {
 // refused, without waiting for the answer, is refused for the same reason.
 func (c *frameConn) meet(f *wire.Frame) (wire.Status, string) {
 	switch failed := c.login.failed; {
-	case c.server.backend.Guard.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
+	case c.backend.Guard.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
 		return wire.OK, ""
 	case failed != nil:
 		return loginStatus(failed), failed.Error()
 	}
-	c.server.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+	c.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 	return wire.Refused, guard.ErrNoAuth.Error()
 }
 
 // permit returns why the client must not use a command, in the form of RESP.
 func (c *frameConn) permit(kind commands.Kind, command string) error {
-	return c.server.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
+	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
 }
 
 // limit bounds the frames of a client that has not logged in.
 func (c *frameConn) limit(most int) int {
-	if c.server.backend.Guard.Role(&c.login.grant) == access.None {
-		return min(most, strangerBytes)
+	if c.backend.Guard.Role(&c.login.grant) == access.None {
+		return min(most, clientport.AnonymousBytes)
 	}
 	return most
 }

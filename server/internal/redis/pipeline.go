@@ -1,4 +1,4 @@
-package server
+package redis
 
 import (
 	"errors"
@@ -87,7 +87,7 @@ func (c *respConn) command(words [][]byte) {
 		c.queue(words)
 		return
 	}
-	spec := c.server.backend.Commands.Find(words[0], len(words))
+	spec := c.backend.Commands.Find(words[0], len(words))
 	if spec == nil {
 		c.other(words)
 		return
@@ -121,7 +121,7 @@ func (c *respConn) admit(spec *commands.Spec, words [][]byte) ([]byte, error) {
 	if err != nil {
 		return nil, errors.New(commands.RefusalText(err))
 	}
-	return payload, c.server.backend.CheckKnown(spec, payload)
+	return payload, c.backend.CheckKnown(spec, payload)
 }
 
 // setting returns what the state machine gets to know of the connection.
@@ -130,7 +130,7 @@ func (c *respConn) setting() wire.Setting {
 	if c.client.version == resp.V3 {
 		s.Version = uint8(resp.V3)
 	}
-	if s.Database == 0 && s.Text == "" && !s.IsPlain() && c.server.backend.CheckFeature(commands.SettingFeature, "") != nil {
+	if s.Database == 0 && s.Text == "" && !s.IsPlain() && c.backend.CheckFeature(commands.SettingFeature, "") != nil {
 		return wire.Setting{} // until all are upgraded, answers are in version 2, which clients of version 3 understand too
 	}
 	return s
@@ -228,13 +228,13 @@ func (c *respConn) settle() {
 // answer counts a command, and appends the reply.
 func (c *respConn) answer(form *answerForm, kind commands.Kind, o outcome) {
 	took := time.Since(c.pipeline.started)
-	c.server.backend.Observe(c.client.group, form.spec, kind, o.err, took)
+	c.backend.Observe(c.client.group, form.spec, kind, o.err, took)
 	if kind == commands.Read {
 		form.spec.IsQuick.Store(took <= slowRead)
 	}
 	if o.err != nil {
 		c.refused = c.refused || errors.Is(o.err, node.ErrRefused)
-		c.out = resp.AppendError(c.out, c.server.backend.Failure(o.err, kind).Text)
+		c.out = resp.AppendError(c.out, c.backend.Failure(o.err, kind).Text)
 		return
 	}
 	c.out = form.append(c.out, c, o.answer)

@@ -1,4 +1,4 @@
-package server
+package clientport
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/server/internal/backend"
 )
 
 // memberSearch finds a member for the clients of a node that is a proxy. However many of them come at once, the other
@@ -27,10 +28,10 @@ const (
 )
 
 // member returns a running member and its client address, "" when there is none.
-func (m *memberSearch) member(ctx context.Context, s *Server) (id uint64, client string) {
+func (m *memberSearch) member(ctx context.Context, b *backend.Backend) (id uint64, client string) {
 	found, _, _ := m.flight.Do("", func() (any, error) {
 		if time.Since(m.at) > searchPeriod {
-			m.found, m.at = s.findMember(ctx), time.Now()
+			m.found, m.at = findMember(ctx, b), time.Now()
 		}
 		return m.found, nil
 	})
@@ -39,25 +40,25 @@ func (m *memberSearch) member(ctx context.Context, s *Server) (id uint64, client
 }
 
 // findMember asks all nodes of the configuration, and takes the first that is a running member.
-func (s *Server) findMember(ctx context.Context) config.Member {
-	found := make(chan config.Member, len(s.backend.Config.Members))
+func findMember(ctx context.Context, b *backend.Backend) config.Member {
+	found := make(chan config.Member, len(b.Config.Members))
 	var asked sync.WaitGroup
 	defer asked.Wait()
 	ctx, cancel := context.WithTimeout(ctx, memberTime)
 	defer cancel()
 	dialledBy := make(map[uint64]uint64)
-	for _, p := range s.backend.Node.Peers() {
+	for _, p := range b.Node.Peers() {
 		dialledBy[p.ID] = p.DialledBy
 	}
-	for _, m := range s.backend.Config.Members {
+	for _, m := range b.Config.Members {
 		asked.Go(func() {
-			if dialledBy[m.ID] == 0 || !s.isMemberWithData(ctx, m, dialledBy[m.ID]) {
+			if dialledBy[m.ID] == 0 || !isMemberWithData(ctx, b, m, dialledBy[m.ID]) {
 				m = config.Member{}
 			}
 			found <- m
 		})
 	}
-	for range s.backend.Config.Members {
+	for range b.Config.Members {
 		if m := <-found; m.ID != 0 {
 			return m
 		}
@@ -69,22 +70,22 @@ func (s *Server) findMember(ctx context.Context) config.Member {
 // cluster knows this node with another data directory, and dials it. incarnation is that of the node that has dialled
 // under the member's id. Any address in the configuration may be that of another cluster with the same id, so the node
 // that answers must have this incarnation, and confirm its client address.
-func (s *Server) isMemberWithData(ctx context.Context, m config.Member, incarnation uint64) bool {
-	response, err := s.backend.AskAdmin(ctx, m.ID, admin.Dialable(m.Admin, m.Peer), "/v1/status?group=1", nil)
+func isMemberWithData(ctx context.Context, b *backend.Backend, m config.Member, incarnation uint64) bool {
+	response, err := b.AskAdmin(ctx, m.ID, admin.Dialable(m.Admin, m.Peer), "/v1/status?group=1", nil)
 	if err != nil {
 		return false
 	}
 	defer func() { _ = response.Body.Close() }()
 	var status admin.Status
 	err = json.NewDecoder(io.LimitReader(response.Body, statusBytesMax)).Decode(&status)
-	if err != nil || status.Cluster != s.backend.Config.Cluster.ID || status.Self.ID != m.ID || len(status.Groups) != 1 {
+	if err != nil || status.Cluster != b.Config.Cluster.ID || status.Self.ID != m.ID || len(status.Groups) != 1 {
 		return false
 	}
 	if status.Self.Incarnation != incarnation || admin.Dialable(status.Self.Client, m.Peer) != admin.Dialable(m.Client, m.Peer) {
 		return false
 	}
 	group := &status.Groups[0]
-	self, _ := group.Membership.Find(s.backend.Config.Node.ID)
+	self, _ := group.Membership.Find(b.Config.Node.ID)
 	return group.Role != "absent" && group.Role != "failed" && status.State != admin.StateRefused &&
-		self != nil && self.Incarnation != 0 && self.Incarnation != s.backend.Node.Incarnation()
+		self != nil && self.Incarnation != 0 && self.Incarnation != b.Node.Incarnation()
 }

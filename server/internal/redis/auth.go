@@ -1,12 +1,12 @@
-package server
+package redis
 
 import (
-	"context"
 	"errors"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/clientport"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
@@ -18,9 +18,6 @@ const (
 
 	helloNoAuth = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH " +
 		"<user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
-
-	// strangerBytes is how large a command may be before its client has authenticated; Redis has the same limit.
-	strangerBytes = 16 << 10
 )
 
 // auth recognizes the user of a connection. It stays as it was when the password is wrong.
@@ -31,7 +28,7 @@ func auth(c *respConn, dst []byte, words [][]byte) []byte {
 		return resp.AppendError(dst, "ERR syntax error")
 	case len(words) == 3:
 		user = string(words[1])
-	case c.server.backend.Guard == nil:
+	case c.backend.Guard == nil:
 		return resp.AppendError(dst, "ERR AUTH <password> called without any password configured for the default user. "+
 			"Are you sure your configuration is correct?")
 	}
@@ -43,19 +40,17 @@ func auth(c *respConn, dst []byte, words [][]byte) []byte {
 
 // identify recognizes the user of a client. A server without users has one, "default", with any password, like Redis.
 func (c *respConn) identify(client *respClient, user, password string) error {
-	g := c.server.backend.Guard
+	g := c.backend.Guard
 	if g == nil && !is([]byte(user), defaultUser) {
 		return guard.ErrWrongPassword
 	}
 	if g == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(c.server.clients.ended, respTimeout(&c.server.backend.Config.Limits))
-	defer cancel()
-	grant, err := g.Password(ctx, metrics.PortClient, c.conn.RemoteAddr(), user, password)
+	grant, err := c.port.LogIn(c.conn, user, password)
 	if errors.Is(err, guard.ErrWrongPassword) {
 		c.attempts++
-		c.closing = c.closing || c.attempts >= attemptsMax
+		c.closing = c.closing || c.attempts >= clientport.LoginAttempts
 	}
 	if err == nil {
 		client.grant = grant
@@ -65,40 +60,42 @@ func (c *respConn) identify(client *respClient, user, password string) error {
 
 // isStranger reports whether the client has to authenticate first.
 func (c *respConn) isStranger() bool {
-	return c.server.backend.Guard.Role(&c.client.grant) == access.None
+	return c.backend.Guard.Role(&c.client.grant) == access.None
 }
 
 // meet answers a command of a stranger. What a service has declared is not for strangers, whatever its name. A
 // transaction was begun by somebody who was a user then, and ends with that.
 func (c *respConn) meet(words [][]byte) {
 	c.transaction.end(c)
-	if b := c.server.builtin(words[0]); b != nil {
+	if b := c.builtins.find(words[0]); b != nil {
 		switch b.Name {
 		case "auth", "hello", "quit", "reset":
 			c.other(words)
 			return
 		}
 	}
-	c.server.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+	c.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 	c.refuse(guard.ErrNoAuth.Error())
 }
 
 // permit returns why a command of the service must not be carried out for the client, in the form of RESP.
 func (c *respConn) permit(spec *commands.Spec) error {
 	if c.hasLeft && spec.Kind != commands.Read {
-		return errLeftWhileStopped
+		return errLeftInStall
 	}
-	return c.server.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
+	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
 }
 
 // limit has the parser take no more than a stranger has to say, until the client has authenticated.
 func (c *respConn) limit() {
-	if c.server.backend.Guard == nil {
+	if c.backend.Guard == nil {
 		return
 	}
-	most := backend.CommandBytes(c.server.backend.Config)
+	most := backend.CommandBytes(c.backend.Config)
 	if c.isStranger() {
-		most = min(most, strangerBytes)
+		most = min(most, clientport.AnonymousBytes)
 	}
 	c.parser.Limit(most)
 }
+
+var errLeftInStall = errors.New("OVERLOADED the node stood still until the client had ended its side; not applied")

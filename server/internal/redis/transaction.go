@@ -1,4 +1,4 @@
-package server
+package redis
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/clientport"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/socket"
 )
@@ -53,7 +54,7 @@ func (t *transaction) isNone() bool { return !t.isOpen && t.watched == 0 }
 // abort notes that a command was refused. EXEC will apply nothing, so abort releases the memory of the queued commands.
 func (t *transaction) abort(c *respConn) {
 	if t.taken > 0 {
-		c.server.backend.Memory.Release(t.taken)
+		c.backend.Memory.Release(t.taken)
 	}
 	t.isRefused, t.parts, t.bytes, t.taken = true, nil, 0, 0
 }
@@ -69,7 +70,7 @@ func (t *transaction) database(c *respConn) uint64 {
 // end forgets the transaction and the watched keys.
 func (t *transaction) end(c *respConn) {
 	if t.taken > 0 {
-		c.server.backend.Memory.Release(t.taken)
+		c.backend.Memory.Release(t.taken)
 	}
 	*t = transaction{}
 }
@@ -95,7 +96,7 @@ func unwatch(c *respConn, dst []byte, _ [][]byte) []byte {
 // queue takes a command that comes between MULTI and the end of the transaction.
 func (c *respConn) queue(words [][]byte) {
 	t := &c.transaction
-	b := c.server.builtin(words[0])
+	b := c.builtins.find(words[0])
 	if b != nil && b.alone {
 		if !b.Accepts(len(words)) {
 			t.abort(c)
@@ -139,13 +140,13 @@ func (c *respConn) inTransaction(b *builtin, words [][]byte) {
 
 // queued makes a part of a transaction, or says why the command cannot be one.
 func (c *respConn) queued(b *builtin, words [][]byte) (q queued, err error) {
-	if spec := c.server.backend.Commands.Find(words[0], len(words)); spec != nil {
+	if spec := c.backend.Commands.Find(words[0], len(words)); spec != nil {
 		if spec.Change != nil {
 			return q, errors.New(notInside)
 		}
 		q.spec = spec
 		if q.command, err = c.admit(spec, words); err == nil && spec.Kind == commands.Read {
-			err = c.server.backend.CheckKnownInLog(spec, q.command)
+			err = c.backend.CheckKnownInLog(spec, q.command)
 		}
 		return q, err
 	}
@@ -181,7 +182,7 @@ func (t *transaction) take(c *respConn, part *queued) error {
 		size += int64(len(word)) + queuedBytes/8
 	}
 	if t.bytes += size; t.bytes > socket.LargeBytes {
-		if !c.server.backend.Memory.TryAcquire(t.bytes - t.taken) {
+		if !c.backend.Memory.TryAcquire(t.bytes - t.taken) {
 			return fmt.Errorf("OVERLOADED too many large commands and transactions are waiting; not applied, try again later")
 		}
 		t.taken = t.bytes
@@ -201,7 +202,7 @@ func watch(c *respConn, dst []byte, words [][]byte) []byte {
 	if t.watched > 0 && t.group != group {
 		return resp.AppendError(dst, otherGroup)
 	}
-	if err := c.server.backend.CheckFeature(commands.BlockFeature, "transactions"); err != nil {
+	if err := c.backend.CheckFeature(commands.BlockFeature, "transactions"); err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
 	size := 0
@@ -211,14 +212,14 @@ func watch(c *respConn, dst []byte, words [][]byte) []byte {
 	for _, key := range keys {
 		size += len(key)
 	}
-	if size > backend.CommandBytes(c.server.backend.Config) { // and so would the transaction be
-		return resp.AppendError(dst, c.server.backend.Failure(node.ErrTooLarge, commands.Write).Text)
+	if size > backend.CommandBytes(c.backend.Config) { // and so would the transaction be
+		return resp.AppendError(dst, c.backend.Failure(node.ErrTooLarge, commands.Write).Text)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), respTimeout(&c.server.backend.Config.Limits))
+	ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
 	defer cancel()
 	result, err := group.Read(ctx, block.AppendVersionsOf(nil, keys), node.Linearizable)
 	if err != nil {
-		return resp.AppendError(dst, c.server.backend.Failure(err, commands.Read).Text)
+		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
 	}
 	versions, err := block.ParseVersions(result.Answer, len(keys))
 	if err != nil {
@@ -272,7 +273,7 @@ func (c *respConn) exec() {
 		c.reply(c.appendAnswers(resp.AppendArray(nil, len(t.parts)), c.client.version, t.parts, nil))
 		return
 	}
-	if err := c.server.backend.CheckFeature(commands.BlockFeature, "transactions"); err != nil {
+	if err := c.backend.CheckFeature(commands.BlockFeature, "transactions"); err != nil {
 		c.refuse(err.Error())
 		return
 	}
@@ -308,7 +309,7 @@ func (c *respConn) appendAnswers(dst []byte, v resp.Version, parts []queued, ans
 		}
 		switch a := answers[0]; a.Outcome {
 		case block.Panicked:
-			c.server.backend.Logger.Error("the service panicked on a read", "command", part.spec.Name, "panic", string(a.Bytes))
+			c.backend.Logger.Error("the service panicked on a read", "command", part.spec.Name, "panic", string(a.Bytes))
 			dst = resp.AppendError(dst, readPanicked)
 		case block.TooLarge:
 			dst = resp.AppendError(dst, answersBytes)

@@ -1,4 +1,4 @@
-package server
+package redis
 
 import (
 	"maps"
@@ -12,7 +12,7 @@ import (
 // command answers COMMAND: which commands there are, those of the service and those of the server, as redis-cli and
 // client libraries ask for them.
 func command(c *respConn, dst []byte, words [][]byte) []byte {
-	known := c.server.known()
+	known := c.known()
 	if len(words) == 1 {
 		return c.appendCommands(dst, known, slices.Sorted(maps.Keys(known)), appendCommandInfo)
 	}
@@ -24,8 +24,7 @@ func command(c *respConn, dst []byte, words [][]byte) []byte {
 	case is(words[1], "count") && len(names) == 0:
 		return resp.AppendInt(dst, int64(len(known)))
 	case is(words[1], "list") && len(names) == 0:
-		dst, _ = appendAnswer(dst, c.client.version, slices.Sorted(maps.Keys(known)))
-		return dst
+		return appendBulks(dst, slices.Sorted(maps.Keys(known)))
 	case is(words[1], "info"):
 		if len(names) == 0 {
 			names = slices.Sorted(maps.Keys(known))
@@ -40,12 +39,12 @@ func command(c *respConn, dst []byte, words [][]byte) []byte {
 }
 
 // known returns all commands that can be sent here.
-func (s *Server) known() map[string]*commands.Spec {
-	all := make(map[string]*commands.Spec, len(s.builtins)+len(s.backend.Commands))
-	for name, b := range s.builtins {
+func (p *Protocol) known() map[string]*commands.Spec {
+	all := make(map[string]*commands.Spec, len(p.builtins)+len(p.backend.Commands))
+	for name, b := range p.builtins {
 		all[name] = &b.Spec
 	}
-	for name, spec := range s.backend.Commands {
+	for name, spec := range p.backend.Commands {
 		if spec.Extends == "" {
 			all[name] = withExtension(spec)
 		}
@@ -79,23 +78,41 @@ func (c *respConn) appendCommands(dst []byte, known map[string]*commands.Spec, n
 }
 
 // appendCommandInfo appends the ten fields that Redis has: name, arity, flags, first key, last key, step, categories,
-// tips, specifications of keys and subcommands.
+// tips, key specifications and subcommands.
 func appendCommandInfo(dst []byte, v resp.Version, s *commands.Spec) []byte {
-	flag := Simple("write")
+	flag := "write"
 	if s.Kind == commands.Read {
 		flag = "readonly"
 	}
-	dst, _ = appendAnswer(dst, v, []any{s.Name, s.Arity, flagSet{}.with(flag), s.Keys.First, s.Keys.Last, s.Keys.Step,
-		flagSet{}, []any{}, []any{}, []any{}})
+	dst = resp.AppendBulk(resp.AppendArray(dst, 10), s.Name)
+	dst = resp.AppendInt(dst, int64(s.Arity))
+	dst = appendFlags(dst, v, flag)
+	for _, n := range [...]int{s.Keys.First, s.Keys.Last, s.Keys.Step} {
+		dst = resp.AppendInt(dst, int64(n))
+	}
+	dst = appendFlags(dst, v)
+	for range 3 {
+		dst = resp.AppendArray(dst, 0)
+	}
 	return dst
 }
 
-// flagSet is a set of words in the short form, as redis-cli wants them.
-type flagSet map[Simple]struct{}
+// appendFlags appends a set of simple strings, which is how redis-cli wants flags.
+func appendFlags(dst []byte, v resp.Version, flags ...string) []byte {
+	dst = v.AppendSet(dst, len(flags))
+	for _, flag := range flags {
+		dst = resp.AppendSimple(dst, flag)
+	}
+	return dst
+}
 
-func (s flagSet) with(flag Simple) flagSet {
-	s[flag] = struct{}{}
-	return s
+// appendBulks appends an array of bulk strings.
+func appendBulks[T string | []byte](dst []byte, items []T) []byte {
+	dst = resp.AppendArray(dst, len(items))
+	for _, item := range items {
+		dst = resp.AppendBulk(dst, item)
+	}
+	return dst
 }
 
 func appendKeysOf(dst []byte, s *commands.Spec, words [][]byte) []byte {
@@ -109,8 +126,7 @@ func appendKeysOf(dst []byte, s *commands.Spec, words [][]byte) []byte {
 	if len(keys) == 0 {
 		return resp.AppendError(dst, "ERR The command has no key arguments")
 	}
-	dst, _ = appendArray(dst, resp.V2, keys)
-	return dst
+	return appendBulks(dst, keys)
 }
 
 // keysOf returns the keys of a command.

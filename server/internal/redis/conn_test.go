@@ -1,4 +1,4 @@
-package server
+package redis
 
 import (
 	"bytes"
@@ -11,6 +11,8 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/clientport"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -31,23 +33,22 @@ func (s *sink) Write(b []byte) (int, error) {
 // TestRepliesToShortCommandsAreBounded sends, in one batch, commands of two bytes whose replies are
 // much longer. They are sent on the way and do not pile up to the end of the batch.
 func TestRepliesToShortCommandsAreBounded(t *testing.T) {
-	const commands = 32 << 10
+	const count = 32 << 10
 	conn := &sink{}
-	table, err := newTable([]CommandSpec{Read("get", 1)})
+	table, err := commands.NewTable([]*commands.Spec{{Name: "get", Arity: 1, Kind: commands.Read}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{backend: backend.New(config.Default(), table, 0, nil)}
 	in := socket.NewBuffer(semaphore.NewWeighted(1 << 20))
-	for sent := strings.NewReader(strings.Repeat("x\n", commands)); in.Fill(sent) == nil; {
+	for sent := strings.NewReader(strings.Repeat("x\n", count)); in.Fill(sent) == nil; {
 	}
-	c := newRespConn(s, conn, 1, in)
+	c := New(backend.New(config.Default(), table, 0, nil)).newConn(clientport.Client{Conn: conn, In: in})
 	c.batch()
 	if err := c.flush(); err != nil {
 		t.Fatal(err)
 	}
-	if n := bytes.Count(conn.got.Bytes(), []byte("-ERR unknown command 'x'")); n != commands {
-		t.Errorf("%d replies to %d commands", n, commands)
+	if n := bytes.Count(conn.got.Bytes(), []byte("-ERR unknown command 'x'")); n != count {
+		t.Errorf("%d replies to %d commands", n, count)
 	}
 	if limit := outBytesFlush + 1<<10; conn.largest > limit {
 		t.Errorf("%d bytes of replies in one piece, want at most %d", conn.largest, limit)

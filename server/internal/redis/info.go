@@ -1,7 +1,8 @@
-package server
+package redis
 
 import (
 	"fmt"
+	"os"
 	"path"
 	"runtime"
 	measure "runtime/metrics"
@@ -32,7 +33,7 @@ func info(c *respConn, dst []byte, words [][]byte) []byte {
 	isAll := len(names) == 0 || slices.Contains(names, "all") || slices.Contains(names, "default") ||
 		slices.Contains(names, "everything")
 	var b strings.Builder
-	for _, section := range c.server.info() {
+	for _, section := range c.infoSections() {
 		if !isAll && !slices.Contains(names, strings.ToLower(section.name)) {
 			continue
 		}
@@ -47,29 +48,30 @@ func info(c *respConn, dst []byte, words [][]byte) []byte {
 	return c.client.version.AppendVerbatim(dst, b.String())
 }
 
-func (s *Server) info() []infoSection {
-	st, now := s.status(), time.Now()
+func (c *respConn) infoSections() []infoSection {
+	st, now := c.backend.First.Status(), time.Now()
+	uptime := int64(now.Sub(c.backend.Started).Seconds())
 	memory := []measure.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
 	measure.Read(memory)
-	open, accepted := s.clients.count()
+	open, accepted := c.port.Connections()
 	return []infoSection{
 		{"Server", []infoField{
-			{"redis_version", redisVersion}, {"redis_mode", "standalone"}, {"connect_version", st.Version},
-			{"os", runtime.GOOS + " " + runtime.GOARCH}, {"process_id", st.PID}, {"tcp_port", s.clients.port()},
-			{"server_time_usec", now.UnixMicro()}, {"uptime_in_seconds", st.UptimeSeconds},
-			{"uptime_in_days", st.UptimeSeconds / (24 * 3600)}}},
-		{"Clients", []infoField{{"connected_clients", open}, {"maxclients", s.clients.limit}, {"blocked_clients", 0}}},
+			{"redis_version", redisVersion}, {"redis_mode", "standalone"}, {"connect_version", c.backend.Version},
+			{"os", runtime.GOOS + " " + runtime.GOARCH}, {"process_id", os.Getpid()}, {"tcp_port", c.port.Number()},
+			{"server_time_usec", now.UnixMicro()}, {"uptime_in_seconds", uptime},
+			{"uptime_in_days", uptime / (24 * 3600)}}},
+		{"Clients", []infoField{{"connected_clients", open}, {"maxclients", c.port.Limit}, {"blocked_clients", 0}}},
 		{"Memory", []infoField{{"used_memory", memory[0].Value.Uint64()}, {"used_memory_rss", memory[1].Value.Uint64()},
 			{"maxmemory", 0}, {"maxmemory_policy", "noeviction"}}},
 		{"Persistence", []infoField{{"loading", 0}, {"aof_enabled", 1}, {"aof_last_write_status", "ok"}}},
 		{"Stats", []infoField{{"total_connections_received", accepted},
-			{"total_commands_processed", s.backend.Metrics.Processed.Load()},
+			{"total_commands_processed", c.backend.Metrics.Processed.Load()},
 			{"evicted_keys", 0}}},
 		{"Replication", []infoField{{"role", "master"}, {"connected_slaves", 0}}},
 		{"Cluster", []infoField{{"cluster_enabled", 0}}},
 		{"Raft", []infoField{
-			{"cluster", st.Cluster}, {"node", st.ID}, {"raft_role", st.Role}, {"raft_leader", st.Leader},
-			{"raft_leader_address", s.backend.ClientAddress(st.Leader)}, {"raft_term", st.Term}, {"raft_commit_index", st.Commit},
+			{"cluster", c.backend.Config.Cluster.ID}, {"node", c.backend.Config.Node.ID}, {"raft_role", st.Role}, {"raft_leader", st.Leader},
+			{"raft_leader_address", c.backend.ClientAddress(st.Leader)}, {"raft_term", st.Term}, {"raft_commit_index", st.Commit},
 			{"raft_applied_index", st.Applied}}},
 	}
 }
@@ -79,7 +81,7 @@ func configure(c *respConn, dst []byte, words [][]byte) []byte {
 	if !is(words[1], "get") || len(words) < 3 {
 		return resp.AppendError(dst, "ERR only CONFIG GET is supported: the cluster file has the configuration")
 	}
-	parameters := c.server.parameters()
+	parameters := c.parameters()
 	parameters = slices.DeleteFunc(parameters, func(p infoField) bool {
 		return !slices.ContainsFunc(words[2:], func(pattern []byte) bool {
 			isIt, err := path.Match(strings.ToLower(string(pattern)), p.name)
@@ -94,10 +96,10 @@ func configure(c *respConn, dst []byte, words [][]byte) []byte {
 }
 
 // parameters are those of Redis that say something about this server.
-func (s *Server) parameters() []infoField {
+func (c *respConn) parameters() []infoField {
 	return []infoField{
-		{"appendfsync", "always"}, {"appendonly", "yes"}, {"databases", max(s.backend.Databases, 1)},
-		{"maxclients", s.clients.limit}, {"maxmemory", 0}, {"maxmemory-policy", "noeviction"}, {"port", s.clients.port()},
-		{"proto-max-bulk-len", s.backend.Config.Limits.Command}, {"save", ""}, {"timeout", 0},
+		{"appendfsync", "always"}, {"appendonly", "yes"}, {"databases", max(c.backend.Databases, 1)},
+		{"maxclients", c.port.Limit}, {"maxmemory", 0}, {"maxmemory-policy", "noeviction"}, {"port", c.port.Number()},
+		{"proto-max-bulk-len", c.backend.Config.Limits.Command}, {"save", ""}, {"timeout", 0},
 	}
 }

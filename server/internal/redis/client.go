@@ -1,4 +1,4 @@
-package server
+package redis
 
 import (
 	"cmp"
@@ -31,13 +31,13 @@ type respClient struct {
 	grant    access.Grant
 }
 
-func newRespClient(s *Server, id int64) respClient {
-	return respClient{id: id, begun: time.Now(), version: resp.V2, group: s.backend.First}
+func newRespClient(b *backend.Backend, id int64) respClient {
+	return respClient{id: id, begun: time.Now(), version: resp.V2, group: b.First}
 }
 
 // isNew reports whether the connection is as it was at its beginning, as far as the client can notice.
-func (c *respClient) isNew(s *Server) bool {
-	return c.version == resp.V2 && c.group == s.backend.First && c.database == 0 && c.name == "" && c.state == "" &&
+func (c *respClient) isNew(b *backend.Backend) bool {
+	return c.version == resp.V2 && c.group == b.First && c.database == 0 && c.name == "" && c.state == "" &&
 		c.caching == notCaching && c.grant.User() == ""
 }
 
@@ -63,7 +63,7 @@ func selectGroup(c *respConn, dst []byte, words [][]byte) []byte {
 // selected returns what an argument of SELECT means, or why it means nothing.
 func (c *respConn) selected(index []byte) (group *node.Group, database uint64, problem string) {
 	id, err := strconv.ParseUint(string(index), 10, 64)
-	if databases := c.server.backend.Databases; databases > 0 {
+	if databases := c.backend.Databases; databases > 0 {
 		switch {
 		case err != nil:
 			return nil, 0, "ERR invalid DB index"
@@ -75,7 +75,7 @@ func (c *respConn) selected(index []byte) (group *node.Group, database uint64, p
 	if err != nil {
 		return nil, 0, "ERR invalid DB index: want the id of a group"
 	}
-	if group = c.server.backend.Group(id); group == nil {
+	if group = c.backend.Group(id); group == nil {
 		c.refused = true
 		return nil, 0, backend.NoGroup(id)
 	}
@@ -117,7 +117,7 @@ func hello(c *respConn, dst []byte, words [][]byte) []byte {
 			return resp.AppendError(dst, err.Error())
 		}
 	}
-	if c.server.backend.Guard.Role(&next.grant) == access.None {
+	if c.backend.Guard.Role(&next.grant) == access.None {
 		return resp.AppendError(dst, helloNoAuth)
 	}
 	c.client = next
@@ -131,11 +131,11 @@ func (c *respConn) appendHello(dst []byte) []byte {
 		name  string
 		value any
 	}{
-		{"server", "connect"}, {"version", redisVersion}, {"proto", int(c.client.version)}, {"id", c.client.id},
+		{"server", "connect"}, {"version", redisVersion}, {"proto", int64(c.client.version)}, {"id", c.client.id},
 		{"mode", "standalone"}, {"role", "master"}, {"modules", []any{}},
 	} {
 		dst = resp.AppendBulk(dst, field.name)
-		dst, _ = appendAnswer(dst, c.client.version, field.value)
+		dst = commands.AppendTree(dst, c.client.version, field.value)
 	}
 	return dst
 }
@@ -144,7 +144,7 @@ func (c *respConn) appendHello(dst []byte) []byte {
 func reset(c *respConn, dst []byte, _ [][]byte) []byte {
 	c.settle()
 	c.transaction.end(c)
-	next := newRespClient(c.server, c.client.id)
+	next := newRespClient(c.backend, c.client.id)
 	next.begun = c.client.begun
 	c.client = next
 	return resp.AppendSimple(dst, "RESET")

@@ -1,4 +1,4 @@
-package server
+package clientport
 
 import (
 	"testing"
@@ -10,7 +10,7 @@ import (
 // The client library that gives up first does so after 3 s. An answer needs some of that time for its way.
 func TestRedisClientsAreAnsweredInTime(t *testing.T) {
 	const giveUp, way = 3 * time.Second, 250 * time.Millisecond
-	if d := respTimeout(&config.Default().Limits); d > giveUp-way {
+	if d := ShortTimeout(&config.Default().Limits); d > giveUp-way {
 		t.Errorf("by default a command is answered after up to %v, and clients give up after %v", d, giveUp)
 	}
 }

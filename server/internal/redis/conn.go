@@ -1,14 +1,14 @@
-package server
+package redis
 
 import (
 	"errors"
-	"io"
 	"net"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/clientport"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/socket"
@@ -23,7 +23,8 @@ const (
 // batch: every command of it is started before the first is waited for, and the replies leave in
 // one write.
 type respConn struct {
-	server *Server
+	*Protocol
+	port   *clientport.Port
 	conn   net.Conn
 	in     *socket.Buffer
 	parser resp.Parser
@@ -44,9 +45,10 @@ type respConn struct {
 	isLate bool         // a command of this batch got no answer in time
 }
 
-func newRespConn(s *Server, conn net.Conn, id int64, in *socket.Buffer) *respConn {
-	return &respConn{server: s, conn: conn, in: in, refused: true, client: newRespClient(s, id),
-		pipeline: pipeline{reads: windowReads}, parser: resp.NewParser(backend.CommandBytes(s.backend.Config))}
+func (p *Protocol) newConn(client clientport.Client) *respConn {
+	return &respConn{Protocol: p, port: client.Port, conn: client.Conn, in: client.In, refused: true,
+		client: newRespClient(p.backend, client.ID), pipeline: pipeline{reads: windowReads},
+		parser: resp.NewParser(backend.CommandBytes(p.backend.Config))}
 }
 
 // serve answers commands until the client leaves, breaks the protocol, or the server stops.
@@ -59,13 +61,13 @@ func (c *respConn) serve() {
 				return
 			}
 		}
-		c.hasLeft = c.hasLeft || c.server.clients.beats.stopped(time.Now()) && !c.isThere()
+		c.hasLeft = c.hasLeft || c.port.RecentlyStalled() && !c.isThere()
 		c.batch()
 		if err := c.flush(); err != nil {
 			return
 		}
 		if c.closing {
-			c.linger()
+			c.port.Linger(c.conn)
 			return
 		}
 		err := c.receive()
@@ -85,15 +87,15 @@ func (c *respConn) serve() {
 // handOver lets a member serve the client if this node cannot, see proxy.go. The member knows nothing of what the
 // client has set here, so a client that has set something has to connect again.
 func (c *respConn) handOver() bool {
-	member := c.server.clients.connectMember()
+	member := c.port.DialMember()
 	if member == nil {
 		return false
 	}
-	if c.client.isNew(c.server) && c.transaction.isNone() {
-		c.server.clients.proxy(c.conn, member, c.in, c.conn)
+	if c.client.isNew(c.backend) && c.transaction.isNone() {
+		c.port.Proxy(c.conn, member, c.in, c.conn)
 		return true
 	}
-	c.server.clients.dismiss(member)
+	c.port.CancelProxy(member)
 	return true
 }
 
@@ -104,11 +106,11 @@ func (c *respConn) receive() error {
 	switch isLarge := c.in.IsLarge(); {
 	case isLarge && !c.in.HasDeadline:
 		c.in.HasDeadline, c.isTimed = true, true
-		due := time.Now().Add(c.server.backend.Config.Limits.RequestTimeout)
-		err = c.server.clients.readUntil(c.conn, due)
+		due := time.Now().Add(c.backend.Config.Limits.RequestTimeout)
+		err = c.port.ReadUntil(c.conn, due)
 	case !isLarge && c.isTimed:
 		c.isTimed = false
-		err = c.server.clients.readUntil(c.conn, time.Time{})
+		err = c.port.ReadUntil(c.conn, time.Time{})
 	}
 	if err != nil {
 		return err
@@ -118,7 +120,7 @@ func (c *respConn) receive() error {
 
 // end makes err the last answer.
 func (c *respConn) end(err error) {
-	c.server.backend.Metrics.ProtocolErrors.Inc()
+	c.backend.Metrics.ProtocolErrors.Inc()
 	c.closing = true
 	c.reply(resp.AppendError(nil, err.Error()))
 }
@@ -149,7 +151,7 @@ func (c *respConn) batch() {
 		}
 		c.in.Use(size)
 	}
-	c.server.backend.Metrics.Processed.Add(count)
+	c.backend.Metrics.Processed.Add(count)
 	c.parser.Forget()
 	c.settle()
 }
@@ -161,14 +163,14 @@ func (c *respConn) skipped(err error) {
 	case c.isStranger():
 		text = guard.ErrNoAuth.Error()
 	case err == resp.ErrTooLarge:
-		text = c.server.backend.Failure(node.ErrTooLarge, commands.Write).Text
+		text = c.backend.Failure(node.ErrTooLarge, commands.Write).Text
 	}
 	c.transaction.abort(c)
 	c.refuse(text)
 }
 
 func (c *respConn) refuse(text string) {
-	c.server.backend.Metrics.Refused.Inc()
+	c.backend.Metrics.Refused.Inc()
 	c.reply(resp.AppendError(nil, text))
 }
 
@@ -202,32 +204,10 @@ func (c *respConn) flush() error {
 	if len(c.out) == 0 {
 		return nil
 	}
-	err := socket.Write(c.conn, c.out, c.server.backend.Config.Limits.RequestTimeout)
+	err := socket.Write(c.conn, c.out, c.backend.Config.Limits.RequestTimeout)
 	c.out = c.out[:0]
 	if cap(c.out) > outBytesKeep {
 		c.out = nil
 	}
 	return err
-}
-
-const (
-	lingerTime  = time.Second
-	lingerBytes = 1 << 20
-)
-
-// linger ends a connection that the server closes on its own account. What the client is still
-// sending is read for a moment: closing a socket with unread bytes resets the connection, and the
-// client would lose the reply that tells it why.
-func (c *respConn) linger() {
-	half, ok := c.conn.(interface{ CloseWrite() error })
-	if !ok || half.CloseWrite() != nil || c.server.clients.stopping() {
-		return
-	}
-	if err := c.conn.SetReadDeadline(time.Now().Add(lingerTime)); err != nil {
-		return
-	}
-	_, err := io.CopyN(io.Discard, c.conn, lingerBytes)
-	if err != nil && !errors.Is(err, io.EOF) {
-		c.server.backend.Logger.Debug("client connection ended", "client", c.conn.RemoteAddr(), "error", err)
-	}
 }

@@ -1,4 +1,8 @@
-package server
+// Package frames speaks the binary protocol of package client on the client port. docs/protocol.md describes it, and
+// package wire encodes it.
+//
+// conn.go has the path of a request from its frame to its reply.
+package frames
 
 import (
 	"bufio"
@@ -16,6 +20,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/clientport"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/socket"
 )
@@ -29,13 +34,25 @@ const (
 	frameSkipMax   = 64 << 20 // a frame beyond the limit is refused up to this size; a larger one is no frame
 )
 
+// Protocol serves the binary protocol for one server.
+type Protocol struct{ backend *backend.Backend }
+
+var _ clientport.Protocol = (*Protocol)(nil)
+
+// New makes the protocol for a server.
+func New(b *backend.Backend) *Protocol { return &Protocol{b} }
+
+// Serve answers a client until it leaves, breaks the protocol, or the server stops.
+func (p *Protocol) Serve(client clientport.Client) { newFrameConn(p.backend, client).serve() }
+
 // frameConn serves one connection of the binary protocol. Its own goroutine reads requests and
 // starts them. They stand in lines, by group and by what they wait for, and one goroutine for each
 // line that is in use waits for its requests in the order in which they were started: a slow read
 // does not hold up the replies to writes, nor one group those of another. One goroutine writes.
 // When a line is full the reader stops reading, which is how a client is slowed down.
 type frameConn struct {
-	server  *Server
+	backend *backend.Backend
+	port    *clientport.Port
 	conn    net.Conn
 	in      *bufio.Reader
 	lines   map[lineKey]chan *frameCall // the reader's; of frameCalls
@@ -72,14 +89,15 @@ type frameCall struct {
 var frameCalls = sync.Pool{New: func() any { return new(frameCall) }}
 
 // newFrameConn makes a connection of which the bytes first were read already.
-func newFrameConn(s *Server, conn net.Conn, first []byte) *frameConn {
+func newFrameConn(b *backend.Backend, client clientport.Client) *frameConn {
 	c := &frameConn{
-		server:  s,
-		conn:    conn,
+		backend: b,
+		port:    client.Port,
+		conn:    client.Conn,
 		lines:   make(map[lineKey]chan *frameCall),
 		replies: make(chan frameReply, frameReplies),
 	}
-	c.in = bufio.NewReader(io.MultiReader(bytes.NewReader(first), lastRequests{c}))
+	c.in = bufio.NewReader(io.MultiReader(bytes.NewReader(client.In.Unused()), lastRequests{c}))
 	c.answers.init()
 	c.refused.Store(true)
 	return c
@@ -91,9 +109,9 @@ type lastRequests struct{ *frameConn }
 
 func (r lastRequests) Read(b []byte) (int, error) {
 	n, err := r.conn.Read(b)
-	for errors.Is(err, os.ErrDeadlineExceeded) && r.server.clients.stopping() && (!r.isEnding || r.owed.Load() > 0) {
+	for errors.Is(err, os.ErrDeadlineExceeded) && r.port.IsStopping() && (!r.isEnding || r.owed.Load() > 0) {
 		r.isEnding = true
-		if err := r.conn.SetReadDeadline(r.server.clients.lastDeadline()); err != nil || n > 0 {
+		if err := r.conn.SetReadDeadline(r.port.LastDeadline()); err != nil || n > 0 {
 			return n, err
 		}
 		n, err = r.conn.Read(b)
@@ -112,14 +130,14 @@ func (c *frameConn) serve() {
 	close(c.replies)
 	writer.Wait()
 	if c.member != nil {
-		in := socket.NewBuffer(c.server.backend.Memory)
+		in := socket.NewBuffer(c.backend.Memory)
 		defer in.Release()
-		c.server.clients.proxy(c.conn, c.member, in,
+		c.port.Proxy(c.conn, c.member, in,
 			io.MultiReader(bytes.NewReader(wire.AppendPreamble(nil)), c.in))
 	}
 	if err != nil {
-		c.server.backend.Metrics.ProtocolErrors.Inc()
-		c.server.backend.Logger.Warn("client connection closed", "client", c.conn.RemoteAddr(), "error", err)
+		c.backend.Metrics.ProtocolErrors.Inc()
+		c.backend.Logger.Warn("client connection closed", "client", c.conn.RemoteAddr(), "error", err)
 	}
 }
 
@@ -129,16 +147,16 @@ func (c *frameConn) read() error {
 	if err := wire.ReadPreamble(c.in); err != nil {
 		return protocolFault(err)
 	}
-	limit := int(c.server.backend.Config.Limits.Command) + wire.Overhead
+	limit := int(c.backend.Config.Limits.Command) + wire.Overhead
 	for {
 		if _, err := c.in.Peek(1); err != nil {
 			return nil
 		}
 		if c.refused.Load() {
 			c.refused.Store(false)
-			if c.member = c.server.clients.connectMember(); c.member != nil {
+			if c.member = c.port.DialMember(); c.member != nil {
 				if c.login.grant.User() != "" { // the member does not know: the client has to connect again
-					c.server.clients.dismiss(c.member)
+					c.port.CancelProxy(c.member)
 					c.member = nil
 				}
 				return nil
@@ -151,7 +169,7 @@ func (c *frameConn) read() error {
 		if f.Kind == wire.Reply {
 			return wire.ErrFrame
 		}
-		if c.server.backend.Guard != nil && f.IsLogin() {
+		if c.backend.Guard != nil && f.IsLogin() {
 			if !c.logIn(f) {
 				return nil
 			}
@@ -159,7 +177,7 @@ func (c *frameConn) read() error {
 		}
 		if status, text := c.request(f); status != wire.OK {
 			if f.Group != wire.ProbeGroup {
-				c.server.backend.Metrics.Refused.Inc()
+				c.backend.Metrics.Refused.Inc()
 			}
 			c.replies <- frameReply{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Status: status,
 				Payload: []byte(text)}}
@@ -172,18 +190,18 @@ func (c *frameConn) request(f wire.Frame) (wire.Status, string) {
 	if status, text := c.meet(&f); status != wire.OK {
 		return status, text
 	}
-	if c.server.clients.stopping() && f.Group != wire.ProbeGroup {
-		closed := c.server.backend.Failure(node.ErrClosed, commands.Write)
+	if c.port.IsStopping() && f.Group != wire.ProbeGroup {
+		closed := c.backend.Failure(node.ErrClosed, commands.Write)
 		return closed.Status, closed.Text
 	}
 	switch f.Kind {
 	case frameTooLarge:
-		tooLarge := c.server.backend.Failure(node.ErrTooLarge, commands.Write)
+		tooLarge := c.backend.Failure(node.ErrTooLarge, commands.Write)
 		return tooLarge.Status, tooLarge.Text
 	case frameNoMemory:
 		return wire.Overloaded, socket.ErrNoMemory.Error()
 	}
-	group := c.server.backend.Group(f.Group)
+	group := c.backend.Group(f.Group)
 	if group == nil {
 		c.refused.Store(true)
 		return wire.NoGroup, backend.NoGroup(f.Group)
@@ -207,12 +225,12 @@ func (c *frameConn) request(f wire.Frame) (wire.Status, string) {
 		}
 	}
 	if call.session == nil {
-		if call.kind == commands.Write && !c.server.backend.Node.KnowsPrograms() && c.server.backend.Commands.AreTyped() {
+		if call.kind == commands.Write && !c.backend.Node.KnowsPrograms() && c.backend.Commands.AreTyped() {
 			// Do not wait here: that would delay the answers to the client's liveness probes on this connection.
 			return wire.NoLeader, "CLUSTERDOWN this node has just started and waits for other members; not applied, try again"
 		}
 		var err error
-		call.Admitted, err = c.server.backend.Admit(f.Payload, call.kind)
+		call.Admitted, err = c.backend.Admit(f.Payload, call.kind)
 		if err == nil {
 			err = c.permit(call.kind, call.Spec.Name)
 		}
@@ -326,7 +344,7 @@ func (c *frameConn) readFrame(limit int) (wire.Frame, error) {
 	if length <= int64(min(limit, socket.LargeBytes)) || length > frameSkipMax {
 		return wire.ReadFrame(c.in, limit) // which refuses the latter
 	}
-	due := time.Now().Add(c.server.backend.Config.Limits.RequestTimeout)
+	due := time.Now().Add(c.backend.Config.Limits.RequestTimeout)
 	if err := c.readUntil(due); err != nil {
 		return wire.Frame{}, err
 	}
@@ -337,18 +355,18 @@ func (c *frameConn) readFrame(limit int) (wire.Frame, error) {
 	return f, c.readUntil(time.Time{})
 }
 
-// readUntil sets the read deadline of the client; zero = none. It leaves the last deadline, which lastRequests has set, alone.
+// ReadUntil sets the read deadline of the client; zero = none. It leaves the last deadline, which lastRequests has set, alone.
 func (c *frameConn) readUntil(deadline time.Time) error {
 	if c.isEnding {
 		return nil
 	}
-	return c.server.clients.readUntil(c.conn, deadline)
+	return c.port.ReadUntil(c.conn, deadline)
 }
 
 // readLarge takes memory for a frame out of the budget that all connections share, until the frame is
 // there. One that cannot be taken is skipped: it concerns none of the other requests of the connection.
 func (c *frameConn) readLarge(length int64, limit int) (f wire.Frame, err error) {
-	memory := c.server.backend.Memory
+	memory := c.backend.Memory
 	switch {
 	case length > int64(limit):
 		f.Kind = frameTooLarge
@@ -377,7 +395,7 @@ func protocolFault(err error) error {
 // wait answers the calls of one line in the order in which they were started. Calls that were
 // started at about the same time share a context, because one costs as much as the rest of a call.
 func (c *frameConn) wait(calls <-chan *frameCall) {
-	timeout := c.server.backend.Config.Limits.RequestTimeout
+	timeout := c.backend.Config.Limits.RequestTimeout
 	ctx, cancel := context.WithCancel(context.Background())
 	var shared time.Time
 	for waiting := range calls {
@@ -390,7 +408,7 @@ func (c *frameConn) wait(calls <-chan *frameCall) {
 			ctx, cancel = context.WithDeadline(context.Background(), shared.Add(timeout))
 		}
 		result, err := call.call.Wait(ctx)
-		c.server.backend.Observe(call.group, call.Spec, call.kind, err, time.Since(call.started))
+		c.backend.Observe(call.group, call.Spec, call.kind, err, time.Since(call.started))
 		if call.kind == commands.Read {
 			c.answers.learn(len(result.Answer), call.room)
 		}
@@ -402,7 +420,7 @@ func (c *frameConn) wait(calls <-chan *frameCall) {
 
 // waitForSessions opens and closes sessions, many at a time: each waits for the log.
 func (c *frameConn) waitForSessions(calls <-chan *frameCall) {
-	timeout, slots := c.server.backend.Config.Limits.RequestTimeout, make(chan struct{}, frameSessions)
+	timeout, slots := c.backend.Config.Limits.RequestTimeout, make(chan struct{}, frameSessions)
 	for call := range calls {
 		slots <- struct{}{}
 		c.waiters.Go(func() {
@@ -418,7 +436,7 @@ func (c *frameConn) waitForSessions(calls <-chan *frameCall) {
 
 func (c *frameConn) reply(call frameCall, result node.Result, err error) wire.Frame {
 	f := wire.Frame{ID: call.id, Kind: wire.Reply, Index: result.Index, Payload: result.Answer,
-		Leader: c.server.backend.LeaderHint(call.group)}
+		Leader: c.backend.LeaderHint(call.group)}
 	if err == nil {
 		f.Payload = call.Answer(f.Payload)
 		return f
@@ -426,7 +444,7 @@ func (c *frameConn) reply(call frameCall, result node.Result, err error) wire.Fr
 	if errors.Is(err, node.ErrRefused) {
 		c.refused.Store(true)
 	}
-	failure := c.server.backend.Failure(err, call.kind)
+	failure := c.backend.Failure(err, call.kind)
 	f.Status, f.Payload = failure.Status, []byte(failure.Text)
 	return f
 }
@@ -450,7 +468,7 @@ func (c *frameConn) write() {
 				more = false
 			}
 		}
-		if !failed && socket.Write(c.conn, out, c.server.backend.Config.Limits.RequestTimeout) != nil {
+		if !failed && socket.Write(c.conn, out, c.backend.Config.Limits.RequestTimeout) != nil {
 			failed = true
 			_ = c.conn.Close()
 		}

@@ -1,4 +1,4 @@
-package server
+package frames
 
 import (
 	"sync/atomic"
@@ -19,12 +19,17 @@ type answerRoom struct {
 	freed    chan struct{} // holds a token when room was given back
 }
 
+const (
+	budgetBytes = 1 << 20 // for the answers of one connection
+	firstReads  = 16      // that fit before the size of any answer is known
+)
+
 // answerBytesMin lets a full line of reads with small answers be under way.
-const answerBytesMin = windowBytes / frameWindow
+const answerBytesMin = budgetBytes / frameWindow
 
 func (r *answerRoom) init() {
 	r.freed = make(chan struct{}, 1)
-	r.expected.Store(windowBytes / windowReads)
+	r.expected.Store(budgetBytes / firstReads)
 }
 
 // answerPatience is how long nothing becomes of the reads in the room before they are taken to wait for
@@ -37,7 +42,7 @@ func (r *answerRoom) take() (room int64) {
 		room = r.expected.Load()
 		used := r.used.Load()
 		r.waived = min(r.waived, used)
-		if used == r.waived || used-r.waived+room <= windowBytes {
+		if used == r.waived || used-r.waived+room <= budgetBytes {
 			r.used.Add(room)
 			return room
 		}
@@ -68,5 +73,5 @@ func (r *answerRoom) give(room int64) {
 // less only by and by.
 func (r *answerRoom) learn(bytes int, room int64) {
 	r.answered.Add(room)
-	r.expected.Store(min(max(int64(bytes), r.expected.Load()/2, answerBytesMin), windowBytes))
+	r.expected.Store(min(max(int64(bytes), r.expected.Load()/2, answerBytesMin), budgetBytes))
 }

@@ -1,4 +1,4 @@
-package server
+package redis
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func (c *respConn) take(part queued) {
 		return
 	}
 	h, size := &p.held, partBytes+len(part.command)
-	most := int(min(heldBytes, c.server.backend.Config.Limits.Command-partBytes))
+	most := int(min(heldBytes, c.backend.Config.Limits.Command-partBytes))
 	if kind == commands.Read && !c.canHold(&part) || size > most {
 		c.release()
 		c.startPart(&part)
@@ -58,13 +58,13 @@ func (c *respConn) take(part queued) {
 // canHold reports whether a read may go into the log, where all members carry it out. The first one of its kind may
 // not, because it is not known yet whether it is quick.
 func (c *respConn) canHold(read *queued) bool {
-	return read.spec.IsQuick.Load() && c.server.backend.CheckKnownInLog(read.spec, read.command) == nil
+	return read.spec.IsQuick.Load() && c.backend.CheckKnownInLog(read.spec, read.command) == nil
 }
 
 // readsOfBlock returns how many reads a block may have. Their answers fit into one message also if each is as large as
 // a command can be: what a client has read before says little of what it reads next.
 func (c *respConn) readsOfBlock() int {
-	return int(max(1, heldAnswers/c.server.backend.Config.Limits.Command))
+	return int(max(1, heldAnswers/c.backend.Config.Limits.Command))
 }
 
 // holds reports whether the answers to the last reads were so small that those of a block are likely to fit into one
@@ -79,7 +79,7 @@ func (c *respConn) release() {
 		return
 	}
 	p.held = held{}
-	if h.reads == 0 || h.reads == len(h.parts) || c.server.backend.CheckFeature(commands.BlockFeature, "") != nil {
+	if h.reads == 0 || h.reads == len(h.parts) || c.backend.CheckFeature(commands.BlockFeature, "") != nil {
 		for i := range h.parts {
 			c.startPart(&h.parts[i])
 		}
@@ -109,7 +109,7 @@ func (c *respConn) answerMixed(ctx context.Context, i int, o outcome) {
 	form := &p.calls[i].form
 	if o.err == nil {
 		for _, part := range form.parts {
-			c.server.backend.Observe(c.client.group, part.spec, part.spec.Kind, nil, time.Since(p.started))
+			c.backend.Observe(c.client.group, part.spec, part.spec.Kind, nil, time.Since(p.started))
 		}
 		c.out = form.append(c.out, c, o.answer)
 		return

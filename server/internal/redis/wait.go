@@ -1,11 +1,10 @@
-package server
+package redis
 
 import (
 	"context"
 	"errors"
 	"time"
 
-	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/socket"
@@ -15,24 +14,13 @@ import (
 // must not be applied twice. So the server answers before that, and withdraws what has not reached the log when the client
 // leaves.
 
-// redisTimeout is less than the time after which the usual libraries give up. The shortest is that of go-redis, 3 s.
-const redisTimeout = 2500 * time.Millisecond
-
-// respTimeout is after which time a client of the Redis protocol gets an answer.
-func respTimeout(l *config.Limits) time.Duration {
-	if l.RequestTimeout == config.Default().Limits.RequestTimeout {
-		return redisTimeout
-	}
-	return l.RequestTimeout
-}
-
 // lookPeriod is how often the server looks whether a client is still there whose commands it waits for.
 const lookPeriod = 100 * time.Millisecond
 
 // await begins to wait for the commands in flight. Those that a client has sent at once share the time that it has: when one
 // of them was late, those after it do not have the same time once more.
 func (c *respConn) await() (ctx context.Context, end func()) {
-	ctx, cancel := c.server.clients.patience.Context(), context.CancelFunc(func() {})
+	ctx, cancel := c.timeout.Context(), context.CancelFunc(func() {})
 	if c.isLate {
 		ctx, cancel = context.WithTimeout(context.Background(), lookPeriod)
 	}

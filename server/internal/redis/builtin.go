@@ -1,4 +1,4 @@
-package server
+package redis
 
 import (
 	"fmt"
@@ -18,8 +18,10 @@ type builtin struct {
 	alone bool
 }
 
-// builtins returns the commands by their names.
-func builtins() map[string]*builtin {
+// builtinTable has the builtin commands by name.
+type builtinTable map[string]*builtin
+
+func newBuiltinTable() builtinTable {
 	all := []builtin{
 		{declare("ping", -1, "[message]", "Answers with PONG, or with the message."), ping, false},
 		{declare("echo", 2, "message", "Answers with the message."), echo, false},
@@ -42,7 +44,7 @@ func builtins() map[string]*builtin {
 		{declare("readonly", 1, "", "Is refused, like CLUSTER."), noCluster, false},
 		{declare("readwrite", 1, "", "Is refused, like CLUSTER."), noCluster, false},
 	}
-	table := make(map[string]*builtin, len(all))
+	table := make(builtinTable, len(all))
 	for i := range all {
 		table[all[i].Name] = &all[i]
 	}
@@ -54,23 +56,23 @@ func declare(name string, arity int, syntax, summary string) commands.Spec {
 	return commands.Spec{Name: name, Arity: arity, Kind: commands.Read, Doc: commands.Doc{Syntax: syntax, Summary: summary}}
 }
 
-// builtin returns a command that the server answers itself, or nil. Names are in any case.
-func (s *Server) builtin(name []byte) *builtin {
+// find returns a command that the server answers itself, or nil. Names are in any case.
+func (t builtinTable) find(name []byte) *builtin {
 	var buffer [16]byte
-	return s.builtins[string(commands.AppendLower(buffer[:0], name))]
+	return t[string(commands.AppendLower(buffer[:0], name))]
 }
 
 // other answers what the service did not declare.
 func (c *respConn) other(words [][]byte) {
 	c.release() // before anything is set that the replies go by
-	b := c.server.builtin(words[0])
+	b := c.builtins.find(words[0])
 	switch {
 	case b == nil:
 		c.unknown(words)
 	case !b.Accepts(len(words)):
 		c.refuse(commands.WrongArity(b.Name))
 	default:
-		c.server.backend.Metrics.Builtin.Inc()
+		c.backend.Metrics.Builtin.Inc()
 		c.reply(b.answer(c, nil, words))
 	}
 }

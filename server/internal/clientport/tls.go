@@ -1,0 +1,54 @@
+package clientport
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/server/internal/guard"
+	"github.com/connectraft/connect/server/internal/socket"
+)
+
+// handshakeTime is how long a client may take for the handshake of TLS.
+const handshakeTime = 10 * time.Second
+
+// handshake returns what a client is served on: the connection itself, or TLS over it. It runs on the goroutine of the
+// connection. What goes wrong is told to the client, as far as it can be.
+func (p *Port) handshake(conn net.Conn) (net.Conn, error) {
+	s := p.backend.TLS
+	if s.Clients == guard.TLSOff {
+		return conn, nil
+	}
+	if s.Clients != guard.TLSOptional { // else the client may be silent, as without TLS
+		if err := p.ReadUntil(conn, time.Now().Add(handshakeTime)); err != nil {
+			return nil, err
+		}
+	}
+	first := make([]byte, 1)
+	if _, err := io.ReadFull(conn, first); err != nil {
+		return nil, err
+	}
+	begun := certs.Unread(conn, first)
+	if first[0] != certs.RecordStart {
+		if s.Clients == guard.TLSOptional {
+			return begun, nil
+		}
+		_, _ = conn.Write([]byte("-ERR this port speaks TLS only\r\n")) // nothing was written before, so it does not wait
+		p.Linger(conn)
+		return nil, errNoTLS
+	}
+	if err := p.ReadUntil(conn, time.Now().Add(handshakeTime)); err != nil {
+		return nil, err
+	}
+	c := tls.Server(socket.UnderTLS(begun, p.backend.Config.Limits.RequestTimeout), s.ForClients())
+	if err := c.Handshake(); err != nil {
+		p.Linger(conn)
+		return nil, err
+	}
+	return c, p.ReadUntil(conn, time.Time{})
+}
+
+var errNoTLS = errors.New("the client does not speak TLS")

@@ -1,0 +1,30 @@
+// Package redis speaks the protocol of Redis on the client port: pipelines, transactions, and the builtin commands that
+// every server answers itself. docs/redis.md is the manual.
+//
+// One goroutine serves a connection. conn.go reads and writes, and pipeline.go starts the commands and turns their answers
+// into replies.
+package redis
+
+import (
+	"github.com/connectraft/connect/internal/system/deadline"
+	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/clientport"
+)
+
+// Protocol serves the Redis clients of one server.
+type Protocol struct {
+	backend  *backend.Backend
+	builtins builtinTable
+	timeout  *deadline.Shared // for the answers to one batch
+}
+
+var _ clientport.Protocol = (*Protocol)(nil)
+
+// New makes the protocol for a server.
+func New(b *backend.Backend) *Protocol {
+	timeout := clientport.ShortTimeout(&b.Config.Limits) // never longer: client libraries give up soon after it
+	return &Protocol{backend: b, builtins: newBuiltinTable(), timeout: deadline.Between(timeout-timeout/16, timeout)}
+}
+
+// Serve answers a client until it leaves, breaks the protocol, or the server stops.
+func (p *Protocol) Serve(client clientport.Client) { p.newConn(client).serve() }
