@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/connectraft/connect/server/internal/balance"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
@@ -22,10 +23,7 @@ func (s *Server) RemoveGroup(ctx context.Context, id uint64) error {
 }
 
 // MachineFor makes the state machine of a group.
-func (s Service) MachineFor(group uint64) error {
-	_, err := s.machines(group)
-	return err
-}
+func (s Service) MachineFor(group uint64) error { return s.checkGroup(group) }
 
 // WithoutBlocks returns the service as a release has it that knows neither transactions nor version 3 of the Redis
 // protocol: its node tells the others another form of them.
@@ -38,15 +36,10 @@ func (s Service) WithoutBlocks() Service {
 }
 
 // BalancePeriod is how often a server asks for the leaderships that it should have.
-const BalancePeriod = balancePeriod
+const BalancePeriod = balance.Period
 
 // WaitsToWake reports whether an alarm is set for a group.
-func (s *Server) WaitsToWake(group uint64) bool {
-	s.alarms.mu.Lock()
-	defer s.alarms.mu.Unlock()
-	_, waits := s.alarms.mu.due[group]
-	return waits
-}
+func (s *Server) WaitsToWake(group uint64) bool { return s.alarms.IsSet(group) }
 
 // Stopping is closed when the server begins to stop.
 func (s *Server) Stopping() <-chan struct{} { return s.clients.Stopping() }

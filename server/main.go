@@ -13,6 +13,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/process"
 )
 
 // Exit codes of a program that calls Main.
@@ -43,9 +44,9 @@ const (
 // it. The log tells how many lines were dropped meanwhile. On Linux the same is true of what the service
 // prints itself, which is dropped without a word.
 func Main(service Service) {
-	log := logOutput()
-	stderr := &patientWriter{Writer: log}
-	ctx := untilStopped(&patientWriter{Writer: log})
+	log := process.LogOutput()
+	stderr := &process.TimeoutWriter{Writer: log}
+	ctx := process.UntilStopped(&process.TimeoutWriter{Writer: log})
 	os.Exit(run(ctx, os.Args[0], os.Args[1:], service, os.Stdout, stderr, log))
 }
 
@@ -90,9 +91,9 @@ func run(ctx context.Context, name string, args []string, service Service,
 		return exitConfig
 	}
 	from := new(slog.LevelVar)
-	logger, endLog := logqueue.Protect(slog.New(newLogHandler(log, cfg.Output, from)))
+	logger, endLog := logqueue.Protect(slog.New(process.NewLogHandler(log, cfg.Output, from)))
 	defer endLog()
-	go boundGarbage(ctx)
+	go process.BoundGarbage(ctx)
 	err = runWith(ctx, cfg, service, Options{Logger: logger, Level: from})
 	if wrong, ok := errors.AsType[*config.Error](err); ok { // in the file of users
 		_, _ = fmt.Fprintln(stderr, wrong)

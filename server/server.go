@@ -13,10 +13,14 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/adminport"
+	"github.com/connectraft/connect/server/internal/alarms"
 	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/balance"
 	"github.com/connectraft/connect/server/internal/clientport"
 	"github.com/connectraft/connect/server/internal/frames"
 	"github.com/connectraft/connect/server/internal/guard"
+	"github.com/connectraft/connect/server/internal/httpapi"
 	"github.com/connectraft/connect/server/internal/redis"
 	"github.com/connectraft/connect/server/internal/socket"
 )
@@ -35,12 +39,11 @@ type Server struct {
 	endLog  func() // writes the lines that are still queued
 
 	clients *clientport.Port
-	admin   *adminListener
+	admin   *adminport.Port
 	http    *socket.HTTPServer // nil = the configuration has no address for it
 
-	alarms   *alarms
-	balancer *balancer
-	recorder *recorder // nil until the node is open
+	alarms   *alarms.Clock
+	balancer *balance.Balancer
 
 	closeOnce sync.Once
 	closeErr  error
@@ -83,8 +86,8 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	logger, endLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
 	b := backend.New(cfg, service.commands, service.databases, logger)
 	s := &Server{backend: b, service: service, options: o, endLog: endLog}
-	s.alarms = newAlarms(s)
-	s.balancer = newBalancer(s)
+	s.alarms = alarms.New(b)
+	s.balancer = balance.NewBalancer(b)
 	if err := s.open(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -117,7 +120,8 @@ func (s *Server) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.admin = newAdminListener(s, admin)
+	s.admin = adminport.New(s.backend, admin,
+		adminport.Options{CheckGroup: s.service.checkGroup, OnDrain: s.balancer.Pause, Level: s.options.Level})
 	s.admin.Start()
 	if err := s.recover(ctx); err != nil {
 		return err
@@ -137,8 +141,8 @@ func (s *Server) open(ctx context.Context) error {
 			return err
 		}
 	}
-	s.alarms.start()
-	s.balancer.start()
+	s.alarms.Start()
+	s.balancer.Start()
 	s.backend.MarkServing()
 	return nil
 }
@@ -156,7 +160,7 @@ func (s *Server) serveHTTP(address string) error {
 	if err != nil {
 		return err
 	}
-	s.http = newClientHTTP(s, l)
+	s.http = httpapi.New(s.backend, l, s.connectionsOfPort(socket.OpenFiles()))
 	s.http.Start()
 	return nil
 }
@@ -164,7 +168,7 @@ func (s *Server) serveHTTP(address string) error {
 // recover opens the node and starts its first group, unless ctx ends.
 func (s *Server) recover(ctx context.Context) error {
 	self, options := s.backend.Config.Self(), nodeOptions(s.backend.Config, &s.service, s.backend.Logger)
-	options.Machines = s.alarms.watch(s.service.machines)
+	options.Machines = s.alarms.Watch(s.service.machines)
 	options.Observer = s.backend.Observer()
 	s.backend.TLS.Configure(&options)
 	if d := s.options.Dialer; d != nil {
@@ -181,8 +185,7 @@ func (s *Server) recover(ctx context.Context) error {
 	}
 	s.backend.Metrics.CountEvents(n)
 	s.backend.SetNode(n)
-	s.recorder = newRecorder(s)
-	s.recorder.start()
+	s.admin.StartRecording()
 	stop := context.AfterFunc(ctx, func() { _ = n.Close() }) // Close tells the error
 	defer stop()
 	machine, err := options.Machines(backend.FirstGroup)
@@ -210,13 +213,13 @@ func (s *Server) Close() error {
 func (s *Server) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
 	defer cancel()
-	s.balancer.stop()
+	s.balancer.Stop()
 	s.backend.Guard.Close()
 	if s.backend.IsOpen() && s.hasOthers() {
 		s.handOver()
 	}
 	s.backend.Metrics.Unregister()
-	s.alarms.stop()
+	s.alarms.Stop()
 	s.backend.MarkStopping()
 	var draining sync.WaitGroup // both at once, so that neither uses up the time of the other
 	if s.http != nil {
@@ -230,9 +233,6 @@ func (s *Server) close() error {
 	if s.backend.Node != nil {
 		err = s.backend.Node.Close() // finishes the calls that are left
 		s.backend.Metrics.WaitForEvents()
-	}
-	if s.recorder != nil {
-		s.recorder.close()
 	}
 	if s.clients != nil {
 		s.clients.Close()

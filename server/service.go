@@ -31,6 +31,12 @@ func (s Service) NewMachine() (statemachine.Machine, error) {
 	return s.machines(backend.FirstGroup)
 }
 
+// checkGroup returns an error if the service has no state machine for a group.
+func (s Service) checkGroup(id uint64) error {
+	_, err := s.machines(id)
+	return err
+}
+
 // WithDatabases returns the service with so many databases, as Redis has 16: SELECT chooses one of them instead of a
 // group, and [Command.Database] tells the state machine which. It is for services of words.
 func (s Service) WithDatabases(count int) Service {

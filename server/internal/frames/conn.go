@@ -1,4 +1,4 @@
-// Package frames speaks the binary protocol of package client on the client port. docs/protocol.md describes it, and
+// Package frames speaks the binary protocol of package client on the client port. docs/internals/protocol.md describes it, and
 // package wire encodes it.
 //
 // conn.go has the path of a request from its frame to its reply.

@@ -1,0 +1,51 @@
+package adminport
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/guard"
+	"github.com/connectraft/connect/server/internal/metrics"
+)
+
+// waitingPasswordsMax bounds the requests whose passwords wait, so that they leave the admin port to probes.
+const waitingPasswordsMax = 16
+
+// adminRules says which role a request needs. Probes need no password.
+func adminRules() guard.Rules {
+	needs := func(r *http.Request) access.Role {
+		isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+		switch {
+		case isRead && isProbe(r):
+			return access.None
+		case isRead:
+			return access.Read
+		}
+		return access.Admin
+	}
+	refuse := func(w http.ResponseWriter, r *http.Request, status int, text string) {
+		if !strings.HasPrefix(r.URL.Path, "/v1/") {
+			http.Error(w, text, status)
+			return
+		}
+		answerErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Message: text})
+	}
+	return guard.Rules{Port: metrics.PortAdmin, Needs: needs, Refuse: refuse,
+		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath}
+}
+
+// requireCertificate refuses operators without the certificate that the port demands. Probes need none.
+func requireCertificate(security *guard.TLS, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := security.CheckOperator(r); err != nil && !isProbe(r) {
+			answerErrorStatus(w, http.StatusForbidden, &admin.Error{Kind: admin.KindForbidden, Outcome: admin.NotDone,
+				Message: err.Error()})
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func isProbe(r *http.Request) bool { return r.URL.Path == "/healthz" || r.URL.Path == "/readyz" }

@@ -1,0 +1,192 @@
+package adminport
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/server/internal/backend"
+)
+
+// clusterView asks the other members for what the page of the admin port shows: a browser may reach this one alone.
+// The addresses come from the membership, or from the cluster file of a node that has none. However many pages are
+// open, the others are asked once in a viewPeriod.
+type clusterView struct {
+	port   *Port
+	flight singleflight.Group
+	// What follows belongs to the flight.
+	answers []overview.Answer
+	at      time.Time
+	silent  map[uint64]silence
+}
+
+// silence is when a member was asked in vain.
+type silence struct{ first, last time.Time }
+
+const (
+	viewPeriod   = time.Second
+	viewTime     = time.Second // for a member to answer
+	viewBytesMax = 16 << 20    // of an answer; 10,000 groups have 1 MiB
+	viewMembers  = 64
+	// silenceGap is after how long without a question nothing is known of the silence of a member.
+	silenceGap = 10 * time.Second
+)
+
+func newClusterView(a *Port) *clusterView {
+	return &clusterView{port: a, silent: make(map[uint64]silence)}
+}
+
+// getCluster answers with the whole cluster; ?find=N chooses the groups whose id begins so.
+func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) {
+	v := a.view
+	type view struct {
+		answers []overview.Answer
+		silent  map[uint64]time.Duration
+	}
+	got, _, _ := v.flight.Do("", func() (any, error) {
+		if time.Since(v.at) > viewPeriod {
+			v.answers, v.at = v.ask(r), time.Now()
+		}
+		return view{v.answers, v.silences()}, nil
+	})
+	seen := got.(view)
+	c := overview.Of(seen.answers, seen.silent, r.URL.Query().Get("find"))
+	c.Cluster, c.Self, c.Time = a.backend.Config.Cluster.ID, a.backend.Config.Node.ID, time.Now()
+	if a.backend.TLS.OperatorsNeedTLS() {
+		nameCertificates(c.Advice)
+	}
+	answerJSON(w, c)
+}
+
+// nameCertificates completes the commands that name a member where the admin ports take TLS only: they do not read the
+// cluster file, which says where the certificates are.
+func nameCertificates(list []overview.Advice) {
+	for i := range list {
+		if strings.Contains(list[i].Command, " --admin ") {
+			list[i].Command += " --certs DIR"
+		}
+	}
+}
+
+// ask asks all members at once, for the sender of a request.
+func (v *clusterView) ask(r *http.Request) []overview.Answer {
+	self := v.port.fullReport(backend.FirstGroup)
+	members := []admin.Member{self.Self}
+	for _, m := range v.members(self) {
+		if m.ID != self.Self.ID && len(members) < viewMembers {
+			m.Admin = admin.Dialable(m.Admin, m.Peer)
+			members = append(members, m)
+		}
+	}
+	answers := make([]overview.Answer, len(members))
+	answers[0] = overview.Answer{Member: self.Self, Status: self}
+	answers[0].Member.Admin = admin.Dialable(self.Self.Admin, self.Self.Peer)
+	ctx, cancel := context.WithTimeout(context.Background(), viewTime)
+	defer cancel()
+	var asked sync.WaitGroup
+	for i, m := range members[1:] {
+		a := &answers[i+1]
+		a.Member = m
+		asked.Go(func() { a.Status, a.Err = v.port.askMember(ctx, m, r) })
+	}
+	asked.Wait()
+	now := time.Now()
+	for _, a := range answers {
+		id, was := a.Member.ID, v.silent[a.Member.ID]
+		switch {
+		case a.Err == nil:
+			delete(v.silent, id)
+		case now.Sub(was.last) > silenceGap:
+			v.silent[id] = silence{now, now}
+		default:
+			v.silent[id] = silence{was.first, now}
+		}
+	}
+	return append(answers, unheardOf(answers)...)
+}
+
+// unheardOf has an answer for each member that others name and this node does not know yet. It is not asked: only the
+// membership here says where members are.
+func unheardOf(answers []overview.Answer) (missing []overview.Answer) {
+	newest := overview.Newest(answers, backend.FirstGroup)
+	if newest == nil {
+		return nil
+	}
+	for _, m := range slices.Concat(newest.Voters, newest.Learners) {
+		if !slices.ContainsFunc(answers, func(a overview.Answer) bool { return a.Member.ID == m.ID }) {
+			m.Admin = admin.Dialable(m.Admin, m.Peer)
+			missing = append(missing, overview.Answer{Member: m,
+				Err: errors.New("this node has not heard of it yet; ask another one")})
+		}
+	}
+	return missing
+}
+
+// members returns those whose addresses this node knows.
+func (v *clusterView) members(self *admin.Status) []admin.Member {
+	if len(self.Groups) > 0 && len(self.Groups[0].Membership.Voters) > 0 {
+		m := &self.Groups[0].Membership
+		return slices.Concat(m.Voters, m.Learners)
+	}
+	return self.Configured
+}
+
+// silences returns for how long the members without an answer have been silent. One that is gone was so from when its
+// connections broke, and not from when somebody began to look.
+func (v *clusterView) silences() map[uint64]time.Duration {
+	silent := make(map[uint64]time.Duration)
+	for id, s := range v.silent {
+		since := s.first
+		if lost := v.port.recorder.lostSince(id); !lost.IsZero() && lost.Before(since) {
+			since = lost
+		}
+		silent[id] = time.Since(since)
+	}
+	return silent
+}
+
+// askMember asks another node for its status with what it remembers, for the sender of a request.
+func (a *Port) askMember(ctx context.Context, m admin.Member, r *http.Request) (*admin.Status, error) {
+	response, err := a.backend.AskAdmin(ctx, m.ID, m.Admin, "/v1/status?group=1&recent=true", r)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return nil, errors.New("no answer in time")
+	case errors.Is(err, io.EOF):
+		return nil, errors.New("the connection ended before the answer")
+	case err != nil:
+		return nil, err
+	}
+	defer func() { _ = response.Body.Close() }()
+	body := io.LimitReader(response.Body, viewBytesMax)
+	if response.StatusCode != http.StatusOK {
+		var f admin.Failure
+		text, _ := io.ReadAll(body) // half an answer is none
+		switch {
+		case json.Unmarshal(text, &f) == nil && f.Error != nil:
+			return nil, f.Error
+		case overview.WantsTLS(text):
+			return nil, &overview.TLSError{Err: errors.New("it takes TLS only; operators in [tls] is another one here")}
+		}
+		return nil, fmt.Errorf("answered %s", response.Status)
+	}
+	status := new(admin.Status)
+	if err := json.NewDecoder(body).Decode(status); err != nil {
+		return nil, errors.New("answered something that is no status")
+	}
+	if err := overview.Check(status, m.ID, a.backend.Config.Cluster.ID); err != nil {
+		return nil, err
+	}
+	status.ToMembers()
+	return status, nil
+}

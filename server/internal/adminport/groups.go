@@ -1,0 +1,47 @@
+package adminport
+
+import (
+	"net/http"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/server/internal/backend"
+)
+
+// postGroups creates a group.
+func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) {
+	var wanted admin.NewGroup
+	err := decode(w, r, &wanted)
+	if err == nil && wanted.Group == 0 {
+		err = invalid("group = 0: want a number of 1 or more")
+	}
+	if err == nil && wanted.Group != backend.FirstGroup { // which is there
+		// A group that no node can start must not get into the catalog.
+		if cannot := a.options.CheckGroup(wanted.Group); cannot != nil {
+			err = invalid("%v", cannot)
+		}
+	}
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	ctx, cancel := limited(r)
+	defer cancel()
+	a.backend.Logger.Info("new group asked for", "group", wanted.Group, "from", r.RemoteAddr)
+	answerDone(w, a.backend.Node.CreateGroup(ctx, wanted.Group))
+}
+
+// deleteGroup removes a group with everything in it.
+func (a *Port) deleteGroup(w http.ResponseWriter, r *http.Request) {
+	id, err := parseGroup(r.PathValue("group"))
+	if err == nil && id == backend.FirstGroup {
+		err = invalid("group %d: the first group knows of all others and cannot be removed", id)
+	}
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	ctx, cancel := limited(r)
+	defer cancel()
+	a.backend.Logger.Info("removal of a group asked for", "group", id, "from", r.RemoteAddr)
+	answerDone(w, a.backend.Node.RemoveGroup(ctx, id))
+}

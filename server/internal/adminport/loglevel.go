@@ -1,0 +1,44 @@
+package adminport
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/server/internal/process"
+)
+
+// getLog tells from which level on the node logs.
+func (a *Port) getLog(w http.ResponseWriter, _ *http.Request) {
+	if a.options.Level == nil {
+		answerError(w, errNoLevel())
+		return
+	}
+	answerJSON(w, admin.LogLevel{Level: process.LevelWord(a.options.Level.Level())})
+}
+
+// postLog changes that, until the node ends.
+func (a *Port) postLog(w http.ResponseWriter, r *http.Request) {
+	var wanted admin.LogLevel
+	if err := decode(w, r, &wanted); err != nil {
+		answerError(w, err)
+		return
+	}
+	level, ok := process.ParseLevel(wanted.Level)
+	switch {
+	case !ok:
+		answerError(w, invalid("level = %q: want debug, info, warn or error", wanted.Level))
+		return
+	case a.options.Level == nil:
+		answerError(w, errNoLevel())
+		return
+	}
+	a.options.Level.Set(level)
+	a.backend.Logger.Info("log level changed", "level", wanted.Level)
+	answerJSON(w, wanted)
+}
+
+func errNoLevel() error {
+	return &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone,
+		Message: fmt.Sprintf("the program of this node has a log of its own: it has not set %s", "server.Options.Level")}
+}

@@ -1,0 +1,289 @@
+package adminport
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
+)
+
+// changeMembersMax bounds what one change names.
+const changeMembersMax = 64
+
+// getMembers answers with the members of a group, ?group=N or the first; with ?current=true as its leader
+// knows them now, else as this node does.
+func (a *Port) getMembers(w http.ResponseWriter, r *http.Request) {
+	id, err := groupOf(r)
+	var current bool
+	if err == nil {
+		current, err = isAsked(r, "current")
+	}
+	var g *node.Group
+	if err == nil {
+		g, err = a.findGroup(id)
+	}
+	if err == nil && current {
+		ctx, cancel := limited(r)
+		defer cancel()
+		err = g.CatchUp(ctx)
+	}
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	answerJSON(w, fullMembershipOf(g.ID(), g.Membership()))
+}
+
+// findGroup returns a group that runs here; 0 is the first one.
+func (a *Port) findGroup(id uint64) (*node.Group, error) {
+	if g := a.backend.Node.Group(cmp.Or(id, backend.FirstGroup)); g != nil {
+		return g, nil
+	}
+	return nil, &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone, Message: fmt.Sprintf(
+		"group %d does not run on node %d; GET /v1/groups lists those that do", cmp.Or(id, backend.FirstGroup),
+		a.backend.Config.Node.ID)}
+}
+
+// postMembers changes the members of a group: lines of progress, then one with the end.
+func (a *Port) postMembers(w http.ResponseWriter, r *http.Request) {
+	var wanted admin.ChangeRequest
+	err := decode(w, r, &wanted)
+	if err == nil {
+		err = checkChange(&wanted)
+	}
+	var g *node.Group
+	if err == nil {
+		g, err = a.findGroup(wanted.Group)
+	}
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	s, release, err := a.openStream(w)
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	defer release()
+	a.backend.Logger.Info("change of members asked for", "group", g.ID(), "from", r.RemoteAddr,
+		"change", fmt.Sprintf("%+v", wanted))
+	a.followChange(r.Context(), s, g, changeOf(&wanted))
+}
+
+// changeEnd is how a change ended.
+type changeEnd struct {
+	membership node.Membership
+	err        error
+}
+
+// followChange carries a change out while the caller listens. When the caller has left the change
+// is given up, which leaves it where it is.
+func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
+	change node.Change) {
+	ctx, cancel := context.WithCancel(ctx)
+	progress, end := make(chan node.ChangeProgress, 16), make(chan changeEnd, 1)
+	note, forget := a.recorder.begin(g.ID())
+	defer forget()
+	go func() {
+		m, err := g.Change(ctx, change, func(p node.ChangeProgress) {
+			select {
+			case progress <- p:
+			default: // the caller reads too slowly; the next line tells more
+			}
+		})
+		end <- changeEnd{m, err}
+	}()
+	ticker := time.NewTicker(streamPeriod)
+	defer ticker.Stop()
+	var last node.Phase
+	var told time.Time
+	for {
+		var err error
+		select {
+		case p := <-progress:
+			// The group looks at itself every tick; people and programs need less.
+			if p.Phase == last && time.Since(told) < progressPeriod {
+				continue
+			}
+			last, told = p.Phase, time.Now()
+			line := progressOf(&p)
+			note(line)
+			err = s.send(admin.Line{Progress: line})
+		case <-ticker.C:
+			if err = s.alive(); err == nil && g.Status().Leader == 0 { // nothing is heard until one leads
+				last = ""
+				err = s.send(admin.Line{Progress: &admin.Progress{Step: admin.StepNoLeader}})
+			}
+		case e := <-end:
+			cancel()
+			_ = s.send(endOf(g.ID(), &e)) // the caller may be gone
+			return
+		}
+		if err != nil {
+			cancel()
+			<-end
+			return
+		}
+	}
+}
+
+func endOf(group uint64, e *changeEnd) admin.Line {
+	if e.err != nil {
+		return admin.Line{Error: errorOf(e.err)}
+	}
+	m := fullMembershipOf(group, e.membership)
+	return admin.Line{Membership: &m}
+}
+
+// postTransfer hands the leadership of a group over.
+func (a *Port) postTransfer(w http.ResponseWriter, r *http.Request) {
+	var wanted admin.Transfer
+	err := decode(w, r, &wanted)
+	if err == nil && (wanted.To == 0 || wanted.To > lifeid.MemberMax) {
+		err = invalid("to = %d: want the id of a member", wanted.To)
+	}
+	var g *node.Group
+	if err == nil {
+		g, err = a.findGroup(wanted.Group)
+	}
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	ctx, cancel := limited(r)
+	defer cancel()
+	answerDone(w, g.Transfer(ctx, wanted.To))
+}
+
+// postDrain hands every leadership of this node over.
+func (a *Port) postDrain(w http.ResponseWriter, r *http.Request) {
+	if err := decode(w, r, new(admin.Drain)); err != nil {
+		answerError(w, err)
+		return
+	}
+	ctx, cancel := limited(r)
+	defer cancel()
+	a.options.OnDrain()
+	answerDone(w, a.backend.Node.Drain(ctx))
+}
+
+// checkChange finds what can be seen to be wrong without asking the group; all of it.
+func checkChange(c *admin.ChangeRequest) error {
+	var errs []error
+	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	if c.Empty() {
+		bad("a change of nothing: want add, learn, promote, remove or readdress")
+	}
+	named := 0
+	for _, list := range []struct {
+		name    string
+		members []admin.Member
+	}{{"add", c.Add}, {"learn", c.Learn}, {"readdress", c.Readdress}} {
+		named += len(list.members)
+		for i, m := range list.members {
+			checkMember(fmt.Sprintf("%s[%d]", list.name, i), &m, bad)
+		}
+	}
+	for _, list := range []struct {
+		name string
+		ids  []uint64
+	}{{"promote", c.Promote}, {"remove", c.Remove}} {
+		named += len(list.ids)
+		for i, id := range list.ids {
+			if id == 0 || id > lifeid.MemberMax {
+				bad("%s[%d] = %d: want the id of a member", list.name, i, id)
+			}
+		}
+	}
+	if named > changeMembersMax {
+		bad("%d members are named: want at most %d", named, changeMembersMax)
+	}
+	if len(errs) > 0 {
+		return invalid("%v", errors.Join(errs...))
+	}
+	return nil
+}
+
+func checkMember(where string, m *admin.Member, bad func(format string, args ...any)) {
+	if m.ID == 0 || m.ID > lifeid.MemberMax {
+		bad("%s.id = %d: want a number from 1 to 2^62-1", where, m.ID)
+	}
+	for _, a := range []struct{ name, address string }{{"peer", m.Peer}, {"client", m.Client},
+		{"admin", m.Admin}} {
+		if !isDialable(a.address, a.name == "admin") {
+			bad("%s.%s = %q: want host:port at which others reach the member", where, a.name, a.address)
+		}
+	}
+}
+
+// isDialable reports whether an address is host:port of one host; any is for those that may stand
+// for every address of a host.
+func isDialable(address string, any bool) bool {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil || host == "" || len(address) > 300 {
+		return false
+	}
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
+		return false
+	}
+	ip, err := netip.ParseAddr(host)
+	return err != nil || any || !ip.IsUnspecified()
+}
+
+func changeOf(c *admin.ChangeRequest) node.Change {
+	return node.Change{Version: c.Version, Add: nodeMembers(c.Add), Learn: nodeMembers(c.Learn),
+		Promote: c.Promote, Remove: c.Remove, Readdress: nodeMembers(c.Readdress)}
+}
+
+func nodeMembers(list []admin.Member) []node.Member {
+	var members []node.Member
+	for _, m := range list {
+		members = append(members, node.Member{ID: m.ID, Address: m.Peer, Client: m.Client,
+			Admin: m.Admin, Incarnation: m.Incarnation})
+	}
+	return members
+}
+
+func membershipOf(group uint64, m node.Membership) admin.Membership {
+	return admin.Membership{Group: group, Version: m.Version, Joint: m.Joint,
+		Voters: adminMembers(m.Voters), Learners: adminMembers(m.Learners),
+		Leaving: adminMembers(m.Leaving), NewDisks: m.NewDisks}
+}
+
+// fullMembershipOf adds former members.
+func fullMembershipOf(group uint64, m node.Membership) admin.Membership {
+	full := membershipOf(group, m)
+	full.Removed = append([]uint64{}, m.Removed...)
+	return full
+}
+
+func progressOf(p *node.ChangeProgress) *admin.Progress {
+	progress := &admin.Progress{Step: string(p.Phase)}
+	for _, m := range p.Members {
+		progress.Members = append(progress.Members, admin.MemberProgress(m))
+	}
+	return progress
+}
+
+func adminMembers(list []node.Member) []admin.Member {
+	members := []admin.Member{}
+	for _, m := range list {
+		members = append(members, adminMember(m))
+	}
+	return members
+}
+
+// adminMember returns a member as the admin API shows it. The two types differ in their JSON.
+func adminMember(m node.Member) admin.Member {
+	return admin.Member{ID: m.ID, Peer: m.Address, Client: m.Client, Admin: m.Admin, Incarnation: m.Incarnation}
+}

@@ -1,0 +1,155 @@
+// Package adminport is the admin port of a server: probes, metrics, profiles, the page, and under /v1/ the JSON API
+// that the command connect uses. Package admin has the types of that API, and docs/admin-api.md describes it.
+package adminport
+
+import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/metrics"
+	"github.com/connectraft/connect/server/internal/page"
+	"github.com/connectraft/connect/server/internal/socket"
+)
+
+// Port serves operators and their tools over HTTP.
+type Port struct {
+	*socket.HTTPServer
+	backend  *backend.Backend
+	options  Options
+	recorder *recorder // nil until the node is open
+	// streams has a token for each request that lasts: those must not take all the slots.
+	streams chan struct{}
+	view    *clusterView
+}
+
+const (
+	connectionsMax = 128 // they must not use up the files the log needs
+	streamsMax     = 48
+	writeTime      = 2 * time.Minute // a profile of a minute has to fit
+)
+
+// Options are what the port needs of the server besides its backend.
+type Options struct {
+	// CheckGroup returns an error if the service cannot run a group with that id.
+	CheckGroup func(id uint64) error
+	// OnDrain is called before the node hands its leaderships over for an operator.
+	OnDrain func()
+	// Level is the level of the log; nil = operators cannot change it.
+	Level *slog.LevelVar
+}
+
+// New makes the port. It may be started before the node is open.
+func New(b *backend.Backend, l net.Listener, options Options) *Port {
+	a := &Port{backend: b, options: options, streams: make(chan struct{}, streamsMax)}
+	a.view = newClusterView(a)
+	mux := http.NewServeMux()
+	mux.Handle("GET /{$}", page.Handler())
+	mux.HandleFunc("GET /healthz", a.healthz)
+	mux.HandleFunc("GET /readyz", a.readyz)
+	mux.HandleFunc("GET /status", a.whenOpened(a.getPlainStatus))
+	mux.HandleFunc("GET /metrics", a.getMetrics)
+	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
+	mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
+	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+	mux.HandleFunc("/v1/", a.whenOpened(a.operations().ServeHTTP))
+	handler := requireCertificate(b.TLS, b.Guard.HTTP(adminRules(), mux))
+	a.HTTPServer = socket.NewHTTPServer("admin", b.TLS.Listener(l, b.TLS.Operators), handler, b.Logger,
+		connectionsMax, socket.HTTPReadTime, writeTime)
+	return a
+}
+
+// StartRecording begins to record the recent history of the node, which is open.
+func (a *Port) StartRecording() {
+	a.recorder = newRecorder(a.backend)
+	a.recorder.start()
+}
+
+// Close ends the recording and the port, and waits for both.
+func (a *Port) Close() {
+	if a.recorder != nil {
+		a.recorder.close()
+	}
+	a.HTTPServer.Close()
+}
+
+// whenOpened answers why not while the node is still recovering.
+func (a *Port) whenOpened(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if !a.backend.IsOpen() {
+			answerError(w, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone,
+				Message: a.backend.Recovery().Error()})
+			return
+		}
+		next(w, r)
+	}
+}
+
+// healthz says that the process runs and its node can go on. It does so from the first moment: who ends a
+// process that does not answer would end each recovery that takes long.
+func (a *Port) healthz(w http.ResponseWriter, _ *http.Request) {
+	var err error
+	if n := a.backend.EarlyNode(); n != nil {
+		err = n.Err()
+	}
+	answerReady(w, err)
+}
+
+// readyz says whether clients are served well here, and why not; ?group=N asks about one group alone.
+func (a *Port) readyz(w http.ResponseWriter, r *http.Request) {
+	only, err := groupOf(r)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	answerReady(w, a.backend.Ready(only))
+}
+
+func answerReady(w http.ResponseWriter, err error) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	if err != nil {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = fmt.Fprintln(w, err)
+		return
+	}
+	_, _ = fmt.Fprintln(w, "ok")
+}
+
+// getPlainStatus shows the state of the node as JSON, a field to a line.
+func (a *Port) getPlainStatus(w http.ResponseWriter, _ *http.Request) {
+	body, err := json.MarshalIndent(a.plainStatus(), "", "  ")
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(append(body, '\n'))
+}
+
+// getMetrics answers a scrape. ?group=N, which may be there several times, asks for the figures of these
+// groups, however many there are.
+func (a *Port) getMetrics(w http.ResponseWriter, r *http.Request) {
+	var groups []uint64
+	for _, given := range r.URL.Query()["group"] {
+		id, err := parseGroup(given)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		groups = append(groups, id)
+	}
+	// A node that is recovering, or cannot recover, has metrics too: alerts use connect_groups and connect_raft_ready.
+	var ofNode *metrics.NodeCollector
+	if a.backend.EarlyNode() != nil {
+		ofNode = a.backend.NodeCollector(groups)
+	}
+	a.backend.Metrics.Handler(ofNode).ServeHTTP(w, r)
+}

@@ -1,0 +1,181 @@
+package adminport
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/metrics"
+)
+
+// getStatus answers the state of this node; ?group=N leaves out the other groups, and ?recent=true adds the last minutes.
+func (a *Port) getStatus(w http.ResponseWriter, r *http.Request) {
+	only, err := groupOf(r)
+	var recent bool
+	if err == nil {
+		recent, err = isAsked(r, "recent")
+	}
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	if recent {
+		answerJSON(w, a.fullReport(only))
+		return
+	}
+	answerJSON(w, a.report(only))
+}
+
+// getGroups answers the groups that run on this node; with ?catalog=true also which exist in the cluster, as
+// the leader of the first group knows them now.
+func (a *Port) getGroups(w http.ResponseWriter, r *http.Request) {
+	all, err := isAsked(r, "catalog")
+	var catalog []uint64
+	if err == nil && all {
+		ctx, cancel := limited(r)
+		defer cancel()
+		catalog, err = a.backend.Node.Catalog(ctx)
+	}
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	answerJSON(w, admin.Groups{Groups: a.report(0).Groups, Catalog: catalog})
+}
+
+// report is the state of this node with one group, or with all if only is 0.
+func (a *Port) report(only uint64) *admin.Status {
+	log := a.backend.Node.LogStats()
+	bytes := make(map[uint64]int64, len(log.Groups))
+	for _, g := range log.Groups {
+		bytes[g.Group] = g.Bytes
+	}
+	st := &admin.Status{
+		Cluster:       a.backend.Config.Cluster.ID,
+		Generation:    a.backend.Node.Generation(),
+		Version:       a.backend.Version,
+		PID:           os.Getpid(),
+		UptimeSeconds: int64(time.Since(a.backend.Started).Seconds()),
+		Self:          a.self(),
+		Groups:        []admin.Group{},
+		Peers:         []admin.Peer{},
+		Log: admin.Log{Segments: log.Segments, DiskBytes: log.DiskBytes, LiveBytes: log.LiveBytes,
+			Syncs: log.Syncs, SyncSeconds: log.SyncTime.Seconds(), Full: log.Full},
+		Disk: metrics.DiskOf(a.backend.Config.Node.Data),
+	}
+	for _, m := range a.backend.Config.Members {
+		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))
+	}
+	ready := a.backend.Ready(0)
+	st.State = stateOf(ready)
+	if errors.Is(ready, node.ErrNewDisk) && a.backend.First.Ready() == nil { // only other groups have not admitted this node yet
+		st.State = admin.StateNotReady
+	}
+	if ready != nil {
+		st.NotReady = ready.Error()
+		st.Namesake = st.State == admin.StateRefused && a.backend.Node.MeetsNamesake()
+	}
+	for _, g := range a.backend.Node.Groups() {
+		status, notReady := g.Status(), g.Ready()
+		count(&st.Summary, &status, notReady)
+		st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrNewDisk)
+		if only != 0 && only != status.Group {
+			continue
+		}
+		report := groupReport(g, &status, notReady)
+		report.LogBytes = bytes[report.Group]
+		st.Groups = append(st.Groups, report)
+	}
+	st.Manual = st.NewDisk && a.backend.Config.Raft.ReplaceAfter < 0
+	for _, p := range a.backend.Node.Peers() {
+		report := admin.Peer{ID: p.ID, Address: p.Address, Connected: p.Connected,
+			Incarnation: p.Incarnation, QueueBytes: p.QueueBytes, Dropped: p.Drops}
+		if p.LastError != "" {
+			report.LastError = p.LastErrorAt.UTC().Format(time.RFC3339) + ": " + p.LastError
+		}
+		st.Peers = append(st.Peers, report)
+	}
+	return st
+}
+
+// fullReport is report with what the node remembers, and a little of every group.
+func (a *Port) fullReport(only uint64) *admin.Status {
+	st := a.report(only)
+	st.Recent = a.recorder.report()
+	for _, g := range a.backend.Node.Groups() {
+		status, trouble := g.Status(), ""
+		if err := g.Ready(); err != nil {
+			trouble = err.Error()
+		}
+		brief := admin.GroupBrief{Group: status.Group, Role: status.Role, Leader: status.Leader, Term: status.Term,
+			Commit: status.Commit, Applied: status.Applied, Trouble: cmp.Or(status.Failed, trouble, status.Differs)}
+		for _, t := range g.Transfers() {
+			brief.Transfers = append(brief.Transfers, admin.SnapshotTransfer(t))
+		}
+		st.Recent.Groups = append(st.Recent.Groups, brief)
+	}
+	return st
+}
+
+// self is this node with the addresses of its own configuration.
+func (a *Port) self() admin.Member {
+	m := backend.NodeMember(a.backend.Config.Self())
+	m.Incarnation = a.backend.Node.Incarnation()
+	return adminMember(m)
+}
+
+// stateOf says what kind of reason keeps a node from serving.
+func stateOf(notReady error) string {
+	switch {
+	case notReady == nil:
+		return admin.StateServing
+	case errors.Is(notReady, node.ErrNotAdded):
+		return admin.StateWaiting
+	case errors.Is(notReady, node.ErrRefused):
+		return admin.StateRefused
+	case errors.Is(notReady, node.ErrRemoved):
+		return admin.StateRemoved
+	}
+	return admin.StateNotReady
+}
+
+// count leaves out groups that this node has no part in.
+func count(s *admin.Summary, group *node.Status, notReady error) {
+	if errors.Is(notReady, node.ErrNotAdded) && !errors.Is(notReady, node.ErrNewDisk) || errors.Is(notReady, node.ErrRemoved) {
+		return
+	}
+	s.Groups++
+	if group.Role == "leader" {
+		s.Leading++
+	}
+	if group.Leader == 0 {
+		s.NoLeader++
+	}
+	if group.Failed != "" {
+		s.Failed++
+	}
+	if notReady != nil {
+		s.NotReady++
+	}
+}
+
+func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
+	report := admin.Group{Group: s.Group, Role: s.Role, Leader: s.Leader, Term: s.Term,
+		Commit: s.Commit, Applied: s.Applied, Lag: s.Commit - min(s.Applied, s.Commit),
+		FirstIndex: s.FirstIndex, LastIndex: s.LastIndex, LastTerm: s.LastTerm, SnapshotIndex: s.SnapshotIndex,
+		SnapshotBytes: s.SnapshotBytes, SnapshotAge: s.SnapshotAge, SnapshotTook: s.SnapshotTook,
+		Standstill: s.Standstill, Inflight: s.Inflight, Failed: s.Failed, Differs: s.Differs,
+		Membership: membershipOf(s.Group, g.Membership())}
+	for _, t := range g.Transfers() {
+		report.Transfers = append(report.Transfers, admin.SnapshotTransfer(t))
+	}
+	if notReady != nil {
+		report.NotReady, report.NewDisk = notReady.Error(), errors.Is(notReady, node.ErrNewDisk)
+	}
+	return report
+}

@@ -1,0 +1,211 @@
+// Package alarms wakes state machines at the time that they ask for, by sending their group a tick: a command that
+// carries nothing but the time.
+package alarms
+
+import (
+	"context"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Clock sends a tick to each group whose state machine wants to be called at a time: a command that only tells what time
+// it is. The leader's node does so at that time, and the others somewhat later if it has not.
+type Clock struct {
+	backend *backend.Backend
+	kick    chan struct{}
+	ctx     context.Context // until stop
+	cancel  context.CancelFunc
+	ended   sync.WaitGroup
+	mu      struct {
+		sync.Mutex
+		due   map[uint64]time.Time // of each group, by the clock of this machine
+		armed time.Time            // when run looks again by itself
+	}
+}
+
+const (
+	alarmPause = 100 * time.Millisecond // after a tick that has changed nothing: replicated time was not there yet
+	alarmTime  = 5 * time.Second        // for a tick
+)
+
+// New makes a clock without alarms.
+func New(b *backend.Backend) *Clock {
+	a := &Clock{backend: b, kick: make(chan struct{}, 1)}
+	a.ctx, a.cancel = context.WithCancel(context.Background())
+	a.mu.due = map[uint64]time.Time{}
+	return a
+}
+
+// Watch wraps a constructor of machines, so that each machine tells the alarms when it wants to be called. Use it only for a
+// machine that will run: the constructor already replaces the alarm of the group.
+func (a *Clock) Watch(machines func(group uint64) (statemachine.Machine, error)) func(uint64) (statemachine.Machine, error) {
+	return func(group uint64) (statemachine.Machine, error) {
+		m, err := machines(group)
+		w, ok := m.(interface{ NextWake() time.Time })
+		if err != nil || !ok {
+			return m, err
+		}
+		watched := &watchedMachine{Machine: m, next: w.NextWake, alarms: a, group: group, told: w.NextWake()}
+		a.set(group, watched.told, time.Until(watched.told)) // a new cluster may get no command for long
+		return watched, nil
+	}
+}
+
+// watchedMachine is a state machine that may want to be called at a time.
+type watchedMachine struct {
+	statemachine.Machine
+	next   func() time.Time
+	alarms *Clock
+	group  uint64
+	told   time.Time // what next has returned last
+}
+
+func (m *watchedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+	answer, err := m.Machine.Apply(meta, command)
+	if next := m.next(); next != m.told || typed.IsTick(command) {
+		m.told = next
+		// An old command of the log says nothing about how late it is now, and the clock of this machine may be wrong. A
+		// tick that comes too early does no harm: it tells.
+		after := next.Sub(meta.Time)
+		if !typed.IsTick(command) {
+			after = min(after, time.Until(next))
+		}
+		m.alarms.set(m.group, next, after)
+	}
+	return answer, err
+}
+
+// Freeze passes on the capability of the machine.
+func (m *watchedMachine) Freeze() func(io.Writer) error { return statemachine.FreezeOf(m.Machine) }
+
+// Unwrap returns the machine, which may keep its state on disk.
+func (m *watchedMachine) Unwrap() statemachine.Machine { return m.Machine }
+
+// Hash passes on the capability of the machine.
+func (m *watchedMachine) Hash() uint64 {
+	if h, ok := m.Machine.(statemachine.Hasher); ok {
+		return h.Hash()
+	}
+	return 0
+}
+
+func (m *watchedMachine) Restore(r io.Reader) error {
+	err := m.Machine.Restore(r)
+	m.told = m.next()
+	m.alarms.set(m.group, m.told, time.Until(m.told))
+	return err
+}
+
+// set notes that a group wants a tick after some time, or none if next is zero.
+func (a *Clock) set(group uint64, next time.Time, after time.Duration) {
+	at := time.Now().Add(max(after, alarmPause))
+	a.mu.Lock()
+	isSooner := !next.IsZero() && at.Before(a.mu.armed)
+	if next.IsZero() {
+		delete(a.mu.due, group)
+	} else {
+		a.mu.due[group] = at
+	}
+	a.mu.Unlock()
+	if !isSooner {
+		return
+	}
+	select {
+	case a.kick <- struct{}{}:
+	default:
+	}
+}
+
+// IsSet reports whether a group waits for a tick.
+func (a *Clock) IsSet(group uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	_, isSet := a.mu.due[group]
+	return isSet
+}
+
+// Start begins to send ticks. The node is open.
+func (a *Clock) Start() { a.ended.Go(func() { a.run(a.ctx) }) }
+
+// Stop ends the alarms and waits for them.
+func (a *Clock) Stop() {
+	a.cancel()
+	a.ended.Wait()
+}
+
+// run sends ticks until ctx ends.
+func (a *Clock) run(ctx context.Context) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		due, wait := a.take()
+		if len(due) > 0 {
+			a.ended.Go(func() { a.tick(ctx, due) }) // a group that does not answer must not delay the others
+			continue
+		}
+		timer.Reset(wait)
+		select {
+		case <-timer.C:
+		case <-a.kick:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// take returns the groups whose time has come, or for how long there is none.
+func (a *Clock) take() (groups []*node.Group, wait time.Duration) {
+	now := time.Now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	wait = time.Hour
+	for id, at := range a.mu.due {
+		g := a.backend.Group(id) // nil = it is about to start, or was removed
+		if g != nil && g.Leader() != a.backend.Config.Node.ID {
+			at = at.Add(a.patience())
+		}
+		if left := at.Sub(now); left > 0 {
+			wait = min(wait, left)
+			continue
+		}
+		if g == nil {
+			delete(a.mu.due, id)
+			continue
+		}
+		a.mu.due[id] = now.Add(alarmTime) // if the tick gets lost
+		groups = append(groups, g)
+	}
+	a.mu.armed = now.Add(wait)
+	return groups, wait
+}
+
+// patience is how long a follower waits for the leader's tick: an election may be needed before it comes.
+func (a *Clock) patience() time.Duration {
+	raft := &a.backend.Config.Raft
+	return 3 * time.Duration(raft.ElectionTicks) * raft.Tick
+}
+
+// tick tells groups the time. What becomes of a tick shows when it is applied.
+func (a *Clock) tick(ctx context.Context, groups []*node.Group) {
+	if !a.backend.IsKnownNow(commands.TickFeature) {
+		return // some member has yet to be upgraded, and a tick would stop its group
+	}
+	ctx, cancel := context.WithTimeout(ctx, alarmTime)
+	defer cancel()
+	calls := make([]node.Call, len(groups))
+	for i, g := range groups {
+		calls[i] = g.Go(typed.Tick())
+	}
+	for i, call := range calls {
+		if _, err := call.Wait(ctx); err != nil {
+			a.backend.Logger.Debug("a group was not told the time", "group", groups[i].ID(), "error", err)
+		}
+	}
+}

@@ -1,0 +1,118 @@
+package balance
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/server/internal/backend"
+)
+
+const (
+	Period       = 10 * time.Second // between two looks
+	balanceMoves = 200              // after one look
+	balanceTime  = 3 * time.Second  // for one leadership
+	drainedFor   = 15 * time.Minute // a drained node asks for no leadership
+)
+
+// Balancer asks for leaderships that this node should have. What it does not ask for, nobody gives it.
+type Balancer struct {
+	backend *backend.Backend
+	rests   atomic.Int64 // until when it asks for nothing, in unix nanoseconds
+	cancel  context.CancelFunc
+	ended   sync.WaitGroup
+}
+
+// NewBalancer makes a balancer for the node of a backend.
+func NewBalancer(b *backend.Backend) *Balancer {
+	return &Balancer{backend: b, cancel: func() {}}
+}
+
+// Start begins to balance, if the configuration asks for it. The node is open.
+func (b *Balancer) Start() {
+	if !b.backend.Config.Raft.Balance {
+		return
+	}
+	var ctx context.Context
+	ctx, b.cancel = context.WithCancel(context.Background())
+	b.ended.Go(func() {
+		ticker := time.NewTicker(Period)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ticker.C:
+				b.look(ctx)
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+}
+
+// Stop ends the balancer and waits for it.
+func (b *Balancer) Stop() {
+	b.cancel()
+	b.ended.Wait()
+}
+
+// Pause has the node ask for nothing for a while.
+func (b *Balancer) Pause() { b.rests.Store(time.Now().Add(drainedFor).UnixNano()) }
+
+// look asks for the leaderships that are this node's by the plan, one after the other, so that only one group at a time has
+// to wait for its new leader.
+func (b *Balancer) look(ctx context.Context) {
+	taken := 0
+	if b.backend.Node.DiskFull() { // it has just given its leaderships away
+		return
+	}
+	for _, move := range Plan(b.groups(), b.members()) {
+		if taken == balanceMoves || ctx.Err() != nil || time.Now().UnixNano() < b.rests.Load() {
+			break
+		}
+		g := b.backend.Node.Group(move.Group)
+		if move.To != b.backend.Config.Node.ID || g == nil || g.Leader() != move.From || g.Ready() != nil {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, balanceTime)
+		err := g.Transfer(limited, move.To)
+		cancel()
+		if err != nil { // the next look finds out whether it is still wanted
+			b.backend.Logger.Debug("leadership not taken over", "group", move.Group, "from", move.From, "error", err)
+			break
+		}
+		taken++
+	}
+	if taken > 0 {
+		b.backend.Logger.Info("took over leaderships, to spread them over the members", "groups", taken)
+	}
+}
+
+func (b *Balancer) groups() (groups []Group) {
+	for _, g := range b.backend.Node.Groups() {
+		about := Group{ID: g.ID(), Leader: g.Leader()}
+		for _, m := range g.Membership().Voters {
+			about.Voters = append(about.Voters, m.ID)
+		}
+		groups = append(groups, about)
+	}
+	return groups
+}
+
+func (b *Balancer) members() Members {
+	up := map[uint64]bool{b.backend.Config.Node.ID: true}
+	for _, p := range b.backend.Node.Peers() {
+		up[p.ID] = p.Connected && p.Heard
+	}
+	ranks := map[uint64]Rank{}
+	for _, m := range b.backend.Config.Members {
+		switch m.Leads {
+		case config.LeadsPreferred:
+			ranks[m.ID] = Preferred
+		case config.LeadsSpared:
+			ranks[m.ID] = Spared
+		}
+	}
+	return Members{Rank: ranks, Up: func(id uint64) bool { return up[id] }}
+}

@@ -1,0 +1,218 @@
+// Package httpapi serves typed commands as JSON over HTTP: POST /NAME with the arguments in the body, and for reads
+// also GET /NAME?FIELD=VALUE. docs/clients.md is the manual.
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/guard"
+	"github.com/connectraft/connect/server/internal/metrics"
+	"github.com/connectraft/connect/server/internal/socket"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// groupHeader names the group that a request is for; without it, that is the first one.
+const groupHeader = "Connect-Group"
+
+// api has the handlers.
+type api struct{ backend *backend.Backend }
+
+// New serves typed commands over HTTP: POST /NAME with the arguments as JSON, and for commands that only read
+// also GET /NAME?FIELD=VALUE.
+func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer {
+	a := &api{b}
+	mux := http.NewServeMux()
+	names := strings.Join(slices.Sorted(maps.Keys(b.Commands)), ", ")
+	handle := func(pattern string, kind commands.Kind, handler http.HandlerFunc) {
+		mux.Handle(pattern, b.Guard.HTTP(commandRules(kind), handler))
+	}
+	handle("/", commands.Read, func(w http.ResponseWriter, r *http.Request) {
+		if spec := b.Commands[strings.TrimPrefix(r.URL.Path, "/")]; spec != nil {
+			w.Header().Set("Allow", http.MethodPost)
+			if spec.Kind == commands.Read {
+				w.Header().Set("Allow", "GET, HEAD, POST")
+			}
+			answerFailure(w, http.StatusMethodNotAllowed, "ERR", "want POST, or GET for a command that only reads", nil)
+			return
+		}
+		answerFailure(w, http.StatusNotFound, "ERR", fmt.Sprintf("there is no command %s: want %s", r.URL.Path, names), nil)
+	})
+	for name, spec := range b.Commands {
+		handle("POST /"+name, spec.Kind, a.handler(spec))
+		if spec.Kind == commands.Read {
+			handle("GET /"+name, spec.Kind, a.handler(spec))
+		}
+	}
+	timeout := b.Config.Limits.RequestTimeout
+	bodyTime := max(timeout, socket.HTTPReadTime)
+	return socket.NewHTTPServer("http", b.TLS.Listener(l, b.TLS.Clients), screen(b.TLS, mux),
+		b.Logger, connections, bodyTime, bodyTime+timeout)
+}
+
+// screen refuses clients without the certificate that the port demands, and requests of web pages: a browser on a machine
+// that reaches the port would run the commands of any page that is open there.
+func screen(security *guard.TLS, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := security.CheckClient(r); err != nil {
+			answerFailure(w, http.StatusForbidden, "CERT", err.Error(), nil)
+			return
+		}
+		if r.Header.Get("Origin") != "" || cmp.Or(r.Header.Get("Sec-Fetch-Site"), "none") != "none" {
+			answerFailure(w, http.StatusForbidden, "ERR", "requests of web pages are refused", nil)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// handler carries out one command.
+func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		command, err := a.readCommand(w, r, spec)
+		if err == socket.ErrNoMemory {
+			a.refuse(w, http.StatusServiceUnavailable, err.Error())
+			return
+		}
+		if err != nil {
+			a.refuse(w, http.StatusBadRequest, commands.RefusalText(err))
+			return
+		}
+		if err := a.backend.CheckKnown(spec, command); err != nil {
+			a.refuse(w, http.StatusServiceUnavailable, err.Error())
+			return
+		}
+		id, err := strconv.ParseUint(cmp.Or(r.Header.Get(groupHeader), "0"), 10, 64)
+		g := a.backend.Group(id)
+		if err != nil || g == nil {
+			answerFailure(w, http.StatusNotFound, "NOGROUP", fmt.Sprintf("group %q does not run on this node; not applied",
+				r.Header.Get(groupHeader)), nil)
+			return
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), a.backend.Config.Limits.RequestTimeout)
+		defer cancel()
+		result, err := a.backend.Execute(ctx, g, command, spec)
+		if err != nil {
+			a.answerClusterError(w, err, spec.Kind)
+			return
+		}
+		tree, failure, err := spec.Declaration.Tree(result.Answer)
+		switch {
+		case err != nil:
+			answerFailure(w, http.StatusInternalServerError, "ERR", err.Error(), nil)
+		case failure != nil:
+			answerFailure(w, http.StatusConflict, failure.Code, failure.Text, tree)
+		default:
+			answerTree(w, http.StatusOK, tree)
+		}
+	}
+}
+
+func (a *api) refuse(w http.ResponseWriter, status int, text string) {
+	a.backend.Metrics.Refused.Inc()
+	e := statemachine.ParseError(text)
+	answerFailure(w, status, e.Code(), e.Error(), nil)
+}
+
+// readCommand returns the command that a request asks for in the form of the log. It refuses arguments where it does not look for
+// them: without them a read would answer another question.
+func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands.Spec) ([]byte, error) {
+	if r.Method != http.MethodPost { // GET or HEAD
+		if n, _ := r.Body.Read(make([]byte, 1)); n > 0 { // one of unknown size may be empty
+			return nil, errors.New("want the arguments in the query of the URL; a body needs POST")
+		}
+		fields, err := url.ParseQuery(r.URL.RawQuery)
+		if err != nil {
+			return nil, err
+		}
+		return spec.Declaration.EncodeQuery(fields)
+	}
+	if r.URL.RawQuery != "" {
+		return nil, errors.New("want the arguments in the body, and not in the URL")
+	}
+	body, err := a.readBody(http.MaxBytesReader(w, r.Body, a.backend.Config.Limits.Command), r.ContentLength)
+	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return nil, statemachine.NewError("TOOLARGE", fmt.Sprintf("the body exceeds limits.command, %d bytes", tooLarge.Limit))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return spec.Declaration.EncodeJSON(body)
+}
+
+// readBody reads a body whose size is -1 if it is not known. While a large one arrives it takes memory out of the budget that
+// all clients share.
+func (a *api) readBody(body io.Reader, size int64) (begun []byte, err error) {
+	if size < 0 {
+		begun, err = io.ReadAll(io.LimitReader(body, socket.LargeBytes))
+		if err != nil || len(begun) < socket.LargeBytes {
+			return begun, err
+		}
+		size = a.backend.Config.Limits.Command
+	}
+	if size = min(size, a.backend.Config.Limits.Command); size > socket.LargeBytes {
+		if !a.backend.Memory.TryAcquire(size) {
+			return nil, socket.ErrNoMemory
+		}
+		defer a.backend.Memory.Release(size)
+	}
+	rest, err := io.ReadAll(body)
+	return append(begun, rest...), err
+}
+
+// answerClusterError says whether the command may have been applied by the status too: 503 = no, 504 = perhaps, and 400 =
+// no, and it never will be.
+func (a *api) answerClusterError(w http.ResponseWriter, err error, kind commands.Kind) {
+	f, status := a.backend.Failure(err, kind), http.StatusServiceUnavailable
+	switch f.Status {
+	case wire.Unknown:
+		status = http.StatusGatewayTimeout
+	case wire.TooLarge, wire.Refused:
+		status = http.StatusBadRequest
+	}
+	e := statemachine.ParseError(f.Text)
+	answerFailure(w, status, e.Code(), e.Error(), nil)
+}
+
+// answerFailure answers {"error": {"code": …, "text": …}}, and what the service has answered beside its error.
+func answerFailure(w http.ResponseWriter, status int, code, text string, answer any) {
+	body := []value.Member{{Name: "error", Value: []value.Member{{Name: "code", Value: code}, {Name: "text", Value: text}}}}
+	if answer != nil {
+		body = append(body, value.Member{Name: "answer", Value: answer})
+	}
+	answerTree(w, status, body)
+}
+
+func answerTree(w http.ResponseWriter, status int, tree any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = w.Write(append(value.AppendJSON(nil, tree), '\n'))
+}
+
+// commandRules is that of a typed command.
+func commandRules(kind commands.Kind) guard.Rules {
+	needed := access.Read
+	if kind == commands.Write {
+		needed = access.Write
+	}
+	refuse := func(w http.ResponseWriter, _ *http.Request, status int, text string) {
+		code, text, _ := strings.Cut(text, " ")
+		answerFailure(w, status, code, text, nil)
+	}
+	return guard.Rules{Port: metrics.PortHTTP, Needs: func(*http.Request) access.Role { return needed }, Refuse: refuse}
+}

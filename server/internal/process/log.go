@@ -1,0 +1,44 @@
+package process
+
+import (
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/config"
+)
+
+// NewLogHandler writes a log as the configuration wants it, from a level on that may change.
+func NewLogHandler(w io.Writer, o config.Output, level *slog.LevelVar) slog.Handler {
+	if l, ok := ParseLevel(o.Level); ok { // else it is the default
+		level.Set(l)
+	}
+	options := &slog.HandlerOptions{Level: level}
+	if o.Format == "json" {
+		options.ReplaceAttr = addressAsText
+		return slog.NewJSONHandler(w, options)
+	}
+	return slog.NewTextHandler(w, options)
+}
+
+// addressAsText keeps JSON from taking the address of a socket apart.
+func addressAsText(_ []string, a slog.Attr) slog.Attr {
+	if address, ok := a.Value.Any().(net.Addr); ok {
+		a.Value = slog.StringValue(address.String())
+	}
+	return a
+}
+
+// ParseLevel takes the words of the configuration alone, and not all that slog takes.
+func ParseLevel(word string) (level slog.Level, ok bool) {
+	levels := []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError}
+	i := slices.IndexFunc(levels, func(l slog.Level) bool { return LevelWord(l) == word })
+	if i < 0 {
+		return 0, false
+	}
+	return levels[i], true
+}
+
+func LevelWord(l slog.Level) string { return strings.ToLower(l.String()) }
