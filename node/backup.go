@@ -12,19 +12,19 @@ import (
 	"github.com/connectraft/connect/snap"
 )
 
-// SnapshotReader reads the state of a group, as the apply stage writes it into snapshots. Read returns io.EOF only at
-// the end of a whole state.
+// SnapshotReader reads the state of a group, as the apply stage writes it into snapshots. Read returns io.EOF only at the end
+// of a complete state.
 type SnapshotReader = snap.Reader
 
-// OpenSnapshot has this node write a snapshot with everything that was acknowledged anywhere before the call, checks
-// the file and opens it. It stays on the disk until it is closed, whatever is written meanwhile.
+// OpenSnapshot has this node take a snapshot with every write that any node acknowledged before the call. It verifies the file
+// and opens it. The file stays on disk until the reader is closed, even if newer snapshots replace it.
 func (g *Group) OpenSnapshot(ctx context.Context) (*SnapshotReader, error) {
 	if err := g.catchUpSoon(ctx); err != nil {
 		return nil, err
 	}
 	r, err := g.openNewest(ctx)
 	if _, damaged := errors.AsType[*snap.DamageError](err); damaged {
-		return g.openNewest(ctx) // another one is written then
+		return g.openNewest(ctx) // the damaged snapshot is distrusted now, so this takes a new one
 	}
 	return r, err
 }
@@ -61,7 +61,8 @@ func (g *Group) catchUpSoon(ctx context.Context) error {
 	return g.CatchUp(ctx)
 }
 
-// snapshotCommitted has a snapshot cut from the state on disk that reaches index, as for a member that needs one.
+// snapshotCommitted has a snapshot taken of the state on disk, in the same way as for a peer, and waits until the newest
+// snapshot reaches index.
 func (g *Group) snapshotCommitted(ctx context.Context, index uint64) error {
 	events := g.node.Subscribe(1 << 10)
 	defer events.Close()
@@ -69,7 +70,7 @@ func (g *Group) snapshotCommitted(ctx context.Context, index uint64) error {
 	defer again.Stop()
 	for {
 		if g.drive.Failure() != nil {
-			return g.drive.StopError() // nothing is cut any more
+			return g.drive.StopError() // a failed group takes no snapshots
 		}
 		if _, err := g.drive.SnapshotForPeers(); err == nil {
 			newest := g.drive.Snapshots.Newest()
@@ -77,7 +78,7 @@ func (g *Group) snapshotCommitted(ctx context.Context, index uint64) error {
 				return nil
 			}
 			if newest != nil {
-				g.drive.Distrust(newest.Index) // it is whole, and too old
+				g.drive.Distrust(newest.Index) // intact but too old: this forces a new snapshot
 			}
 		}
 		select {
@@ -99,24 +100,24 @@ func (g *Group) snapshotCommitted(ctx context.Context, index uint64) error {
 	}
 }
 
-// ErrTruncated is returned by [Group.OpenLog] and by the reader when the log does not go on after an entry: it begins
-// later, or has another entry there. A snapshot has what was in it.
+// ErrTruncated is returned by [Group.OpenLog] and by its reader when the log does not continue the given entry: the log begins
+// later, or has another entry at that index. The caller needs a snapshot then.
 var ErrTruncated error = truncatedError{}
 
 type truncatedError struct{}
 
 func (truncatedError) Error() string { return "node: the log does not go on after this entry" }
 
-// Advice says that the same question has the same answer.
+// Advice says that nothing was applied, and that a retry is safe.
 func (truncatedError) Advice() Advice { return Advice{Outcome: NotApplied, RetrySafe: true} }
 
-// LogReader reads the part of a group's log between an entry and the last one that was applied here when it was opened.
+// LogReader reads the log of a group from a given entry up to the last entry that was applied here when the reader was opened.
 type LogReader struct {
 	group            *Group
 	next, last, term uint64
 }
 
-// LogEntry is an entry of the log. One that has changed the members has no Data.
+// LogEntry is an entry of the log. A membership change has no Data.
 type LogEntry struct {
 	Index, Term uint64
 	Data        []byte // not to be changed
@@ -128,7 +129,7 @@ func (g *Group) OpenLog(index, term uint64) (*LogReader, error) {
 	last, log := g.drive.Applier.Applied(), g.drive.Wal()
 	// KeepLog comes before any read, because the log may be truncated at any moment.
 	g.drive.KeepLog(index)
-	if last <= index { // this node may be behind the one that the caller has asked before
+	if last <= index { // this node may lag behind the node that the caller has asked before
 		return &LogReader{group: g, next: index + 1, last: index, term: term}, nil
 	}
 	if found, err := log.Term(index); err != nil || found != term {
@@ -144,7 +145,8 @@ func (g *Group) OpenLog(index, term uint64) (*LogReader, error) {
 // Last returns the index and the term of the last entry.
 func (r *LogReader) Last() (index, term uint64) { return r.last, r.term }
 
-// Read returns the next entries, at least one and else up to about so many bytes, and io.EOF after the last one.
+// Read returns the next entries: at least one, and up to about the given number of bytes. After the last entry it returns
+// io.EOF.
 func (r *LogReader) Read(bytes int) ([]LogEntry, error) {
 	if r.next > r.last {
 		return nil, io.EOF

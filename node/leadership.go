@@ -12,10 +12,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Drain hands over every leadership of this node, each to the voter that lags least, and
-// returns when none is left. When ctx ends first the error says how many groups this node still
-// leads, and which is the first; a node that closes meanwhile ends it with ErrClosed. It is meant for
-// the moment before Close: the others need not wait for an election timeout.
+// Drain transfers every leadership of this node, each to the voter that lags least, and returns when none is left. Call it
+// before Close, so that the other nodes need not wait for an election timeout. If ctx ends first, the error says how many
+// groups this node still leads, and names the first. If the node closes meanwhile, Drain returns ErrClosed.
 func (n *Node) Drain(ctx context.Context) error {
 	ticker := time.NewTicker(n.options.Tick)
 	defer ticker.Stop()
@@ -47,19 +46,18 @@ func (n *Node) Drain(ctx context.Context) error {
 	}
 }
 
-// Transfer hands the leadership to a voter, from whoever leads, and returns nil when it leads. It
-// may be asked on any node. ErrTransferFailed says that the voter did not take over,
-// ErrInvalidChange that it is none.
+// Transfer moves the leadership of the group to a voter, and returns nil when that voter leads. It may be called on any node.
+// ErrTransferFailed says that the voter did not take over, ErrInvalidChange that the node is no voter.
 func (g *Group) Transfer(ctx context.Context, to uint64) error {
 	confirm, handed := false, false
 	for {
 		a, leader, err := g.askLeader(ctx, controlRequest{Ask: askLook, Confirm: confirm})
 		answers := err == nil && a.Leader == leader
 		if answers && lifeid.Member(leader) == to {
-			if confirm || handed { // the leader before has said so
+			if confirm || handed { // handed: the previous leader has reported the transfer
 				return nil
 			}
-			confirm = true // it may have been replaced, and not know that yet
+			confirm = true // this leader may have been replaced without knowing it
 			continue
 		}
 		confirm = false
@@ -75,14 +73,14 @@ func (g *Group) Transfer(ctx context.Context, to uint64) error {
 			}
 			handed = err == nil
 		}
-		// What else went wrong is not the end: the next look tells the leader.
+		// Other errors are retried: the next look shows who leads.
 		if err := g.pauseForLeader(ctx, err); err != nil {
 			return err
 		}
 	}
 }
 
-// askLeader asks the node that this one takes for the leader.
+// askLeader sends a request to the leader that this node knows.
 func (g *Group) askLeader(ctx context.Context, r controlRequest) (a controlAnswer, leader uint64,
 	err error) {
 	leader = g.leader()
@@ -102,8 +100,7 @@ func (g *Group) pauseForLeader(ctx context.Context, last error) error {
 	return nil
 }
 
-// serveTransfer transfers the leadership as the leader, and returns when it is known how that
-// ended.
+// serveTransfer runs on the leader. It transfers the leadership, and returns when the result is known.
 func (g *Group) serveTransfer(ctx context.Context, to uint64) error {
 	done := make(chan error, 1)
 	if !g.drive.Transfer(to, func(err error) { done <- err }) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -395,15 +394,6 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 	if err != nil {
 		n.log.Warn("request dropped", "from", from, "group", group, "err", err)
 	}
-}
-
-func (h handler) HandleSnapshot(ctx context.Context, from, group uint64, m *pb.Message, size int64,
-	body io.Reader) error {
-	g := h.node.Group(group)
-	if g == nil {
-		return fmt.Errorf("node: group %d does not run here", group)
-	}
-	return g.snapshots.receive(ctx, from, m, size, body)
 }
 
 func (h handler) PeerLost(peer uint64) {

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
@@ -41,10 +39,6 @@ func (s groupShell) Close() drive.Input {
 func (s groupShell) Apply(t drive.Task) bool {
 	s.timer.commit(s.drive.Commit.Load())
 	return s.tasks.put(t)
-}
-
-func (s groupShell) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
-	s.snapshots.send(to, m, ended)
 }
 
 // Admit takes room for a call when there is some and no other one waits for it.
@@ -83,14 +77,6 @@ func (s groupShell) CaughtUp() {
 	if s.id == apply.FirstGroup {
 		s.node.reconciler.kick()
 	}
-}
-
-func (s groupShell) Beside(work func()) {
-	s.snapshots.work.Add(1)
-	s.node.background.Go(func() {
-		defer s.snapshots.work.Done()
-		work()
-	})
 }
 
 func (s groupShell) Query(read func()) { s.queries.do(read) }

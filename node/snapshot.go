@@ -3,11 +3,12 @@ package node
 import (
 	"context"
 	"errors"
+	"time"
 )
 
-// Snapshot has this node write a snapshot of the group now, with everything that is applied here, and returns the index that it
-// reaches when it is on disk. No command is applied while the state machine writes. If it writes one already, the call waits. So it
-// does on a node that has just started, until that has caught up.
+// Snapshot has this node take a snapshot of the group now, with everything that is applied here. It returns the index of the
+// snapshot when that is on disk. Unless the state machine can be frozen, no command is applied while it writes. The call waits
+// if a snapshot is already being written, and on a node that has just started it waits until the node has caught up.
 func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
 	if err = g.Ready(); errors.Is(err, errCatchingUp) {
 		err = g.CatchUp(ctx)
@@ -27,4 +28,25 @@ func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
 	case <-ctx.Done():
 		return 0, errors.Join(context.Cause(ctx), errors.New("node: the snapshot may still be written"))
 	}
+}
+
+// SnapshotFigures is what the snapshots of a group cost on this node.
+type SnapshotFigures struct {
+	// SnapshotAge is how old the state in the newest snapshot is, in seconds. It keeps growing in an idle group.
+	SnapshotAge float64 `json:"snapshot_age_seconds"`
+	// SnapshotTook is how many seconds this node needed to write its last snapshot to disk; 0 = it has written none since its
+	// start.
+	SnapshotTook float64 `json:"snapshot_took_seconds"`
+	// Standstill is for how many seconds since its start the node has applied nothing because the state machine wrote snapshots.
+	Standstill float64 `json:"standstill_seconds"`
+}
+
+// snapshotFigures returns the figures. newest is the replicated time of the newest snapshot, in ns since 1970.
+func (g *Group) snapshotFigures(newest int64) SnapshotFigures {
+	s := g.drive.Standstills()
+	f := SnapshotFigures{SnapshotTook: s.Took.Seconds(), Standstill: s.Total.Seconds()}
+	if newest != 0 {
+		f.SnapshotAge = max(0, time.Since(time.Unix(0, newest)).Seconds())
+	}
+	return f
 }

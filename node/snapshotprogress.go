@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"io"
 	"slices"
 	"sync"
@@ -11,31 +12,31 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// SnapshotTransfer is a snapshot on its way to this node or from it.
+// SnapshotTransfer is a snapshot that this node is sending or receiving.
 type SnapshotTransfer struct {
 	Peer    uint64 `json:"peer"`
 	Index   uint64 `json:"index"`   // of the snapshot
 	Sending bool   `json:"sending"` // this node sends it
-	// Done is how much of Bytes has moved. What the receiver had from an earlier attempt is among it.
+	// Done is how many of Bytes are sent or received, including those that the receiver had from an earlier attempt.
 	Done  int64 `json:"done_bytes"`
 	Bytes int64 `json:"bytes"`
 }
 
-// snapshotsInFlight are those of a group.
+// snapshotsInFlight lists the snapshots that a group is sending or receiving.
 type snapshotsInFlight struct {
 	mu  sync.Mutex
 	all []*snapshotProgress // in the order in which they have begun
 }
 
-// snapshotProgress counts the bytes of a transfer, and ends it when its group is removed: a large snapshot can be on its way for long,
-// and keeps the file and the state machine of the group until then.
+// snapshotProgress counts the bytes of a snapshot in flight, and aborts it when its group is removed. Otherwise a large
+// snapshot would keep the file and the state machine of a removed group for a long time.
 type snapshotProgress struct {
 	SnapshotTransfer
 	done    atomic.Int64
 	removed *atomic.Bool // of the group
 }
 
-// check returns an error when the transfer is of no use any more.
+// check returns an error if the group was removed.
 func (m *snapshotProgress) check() error {
 	if m.removed.Load() {
 		return ErrGroupRemoved
@@ -43,7 +44,7 @@ func (m *snapshotProgress) check() error {
 	return nil
 }
 
-// begin takes a transfer in until end is called. removed tells whether the group was removed.
+// begin lists a snapshot until end is called. removed tells whether the group was removed.
 func (t *snapshotsInFlight) begin(one SnapshotTransfer, removed *atomic.Bool) (m *snapshotProgress, end func()) {
 	m = &snapshotProgress{SnapshotTransfer: one, removed: removed}
 	t.mu.Lock()
@@ -56,7 +57,7 @@ func (t *snapshotsInFlight) begin(one SnapshotTransfer, removed *atomic.Bool) (m
 	}
 }
 
-// list returns how far they are.
+// list returns the progress of each snapshot.
 func (t *snapshotsInFlight) list() (list []SnapshotTransfer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -68,7 +69,7 @@ func (t *snapshotsInFlight) list() (list []SnapshotTransfer) {
 	return list
 }
 
-// outgoing is the file that is sent.
+// outgoing is a file that is being sent. It counts what is read.
 type outgoing struct {
 	*snap.File
 	progress *snapshotProgress
@@ -91,7 +92,7 @@ func (o outgoing) Seek(offset int64, whence int) (int64, error) {
 	return at, err
 }
 
-// incoming is the body that a peer sends.
+// incoming is the body that a peer is sending. It counts what is read.
 type incoming struct {
 	io.Reader
 	progress *snapshotProgress
@@ -117,12 +118,66 @@ func (i incoming) Resume(have int64) (from int64, err error) {
 	return from, err
 }
 
-// removePartials removes what is here of snapshots that their groups have got past in another way: a new leader may
-// have sent the entries instead.
+// removePartials removes partly received snapshots that their groups no longer need: a new leader may have sent the entries
+// instead.
 func (n *Node) removePartials() {
 	for _, id := range n.snaps.PartialGroups() {
 		if g := n.Group(id); g != nil {
 			n.snaps.RemovePartials(id, g.drive.Applier.Applied())
 		}
 	}
+}
+
+// loading is a snapshot that the state machine is restoring.
+type loading struct {
+	*snap.Reader
+	snapshots *snapshots
+	index     uint64
+	size      int64 // of the file, which is a little larger than the state in it
+	read      atomic.Int64
+}
+
+// Read counts what is read. It fails with ErrClosed when the node closes, so that Close does not wait for a long restore.
+func (l *loading) Read(p []byte) (int, error) {
+	if l.snapshots.group.node.drive.Closing.Load() {
+		return 0, ErrClosed
+	}
+	n, err := l.Reader.Read(p)
+	l.read.Add(int64(n))
+	return n, err
+}
+
+// Close ends the loading.
+func (l *loading) Close() error {
+	l.snapshots.loading.Store(nil)
+	return l.Reader.Close()
+}
+
+// unstored is a snapshot that a peer has sent and that could not be made durable.
+type unstored struct {
+	from, index uint64
+	err         error
+}
+
+// noteStored records whether the last snapshot from a peer could be stored.
+func (s *snapshots) noteStored(from, index uint64, err error) {
+	if err == nil {
+		s.unstored.Store(nil)
+		return
+	}
+	s.unstored.Store(&unstored{from, index, err})
+}
+
+// waitsFor returns why a snapshot keeps the group from serving, nil if none does. A snapshot that could not be stored no
+// longer matters once the group has applied its index in another way.
+func (s *snapshots) waitsFor() error {
+	if l := s.loading.Load(); l != nil {
+		return fmt.Errorf("restoring the snapshot at index %d: %d of about %d MiB", l.index, l.read.Load()>>20,
+			l.size>>20)
+	}
+	if u := s.unstored.Load(); u != nil && s.group.drive.Applier.Applied() < u.index {
+		return fmt.Errorf("catching up needs the snapshot at index %d, and what node %d has sent could not "+
+			"be stored: %w", u.index, lifeid.Member(u.from), u.err)
+	}
+	return nil
 }

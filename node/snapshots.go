@@ -16,12 +16,13 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// snapshots is the files of one group's snapshots, on the disk and on their way. Package drive decides about them.
+// snapshots stores, sends and receives the snapshot files of one group. Package drive decides when: its files snapshots.go and
+// snapshotsend.go list the steps.
 type snapshots struct {
 	group    *Group
-	work     sync.WaitGroup           // what runs beside the stages
-	loading  atomic.Pointer[loading]  // the snapshot that the state machine is taking
-	unstored atomic.Pointer[unstored] // the last one from a peer, if it could not be stored
+	work     sync.WaitGroup           // the goroutines of Beside
+	loading  atomic.Pointer[loading]  // the snapshot that the state machine is restoring
+	unstored atomic.Pointer[unstored] // the last snapshot from a peer, if it could not be stored
 	inFlight snapshotsInFlight
 }
 
@@ -32,12 +33,12 @@ func (s *snapshots) store() *snap.Store { return s.group.node.snaps }
 // List returns the snapshots of the group, the newest first.
 func (s *snapshots) List() []snap.Manifest { return s.store().List(s.group.id) }
 
-// RemoveBefore removes those before index that are not excepted.
+// RemoveBefore removes the snapshots before index, except the listed ones.
 func (s *snapshots) RemoveBefore(index uint64, except ...uint64) error {
 	return s.store().RemoveBeforeBut(s.group.id, index, except...)
 }
 
-// Create begins to write one.
+// Create starts a new snapshot file.
 func (s *snapshots) Create(meta snap.Meta) (drive.SnapshotWriter, error) {
 	w, err := s.store().Create(meta)
 	if err != nil {
@@ -46,7 +47,7 @@ func (s *snapshots) Create(meta snap.Meta) (drive.SnapshotWriter, error) {
 	return w, nil
 }
 
-// Load opens one for the state machine.
+// Load opens a snapshot for the state machine to restore.
 func (s *snapshots) Load(index uint64) (drive.SnapshotReader, error) {
 	l := &loading{snapshots: s, index: index}
 	for _, m := range s.List() {
@@ -64,19 +65,28 @@ func (s *snapshots) Load(index uint64) (drive.SnapshotReader, error) {
 	return l, nil
 }
 
-// send streams the snapshot that m names to a peer, beside everything else. One that no leader sends is read only when
-// not too much is read for peers already.
-func (s *snapshots) send(to uint64, m *pb.Message, ended func(error)) {
-	work := func() { ended(s.transfer(to, m)) }
-	if m.GetTerm() == 0 {
-		s.group.node.beside(work)
-	} else {
-		s.group.node.background.Go(work)
-	}
+// Beside runs slow work on snapshot files on a goroutine of its own.
+func (s groupShell) Beside(work func()) {
+	s.snapshots.work.Add(1)
+	s.node.background.Go(func() {
+		defer s.snapshots.work.Done()
+		work()
+	})
 }
 
-// transfer streams the snapshot that m names to a peer, and tells how it ended.
-func (s *snapshots) transfer(to uint64, m *pb.Message) error {
+// SendSnapshot sends the snapshot that m names to a peer, on a goroutine of its own.
+func (s groupShell) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
+	work := func() { ended(s.snapshots.send(to, m)) }
+	if m.GetTerm() != 0 { // from the leader
+		s.node.background.Go(work)
+		return
+	}
+	// A starting peer has asked for it. If this node already reads too much for peers, the peer has to ask again.
+	s.node.beside(work)
+}
+
+// send streams the snapshot that m names to a peer, and logs the result.
+func (s *snapshots) send(to uint64, m *pb.Message) error {
 	g, index, begin := s.group, m.GetSnapshot().GetMetadata().GetIndex(), time.Now()
 	if err := s.stream(g.node.ctx, to, m); err != nil {
 		g.log.Warn("snapshot not sent", "to", to, "index", index, "err", err)
@@ -96,13 +106,14 @@ func (s *snapshots) stream(ctx context.Context, to uint64, m *pb.Message) error 
 	}
 	defer file.Close()
 	g, size := s.group, file.Manifest().Size
-	moving, end := s.inFlight.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size},
+	progress, end := s.inFlight.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size},
 		&g.drive.GroupRemoved)
 	defer end()
-	return g.node.transport.SendSnapshot(ctx, to, g.id, m, size, outgoing{file, moving})
+	return g.node.transport.SendSnapshot(ctx, to, g.id, m, size, outgoing{file, progress})
 }
 
-// open opens the snapshot that m names. One that a peer has sent since may have its place: with the same state, but other bytes.
+// open opens the snapshot that m names. It fails if a snapshot from a peer has replaced that file since: the new file has the
+// same index and state, but other bytes.
 func (s *snapshots) open(m *pb.Message) (*snap.File, error) {
 	wanted, err := snap.ParseManifest(m.GetSnapshot().GetData())
 	if err != nil {
@@ -115,8 +126,8 @@ func (s *snapshots) open(m *pb.Message) (*snap.File, error) {
 	return file, err
 }
 
-// distrust lets go of a snapshot if it is why a transfer has failed. A peer that has refused it has read all of it, which
-// is done here only then.
+// distrust stops the use of a snapshot if err shows that its file is damaged or missing. A peer that refuses a snapshot may
+// have found a wrong digest, so in that case this node verifies the file.
 func (s *snapshots) distrust(index uint64, err error) {
 	if errors.Is(err, transport.ErrSnapshotRefused) {
 		var r *snap.Reader
@@ -129,8 +140,18 @@ func (s *snapshots) distrust(index uint64, err error) {
 	}
 }
 
-// receive stores the body of a snapshot from a peer and hands the message to raft, which decides
-// whether to take it. It returns when the snapshot is durable.
+// HandleSnapshot is where a snapshot from a peer arrives.
+func (h handler) HandleSnapshot(ctx context.Context, from, group uint64, m *pb.Message, size int64,
+	body io.Reader) error {
+	g := h.node.Group(group)
+	if g == nil {
+		return fmt.Errorf("node: group %d does not run here", group)
+	}
+	return g.snapshots.receive(ctx, from, m, size, body)
+}
+
+// receive stores the body of a snapshot from a peer, and then hands the message to raft, which decides whether to restore it.
+// It returns when the snapshot is durable.
 func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, size int64, body io.Reader) error {
 	g := s.group
 	manifest, err := snap.ParseManifest(m.GetSnapshot().GetData())
@@ -164,15 +185,15 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 	return errors.New("node: the group has not begun, and waits for no such snapshot")
 }
 
-// keep makes a snapshot from a peer durable.
+// keep writes a snapshot from a peer to disk, durably.
 func (s *snapshots) keep(ctx context.Context, from uint64, manifest snap.Manifest, body io.Reader) error {
 	g, begin := s.group, time.Now()
-	moving, end := s.inFlight.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
+	progress, end := s.inFlight.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
 		&g.drive.GroupRemoved)
-	err := s.store().ReceiveContext(ctx, manifest, incoming{body, moving})
+	err := s.store().ReceiveContext(ctx, manifest, incoming{body, progress})
 	end()
 	s.noteStored(from, manifest.Index, err)
-	if g.drive.GroupRemoved.Load() { // perhaps after everything of the group was removed from the disk
+	if g.drive.GroupRemoved.Load() { // the removal may have deleted the group's files before this one was stored
 		return errors.Join(ErrGroupRemoved, err, s.store().RemoveGroup(g.id))
 	}
 	if err != nil {

@@ -13,14 +13,14 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// stateDir has a directory for each group whose machine keeps its state on disk, named by the group. One that was of no use is
-// kept beside it, with setAside after its name, until the group has another state.
+// stateDir has a directory for each group whose machine keeps its state on disk, named by the group. An unusable state is
+// renamed with the suffix setAside, and kept until the group has committed a new state.
 const (
 	stateDir = "state"
 	setAside = ".damaged"
 )
 
-// diskState is the state of a group on disk. The apply stage has it, and before that the goroutine that begins the group.
+// diskState is the state of a group on disk. The goroutine that starts the group owns it first, then the apply stage.
 type diskState struct {
 	stage   *apply.Stage
 	machine *checkedMachine
@@ -58,10 +58,10 @@ func (n *Node) removeState(group uint64) error {
 	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+setAside))
 }
 
-// Open opens the state. A directory with something in it but no commit is that of a state that was not finished.
+// Open opens the state. A directory with files but without a commit holds an unfinished state, and is emptied.
 func (s *diskState) Open() (found bool, err error) {
 	s.aside = true
-	if err := errors.Join(s.close(), (vfs.OS{}).MkdirAll(s.dir)); err != nil { // the life before may have opened it
+	if err := errors.Join(s.close(), (vfs.OS{}).MkdirAll(s.dir)); err != nil { // the group may have opened it in the previous life of the node
 		return false, err
 	}
 	entries, err := os.ReadDir(s.dir)
@@ -90,7 +90,7 @@ func (s *diskState) openEmpty() error {
 	return err
 }
 
-// Replace sets aside what is there and opens an empty state.
+// Replace sets the present state aside and opens an empty one.
 func (s *diskState) Replace() error {
 	aside := s.dir + setAside
 	err := errors.Join(s.close(), os.RemoveAll(aside))
@@ -103,7 +103,7 @@ func (s *diskState) Replace() error {
 	return s.openEmpty()
 }
 
-// Commit commits the state. From then on nothing that was set aside is needed.
+// Commit commits the state, and then removes a state that was set aside.
 func (s *diskState) Commit() error {
 	err := s.stage.Commit()
 	if err == nil && s.aside {
@@ -114,11 +114,11 @@ func (s *diskState) Commit() error {
 }
 
 func (s *diskState) open() (found bool, err error) {
-	s.opened = true // also after an error there is something to close
+	s.opened = true // a failed Open needs a Close too
 	return s.stage.Open(s.dir)
 }
 
-// close closes what was opened, once: a machine may refuse to be closed again.
+// close closes an open state, only once: a state machine may refuse a second Close.
 func (s *diskState) close() error {
 	if !s.opened {
 		return nil
@@ -127,7 +127,7 @@ func (s *diskState) close() error {
 	return s.stage.Close()
 }
 
-// closeState ends the use of the files. Nothing else of the group runs any more.
+// closeState closes the state on disk. The caller has stopped everything else of the group.
 func (g *Group) closeState() error {
 	if g.state == nil {
 		return nil

@@ -8,12 +8,12 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// worker runs an event loop. It alone calls the cores of its groups. It never touches a disk or user code, and waits for
-// nothing but its next event.
+// worker runs an event loop. Only it calls the cores of its groups. It never touches a disk or user code, and waits only for
+// its next event.
 type worker struct {
 	node  *Node
 	loop  *drive.Loop
-	first bool // of the node's workers: it does what is done once a tick for all
+	first bool // the first worker also does the work of a tick that concerns the whole node
 	wake  chan struct{}
 	flush *time.Timer
 	stop  chan struct{}
@@ -28,11 +28,12 @@ type worker struct {
 
 var _ drive.LoopShell = (*worker)(nil)
 
-// workersMax is the most event loops that a node has. They share the log writer and the transport,
-// which more of them would only wait for.
+// workersMax is the most event loops that a node has. They share the log writer and the transport, so further loops would only
+// wait for those.
 const workersMax = 4
 
-// busyGroups is how many groups of one event loop are many when they write at once: see drive.Options.BusyGroups.
+// busyGroups is how many groups of one event loop have to write at once for the loop to count as busy: see
+// drive.Options.BusyGroups.
 const busyGroups = 8
 
 // newWorkers makes the event loops of a node: one for every two processors, because the other stages
@@ -65,7 +66,7 @@ func (w *worker) schedule(g *Group) {
 	w.Kick()
 }
 
-// Kick has a pass made soon.
+// Kick wakes the loop for another pass.
 func (w *worker) Kick() { signal(w.wake) }
 
 // Persist puts a Ready into the Ready channel, which has room for it.
@@ -76,7 +77,7 @@ func (w *worker) Persist(r drive.Ready) {
 	w.node.ready <- r
 }
 
-// FlushAfter has the cores send after a while what they hold back.
+// FlushAfter has the cores send their deferred messages after d.
 func (w *worker) FlushAfter(d time.Duration) { w.flush.Reset(d) }
 
 func (w *worker) take() []*Group {
@@ -87,8 +88,8 @@ func (w *worker) take() []*Group {
 	return groups
 }
 
-// run makes passes. A ticker holds at most one tick: after a pause there is no burst, because raft
-// would take a burst for a long silence of the leader.
+// run is the event loop. A ticker holds at most one tick, so no burst of ticks follows a pause. Raft would mistake a burst for
+// a long silence of the leader.
 func (w *worker) run() {
 	defer close(w.ended)
 	ticker := time.NewTicker(w.node.options.Tick)
@@ -105,7 +106,7 @@ func (w *worker) run() {
 			return
 		}
 		if w.node.inflight.commands()+w.node.forwarded.commands() > 1 {
-			runtime.Gosched() // clients that are about to ask for something share this pass
+			runtime.Gosched() // lets clients submit their next calls, which then share this pass
 		}
 		begun := time.Now()
 		if ticked {
@@ -126,14 +127,14 @@ func (w *worker) run() {
 	}
 }
 
-// checkLog stops the node when its log has failed, also while no group appends.
+// checkLog stops the node if its log has failed, even while no group appends.
 func (n *Node) checkLog() {
 	if err := n.wal().Err(); err != nil {
 		n.fail(err)
 	}
 }
 
-// syncing returns for how long the sync of the log under way has taken, 0 when there is none.
+// syncing returns for how long the current sync of the log has run, 0 when there is none.
 func (n *Node) syncing() time.Duration {
 	if begun := n.wal().SyncStarted(); !begun.IsZero() {
 		return time.Since(begun)

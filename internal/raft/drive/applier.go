@@ -16,21 +16,21 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Task is one step for the apply stage; the fields are worked off in their order.
+// Task is one step for the apply stage. Its fields are handled in this order, except that stop comes first.
 type Task struct {
-	restore  *pb.Snapshot        // load this snapshot, which the log has been marked with
+	restore  *pb.Snapshot        // restore this snapshot from a leader; the log is already marked with it
 	acks     []*pb.Message       // storage responses that had to wait for a restore
-	appends  uint8               // appends that became durable with them
+	appends  uint8               // how many appends became durable with acks
 	apply    *replica.Apply      // committed entries
-	came     clocks.Moment       // when they did
+	came     clocks.Moment       // when the entries were handed over
 	Reads    []replica.ReadRound // confirmed reads
 	sweep    bool                // end the reads whose callers have left
-	taken    *takenSnapshot      // a snapshot was made durable
-	snapshot bool                // cut one now, for a peer
-	waiter   func(uint64, error) // cut one now, and call this: see WantSnapshot
+	taken    *takenSnapshot      // the result of taking a snapshot
+	snapshot bool                // take a snapshot now, for a peer
+	waiter   func(uint64, error) // take a snapshot now, and call this: see WantSnapshot
 	commit   bool                // commit the state on disk
-	drop     bool                // remove the snapshot that was cut for peers
-	stop     bool                // end everything that comes from now on
+	drop     bool                // remove the snapshot that was taken for peers
+	stop     bool                // refuse this task and all later ones
 }
 
 // Stage is the state of a replica, as package apply keeps it.
@@ -42,7 +42,7 @@ type Stage interface {
 	Entry(e *pb.Entry, members *pb.ConfState, done func(i int, answer []byte, refusal error)) error
 	Query(query []byte) ([]byte, error)
 	View() (query func([]byte) ([]byte, error)) // of a state on disk
-	IsQuick(query []byte) bool                  // Query will do in its place
+	IsQuick(query []byte) bool                  // Query may answer in place of View
 	Position() apply.Position
 	Index() uint64
 	Uncommitted() int // commands since the last commit of a state on disk
@@ -52,29 +52,29 @@ type Stage interface {
 
 var _ Stage = (*apply.Stage)(nil)
 
-// Applier is the apply stage of one group: it alone touches the state machine. What waits for it is bounded by raft's
-// limit on unacknowledged apply bytes and by admission.
+// Applier is the apply stage of one group. Only it touches the state machine. Its queue is bounded by raft's limit on
+// unacknowledged apply bytes, and by admission.
 type Applier struct {
 	group *Group
 
-	// What any goroutine may read: how far the stage is, and who the members are there.
+	// Any goroutine may read these fields.
 	applied        atomic.Uint64
 	membership     atomic.Pointer[apply.Membership]
 	since          atomic.Uint64 // see Since
-	removalApplied atomic.Bool   // there are members, and this node is none of them
-	learner        atomic.Bool   // this node learns
-	busy           atomic.Int64  // since which tick the stage is at one task; 0 = it has none
+	removalApplied atomic.Bool   // the membership is known, and this node is not in it
+	learner        atomic.Bool   // this node is a learner
+	busy           atomic.Int64  // the tick at which the current task began; 0 = there is none
 
 	stage            Stage
-	batch            *replica.Batch // of the entry under way
-	completed        int            // of the commands of batch
+	batch            *replica.Batch // the commands of this node in the entry that is being applied
+	completed        int            // how many commands of batch are completed
 	done             func(i int, answer []byte, refusal error)
 	parked           parked
 	stopped          bool
-	partlyRestored   bool // the machine may hold a part of a snapshot that was not restored
-	snapshotting     bool // a snapshot is being made durable
-	neededForPeers   bool // one is to be cut that peers can be sent
-	snapshotFailures int  // consecutive snapshots that could not be cut
+	partlyRestored   bool // a restore has failed, and the state machine may hold a part of its snapshot
+	snapshotting     bool // a snapshot is being written or synced beside the stage
+	neededForPeers   bool // a peer waits for a new snapshot
+	snapshotFailures int  // consecutive snapshots that could not be taken
 	snapshotWaiters  []snapshotWaiter
 	commits          commits // of a state on disk
 	// What was applied since the last snapshot, or since the log of a state on disk was truncated.
@@ -93,10 +93,10 @@ func NewApplier(g *Group, stage Stage) *Applier {
 // Applied returns the index of the last entry applied.
 func (a *Applier) Applied() uint64 { return a.applied.Load() }
 
-// Membership returns the members as of that entry.
+// Membership returns the members as of the last entry applied.
 func (a *Applier) Membership() *apply.Membership { return a.membership.Load() }
 
-// Begin notes that the stage is at a task from now on, until Do returns.
+// Begin marks the stage as busy until the next call of Do returns.
 func (a *Applier) Begin() { a.busy.Store(max(1, a.group.Node.Peers.Ticks())) }
 
 // Do performs a task.
@@ -121,18 +121,18 @@ func (a *Applier) Do(t Task) {
 	}
 }
 
-// Close commits a state on disk and refuses what the stage still holds, after its last task.
+// Close runs after the last task. It commits a state on disk, and refuses the reads and snapshot waiters that are left.
 func (a *Applier) Close() {
 	a.commitLast()
 	a.Refuse(Task{Reads: a.parked.take()})
 }
 
-// busyTimeouts is for how many election timeouts the stage may be at one task before its state machine counts as hung.
-// A large snapshot takes a while. After half of it the node takes no leadership that is handed to it: it would soon
-// hand it on, perhaps to where it came from.
+// busyTimeouts is for how many election timeouts one task may run before the state machine counts as hung. It allows for a
+// large snapshot. After half of that time the node declines a transfer of leadership: it would soon transfer it again, perhaps
+// back to the same node.
 const busyTimeouts = 5
 
-// Hangs returns for how long the state machine has not returned, 0 when that is no reason to worry.
+// Hangs returns for how long the current task has run if that exceeds busyTimeouts, else 0.
 func (a *Applier) Hangs() time.Duration {
 	ticks, options := a.busyFor(), &a.group.Node.Options
 	if ticks <= int64(busyTimeouts*options.ElectionTicks) {
@@ -141,7 +141,7 @@ func (a *Applier) Hangs() time.Duration {
 	return time.Duration(ticks) * options.Tick
 }
 
-// busyFor returns for how many ticks the stage has been at one task.
+// busyFor returns for how many ticks the current task has run.
 func (a *Applier) busyFor() int64 {
 	busy := a.busy.Load()
 	if busy == 0 {
@@ -156,7 +156,7 @@ func (a *Applier) perform(t *Task) error {
 		if err := a.restore(t.restore); err != nil {
 			return err
 		}
-		// Before its acknowledgement, after which more changes are handed out.
+		// The core must know the version before the acknowledgement, after which it hands out further membership changes.
 		version := a.Membership().Version
 		g.Do(func(r *replica.Replica) { r.Restored(version) })
 	}
@@ -164,7 +164,7 @@ func (a *Applier) perform(t *Task) error {
 		g.Shell.Post(Mail{Kind: MailStored, Messages: t.acks, Appends: t.appends})
 	}
 	if t.restore != nil {
-		g.Snapshots.restoring.Add(-1) // after its acknowledgement: later ones follow it
+		g.Snapshots.restoring.Add(-1) // only now, so that later acknowledgements follow that of the snapshot
 	}
 	if t.apply != nil {
 		if err := a.apply(t.apply, t.came); err != nil {
@@ -189,7 +189,7 @@ func (a *Applier) perform(t *Task) error {
 	return nil
 }
 
-// apply applies committed entries, which have come at a moment, and acknowledges them.
+// apply applies committed entries and acknowledges them. came is when they were handed over.
 func (a *Applier) apply(task *replica.Apply, came clocks.Moment) error {
 	g, changes := a.group, len(task.Members) > 0
 	if err := a.applyEntries(task); err != nil {
@@ -197,11 +197,11 @@ func (a *Applier) apply(task *replica.Apply, came clocks.Moment) error {
 	}
 	a.observeCatalog()
 	if task.Batches != nil {
-		g.Node.Process.Yield() // the callers ask again, and share the next entry
+		g.Node.Process.Yield() // lets the callers send their next commands, which then share an entry
 	}
 	now := g.Node.Clock.Now()
-	g.time.Note(a.stage.Position().Clock, came) // they may have waited since
-	if changes {                                // raft may go on with the next one
+	g.time.Note(a.stage.Position().Clock, came) // not now: the entries may have waited in the queue
+	if changes {                                // raft may propose the next membership change
 		g.Shell.Post(Mail{Kind: MailStored, Messages: task.Done})
 	} else {
 		g.Shell.Post(Mail{Kind: MailApplied, Messages: task.Done, Elapsed: now.Elapsed})
@@ -223,7 +223,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 			state, members = members[0].ConfState, members[1:]
 		}
 		if index <= a.Applied() {
-			overtaken(batch) // a snapshot was faster
+			overtaken(batch) // a restored snapshot already contains the entry
 			task.Members = endChanges(task.Members, index)
 			continue
 		}
@@ -239,7 +239,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 	return nil
 }
 
-// overtaken ends commands whose entry a snapshot holds: they were applied, and the answers are lost.
+// overtaken ends the commands of an entry that a restored snapshot contains. They were applied, but their answers are lost.
 func overtaken(batch *replica.Batch) {
 	if batch == nil {
 		return
@@ -268,7 +268,8 @@ func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.
 	return nil
 }
 
-// complete ends a command of this node. It leaves the batch, so that a failure later in the task does not end it again.
+// complete ends a command of this node, and removes it from the batch, so that a later failure in the task does not end it
+// again.
 func (a *Applier) complete(i int, answer []byte, refusal error) {
 	call := a.batch.Proposals[i].(*Call)
 	a.batch.Proposals[i] = nil
@@ -276,7 +277,7 @@ func (a *Applier) complete(i int, answer []byte, refusal error) {
 	call.Finish(Result{Index: a.stage.Index(), Answer: answer}, refusal)
 }
 
-// publish lets others see how far the stage is.
+// publish makes the applied index and the membership visible to other goroutines.
 func (a *Applier) publish() {
 	a.applied.Store(a.stage.Index())
 	if before, d := a.Membership(), a.stage.Membership(); d != before {
@@ -286,7 +287,7 @@ func (a *Applier) publish() {
 	}
 }
 
-// observeCatalog has the node follow what the first group says about the others.
+// observeCatalog passes the catalog of the first group to the node, which starts and removes the other groups accordingly.
 func (a *Applier) observeCatalog() {
 	if a.group.ID == apply.FirstGroup {
 		a.group.Node.Process.Follow(a.stage.Catalog())
@@ -300,10 +301,10 @@ func (a *Applier) load(index uint64) error {
 	if err != nil {
 		return err
 	}
-	a.partlyRestored = true // until all has gone well
+	a.partlyRestored = true // until the restore has succeeded
 	err = a.restoreStage(r)
 	if err == nil {
-		_, err = io.Copy(io.Discard, r) // what the machine left unread must be whole too
+		_, err = io.Copy(io.Discard, r) // verifies the part that the state machine has not read
 	}
 	if closed := r.Close(); err == nil {
 		err = closed
@@ -319,8 +320,8 @@ func (a *Applier) load(index uint64) error {
 	return nil
 }
 
-// restoreStage has the state machine take a snapshot. A panic is an error like any other: a group that begins is on a
-// goroutine that nothing else minds, and the snapshot has to be closed.
+// restoreStage restores the state from r, and turns a panic into an error: a starting group calls it on a goroutine without
+// another recover, and the caller has to close the snapshot.
 func (a *Applier) restoreStage(r SnapshotReader) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -355,7 +356,7 @@ func (a *Applier) restore(s *pb.Snapshot) error {
 	return nil
 }
 
-// fail stops the group; what the task and the queue still hold is refused.
+// fail stops the group, and refuses the rest of the task and all later tasks.
 func (a *Applier) fail(t *Task, err error) {
 	a.stopped = true
 	a.group.Fail(err)
@@ -363,8 +364,8 @@ func (a *Applier) fail(t *Task, err error) {
 	a.Refuse(*t)
 }
 
-// Refuse ends the commands and reads of a task that is not performed, and whoever waits for a snapshot. The commands are
-// committed, so other nodes apply them: their outcome is not known here.
+// Refuse ends the commands and reads of a task that is not performed, and all snapshot waiters. The commands are committed, so
+// other nodes apply them: their outcome is unknown here.
 func (a *Applier) Refuse(t Task) {
 	err := a.group.StopError()
 	if t.waiter != nil {
@@ -396,8 +397,8 @@ func (a *Applier) Refuse(t Task) {
 	}
 }
 
-// query asks the machine. A panic ends the read alone: a query changes nothing, and a client that gets no answer asks
-// the next node, so that one bad request would stop the group on all of them.
+// query asks the state machine. A panic fails only this read, because a query changes nothing. A client without an answer asks
+// the next node, so otherwise one bad request would stop the group on all nodes.
 func (a *Applier) query(ask func([]byte) ([]byte, error), payload []byte) (answer []byte, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -408,7 +409,7 @@ func (a *Applier) query(ask func([]byte) ([]byte, error), payload []byte) (answe
 	return ask(payload)
 }
 
-// serveRead answers a read that must find everything up to an index.
+// serveRead answers a read that must see all entries up to index.
 func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 	call, ok := r.(*Call)
 	if !ok {
@@ -419,7 +420,7 @@ func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 		call.Finish(Result{}, ErrNoLeader)
 		return nil
 	}
-	if call.System { // it asks how far this node is, and the state machine nothing
+	if call.System { // it asks only for the applied index
 		call.Finish(Result{Index: applied}, nil)
 		return nil
 	}
@@ -444,10 +445,10 @@ func (a *Applier) endQuery(call *Call, applied uint64, answer []byte, err error)
 	return nil
 }
 
-// read takes the confirmed reads of a task, and answers those whose index is applied.
+// read parks the confirmed reads of a task, and answers all parked reads whose index is applied.
 func (a *Applier) read(t *Task) error {
 	a.parked.add(t.Reads)
-	// A caller that left before its read was parked has not seen that it should ask for a sweep.
+	// A caller that left before its read was parked has not requested a sweep.
 	late := slices.ContainsFunc(t.Reads, hasLeft)
 	confirmed := slices.ContainsFunc(t.Reads, func(r replica.ReadRound) bool { return r.Confirmed })
 	t.Reads = nil
@@ -455,7 +456,7 @@ func (a *Applier) read(t *Task) error {
 		a.sweep()
 	}
 	for applied := a.Applied(); ; {
-		// A read leaves the list before user code runs for it, so that it ends once whatever that code does.
+		// A read is removed from the list before user code runs for it, so it ends exactly once even if that code panics.
 		r, index, ok := a.parked.next(applied)
 		if !ok {
 			break
@@ -465,7 +466,7 @@ func (a *Applier) read(t *Task) error {
 		}
 	}
 	if confirmed {
-		a.group.Node.Process.Yield() // the callers ask again, and share the next round
+		a.group.Node.Process.Yield() // lets the callers send their next reads, which then share a round
 		a.group.Shell.Post(Mail{Kind: MailAnswered})
 	}
 	return nil

@@ -30,7 +30,7 @@ type commits struct {
 	asked    atomic.Bool   // a commit is on its way to the stage
 	bytes    int64         // applied since
 	tail     uint64        // the log is truncated up to here next
-	snapshot uint64        // index of the snapshot that is being cut
+	snapshot uint64        // index of the snapshot that is being taken
 	failure  error         // why the state on disk was of no use at the start
 }
 
@@ -117,7 +117,7 @@ func (a *Applier) trim() {
 	c.tail, a.entriesSince, a.bytesSince = index, 0, 0
 }
 
-// trimTo truncates the log up to an index, but for what peers need that are brought up with a snapshot. From when one is cut
+// trimTo truncates the log up to an index, but for what peers need that are brought up with a snapshot. From when one is taken
 // until it is sent, no pin says so.
 func (a *Applier) trimTo(index uint64) {
 	s := &a.group.Snapshots
@@ -178,10 +178,10 @@ func (a *Applier) tendState(t *Task) error {
 	if t.commit {
 		a.commits.asked.Store(false)
 	}
-	// Raft asks for a snapshot with every heartbeat, also while one is being cut. Each commit would make the file grow by its list of
+	// Raft asks for a snapshot with every heartbeat, also while one is being taken. Each commit would make the file grow by its list of
 	// free pages then, because a transaction reads it.
-	cuts := t.snapshot && !a.snapshotting && a.group.Snapshots.forPeers(a.Membership().State) == nil
-	if t.commit || cuts || t.waiter != nil {
+	takes := t.snapshot && !a.snapshotting && a.group.Snapshots.forPeers(a.Membership().State) == nil
+	if t.commit || takes || t.waiter != nil {
 		if err := a.commit(); err != nil {
 			return err
 		}
@@ -222,7 +222,7 @@ func (d *Driver) tendState() {
 		d.Shell.Apply(Task{commit: true})
 	}
 	s := &d.Snapshots
-	// A member that repairs itself asks one after the other, and comes back for what was cut for it.
+	// A member that repairs itself asks one after the other, and comes back for what was taken for it.
 	round := askAgainTicks * len(AllIDs(d.conf.Load()))
 	if s.newest.Load() != nil && len(d.pins) == 0 && now-s.used.Load() > int64(max(dropTimeouts*d.Node.ElectionTicks, 2*round)) {
 		s.used.Store(now) // once
@@ -230,7 +230,7 @@ func (d *Driver) tendState() {
 	}
 }
 
-// dropSnapshot removes the snapshot that was cut for peers, unless one has asked for it meanwhile. Then a later tick has it
+// dropSnapshot removes the snapshot that was taken for peers, unless one has asked for it meanwhile. Then a later tick has it
 // removed.
 func (a *Applier) dropSnapshot() {
 	g, s := a.group, &a.group.Snapshots

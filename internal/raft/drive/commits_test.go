@@ -103,12 +103,12 @@ func TestNoCommitWhileTheDiskIsFull(t *testing.T) {
 	}
 }
 
-// Raft asks for a snapshot with every heartbeat: while one is being cut that is no reason to commit.
-func TestNoCommitForASnapshotThatIsBeingCut(t *testing.T) {
+// Raft asks for a snapshot with every heartbeat: while one is being taken that is no reason to commit.
+func TestNoCommitForASnapshotThatIsBeingTaken(t *testing.T) {
 	d, s := newCounted(t, []uint64{1, 2, 3}, 50)
 	a := d.Applier
-	for i, cutting := range []bool{false, true, true} {
-		s.index, a.snapshotting = uint64(10+i), cutting
+	for i, snapshotting := range []bool{false, true, true} {
+		s.index, a.snapshotting = uint64(10+i), snapshotting
 		if err := a.tendState(&Task{snapshot: true}); err != nil {
 			t.Fatal(err)
 		}
@@ -149,7 +149,7 @@ func newSnapshotForPeers(t *testing.T) (*Driver, *keptFiles, *pb.Snapshot) {
 // One peer has got a snapshot and goes on with the log after it. The file stays, because raft offers it to the next peer too.
 func TestSnapshotStaysForTheNextPeer(t *testing.T) {
 	d, files, sent := newSnapshotForPeers(t)
-	d.setPin(2, pin{snapshot: sent, index: 40, sent: true})
+	d.setPin(2, pin{state: pinCatchingUp, snapshot: sent, index: 40})
 	d.Applier.trimTo(60)
 	if m := d.Snapshots.forPeers(d.Applier.Membership().State); m != nil && files.before > 40 && !slices.Contains(files.except, 40) {
 		t.Error("raft is offered a snapshot whose file was removed")
@@ -214,7 +214,7 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 // A snapshot that no peer has needed for a while is to be removed. Raft sends it to a peer before the apply stage does so.
 func TestSnapshotStaysThatIsSentMeanwhile(t *testing.T) {
 	d, files, sent := newSnapshotForPeers(t)
-	d.setPin(2, pin{snapshot: sent, index: 40, moving: true})
+	d.setPin(2, pin{state: pinSending, snapshot: sent, index: 40})
 	d.Applier.Do(Task{drop: true})
 	if files.before > 40 && !slices.Contains(files.except, 40) {
 		t.Error("the file is removed while it is sent")

@@ -7,21 +7,21 @@ import (
 
 // Disk is what a node knows of the disk under its log.
 type Disk struct {
-	// Hangs says that a sync does not return. It never returns an error then, so heartbeats would go on while no
-	// write can end.
+	// Hangs says that a sync has not returned within Options.SyncTimeout. Such a sync reports no error, so without this flag a
+	// leader would keep sending heartbeats while no write can complete.
 	Hangs atomic.Bool
-	// full says that the log has no room for its next segment. It is looked up at every tick, not for every command:
-	// the rest of the present segment bridges the time.
+	// full says that the disk has no room for the next segment of the log. It is updated once a tick, not for every command:
+	// the rest of the current segment has room for that long.
 	full    atomic.Bool
-	stopped atomic.Bool // an append waits for room; the log writer says so
-	refused bool        // the first event loop's: commands were refused for want of room at the last look
+	stopped atomic.Bool // an append waits for room; the log writer sets it
+	refused bool        // Refuses as of the last tick; only the first event loop uses it
 
-	// syncing is for how long the sync under way had taken at the last tick, slowest the most of that lately; both in ns.
+	// syncing is for how long the current sync had run at the last tick, and slowest is its recent maximum; both in ns.
 	syncing, slowest atomic.Int64
-	slowUntil        int64 // the first event loop's: when slowest is forgotten, as Peers.Ticks
+	slowUntil        int64 // the tick at which slowest is forgotten; only the first event loop uses it
 }
 
-// Refuses reports whether leaders take no commands for want of room.
+// Refuses reports whether the leaders on this node refuse commands because the disk is full.
 func (d *Disk) Refuses() bool { return d.full.Load() || d.stopped.Load() }
 
 // Full reports whether the log has no room for its next segment, as of the last tick.
@@ -33,8 +33,8 @@ func (d *Disk) Stopped() bool { return d.stopped.Load() }
 // SetStopped notes whether an append waits for room.
 func (n *Node) SetStopped(stopped bool) { n.Disk.stopped.Store(stopped) }
 
-// noteSync notes for how long the sync under way has taken. The slowest one is remembered until none has taken half as long
-// for memory ticks, so that a slow disk does not look well at the beginning of each sync.
+// noteSync records for how long the current sync has run. The slowest sync is remembered until no sync has taken half as long
+// for memory ticks, so that a slow disk does not look fast at the beginning of each sync.
 func (d *Disk) noteSync(syncing, now, memory int64) {
 	d.syncing.Store(syncing)
 	slowest := d.slowest.Load()

@@ -38,7 +38,7 @@ func (g *Group) logRequests() []logRequest {
 	return slices.DeleteFunc(slices.Clone(*list), func(r logRequest) bool { return now-r.tick > patience })
 }
 
-// readerRetentions returns what the log keeps for its readers.
+// readerRetentions returns what the log keeps for the recent requests of log readers.
 func (g *Group) readerRetentions() (all []retention) {
 	size := int64(0)
 	if m := g.Snapshots.Newest(); m != nil {

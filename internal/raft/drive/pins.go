@@ -3,6 +3,7 @@ package drive
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -10,100 +11,73 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/wal"
 )
 
-// A peer that has taken a snapshot goes on with the log after it. The leader cuts snapshots and truncates its log all the
-// time, so by then the log could begin later, and the peer would need another snapshot. Therefore a pin holds the log
-// for each such peer, from the end of the snapshot, and later from the end of the peer's log, until the peer is past the
-// newest snapshot.
+// A peer that has restored a snapshot continues with the log after it. The leader keeps taking snapshots and truncating its
+// log, so by then those entries could be gone, and the peer would need another snapshot. Therefore the leader has a pin for
+// each such peer. The pin keeps the entries after the snapshot, and later those after the end of the peer's log, until the peer
+// is past the newest snapshot.
 //
-// A transfer that broke goes on with the same snapshot, although there are newer ones: the peer has a part of that file and
-// of no other. Its pin stays for a while, and keeps the file too.
+// After a failed send the leader offers the same snapshot again, even if there are newer ones, because the peer has a part of
+// that file. The pin stays for a while then, and keeps the file too.
 //
-// All of this is bounded: see budget. When the log of a pin is dropped its transfer still ends, because the file that is
-// sent stays. Then raft finds that the log begins later, and sends the newest snapshot, which has a pin of its own. So a
-// peer catches up at the latest when the log grows more slowly than snapshots are sent.
+// The log that pins keep is bounded: see budget. A send that is over its budget still completes, because the file stays until
+// it is sent. Raft then finds that the log begins later and sends the newest snapshot, under a new pin. So a peer catches up
+// at the latest when the log grows more slowly than snapshots are sent.
 
 const (
-	// pinnedLogFactor is how many times Options.SnapshotBytes the log of a group may have for the sake of a peer, if the
-	// snapshot is not larger.
+	// pinnedLogFactor is how many times Options.SnapshotBytes the log of a group may hold for a pin, unless the snapshot is
+	// larger.
 	pinnedLogFactor = 8
-	// lostPinTimeouts is for how many election timeouts a pin stays after its transfer broke or its peer was lost.
+	// lostPinTimeouts is for how many election timeouts a pin stays after its send has failed or its peer was lost.
 	lostPinTimeouts = 30
 )
 
-// pins is what is held for peers that are brought up with a snapshot.
+// pins has the pin of each peer that catches up from a snapshot. Only the event loop uses it.
 type pins map[uint64]pin
 
 type pin struct {
+	state    pinState
+	deadline int64 // a tick; its meaning depends on state
 	snapshot *pb.Snapshot
 	index    uint64 // the log keeps the entries after it
-	moving   bool   // the snapshot is being sent
-	sent     bool   // the peer has it
-	damaged  bool   // its file cannot be read
-	lost     int64  // since which tick the peer is lost, or the transfer broken; 0 = neither is
-	failures int    // consecutive failed transfers to the peer
-	retry    int64  // the tick at which raft is told of the last failure, and sends the snapshot again; 0 = none is pending
+	damaged  bool   // the file of the snapshot cannot be read
+	failures int    // consecutive failed sends to the peer
 }
+
+// pinState says how far a peer is with its snapshot. The usual way is pinSending, then pinCatchingUp.
+type pinState uint8
+
+const (
+	// pinSending: the snapshot is being sent, and raft waits for the result.
+	pinSending pinState = iota
+	// pinCatchingUp: the peer has the snapshot and is sent the entries after it. The pin no longer keeps the file.
+	pinCatchingUp
+	// pinBackoff: the send has failed, and not for the first time. Raft is told at the deadline, which leads to pinSendFailed.
+	pinBackoff
+	// pinSendFailed: raft knows that the send has failed. The next send uses the same snapshot if it can. The pin expires after
+	// the deadline.
+	pinSendFailed
+	// pinPeerLost: the peer has the snapshot, and the connection to it was lost. The pin expires after the deadline, unless the
+	// peer is back and acknowledges more entries.
+	pinPeerLost
+)
 
 // end returns the index that the snapshot reaches.
 func (p *pin) end() uint64 { return p.snapshot.GetMetadata().GetIndex() }
 
-// retention is what others than the event loop need to know of a pin.
+// retention is a request to keep a part of the log, for a pin or a log reader. Other goroutines than the event loop see pins in
+// this form.
 type retention struct {
 	index    uint64 // the log keeps the entries after it
-	snapshot uint64 // the index of the file that is kept; 0 = none
-	budget   int64  // the most bytes that the log may have for it
+	snapshot uint64 // the index of the snapshot whose file is kept too; 0 = none
+	budget   int64  // the request is ignored while the log has more bytes than this
 }
 
-// budget returns the most bytes that the log of a group may have for the sake of a peer that gets a snapshot of size
-// bytes. A log as large as the snapshot costs no more than a further snapshot would, and is what allows a large state to
-// be sent while clients write.
+// budget returns how many bytes the log of a group may hold for a peer that is sent a snapshot of size bytes. A log as large
+// as the snapshot costs no more than another snapshot would, and lets a large state be sent while clients write.
 func (o *Options) budget(size int64) int64 { return max(size, pinnedLogFactor*o.SnapshotBytes) }
-
-// sendSnapshot sends the snapshot that m names to a peer. Within a term raft sends each peer one snapshot at a time. A transfer
-// from an earlier term may still be running: its result is ignored.
-//
-// Raft sends a snapshot again as soon as it is told that the transfer failed. A peer with a full disk would get it hundreds of
-// times a second. So from the second failure in a row on, raft is told after a growing delay, an election timeout at most.
-func (d *Driver) sendSnapshot(to uint64, m *pb.Message) {
-	snapshot := m.GetSnapshot()
-	p := pin{snapshot: snapshot, index: snapshot.GetMetadata().GetIndex(), moving: true, failures: d.pins[to].failures}
-	d.setPin(to, p)
-	d.Shell.SendSnapshot(to, m, func(err error) { // raft waits for that
-		d.Do(func(r *replica.Replica) {
-			if d.pins[to].snapshot != snapshot { // a newer transfer to this peer has replaced the pin
-				return
-			}
-			if err == nil {
-				p.failures = 0
-				d.reportSend(r, to, p, nil)
-				return
-			}
-			p.damaged = p.end() == d.Snapshots.distrusted.Load() // that names only the last one
-			pause := min(1<<min(p.failures, 10)-1, d.Node.ElectionTicks)
-			p.failures++
-			if pause == 0 {
-				d.reportSend(r, to, p, err)
-				return
-			}
-			p.retry = d.Node.Peers.Ticks() + int64(pause)
-			d.setPin(to, p)
-		})
-	})
-}
-
-var errSendFailed = errors.New("the transfer of the snapshot broke")
-
-// reportSend tells raft whether the snapshot of a pin has reached the peer.
-func (d *Driver) reportSend(r *replica.Replica, to uint64, p pin, err error) {
-	r.SnapshotSent(to, err)
-	p.moving, p.sent, p.retry = false, err == nil, 0
-	d.setPin(to, p)
-	if err != nil || !d.connected(to) { // lost meanwhile
-		d.noteLoss(to)
-	}
-}
 
 func (d *Driver) connected(peer uint64) bool { return slices.Contains(d.Node.Network.Peers(), peer) }
 
@@ -116,7 +90,7 @@ func (d *Driver) LosePeer(peer uint64) {
 	}
 	d.Do(func(r *replica.Replica) {
 		r.Unreachable(peer)
-		d.noteLoss(peer)
+		d.markPeerLost(peer)
 	})
 }
 
@@ -128,59 +102,65 @@ func (d *Driver) setPin(to uint64, p pin) {
 	d.publishPins()
 }
 
-// noteLoss notes that the peer of a pin is lost, or the transfer broken. If that lasts the pin goes.
-func (d *Driver) noteLoss(peer uint64) {
-	if p, ok := d.pins[peer]; ok && !p.moving && p.lost == 0 {
-		p.lost = max(1, d.Node.Peers.Ticks())
+// pinExpiry returns the deadline of a pin whose send fails, or whose peer is lost, now.
+func (d *Driver) pinExpiry() int64 {
+	return d.Node.Peers.Ticks() + int64(lostPinTimeouts*d.Node.ElectionTicks)
+}
+
+// markPeerLost starts the expiry of the pin of a peer that was catching up. During a send, the result of the send decides.
+func (d *Driver) markPeerLost(peer uint64) {
+	if p, ok := d.pins[peer]; ok && p.state == pinCatchingUp {
+		p.state, p.deadline = pinPeerLost, d.pinExpiry()
 		d.setPin(peer, p)
 	}
 }
 
-// tickPins moves pins on with the logs of their peers. It lets go of those whose peers are past the newest snapshot or lost
-// for too long, and of all when this replica does not lead.
+// tickPins runs in each tick. It advances each pin with the log of its peer. It removes a pin that has expired or whose peer is
+// past the newest snapshot, and all pins when this replica does not lead. A pin stays while raft waits for the result of its send.
 func (d *Driver) tickPins() {
-	moved, gone := false, false
+	advanced, removed := false, false
+	now := d.Node.Peers.Ticks()
 	for to, p := range d.pins {
-		if p.moving {
-			if p.retry != 0 && d.Node.Peers.Ticks() >= p.retry {
-				d.reportSend(d.core, to, p, errSendFailed)
-			}
+		if p.state == pinBackoff && now >= p.deadline {
+			d.reportSend(d.core, to, p, errSendFailed)
+		}
+		if p.state == pinSending || p.state == pinBackoff {
 			continue
 		}
 		reached, follows := d.core.Reached(to)
 		enough := max(p.end(), d.Snapshots.index(), d.Snapshots.oldest.Load())
-		patience := int64(lostPinTimeouts * d.Node.ElectionTicks)
 		switch {
-		case !follows, reached >= enough,
-			p.lost != 0 && d.Node.Peers.Ticks()-p.lost > patience:
+		case !follows, reached >= enough, p.state != pinCatchingUp && now > p.deadline:
 			delete(d.pins, to)
-			gone = true
+			removed = true
 		case reached > p.index:
-			p.index, p.sent = reached, true
-			if d.connected(to) { // else the acknowledgement is from before the loss
-				p.lost = 0
+			p.index = reached
+			if d.connected(to) {
+				p.state = pinCatchingUp
+			} else if p.state == pinSendFailed { // the acknowledgement is from before the loss, so the deadline stays
+				p.state = pinPeerLost
 			}
 			d.pins[to] = p
-			moved = true
+			advanced = true
 		}
 	}
-	if moved || gone {
+	if advanced || removed {
 		d.publishPins()
 	}
-	if gone {
+	if removed {
 		d.removeUnneeded()
 	}
 }
 
-// publishPins tells the other stages what is held, the lowest index first.
+// publishPins makes the pins visible to other goroutines, the lowest index first.
 func (d *Driver) publishPins() {
 	var all []retention
 	for _, p := range d.pins {
 		h := retention{index: p.index}
-		if !p.sent {
+		if p.state != pinCatchingUp && p.state != pinPeerLost {
 			h.snapshot = p.end()
 		}
-		m, _ := snap.ParseManifest(p.snapshot.GetData()) // else it has no size
+		m, _ := snap.ParseManifest(p.snapshot.GetData()) // after an error the size is 0
 		h.budget = d.Node.budget(m.Size)
 		all = append(all, h)
 	}
@@ -188,22 +168,8 @@ func (d *Driver) publishPins() {
 	d.Snapshots.pinned.Store(&all)
 }
 
-// resumableSnapshot returns a snapshot whose transfer broke, if the peer can still go on after it; else nil.
-func (d *Driver) resumableSnapshot() *pb.Snapshot {
-	var found *pb.Snapshot
-	s, now := &d.Snapshots, d.conf.Load()
-	for _, p := range d.pins {
-		meta := p.snapshot.GetMetadata()
-		if !p.moving && !p.sent && !p.damaged && !s.stale.Load() && p.end() != s.distrusted.Load() &&
-			p.end()+1 >= d.Wal().FirstIndex() && covers(meta.GetConfState(), now) &&
-			(found == nil || p.end() < found.GetMetadata().GetIndex()) {
-			found = p.snapshot
-		}
-	}
-	return found
-}
-
-// removeUnneeded removes the snapshots, and the part of the log, that neither this node needs nor a peer that is brought up.
+// removeUnneeded removes the old snapshots and truncates the log, except for what this node, a pin or a log reader still
+// needs.
 func (g *Group) removeUnneeded() {
 	s := &g.Snapshots
 	oldest := s.oldest.Load()
@@ -218,9 +184,9 @@ func (g *Group) removeUnneeded() {
 		}
 	}
 	if newest := s.index(); g.State != nil && newest < upTo {
-		s.stale.Store(true) // the log does not go on after the newest one
+		s.stale.Store(true) // the log no longer continues the newest snapshot
 	} else {
-		files = append(files, newest) // a state on disk may be far ahead of it
+		files = append(files, newest) // with a state on disk, it may be older than oldest
 	}
 	g.Shell.Beside(func() {
 		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
@@ -230,8 +196,8 @@ func (g *Group) removeUnneeded() {
 	g.truncate(upTo)
 }
 
-// retentions returns what the log is kept for, within the budget. When the log is too large, only those that need its oldest
-// entries are dropped: that may free enough.
+// retentions returns the requests of pins and log readers that can be met. When the log is over its budget, only the requests
+// for the oldest entries are left out: that may free enough.
 func (g *Group) retentions(oldest uint64) []retention {
 	all := g.readerRetentions()
 	if published := g.Snapshots.pinned.Load(); published != nil {
@@ -256,4 +222,27 @@ func (g *Group) retentions(oldest uint64) []retention {
 		return slices.DeleteFunc(all, func(h retention) bool { return h.index == lowest })
 	}
 	return all
+}
+
+// truncate has the log writer drop the entries up to index. It tries again later if the disk is full, or if raft does not know
+// yet that these entries are applied, which happens with a state on disk.
+func (g *Group) truncate(index uint64) {
+	n := g.Node
+	n.Process.Upkeep(func() {
+		if g.GroupRemoved.Load() {
+			return
+		}
+		upTo := index
+		if g.Begun.Load() && g.Failure() == nil {
+			upTo = min(index, g.compactable.Load())
+		}
+		err := n.Wal().Compact(g.ID, upTo)
+		if errors.Is(err, wal.ErrDiskFull) || err == nil && upTo < index {
+			n.Process.Later(func() { g.truncate(index) })
+			return
+		}
+		if err != nil {
+			n.Process.Fail(fmt.Errorf("node: truncate the log of group %d up to %d: %w", g.ID, upTo, err))
+		}
+	})
 }

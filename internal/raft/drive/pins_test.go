@@ -95,9 +95,9 @@ func TestBrokenTransferGoesOnWithItsSnapshot(t *testing.T) {
 	snapshot := func(index uint64) *pb.Snapshot {
 		return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: &index, Term: new(uint64(1)), ConfState: members}}
 	}
-	broken := pin{snapshot: snapshot(40), index: 40, lost: 5}
-	moving, sent := broken, broken
-	moving.moving, sent.sent = true, true
+	broken := pin{state: pinSendFailed, snapshot: snapshot(40), index: 40}
+	sending, sent := broken, broken
+	sending.state, sent.state = pinSending, pinCatchingUp
 	joined := &pb.ConfState{Voters: []uint64{1, 2, 3}}
 	for _, test := range []struct {
 		name    string
@@ -108,9 +108,9 @@ func TestBrokenTransferGoesOnWithItsSnapshot(t *testing.T) {
 	}{
 		{"none broke", nil, members, nil, 0},
 		{"one broke", pins{2: broken}, members, nil, 40},
-		{"it is under way", pins{2: moving}, members, nil, 0},
+		{"it is under way", pins{2: sending}, members, nil, 0},
 		{"it has arrived", pins{2: sent}, members, nil, 0},
-		{"the older of two", pins{2: broken, 3: {snapshot: snapshot(30), index: 30, lost: 5}}, members, nil, 30},
+		{"the older of two", pins{2: broken, 3: {state: pinSendFailed, snapshot: snapshot(30), index: 30}}, members, nil, 30},
 		{"a member has joined since", pins{2: broken}, joined, nil, 0},
 		{"the file is damaged", pins{2: broken}, members, func(d *Driver) { d.Distrust(40) }, 0},
 		{"the log after it is gone", pins{2: broken}, members, func(d *Driver) { d.truncate(50) }, 0},
@@ -207,8 +207,8 @@ func TestEndOfAnEarlierTransferDoesNotCount(t *testing.T) {
 	if len(s.ends) != 2 {
 		t.Errorf("%d snapshots are sent: one more while that of this term is under way", len(s.ends)-1)
 	}
-	if p := c.pins[3]; !p.moving || p.end() != present.end() {
-		t.Errorf("the log is kept for the snapshot of index %d (under way: %t), want %d", p.end(), p.moving, present.end())
+	if p := c.pins[3]; p.state != pinSending || p.end() != present.end() {
+		t.Errorf("the log is kept for the snapshot of index %d in state %d, want %d while it is sent", p.end(), p.state, present.end())
 	}
 }
 

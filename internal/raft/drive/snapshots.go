@@ -8,15 +8,21 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.etcd.io/raft/v3"
-	pb "go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
-
 	"github.com/connectraft/connect/snap"
 )
 
-// snapshotsKept is how many snapshots of a group stay on disk. The log is truncated up to the oldest of them, so that a
-// damaged newest one costs nothing but time.
+// How a node takes a snapshot:
+//
+//  1. After each task the apply stage calls maybeSnapshot, which decides whether a snapshot is due.
+//  2. The state (apply/snapshot.go) is written into a new file of the SnapshotStore (node/snapshots.go, snap/writer.go). The file is
+//     made durable beside the apply stage.
+//  3. The result comes back to the apply stage as a task. finishSnapshot makes the file the newest snapshot.
+//  4. removeUnneeded (pins.go) removes older snapshots and truncates the log.
+//
+// snapshotsend.go describes how a snapshot reaches a follower.
+
+// snapshotsKept is how many snapshots of a group stay on disk. The log is truncated only up to the oldest of them, so a node
+// can recover from a damaged newest snapshot by applying more entries.
 const snapshotsKept = 2
 
 // SnapshotStore keeps the snapshots of a group.
@@ -27,13 +33,13 @@ type SnapshotStore interface {
 	RemoveBefore(index uint64, except ...uint64) error
 }
 
-// SnapshotReader yields the state in a snapshot. Close returns an error unless all of it was read and is whole.
+// SnapshotReader reads the state in a snapshot. Close returns an error unless the whole state was read and is intact.
 type SnapshotReader interface {
 	io.ReadCloser
 	Meta() snap.Meta
 }
 
-// SnapshotWriter writes a snapshot, which is there as a whole once Commit has returned.
+// SnapshotWriter writes a snapshot. The snapshot is complete and durable once Commit has returned.
 type SnapshotWriter interface {
 	io.Writer
 	Commit() (snap.Manifest, error)
@@ -43,22 +49,22 @@ type SnapshotWriter interface {
 // Snapshots is what the stages of a group share about its snapshots.
 type Snapshots struct {
 	Store SnapshotStore
-	// newest is the manifest of the one that peers are sent; nil when there is none. The apply stage writes it.
+	// newest is the manifest of the snapshot that is sent to peers; nil when there is none. The apply stage writes it.
 	newest atomic.Pointer[snap.Manifest]
-	// stale says that newest is of no use to a peer, and another one has to be cut.
+	// stale says that peers cannot use newest, so another snapshot has to be taken for them.
 	stale atomic.Bool
-	// asked says that the apply stage has been asked for one for peers, and has not come to that. Raft asks with every
-	// heartbeat, and a state machine may be at one task for hours.
+	// asked says that a request for a snapshot waits in the queue of the apply stage. It keeps that queue short: raft asks with
+	// every heartbeat, and a state machine may spend hours on one task.
 	asked atomic.Bool
-	// pausedUntil is the tick before which raft gets none cut: see failSnapshot.
+	// pausedUntil is the tick before which raft's requests cause no new snapshot: see failSnapshot.
 	pausedUntil atomic.Int64
-	// unreadable says that something in the log cannot be read: the next snapshot stands for all before it.
+	// unreadable says that an entry of the log cannot be read. The log is then truncated up to the next snapshot.
 	unreadable atomic.Bool
-	used       atomic.Int64  // the tick at which a peer was last to be sent newest
-	restoring  atomic.Int64  // installed snapshots on their way to the state machine
-	distrusted atomic.Uint64 // the index of the last one that could not be read
-	oldest     atomic.Uint64 // the index of the older one of those that are kept; 0 = there are too few
-	// pinned is what peers need that are brought up with a snapshot: see pins.go. The event loop writes it.
+	used       atomic.Int64  // the tick at which newest was taken, or last requested for a peer
+	restoring  atomic.Int64  // how many snapshots raft has accepted and the state machine has not restored yet
+	distrusted atomic.Uint64 // the index of the last snapshot that could not be read
+	oldest     atomic.Uint64 // the log may be truncated up to here, unless it is pinned; 0 = there are too few snapshots
+	// pinned is what the pins keep: see pins.go. The event loop writes it.
 	pinned  atomic.Pointer[[]retention]
 	readers logReaders
 }
@@ -66,10 +72,10 @@ type Snapshots struct {
 // Newest returns the newest snapshot, nil when there is none.
 func (s *Snapshots) Newest() *snap.Manifest { return s.newest.Load() }
 
-// Restoring reports whether a snapshot of a leader is on its way to the state machine.
+// Restoring reports whether raft has accepted a snapshot from a leader that the state machine has not restored yet.
 func (s *Snapshots) Restoring() bool { return s.restoring.Load() != 0 }
 
-// index of the newest snapshot, 0 = none.
+// index returns the index of the newest snapshot, 0 when there is none.
 func (s *Snapshots) index() uint64 {
 	if m := s.newest.Load(); m != nil {
 		return m.Index
@@ -77,51 +83,10 @@ func (s *Snapshots) index() uint64 {
 	return 0
 }
 
-// forPeers returns the newest snapshot if every member of now can be sent it, else nil.
-func (s *Snapshots) forPeers(now *pb.ConfState) *snap.Manifest {
-	m := s.newest.Load()
-	if m == nil || s.stale.Load() || !covers(m.ConfState, now) {
-		return nil
-	}
-	return m
-}
-
-// covers reports whether a snapshot with the members of state can be sent to every member of now. A node ignores a
-// snapshot that does not have it as a member, and its leader would send the same one again for ever, so a snapshot from
-// before the change that added a member is of no use to it.
-func covers(state, now *pb.ConfState) bool {
-	return !slices.ContainsFunc(AllIDs(now), func(id uint64) bool { return !IsMember(state, id) })
-}
-
-// SnapshotForPeers is what raft sends to a follower that lags behind the log: a manifest; the transport streams the
-// body beside it. Without a usable one, one is cut and raft asks again later.
-func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
-	m := g.Snapshots.forPeers(g.conf.Load())
-	if m == nil {
-		if g.Node.Peers.Ticks() >= g.Snapshots.pausedUntil.Load() {
-			g.requestSnapshot()
-		}
-		return nil, raft.ErrSnapshotTemporarilyUnavailable
-	}
-	g.Snapshots.used.Store(g.Node.Peers.Ticks())
-	data, err := m.AppendBinary(nil)
-	if err != nil {
-		return nil, fmt.Errorf("node: manifest of snapshot %d: %w", m.Index, err)
-	}
-	return &pb.Snapshot{Data: data, Metadata: &pb.SnapshotMetadata{Index: new(m.Index), Term: new(m.Term),
-		ConfState: proto.CloneOf(m.ConfState)}}, nil
-}
-
-// requestSnapshot has a snapshot cut that peers can be sent.
-func (g *Group) requestSnapshot() {
-	if g.Snapshots.asked.CompareAndSwap(false, true) {
-		g.Shell.Apply(Task{snapshot: true})
-	}
-}
-
-// maybeSnapshot cuts a snapshot when enough was applied since the last one, or when asked. A machine that can be frozen
-// writes its state beside the apply stage. Any other one does so in it, because nothing may change the state meanwhile, and
-// only the file is made durable beside it; the members do that one after the other, see cutting.go.
+// maybeSnapshot takes a snapshot when enough was applied since the last one, or when a peer or a caller needs one. A state
+// machine that can be frozen writes its state beside the apply stage. Any other state machine writes it in the apply stage,
+// because the state must not change meanwhile, and only the sync of the file runs beside it. The members of a group do that
+// one after the other: see cutting.go.
 func (a *Applier) maybeSnapshot(asked bool) {
 	g, o := a.group, &a.group.Node.Options
 	if asked {
@@ -129,9 +94,9 @@ func (a *Applier) maybeSnapshot(asked bool) {
 		a.neededForPeers = true
 	}
 	if a.Applied() == 0 || a.snapshotting || g.State != nil && (!asked || a.Committed() != a.Applied()) {
-		return // while one is being cut the next entry asks again; one of a state on disk follows a commit
+		return // the next task checks again; a state on disk has to be committed first
 	}
-	// What raft waits for may have been cut meanwhile.
+	// The snapshot that raft waits for may have been taken meanwhile.
 	a.neededForPeers = a.neededForPeers && g.Snapshots.forPeers(a.Membership().State) == nil
 	due := g.State == nil && (a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes)
 	called := a.neededForPeers || len(a.snapshotWaiters) > 0
@@ -146,9 +111,9 @@ func (a *Applier) maybeSnapshot(asked bool) {
 	} else if !a.mayStandStill(called) {
 		return
 	}
-	a.neededForPeers = false // if this one fails raft asks again
+	a.neededForPeers = false // if this snapshot fails, raft asks again
 	if g.State == nil {
-		a.entriesSince, a.bytesSince = 0, 0 // also after an error: the next try comes when as much again was applied
+		a.entriesSince, a.bytesSince = 0, 0 // also after an error: the next attempt waits for as much again
 	}
 	w, err := a.writeSnapshot(write == nil)
 	stood := time.Duration(g.Node.Clock.Now().Mono - begun)
@@ -158,7 +123,7 @@ func (a *Applier) maybeSnapshot(asked bool) {
 	}
 	if err != nil {
 		if g.State != nil && write != nil {
-			err = errors.Join(err, write(noWriter{})) // it has a part of the store open until it is called
+			err = errors.Join(err, write(noWriter{})) // the frozen state holds a transaction open until write is called
 		}
 		a.failSnapshot(err)
 		return
@@ -176,7 +141,8 @@ func (a *Applier) maybeSnapshot(asked bool) {
 	})
 }
 
-// writeSnapshot begins a snapshot of the present state, and has the state machine write it if it stands still.
+// writeSnapshot creates the file for a snapshot of the present state. If stands is true the state is not frozen, and the state
+// machine writes it now.
 func (a *Applier) writeSnapshot(stands bool) (SnapshotWriter, error) {
 	at := a.stage.Position()
 	w, err := a.group.Snapshots.Store.Create(snap.Meta{Group: a.group.ID, Index: at.Index, Term: at.Term,
@@ -184,7 +150,7 @@ func (a *Applier) writeSnapshot(stands bool) (SnapshotWriter, error) {
 	if err != nil || !stands {
 		return w, err
 	}
-	if a.group.State != nil { // nothing may be committed after a panic of a state on disk, so that one ends the group
+	if a.group.State != nil { // a panic stops the group: a state on disk must not be committed after one
 		err = a.stage.Snapshot(w)
 	} else {
 		err = a.group.writeState(a.stage.Snapshot, w)
@@ -195,52 +161,15 @@ func (a *Applier) writeSnapshot(stands bool) (SnapshotWriter, error) {
 	return w, nil
 }
 
-// noWriter takes nothing.
-type noWriter struct{}
-
-func (noWriter) Write([]byte) (int, error) { return 0, errors.New("the snapshot was given up") }
-
-// writeState has a state machine write its state. A panic there concerns that snapshot alone.
-func (g *Group) writeState(write func(io.Writer) error, w io.Writer) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			g.logPanic("the snapshot of a state machine", v)
-			err = fmt.Errorf("panic in the state machine: %v", v)
-		}
-	}()
-	return write(w)
-}
-
-// writeFrozen has a state written that was frozen.
-func (g *Group) writeFrozen(write func(io.Writer) error, w io.Writer) error {
-	if s, ok := w.(interface{ SyncAlong() }); ok {
-		s.SyncAlong()
-	}
-	return g.writeState(write, untilClosed{g, w})
-}
-
-// untilClosed ends the writing of a large state when the node closes, or the group is removed.
-type untilClosed struct {
-	group *Group
-	io.Writer
-}
-
-func (u untilClosed) Write(b []byte) (int, error) {
-	if u.group.Node.Closing.Load() || u.group.GroupRemoved.Load() {
-		return 0, ErrClosed
-	}
-	return u.Writer.Write(b)
-}
-
-// takenSnapshot is a snapshot that was made durable, or could not be.
+// takenSnapshot is the result of taking a snapshot: a durable file, or an error.
 type takenSnapshot struct {
 	manifest snap.Manifest
 	took     time.Duration // in all
-	stood    time.Duration // for how long of it nothing was applied
+	stood    time.Duration // the part of took during which nothing was applied
 	err      error
 }
 
-// finishSnapshot takes the end of a snapshot that was cut.
+// finishSnapshot handles the result of taking a snapshot, in the apply stage.
 func (a *Applier) finishSnapshot(c *takenSnapshot) {
 	a.snapshotting = false
 	err := c.err
@@ -253,64 +182,19 @@ func (a *Applier) finishSnapshot(c *takenSnapshot) {
 	}
 	a.snapshotFailures = 0
 	m := &c.manifest
-	a.group.Log.Info("snapshot cut", "index", m.Index, "bytes", m.Size, "took", c.took,
+	a.group.Log.Info("snapshot taken", "index", m.Index, "bytes", m.Size, "took", c.took,
 		"stood_still", c.stood)
 	a.group.standstill.took.Store(int64(c.took))
 	a.group.Shell.Emit(Event{Kind: SnapshotCut, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: c.took,
 		Stood: c.stood})
 }
 
-// snapshotWaiter is a caller that waits for a snapshot of its own node.
-type snapshotWaiter struct {
-	index uint64 // that the snapshot must reach
-	end   func(index uint64, err error)
-}
-
-// WantSnapshot has the group cut a snapshot now, unless the newest one is of use and has everything that is applied. end is
-// called once, with the index that the snapshot reaches when it is on disk. One that a leader has sent meanwhile will do.
-func (g *Group) WantSnapshot(end func(index uint64, err error)) {
-	if !g.Shell.Apply(Task{waiter: end}) {
-		end(0, g.StopError())
-	}
-}
-
-// answerWaiters ends the calls that wait for a snapshot which is there now, or all of them with the reason why there is none.
-func (a *Applier) answerWaiters(err error) {
-	newest, stale := a.group.Snapshots.index(), a.group.Snapshots.stale.Load()
-	a.snapshotWaiters = slices.DeleteFunc(a.snapshotWaiters, func(w snapshotWaiter) bool {
-		switch {
-		case w.index <= newest && !stale: // else it may be damaged
-			w.end(newest, nil)
-		case err != nil:
-			w.end(0, err)
-		default:
-			return false
-		}
-		return true
-	})
-}
-
-// failSnapshot notes a snapshot that could not be cut. The log keeps everything meanwhile.
-//
-// Raft asks again with the next heartbeat, and a state machine that cannot be frozen would hardly do anything else. So from the
-// third miss in a row on, raft gets the next one after a growing pause, an election timeout at most.
-func (a *Applier) failSnapshot(err error) {
-	pause := min(1<<min(max(a.snapshotFailures-1, 0), 10)-1, a.group.Node.ElectionTicks)
-	a.group.Snapshots.pausedUntil.Store(a.group.Node.Peers.Ticks() + int64(pause))
-	a.snapshotFailures++
-	if !errors.Is(err, ErrClosed) {
-		a.group.Log.Error("snapshot not cut", "err", err)
-		a.group.Shell.Emit(Event{Kind: SnapshotFailed, Detail: "not cut: " + err.Error()})
-	}
-	a.answerWaiters(fmt.Errorf("node: group %d: snapshot not cut: %w", a.group.ID, err))
-}
-
-// adoptSnapshot makes the snapshot at index the newest that counts, removes those it replaces, and has the log truncated up to
-// the oldest one that is kept. Snapshots beyond index came from a leader and wait for raft to take them.
+// adoptSnapshot makes the snapshot at index the newest one, removes older ones, and has the log truncated up to the oldest
+// that is kept. Snapshots beyond index are left alone: they came from a leader, and raft has not accepted them yet.
 func (a *Applier) adoptSnapshot(index uint64) error {
 	g, s := a.group, &a.group.Snapshots
 	if index < s.index() {
-		return nil // a newer one has settled meanwhile
+		return nil // a newer snapshot was adopted meanwhile
 	}
 	var kept []snap.Manifest
 	for _, m := range s.Store.List() {
@@ -328,7 +212,7 @@ func (a *Applier) adoptSnapshot(index uint64) error {
 		g.truncate(index)
 		return nil
 	}
-	if len(kept) < snapshotsKept || g.State != nil { // what is on disk in its place is truncated by commits
+	if len(kept) < snapshotsKept || g.State != nil { // with a state on disk, its commits truncate the log
 		return nil
 	}
 	s.oldest.Store(kept[len(kept)-1].Index)
@@ -336,21 +220,95 @@ func (a *Applier) adoptSnapshot(index uint64) error {
 	return nil
 }
 
-// Distrust lets go of a snapshot that cannot be read. If it is the newest one, raft gets none until a new one is cut.
-func (g *Group) Distrust(index uint64) {
-	g.Snapshots.distrusted.Store(index)
-	if index == g.Snapshots.index() {
-		g.Snapshots.stale.Store(true)
+// noWriter fails every write.
+type noWriter struct{}
+
+func (noWriter) Write([]byte) (int, error) { return 0, errors.New("the snapshot was given up") }
+
+// writeState has a state machine write its state. A panic there fails only this snapshot.
+func (g *Group) writeState(write func(io.Writer) error, w io.Writer) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			g.logPanic("the snapshot of a state machine", v)
+			err = fmt.Errorf("panic in the state machine: %v", v)
+		}
+	}()
+	return write(w)
+}
+
+// writeFrozen writes a frozen state, beside the apply stage.
+func (g *Group) writeFrozen(write func(io.Writer) error, w io.Writer) error {
+	if s, ok := w.(interface{ SyncAlong() }); ok {
+		s.SyncAlong()
+	}
+	return g.writeState(write, untilClosed{g, w})
+}
+
+// untilClosed is a writer that fails once the node closes or the group is removed, so that neither waits for a large state.
+type untilClosed struct {
+	group *Group
+	io.Writer
+}
+
+func (u untilClosed) Write(b []byte) (int, error) {
+	if u.group.Node.Closing.Load() || u.group.GroupRemoved.Load() {
+		return 0, ErrClosed
+	}
+	return u.Writer.Write(b)
+}
+
+// snapshotWaiter is a pending call of WantSnapshot.
+type snapshotWaiter struct {
+	index uint64 // that the snapshot must reach
+	end   func(index uint64, err error)
+}
+
+// WantSnapshot has the group take a snapshot now, unless the newest one is usable and contains all applied entries. end is
+// called once, with the index of the snapshot when that is on disk. A snapshot that a leader sends meanwhile also counts.
+func (g *Group) WantSnapshot(end func(index uint64, err error)) {
+	if !g.Shell.Apply(Task{waiter: end}) {
+		end(0, g.StopError())
 	}
 }
 
-// GiveUpLog has a snapshot take the place of the log, which has an entry that cannot be read and that pins the log of
-// all groups. Peers that still need such entries are sent the snapshot.
+// answerWaiters answers the waiters that the newest snapshot satisfies. If err is not nil, the other waiters fail with it.
+func (a *Applier) answerWaiters(err error) {
+	newest, stale := a.group.Snapshots.index(), a.group.Snapshots.stale.Load()
+	a.snapshotWaiters = slices.DeleteFunc(a.snapshotWaiters, func(w snapshotWaiter) bool {
+		switch {
+		case w.index <= newest && !stale: // a stale snapshot may be damaged
+			w.end(newest, nil)
+		case err != nil:
+			w.end(0, err)
+		default:
+			return false
+		}
+		return true
+	})
+}
+
+// failSnapshot handles a snapshot that could not be taken. The log keeps its entries meanwhile.
+//
+// Raft asks again with the next heartbeat, and a state machine that cannot be frozen would hardly do anything else. So from
+// the third failure in a row on, raft's requests are ignored for a growing pause, an election timeout at most.
+func (a *Applier) failSnapshot(err error) {
+	pause := min(1<<min(max(a.snapshotFailures-1, 0), 10)-1, a.group.Node.ElectionTicks)
+	a.group.Snapshots.pausedUntil.Store(a.group.Node.Peers.Ticks() + int64(pause))
+	a.snapshotFailures++
+	if !errors.Is(err, ErrClosed) {
+		a.group.Log.Error("snapshot not taken", "err", err)
+		a.group.Shell.Emit(Event{Kind: SnapshotFailed, Detail: "not taken: " + err.Error()})
+	}
+	a.answerWaiters(fmt.Errorf("node: group %d: snapshot not taken: %w", a.group.ID, err))
+}
+
+// GiveUpLog replaces the log by a snapshot, because the log has an entry that cannot be read, and that entry keeps the shared
+// log of all groups from shrinking. Peers that still need the truncated entries are sent the snapshot.
 func (g *Group) GiveUpLog() {
 	if g.Begun.Load() {
 		g.Snapshots.unreadable.Store(true)
 		if g.State != nil {
-			g.Shell.Apply(Task{commit: true}) // which is as good
+			g.Shell.Apply(Task{commit: true}) // a commit serves in place of a snapshot
 			return
 		}
 		g.Snapshots.stale.Store(true)

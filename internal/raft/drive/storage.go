@@ -11,10 +11,11 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// storage is what raft reads: the group's log, and its snapshots. Raft calls it on the event loop only.
+// storage is what raft reads: the log and the snapshots of a group. Raft calls it on the event loop only. Its method Snapshot
+// is in snapshotsend.go.
 //
-// Raft panics on every error but that an entry was compacted or is not there yet, and that a snapshot is still to be
-// made. Only Entries and Snapshot read the disk.
+// Raft panics on every error except ErrCompacted, ErrUnavailable and ErrSnapshotTemporarilyUnavailable. Only Entries reads the
+// disk.
 type storage struct {
 	*wal.Group
 	driver *Driver
@@ -25,7 +26,7 @@ type storage struct {
 
 var _ raft.Storage = (*storage)(nil)
 
-// InitialState returns the state of the log at the start of this life.
+// InitialState returns the state that the log had when the group started.
 func (s *storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return &pb.HardState{Term: new(s.hardState.Term), Vote: new(s.hardState.Vote),
 		Commit: new(s.hardState.Commit)}, s.confState, nil
@@ -37,10 +38,14 @@ func (s *storage) FirstIndex() (uint64, error) { return s.Group.FirstIndex(), ni
 // LastIndex returns the index of the last entry in the log.
 func (s *storage) LastIndex() (uint64, error) { return s.Group.LastIndex(), nil }
 
-// Entries returns entries of the log from lo on, and stops in front of one that cannot be read. If that is the first one
-// it counts as compacted once it is applied here: a follower that needs it is sent a snapshot, which also takes the
-// place of the damaged part of this log. An entry that is still to be applied has no substitute here, so raft gets the
-// error, and the group stops: the next start of the node finds the damage and has it repaired by the other members.
+// Entries returns entries of the log from lo on, and stops before an entry that cannot be read. If the very first entry cannot
+// be read, there are two cases.
+//
+// An applied entry counts as compacted. A follower that needs it is sent a snapshot, which also replaces the damaged part of
+// this log.
+//
+// An entry that is not applied yet has no substitute here. Raft gets the error and the group stops. The next start of the node
+// finds the damage and fetches the entry from the other members.
 func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 	if core := s.driver.core; core != nil && core.LooksForChanges() {
 		return s.kinds(lo, hi), nil
@@ -49,7 +54,7 @@ func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 	if !unreadable(err) {
 		return entries, err
 	}
-	// Once more, because the fault may have been in the reading, and one by one.
+	// Read again, entry by entry: the error may be transient, or concern a later entry.
 	g := s.driver.Group
 	entries = nil
 	for next, bytes := lo, uint64(0); next < hi && bytes < maxBytes; next++ {
@@ -93,24 +98,11 @@ func (s *storage) kinds(lo, hi uint64) []*pb.Entry {
 	return ordinary[:n:n] // raft may append to it
 }
 
-// unreadable reports whether an error of the log is one of the disk.
+// unreadable reports whether an error of the log comes from the disk.
 func unreadable(err error) bool {
 	return err != nil && !errors.Is(err, raft.ErrCompacted) && !errors.Is(err, raft.ErrUnavailable) &&
 		!errors.Is(err, wal.ErrClosed)
 }
 
-// errUnreadable is why a group stops that cannot read what it has to apply.
+// errUnreadable is why a group stops when it cannot read an entry that it has to apply.
 var errUnreadable = errors.New("cannot be read")
-
-// Snapshot returns the manifest of the newest snapshot, or of an older one whose transfer broke.
-func (s *storage) Snapshot() (*pb.Snapshot, error) {
-	if unfinished := s.driver.resumableSnapshot(); unfinished != nil {
-		return unfinished, nil
-	}
-	snapshot, err := s.driver.SnapshotForPeers()
-	if err != nil && !errors.Is(err, raft.ErrSnapshotTemporarilyUnavailable) {
-		s.driver.Log.Error("snapshot cannot be sent", "err", err)
-		return nil, raft.ErrSnapshotTemporarilyUnavailable
-	}
-	return snapshot, err
-}

@@ -1,8 +1,6 @@
 package drive
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -177,27 +175,4 @@ func (n *Node) Commits() (updates []wal.Update) {
 		}
 	})
 	return updates
-}
-
-// truncate has the log writer drop the entries up to index. A full disk has it tried again, and so has a state on disk that is
-// committed before raft knows that it is applied.
-func (g *Group) truncate(index uint64) {
-	n := g.Node
-	n.Process.Upkeep(func() {
-		if g.GroupRemoved.Load() {
-			return
-		}
-		upTo := index
-		if g.Begun.Load() && g.Failure() == nil {
-			upTo = min(index, g.compactable.Load())
-		}
-		err := n.Wal().Compact(g.ID, upTo)
-		if errors.Is(err, wal.ErrDiskFull) || err == nil && upTo < index {
-			n.Process.Later(func() { g.truncate(index) })
-			return
-		}
-		if err != nil {
-			n.Process.Fail(fmt.Errorf("node: truncate the log of group %d up to %d: %w", g.ID, upTo, err))
-		}
-	})
 }
