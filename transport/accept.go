@@ -16,16 +16,15 @@ const (
 	handshakesMax = 64
 	// snapshotsMax bounds the snapshot streams that are received at once.
 	snapshotsMax = 64
-	// acceptPause is how long accepting rests after an error, such as too many open files.
+	// acceptPause is the pause after a failed accept, such as one with too many open files.
 	acceptPause = 50 * time.Millisecond
 )
 
-// inbound is an accepted connection of a lane that stays. Only the newest of a peer and lane
-// counts: a peer that dials again has given up the one before, even if this node has not yet
-// noticed.
+// inbound is an accepted connection of the urgent or the bulk lane. Only the newest one for a peer and lane is
+// used: a peer that dials again has abandoned its previous connection, even if this node has not noticed yet.
 type inbound struct {
 	conn   net.Conn
-	number uint64        // counts what was accepted: hellos may be read in another order
+	number uint64        // order of acceptance; hellos may be read in another order
 	done   chan struct{} // closed when nothing more is delivered from conn
 }
 
@@ -36,7 +35,7 @@ type inboundKey struct {
 
 // acceptLoop accepts until the listener is closed.
 func (t *Transport) acceptLoop() {
-	trouble := "" // as last logged; empty while connections can be accepted
+	lastReason := "" // as last logged; empty while connections can be accepted
 	for number := uint64(0); ; number++ {
 		conn, err := t.options.Listener.Accept()
 		if t.ctx.Err() != nil {
@@ -46,8 +45,8 @@ func (t *Transport) acceptLoop() {
 			return
 		}
 		if err != nil {
-			if reason := reasonOf(err); reason != trouble {
-				trouble = reason
+			if reason := reasonOf(err); reason != lastReason {
+				lastReason = reason
 				t.logger.Error("peer connections cannot be accepted", "node", t.options.NodeID,
 					"address", t.options.Address, "reason", reason)
 			}
@@ -56,13 +55,13 @@ func (t *Transport) acceptLoop() {
 			}
 			continue
 		}
-		trouble = ""
+		lastReason = ""
 		select {
 		case t.handshakes <- struct{}{}:
-			t.group.Go(func() { t.receive(conn, number) })
+			t.group.Go(func() { t.serveAccepted(conn, number) })
 		default:
 			conn.Close()
-			t.refused(conn, "handshakes", "too many connections without a handshake")
+			t.logClosed(conn, "handshakes", "too many connections without a handshake")
 		}
 	}
 }
@@ -78,12 +77,12 @@ func (t *Transport) pause(d time.Duration) bool {
 	}
 }
 
-// receive serves an accepted connection from its first byte to its last.
-func (t *Transport) receive(conn net.Conn, number uint64) {
+// serveAccepted serves an accepted connection until it closes.
+func (t *Transport) serveAccepted(conn net.Conn, number uint64) {
 	defer conn.Close()
 	stop := context.AfterFunc(t.ctx, func() { conn.Close() })
 	defer stop()
-	welcomed, h, p, err := t.welcome(conn)
+	welcomed, h, p, err := t.acceptHello(conn)
 	<-t.handshakes
 	if err != nil {
 		return
@@ -91,28 +90,28 @@ func (t *Transport) receive(conn net.Conn, number uint64) {
 	stopPeer := context.AfterFunc(p.ctx, func() { welcomed.Close() })
 	defer stopPeer()
 	if h.lane == laneSnapshot {
-		t.receiveSnapshots(welcomed, p)
+		t.receiveSnapshot(welcomed, p)
 		return
 	}
 	t.receiveLane(&inbound{conn: welcomed, number: number, done: make(chan struct{})}, p, h)
 }
 
-// welcome is the acceptor's side of the handshakes up to the decision. A refusal is answered
-// here; acceptance is answered once the connection before it has ended. It returns the connection
-// to go on with.
-func (t *Transport) welcome(conn net.Conn) (net.Conn, hello, *peer, error) {
-	conn, err := t.begin(conn)
+// acceptHello is the acceptor's side of the TLS and peer handshakes, up to the decision. It sends a refusal
+// itself. The caller sends the acceptance, after it has closed the lane's previous connection. From now on the
+// caller must use the returned connection.
+func (t *Transport) acceptHello(conn net.Conn) (net.Conn, hello, *peer, error) {
+	conn, err := t.serverTLS(conn)
 	var h hello
 	if err == nil {
 		h, err = readHello(conn)
 	}
 	if err != nil {
-		t.refused(conn, "stranger", reasonOf(err))
+		t.logClosed(conn, "stranger", reasonOf(err))
 		return conn, hello{}, nil, err
 	}
-	reason, text := t.identify(conn, h)
+	reason, text := t.checkCertificate(conn, h)
 	if reason == accepted {
-		reason, text = t.judge(h)
+		reason, text = t.checkHello(h)
 	}
 	var p *peer
 	switch reason {
@@ -120,7 +119,7 @@ func (t *Transport) welcome(conn net.Conn) (net.Conn, hello, *peer, error) {
 		p, reason, text = t.learn(h)
 	case wrongNode:
 		if lifeid.Same(h.target, t.options.NodeID) {
-			p = t.meet(h)
+			p = t.learnFromOtherLife(h)
 		}
 	case notAdmitted:
 		p = (*t.peers.Load())[h.node]
@@ -134,13 +133,13 @@ func (t *Transport) welcome(conn net.Conn) (net.Conn, hello, *peer, error) {
 	return conn, h, nil, t.refuse(conn, h, reason, text)
 }
 
-// refuse answers a hello with the reason why not, and returns it.
+// refuse sends and logs the refusal of a hello, and returns it as an error.
 func (t *Transport) refuse(conn net.Conn, h hello, reason refusalReason, text string) error {
-	w := t.reply()
+	w := t.newWelcome()
 	w.reason, w.text = reason, text
 	_, err := conn.Write(w.encode())
-	isUsual := reason == wrongNode && lifeid.Same(h.target, t.options.NodeID)
-	if !isUsual && t.said.news(fmt.Sprintf("refusal %d %s", h.node, h.address), text) {
+	isOtherLife := reason == wrongNode && lifeid.Same(h.target, t.options.NodeID)
+	if !isOtherLife && t.logFilter.isNew(fmt.Sprintf("refusal %d %s", h.node, h.address), text) {
 		t.logger.Warn("peer refused", "node", t.options.NodeID, "address", t.options.Address,
 			"peer", h.node, "peer_address", h.address, "remote", conn.RemoteAddr().String(),
 			"reason", reason.String(), "detail", text)
@@ -148,7 +147,7 @@ func (t *Transport) refuse(conn net.Conn, h hello, reason refusalReason, text st
 	return errors.Join(&refusedError{reason: reason, node: h.node, text: text}, err)
 }
 
-func (t *Transport) reply() welcome {
+func (t *Transport) newWelcome() welcome {
 	self := t.self.Load()
 	return welcome{
 		version: protocolVersion, node: self.id,
@@ -157,8 +156,8 @@ func (t *Transport) reply() welcome {
 	}
 }
 
-// refused logs a connection that was closed without an answer, once for each host and reason.
-func (t *Transport) refused(conn net.Conn, subject, reason string) {
+// logClosed logs a connection that was closed without an answer, once for each host and reason.
+func (t *Transport) logClosed(conn net.Conn, subject, reason string) {
 	if t.ctx.Err() != nil {
 		return
 	}
@@ -167,22 +166,21 @@ func (t *Transport) refused(conn net.Conn, subject, reason string) {
 	if err != nil {
 		host = remote
 	}
-	if t.said.news(subject+" "+host, reason) {
+	if t.logFilter.isNew(subject+" "+host, reason) {
 		t.logger.Warn("connection closed", "node", t.options.NodeID, "address", t.options.Address,
 			"remote", remote, "reason", reason)
 	}
 }
 
-// answer completes the handshake and lifts its deadline.
-func (t *Transport) answer(conn net.Conn) error {
-	if _, err := conn.Write(t.reply().encode()); err != nil {
+// sendWelcome completes the handshake and clears its deadline.
+func (t *Transport) sendWelcome(conn net.Conn) error {
+	if _, err := conn.Write(t.newWelcome().encode()); err != nil {
 		return err
 	}
 	return conn.SetDeadline(time.Time{})
 }
 
-// receiveLane takes the place of the lane's connection before it and delivers frames until the
-// connection breaks.
+// receiveLane replaces the lane's previous connection, and delivers frames until the connection breaks.
 func (t *Transport) receiveLane(in *inbound, p *peer, h hello) {
 	conn, key := in.conn, inboundKey{peer: p.id, lane: h.lane}
 	defer close(in.done)
@@ -191,41 +189,42 @@ func (t *Transport) receiveLane(in *inbound, p *peer, h hello) {
 		return
 	}
 	if older != nil {
-		// The order of a stream includes that the older connection's frames come first.
+		// To keep the lane's order, wait until the older connection delivers no more frames.
 		older.conn.Close()
 		<-older.done
 	}
 	defer t.forgetInbound(key, in)
-	// Reconnect closes what it finds here. What the handler had learned before counts now.
-	if reason, text := t.judge(h); reason != accepted {
+	// Check the hello again: a Reconnect before replaceInbound has missed this connection.
+	if reason, text := t.checkHello(h); reason != accepted {
 		_ = t.refuse(conn, h, reason, text) // which logs it
 		return
 	}
-	if err := t.answer(conn); err != nil {
+	if err := t.sendWelcome(conn); err != nil {
 		return
 	}
 	for _, l := range p.lanes {
-		l.hurry()
+		l.skipBackoff()
 	}
-	t.said.news(fmt.Sprintf("refusal %d %s", h.node, h.address), "")
+	t.logFilter.isNew(fmt.Sprintf("refusal %d %s", h.node, h.address), "")
 	err := t.deliver(conn, p, h.lane)
 	if p.ctx.Err() != nil {
 		return
 	}
 	if isClosed(err) {
-		err = errGivenUp
+		err = errAbandoned
 	}
-	p.lastFailed(err)
+	p.setLastError(err)
 	if errors.Is(err, errDamaged) {
 		p.damaged.Add(1)
 		t.logPeer(slog.LevelError, "damaged frame from peer, connection closed", p,
 			"remote", conn.RemoteAddr().String(), "reason", reasonOf(err))
 	}
-	// Answers of the peer travelled on this connection: those not yet here may be lost.
+	// The peer's answers travel on this connection, so some may be lost.
 	t.notifier.lost(p.id)
 }
 
-// replaceInbound puts a connection in the place of the one before it, which it returns, unless there is a newer one.
+// replaceInbound registers a connection and returns the one that it replaces. It does nothing if a newer one is
+// registered.
 func (t *Transport) replaceInbound(key inboundKey, in *inbound) (older *inbound, isNewest bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -248,13 +247,13 @@ func (t *Transport) forgetInbound(key inboundKey, in *inbound) {
 // deliver hands the frames of a lane to the handler in order.
 func (t *Transport) deliver(conn net.Conn, p *peer, lane uint8) error {
 	r := newFrameReader(conn, t.options.MaxFrameBytes, readBufferBytes)
-	r.onRefresh = func() error { return sendSign(conn) }
+	r.onRefresh = func() error { return sendPing(conn) }
 	for {
 		h, payload, err := r.next()
 		if err != nil {
 			return err
 		}
-		p.received(payload)
+		p.countReceived(payload)
 		switch {
 		case h.frameType == framePing:
 		case h.frameType == frameRaft:
@@ -271,9 +270,9 @@ func (t *Transport) deliver(conn net.Conn, p *peer, lane uint8) error {
 	}
 }
 
-// sendSign tells the dialler that its bytes are being read. The direction carries nothing else,
-// so it never blocks in practice; a deadline covers the rest.
-func sendSign(w net.Conn) error {
+// sendPing tells the dialler that its bytes are being read. Nothing else is sent in this direction, so the
+// write does not block in practice; the deadline is a safeguard.
+func sendPing(w net.Conn) error {
 	if err := w.SetWriteDeadline(time.Now().Add(hungTimeout)); err != nil {
 		return err
 	}

@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// referenceBytes is the size from which data is handed to the kernel where it lies instead
-	// of being copied next to the frame around it.
+	// referenceBytes is the size from which data is passed to the kernel by reference instead of being copied
+	// into the buffer.
 	referenceBytes = 16 << 10
-	// batchBytes is what one write aims at. More gains nothing and holds memory.
+	// batchBytes is the target size of one write. More gains nothing and holds memory.
 	batchBytes = 1 << 20
 )
 
-// batch collects frames for one write. Small data is copied into one buffer; large data is
-// referenced, which is safe because what is sent is never written to. It is used by one
-// goroutine and reused from write to write.
+// batch collects frames for one write. Small data is copied into one buffer. Large data is referenced, which is
+// safe because data is never modified once it is sent. A batch is used by one goroutine, and reused from write
+// to write.
 type batch struct {
 	buffer     []byte
 	references []reference
@@ -35,7 +35,7 @@ type reference struct {
 	data []byte
 }
 
-// reset forgets the frames, and the memory too where a rare large frame has grown it.
+// reset drops the frames, and also the buffer if a rare large frame has grown it.
 func (b *batch) reset() {
 	if cap(b.buffer) > 4*batchBytes {
 		b.buffer = nil
@@ -44,15 +44,15 @@ func (b *batch) reset() {
 	b.buffer, b.references, b.frames = b.buffer[:0], b.references[:0], 0
 }
 
-// begin opens a frame; what follows until end is its payload.
-func (b *batch) begin() {
+// openFrame starts a frame. Everything that is added until closeFrame is its payload.
+func (b *batch) openFrame() {
 	b.frameStart = len(b.buffer)
 	b.frameReference = len(b.references)
 	b.buffer = append(b.buffer, make([]byte, frameHeaderBytes)...)
 }
 
-// end closes the open frame by writing its header.
-func (b *batch) end(frameType uint8, kind Kind, group uint64) {
+// closeFrame writes the header of the open frame.
+func (b *batch) closeFrame(frameType uint8, kind Kind, group uint64) {
 	length, sum, at := 0, uint32(0), b.frameStart+frameHeaderBytes
 	for _, r := range b.references[b.frameReference:] {
 		sum = crc32.Update(sum, castagnoli, b.buffer[at:r.at])
@@ -83,22 +83,22 @@ func (b *batch) data(p []byte) {
 
 // raft adds a frame of messages of one group.
 func (b *batch) raft(group uint64, messages []*raftpb.Message) {
-	b.begin()
+	b.openFrame()
 	b.messages(messages)
-	b.end(frameRaft, 0, group)
+	b.closeFrame(frameRaft, 0, group)
 }
 
 // request adds a frame with an opaque payload.
 func (b *batch) request(group uint64, kind Kind, payload []byte) {
-	b.begin()
+	b.openFrame()
 	b.data(payload)
-	b.end(frameRequest, kind, group)
+	b.closeFrame(frameRequest, kind, group)
 }
 
 // ping adds an empty frame.
 func (b *batch) ping() {
-	b.begin()
-	b.end(framePing, 0, 0)
+	b.openFrame()
+	b.closeFrame(framePing, 0, 0)
 }
 
 // buffers returns the frames as the pieces of one write, valid until the next call of any

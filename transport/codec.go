@@ -54,9 +54,9 @@ const (
 )
 
 const (
-	// messageCost and entryCost are what a message and an entry weigh in memory beside their
-	// data. They are also more than the bytes these take on the wire, so that one figure bounds
-	// queues, frames and what a received frame decodes to.
+	// messageCost and entryCost are the memory that a message and an entry use besides their data. They also
+	// exceed the bytes on the wire, so one figure bounds queues, frames and the decoded size of a received
+	// frame.
 	messageCost = 384
 	entryCost   = 112
 )
@@ -64,7 +64,7 @@ const (
 // messageNumbers is the number of optional numeric fields, one flag bit each.
 const messageNumbers = 8
 
-// costOf returns what m weighs in queues and against the frame limit.
+// costOf returns the bytes that m counts for in queues and against the frame limit.
 func costOf(m *raftpb.Message) int64 {
 	n := int64(messageCost + len(m.Context))
 	for _, e := range m.Entries {
@@ -76,8 +76,8 @@ func costOf(m *raftpb.Message) int64 {
 	return n
 }
 
-// isNetworkMessage tells the types that travel between nodes from those that are addressed to
-// a node's own threads, which no peer may claim.
+// isNetworkMessage reports whether messages of a type travel between nodes. The other types are local to a
+// node, and must not be accepted from a peer.
 func isNetworkMessage(t raftpb.MessageType) bool {
 	switch t {
 	case raftpb.MsgProp, raftpb.MsgApp, raftpb.MsgAppResp, raftpb.MsgVote, raftpb.MsgVoteResp,
@@ -168,7 +168,7 @@ func (b *batch) entries(m *raftpb.Message) {
 	}
 }
 
-// number adds v unless the reader knows it already, and returns how to tell the reader so.
+// number adds v unless it equals the implied value, and returns the flag bits that say which applies.
 func (b *batch) number(v, implied uint64) byte {
 	if v == implied {
 		return numberImplied

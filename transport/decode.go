@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// messageSlot holds a message and all that its pointers point to, so that the messages of a
-// frame cost one allocation instead of one for each field.
+// messageSlot holds a message and the values that its pointer fields point to, so that the messages of a frame
+// cost one allocation instead of one for each field.
 type messageSlot struct {
 	message     raftpb.Message
 	messageType raftpb.MessageType
@@ -17,17 +17,17 @@ type messageSlot struct {
 	numbers     [messageNumbers]uint64
 }
 
-// entrySlot is to entries what messageSlot is to messages. Nothing is shared between entries,
-// so that writing through one entry's pointer, wrong as it would be, changes no other.
+// entrySlot is the same for an entry. Entries share no values, so a mistaken write through one entry's pointer
+// changes no other entry.
 type entrySlot struct {
 	entry       raftpb.Entry
 	entryType   raftpb.EntryType
 	term, index uint64
 }
 
-// decodeMessages decodes the payload of a raft frame. Contexts and entries' data alias payload,
-// which the caller therefore gives up. limit bounds the memory that the messages take beside
-// their data; it is checked before the memory is taken.
+// decodeMessages decodes the payload of a raft frame. Contexts and entry data alias payload, so the caller must
+// not reuse it. limit bounds the memory of the messages besides their data, and is checked before each
+// allocation.
 func decodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {
 	c := cursor{data: payload, budget: limit}
 	if len(payload) < 4 {
@@ -35,7 +35,7 @@ func decodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {
 	}
 	count := binary.LittleEndian.Uint32(payload)
 	c.at = 4
-	if !c.take(uint64(count), messageCost) {
+	if !c.reserve(uint64(count), messageCost) {
 		return nil, c.damaged("%d messages", count)
 	}
 	slots, messages := makeSlots(int(count))
@@ -51,7 +51,7 @@ func decodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {
 	return messages, nil
 }
 
-// makeSlots makes room for messages. Most frames have one, which takes a single allocation.
+// makeSlots allocates count messages. Most frames have one, which takes a single allocation.
 func makeSlots(count int) ([]messageSlot, []*raftpb.Message) {
 	if count == 1 {
 		one := new(struct {
@@ -78,9 +78,9 @@ func (c *cursor) damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: raft payload at byte %d: %s", errDamaged, c.at, what)
 }
 
-// take reserves memory for count items that cost bytes each and take at least one byte of the
-// payload each.
-func (c *cursor) take(count uint64, cost int64) bool {
+// reserve charges the budget for count items of cost bytes each. It reports false if they exceed the budget, or
+// if the payload has less than one byte left for each.
+func (c *cursor) reserve(count uint64, cost int64) bool {
 	if count > uint64(len(c.data)-c.at) || int64(count)*cost > c.budget {
 		return false
 	}
@@ -102,8 +102,8 @@ func (c *cursor) uvarint() uint64 {
 	return v
 }
 
-// bytes returns a length-prefixed part of the payload, never nil, without room to append into
-// what follows it.
+// bytes returns a length-prefixed part of the payload, which is nil only after a failure. Its capacity is
+// capped, so that an append cannot overwrite what follows.
 func (c *cursor) bytes() []byte {
 	n := c.uvarint()
 	if n > uint64(len(c.data)-c.at) {
@@ -171,7 +171,7 @@ func (c *cursor) numbers(flags uint16, slot *messageSlot) {
 
 func (c *cursor) entries(m *raftpb.Message) error {
 	count := c.uvarint()
-	if count == 0 || !c.take(count, entryCost) {
+	if count == 0 || !c.reserve(count, entryCost) {
 		return c.damaged("%d entries", count)
 	}
 	slots := make([]entrySlot, count)

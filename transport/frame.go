@@ -18,24 +18,24 @@ import (
 //	+--------+------+------+----------+-----------------+-------------+------------+---------+
 //	  u32      u8     u8     u16 = 0    u64               u32           u32          length bytes
 //
-// Both checksums are CRC-32C: the header's covers the 20 bytes before it, the payload's covers
-// the payload. The header has one of its own because the length decides how much memory is
-// taken and how long the reader waits, before the payload can be checked.
+// Both checksums are CRC-32C: the header's covers the 20 bytes before it, the payload's covers the payload. The
+// header has its own because the reader must trust the length, to allocate and to wait, before it can check the
+// payload.
 const frameHeaderBytes = 24
 
-// The types of frames. The peer protocol's version covers their meaning, so a frame of another
-// type is an error of the peer and ends the connection.
+// The types of frames. They are fixed by the protocol version, so any other type is an error and closes the
+// connection.
 const (
 	frameRaft     = 1 // messages of one group, see codec.go
 	frameRequest  = 2 // an opaque payload; kind is the caller's
-	framePing     = 3 // empty: says that the sender lives
+	framePing     = 3 // empty; shows that the sender is alive
 	frameSnapshot = 4 // opens a snapshot stream: u64 body size, then a MsgSnap as in frameRaft; see openingPlain
 	frameChunk    = 5 // the next bytes of the snapshot's body
-	frameResult   = 6 // the receiver's answer to a snapshot: kind 0 = stored, else payload = why
-	frameResume   = 7 // the receiver's word where the body is to begin: u64 offset
+	frameResult   = 6 // the receiver's answer to a snapshot: kind 0 = stored, else the payload is the reason
+	frameResume   = 7 // from the receiver: u64 offset at which the body is to begin
 )
 
-// The kinds of an opening frame. A sender uses the second one only towards a receiver that has featureResume.
+// The kinds of a frameSnapshot. A sender uses openingResumes only if the receiver has featureResume.
 const (
 	openingPlain   Kind = 0
 	openingResumes Kind = 1 // the sender waits for a frameResume before it sends the body
@@ -49,16 +49,16 @@ const (
 	hungTimeout = 10 * time.Second
 	// pingInterval is how long a writer is silent before it sends a ping.
 	pingInterval = 2 * time.Second
-	// refreshInterval is how often deadlines are moved and, by acceptors, signs of life are
-	// sent while bytes arrive. Doing so for each read would cost as much as the read.
+	// refreshInterval is how often a reader extends its deadline while bytes arrive, and how often an acceptor
+	// sends a ping then. Doing so for each read would cost as much as the read.
 	refreshInterval = time.Second
 )
 
 // castagnoli is never written after its initialisation.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errDamaged marks bytes that are not what the peer can have meant to send: a checksum that
-// does not match, a length beyond the limit, a message that does not decode.
+// errDamaged marks invalid bytes from a peer: a checksum that does not match, a length beyond the limit, a
+// message that does not decode.
 var errDamaged = errors.New("damaged frame")
 
 type frameHeader struct {
@@ -122,8 +122,8 @@ func newFrameReader(conn net.Conn, limit int64, bufferBytes int) *frameReader {
 	return &frameReader{conn: conn, limit: limit, buffer: make([]byte, bufferBytes)}
 }
 
-// next returns the next frame. The payload is freshly allocated with exactly its size and
-// belongs to the caller: what the payload's parts are kept for never pins the read buffer.
+// next returns the next frame. The payload is newly allocated with its exact size and belongs to the caller, so
+// keeping a part of it never pins the read buffer.
 func (r *frameReader) next() (frameHeader, []byte, error) {
 	if err := r.fill(frameHeaderBytes); err != nil {
 		return frameHeader{}, nil, err
@@ -179,8 +179,8 @@ func (r *frameReader) fill(n int) error {
 	return nil
 }
 
-// read reads once. It moves the deadline before the read, not after: a caller that was busy with
-// the frame before for longer than the deadline finds the bytes that arrived meanwhile.
+// read reads once. It extends the deadline before the read, not after it, so that a caller that spent a long
+// time on the previous frame does not time out on bytes that have already arrived.
 func (r *frameReader) read(p []byte) (int, error) {
 	if now := time.Now(); now.Sub(r.refreshed) >= refreshInterval {
 		if err := r.refresh(now); err != nil {
@@ -208,7 +208,7 @@ func unexpectedEOF(err error) error {
 	return err
 }
 
-// pingFrame returns an empty frame that only shows that the sender lives.
+// pingFrame returns an encoded framePing.
 func pingFrame() []byte {
 	b := make([]byte, frameHeaderBytes)
 	putFrameHeader(b, frameHeader{frameType: framePing})

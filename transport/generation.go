@@ -8,9 +8,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// otherCluster tells why two nodes whose identities differ do not talk. Of two generations of a cluster only the
-// later one lives.
-func otherCluster(a uint64, identityA string, b uint64, identityB string) string {
+// describeClusterMismatch explains why two nodes with different identities refuse each other. Of two
+// generations of a cluster, only the later one is valid.
+func describeClusterMismatch(a uint64, identityA string, b uint64, identityB string) string {
 	clusterA, generationA := generation.Split(identityA)
 	clusterB, generationB := generation.Split(identityB)
 	if clusterA != clusterB {
@@ -27,14 +27,14 @@ func otherCluster(a uint64, identityA string, b uint64, identityB string) string
 // identity names the cluster that this node belongs to now, and its generation.
 func (t *Transport) identity() string { return *t.cluster.Load() }
 
-// belongs reports whether a peer that means to reach this node is of its cluster and generation. It is also when this
-// node takes on the identity of the peer.
-func (t *Transport) belongs(h hello) bool {
+// inSameCluster reports whether the sender of h has this node's cluster and generation. If not, and the hello
+// is meant for this member, it first tries to adopt the sender's identity.
+func (t *Transport) inSameCluster(h hello) bool {
 	return h.cluster == t.identity() || lifeid.Same(h.target, t.options.NodeID) && t.adopt(h.node, h.cluster)
 }
 
-// adopt asks the handler whether this node goes over to another identity. If it does, whatever was agreed under the one
-// before ends: both sides introduce themselves again.
+// adopt asks the handler whether this node switches to another identity. If so, it reconnects all peers,
+// because their handshakes named the old one.
 func (t *Transport) adopt(peer uint64, identity string) bool {
 	if identity == "" {
 		return false
@@ -64,8 +64,9 @@ func (t *Transport) adopt(peer uint64, identity string) bool {
 	return true
 }
 
-// hearRefusal takes on the identity of a peer that has refused this node for its own, if that is allowed.
-func (t *Transport) hearRefusal(w welcome, target uint64) {
+// adoptFromRefusal tries to adopt the identity of a peer that has refused this node for being in another
+// cluster.
+func (t *Transport) adoptFromRefusal(w welcome, target uint64) {
 	if w.reason == wrongCluster && lifeid.Same(w.node, target) {
 		t.adopt(w.node, w.cluster)
 	}

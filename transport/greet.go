@@ -11,20 +11,20 @@ import (
 	"github.com/connectraft/connect/internal/security/certs"
 )
 
-// strangerError tells that the other side does not speak the peer protocol at all.
-type strangerError struct{ start []byte }
+// wrongProtocolError reports that the other side does not speak the peer protocol.
+type wrongProtocolError struct{ start []byte }
 
-func (e *strangerError) Error() string {
+func (e *wrongProtocolError) Error() string {
 	if e.isTLS() {
 		return "it speaks TLS, and this node has no [tls] in its configuration"
 	}
-	return "not a Connect node: it speaks " + e.guess()
+	return "not a Connect node: it speaks " + e.guessProtocol()
 }
 
-func (e *strangerError) isTLS() bool { return len(e.start) > 0 && e.start[0] == certs.RecordStart }
+func (e *wrongProtocolError) isTLS() bool { return len(e.start) > 0 && e.start[0] == certs.RecordStart }
 
-// guess names what usually ends up on a wrong port.
-func (e *strangerError) guess() string {
+// guessProtocol names the protocol, if it is one that often reaches a wrong port.
+func (e *wrongProtocolError) guessProtocol() string {
 	start := string(e.start)
 	for _, word := range []string{"GET ", "POST", "HEAD", "PUT ", "OPTI", "DELE", "HTTP", "PRI "} {
 		if strings.HasPrefix(start, word) {
@@ -34,7 +34,7 @@ func (e *strangerError) guess() string {
 	return fmt.Sprintf("something that begins with %q", e.start[:min(len(e.start), 8)])
 }
 
-// refusedError is how a dialler sees a refusal.
+// refusedError reports a refused handshake.
 type refusedError struct {
 	reason refusalReason
 	node   uint64
@@ -47,8 +47,9 @@ func (e *refusedError) Error() string {
 	return fmt.Sprintf("refused by node %d: %s: %s", lifeid.Member(e.node), e.reason, e.text)
 }
 
-// tellRefusal tells the handler of a refusal that concerns this node itself, if it wants to know.
-func (t *Transport) tellRefusal(p *peer, err error) {
+// reportRefusal calls the RefusalHandler, if there is one, when a peer has refused this node as removed or not
+// admitted.
+func (t *Transport) reportRefusal(p *peer, err error) {
 	r, ok := errors.AsType[*refusedError](err)
 	if !ok || r.reason != notAdmitted && r.reason != removedNode {
 		return
@@ -80,7 +81,7 @@ func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, er
 		return welcome{}, err
 	}
 	if w.reason != accepted {
-		t.hearRefusal(w, target)
+		t.adoptFromRefusal(w, target)
 		return welcome{}, &refusedError{reason: w.reason, node: w.node, text: w.text, incarnation: w.incarnation}
 	}
 	if err := t.checkWelcome(w, target); err != nil {
@@ -89,7 +90,7 @@ func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, er
 	return w, conn.SetDeadline(time.Time{})
 }
 
-// checkWelcome guards against an acceptor that is less careful than ours.
+// checkWelcome repeats the acceptor's checks, in case its implementation omits them.
 func (t *Transport) checkWelcome(w welcome, target uint64) error {
 	if w.version != protocolVersion {
 		return fmt.Errorf("handshake: node %d chose protocol version %d", lifeid.Member(w.node), w.version)
@@ -103,8 +104,8 @@ func (t *Transport) checkWelcome(w welcome, target uint64) error {
 	return nil
 }
 
-// judge is the acceptor's decision on a hello. The text completes the line that both sides log.
-func (t *Transport) judge(h hello) (refusalReason, string) {
+// checkHello accepts or refuses a hello. Both sides log the text of a refusal.
+func (t *Transport) checkHello(h hello) (refusalReason, string) {
 	o, self := &t.options, t.self.Load()
 	from, to := lifeid.Member(h.node), lifeid.Member(h.target)
 	switch {
@@ -112,8 +113,8 @@ func (t *Transport) judge(h hello) (refusalReason, string) {
 		return unsupportedVersion, fmt.Sprintf(
 			"node %d speaks peer protocol %d to %d, node %d speaks %d: upgrade the older one",
 			from, h.versionMin, h.versionMax, o.NodeID, protocolVersion)
-	case !t.belongs(h):
-		return wrongCluster, otherCluster(from, h.cluster, o.NodeID, t.identity())
+	case !t.inSameCluster(h):
+		return wrongCluster, describeClusterMismatch(from, h.cluster, o.NodeID, t.identity())
 	case h.node == self.id && h.incarnation == self.incarnation && h.address == o.Address:
 		return ownID, fmt.Sprintf("node %d reached itself at the address it has for node %d", from, to)
 	case from == o.NodeID:
@@ -132,7 +133,7 @@ func (t *Transport) judge(h hello) (refusalReason, string) {
 	return accepted, ""
 }
 
-// admit asks the handler, if it has an opinion.
+// admit asks the handler, if it is an Admitter.
 func (t *Transport) admit(node, incarnation uint64, address string) error {
 	if a, ok := t.options.Handler.(Admitter); ok {
 		return a.AdmitPeer(node, incarnation, address)

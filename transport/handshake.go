@@ -32,9 +32,9 @@ import (
 //	u64 node id · u64 incarnation · u16 length and cluster id · u16 length and text for people ·
 //	u32 features, left out when there are none
 //
-// The layout is the same in every version; later versions may append to the bodies, and readers
-// skip what they do not know. Nothing else travels before a welcome with reason zero, so an
-// acceptor that closes after a refusal leaves no unread bytes that could destroy it.
+// The layout is the same in every version; later versions may append to the bodies, and readers skip what they
+// do not know. The dialler sends nothing more before a welcome with reason zero. So an acceptor that closes
+// after a refusal has no unread bytes, which would reset the connection and could discard the refusal.
 const (
 	helloMagic   = "CNCTPEER"
 	welcomeMagic = "CNCTREPL"
@@ -51,12 +51,12 @@ const (
 // ProtocolVersion is the newest version of the protocol between nodes that this package speaks.
 const ProtocolVersion = protocolVersion
 
-// The lanes of a connection, as the hello tells them.
+// The lanes, as numbered in a hello.
 const (
 	laneUrgent   = 0
 	laneBulk     = 1
 	laneSnapshot = 2
-	laneCount    = 2 // lanes with a stream of their own for as long as the peer is known
+	laneCount    = 2 // the lanes that stay connected while the peer is known
 )
 
 // The features of an acceptor, as its welcome tells them. A dialler uses those that it knows, and says in its frames that
@@ -68,7 +68,7 @@ const (
 	featureDelegated = 1 << 1
 )
 
-// refusalReason tells the dialler why it is not welcome.
+// refusalReason tells the dialler why it is refused.
 type refusalReason uint16
 
 const (
@@ -81,7 +81,7 @@ const (
 	removedNode        refusalReason = 6
 	tooMany            refusalReason = 7
 	malformedHello     refusalReason = 8
-	unproven           refusalReason = 9 // by a certificate
+	unproven           refusalReason = 9 // no valid certificate for the node id
 )
 
 func (r refusalReason) String() string {
@@ -110,7 +110,7 @@ type welcome struct {
 	incarnation uint64
 	cluster     string
 	text        string
-	features    uint32 // 0 = none, also when the acceptor does not tell any
+	features    uint32 // 0 if the welcome has none
 }
 
 func (h hello) encode() []byte {
@@ -186,8 +186,8 @@ func readWelcome(r io.Reader) (welcome, error) {
 	return w, handshakeError(&body)
 }
 
-// readHandshake reads one handshake message and not a byte more. It gives up at the first byte
-// that is not the magic's, so that a stranger is told apart without waiting for more.
+// readHandshake reads one handshake message and not a byte more. It fails at the first byte that differs from
+// the magic, so that it does not wait for more from a client of another protocol.
 func readHandshake(
 	r io.Reader, magic string,
 ) (first, second uint16, body codec.Reader, err error) {
@@ -196,7 +196,7 @@ func readHandshake(
 		m, err := r.Read(prefix[n:])
 		n += m
 		if got := prefix[:min(n, len(magic))]; !strings.HasPrefix(magic, string(got)) {
-			return 0, 0, body, &strangerError{start: bytes.Clone(prefix[:n])}
+			return 0, 0, body, &wrongProtocolError{start: bytes.Clone(prefix[:n])}
 		}
 		if err != nil && n < len(prefix) {
 			return 0, 0, body, fmt.Errorf("handshake: %w", err)

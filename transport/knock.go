@@ -5,8 +5,9 @@ import (
 	"errors"
 )
 
-// Knock says hello to a node that is no peer, and hangs up when it has answered. That node learns from it where
-// this one is, dials it, and hears why it is refused: for one that was removed, and may have forgotten it.
+// Knock performs a handshake with a node that is not a peer, and hangs up. That node learns this node's
+// address, dials it, and is told why it is refused. So a removed node finds out about its removal, even if it
+// has forgotten it.
 func (t *Transport) Knock(ctx context.Context, id uint64, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

@@ -16,41 +16,41 @@ const (
 	dialTimeout = 5 * time.Second
 	backoffMin  = 20 * time.Millisecond
 	backoffMax  = time.Second
-	// steadyAfter is how long a connection has to last for the next dial to be immediate. One
-	// that ends sooner was accepted by something that does not keep it.
+	// steadyAfter is how long a connection has to last to reset the backoff. So a peer that accepts and closes
+	// at once is not dialled in a tight loop.
 	steadyAfter = time.Second
 	// spareItems is the largest list of items that is kept for reuse.
 	spareItems = 4096
 )
 
-// lane is one stream to a peer: a bounded queue and the goroutine that keeps a connection and
-// writes what waits.
+// lane is one stream to a peer: a bounded queue, and a goroutine that keeps a connection open and writes the
+// queue to it.
 type lane struct {
 	transport *Transport
 	peer      *peer
 	number    uint8
 	queue     *queue
 	unsent    atomic.Bool                // the queue has something for the next flush
-	writer    atomic.Pointer[laneWriter] // of the connection; nil = there is none
-	kick      chan struct{}              // cuts a backoff short
-	dialled   string                     // the address of the newest attempt; the goroutine's
+	writer    atomic.Pointer[laneWriter] // nil while there is no connection
+	dialNow   chan struct{}              // ends a backoff early
+	dialled   string                     // address of the newest attempt; only run's goroutine uses it
 
 	mu struct {
 		sync.Mutex
-		abandon  context.CancelFunc // ends the current dial or connection
-		saidDrop bool               // a drop was logged since the lane was last connected
+		abandon    context.CancelFunc // ends the current dial or connection
+		dropLogged bool               // a drop was logged since the lane was last connected
 	}
 }
 
 func newLane(t *Transport, p *peer, number uint8) *lane {
 	return &lane{
 		transport: t, peer: p, number: number,
-		queue: newQueue(t.options.QueueBytes),
-		kick:  make(chan struct{}, 1),
+		queue:   newQueue(t.options.QueueBytes),
+		dialNow: make(chan struct{}, 1),
 	}
 }
 
-// reconnect gives up the current connection and dials at once.
+// reconnect closes the current connection and dials again at once.
 func (l *lane) reconnect() {
 	l.mu.Lock()
 	abandon := l.mu.abandon
@@ -58,13 +58,13 @@ func (l *lane) reconnect() {
 	if abandon != nil {
 		abandon()
 	}
-	l.hurry()
+	l.skipBackoff()
 }
 
-// hurry ends a backoff: there is reason to believe that the peer is there.
-func (l *lane) hurry() {
+// skipBackoff makes the lane dial at once, because the peer is probably reachable.
+func (l *lane) skipBackoff() {
 	select {
-	case l.kick <- struct{}{}:
+	case l.dialNow <- struct{}{}:
 	default:
 	}
 }
@@ -78,22 +78,22 @@ func (l *lane) run() {
 		if ctx.Err() != nil {
 			return
 		}
-		l.transport.tellRefusal(l.peer, err)
-		isOtherLife := l.transport.isOtherLife(l.peer, l.dialled, err)
-		if l.peer.broken(l.number, l.dialled, err) {
+		l.transport.reportRefusal(l.peer, err)
+		isOtherLife := l.transport.switchToOtherLife(l.peer, l.dialled, err)
+		if l.peer.recordFailure(l.number, l.dialled, err) {
 			level := slog.LevelWarn
-			if err == errGivenUp || isOtherLife { // as when a node starts
+			if err == errAbandoned || isOtherLife { // as when a node starts
 				level = slog.LevelInfo
 			}
 			l.transport.logPeer(level, "peer not connected", l.peer, "reason", reasonOf(err))
 		}
-		if lasted == 0 && err != errGivenUp {
+		if lasted == 0 && err != errAbandoned {
 			other, isTaken := reachedAnother(err)
 			isTaken = isTaken && !isOtherLife
 			if isTaken {
 				l.transport.SetFallback(other, l.dialled)
 			}
-			l.peer.missed(l.dialled, isTaken)
+			l.peer.dialFailed(l.dialled, isTaken)
 		}
 		if lasted >= steadyAfter {
 			backoff = backoffMin
@@ -106,31 +106,31 @@ func (l *lane) run() {
 	}
 }
 
-// wait pauses for half to all of d and reports whether it was cut short.
-func (l *lane) wait(ctx context.Context, d time.Duration) (hurried bool) {
+// wait pauses for half to all of d, and reports whether skipBackoff ended the pause.
+func (l *lane) wait(ctx context.Context, d time.Duration) (skipped bool) {
 	timer := time.NewTimer(d/2 + rand.N(d/2))
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 	case <-timer.C:
-	case <-l.kick:
+	case <-l.dialNow:
 		return true
 	}
 	return false
 }
 
-// attempt dials, greets and serves one connection until it ends, and tells how long it lasted, which
-// is 0 when there was none.
+// attempt dials, greets and serves one connection until it ends. It returns how long the connection lasted, or
+// 0 if none was established.
 func (l *lane) attempt(ctx context.Context) (time.Duration, error) {
 	ctx, abandon := context.WithCancel(ctx)
 	defer abandon()
 	l.mu.Lock()
 	l.mu.abandon = abandon
 	l.mu.Unlock()
-	l.dialled = l.peer.address() // after abandon: a change from now on ends the attempt
+	l.dialled = l.peer.address() // read after abandon is set, so that a later change aborts the attempt
 	conn, w, err := l.transport.connect(ctx, l.peer, l.dialled, l.number)
 	if err != nil && ctx.Err() != nil {
-		err = errGivenUp
+		err = errAbandoned
 	}
 	if err != nil {
 		return 0, err
@@ -140,14 +140,14 @@ func (l *lane) attempt(ctx context.Context) (time.Duration, error) {
 	begun := time.Now()
 	err = l.serve(ctx, conn, w.incarnation)
 	if ctx.Err() != nil {
-		err = errGivenUp
+		err = errAbandoned
 	}
 	return time.Since(begun), err
 }
 
-// errGivenUp is why a connection, or the attempt to make one, ended that this node has given up. The peer has another address,
-// or dialled again, or both have to introduce themselves anew.
-var errGivenUp = errors.New("given up by this node for a new one")
+// errAbandoned reports that this node has closed a connection, or aborted a dial, on purpose: the peer has a
+// new address or has dialled again, or the handshake has to be repeated.
+var errAbandoned = errors.New("given up by this node for a new one")
 
 // connect opens a connection to p for a lane. The name is resolved anew by each dial.
 func (t *Transport) connect(ctx context.Context, p *peer, address string, lane uint8) (net.Conn,
@@ -176,20 +176,20 @@ func (l *lane) serve(ctx context.Context, conn net.Conn, incarnation uint64) err
 	t := l.transport
 	ended := make(chan error, 1)
 	go func() {
-		err := readSigns(conn)
+		err := readPings(conn)
 		conn.Close() // ends a write that the peer does not read
 		ended <- err
 	}()
 
 	l.mu.Lock()
-	l.mu.saidDrop = false
+	l.mu.dropLogged = false
 	l.mu.Unlock()
 	if l.queue.open() {
 		t.notifier.lost(l.peer.id)
 	}
 	w := newLaneWriter(l, conn)
 	l.writer.Store(w) // before the peer counts as connected: a flush may write from then on
-	if l.peer.established(l.number, incarnation) {
+	if l.peer.laneConnected(l.number, incarnation) {
 		t.logPeer(slog.LevelInfo, "peer connected", l.peer, "incarnation", incarnation)
 	}
 	err := w.run(ctx, ended)
@@ -198,26 +198,26 @@ func (l *lane) serve(ctx context.Context, conn net.Conn, incarnation uint64) err
 	if readErr := <-ended; isClosed(err) {
 		err = readErr // the reader closed the connection, and knows why
 	}
-	unwritten := w.end() // before shut: a flush that is under way still takes what it wrote off the account
-	l.peer.drops.Add(uint64(unwritten + l.queue.shut()))
-	l.peer.down(l.number)
+	unwritten := w.stop() // before close: a running flush still releases the bytes that it wrote
+	l.peer.drops.Add(uint64(unwritten + l.queue.close()))
+	l.peer.laneDisconnected(l.number)
 	return err
 }
 
-// logDrop logs that messages cannot be sent, once until the lane is connected anew.
+// logDrop logs that messages were dropped, once per connection.
 func (l *lane) logDrop(group uint64, err error) {
 	l.mu.Lock()
-	said := l.mu.saidDrop
-	l.mu.saidDrop = true
+	logged := l.mu.dropLogged
+	l.mu.dropLogged = true
 	l.mu.Unlock()
-	if !said {
+	if !logged {
 		l.transport.logPeer(slog.LevelWarn, "messages to peer dropped", l.peer,
 			"group", group, "reason", err.Error())
 	}
 }
 
-// readSigns reads the acceptor's signs of life until there is none for hungTimeout.
-func readSigns(conn net.Conn) error {
+// readPings reads the acceptor's pings, and fails when none arrives for hungTimeout.
+func readPings(conn net.Conn) error {
 	r := newFrameReader(conn, 0, 16*frameHeaderBytes)
 	for {
 		h, _, err := r.next()

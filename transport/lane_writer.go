@@ -10,25 +10,24 @@ import (
 	"time"
 )
 
-// flushBytes is the most that a flush writes by itself. To copy more takes longer than to wake the lane's
-// goroutine.
+// flushBytes is the most that Flush writes itself. Copying more takes longer than waking the lane's goroutine.
 const flushBytes = 32 << 10
 
-// laneWriter writes one connection, on the lane's goroutine or on that of a flush.
+// laneWriter writes to one connection, in the lane's goroutine or in the caller of Flush.
 type laneWriter struct {
 	lane *lane
 	conn net.Conn
-	raw  syscall.RawConn // nil when the connection cannot be written without waiting, as with TLS
+	raw  syscall.RawConn // nil if the connection has no non-blocking write, as with TLS
 
 	isSecure bool // with TLS
 
 	mu       sync.Mutex // held by the goroutine that writes
-	ended    bool
+	stopped  bool
 	batch    batch
-	rest     net.Buffers // what of the batch is still to be written
-	cost     int64       // of the batch, in the queue
-	taken    []item      // from the queue; gives its memory to the next ones
-	items    []item      // those of taken that are behind the batch
+	rest     net.Buffers // the unwritten part of the batch
+	cost     int64       // the batch's share of the queue's bytes
+	taken    []item      // the slice taken from the queue; its memory is reused
+	items    []item      // the items of taken that are not in a batch yet
 	deadline time.Time
 	written  uint64 // batches
 }
@@ -42,7 +41,7 @@ func newLaneWriter(l *lane, conn net.Conn) *laneWriter {
 	return w
 }
 
-// run writes until something fails. It puts back what it takes from ended.
+// run writes until an error occurs. If it receives from ended, it puts the value back for the caller.
 func (w *laneWriter) run(ctx context.Context, ended chan error) error {
 	idle := time.NewTicker(pingInterval)
 	defer idle.Stop()
@@ -66,11 +65,11 @@ func (w *laneWriter) run(ctx context.Context, ended chan error) error {
 	}
 }
 
-// drain writes all that waits, in batches.
+// drain writes everything that is queued, in batches.
 func (w *laneWriter) drain() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for w.fill() {
+	for w.nextBatch() {
 		if err := w.write(); err != nil {
 			return err
 		}
@@ -78,8 +77,7 @@ func (w *laneWriter) drain() error {
 	return nil
 }
 
-// ping writes one when nothing was written since there were so many batches, and returns how many there
-// are.
+// ping writes a ping if w.written still equals before, and returns w.written.
 func (w *laneWriter) ping(before uint64) (written uint64, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -91,24 +89,24 @@ func (w *laneWriter) ping(before uint64) (written uint64, err error) {
 	return w.written, err
 }
 
-// flush has what waits written: at once when that takes no waiting, else by the lane's goroutine.
+// flush writes the queue at once if that needs no waiting, and otherwise wakes the lane's goroutine.
 func (l *lane) flush() {
 	if w := l.writer.Load(); w == nil || !w.tryDrain() {
 		l.queue.signal()
 	}
 }
 
-// tryDrain writes what waits if no other goroutine writes, there is not much, and the kernel takes it at once.
-// It reports false when something is left to the lane's goroutine.
+// tryDrain writes the queue without blocking, if it is small and no other goroutine is writing. It reports
+// false if anything is left for the lane's goroutine.
 func (w *laneWriter) tryDrain() bool {
 	if w.raw == nil || w.lane.queue.bytes() > flushBytes || !w.mu.TryLock() {
 		return false
 	}
 	defer w.mu.Unlock()
-	if w.ended {
+	if w.stopped {
 		return false
 	}
-	if !w.fill() {
+	if !w.nextBatch() {
 		return true
 	}
 	for len(w.rest) > 0 {
@@ -118,13 +116,13 @@ func (w *laneWriter) tryDrain() bool {
 			return false
 		}
 	}
-	w.finish()
+	w.finishBatch()
 	return len(w.items) == 0
 }
 
-// fill puts what waits next into the batch, unless some of the one before is left, and reports whether
-// there is anything to write.
-func (w *laneWriter) fill() bool {
+// nextBatch encodes the next items into the batch, unless a part of the previous batch is unwritten. It reports
+// whether there is anything to write.
+func (w *laneWriter) nextBatch() bool {
 	if len(w.rest) > 0 {
 		return true
 	}
@@ -132,7 +130,7 @@ func (w *laneWriter) fill() bool {
 		if cap(w.taken) > spareItems {
 			w.taken = nil
 		}
-		w.taken = w.lane.queue.takeAll(w.taken)
+		w.taken = w.lane.queue.popAll(w.taken)
 		w.items = w.taken
 	}
 	n := 0
@@ -147,7 +145,7 @@ func (w *laneWriter) fill() bool {
 	return n > 0
 }
 
-// write writes the rest of the batch and waits for as long as that takes.
+// write writes the rest of the batch. It blocks for as long as the connection makes progress.
 func (w *laneWriter) write() error {
 	for len(w.rest) > 0 {
 		if now := time.Now(); w.deadline.Sub(now) < hungTimeout-refreshInterval {
@@ -161,12 +159,12 @@ func (w *laneWriter) write() error {
 			return err
 		}
 	}
-	w.finish()
+	w.finishBatch()
 	return nil
 }
 
-// writeOnce writes what it can and leaves the rest. With TLS that is one record: a write that times out in the middle is the
-// end of the connection, so each has a time of its own.
+// writeOnce makes one write call. With TLS it writes only one record, because a TLS write that times out breaks
+// the connection; so each record gets its own deadline.
 func (w *laneWriter) writeOnce() (int64, error) {
 	piece := w.rest[0]
 	if w.isSecure {
@@ -179,17 +177,17 @@ func (w *laneWriter) writeOnce() (int64, error) {
 	return int64(n), err
 }
 
-// advance takes n written bytes, of the first piece, off the rest.
+// advance removes n written bytes from the first piece of rest.
 func (w *laneWriter) advance(n int) {
 	w.rest[0] = w.rest[0][n:]
 	if len(w.rest[0]) == 0 {
-		w.rest[0] = nil // the batch reuses the slice: what was written must not stay in it
+		w.rest[0] = nil // the batch reuses the slice, which must not keep the data in memory
 		w.rest = w.rest[1:]
 	}
 }
 
-// finish makes room for the next batch when one is written.
-func (w *laneWriter) finish() {
+// finishBatch counts a written batch and releases its share of the queue.
+func (w *laneWriter) finishBatch() {
 	w.lane.peer.sentFrames.Add(uint64(w.batch.frames))
 	w.lane.peer.sentBytes.Add(uint64(w.batch.bytes()))
 	w.lane.queue.release(w.cost)
@@ -198,15 +196,16 @@ func (w *laneWriter) finish() {
 	w.written++
 }
 
-// end has flushes leave the connection alone and returns how many frames were taken and not written.
-func (w *laneWriter) end() int {
+// stop keeps later flushes from using the connection. It returns how many frames were taken from the queue but
+// not written.
+func (w *laneWriter) stop() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.ended = true
+	w.stopped = true
 	return w.batch.frames + len(w.items)
 }
 
-// isClosed tells an operation on a connection that this side has closed.
+// isClosed reports whether err comes from a connection that this side has closed.
 func isClosed(err error) bool {
 	return errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)
 }

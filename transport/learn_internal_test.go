@@ -40,17 +40,17 @@ func TestPeerThatWasCopied(t *testing.T) {
 	transport.SetPeer(2, right)
 	p := (*transport.peers.Load())[2]
 	for i, address := range []string{right, wrong, right} {
-		p.heard(address)
+		p.setAnnounced(address)
 		if got := p.address(); got != address {
 			t.Errorf("it is dialled at %s, and was just heard from %s", got, address)
 		}
 		for _, l := range p.lanes {
-			isKicked := len(l.kick) > 0
+			isKicked := len(l.dialNow) > 0
 			if isKicked != (i > 0) {
 				t.Errorf("hello %d, from %s: a lane is made anew: %v", i, address, isKicked)
 			}
 			if isKicked {
-				<-l.kick
+				<-l.dialNow
 			}
 		}
 	}
@@ -64,18 +64,18 @@ func TestPeerThatWasCopiedElsewhere(t *testing.T) {
 	transport := newTransport(t)
 	transport.SetPeer(2, "127.0.0.1:2")
 	p := (*transport.peers.Load())[2]
-	p.heard(other)
-	p.heard(one)
+	p.setAnnounced(other)
+	p.setAnnounced(one)
 	for _, l := range p.lanes {
-		<-l.kick // to where it was heard
+		<-l.dialNow // to where it was heard
 	}
-	p.established(laneUrgent, 1)
+	p.laneConnected(laneUrgent, 1)
 	for range 2 {
-		p.heard(other)
-		p.heard(one)
+		p.setAnnounced(other)
+		p.setAnnounced(one)
 	}
 	for _, l := range p.lanes {
-		if len(l.kick) > 0 {
+		if len(l.dialNow) > 0 {
 			t.Error("a lane is given up that was connected to one of two copies")
 		}
 	}

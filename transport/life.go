@@ -7,14 +7,15 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// A member that has lost its log comes back at its address under a new id (package lifeid). Until the others know that id they dial
-// the old one, and are refused. Both sides of such a refusal learn of each other. Lives of one member do not talk to
-// each other.
+// A member that has lost its log comes back at the same address with a new id, called a life (package lifeid).
+// Until the others know that id, they dial the old one and are refused. The refusal tells each side about the
+// other. Two lives of the same member never connect to each other.
 
-// self is who this node is to its peers.
+// self is the identity that this node gives in handshakes.
 type self struct{ id, incarnation uint64 }
 
-// BeginLife has this node go on as another life of its member. Both sides of every connection introduce themselves again.
+// BeginLife makes this node continue as another life of its member. It reconnects all peers, so that they learn
+// the new id.
 func (t *Transport) BeginLife(id, incarnation uint64) {
 	t.self.Store(&self{id, incarnation})
 	for peer := range maps.Keys(*t.peers.Load()) {
@@ -22,7 +23,8 @@ func (t *Transport) BeginLife(id, incarnation uint64) {
 	}
 }
 
-// ForgetPeer closes the connections to a peer and dials it no more. Unlike after RemovePeer it is welcome if it dials this node.
+// ForgetPeer closes the connections to a peer and stops dialling it. Unlike RemovePeer, it does not refuse the
+// peer's handshakes.
 func (t *Transport) ForgetPeer(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -41,8 +43,9 @@ func (t *Transport) forgetLocked(id uint64) {
 	p.remove()
 }
 
-// meet takes the hello of a peer that has dialled another life of this node's member, and returns that peer if it is welcome.
-func (t *Transport) meet(h hello) *peer {
+// learnFromOtherLife handles a hello that is meant for another life of this member. If the sender is admitted,
+// it adds the sender as a peer and returns it.
+func (t *Transport) learnFromOtherLife(h hello) *peer {
 	if h.node == 0 || h.address == "" || t.admit(h.node, h.incarnation, h.address) != nil {
 		return nil
 	}
@@ -53,9 +56,10 @@ func (t *Transport) meet(h hello) *peer {
 	return p
 }
 
-// isOtherLife reports whether a dial has reached another life of the peer's member, which is dialled from now on. A later life that
-// was only learned is forgotten then: a node that keeps losing its disk must leave nothing behind.
-func (t *Transport) isOtherLife(p *peer, address string, err error) bool {
+// switchToOtherLife reports whether a dial has reached another life of the peer's member, and if so adds that
+// life as a peer. If p is a later life that SetPeer has never named, it is forgotten, so that a node that keeps
+// losing its disk does not pile up peers.
+func (t *Transport) switchToOtherLife(p *peer, address string, err error) bool {
 	r, ok := errors.AsType[*refusedError](err)
 	if !ok || r.reason != wrongNode || !lifeid.Same(r.node, p.id) {
 		return false

@@ -5,10 +5,9 @@ import (
 	"sync"
 )
 
-// notifier carries PeerLost and PeerUp to the handler on one goroutine of its own, so that no
-// call into the transport ever calls back, and in an order that tells the truth: a loss is
-// reported before the connection that follows it. Losses that happen faster than the handler
-// takes them are one.
+// notifier calls PeerLost and PeerUp in its own goroutine, so that a call into the transport never calls back.
+// It reports a loss before the connection that follows it, and merges losses that occur faster than the handler
+// processes them.
 type notifier struct {
 	handler Handler
 	wake    chan struct{}
@@ -36,7 +35,7 @@ func (n *notifier) lost(peer uint64) {
 	n.update(peer, func(p *notice) { p.lost = true })
 }
 
-// down is lost for a connection that ended: an arrival not yet told is no longer true.
+// down is lost for a connection that has closed. It also cancels a queued PeerUp.
 func (n *notifier) down(peer uint64) {
 	n.update(peer, func(p *notice) { p.lost, p.up = true, false })
 }
@@ -71,7 +70,7 @@ func (n *notifier) run(ctx context.Context) {
 		case <-n.wake:
 		}
 		for {
-			peer, p, ok := n.take()
+			peer, p, ok := n.pop()
 			if !ok || ctx.Err() != nil {
 				break
 			}
@@ -85,7 +84,7 @@ func (n *notifier) run(ctx context.Context) {
 	}
 }
 
-func (n *notifier) take() (uint64, notice, bool) {
+func (n *notifier) pop() (uint64, notice, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if len(n.mu.order) == 0 {

@@ -20,11 +20,12 @@ const (
 
 // Options configures a Transport. ClusterID, NodeID, Address, Listener and Handler are required.
 type Options struct {
-	// ClusterID names the cluster, and its generation if that is not zero; peers with another one are refused.
+	// ClusterID names the cluster, and its generation if that is not zero. Peers with another ClusterID are
+	// refused.
 	ClusterID string
 	// NodeID is this node's id, not zero.
 	NodeID uint64
-	// Incarnation distinguishes successive lives of one node id on different disks.
+	// Incarnation tells apart different logs, such as before and after a disk was wiped, that use one node id.
 	Incarnation uint64
 	// Address is where other nodes dial this one. The handshake tells it to peers.
 	Address string
@@ -32,23 +33,23 @@ type Options struct {
 	Listener net.Listener
 	// Dial opens connections. Nil means net.Dialer over tcp, which resolves names on each call.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// TLS returns what the next connection is encrypted with; nil = plain TCP. Its Certificates are those of this
-	// node, and its RootCAs sign those of all nodes. A certificate is for the node that it names among its URIs, as
-	// connect://CLUSTER/node/ID, and for no other; names of hosts do not count.
+	// TLS returns the configuration for the next connection; a nil func means plain TCP. Its Certificates are
+	// this node's, and its RootCAs sign those of all nodes. A certificate identifies a node by the URI
+	// connect://CLUSTER/node/ID; host names are ignored.
 	TLS func() *tls.Config
-	// TLSOptional takes peers without TLS too, and reaches them, while the nodes of a running cluster get it one by
-	// one. Until it is false again anyone who reaches the listener can pretend to be a node.
+	// TLSOptional also accepts and dials peers without TLS, so that a running cluster can turn TLS on node by
+	// node. While it is true, anyone who reaches the listener can pretend to be a node.
 	TLSOptional bool
-	// Handler receives what peers send.
+	// Handler receives the messages, requests and snapshots of peers.
 	Handler Handler
-	// QueueBytes bounds what waits to be written, per peer and lane. Zero means 64 MiB.
+	// QueueBytes bounds the bytes that wait to be written, per peer and lane. Zero means 64 MiB.
 	QueueBytes int64
-	// MaxFrameBytes bounds one frame in both directions. A frame that claims to be larger is
-	// refused before memory is taken for it. Zero means 64 MiB.
+	// MaxFrameBytes bounds one frame in both directions. A frame that claims to be larger is refused before
+	// memory is allocated for it. Zero means 64 MiB.
 	MaxFrameBytes int64
 	// SnapshotRate bounds the bytes per second of all snapshots that this node sends, together. Zero means no limit.
 	SnapshotRate int64
-	// Logger takes one line for each change of a connection's state. Nil means slog.Default.
+	// Logger gets one record for each change of a connection's state. Nil means slog.Default.
 	Logger *slog.Logger
 }
 

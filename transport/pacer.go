@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// pacerSlack is how late bytes may be made up for. Without it every late wake-up would lower the rate.
+// pacerSlack is how much delay the pacer catches up on. Without it every late wake-up would lower the rate.
 const pacerSlack = 50 * time.Millisecond
 
-// pacer limits how fast a node sends snapshots, all of them together. Nothing else waits for it.
+// pacer limits the combined rate of all snapshots that a node sends. It does not affect other traffic.
 type pacer struct {
 	rate int64 // bytes per second; 0 = no limit
 
 	mu   sync.Mutex
-	next time.Time // when the bytes that come next may leave
+	next time.Time // when the next bytes may be sent
 }
 
-// wait returns when n bytes may be sent, or when ctx ends. Those who wait are served in turn.
+// wait blocks until n bytes may be sent, or until ctx ends. Callers are served in order.
 func (p *pacer) wait(ctx context.Context, n int) error {
 	if p.rate == 0 {
 		return ctx.Err()
@@ -28,12 +28,12 @@ func (p *pacer) wait(ctx context.Context, n int) error {
 	case <-timer.C:
 		return nil
 	case <-ctx.Done():
-		p.giveBack(n)
+		p.unreserve(n)
 		return ctx.Err()
 	}
 }
 
-// reserve returns when n bytes may leave.
+// reserve books n bytes and returns when they may be sent.
 func (p *pacer) reserve(n int) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -41,18 +41,18 @@ func (p *pacer) reserve(n int) time.Time {
 		p.next = earliest
 	}
 	at := p.next
-	p.next = at.Add(p.takes(n))
+	p.next = at.Add(p.durationOf(n))
 	return at
 }
 
-// giveBack lets the bytes that come next leave earlier: n bytes that were to leave do not.
-func (p *pacer) giveBack(n int) {
+// unreserve cancels the reservation of n bytes, so that later bytes may be sent earlier.
+func (p *pacer) unreserve(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.next = p.next.Add(-p.takes(n))
+	p.next = p.next.Add(-p.durationOf(n))
 }
 
-// takes returns for how long n bytes take up the rate.
-func (p *pacer) takes(n int) time.Duration {
+// durationOf returns how long n bytes take at the rate.
+func (p *pacer) durationOf(n int) time.Duration {
 	return time.Duration(float64(n) / float64(p.rate) * float64(time.Second))
 }

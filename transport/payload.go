@@ -37,8 +37,8 @@ func payloadBytes(messages []*raftpb.Message) int {
 	return n
 }
 
-// DecodeMessages decodes the payload of a raft frame, exactly as a lane reads it, and takes the
-// payload over. limit bounds the memory, in bytes, that the messages take beside their data.
+// DecodeMessages decodes the payload of a raft frame, exactly as a lane reads it, and takes ownership of
+// payload. limit bounds the memory, in bytes, of the messages besides their data.
 func DecodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {
 	return decodeMessages(payload, limit)
 }

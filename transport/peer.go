@@ -16,8 +16,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// peer is what the transport knows of another node: where it is, the streams to it, and how
-// they fare. It lives from SetPeer, or the peer's first handshake, to RemovePeer.
+// peer holds the addresses, lanes and statistics of another node. It exists from SetPeer, or the node's first
+// handshake, until RemovePeer or ForgetPeer.
 type peer struct {
 	id       uint64
 	lanes    [laneCount]*lane
@@ -32,26 +32,29 @@ type peer struct {
 
 	mu struct {
 		sync.Mutex
-		told string // where SetPeer, or else its first handshake, says that it is
-		said string // where its newest handshake says that it is; empty before one
-		// fallback is where SetFallback says that it may be, or where it has answered a dial for another node.
+		configured string // the address from SetPeer, or else from the peer's handshake
+		announced  string // the address in the peer's newest handshake; empty before the first
+		// fallback is the address from SetFallback, or one at which the peer has answered a dial for another
+		// node.
 		fallback string
-		// moved is the other address of a peer that was heard to change it: said, when it is not
-		// told. It is empty for a peer that others are told to reach elsewhere than it is, as
-		// behind a relay, because that says the same all the time. It is also set when another node answers at told.
-		moved       string
-		tryMoved    bool // the next dial goes to moved
-		laneUp      [laneCount]bool
-		isRemoved   bool // another peer may have its id: nothing is said of arrivals any more
-		incarnation uint64
-		// reasons tell why each lane is not connected, by the address that was dialled; there are none while the peer is.
-		reasons     map[string][laneCount]string
+		// alternate is a second address to dial, or empty. It is set when the peer changes its announced
+		// address to one that differs from configured, or when another node answers at configured. A peer
+		// behind a relay always announces another address than configured, but never changes it, so it gets no
+		// alternate.
+		alternate    string
+		useAlternate bool // the next dial goes to alternate
+		laneUp       [laneCount]bool
+		isRemoved    bool // a new peer may have the same id, so this one reports no PeerUp
+		incarnation  uint64
+		// failures holds, by dialled address, why each lane is not connected. It is empty while the peer is
+		// connected.
+		failures    map[string][laneCount]string
 		lastError   string
 		lastErrorAt time.Time
 	}
 }
 
-// address is where the peer is dialled.
+// address returns the address for the next dial.
 func (p *peer) address() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -59,23 +62,23 @@ func (p *peer) address() string {
 }
 
 func (p *peer) addressLocked() string {
-	if p.mu.tryMoved {
-		return p.mu.moved
+	if p.mu.useAlternate {
+		return p.mu.alternate
 	}
-	return p.mu.told
+	return p.mu.configured
 }
 
-// setAddress makes the lanes dial the new address at once if it is another one.
+// setAddress sets the configured address. If that changes the address to dial, the lanes reconnect at once.
 func (p *peer) setAddress(address string) {
 	p.mu.Lock()
-	if address == p.mu.told {
+	if address == p.mu.configured {
 		p.mu.Unlock()
 		return
 	}
 	dialled := p.addressLocked()
-	p.mu.told, p.mu.tryMoved = address, false
-	if p.mu.moved == address {
-		p.mu.moved = "" // else it stays: what is told may be older than what was heard
+	p.mu.configured, p.mu.useAlternate = address, false
+	if p.mu.alternate == address {
+		p.mu.alternate = "" // otherwise keep it: it may be newer than the configured address
 	}
 	p.mu.Unlock()
 	if address == dialled {
@@ -86,53 +89,56 @@ func (p *peer) setAddress(address string) {
 	}
 }
 
-// heard notes where the peer says that it is. One that has moved can be a voter of a majority that
-// there has to be a leader before other nodes can be told its new address.
-func (p *peer) heard(address string) {
+// setAnnounced records the address in the peer's handshake. The transport must follow a peer that has moved
+// without waiting for SetPeer: distributing the new address takes a leader, and electing one may take that
+// peer's vote.
+func (p *peer) setAnnounced(address string) {
 	p.mu.Lock()
-	before, dialled := p.mu.said, p.addressLocked()
-	p.mu.said = address
+	before, dialled := p.mu.announced, p.addressLocked()
+	p.mu.announced = address
 	switch {
-	case address == p.mu.told:
-		p.mu.moved, p.mu.tryMoved = "", false
+	case address == p.mu.configured:
+		p.mu.alternate, p.mu.useAlternate = "", false
 	case before != "" && before != address:
-		p.mu.moved = address // dialled once told fails: a peer that was copied may run twice
+		p.mu.alternate = address // dialled only if configured fails: a copy of the peer may run elsewhere
 	}
 	isDown := p.mu.laneUp == [laneCount]bool{}
-	if address == p.mu.moved && isDown {
-		p.mu.tryMoved = true
+	if address == p.mu.alternate && isDown {
+		p.mu.useAlternate = true
 	}
-	// Of two copies neither of which is at told, the one that is connected stays: each would take the lanes from the other for ever.
-	isElsewhere := dialled != p.addressLocked() && (isDown || address == p.mu.told)
+	// If two copies of a peer run and neither is at configured, stay with the connected one. Otherwise the
+	// lanes would switch between them for ever.
+	mustRedial := dialled != p.addressLocked() && (isDown || address == p.mu.configured)
 	p.mu.Unlock()
-	if !isElsewhere {
+	if !mustRedial {
 		return
 	}
-	for _, l := range p.lanes { // which may wait for an answer from where the peer was before, or have one from a copy of it
+	for _, l := range p.lanes { // they may be dialling the old address, or be connected to a copy
 		l.reconnect()
 	}
 }
 
-// missed has the next dial of a peer that has moved go to the other of its addresses. A peer has also moved if another node has
-// taken its address. It is looked for where it has said that it is, and at its fallback if it has named no other address.
-func (p *peer) missed(address string, isTaken bool) {
+// dialFailed alternates between the peer's two addresses, if it has two. isTaken means that another node
+// answered at address. If that is the configured address, the peer has moved: the alternate becomes its
+// announced address, or else its fallback.
+func (p *peer) dialFailed(address string, isTaken bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if isTaken && address == p.mu.told {
-		for _, other := range []string{p.mu.said, p.mu.fallback} {
+	if isTaken && address == p.mu.configured {
+		for _, other := range []string{p.mu.announced, p.mu.fallback} {
 			if other != "" && other != address {
-				p.mu.moved = other
+				p.mu.alternate = other
 				break
 			}
 		}
 	}
-	if p.mu.moved != "" {
-		p.mu.tryMoved = address == p.mu.told
+	if p.mu.alternate != "" {
+		p.mu.useAlternate = address == p.mu.configured
 	}
 }
 
-// reachedAnother reports whether a dial has failed because another node of the cluster answers at the address, and returns its
-// id if that is known. With TLS its certificate shows that before any hello.
+// reachedAnother reports whether a dial has failed because another node of the cluster answers at the address,
+// and returns that node's id if it is known. With TLS the certificate reveals this before the hello.
 func reachedAnother(err error) (id uint64, ok bool) {
 	if r, ok := errors.AsType[*refusedError](err); ok {
 		return r.node, r.reason == wrongNode || r.reason == ownID
@@ -143,10 +149,10 @@ func reachedAnother(err error) (id uint64, ok bool) {
 	return 0, false
 }
 
-// established records a lane's connection. It reports whether it completes the peer, and has
-// told the handler so. The notifier is called under the mutex, so that the handler hears of the
-// lanes in the order in which they changed; it does no more than note it.
-func (p *peer) established(lane uint8, incarnation uint64) (complete bool) {
+// laneConnected records that a lane is connected. If all lanes are, it queues a PeerUp and reports true. It
+// calls the notifier under the mutex, so that events are queued in the order in which the lanes changed; the
+// notifier does not call the handler there.
+func (p *peer) laneConnected(lane uint8, incarnation uint64) (complete bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.laneUp[lane] = true
@@ -154,24 +160,24 @@ func (p *peer) established(lane uint8, incarnation uint64) (complete bool) {
 	if !p.connectedLocked() || p.mu.isRemoved {
 		return false
 	}
-	p.mu.reasons = nil
+	p.mu.failures = nil
 	p.notifier.up(p.id, incarnation)
 	return true
 }
 
-// down records the end of a lane's connection and tells the handler.
-func (p *peer) down(lane uint8) {
+// laneDisconnected records that a lane's connection has closed, and queues a PeerLost.
+func (p *peer) laneDisconnected(lane uint8) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.laneUp[lane] = false
 	if p.mu.isRemoved {
-		p.notifier.lost(p.id) // an arrival that was not told yet is that of another peer
+		p.notifier.lost(p.id) // a queued PeerUp belongs to a new peer with this id
 		return
 	}
 	p.notifier.down(p.id)
 }
 
-// remove ends everything of the peer, and takes back an arrival that was not told yet.
+// remove stops the peer's lanes and snapshots, and cancels a queued PeerUp.
 func (p *peer) remove() {
 	p.mu.Lock()
 	p.mu.isRemoved = true
@@ -192,31 +198,31 @@ func (p *peer) connectedLocked() bool {
 	return p.mu.laneUp[laneUrgent] && p.mu.laneUp[laneBulk]
 }
 
-// broken records why a lane has no connection to an address and reports whether that is news. Both
-// lanes usually fail for the same reason, and again on each retry; that is one line.
-func (p *peer) broken(lane uint8, address string, err error) (news bool) {
+// recordFailure records why a lane has no connection to an address, and reports whether the reason is new. Both
+// lanes usually fail for the same reason, and again on each retry; that is logged once.
+func (p *peer) recordFailure(lane uint8, address string, err error) (isNew bool) {
 	reason := reasonOf(err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.lastError, p.mu.lastErrorAt = reason, time.Now()
-	reasons := p.mu.reasons[address]
+	reasons := p.mu.failures[address]
 	known := slices.Contains(reasons[:], reason)
 	reasons[lane] = reason
-	if p.mu.reasons == nil {
-		p.mu.reasons = map[string][laneCount]string{}
+	if p.mu.failures == nil {
+		p.mu.failures = map[string][laneCount]string{}
 	}
-	p.mu.reasons[address] = reasons
+	p.mu.failures[address] = reasons
 	return !known
 }
 
-// received counts a frame.
-func (p *peer) received(payload []byte) {
+// countReceived counts a received frame.
+func (p *peer) countReceived(payload []byte) {
 	p.receivedFrames.Add(1)
 	p.receivedBytes.Add(uint64(frameHeaderBytes + len(payload)))
 }
 
-// lastFailed records why a connection from the peer ended.
-func (p *peer) lastFailed(err error) {
+// setLastError records why a connection from the peer ended.
+func (p *peer) setLastError(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.lastError, p.mu.lastErrorAt = reasonOf(err), time.Now()
@@ -228,7 +234,7 @@ func (p *peer) send(l *lane, group uint64, messages []*raftpb.Message) {
 		return
 	}
 	var space [4]item
-	items, err := cutFrames(space[:0], group, messages, l.transport.options.MaxFrameBytes)
+	items, err := splitFrames(space[:0], group, messages, l.transport.options.MaxFrameBytes)
 	if err == nil {
 		err = l.queue.push(items...)
 	}
@@ -244,8 +250,8 @@ func (p *peer) send(l *lane, group uint64, messages []*raftpb.Message) {
 	}
 }
 
-// cutFrames divides messages into frames and appends them to items.
-func cutFrames(
+// splitFrames divides messages into frames and appends them to items.
+func splitFrames(
 	items []item, group uint64, messages []*raftpb.Message, limit int64,
 ) ([]item, error) {
 	aim := min(batchBytes, limit)
@@ -313,27 +319,28 @@ func reasonOf(err error) string {
 	return err.Error()
 }
 
-// changes remembers what was last said about a subject, so that it is said once.
-type changes struct {
+// logFilter remembers the last message about each subject, so that a repeated message is logged once.
+type logFilter struct {
 	mu struct {
 		sync.Mutex
 		last map[string]string
 	}
 }
 
-// changesMax bounds the subjects, which strangers choose by their address. Beyond it all are
-// forgotten, which costs repeated lines and nothing else.
-const changesMax = 1024
+// logSubjectsMax bounds the subjects of a logFilter, since any remote address is one. At the limit all are
+// forgotten, which only repeats some log lines.
+const logSubjectsMax = 1024
 
-func (c *changes) news(subject, what string) bool {
+// isNew records message for subject, and reports whether it differs from the previous one.
+func (c *logFilter) isNew(subject, message string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.last == nil || len(c.mu.last) >= changesMax {
+	if c.mu.last == nil || len(c.mu.last) >= logSubjectsMax {
 		c.mu.last = make(map[string]string)
 	}
 	last, known := c.mu.last[subject]
-	c.mu.last[subject] = what
-	return !known || last != what
+	c.mu.last[subject] = message
+	return !known || last != message
 }
 
 func (t *Transport) logPeer(level slog.Level, message string, p *peer, args ...any) {

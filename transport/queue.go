@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// item is what becomes one frame.
+// item is the content of one queued frame.
 type item struct {
 	group    uint64
 	messages []*raftpb.Message // of a raft frame; nil means a request
@@ -23,11 +23,11 @@ func (i *item) encode(b *batch) {
 	b.request(i.group, i.kind, i.payload)
 }
 
-// queue holds what waits to be written to one stream. It takes items only while the stream is
-// open: what is meant for a peer that is not there is stale before it comes back.
+// queue holds the frames that wait to be written to one lane. It accepts items only while the lane is
+// connected, because messages for an absent peer are stale by the time it returns.
 //
-// The bound covers what is being written as well, so that it is a bound on memory. An item that
-// exceeds it alone is taken by an empty queue, because it could never be sent otherwise.
+// The limit includes the items that are being written, so it bounds memory. An empty queue accepts an item that
+// exceeds the limit, because that item could never be sent otherwise.
 type queue struct {
 	limit int64
 	wake  chan struct{} // holds a token while items may be waiting
@@ -37,7 +37,7 @@ type queue struct {
 		open  bool
 		items []item
 		bytes int64
-		// dropped tells that something was refused since the queue was last opened.
+		// dropped is set if an item was refused while the queue was closed.
 		dropped bool
 	}
 }
@@ -46,7 +46,7 @@ func newQueue(limit int64) *queue {
 	return &queue{limit: limit, wake: make(chan struct{}, 1)}
 }
 
-// push takes all items or none. Somebody has to write them then, or to signal.
+// push queues all items or none. The caller must then flush or signal.
 func (q *queue) push(items ...item) error {
 	cost := int64(0)
 	for i := range items {
@@ -74,9 +74,9 @@ func (q *queue) signal() {
 	}
 }
 
-// takeAll returns everything that waits and keeps reuse for what comes next. The items stay
-// on the account until release.
-func (q *queue) takeAll(reuse []item) []item {
+// popAll removes and returns all items, and uses the memory of reuse for later ones. The items count against
+// the limit until release.
+func (q *queue) popAll(reuse []item) []item {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	items := q.mu.items
@@ -84,14 +84,14 @@ func (q *queue) takeAll(reuse []item) []item {
 	return items
 }
 
-// release takes written items off the account.
+// release stops counting written items against the limit.
 func (q *queue) release(cost int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.mu.bytes -= cost
 }
 
-// open lets items in and reports whether some were refused while it was shut.
+// open makes the queue accept items, and reports whether it refused any while it was closed.
 func (q *queue) open() (dropped bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -100,8 +100,8 @@ func (q *queue) open() (dropped bool) {
 	return dropped
 }
 
-// shut refuses further items, forgets those that wait and returns their number.
-func (q *queue) shut() int {
+// close makes the queue refuse items, drops the queued ones and returns their number.
+func (q *queue) close() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := len(q.mu.items)

@@ -4,5 +4,5 @@ package transport
 
 import "syscall"
 
-// reusePort has no counterpart elsewhere.
+// reusePort does nothing on these systems.
 func reusePort(string, string, syscall.RawConn) error { return nil }

@@ -4,9 +4,9 @@ package transport
 
 import "syscall"
 
-// reusePort lets a node listen at a port that a connection has used a moment ago. A program that dials a port of its own
-// machine at which nothing listens yet may be given that very port, and reaches itself: the port would be taken for
-// a minute otherwise.
+// reusePort sets SO_REUSEADDR on dialled sockets, so that a node can listen on a port that one of them has just
+// used. A dial to a local port without a listener may get that same port as its source and connect to itself.
+// Without the option, the port would then be blocked for a minute.
 func reusePort(_, _ string, c syscall.RawConn) error {
 	var err error
 	controlErr := c.Control(func(fd uintptr) {

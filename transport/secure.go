@@ -15,15 +15,16 @@ import (
 	"github.com/connectraft/connect/internal/security/certs"
 )
 
-// With TLS both sides prove who they are: a certificate is for one node of one cluster (see internal/security/certs). The
-// dialler checks that of the acceptor within the TLS handshake. The acceptor checks that of the dialler against its
-// hello, and refuses it in the welcome, which can say why. Before that it reads nothing but the hello.
+// With TLS both sides prove who they are: a certificate names one node of one cluster (see
+// internal/security/certs). The dialler checks the acceptor's certificate within the TLS handshake. The
+// acceptor checks the dialler's certificate against the hello, so that it can explain a refusal in the welcome.
+// It reads nothing but the hello before that check.
 
-// recordBytes is the most that TLS encrypts as one.
+// recordBytes is the maximum payload of a TLS record.
 const recordBytes = 16 << 10
 
-// secureConn is a connection with TLS whose Close never waits, as that of a TCP connection. It says no farewell,
-// which would have to be written: frames have lengths, so nothing can be cut off without notice.
+// secureConn is a TLS connection whose Close never blocks, because it sends no close_notify. That is safe:
+// frames have lengths, so truncation is detected.
 type secureConn struct {
 	*tls.Conn
 	roots certs.Roots
@@ -31,7 +32,7 @@ type secureConn struct {
 
 func (c *secureConn) Close() error { return c.NetConn().Close() }
 
-// Read returns io.EOF also for an end without a farewell.
+// Read returns io.EOF even if the peer closes without a close_notify.
 func (c *secureConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
@@ -40,11 +41,11 @@ func (c *secureConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// config returns that of the next connection.
-func (o *Options) config() *tls.Config {
+// tlsConfig returns the TLS configuration for the next connection.
+func (o *Options) tlsConfig() *tls.Config {
 	c := o.TLS().Clone()
-	c.DynamicRecordSizingDisabled = true // for browsers
-	c.SessionTicketsDisabled = true      // connections last, and each is held to the present certificates
+	c.DynamicRecordSizingDisabled = true // small first records help only browsers
+	c.SessionTicketsDisabled = true      // connections are long-lived, and each must check the current certificates
 	return c
 }
 
@@ -54,7 +55,7 @@ func (t *Transport) dial(ctx context.Context, address string, target uint64) (ne
 	if err != nil || t.options.TLS == nil {
 		return conn, err
 	}
-	secure, err := t.encrypt(ctx, conn, target)
+	secure, err := t.clientTLS(ctx, conn, target)
 	if err == nil {
 		return secure, nil
 	}
@@ -65,16 +66,16 @@ func (t *Transport) dial(ctx context.Context, address string, target uint64) (ne
 	return nil, err
 }
 
-// certificateError tells that the node at an address did not prove to be the one that was dialled.
+// certificateError reports that the node at an address did not prove to be the one that was dialled.
 type certificateError struct {
 	err         error
-	isOfAnother bool   // it has proved to be another node of this cluster
+	isOfAnother bool   // the certificate is valid for another node of this cluster
 	peer        uint64 // that node, if it is a peer
 }
 
 func (e *certificateError) Error() string { return e.err.Error() }
 
-// wrongCertificate adds to err whose certificate was shown instead.
+// wrongCertificate wraps err, and records which node the certificate belongs to.
 func (t *Transport) wrongCertificate(chain []*x509.Certificate, roots certs.Roots, err error) *certificateError {
 	cluster, _ := generation.Split(t.options.ClusterID)
 	wrong := &certificateError{err: err, isOfAnother: certs.CheckAnyNode(chain, roots, cluster) == nil}
@@ -87,9 +88,9 @@ func (t *Transport) wrongCertificate(chain []*x509.Certificate, roots certs.Root
 	return wrong
 }
 
-// encrypt is the dialler's side of the TLS handshake.
-func (t *Transport) encrypt(ctx context.Context, conn net.Conn, target uint64) (net.Conn, error) {
-	config := t.options.config()
+// clientTLS is the dialler's side of the TLS handshake.
+func (t *Transport) clientTLS(ctx context.Context, conn net.Conn, target uint64) (net.Conn, error) {
+	config := t.options.tlsConfig()
 	// The id of the node is checked instead of the name of a host.
 	config.InsecureSkipVerify = true
 	config.VerifyConnection = func(s tls.ConnectionState) error {
@@ -119,9 +120,9 @@ func (t *Transport) checkNode(chain []*x509.Certificate, roots certs.Roots, id u
 	return certs.CheckNode(chain, roots, cluster, lifeid.Member(id))
 }
 
-// begin is the acceptor's side of the TLS handshake, if there is one. A peer without TLS is told in the welcome that it
-// needs it.
-func (t *Transport) begin(conn net.Conn) (net.Conn, error) {
+// serverTLS sets the handshake deadline and, if the dialler uses TLS, performs the acceptor's side of the TLS
+// handshake. A dialler without TLS passes here, so that the welcome can tell it that TLS is required.
+func (t *Transport) serverTLS(conn net.Conn) (net.Conn, error) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil || t.options.TLS == nil {
 		return conn, err
 	}
@@ -133,7 +134,7 @@ func (t *Transport) begin(conn net.Conn) (net.Conn, error) {
 	if first[0] != certs.RecordStart {
 		return conn, nil
 	}
-	config := t.options.config()
+	config := t.options.tlsConfig()
 	config.ClientAuth = tls.RequestClientCert
 	c := tls.Server(conn, config)
 	if err := c.Handshake(); err != nil {
@@ -142,8 +143,8 @@ func (t *Transport) begin(conn net.Conn) (net.Conn, error) {
 	return &secureConn{c, config.RootCAs}, nil
 }
 
-// identify holds the connection of a dialler to what its hello says.
-func (t *Transport) identify(conn net.Conn, h hello) (refusalReason, string) {
+// checkCertificate checks that the dialler's certificate is for the node that its hello names.
+func (t *Transport) checkCertificate(conn net.Conn, h hello) (refusalReason, string) {
 	if t.options.TLS == nil {
 		return accepted, ""
 	}

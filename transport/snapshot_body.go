@@ -7,22 +7,21 @@ import (
 	"sync/atomic"
 )
 
-// Resumer is what the body of a snapshot is beside an io.Reader, for a handler that has the beginning already.
+// Resumer is implemented by the body of a snapshot. It lets a handler skip the bytes that it already has.
 type Resumer interface {
-	// Resume says how many bytes of the body the handler has. It is called at most once, before the first Read, and
-	// returns the offset at which the body then begins: that number, or 0 if the sender cannot skip them.
+	// Resume may be called once, before the first Read, with the length of the body's prefix that the handler
+	// has. It returns the offset at which the body then begins: have, or 0 if the sender cannot skip.
 	Resume(have int64) (from int64, err error)
 }
 
-// snapshotBody is what a handler reads of a snapshot stream. The handler's goroutine reads, and the one that reads the
-// connection feeds it.
+// snapshotBody is the body that HandleSnapshot reads. The connection's goroutine feeds it through a pipe.
 type snapshotBody struct {
-	receiver *snapshotReceiver
-	opening  opening
-	begun    bool // the sender knows where to begin; the handler's goroutine has it
-	reader   *io.PipeReader
-	writer   *io.PipeWriter
-	left     atomic.Int64 // bytes that are still to come
+	receiver    *snapshotReceiver
+	opening     opening
+	offsetKnown bool // the sender knows its start offset; only the handler's goroutine uses this
+	reader      *io.PipeReader
+	writer      *io.PipeWriter
+	left        atomic.Int64 // bytes that are still to come
 
 	abandoned atomic.Bool // the handler has returned
 }
@@ -30,7 +29,7 @@ type snapshotBody struct {
 var _ Resumer = (*snapshotBody)(nil)
 
 func newSnapshotBody(r *snapshotReceiver, o opening) *snapshotBody {
-	b := &snapshotBody{receiver: r, opening: o, begun: !o.resumes}
+	b := &snapshotBody{receiver: r, opening: o, offsetKnown: !o.resumes}
 	b.reader, b.writer = io.Pipe()
 	b.left.Store(o.size)
 	if o.size == 0 {
@@ -39,7 +38,7 @@ func newSnapshotBody(r *snapshotReceiver, o opening) *snapshotBody {
 	return b
 }
 
-// Read has the sender begin at the beginning unless Resume was called.
+// Read asks the sender to start at offset 0, unless Resume was called.
 func (b *snapshotBody) Read(p []byte) (int, error) {
 	if _, err := b.Resume(0); err != nil {
 		return 0, err
@@ -49,21 +48,21 @@ func (b *snapshotBody) Read(p []byte) (int, error) {
 
 // Resume implements Resumer.
 func (b *snapshotBody) Resume(have int64) (from int64, err error) {
-	if b.begun {
+	if b.offsetKnown {
 		return 0, nil
 	}
-	b.begun = true
+	b.offsetKnown = true
 	if have < 0 || have > b.opening.size {
 		return 0, fmt.Errorf("transport: resume a snapshot of %d bytes at %d", b.opening.size, have)
 	}
-	// Before the sender knows: what it sends then is counted from here.
+	// Update left before the sender is told, because its chunks are counted against it.
 	if b.left.Add(-have) == 0 {
 		b.writer.Close()
 	}
 	var frame batch
-	frame.begin()
+	frame.openFrame()
 	frame.data(binary.LittleEndian.AppendUint64(nil, uint64(have)))
-	frame.end(frameResume, 0, b.opening.group)
+	frame.closeFrame(frameResume, 0, b.opening.group)
 	return have, b.receiver.write(frame.buffer)
 }
 

@@ -14,9 +14,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// snapshotLinger is how long the receiver of a snapshot waits for the sender to close after the
-// answer. Closing first, with chunks unread, would reset the connection and could destroy the
-// answer on its way.
+// snapshotLinger is how long the receiver waits for the sender to close after the result. Closing first, with
+// chunks unread, would reset the connection and could discard the result.
 const snapshotLinger = 5 * time.Second
 
 // snapshotReceiver reads one snapshot stream.
@@ -26,23 +25,23 @@ type snapshotReceiver struct {
 	conn      net.Conn
 	reader    *frameReader
 
-	// writing has a token while a sign of life or the answer is being written.
+	// writing is a lock for writes to conn.
 	writing chan struct{}
 }
 
-// receiveSnapshots serves a connection of the snapshot lane, which carries one snapshot.
-func (t *Transport) receiveSnapshots(conn net.Conn, p *peer) {
+// receiveSnapshot serves a connection of the snapshot lane, which carries one snapshot.
+func (t *Transport) receiveSnapshot(conn net.Conn, p *peer) {
 	select {
 	case t.snapshots <- struct{}{}:
 		defer func() { <-t.snapshots }()
 	default:
-		w := t.reply()
+		w := t.newWelcome()
 		w.reason = tooMany
 		w.text = fmt.Sprintf("node %d is receiving %d snapshots", t.options.NodeID, snapshotsMax)
 		conn.Write(w.encode())
 		return
 	}
-	if t.answer(conn) != nil {
+	if t.sendWelcome(conn) != nil {
 		return
 	}
 	r := snapshotReceiver{
@@ -50,7 +49,7 @@ func (t *Transport) receiveSnapshots(conn net.Conn, p *peer) {
 		reader: newFrameReader(conn, t.options.MaxFrameBytes, readBufferBytes),
 	}
 	if err := r.run(); err != nil && p.ctx.Err() == nil {
-		p.lastFailed(err)
+		p.setLastError(err)
 		if errors.Is(err, errDamaged) {
 			p.damaged.Add(1)
 		}
@@ -60,7 +59,7 @@ func (t *Transport) receiveSnapshots(conn net.Conn, p *peer) {
 }
 
 func (r *snapshotReceiver) run() error {
-	opening, err := r.open()
+	opening, err := r.readOpening()
 	if err != nil {
 		return err
 	}
@@ -68,18 +67,18 @@ func (r *snapshotReceiver) run() error {
 	defer cancel()
 	body := newSnapshotBody(r, opening)
 	var running sync.WaitGroup
-	running.Go(func() { r.signs(ctx, cancel) })
+	running.Go(func() { r.ping(ctx, cancel) })
 	var linger *time.Timer
 	var handlerErr error
 	running.Go(func() {
 		handler := r.transport.options.Handler
 		handlerErr = handler.HandleSnapshot(ctx, r.peer.id, opening.group, opening.message, opening.size, body)
-		// What the handler left unread is skipped from here on.
+		// From here on, unread chunks are discarded.
 		body.reader.CloseWithError(errBodyAbandoned)
 		body.abandoned.Store(true)
-		linger = r.answer(handlerErr)
+		linger = r.sendResult(handlerErr)
 	})
-	err = r.receive(body)
+	err = r.readChunks(body)
 	r.conn.Close()
 	cancel()
 	running.Wait()
@@ -90,24 +89,24 @@ func (r *snapshotReceiver) run() error {
 	return err
 }
 
-// errBodyAbandoned is what writing to the body returns once the handler is done with it.
+// errBodyAbandoned is returned by writes to the body once the handler has returned.
 var errBodyAbandoned = errors.New("handler has returned")
 
-// opening is what the first frame of a stream says.
+// opening is the content of a stream's first frame.
 type opening struct {
 	group   uint64
 	message *raftpb.Message
 	size    int64 // of the body
-	resumes bool  // the sender waits to be told where the body is to begin
+	resumes bool  // the sender waits for a frameResume
 }
 
-// open reads the frame that begins the stream.
-func (r *snapshotReceiver) open() (o opening, err error) {
+// readOpening reads the first frame of the stream.
+func (r *snapshotReceiver) readOpening() (o opening, err error) {
 	h, payload, err := r.reader.next()
 	if err != nil {
 		return o, err
 	}
-	r.peer.received(payload)
+	r.peer.countReceived(payload)
 	if h.frameType != frameSnapshot || len(payload) < 8 {
 		return o, fmt.Errorf("%w: type %d opens a snapshot", errDamaged, h.frameType)
 	}
@@ -125,13 +124,13 @@ func (r *snapshotReceiver) open() (o opening, err error) {
 	return opening{h.group, messages[0], int64(claimed), h.kind == openingResumes}, nil
 }
 
-// receive feeds the body to the handler and then waits for the sender to close. It returns nil if the stream has not ended
-// before the handler had what it wanted.
-func (r *snapshotReceiver) receive(body *snapshotBody) error {
+// readChunks feeds the body to the handler and then waits for the sender to close. It returns nil if the stream
+// lasted until the body was complete or the handler had returned.
+func (r *snapshotReceiver) readChunks(body *snapshotBody) error {
 	for {
 		h, payload, err := r.reader.next()
 		if err == nil {
-			r.peer.received(payload)
+			r.peer.countReceived(payload)
 		}
 		if err == nil && h.frameType != framePing && h.frameType != frameChunk {
 			err = fmt.Errorf("%w: type %d in a snapshot", errDamaged, h.frameType)
@@ -151,8 +150,8 @@ func (r *snapshotReceiver) receive(body *snapshotBody) error {
 	}
 }
 
-// signs shows the sender that this node lives while the handler is at work.
-func (r *snapshotReceiver) signs(ctx context.Context, broken context.CancelFunc) {
+// ping sends pings to the sender while the handler runs.
+func (r *snapshotReceiver) ping(ctx context.Context, broken context.CancelFunc) {
 	ticker := time.NewTicker(refreshInterval)
 	defer ticker.Stop()
 	for {
@@ -178,18 +177,17 @@ func (r *snapshotReceiver) write(frame []byte) error {
 	return err
 }
 
-// answer tells the sender how the handler fared, and closes the connection after a while if the
-// sender does not.
-func (r *snapshotReceiver) answer(handlerErr error) (linger *time.Timer) {
+// sendResult sends the handler's result. The returned timer closes the connection if the sender does not.
+func (r *snapshotReceiver) sendResult(handlerErr error) (linger *time.Timer) {
 	var b batch
-	b.begin()
+	b.openFrame()
 	kind := Kind(0)
 	if handlerErr != nil {
 		kind = 1
 		text := handlerErr.Error()
 		b.data([]byte(text[:min(len(text), handshakeStringBytes)]))
 	}
-	b.end(frameResult, kind, 0)
-	_ = r.write(b.buffer) // a sender that cannot be told finds out by itself
+	b.closeFrame(frameResult, kind, 0)
+	_ = r.write(b.buffer) // if this fails, the sender sees the connection break
 	return time.AfterFunc(snapshotLinger, func() { r.conn.Close() })
 }

@@ -92,18 +92,18 @@ func (t *Transport) sendSnapshot(
 	if w.features&featureResume != 0 {
 		seeker, _ = body.(io.Seeker)
 	}
-	sendErr := s.open(group, m, size, seeker != nil)
+	sendErr := s.writeOpening(group, m, size, seeker != nil)
 	if sendErr == nil && seeker != nil {
-		size, sendErr = s.skip(size, seeker)
+		size, sendErr = s.seekToResume(size, seeker)
 	}
 	if sendErr == nil {
-		sendErr = s.send(ctx, group, size, body, t.options.MaxFrameBytes)
+		sendErr = s.writeChunks(ctx, group, size, body, t.options.MaxFrameBytes)
 	}
 	if errors.Is(sendErr, errBody) {
 		return sendErr
 	}
-	// The receiver's own word says more than a failed write, and counts even if it did not want
-	// the whole body. The wait ends because the reader gives up without signs of life.
+	// The receiver's result takes precedence over a failed write, and counts even if the receiver did not read
+	// the whole body. The wait is bounded: readResult fails when the pings stop.
 	return <-result
 }
 
@@ -119,11 +119,10 @@ type snapshotSender struct {
 	conn  net.Conn
 	pacer *pacer
 
-	// resumed gets the offset from which the receiver wants the body, if it is asked for that. It is closed when the
-	// receiver says nothing more.
+	// resumed receives the offset of the receiver's frameResume. It is closed when readResult returns.
 	resumed chan int64
 
-	// writing has a token while chunks or a ping are being written.
+	// writing is a lock for writes to conn.
 	writing chan struct{}
 }
 
@@ -139,25 +138,25 @@ func (s *snapshotSender) write(b *batch) error {
 	return err
 }
 
-// open writes the opening frame.
-func (s *snapshotSender) open(group uint64, m *raftpb.Message, size int64, resumes bool) error {
+// writeOpening writes the first frame of the stream.
+func (s *snapshotSender) writeOpening(group uint64, m *raftpb.Message, size int64, resumes bool) error {
 	var b batch
-	b.begin()
+	b.openFrame()
 	b.uint64(uint64(size))
 	b.messages([]*raftpb.Message{m})
 	kind := openingPlain
 	if resumes {
 		kind = openingResumes
 	}
-	b.end(frameSnapshot, kind, group)
+	b.closeFrame(frameSnapshot, kind, group)
 	return s.write(&b)
 }
 
-// errAnswered says that the receiver has given its answer before it wanted anything of the body.
+// errAnswered reports that the receiver has sent its result instead of a frameResume.
 var errAnswered = errors.New("the receiver wants no body")
 
-// skip moves body to where the receiver wants it to begin, and returns how much is left of size.
-func (s *snapshotSender) skip(size int64, body io.Seeker) (int64, error) {
+// seekToResume waits for the receiver's offset, seeks body to it, and returns how much of size is left.
+func (s *snapshotSender) seekToResume(size int64, body io.Seeker) (int64, error) {
 	from, ok := <-s.resumed
 	if !ok {
 		return 0, errAnswered
@@ -168,8 +167,8 @@ func (s *snapshotSender) skip(size int64, body io.Seeker) (int64, error) {
 	return size - from, nil
 }
 
-// send writes the body, of which size bytes are left.
-func (s *snapshotSender) send(
+// writeChunks writes the remaining size bytes of the body.
+func (s *snapshotSender) writeChunks(
 	ctx context.Context, group uint64, size int64, body io.Reader, limit int64,
 ) error {
 	var b batch
@@ -182,9 +181,9 @@ func (s *snapshotSender) send(
 		if err := s.pacer.wait(ctx, int(n)); err != nil {
 			return err
 		}
-		b.begin()
+		b.openFrame()
 		b.data(chunk[:n])
-		b.end(frameChunk, 0, group)
+		b.closeFrame(frameChunk, 0, group)
 		if err := s.write(&b); err != nil {
 			return err
 		}
@@ -193,8 +192,8 @@ func (s *snapshotSender) send(
 	return nil
 }
 
-// ping shows the receiver that the sender lives while the body is slow to read or the receiver
-// is busy with it.
+// ping shows the receiver that the sender is alive while the body is slow to read or the receiver is busy with
+// it.
 func (s *snapshotSender) ping(ctx context.Context) {
 	ticker := time.NewTicker(pingInterval)
 	defer ticker.Stop()
@@ -212,7 +211,7 @@ func (s *snapshotSender) ping(ctx context.Context) {
 	}
 }
 
-// readResult waits for the receiver's answer for as long as it shows signs of life.
+// readResult waits for the receiver's result, for as long as pings arrive.
 func (s *snapshotSender) readResult(size int64) error {
 	defer close(s.resumed)
 	r := newFrameReader(s.conn, handshakeBodyBytes, handshakeBodyBytes)

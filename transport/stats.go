@@ -2,7 +2,7 @@ package transport
 
 import "time"
 
-// PeerStats is what Transport.Stats tells about one peer. Counters start at zero in New.
+// PeerStats describes one peer in Transport.Stats. Counters start at zero in New.
 type PeerStats struct {
 	ID             uint64
 	Address        string // where the peer is dialled
@@ -19,7 +19,8 @@ type PeerStats struct {
 	LastError      string // the last reason why a connection to the peer ended or was refused
 	LastErrorAt    time.Time
 
-	// DialledBy is the incarnation of the last node that has dialled this one under the peer's id, RefusedBy that of the last one
-	// that was dialled and did not admit this node; zero for none. They differ when two nodes have the id.
+	// DialledBy is the incarnation of the last node that has dialled this node with the peer's id. RefusedBy is
+	// that of the last node that was dialled as the peer and did not admit this node. Zero means none. They
+	// differ when two nodes use the same id.
 	DialledBy, RefusedBy uint64
 }

@@ -20,13 +20,13 @@ const learnedMax = 1024
 // Transport is a node's end of all its peer connections. Its methods are safe for concurrent
 // use.
 type Transport struct {
-	options    Options // its NodeID is that of the member, whichever life this is
+	options    Options // NodeID is the member's number; the id of its life is in self
 	logger     *slog.Logger
 	notifier   *notifier
-	said       changes
+	logFilter  logFilter
 	handshakes chan struct{} // a token for each connection that has not identified itself
 	snapshots  chan struct{} // a token for each snapshot that is being received
-	pacer      pacer         // of those that are sent
+	pacer      pacer         // limits the rate of outgoing snapshots
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -34,7 +34,8 @@ type Transport struct {
 
 	self atomic.Pointer[self] // see BeginLife
 
-	// cluster is Options.ClusterID, or what the handler has adopted since: one at a time, hence adopting.
+	// cluster is Options.ClusterID, or the identity that the handler has adopted since. adopting serialises
+	// adoptions.
 	cluster  atomic.Pointer[string]
 	adopting sync.Mutex
 
@@ -46,7 +47,7 @@ type Transport struct {
 		started, closed bool
 		inbound         map[inboundKey]*inbound
 		learned         map[uint64]bool // peers that SetPeer has not confirmed
-		removed         map[uint64]bool // peers that RemovePeer has ruled out
+		removed         map[uint64]bool // peers that RemovePeer has banned
 	}
 }
 
@@ -91,8 +92,8 @@ func (t *Transport) Start() {
 	}
 }
 
-// SetPeer adds a peer or gives it another address, in which case its connections are made
-// anew. It does not wait for connections. This node's own id is ignored.
+// SetPeer adds a peer, or changes its address and reconnects to it. It does not wait for connections. This
+// node's own id is ignored.
 func (t *Transport) SetPeer(id uint64, address string) {
 	if lifeid.Same(id, t.options.NodeID) {
 		return
@@ -110,8 +111,8 @@ func (t *Transport) SetPeer(id uint64, address string) {
 	}
 }
 
-// SetFallback names an address at which a peer is dialled if another node of the cluster answers at its own, and the peer has not
-// said where it has gone; "" = none. It has no effect on a peer that is not known.
+// SetFallback sets a second address for a peer; "" means none. It is dialled if another node of the cluster
+// answers at the peer's address and the peer has not announced a new one. It has no effect on an unknown peer.
 func (t *Transport) SetFallback(id uint64, address string) {
 	if p := (*t.peers.Load())[id]; p != nil {
 		p.mu.Lock()
@@ -120,9 +121,9 @@ func (t *Transport) SetFallback(id uint64, address string) {
 	}
 }
 
-// RemovePeer closes the connections to a peer, forgets it, and refuses its handshakes, telling
-// it that it was removed, until SetPeer or Readmit names it again. It does not wait for the connections to
-// end, and PeerLost is called once they have if there were any.
+// RemovePeer closes the connections to a peer and forgets it. Until SetPeer or Readmit is called for it, its
+// handshakes are refused with the reason that it was removed. RemovePeer does not wait for the connections to
+// close; if there were any, PeerLost is called afterwards.
 func (t *Transport) RemovePeer(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -130,15 +131,16 @@ func (t *Transport) RemovePeer(id uint64) {
 	t.forgetLocked(id)
 }
 
-// Readmit ends the refusal of a peer that RemovePeer has ruled out. Unlike SetPeer it needs no address: the peer brings it.
+// Readmit accepts the handshakes of a removed peer again. Unlike SetPeer it needs no address, because the
+// peer's handshake has one.
 func (t *Transport) Readmit(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.mu.removed, id)
 }
 
-// Reconnect ends the lanes to and from a peer, so that both sides admit each other anew: for a
-// handler that has learned something about the peer that AdmitPeer did not know. It does not wait.
+// Reconnect closes the lanes to and from a peer, so that both sides repeat the handshake. Call it when
+// AdmitPeer might now decide differently. It does not wait.
 func (t *Transport) Reconnect(id uint64) {
 	t.mu.Lock()
 	for lane := range uint8(laneCount) {
@@ -154,18 +156,18 @@ func (t *Transport) Reconnect(id uint64) {
 	}
 }
 
-// learn returns the peer that said h, adding it if this node has not heard of it: a node that
-// lags behind has to answer a leader that joined after its newest entry.
+// learn returns the peer that sent h, and adds it if it is unknown: a lagging node has to answer a leader that
+// joined after the node's newest entry.
 func (t *Transport) learn(h hello) (*peer, refusalReason, string) {
 	t.mu.Lock()
 	learned := t.mu.learned[h.node]
 	p, reason, text := t.learnLocked(h)
 	if learned {
-		p.setAddress(h.address) // only the peer itself says where it is, until SetPeer does
+		p.setAddress(h.address) // until SetPeer, a learned peer's own address counts
 	}
 	t.mu.Unlock()
 	if p != nil {
-		p.heard(h.address)
+		p.setAnnounced(h.address)
 	}
 	return p, reason, text
 }
@@ -188,7 +190,7 @@ func (t *Transport) learnLocked(h hello) (*peer, refusalReason, string) {
 func (t *Transport) addLocked(id uint64, address string) *peer {
 	p := &peer{id: id, notifier: t.notifier}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
-	p.mu.told = address
+	p.mu.configured = address
 	for i := range p.lanes {
 		p.lanes[i] = newLane(t, p, uint8(i))
 	}
@@ -207,15 +209,13 @@ func (t *Transport) runLocked(p *peer) {
 	}
 }
 
-// SendRaft queues raft messages of one group for a peer; they leave with the next Flush. It never
-// blocks. What cannot be queued is dropped: if the peer is unknown, if its queue is full, or if a
-// message is larger than Options.MaxFrameBytes, Handler.PeerLost is called; if the peer is not
-// connected, PeerLost is called before the PeerUp that follows. Ownership of msgs passes to the
-// transport; it reads the messages and their entries, and never writes to them, until they are
-// written.
+// SendRaft queues raft messages of one group for a peer; the next Flush sends them. It never blocks, and drops
+// messages that cannot be queued. If the peer is unknown, its queue is full or a message exceeds
+// Options.MaxFrameBytes, Handler.PeerLost is called. If the peer is not connected, PeerLost is called before
+// the next PeerUp. The transport takes ownership of msgs. It reads the messages and their entries until they
+// are written, and never modifies them.
 //
-// Votes, heartbeats, acknowledgements and read rounds overtake appends. A snapshot belongs to
-// SendSnapshot.
+// Votes, heartbeats, acknowledgements and read rounds overtake appends. Use SendSnapshot for snapshots.
 func (t *Transport) SendRaft(to, group uint64, msgs []*raftpb.Message) {
 	p := (*t.peers.Load())[to]
 	if p == nil {
@@ -229,9 +229,9 @@ func (t *Transport) SendRaft(to, group uint64, msgs []*raftpb.Message) {
 	p.send(p.lanes[laneBulk], group, bulk)
 }
 
-// Flush sends what SendRaft has queued, from any goroutine. It writes by itself what the kernel takes at
-// once, because waking another goroutine takes longer, and leaves the rest to the lanes: it never
-// blocks.
+// Flush sends what SendRaft has queued. It may be called from any goroutine and never blocks. It writes as much
+// as the kernel accepts at once itself, because waking another goroutine takes longer, and leaves the rest to
+// the lanes' goroutines.
 func (t *Transport) Flush() {
 	for _, p := range *t.peers.Load() {
 		for _, l := range p.lanes {
@@ -280,16 +280,16 @@ func isUrgent(t raftpb.MessageType) bool {
 	return true
 }
 
-// Send queues an opaque frame on the bulk lane. An error (ErrUnknownPeer, ErrNotConnected,
-// ErrQueueFull, ErrFrameTooLarge or ErrClosed) means that it was surely not sent. After nil it
-// may arrive; if the stream breaks before it does, PeerLost is called afterwards. Ownership of
-// payload passes to the transport unless an error is returned.
+// Send queues an opaque frame on the bulk lane. An error (ErrUnknownPeer, ErrNotConnected, ErrQueueFull,
+// ErrFrameTooLarge or ErrClosed) means that it was certainly not sent. Otherwise the frame arrives, or the
+// connection breaks and PeerLost is called. The transport takes ownership of payload unless it returns an
+// error.
 func (t *Transport) Send(to, group uint64, kind Kind, payload []byte) error {
 	return t.send(to, group, kind, payload, laneBulk)
 }
 
-// SendUrgent is Send on the lane of votes and heartbeats, which bulk never delays and on which it
-// keeps its place among them. It is for small frames.
+// SendUrgent is Send on the urgent lane, for small frames. They stay in order with votes and heartbeats, and
+// bulk traffic never delays them.
 func (t *Transport) SendUrgent(to, group uint64, kind Kind, payload []byte) error {
 	return t.send(to, group, kind, payload, laneUrgent)
 }
@@ -346,9 +346,9 @@ func (t *Transport) Stats() []PeerStats {
 	return stats
 }
 
-// Close ends all connections and waits for the transport's goroutines, including handlers that
-// it runs; it must not be called from one. What is still queued is dropped. No handler is
-// called after Close has returned. It is idempotent.
+// Close closes all connections and waits for the transport's goroutines, including running handlers, so a
+// handler must not call it. Queued frames are dropped. No handler is called after Close has returned. It is
+// idempotent.
 func (t *Transport) Close() error {
 	t.mu.Lock()
 	first, started := !t.mu.closed, t.mu.started

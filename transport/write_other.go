@@ -4,5 +4,5 @@ package transport
 
 import "syscall"
 
-// writeNow leaves everything to the write that waits.
+// writeNow writes nothing on these systems, and leaves all bytes to the blocking write.
 func writeNow(syscall.RawConn, []byte) int { return 0 }

@@ -4,8 +4,8 @@ package transport
 
 import "syscall"
 
-// writeNow writes what the kernel takes of p without waiting, and returns how much that is. An error shows
-// with the next write that waits.
+// writeNow writes as much of p as the kernel accepts without blocking, and returns that count. The next
+// blocking write reports any error.
 func writeNow(c syscall.RawConn, p []byte) (n int) {
 	_ = c.Write(func(fd uintptr) bool {
 		n, _ = syscall.Write(int(fd), p)
