@@ -145,7 +145,7 @@ func TestFlushWhileTheConnectionEnds(t *testing.T) {
 	flush := holdFlush(a, written, appendMessage(1, 2, 1, make([]byte, 1000)))
 	b.Reconnect(1)
 	waitFor(t, "the lane to wait for the flush", func() bool {
-		return transport.GoroutinesIn("(*laneWriter).end")+transport.GoroutinesIn("(*laneWriter).ping", "(*Mutex).Lock") > 0
+		return transport.GoroutinesIn("(*laneWriter).stop")+transport.GoroutinesIn("(*laneWriter).ping", "(*Mutex).Lock") > 0
 	})
 	close(proceed)
 	flush.Wait()

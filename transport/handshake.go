@@ -59,12 +59,12 @@ const (
 	laneCount    = 2 // the lanes that stay connected while the peer is known
 )
 
-// The features of an acceptor, as its welcome tells them. A dialler uses those that it knows, and says in its frames that
-// it does.
+// The features that an acceptor announces in its welcome. A dialler ignores unknown ones, and marks the frames
+// in which it uses one.
 const (
-	featureResume = 1 << 0 // a snapshot can go on in the middle: see frameResume
-	// featureDelegated says that the acceptor takes a snapshot from another node than the sender of its message. Only followers of
-	// an earlier release send such snapshots, and only to an acceptor that has this feature.
+	featureResume = 1 << 0 // an interrupted snapshot can be resumed; see frameResume
+	// featureDelegated means that the acceptor accepts a snapshot that a follower sends on behalf of its
+	// leader. Only followers of an earlier release do that, and only if the acceptor has this feature.
 	featureDelegated = 1 << 1
 )
 

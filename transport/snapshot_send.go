@@ -19,15 +19,14 @@ import (
 // enough for a slow disk to show progress.
 const snapshotChunkBytes = 256 << 10
 
-// SendSnapshot streams size bytes of body to a peer on a connection of its own. It blocks, and
-// returns nil only after the receiver's handler returned nil; ErrSnapshotRefused says that the
-// handler returned an error. Cancelling ctx closes the connection. After every other error than
-// ErrUnknownPeer and ErrFrameTooLarge the receiver may nonetheless have taken the snapshot.
-// body is not read after SendSnapshot has returned, which therefore waits for a Read in
-// progress.
+// SendSnapshot streams size bytes of body to a peer on a connection of its own. It blocks, and returns nil only
+// after the receiver's handler has returned nil. ErrSnapshotRefused means that the handler returned an error.
+// After any error other than ErrUnknownPeer and ErrFrameTooLarge, the receiver may still have stored the
+// snapshot. Cancelling ctx closes the connection. SendSnapshot waits for a Read of body in progress, so body is
+// not used after it returns.
 //
-// If body is an io.Seeker at its beginning, and the peer has a part of it already, only the rest is sent. All snapshots
-// together are sent at Options.SnapshotRate.
+// If body is an io.Seeker at offset 0, and the peer already has a prefix of it, only the rest is sent. All
+// snapshots share Options.SnapshotRate.
 func (t *Transport) SendSnapshot(
 	ctx context.Context, to, group uint64, m *raftpb.Message, size int64, body io.Reader,
 ) error {

@@ -1,6 +1,6 @@
 package wal
 
-// publishSequences gives each group with a staged frame the sequence of its last frame, and notes groups that
+// publishSequences gives each group with a staged frame the sequence of its last frame, and flags groups that
 // the superblock does not list.
 func (l *Log) publishSequences() {
 	for i := range l.staged {

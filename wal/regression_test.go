@@ -706,7 +706,7 @@ func TestRemovedGroupNeedsNoFrame(t *testing.T) {
 }
 
 // TestSecondFrameOfAWriteReadsZero loses the second of two frames in a sector, which then looks like the end of the
-// write. The append after it proves that both were durable. The power cut has taken the notes of both appends.
+// write. The append after it proves that both were durable. The power cut has lost the unsynced superblocks of both appends.
 func TestSecondFrameOfAWriteReadsZero(t *testing.T) {
 	fs := vfs.NewMem()
 	o := testOptions(fs)
@@ -714,15 +714,15 @@ func TestSecondFrameOfAWriteReadsZero(t *testing.T) {
 	for group := uint64(1); group <= 2; group++ {
 		appendEach(t, l, group, 1, 1, 1, 20)
 	}
-	notes := map[string][]byte{"superblock.a": nil, "superblock.b": nil}
-	for name := range notes {
-		notes[name] = readFile(t, o, name)
+	superblocks := map[string][]byte{"superblock.a": nil, "superblock.b": nil}
+	for name := range superblocks {
+		superblocks[name] = readFile(t, o, name)
 	}
 	mustAppend(t, l, wal.Update{Group: 1, Entries: entries(1, 2, 2, 1, 20)},
 		wal.Update{Group: 2, Entries: entries(2, 2, 2, 1, 20)})
 	mustAppend(t, l, wal.Update{Group: 1, Entries: entries(1, 3, 3, 1, 20)})
 	crash(fs, l)
-	for name, b := range notes {
+	for name, b := range superblocks {
 		writeFile(t, o, name, b, 0)
 	}
 	name, at := findFrame(t, o, payload(2, 2, 1, 20))

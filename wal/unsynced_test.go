@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// A synced append acknowledges the unsynced one before it. The power cut takes the notes of both, and the sector of the
+// A synced append acknowledges the unsynced one before it. The power cut loses the unsynced superblocks of both, and the sector of the
 // earlier one reads as zeros: that must not pass for a torn write.
 func TestDamageBeforeTheAppendThatSynced(t *testing.T) {
 	for name, earlier := range map[string]wal.Update{

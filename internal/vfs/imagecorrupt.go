@@ -22,9 +22,9 @@ func (g *imageGenerator) zero(pending []*Op) {
 		sized[i] = op
 		if op.Kind == OpWrite {
 			resized := *op
-			resized.Kind, resized.Size, resized.Data = OpPreallocate, op.end(), nil
+			resized.Kind, resized.Size, resized.Data = OpPreallocate, op.endOffset(), nil
 			sized[i] = &resized
-			grows = grows || op.end() > g.disk.inodes[op.inode].durable.data.size
+			grows = grows || op.endOffset() > g.disk.inodes[op.inode].durable.data.size
 		}
 	}
 	if !grows {

@@ -88,5 +88,5 @@ func (o *Op) String() string {
 	}
 }
 
-// end is the offset after the last byte of a write.
-func (o *Op) end() int64 { return o.Offset + int64(len(o.Data)) }
+// endOffset is the offset after the last byte of a write.
+func (o *Op) endOffset() int64 { return o.Offset + int64(len(o.Data)) }
