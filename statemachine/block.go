@@ -8,13 +8,13 @@ import (
 	"github.com/connectraft/connect/internal/typed/block"
 )
 
-// Versioner is an optional capability of a state, or of a [StateMachine]: it tells whether what is stored under a key
-// has changed. With it the WATCH of the Redis protocol watches single keys. Without it, any command that is applied
-// after WATCH makes EXEC give up, so a transaction may have to be tried many times on a busy service.
+// Versioner is an optional capability of a state, or of a [StateMachine]: it reports whether the value under a key has
+// changed. With it, the WATCH of the Redis protocol watches single keys. Without it, any command applied after WATCH
+// aborts EXEC, so on a busy service a transaction may need many attempts.
 type Versioner interface {
-	// Version returns a number that stays the same as long as what is stored under the key does, and is most likely
-	// another one after a change, such as a hash of the value or the [Meta.Index] of its last change. It is called while
-	// commands are applied, and decides whether some of them are: like Apply it depends on the state alone.
+	// Version returns a number that stays the same while the key's value does, and most likely differs after a change.
+	// A hash of the value will do, or the [Meta.Index] of its last change. Version decides whether transactions are
+	// applied, so like Apply it must depend only on the state.
 	Version(key string) uint64
 }
 
@@ -28,27 +28,27 @@ func versionOf(state any) func(key string) (uint64, bool) {
 	}
 }
 
-// blockAnswerBytesMax bounds the answers to the commands of a block together, so that they fit into a message between
-// nodes.
+// blockAnswerBytesMax bounds the total size of a block's answers, so that they fit into a message between nodes.
 const blockAnswerBytesMax = 48 << 20
 
 // blockReadTime is how long the reads of a block may take together. Nothing else is applied meanwhile, on any replica.
-var blockReadTime = 5 * time.Second // which a test changes
+var blockReadTime = 5 * time.Second // a variable for tests
 
-// blocks carries out blocks of commands on one machine. Its owner notes each command first.
+// blocks applies blocks (transactions) to one machine. The machine calls advance before every command.
 type blocks struct{ index uint64 } // of the entry whose commands are being applied
 
-// carrier is what carries out the commands of a block one by one.
-type carrier struct {
+// partRunner executes the parts of one block.
+type partRunner struct {
 	apply func(command []byte) (answer []byte, err error)
 	query func(query []byte) (answer []byte, err error)
 
-	reading time.Duration // so far
-	isFull  bool          // an answer had no room
+	reading time.Duration // time spent on reads so far
+	isFull  bool          // the answers have exceeded blockAnswerBytesMax
 }
 
-// note returns the index of the entry before the one of a command, or 0 if something of that was applied already.
-func (b *blocks) note(meta Meta) (before uint64) {
+// advance records that a command of the entry meta.Index is about to be applied. For the first command of an entry it
+// returns the previous index, and for later ones 0.
+func (b *blocks) advance(meta Meta) (before uint64) {
 	if b.index == meta.Index {
 		return 0
 	}
@@ -56,8 +56,8 @@ func (b *blocks) note(meta Meta) (before uint64) {
 	return meta.Index - 1
 }
 
-// apply carries out a block. before is what note has returned for it. An error means that the machine cannot go on.
-func (b *blocks) apply(encoded []byte, before uint64, state any, c carrier) (answer []byte, err error) {
+// apply applies a block. before is the result of advance. An error means that the machine cannot continue.
+func (b *blocks) apply(encoded []byte, before uint64, state any, c partRunner) (answer []byte, err error) {
 	all, err := block.Parse(encoded)
 	if err != nil {
 		return nil, err
@@ -84,9 +84,10 @@ func (b *blocks) apply(encoded []byte, before uint64, state any, c carrier) (ans
 	return block.AppendAnswers(make([]byte, 0, size+8*len(answers)), answers), nil
 }
 
-// read answers a read of a block. As anywhere, a panic ends that read alone. When the reads take too long, or their
-// answers too much room, the others are left out. That may differ from replica to replica, and changes no state.
-func (c *carrier) read(query []byte) (a block.Answer, err error) {
+// read answers a read in a block. A panic fails only that read. Once the reads have taken too long or the answers are
+// too large, the remaining reads are skipped. Replicas may skip different reads, which is safe because reads change no
+// state.
+func (c *partRunner) read(query []byte) (a block.Answer, err error) {
 	if c.isFull || c.reading > blockReadTime {
 		return block.Answer{Outcome: block.TooLarge}, nil
 	}

@@ -13,12 +13,13 @@ import (
 // Command is a command of a service whose state has type S, with arguments of type A and answers of type R. [Write] and
 // [Read] declare one, in a variable that the service and the programs that call it share.
 //
-// Arguments and answers may be made of booleans, numbers, strings, times, durations, lists, maps, pointers and
-// structs whose fields are exported, and of types that have MarshalBinary or MarshalText and their counterparts.
-// If the arguments have a method Validate() error, what it refuses does not enter the log.
+// Arguments and answers may be made of booleans, numbers, strings, times, durations, lists, maps, pointers and structs
+// whose fields are exported, and of types that have MarshalBinary or MarshalText and their counterparts. If the
+// arguments have a method Validate() error, a command that fails it does not enter the log.
 //
-// The log keeps commands for long, and all nodes of a cluster are not upgraded at once. So add fields after the
-// last one, where they read as zero in older commands; do not remove, reorder or retype any. Their names may change.
+// Commands stay in the log for a long time, and the nodes of a cluster are upgraded one by one. So add fields only at
+// the end, where they decode as zero from older commands. Do not remove, reorder or retype fields. Renaming them is
+// safe.
 type Command[S, A, R any] struct {
 	declaration *typed.Declaration
 	apply       func(S, Meta, A) (R, error) // nil = it only reads
@@ -26,8 +27,8 @@ type Command[S, A, R any] struct {
 	scratch     sync.Pool // of *scratch[A, R], all of them zero
 }
 
-// scratch is where arguments and an answer are while they are encoded and decoded. That works with addresses, so variables of
-// a call's own would be allocated for each.
+// scratch holds the arguments and the answer while they are encoded and decoded. The codec needs addressable values,
+// and local variables would escape to the heap on every call.
 type scratch[A, R any] struct {
 	args        A
 	answer      R
@@ -42,15 +43,15 @@ func newScratch[A, R any]() *scratch[A, R] {
 }
 
 // Write declares a command that changes the state. All nodes call apply with the same arguments in the same order, so
-// it must do the same on each: see [StateMachine].
+// it must be deterministic: see [StateMachine].
 func Write[S, A, R any](name string, apply func(state S, meta Meta, args A) (R, error)) *Command[S, A, R] {
 	c := declare[S, A, R](name, false)
 	c.apply = apply
 	return c
 }
 
-// Read declares a command that only reads the state. The node that the caller reaches answers it, once its state
-// reflects everything that was acknowledged before.
+// Read declares a command that only reads the state. The node that receives it answers it, once its state reflects
+// every write that was acknowledged earlier.
 func Read[S, A, R any](name string, query func(state S, args A) (R, error)) *Command[S, A, R] {
 	c := declare[S, A, R](name, true)
 	c.query = query
@@ -64,15 +65,15 @@ func declare[S, A, R any](name string, isRead bool) *Command[S, A, R] {
 	return c
 }
 
-// Doc documents the command for people who ask for it, as redis-cli does, and returns it.
+// Doc sets the command's help text, which tools such as redis-cli show, and returns the command.
 func (c *Command[S, A, R]) Doc(summary string) *Command[S, A, R] {
 	c.declaration.Summary = summary
 	return c
 }
 
-// Request is a command with its arguments on the way to a service.
+// Request is an encoded command with its arguments, ready to be sent.
 type Request struct {
-	// Command is its encoding, as it stands in the log.
+	// Command is the encoding that is stored in the log.
 	Command []byte
 	// IsRead is set for a command that only reads.
 	IsRead bool
@@ -80,18 +81,18 @@ type Request struct {
 	declaration *typed.Declaration
 }
 
-// Declaration tells package server which declaration has made the request, nil = none.
+// Declaration returns the declaration that made the request, or nil. It is for package server.
 func (r Request) Declaration() *typed.Declaration { return r.declaration }
 
-// Caller brings requests to a service. A client.Client, client.Group or client.Session does so from another process,
-// and a server.Server in its own.
+// Caller sends requests to a service. A client.Client, client.Group or client.Session does so from another process, and
+// a server.Server in its own.
 type Caller interface {
-	// Call returns the encoded answer to a request. Its memory passes to the command, whose strings may share it: do not
-	// write to it again. An error is about the way there and back, or says that the service did not take the request.
+	// Call returns the encoded answer to a request. The decoded answer may share this memory, so the Caller must not
+	// write to it again. An error means that delivery failed, or that the service refused the request.
 	Call(ctx context.Context, request Request) (answer []byte, err error)
 }
 
-// Starter is a [Caller] that can have requests under way without a goroutine for each.
+// Starter is a [Caller] that can have requests in flight without a goroutine for each.
 type Starter interface {
 	Caller
 	// Start sends a request and returns without its answer.
@@ -104,8 +105,8 @@ type Pending interface {
 	Wait(ctx context.Context) (answer []byte, err error)
 }
 
-// Start sends the command and returns what waits for its answer. That must be called once, and answers as [Command.Call]
-// does.
+// Start sends the command and returns a function that waits for the answer. That function must be called once, and
+// returns the same as [Command.Call].
 func (c *Command[S, A, R]) Start(ctx context.Context, starter Starter, args A) (wait func(context.Context) (R, error)) {
 	request, err := c.With(args)
 	if err != nil {
@@ -121,12 +122,12 @@ func (c *Command[S, A, R]) Start(ctx context.Context, starter Starter, args A) (
 	}
 }
 
-// Call has the service after a caller carry out the command. An error of the service matches, with errors.Is, the one
-// that it returned, and comes with the answer that it returned beside it. Any other error is the caller's, which says
+// Call sends the command through caller and returns the answer. If the command's function returned an error, errors.Is
+// matches that error, and the answer returned with it is delivered too. Any other error comes from caller, and says
 // whether the command may have been applied.
 func (c *Command[S, A, R]) Call(ctx context.Context, caller Caller, args A) (R, error) {
 	var none R
-	scratch := c.scratch.Get().(*scratch[A, R]) // the garbage collector has it after an error
+	scratch := c.scratch.Get().(*scratch[A, R]) // not returned to the pool after an error
 	command, err := c.encode(scratch, args)
 	if err != nil {
 		return none, err
@@ -140,7 +141,7 @@ func (c *Command[S, A, R]) Call(ctx context.Context, caller Caller, args A) (R, 
 	return answer, err
 }
 
-// With returns the command with arguments, for a [Caller].
+// With encodes the command with its arguments, for a [Caller].
 func (c *Command[S, A, R]) With(args A) (Request, error) {
 	scratch := c.scratch.Get().(*scratch[A, R])
 	command, err := c.encode(scratch, args)
@@ -155,8 +156,8 @@ func (c *Command[S, A, R]) request(command []byte) Request {
 	return Request{Command: command, IsRead: c.declaration.IsRead, declaration: c.declaration}
 }
 
-// Answer reads an answer that a [Caller] has returned. Its strings may share the memory of encoded, which must not change
-// afterwards.
+// Answer decodes an answer that a [Caller] has returned. Its strings may share the memory of encoded, which must not
+// change afterwards.
 func (c *Command[S, A, R]) Answer(encoded []byte) (R, error) {
 	scratch := c.scratch.Get().(*scratch[A, R])
 	answer, err := c.decode(scratch, encoded)
@@ -179,7 +180,7 @@ type unsentError struct{ error }
 
 func (e unsentError) Unwrap() error { return e.error }
 
-// Unsent is for node.AdviceOf.
+// Unsent tells node.AdviceOf that the command was not sent.
 func (unsentError) Unsent() {}
 
 func (c *Command[S, A, R]) decode(scratch *scratch[A, R], encoded []byte) (R, error) {
@@ -195,7 +196,7 @@ func (c *Command[S, A, R]) decode(scratch *scratch[A, R], encoded []byte) (R, er
 	return answer, nil
 }
 
-// Declaration tells package server what the command is.
+// Declaration describes the command. It is for package server.
 func (c *Command[S, A, R]) Declaration() *typed.Declaration { return c.declaration }
 
 // On is any command of a state of type S.
@@ -204,7 +205,7 @@ type On[S any] interface {
 	bind() (binding[S], error)
 }
 
-// binding is a command of one state machine. Its methods are called by one goroutine at a time.
+// binding is a command bound to one state machine. Only one goroutine at a time calls apply; several may call query.
 type binding[S any] interface {
 	apply(state S, meta Meta, args []byte) (answer []byte, err error)
 	query(state S, args []byte) (answer []byte, err error)
@@ -217,14 +218,14 @@ func (c *Command[S, A, R]) bind() (binding[S], error) {
 	return &bound[S, A, R]{command: c, scratch: newScratch[A, R]()}, nil
 }
 
-// bound has the memory for the calls of one state machine.
+// bound implements binding, with scratch memory that apply reuses.
 type bound[S, A, R any] struct {
 	command *Command[S, A, R]
 	*scratch[A, R]
-	bytes int // of the last answer
+	bytes int // size of the last answer, used as the capacity for the next
 }
 
-// answerBytesKeep bounds the room that an answer gets because the one before needed it.
+// answerBytesKeep bounds the capacity that is allocated for an answer in advance.
 const answerBytesKeep = 1 << 10
 
 func (b *bound[S, A, R]) parse(args []byte) error {
@@ -249,8 +250,8 @@ func (b *bound[S, A, R]) apply(state S, meta Meta, args []byte) ([]byte, error) 
 	return encoded, nil
 }
 
-// appendAnswer appends an answer and the service's own error. One that has no form is an error for its caller, and no
-// reason to stop the machine: that would stop on every node.
+// appendAnswer appends an answer and the service's own error. An answer that cannot be encoded becomes an error for the
+// caller. It must not stop the machine, which would happen on every node.
 func appendAnswer(dst []byte, d *typed.Declaration, answer reflect.Value, err error) []byte {
 	encoded, unfit := d.AppendAnswer(dst, answer, failureOf(err))
 	if unfit != nil {
@@ -260,7 +261,7 @@ func appendAnswer(dst []byte, d *typed.Declaration, answer reflect.Value, err er
 	return encoded
 }
 
-// query has memory of its own for each call, so that several may be under way.
+// query allocates its own arguments and answer, so that reads can run concurrently.
 func (b *bound[S, A, R]) query(state S, encoded []byte) ([]byte, error) {
 	d, args, answer := b.command.declaration, new(A), new(R)
 	err := d.ParseArgs(encoded, reflect.ValueOf(args).Elem())

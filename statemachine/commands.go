@@ -9,21 +9,21 @@ import (
 	"github.com/connectraft/connect/internal/typed/block"
 )
 
-// Commands carries out typed commands on a state that its caller keeps. A [Machine] with a store of its own, such as a
-// [Durable] one, is made of it: Apply gets the transaction that the machine has open, and Query one that only reads.
+// Commands executes typed commands on a state that the caller supplies. Use it to build a [Machine] with its own store,
+// such as a [Durable] one: pass the machine's open transaction to Apply, and a read-only transaction to Query.
 type Commands[S any] struct {
-	// After, if it is set, is called after each command that was carried out, and before the next one of a transaction. What
-	// it does is a part of the command. After an error the machine cannot go on.
+	// After, if set, is called after each applied command, including each command within a transaction. Its effects
+	// count as part of the command. An error stops the machine.
 	After func(state S) error
 
 	bindings map[string]binding[S]
-	paces    map[string]*pace // of those that only read
+	streaks  map[string]*readStreak // by name, for read commands
 	blocks   blocks
 }
 
-// NewCommands makes the commands of one machine. It refuses what cannot work, such as a name that is declared twice.
+// NewCommands binds commands for one machine. It rejects invalid declarations, such as a name that is declared twice.
 func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
-	c := &Commands[S]{bindings: make(map[string]binding[S], len(commands)), paces: map[string]*pace{}}
+	c := &Commands[S]{bindings: make(map[string]binding[S], len(commands)), streaks: map[string]*readStreak{}}
 	var errs []error
 	for _, one := range commands {
 		d := one.Declaration()
@@ -33,7 +33,7 @@ func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
 		b, err := one.bind()
 		c.bindings[d.Name] = b
 		if d.IsRead {
-			c.paces[d.Name] = new(pace)
+			c.streaks[d.Name] = new(readStreak)
 		}
 		errs = append(errs, d.Err, err)
 	}
@@ -46,15 +46,16 @@ func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
 	return c, nil
 }
 
-// Apply carries out a command of the log, as [Machine] has it. One goroutine at a time calls it. Commands are checked
-// before they enter the log, so one that is unknown here is of a newer program, and to go on would let the replicas differ.
+// Apply implements [Machine.Apply] for a state. Only one goroutine at a time may call it. An unknown command stops the
+// machine: commands are checked before they enter the log, so it comes from a newer program, and continuing would let
+// the replicas diverge.
 func (c *Commands[S]) Apply(state S, meta Meta, command []byte) (answer []byte, err error) {
-	before := c.blocks.note(meta)
+	before := c.blocks.advance(meta)
 	switch {
 	case typed.IsTick(command):
 		return nil, nil
 	case block.Is(command):
-		return c.blocks.apply(command, before, state, carrier{
+		return c.blocks.apply(command, before, state, partRunner{
 			apply: func(part []byte) ([]byte, error) { return c.apply(state, meta, part) },
 			query: func(query []byte) ([]byte, error) { return c.Query(state, query) },
 		})
@@ -83,8 +84,8 @@ func unknownCommand(meta Meta, name string, err error) error {
 		name, meta.Index, err)
 }
 
-// Query answers a read, as [Machine] has it. Several goroutines may call it, beside Apply. A read that is unknown concerns
-// its caller alone.
+// Query implements [Machine.Query] for a state. Several goroutines may call it, concurrently with Apply. An unknown
+// query fails only that read.
 func (c *Commands[S]) Query(state S, query []byte) (answer []byte, err error) {
 	if block.IsVersionsOf(query) {
 		return block.Versions(query, versionOf(state)), nil
@@ -97,8 +98,8 @@ func (c *Commands[S]) Query(state S, query []byte) (answer []byte, err error) {
 	if b == nil {
 		return typed.AppendFailure(nil, failureOf(fmt.Errorf("unknown command %q", name))), nil
 	}
-	if p := c.paces[string(name)]; p != nil {
-		defer func(begun time.Time) { p.note(time.Since(begun)) }(time.Now())
+	if p := c.streaks[string(name)]; p != nil {
+		defer func(begun time.Time) { p.record(time.Since(begun)) }(time.Now())
 	}
 	return b.query(state, args)
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// Error is an error of a service that callers recognize wherever they are: it goes to them by its code, and
-// errors.Is finds it there.
+// Error is an error of a service that remote callers can recognize: its code travels with the answer, and errors.Is
+// compares codes.
 type Error struct{ code, text string }
 
 // NewError makes an error with a code, one word in capitals such as TAKEN, and a text for people. Make it once, in a
-// variable of the package that declares the commands. It panics if the code is none. Do not use the codes that the
-// documentation of package server lists: callers would take the error for one of the cluster.
+// variable of the package that declares the commands. It panics if the code is malformed. Do not use the codes that the
+// documentation of package server lists: callers would mistake the error for one of the cluster.
 func NewError(code, text string) *Error {
 	if !isCode(code) {
 		panic(fmt.Sprintf("statemachine: NewError(%q, …): want one word of the letters A to Z", code))
@@ -50,7 +50,7 @@ func (e *Error) Is(target error) bool {
 // otherCode is the code of errors that have none of their own.
 const otherCode = "ERR"
 
-// failureOf is what of an error goes to a caller.
+// failureOf returns the code and the text of an error, which are all that a caller receives.
 func failureOf(err error) *typed.Failure {
 	if err == nil {
 		return nil

@@ -5,12 +5,13 @@ import (
 	"reflect"
 )
 
-// Freezer is an optional capability of a state, or of a [StateMachine]: snapshots are written while commands go on. Without it
-// no command is applied as long as Snapshot runs.
+// Freezer is an optional capability of a state, or of a [StateMachine]: it lets the node write snapshots while it
+// applies commands. Without it, no command is applied while Snapshot runs.
 type Freezer interface {
-	// Freeze returns quickly with a function that writes, like Snapshot, the state as it is now. That function runs beside the
-	// commands that follow, so what it reads must not be changed by them: a tree that copies what it changes can do that, such
-	// as github.com/tidwall/btree. It is called once, or not at all. A nil function means that Snapshot is to be called.
+	// Freeze returns quickly with a function that writes, like Snapshot, the state as it is now. The function runs
+	// concurrently with later commands, so they must not modify what it reads; a copy-on-write tree such as
+	// github.com/tidwall/btree ensures that. The function is called at most once. If it is nil, the node calls
+	// Snapshot.
 	Freeze() (write func(w io.Writer) error)
 }
 

@@ -1,10 +1,10 @@
 package statemachine
 
-// Hasher is an optional capability of a state, or of a [StateMachine]. The replicas of a cluster compare their answers now
-// and then, and with it also their states, which may differ long before an answer does.
+// Hasher is an optional capability of a state, or of a [StateMachine]. Replicas periodically compare their answers.
+// With a Hasher they also compare their states, which may diverge long before an answer does.
 type Hasher interface {
-	// Hash returns a number that is the same for equal states, and most likely another for others. It should be quick, such
-	// as a sum over the entries that is kept up to date by each change.
+	// Hash returns a number that is the same for equal states, and most likely different for different states. It
+	// should be quick, such as a sum over the entries that is kept up to date by each change.
 	Hash() uint64
 }
 

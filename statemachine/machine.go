@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Snapshotter is an optional capability of the state of typed commands: it writes and reads itself. The state of a
-// machine without it is written whole, so all its fields have to be exported.
+// Snapshotter is an optional capability of the state of typed commands: the state writes and reads its own snapshots.
+// Without it, the state is encoded by reflection, so all its fields must be exported.
 type Snapshotter interface {
 	// Snapshot writes the whole state to w.
 	Snapshot(w io.Writer) error
@@ -19,14 +19,14 @@ type Snapshotter interface {
 	Restore(r io.Reader) error
 }
 
-// NewMachine makes the machine that a node drives of a state and its typed commands. newState returns a pointer to a
-// state as it is at the beginning of the log; it is called again for each snapshot that is read.
+// NewMachine builds a [Machine] from a state and its typed commands. newState returns a pointer to the initial state;
+// it is called again for each snapshot that is restored.
 //
 // An unknown command, or one with fields that this program does not know, stops the machine, as [Typed] says.
 func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
 	table, err := NewCommands(commands...)
 	m := &machine[S]{newState: newState, commands: table}
-	if err := errors.Join(err, m.begin()); err != nil {
+	if err := errors.Join(err, m.initState()); err != nil {
 		return nil, err
 	}
 	return m, nil
@@ -36,20 +36,20 @@ type machine[S any] struct {
 	alarm
 	newState func() S
 	state    S
-	whole    *value.Type // of what state points to; nil = it is a Snapshotter
+	whole    *value.Type // the type that state points to; nil = the state is a Snapshotter
 	commands *Commands[S]
 }
 
 var _ Machine = (*machine[*struct{}])(nil)
 
-// begin makes the first state.
-func (m *machine[S]) begin() error {
+// initState creates the initial state, and checks that snapshots of it can be written.
+func (m *machine[S]) initState() error {
 	m.state = m.newState()
 	v := reflect.ValueOf(m.state)
 	if v.Kind() == reflect.Pointer && v.IsNil() {
 		return fmt.Errorf("statemachine: the new state is a nil %T: want one that commands can change", m.state)
 	}
-	m.set(m.state)
+	m.reschedule(m.state)
 	if _, ok := any(m.state).(Snapshotter); ok {
 		return nil
 	}
@@ -65,22 +65,22 @@ func (m *machine[S]) begin() error {
 }
 
 func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
-	if m.ring(m.state, meta) {
-		m.commands.blocks.note(meta)
+	if m.wakeIfDue(m.state, meta) {
+		m.commands.blocks.advance(meta)
 	}
 	if typed.IsTick(command) {
 		return nil, nil
 	}
-	if m.isAsked {
-		defer m.set(m.state)
+	if m.isWaker {
+		defer m.reschedule(m.state)
 	}
 	return m.commands.Apply(m.state, meta, command)
 }
 
-// Query answers a read. One that is unknown concerns its caller alone.
+// Query answers a read. An unknown query fails only that read.
 func (m *machine[S]) Query(query []byte) ([]byte, error) { return m.commands.Query(m.state, query) }
 
-// wholeFormat is the first byte of a state that is written whole. A value of package value follows.
+// wholeFormat is the first byte of a state that is encoded by reflection. A value of package value follows.
 const wholeFormat = 1
 
 func (m *machine[S]) Snapshot(w io.Writer) error {
@@ -100,9 +100,9 @@ func (m *machine[S]) writeWhole(w io.Writer, state reflect.Value) error {
 func (m *machine[S]) Restore(r io.Reader) error {
 	m.state, m.commands.blocks = m.newState(), blocks{}
 	if err := m.read(r); err != nil {
-		return err // and nothing is asked of a state that was read in part
+		return err // do not call NextWake on a partly restored state
 	}
-	m.set(m.state)
+	m.reschedule(m.state)
 	return nil
 }
 

@@ -15,10 +15,11 @@ import (
 // Map is a map for states. The zero value is empty and ready to use. It has two advantages over a Go map:
 //
 //   - Its keys are sorted, so a command that ranges over it does the same on every node.
-//   - Nodes write the state while commands go on, however large it is, if its struct is made of Maps, numbers, strings, times
-//     and structs or arrays of these, and the elements of the Maps are too, without Maps.
+//   - Nodes can write a snapshot of any size while they apply commands. For that, the state's struct must consist of
+//     Maps, numbers, strings, times, and structs or arrays of these. The same holds for the elements of the Maps,
+//     except that they must not contain Maps.
 //
-// It is encoded as a Go map is, so the one can take the place of the other. A copy of a Map shares its content: pass a pointer.
+// It is encoded as a Go map is, so either can replace the other. A copy of a Map shares its content: pass a pointer.
 type Map[K cmp.Ordered, V any] struct {
 	tree    btree.Map[K, V]
 	changes uint64 // counts Set and Delete, so that a running loop notices them
@@ -33,7 +34,7 @@ func (m *Map[K, V]) At(key K) V {
 	return elem
 }
 
-// Set gives a key an element.
+// Set stores an element under a key.
 func (m *Map[K, V]) Set(key K, elem V) {
 	m.changes++
 	m.tree.Set(key, elem)
@@ -53,7 +54,7 @@ func (m *Map[K, V]) All() iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) { m.walk(m.tree.Scan, yield) }
 }
 
-// From yields the keys from a first one on, as All does.
+// From yields the keys that are not less than first, as All does.
 func (m *Map[K, V]) From(first K) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		m.walk(func(f func(K, V) bool) { m.tree.Ascend(first, f) }, yield)
@@ -92,8 +93,8 @@ func (m *Map[K, V]) DeleteFunc(del func(key K, elem V) bool) {
 	}
 }
 
-// MarshalJSON writes the map as a Go map, for a state that writes itself with package encoding/json. A struct that embeds a Map
-// has this method too, and its other fields are not written: give the Map a name there.
+// MarshalJSON writes the map as a Go map, for a state that writes itself with package encoding/json. A struct that
+// embeds a Map has this method too, and its other fields are not written: use a named field instead.
 func (m Map[K, V]) MarshalJSON() ([]byte, error) { return json.Marshal(maps.Collect(m.All())) }
 
 // UnmarshalJSON replaces the content by that of a Go map.
@@ -109,10 +110,10 @@ func (m *Map[K, V]) UnmarshalJSON(src []byte) error {
 	return nil
 }
 
-// Stored is how nodes reach the content of the map to write and read it.
+// Stored gives the snapshot encoder access to the map's content. Services do not need it.
 func (m *Map[K, V]) Stored() value.Sorted { return stored[K, V]{m} }
 
-// stored is a Map as package value needs it.
+// stored adapts a Map to value.Sorted.
 type stored[K cmp.Ordered, V any] struct{ *Map[K, V] }
 
 func (stored[K, V]) Types() (of, key, elem reflect.Type) {

@@ -7,17 +7,17 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// Quicker is an optional capability of a [Durable] machine. A read that has to reflect commands which are not committed waits for
-// a commit, because View answers from that. One that is quick is answered by Query instead, between two commands: that costs much
-// less, and would hold the commands up if it took long.
+// Quicker is an optional capability of a [Durable] machine. View sees only the last commit, so a read that must reflect
+// later commands waits for the next commit. A quick read is instead answered by Query, between two commands. That is
+// much cheaper, but a slow read would delay the commands.
 type Quicker interface {
-	// Quick reports whether a read is quick, as far as it can be known.
+	// Quick reports whether a read is expected to be quick.
 	Quick(query []byte) bool
 }
 
-// Reads of a command are quick when so many in a row were. On a busy machine any of them may be interrupted, so after one that has
-// taken a little longer as many more are wanted; and after one that was really long so many that a command which varies holds up the
-// others once in a while at most.
+// A read command counts as quick after quickReads consecutive reads below quickTime. A somewhat slower read only
+// restarts that count, because on a busy machine any read may be preempted. After a read of longTime or more, longReads
+// quick ones are needed, so that a command whose cost varies rarely delays others.
 const (
 	quickTime  = time.Millisecond
 	longTime   = 20 * time.Millisecond
@@ -25,10 +25,10 @@ const (
 	longReads  = 10_000
 )
 
-// pace is how quick the reads of one command were on this node.
-type pace struct{ reads atomic.Int32 }
+// readStreak counts the consecutive quick reads of one command on this node. It is negative after a long read.
+type readStreak struct{ reads atomic.Int32 }
 
-func (p *pace) note(took time.Duration) {
+func (p *readStreak) record(took time.Duration) {
 	switch n := p.reads.Load(); {
 	case took >= longTime:
 		p.reads.Store(quickReads - longReads)
@@ -39,12 +39,12 @@ func (p *pace) note(took time.Duration) {
 	}
 }
 
-// Quick reports whether reads of the same command were quick so far, for machines that are a [Quicker].
+// Quick reports whether reads of the same command have been quick so far. Use it to implement [Quicker].
 func (c *Commands[S]) Quick(query []byte) bool {
 	name, _, err := typed.Split(query)
 	if err != nil {
 		return false
 	}
-	p := c.paces[string(name)]
+	p := c.streaks[string(name)]
 	return p != nil && p.reads.Load() >= quickReads
 }

@@ -9,20 +9,20 @@ import (
 	"github.com/connectraft/connect/internal/typed/block"
 )
 
-// ErrNoQuery is the answer to a read of a machine that is no [Querier].
+// ErrNoQuery is the answer to a read if the machine does not implement [Querier].
 var ErrNoQuery = errors.New("statemachine: this service answers no reads")
 
-// fatalError marks an error as the end of the machine.
+// fatalError is an error that stops the machine.
 type fatalError struct{ err error }
 
 func (e *fatalError) Error() string { return e.err.Error() }
 func (e *fatalError) Unwrap() error { return e.err }
 
-// Fatal marks err as a failure of the machine itself: returned from Apply or Query of a typed
-// machine it stops the machine's group on this node instead of being sent to the client.
+// Fatal marks err as a failure of the machine itself. If Apply or Query of a typed machine returns it, the machine's
+// group stops on this node, and the error is not sent to the client.
 func Fatal(err error) error { return &fatalError{err} }
 
-// asFatal returns what was given to Fatal, or nil.
+// asFatal returns the error that was passed to Fatal, or nil if err is not fatal.
 func asFatal(err error) error {
 	if fatal, ok := errors.AsType[*fatalError](err); ok {
 		return fatal.err
@@ -35,22 +35,22 @@ func asFatal(err error) error {
 type Codec[C, R any] interface {
 	// AppendCommand appends the encoding of a command to dst.
 	AppendCommand(dst []byte, command C) []byte
-	// ParseCommand is the inverse; the command may alias src. It refuses what it does not know in
-	// full, such as a field of a newer version: a node that applies half of a command differs from
-	// the others for ever, and nothing tells.
+	// ParseCommand is the inverse; the command may alias src. It must reject a command that it does not fully
+	// understand, such as one with a field of a newer version: a node that applies part of a command silently diverges
+	// from the others.
 	ParseCommand(src []byte) (C, error)
-	// AppendAnswer appends the encoding of an answer, or of the error that stands in its place.
+	// AppendAnswer appends the encoding of an answer, or of err if that is not nil.
 	AppendAnswer(dst []byte, answer R, err error) []byte
 }
 
-// Typed makes the byte-level machine that a node drives out of a typed one. A command in the log that
-// codec does not parse stops the group on every node, and again after a restart: give a node only
-// commands that codec has made or parsed before.
+// Typed wraps a [StateMachine] as the byte-level [Machine] that a node drives. A command in the log that codec cannot
+// parse stops the group on every node, and again after a restart. So propose only commands that codec has encoded or
+// parsed.
 func Typed[C, R any](machine StateMachine[C, R], codec Codec[C, R]) Machine {
 	querier, _ := machine.(Querier[C, R])
 	t := &wrapped[C, R]{machine: machine, querier: querier, codec: codec}
 	t.replier, _ = codec.(replier[C, R])
-	t.set(machine)
+	t.reschedule(machine)
 	return t
 }
 
@@ -59,29 +59,29 @@ type wrapped[C, R any] struct {
 	machine StateMachine[C, R]
 	querier Querier[C, R] // nil when the machine answers no reads
 	codec   Codec[C, R]
-	replier replier[C, R] // nil = the codec is a program's own
+	replier replier[C, R] // nil = a custom codec
 	blocks  blocks
 }
 
-// replier is the codec of package server. The form of an answer depends on the command. Ticks and blocks are for its
-// machines alone: for a codec of a program's own the same bytes may be a command like any other.
+// replier is implemented by the codec of package server, whose encoding of an answer depends on the command. Only
+// machines with that codec recognize ticks and blocks: for a custom codec the same bytes may be an ordinary command.
 type replier[C, R any] interface {
 	AppendReply(dst []byte, command C, answer R, err error) []byte
 }
 
 func (t *wrapped[C, R]) Apply(meta Meta, command []byte) ([]byte, error) {
-	if t.ring(t.machine, meta) {
-		t.blocks.note(meta)
+	if t.wakeIfDue(t.machine, meta) {
+		t.blocks.advance(meta)
 	}
-	before := t.blocks.note(meta)
+	before := t.blocks.advance(meta)
 	if t.replier != nil && typed.IsTick(command) {
 		return nil, nil
 	}
-	if t.isAsked {
-		defer t.set(t.machine)
+	if t.isWaker {
+		defer t.reschedule(t.machine)
 	}
 	if t.replier != nil && block.Is(command) {
-		return t.blocks.apply(command, before, t.machine, carrier{
+		return t.blocks.apply(command, before, t.machine, partRunner{
 			apply: func(part []byte) ([]byte, error) { return t.apply(meta, part) }, query: t.Query})
 	}
 	return t.apply(meta, command)
@@ -90,8 +90,8 @@ func (t *wrapped[C, R]) Apply(meta Meta, command []byte) ([]byte, error) {
 func (t *wrapped[C, R]) apply(meta Meta, command []byte) ([]byte, error) {
 	c, err := t.codec.ParseCommand(command)
 	if err != nil {
-		// The command was refused at the door by the same codec, so this is an entry of a newer
-		// version or a broken one: applying on would let the replicas differ.
+		// The same codec checks commands before they enter the log, so this entry is damaged or comes from a newer
+		// version. Continuing would let the replicas diverge.
 		return nil, fmt.Errorf("statemachine: this program does not know the command at index %d, "+
 			"start one that does: %w", meta.Index, err)
 	}
@@ -131,6 +131,6 @@ func (t *wrapped[C, R]) Restore(r io.Reader) error {
 	if err := t.machine.Restore(r); err != nil {
 		return err
 	}
-	t.set(t.machine)
+	t.reschedule(t.machine)
 	return nil
 }

@@ -10,10 +10,10 @@
 //
 // # What a command may do
 //
-// The transaction belongs to the machine: a command neither ends it nor keeps it, nor anything that it has read of it. Many
-// commands share one transaction, so an error takes back nothing that the command has written: let it check first, and write
-// then. Keys come in their order, which is the same on every node. Buckets whose names begin with a zero byte are not the
-// service's.
+// The transaction belongs to the machine. A command must not commit it or roll it back, and must not keep it or any
+// memory read from it. Many commands share one transaction, so returning an error does not undo a command's writes:
+// check first, then write. Keys are iterated in sorted order, which is the same on every node. Bucket names that begin
+// with a zero byte are reserved.
 //
 // Each node commits the transaction at a different moment, which affects two operations of bbolt. To keep the nodes equal:
 //
@@ -21,15 +21,16 @@
 //     then delete them.
 //   - For a key without a value, put an empty value, not nil: Get returns nil for a nil value until the next commit.
 //
-// A read has a transaction of its own. It may take long: commands go on meanwhile, and the file grows by what they replace.
+// A read has a transaction of its own. It may take long: commands are applied meanwhile, and the file grows by the
+// pages that they replace.
 //
 // # The files
 //
-// The directory has one bbolt file, state.db. Its bucket "\x00connect" holds the records of [statemachine.Durable], everything
-// else is the service's. A file without records is one that was not finished, and is never used.
+// The directory has one bbolt file, state.db. Its bucket "\x00connect" holds the records of [statemachine.Durable],
+// everything else belongs to the service. A file without records is incomplete, and is never used.
 //
-// bbolt proves its first pages with checksums, and nothing else. When it panics over a page, or the disk does not read one, the
-// machine leaves a file named doubted, and the next Open looks at the whole state before it uses it.
+// bbolt has checksums only for its meta pages. When bbolt panics on a page, or the disk cannot read one, the machine
+// creates a file named doubted, and the next Open checks the whole state before using it.
 //
 // # The stream of a snapshot
 //
@@ -38,6 +39,6 @@
 //	end bucket:    u8 2
 //	key and value: u8 3 │ key │ value
 //
-// Names, keys and values are a length (uvarint) and so many bytes. They come in the order of their bytes, so equal states have
-// equal streams, whatever their files look like.
+// Names, keys and values are a length (uvarint) followed by that many bytes. They are sorted bytewise, so equal states
+// have equal streams, whatever their files look like.
 package bolt

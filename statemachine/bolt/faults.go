@@ -8,26 +8,29 @@ import (
 	"strings"
 )
 
-// watch stands guard over a call that works with the pages of bbolt, which are mapped memory. While it does, a page that the disk
-// cannot read is a panic of this goroutine, and not the end of the process.
-type watch struct {
+// faultGuard protects a call that touches bbolt's memory-mapped pages. While it is active, an unreadable page makes
+// this goroutine panic instead of crashing the process.
+type faultGuard struct {
 	machine  *machine
 	before   bool
 	returned bool // the call has not panicked
 }
 
-func (m *machine) watch() watch { return watch{machine: m, before: debug.SetPanicOnFault(true)} }
+func (m *machine) guardFaults() faultGuard {
+	return faultGuard{machine: m, before: debug.SetPanicOnFault(true)}
+}
 
-// end is deferred. After a panic that comes from bbolt the next Open looks at the whole state.
-func (w *watch) end() {
-	debug.SetPanicOnFault(w.before)
-	if !w.returned && bboltPanics() {
-		// An error costs nothing but that look.
-		_ = os.WriteFile(filepath.Join(w.machine.dir, doubtFile), nil, 0o600)
+// release must be deferred. After a panic inside bbolt it creates the doubt file, so that the next Open checks the
+// whole state.
+func (g *faultGuard) release() {
+	debug.SetPanicOnFault(g.before)
+	if !g.returned && bboltPanics() {
+		// If this fails, only that check is skipped.
+		_ = os.WriteFile(filepath.Join(g.machine.dir, doubtFile), nil, 0o600)
 	}
 }
 
-// bboltPanics reports whether the panic under way was raised by bbolt, or by a page that it has read.
+// bboltPanics reports whether the current panic was raised by bbolt, or by a page that it has read.
 func bboltPanics() bool {
 	callers := make([]uintptr, 64)
 	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers)])

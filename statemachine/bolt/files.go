@@ -26,7 +26,7 @@ import (
 const (
 	stateFile = "state.db"
 	doubtFile = "doubted"
-	// lockTimeout bounds the wait for another process that has the file, such as one that is about to end.
+	// lockTimeout bounds the wait for another process that holds the file's lock, such as one that is exiting.
 	lockTimeout = 5 * time.Second
 	// pageBytes is fixed, so that a state costs the same on every machine.
 	pageBytes = 4096
@@ -47,7 +47,7 @@ func (m *machine) Open(dir string) (records []statemachine.Record, err error) {
 	return records, err
 }
 
-// open opens the file, or makes one, checks it as far as that is quick, and begins a transaction.
+// open opens the file, or creates it, runs the quick checks, and begins a transaction.
 func (m *machine) open() (err error) {
 	path := filepath.Join(m.dir, stateFile)
 	var file *os.File
@@ -57,7 +57,7 @@ func (m *machine) open() (err error) {
 		if v := recover(); v != nil { // bbolt trusts its pages
 			err = fmt.Errorf("bolt: %w: %s: %v", statemachine.ErrDamaged, path, v)
 			if m.db == nil && file != nil {
-				_ = file.Close() // and its lock with it
+				_ = file.Close() // releases the lock
 			}
 			m.db, m.tx = nil, nil
 		}
@@ -70,7 +70,7 @@ func (m *machine) open() (err error) {
 			return f, err
 		}}
 	m.db, err = bbolt.Open(path, 0o600, &options)
-	if errors.Is(err, syscall.ENOMEM) { // there may still be addresses for the file alone
+	if errors.Is(err, syscall.ENOMEM) { // the address space may still suffice for the file alone
 		options.InitialMmapSize = 0
 		m.db, err = bbolt.Open(path, 0o600, &options)
 	}
@@ -81,17 +81,17 @@ func (m *machine) open() (err error) {
 	if err := m.check(path); err != nil {
 		return err
 	}
-	if err := (vfs.OS{}).SyncDir(m.dir); err != nil { // bbolt syncs what is in the file, and not its name
+	if err := (vfs.OS{}).SyncDir(m.dir); err != nil { // bbolt syncs the file, but not its directory entry
 		return fmt.Errorf("bolt: open the state: %w", err)
 	}
-	if err := m.db.Update(m.makeBuckets); err != nil { // on their own: a read does not see what is not committed
+	if err := m.db.Update(m.makeBuckets); err != nil { // committed at once, so that reads see them
 		return fmt.Errorf("bolt: make the buckets: %w", err)
 	}
 	m.tx, err = m.db.Begin(true)
 	return err
 }
 
-// makeBuckets makes the buckets that are missing of those that every state has.
+// makeBuckets creates any missing buckets of those that were passed to Buckets.
 func (m *machine) makeBuckets(tx *bbolt.Tx) error {
 	for _, name := range m.buckets {
 		if tx.Bucket(name) != nil {
@@ -119,7 +119,7 @@ func openError(path string, err error) error {
 	return fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrDamaged, path, err)
 }
 
-// check refuses a file that was cut off, and looks at all pages of one that is doubted.
+// check rejects a truncated file. If the doubt file exists, it also checks every page.
 func (m *machine) check(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -137,7 +137,7 @@ func (m *machine) check(path string) error {
 		if err := readAll(tx); err != nil {
 			return fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrDamaged, path, err)
 		}
-		for found := range tx.Check() { // to the end: a goroutine sends them
+		for found := range tx.Check() { // drain the channel, or its goroutine leaks
 			if err == nil {
 				err = fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrDamaged, path, found)
 			}
@@ -174,8 +174,8 @@ const (
 	limitShares = 32
 )
 
-// mapBytes is how much of the file is mapped at first. To map more bbolt waits for the reads that are under way, and the commands
-// would wait with it. The map takes addresses and no memory; only Windows makes the file as large.
+// mapBytes is how much of the file is mapped at first. To grow the mapping, bbolt waits for running reads, and commands
+// would wait too. The mapping uses address space, not memory. Only Windows grows the file to that size.
 func mapBytes(path string) int {
 	if runtime.GOOS == "windows" || math.MaxInt == math.MaxInt32 {
 		return 0
@@ -192,10 +192,10 @@ func mapBytes(path string) int {
 	return int(size)
 }
 
-// Close gives up what was not committed. It waits for the transactions that read.
+// Close discards uncommitted changes. It waits for running read transactions.
 func (m *machine) Close() (err error) {
 	if m.tx != nil {
-		if err = m.tx.Rollback(); errors.Is(err, bbolterrors.ErrTxClosed) { // by a commit that has failed
+		if err = m.tx.Rollback(); errors.Is(err, bbolterrors.ErrTxClosed) { // a failed commit has closed it
 			err = nil
 		}
 	}

@@ -11,8 +11,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Buckets returns what makes the machines of a service, for server.OnDisk: machines with a state in bbolt that always has these
-// buckets. Give a program that needs another one its name here too; commands may also make and remove buckets of their own.
+// Buckets returns a constructor of machines for server.OnDisk. Their state is in bbolt and always has the named
+// buckets. When a new version of the service needs another bucket, add its name here. Commands may also create and
+// delete other buckets.
 func Buckets(names ...string) func(...statemachine.On[*bbolt.Tx]) (statemachine.Machine, error) {
 	return func(commands ...statemachine.On[*bbolt.Tx]) (statemachine.Machine, error) {
 		table, err := statemachine.NewCommands(commands...)
@@ -28,12 +29,12 @@ func Buckets(names ...string) func(...statemachine.On[*bbolt.Tx]) (statemachine.
 		for _, name := range names {
 			m.buckets = append(m.buckets, []byte(name))
 		}
-		table.After = m.makeBuckets // of those that the command has removed, as a node that starts does
+		table.After = m.makeBuckets // recreate buckets that the command deleted, as a restart would
 		return m, nil
 	}
 }
 
-// recordsBucket holds the records.
+// recordsBucket holds the records of statemachine.Durable.
 var recordsBucket = []byte("\x00connect")
 
 // machine is a state machine whose state is in bbolt.
@@ -42,7 +43,7 @@ type machine struct {
 	buckets  [][]byte
 	dir      string
 	db       *bbolt.DB // nil = the state is not open
-	tx       *bbolt.Tx // has what was applied since the last commit
+	tx       *bbolt.Tx // holds the changes since the last commit
 }
 
 var (
@@ -55,15 +56,15 @@ var (
 // errNotOpen is returned to a program that uses the machine as if its state was in memory.
 var errNotOpen = errors.New("bolt: the state is not open: a node opens it, and in a test Open of statemachine.Durable does")
 
-// Apply carries out a command in the open transaction.
+// Apply executes a command in the open transaction.
 func (m *machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
 	if m.tx == nil {
 		return nil, errNotOpen
 	}
-	w := m.watch()
-	defer w.end()
+	guard := m.guardFaults()
+	defer guard.release()
 	answer, err := m.commands.Apply(m.tx, meta, command)
-	w.returned = true
+	guard.returned = true
 	return answer, err
 }
 
@@ -75,7 +76,7 @@ func (m *machine) Query(query []byte) ([]byte, error) {
 	return m.query(m.tx, query)
 }
 
-// Quick reports whether Query may answer a read in the place of View.
+// Quick reports whether Query may answer a read instead of View.
 func (m *machine) Quick(query []byte) bool { return m.commands.Quick(query) }
 
 // View begins a transaction that answers a read from the last commit.
@@ -91,10 +92,10 @@ func (m *machine) View() func([]byte) ([]byte, error) {
 }
 
 func (m *machine) query(tx *bbolt.Tx, query []byte) ([]byte, error) {
-	w := m.watch()
-	defer w.end()
+	guard := m.guardFaults()
+	defer guard.release()
 	answer, err := m.commands.Query(tx, query)
-	w.returned = true
+	guard.returned = true
 	return answer, err
 }
 
@@ -103,8 +104,8 @@ func (m *machine) Commit(changed []statemachine.Record) error {
 	if m.tx == nil {
 		return errNotOpen
 	}
-	w := m.watch()
-	defer w.end()
+	guard := m.guardFaults()
+	defer guard.release()
 	records, err := m.tx.CreateBucketIfNotExists(recordsBucket)
 	for i := 0; i < len(changed) && err == nil; i++ {
 		if r := &changed[i]; r.Value == nil {
@@ -119,14 +120,14 @@ func (m *machine) Commit(changed []statemachine.Record) error {
 	if err == nil {
 		m.tx, err = m.db.Begin(true)
 	}
-	w.returned = true
+	guard.returned = true
 	if err != nil {
 		return fmt.Errorf("bolt: commit: %w", err)
 	}
 	return nil
 }
 
-// Snapshot writes the state with what was not committed.
+// Snapshot writes the state, including uncommitted changes.
 func (m *machine) Snapshot(w io.Writer) error {
 	if m.tx == nil {
 		return errNotOpen
@@ -134,7 +135,7 @@ func (m *machine) Snapshot(w io.Writer) error {
 	return m.write(m.tx, w)
 }
 
-// Freeze returns what writes the state as of the last commit.
+// Freeze returns a function that writes the state as of the last commit.
 func (m *machine) Freeze() func(io.Writer) error {
 	tx, err := m.db.Begin(false)
 	return func(w io.Writer) error {
@@ -147,9 +148,9 @@ func (m *machine) Freeze() func(io.Writer) error {
 }
 
 func (m *machine) write(tx *bbolt.Tx, out io.Writer) error {
-	w := m.watch()
-	defer w.end()
+	guard := m.guardFaults()
+	defer guard.release()
 	err := writeState(tx, out)
-	w.returned = true
+	guard.returned = true
 	return err
 }

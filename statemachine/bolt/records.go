@@ -14,14 +14,14 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Records reads what Connect keeps beside a state on disk, without the program that it belongs to. There are none if the
-// directory has no finished state. It changes nothing, and is for the state of a node that does not run.
+// Records reads the [statemachine.Durable] records of a state on disk, without needing the service's program. It
+// returns none if the directory has no complete state. It changes nothing. The node must not be running.
 func Records(dir string) (records []statemachine.Record, err error) {
 	path := filepath.Join(dir, stateFile)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the file may be shorter than it says
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the file may be shorter than its meta page says
 	defer func() {
 		if v := recover(); v != nil { // bbolt trusts its pages
 			records, err = nil, fmt.Errorf("bolt: %w: %s: %v", statemachine.ErrDamaged, path, v)

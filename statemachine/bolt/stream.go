@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// The bytes that tell what follows in a stream; see the package comment.
+// The tags of a snapshot stream; see the package comment.
 const (
 	streamFormat = 1
 
@@ -26,7 +26,7 @@ const (
 
 const (
 	bufferBytes = 256 << 10
-	// loadBytes is how much one transaction takes of a stream: it stays in memory until that is committed.
+	// loadBytes bounds how much of a stream is loaded in one transaction, which holds it in memory until the commit.
 	loadBytes = 16 << 20
 	// pairBytes and bucketBytes are about what bbolt needs in a transaction for each item, beside its key and its value.
 	pairBytes   = 192
@@ -35,7 +35,7 @@ const (
 	loadFill = 0.9
 )
 
-// writeState writes everything that is the service's.
+// writeState writes all buckets but recordsBucket.
 func writeState(tx *bbolt.Tx, w io.Writer) error {
 	s := streamWriter{bufio.NewWriterSize(w, bufferBytes)}
 	_ = s.WriteByte(streamFormat) // the writer keeps the first error for Flush
@@ -80,16 +80,17 @@ func (s streamWriter) bytes(b []byte) error {
 	return err
 }
 
-// Restore replaces the file by one with the state of a stream. The old one goes first, so that a large state does not need the
-// room twice: until the next Commit there are no records, and a file without them is not used.
+// Restore replaces the file with the state from a stream. The old file is deleted first, so that a large state does not
+// need twice its disk space. That is safe: the new file has no records until the next Commit, and a file without
+// records is never used.
 func (m *machine) Restore(r io.Reader) error {
 	if m.db == nil {
 		return errNotOpen
 	}
-	w := m.watch()
-	defer w.end()
+	guard := m.guardFaults()
+	defer guard.release()
 	err := m.restore(r)
-	w.returned = true
+	guard.returned = true
 	return err
 }
 
@@ -107,7 +108,7 @@ func (m *machine) restore(r io.Reader) error {
 	if err := l.load(); err != nil {
 		return fmt.Errorf("bolt: restore: %w", err)
 	}
-	// What a program needs that the writer of the stream did not know of.
+	// The program that wrote the stream may not have known all buckets.
 	return m.makeBuckets(m.tx)
 }
 
@@ -117,7 +118,7 @@ type loader struct {
 	r      *bufio.Reader
 	path   [][]byte      // names of the buckets that are open, from the outermost
 	bucket *bbolt.Bucket // the innermost; nil = there is none
-	size   int           // bytes of memory for what was read since the last commit
+	size   int           // memory used since the last commit, in bytes
 }
 
 var errStream = errors.New("this is no state of package bolt")
@@ -139,10 +140,10 @@ func (l *loader) load() error {
 		case item == itemEnd && len(l.path) == 0:
 			return nil
 		case item == itemBucket:
-			err = l.begin()
+			err = l.enterBucket()
 		case item == itemClose && len(l.path) > 0:
 			l.path = l.path[:len(l.path)-1]
-			l.find()
+			l.findBucket()
 		case item == itemPair && l.bucket != nil:
 			err = l.pair()
 		default:
@@ -157,8 +158,8 @@ func (l *loader) load() error {
 	}
 }
 
-// begin opens a bucket in the innermost one. Those that every state has are there already.
-func (l *loader) begin() error {
+// enterBucket creates a bucket inside the innermost open one. The buckets that were passed to Buckets exist already.
+func (l *loader) enterBucket() error {
 	name, err := l.bytes(bbolt.MaxKeySize)
 	if err != nil {
 		return err
@@ -194,8 +195,8 @@ func (l *loader) pair() error {
 	return l.bucket.Put(key, value)
 }
 
-// find finds the innermost bucket in the present transaction.
-func (l *loader) find() {
+// findBucket looks up the innermost open bucket in the current transaction.
+func (l *loader) findBucket() {
 	l.bucket = nil
 	for i, name := range l.path {
 		if i == 0 {
@@ -213,12 +214,12 @@ func (l *loader) commit() (err error) {
 		l.tx, err = l.db.Begin(true)
 	}
 	if err == nil {
-		l.find()
+		l.findBucket()
 	}
 	return err
 }
 
-// trustedBytes is up to which size a length is believed before the bytes are there.
+// trustedBytes is the largest length for which memory is allocated before the bytes have arrived.
 const trustedBytes = 1 << 20
 
 func (l *loader) bytes(most uint64) ([]byte, error) {
@@ -242,7 +243,7 @@ func (l *loader) bytes(most uint64) ([]byte, error) {
 	return b, noEOF(err)
 }
 
-// noEOF is the error of a stream that ends too early.
+// noEOF turns io.EOF into io.ErrUnexpectedEOF.
 func noEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF

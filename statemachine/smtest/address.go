@@ -6,38 +6,38 @@ import (
 	"testing"
 )
 
-// door is an address that a node keeps while the test runs. The port is held while the node is down too, so that no other
-// program takes it: connections are refused then.
-type door struct {
+// reservedAddress is an address that a node keeps for the whole test. The port stays bound while the node is down, so
+// that no other program takes it; connections are reset then.
+type reservedAddress struct {
 	listener  net.Listener
 	accepting sync.WaitGroup
 	mu        sync.Mutex
-	entry     *entry // of the running node; nil while it is down
+	current   *nodeListener // of the running node; nil while it is down
 }
 
-func newDoor(t testing.TB) *door {
+func reserveAddress(t testing.TB) *reservedAddress {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &door{listener: l}
-	d.accepting.Go(d.accept)
-	return d
+	a := &reservedAddress{listener: l}
+	a.accepting.Go(a.accept)
+	return a
 }
 
-func (d *door) address() string { return d.listener.Addr().String() }
+func (a *reservedAddress) address() string { return a.listener.Addr().String() }
 
-func (d *door) accept() {
+func (a *reservedAddress) accept() {
 	for {
-		conn, err := d.listener.Accept()
+		conn, err := a.listener.Accept()
 		if err != nil {
 			return
 		}
-		d.mu.Lock()
-		e := d.entry
-		d.mu.Unlock()
-		if e == nil || !e.admit(conn) {
+		a.mu.Lock()
+		n := a.current
+		a.mu.Unlock()
+		if n == nil || !n.admit(conn) {
 			_ = conn.(*net.TCPConn).SetLinger(0) // a reset: nothing has been read
 			_ = conn.Close()
 		}
@@ -45,22 +45,22 @@ func (d *door) accept() {
 }
 
 // open returns a listener for a node that starts.
-func (d *door) open() net.Listener {
-	e := &entry{address: d.listener.Addr(), conns: make(chan net.Conn), served: make(chan struct{}),
+func (a *reservedAddress) open() net.Listener {
+	n := &nodeListener{address: a.listener.Addr(), conns: make(chan net.Conn), served: make(chan struct{}),
 		closed: make(chan struct{})}
-	d.mu.Lock()
-	d.entry = e
-	d.mu.Unlock()
-	return e
+	a.mu.Lock()
+	a.current = n
+	a.mu.Unlock()
+	return n
 }
 
-func (d *door) close() {
-	_ = d.listener.Close()
-	d.accepting.Wait()
+func (a *reservedAddress) close() {
+	_ = a.listener.Close()
+	a.accepting.Wait()
 }
 
-// entry is what a running node listens at.
-type entry struct {
+// nodeListener is the listener of one run of a node. It receives connections from a reservedAddress.
+type nodeListener struct {
 	address       net.Addr
 	conns         chan net.Conn
 	served        chan struct{} // closed by the first Accept
@@ -68,34 +68,34 @@ type entry struct {
 	serve, finish sync.Once
 }
 
-// admit gives the node a connection. A node that does not accept any yet, or no more, refuses it.
-func (e *entry) admit(c net.Conn) bool {
+// admit hands a connection to the node. It reports false before the node's first Accept, and after Close.
+func (n *nodeListener) admit(c net.Conn) bool {
 	select {
-	case <-e.served:
+	case <-n.served:
 	default:
 		return false
 	}
 	select {
-	case e.conns <- c:
+	case n.conns <- c:
 		return true
-	case <-e.closed:
+	case <-n.closed:
 		return false
 	}
 }
 
-func (e *entry) Accept() (net.Conn, error) {
-	e.serve.Do(func() { close(e.served) })
+func (n *nodeListener) Accept() (net.Conn, error) {
+	n.serve.Do(func() { close(n.served) })
 	select {
-	case c := <-e.conns:
+	case c := <-n.conns:
 		return c, nil
-	case <-e.closed:
+	case <-n.closed:
 		return nil, net.ErrClosed
 	}
 }
 
-func (e *entry) Close() error {
-	e.finish.Do(func() { close(e.closed) })
+func (n *nodeListener) Close() error {
+	n.finish.Do(func() { close(n.closed) })
 	return nil
 }
 
-func (e *entry) Addr() net.Addr { return e.address }
+func (n *nodeListener) Addr() net.Addr { return n.address }

@@ -13,8 +13,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Draw returns a random command, as the method With of a declared command does. What that refuses is left out. All
-// randomness has to come from r.
+// Draw returns a random command, usually from the With method of a declared command. A draw that returns an error is
+// skipped. All randomness has to come from r.
 type Draw func(r *rand.Rand) (statemachine.Request, error)
 
 const (
@@ -22,7 +22,7 @@ const (
 	checkCommands = 400 // for each seed
 )
 
-// seedVariable names a seed to run alone.
+// seedVariable is the environment variable that selects a single seed.
 const seedVariable = "CONNECT_SEED"
 
 // seeds returns the first seeds, or the one that the environment names.
@@ -43,11 +43,11 @@ func seeds(t testing.TB, count int) (list []uint64) {
 
 // Check applies random typed commands to copies of a state, and fails the test if
 //
-//   - two copies answer the same commands differently: the commands depend on something besides them, such as time.Now,
-//     a random source or the order of a map;
-//   - a copy that has read a snapshot, into a state that was in use, answers differently afterwards: the snapshot has
-//     forgotten something, or the state something old;
-//   - reads change the state, or cannot go on at the same time (run the test with -race to find all of those).
+//   - two copies answer the same commands differently: the commands depend on something nondeterministic, such as
+//     time.Now, a random source or the order of a map;
+//   - a copy answers differently after a snapshot was restored over its state: the snapshot omits something, or Restore
+//     keeps something old;
+//   - reads change the state, or are unsafe to run concurrently (run the test with -race to find all such cases).
 func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	t.Helper()
 	CheckMachine(t, func(requests []statemachine.Request) (statemachine.Machine, error) {
@@ -59,7 +59,7 @@ func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	}, draw)
 }
 
-// commandsOf returns the commands that requests are of.
+// commandsOf returns the distinct commands that made the requests.
 func commandsOf[S any](requests []statemachine.Request) (commands []statemachine.On[S], err error) {
 	known := map[string]bool{}
 	for _, r := range requests {
@@ -77,7 +77,8 @@ func commandsOf[S any](requests []statemachine.Request) (commands []statemachine
 	return commands, nil
 }
 
-// CheckMachine is [Check] for any state machine; newMachine makes one in its initial state, which will get these requests.
+// CheckMachine is [Check] for any state machine; newMachine returns a machine in its initial state, and is told the
+// requests that the machine will receive.
 func CheckMachine(t testing.TB, newMachine func([]statemachine.Request) (statemachine.Machine, error), draw Draw) {
 	t.Helper()
 	for _, seed := range seeds(t, checkSeeds) {
@@ -152,7 +153,7 @@ func (c *check) repeat(first *replica) error {
 	return nil
 }
 
-// restore reads the snapshot of a copy into another one that was in use, and applies the rest of the commands.
+// restore restores the snapshot of one copy over the used state of another, and applies the remaining commands.
 func (c *check) restore(first *replica) error {
 	at := 1 + c.random.IntN(len(c.requests))
 	source, err := c.copyOf("the copy that writes a snapshot")
@@ -205,7 +206,7 @@ func (c *check) read(first *replica) error {
 			reads.Go(func() {
 				for _, r := range c.requests {
 					if r.IsRead {
-						_, _ = reader.machine.Query(r.Command) // the answers are compared where nothing else goes on
+						_, _ = reader.machine.Query(r.Command) // apply compares the answers, without concurrency
 					}
 				}
 			})
@@ -221,7 +222,7 @@ type replica struct {
 	name    string
 	machine statemachine.Machine
 	applied int
-	answers [][]byte // to each of the requests
+	answers [][]byte // by request
 }
 
 func (c *check) copyOf(name string) (*replica, error) {
@@ -232,7 +233,7 @@ func (c *check) copyOf(name string) (*replica, error) {
 	return &replica{check: c, name: name, machine: m, answers: make([][]byte, len(c.requests))}, nil
 }
 
-// apply carries out the requests up to a number of them, and compares the answers with those of another copy.
+// apply executes the requests before index until, and compares the answers with those of like, unless like is nil.
 func (r *replica) apply(until int, like *replica) error {
 	for ; r.applied < until; r.applied++ {
 		i := r.applied
@@ -256,7 +257,7 @@ func (r *replica) carryOut(i int) ([]byte, error) {
 	return r.machine.Apply(statemachine.Meta{Index: uint64(i + 1), Time: r.times[i]}, r.requests[i].Command)
 }
 
-// compare compares what the states write, if a state always writes the same.
+// compare compares the snapshots of two copies. A difference counts only if the state always writes the same bytes.
 func (r *replica) compare(like *replica) error {
 	want, err := like.write()
 	if err != nil {

@@ -18,29 +18,29 @@ import (
 )
 
 const (
-	// lifeVariable tells a process that it is one that CheckDurable has started, and names the file with its life.
-	lifeVariable = "CONNECT_DURABLE_LIFE"
-	commitMark   = "smtest: committed "
-	restoreMark  = "smtest: restoring"
-	failureMark  = "smtest: wrong: "
+	// childVariable marks a child process of CheckDurable, and names the file with its childRun.
+	childVariable = "CONNECT_DURABLE_CHILD"
+	commitMark    = "smtest: committed "
+	restoreMark   = "smtest: restoring"
+	failureMark   = "smtest: wrong: "
 )
 
-// life is what a process that may kill itself has to know.
-type life struct {
+// childRun is the input of a child process, which may kill itself.
+type childRun struct {
 	Seed       uint64
 	Number     int
 	Dies       bool
 	Dir        string
-	Answers    [][]byte // to all requests
+	Answers    [][]byte // the expected answers, by request
 	Committed  int      // the newest commit that has returned in an earlier process
-	Snapshot   string   // a file with the state after so many commands
+	Snapshot   string   // a file with the state after SnapshotAt commands
 	SnapshotAt int
 	Restoring  bool // a process has died while it read the snapshot: there may be no state
-	Restored   bool // the snapshot is older than what was committed, and not to be read any more
+	Restored   bool // a commit has reached SnapshotAt, so the snapshot must not be restored any more
 }
 
-// read takes what a process has told before it died.
-func (l *life) read(output string) {
+// parseOutput updates the input of the next child from the output of the previous one.
+func (l *childRun) parseOutput(output string) {
 	for line := range strings.Lines(output) {
 		if strings.TrimSpace(line) == restoreMark {
 			l.Restoring, l.Committed = true, 0
@@ -51,9 +51,9 @@ func (l *life) read(output string) {
 	}
 }
 
-// liveOnce is such a process. It returns its exit code if it survives.
-func liveOnce(file string, newMachine func([]statemachine.Request) (statemachine.Machine, error), draw Draw) int {
-	var l life
+// childMain is the main function of a child process. It returns the exit code if the process survives.
+func childMain(file string, newMachine func([]statemachine.Request) (statemachine.Machine, error), draw Draw) int {
+	var l childRun
 	encoded, err := os.ReadFile(file)
 	if err == nil {
 		err = json.Unmarshal(encoded, &l)
@@ -68,7 +68,7 @@ func liveOnce(file string, newMachine func([]statemachine.Request) (statemachine
 	return 0
 }
 
-func (l *life) run(c *check) error {
+func (l *childRun) run(c *check) error {
 	r := rand.New(rand.NewPCG(l.Seed, uint64(l.Number)+1))
 	k, err := l.open(c)
 	if err != nil {
@@ -80,7 +80,7 @@ func (l *life) run(c *check) error {
 		records[string(one.Key)] = string(one.Value)
 	}
 	like := &replica{check: c, name: "a copy that was never killed", answers: l.Answers}
-	die := l.death(r)
+	die := l.killer(r)
 	if !l.Restored && r.IntN(3) == 0 {
 		if err := l.restore(k, die); err != nil {
 			return err
@@ -100,7 +100,7 @@ func (l *life) run(c *check) error {
 }
 
 // open opens the state and finds out how many commands it has.
-func (l *life) open(c *check) (*kept, error) {
+func (l *childRun) open(c *check) (*durableReplica, error) {
 	name := fmt.Sprintf("a copy that was killed %d times", l.Number)
 	k, err := c.open(name, l.Dir)
 	if err != nil {
@@ -133,7 +133,7 @@ func (l *life) open(c *check) (*kept, error) {
 	return k, nil
 }
 
-// atKey is the record that tells how many commands were applied, and the sum of all others.
+// atKey is the key of the record that holds the number of applied commands, and a checksum of all other records.
 const atKey = "at"
 
 func sumOf(records map[string]string) uint64 {
@@ -146,8 +146,8 @@ func sumOf(records map[string]string) uint64 {
 	return h.Sum64()
 }
 
-// commit commits with some records that are new, changed or removed, and tells.
-func (l *life) commit(k *kept, r *rand.Rand, records map[string]string, die func()) error {
+// commit commits with some random changes to the records, and reports the commit on standard output.
+func (l *childRun) commit(k *durableReplica, r *rand.Rand, records map[string]string, die func()) error {
 	var changed []statemachine.Record
 	for range r.IntN(4) {
 		key := "record " + strconv.Itoa(r.IntN(10))
@@ -170,7 +170,7 @@ func (l *life) commit(k *kept, r *rand.Rand, records map[string]string, die func
 	return nil
 }
 
-func (l *life) restore(k *kept, die func()) error {
+func (l *childRun) restore(k *durableReplica, die func()) error {
 	state, err := os.ReadFile(l.Snapshot)
 	if err != nil {
 		return err
@@ -184,8 +184,8 @@ func (l *life) restore(k *kept, die func()) error {
 	return nil
 }
 
-// death returns what ends the process soon, while the caller goes on.
-func (l *life) death(r *rand.Rand) (die func()) {
+// killer returns a function that kills the process after a short random delay, while its caller continues.
+func (l *childRun) killer(r *rand.Rand) (die func()) {
 	after := time.Duration(r.ExpFloat64() * float64(300*time.Microsecond))
 	return func() {
 		if !l.Dies {

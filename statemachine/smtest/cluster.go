@@ -16,8 +16,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// Cluster is a cluster whose nodes run in the process of a test, at free ports and with disks of their own. Its methods are
-// called by the goroutine of the test.
+// Cluster is a cluster whose nodes run in the process of a test, on free ports and with separate data directories. Call
+// its methods only from the test's goroutine.
 type Cluster struct {
 	t       testing.TB
 	service server.Service
@@ -25,24 +25,26 @@ type Cluster struct {
 	client  *client.Client
 }
 
-// member is one node with the addresses that it keeps for its whole life.
+// member is one node. It keeps its addresses across restarts.
 type member struct {
-	config *config.Config
-	doors  [3]*door       // for peers, clients and operators
-	server *server.Server // nil while it is down
-	links  []*link        // to the others, by index; nil to itself
-	isDead bool           // killed
-	apart  bool           // cut off by Partition, with others perhaps
+	config    *config.Config
+	addresses [3]*reservedAddress // for peers, clients and operators
+	server    *server.Server      // nil while it is down
+	links     []*link             // to the others, by index; nil to itself
+	isDead    bool                // killed
+	apart     bool                // among the nodes passed to Partition
 }
 
-// segmentBytes is the least that the default limits allow. A node at rest fills four segments with zeros, and with those of
-// 64 MiB a short test would do little else.
+// segmentBytes is the least that the default limits allow. An idle node fills four segments with zeros, and with
+// segments of 64 MiB a short test would do little else.
 const segmentBytes = 2 << 20
 
-// NewCluster starts a cluster of so many nodes and waits until all of them serve. It ends with the test.
+// NewCluster starts a cluster with the given number of nodes, and waits until all of them serve. The cluster is closed
+// when the test ends.
 //
-// The nodes have the default timeouts. On a busy machine the leader may change at any moment, and a write that is under way
-// then has an unknown outcome, so write in a session. The methods that wait do so for as long as the nodes make progress.
+// The nodes have the default timeouts. On a busy machine the leader may change at any moment, and a write that is in
+// flight then has an unknown outcome, so write in a session. The methods that wait do so for as long as the nodes make
+// progress.
 func NewCluster(t testing.TB, service server.Service, nodes int) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, service: service}
@@ -50,10 +52,10 @@ func NewCluster(t testing.TB, service server.Service, nodes int) *Cluster {
 	t.Cleanup(c.close)
 	var all []config.Member
 	for id := range nodes {
-		m := &member{doors: [...]*door{newDoor(t), newDoor(t), newDoor(t)}}
+		m := &member{addresses: [...]*reservedAddress{reserveAddress(t), reserveAddress(t), reserveAddress(t)}}
 		c.nodes = append(c.nodes, m)
-		all = append(all, config.Member{ID: uint64(id + 1), Peer: m.doors[0].address(), Client: m.doors[1].address(),
-			Admin: m.doors[2].address()})
+		all = append(all, config.Member{ID: uint64(id + 1), Peer: m.addresses[0].address(), Client: m.addresses[1].address(),
+			Admin: m.addresses[2].address()})
 	}
 	for i, m := range c.nodes {
 		m.configure(t, all, i, dir)
@@ -103,10 +105,11 @@ func (c *Cluster) member(id uint64) *member {
 	return c.nodes[id-1]
 }
 
-// Client returns a client of the cluster. It is closed with it. A call whose context has no deadline ends after a minute.
+// Client returns a client of the cluster. It is closed with the cluster. A call whose context has no deadline ends
+// after a minute.
 func (c *Cluster) Client() *client.Client { return c.client }
 
-// Server returns a running node, which carries out commands without a socket.
+// Server returns a running node, which can be called in-process.
 func (c *Cluster) Server(id uint64) *server.Server {
 	c.t.Helper()
 	s := c.member(id).server
@@ -137,7 +140,7 @@ func (c *Cluster) WaitReady(id uint64) {
 	c.t.Helper()
 	s := c.Server(id)
 	ended, cancel := context.WithCancel(c.t.Context())
-	cancel() // so that WaitReady looks once
+	cancel() // so that WaitReady checks once and returns
 	c.wait(fmt.Sprintf("node %d is not ready", id), func() error {
 		err := s.WaitReady(ended)
 		if err != nil && !errors.Is(err, context.Canceled) {
@@ -147,7 +150,7 @@ func (c *Cluster) WaitReady(id uint64) {
 	})
 }
 
-// wait asks again and again until there is no error any more. It fails the test when the nodes make no progress.
+// wait polls ask until it returns nil. It fails the test when the nodes make no progress.
 func (c *Cluster) wait(failure string, ask func() error) {
 	c.t.Helper()
 	var last error
@@ -167,17 +170,17 @@ func (c *Cluster) Start(id uint64) {
 		c.t.Fatalf("smtest: node %d runs", id)
 	}
 	m.isDead = false
-	c.connect()
-	s, err := server.OpenWith(m.config, c.service, server.Options{PeerListener: m.doors[0].open(),
-		ClientListener: m.doors[1].open(), AdminListener: m.doors[2].open()})
+	c.updateLinks()
+	s, err := server.OpenWith(m.config, c.service, server.Options{PeerListener: m.addresses[0].open(),
+		ClientListener: m.addresses[1].open(), AdminListener: m.addresses[2].open()})
 	if err != nil {
 		c.t.Fatalf("smtest: start node %d: %v", id, err)
 	}
 	m.server = s
 }
 
-// Kill ends a node without a farewell: the others notice that it is silent, and commands that it was carrying out end with
-// an unknown outcome.
+// Kill stops a node abruptly: the others only notice its silence, and its commands in flight end with an unknown
+// outcome.
 func (c *Cluster) Kill(id uint64) {
 	c.t.Helper()
 	m := c.member(id)
@@ -185,15 +188,15 @@ func (c *Cluster) Kill(id uint64) {
 		c.t.Fatalf("smtest: node %d is down", id)
 	}
 	m.isDead = true
-	c.connect()
-	// Without its node the server has nothing to hand over.
+	c.updateLinks()
+	// Close the node first, so that the server cannot transfer leadership.
 	if err := errors.Join(m.server.Node().Close(), m.server.Close()); err != nil {
 		c.t.Fatalf("smtest: end node %d: %v", id, err)
 	}
 	m.server = nil
 }
 
-// Partition cuts some nodes off from all others, until Heal. Clients still reach every node.
+// Partition separates the given nodes from all others, until Heal. Clients still reach every node.
 func (c *Cluster) Partition(ids ...uint64) {
 	c.t.Helper()
 	for _, m := range c.nodes {
@@ -202,15 +205,15 @@ func (c *Cluster) Partition(ids ...uint64) {
 	for _, id := range ids {
 		c.member(id).apart = true
 	}
-	c.connect()
+	c.updateLinks()
 }
 
-// connect cuts the links that must not carry anything now, and opens the others.
-func (c *Cluster) connect() {
+// updateLinks blocks the links of killed nodes and those across the partition, and unblocks the others.
+func (c *Cluster) updateLinks() {
 	for _, m := range c.nodes {
 		for i, l := range m.links {
 			if l != nil {
-				l.cut(m.isDead || c.nodes[i].isDead || m.apart != c.nodes[i].apart)
+				l.setBlocked(m.isDead || c.nodes[i].isDead || m.apart != c.nodes[i].apart)
 			}
 		}
 	}
@@ -236,7 +239,7 @@ func (c *Cluster) close() {
 				l.close()
 			}
 		}
-		for _, d := range m.doors {
+		for _, d := range m.addresses {
 			d.close()
 		}
 	}
@@ -244,7 +247,7 @@ func (c *Cluster) close() {
 
 var _ fmt.Stringer = (*Cluster)(nil)
 
-// String tells how the cluster is, for messages of tests.
+// String describes the state of each node, for test messages.
 func (c *Cluster) String() string {
 	text := ""
 	for i, m := range c.nodes {

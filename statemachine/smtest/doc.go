@@ -1,8 +1,8 @@
-// Package smtest finds mistakes in state machines that would let the nodes of a cluster differ.
+// Package smtest finds mistakes in state machines that would let the nodes of a cluster diverge.
 //
 // [Check] applies random commands to several copies of a state and compares what they answer: after the same commands,
-// after a snapshot, and while reads go on. [Simulate] runs the state in a simulated cluster, whose nodes crash, lose
-// messages and have wrong clocks. [NewCluster] starts real nodes in the process of the test.
+// after a snapshot, and during concurrent reads. [Simulate] runs the state in a simulated cluster, whose nodes crash,
+// lose messages and have wrong clocks. [NewCluster] starts real nodes in the process of the test.
 //
 // A test needs little more than a function that draws commands:
 //

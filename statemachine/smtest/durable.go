@@ -21,19 +21,20 @@ import (
 
 const (
 	durableSeeds = 5
-	// livesMax bounds the processes of one seed. Each gets a little further than the one before, or begins again.
-	livesMax = 200
+	// childRunsMax bounds the child processes of one seed. Each gets a little further than the previous one, or starts
+	// over.
+	childRunsMax = 200
 )
 
-// CheckDurable tests whether a machine keeps what [statemachine.Durable] promises. It applies random commands in processes that
-// kill themselves at any moment, in a commit or while a snapshot is read, and fails the test if
+// CheckDurable tests whether a machine keeps what [statemachine.Durable] promises. It applies random commands in
+// processes that kill themselves at any moment, in a commit or while a snapshot is restored, and fails the test if
 //
-//   - a commit that has returned is lost, or one is there in part;
-//   - the state goes on with other answers after a crash than without one;
-//   - what View and Freeze return does not stay as it was when commands follow.
+//   - a commit that has returned is lost, or a commit is stored only in part;
+//   - the state gives different answers after a crash than without one;
+//   - later commands change what the functions from View and Freeze see.
 //
-// The processes run the test binary again, with this test alone. What a power cut leaves of the files is beyond it: the machine
-// has to sync them.
+// The processes run the test binary again, with this test alone. CheckDurable does not simulate a power failure, so it
+// cannot tell whether the machine syncs its files.
 func CheckDurable[S any](t testing.TB, newMachine func(...statemachine.On[S]) (statemachine.Machine, error), draw Draw) {
 	t.Helper()
 	checkDurable(t, func(requests []statemachine.Request) (statemachine.Machine, error) {
@@ -47,8 +48,8 @@ func CheckDurable[S any](t testing.TB, newMachine func(...statemachine.On[S]) (s
 
 func checkDurable(t testing.TB, newMachine func([]statemachine.Request) (statemachine.Machine, error), draw Draw) {
 	t.Helper()
-	if file := os.Getenv(lifeVariable); file != "" {
-		os.Exit(liveOnce(file, newMachine, draw))
+	if file := os.Getenv(childVariable); file != "" {
+		os.Exit(childMain(file, newMachine, draw))
 	}
 	for _, seed := range seeds(t, durableSeeds) {
 		d := &durability{check: newCheck(seed, newMachine, draw), test: t.Name(), seed: seed, dir: t.TempDir()}
@@ -76,7 +77,7 @@ func (d *durability) run(ctx context.Context) error {
 		return err
 	}
 	defer whole.close()
-	l := life{Seed: d.seed, Dir: filepath.Join(d.dir, "killed"), Snapshot: filepath.Join(d.dir, "snapshot")}
+	l := childRun{Seed: d.seed, Dir: filepath.Join(d.dir, "killed"), Snapshot: filepath.Join(d.dir, "snapshot")}
 	l.SnapshotAt = 1 + d.random.IntN(len(d.requests))
 	if err := whole.reach(l.SnapshotAt, d.random); err != nil {
 		return err
@@ -89,7 +90,7 @@ func (d *durability) run(ctx context.Context) error {
 		return err
 	}
 	l.Answers = whole.answers
-	if err := d.live(ctx, &l); err != nil {
+	if err := d.runChildren(ctx, &l); err != nil {
 		return err
 	}
 	killed, err := l.open(d.check)
@@ -100,18 +101,18 @@ func (d *durability) run(ctx context.Context) error {
 	return killed.compare(&whole.replica)
 }
 
-// live has one process after the other work on the same state, until one has carried out all commands.
-func (d *durability) live(ctx context.Context, l *life) error {
-	for l.Number = range livesMax {
-		l.Dies = l.Number < livesMax/4
+// runChildren starts one child process after another on the same state, until one has applied all commands.
+func (d *durability) runChildren(ctx context.Context, l *childRun) error {
+	for l.Number = range childRunsMax {
+		l.Dies = l.Number < childRunsMax/4
 		encoded, err := json.Marshal(l)
-		file := filepath.Join(d.dir, "life")
+		file := filepath.Join(d.dir, "child")
 		if err = errors.Join(err, os.WriteFile(file, encoded, 0o600)); err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(ctx, waittest.Patience)
-		c := exec.CommandContext(ctx, os.Args[0], "-test.run="+only(d.test), "-test.count=1")
-		c.Env = append(os.Environ(), lifeVariable+"="+file)
+		c := exec.CommandContext(ctx, os.Args[0], "-test.run="+testPattern(d.test), "-test.count=1")
+		c.Env = append(os.Environ(), childVariable+"="+file)
 		var output, complaints bytes.Buffer
 		c.Stdout, c.Stderr = &output, &complaints
 		c.WaitDelay = time.Second
@@ -121,7 +122,7 @@ func (d *durability) live(ctx context.Context, l *life) error {
 		if _, reason, failed := strings.Cut(text, failureMark); failed {
 			return fmt.Errorf("process %d: %s", l.Number+1, strings.TrimSpace(reason))
 		}
-		l.read(text)
+		l.parseOutput(text)
 		switch {
 		case err == nil:
 			return nil
@@ -129,11 +130,11 @@ func (d *durability) live(ctx context.Context, l *life) error {
 			return fmt.Errorf("process %d has ended: %w\n%s%s", l.Number+1, err, text, complaints.String())
 		}
 	}
-	return fmt.Errorf("smtest: %d processes did not get through %d commands", livesMax, len(d.requests))
+	return fmt.Errorf("smtest: %d processes did not get through %d commands", childRunsMax, len(d.requests))
 }
 
-// only returns the pattern that runs one test, which may be a part of others.
-func only(test string) string {
+// testPattern returns the -test.run pattern for exactly one test or subtest.
+func testPattern(test string) string {
 	var parts []string
 	for part := range strings.SplitSeq(test, "/") {
 		parts = append(parts, "^"+regexp.QuoteMeta(part)+"$")
@@ -141,19 +142,19 @@ func only(test string) string {
 	return strings.Join(parts, "/")
 }
 
-// kept is a copy of the state machine that keeps its state in a directory.
-type kept struct {
+// durableReplica is a copy of the state machine that keeps its state in a directory.
+type durableReplica struct {
 	replica
 	durable statemachine.Durable
-	records []statemachine.Record // that Open has returned
+	records []statemachine.Record // as returned by Open
 }
 
-func (c *check) open(name, dir string) (*kept, error) {
+func (c *check) open(name, dir string) (*durableReplica, error) {
 	r, err := c.copyOf(name)
 	if err != nil {
 		return nil, err
 	}
-	k := &kept{replica: *r, durable: statemachine.DurableOf(r.machine)}
+	k := &durableReplica{replica: *r, durable: statemachine.DurableOf(r.machine)}
 	if k.durable == nil {
 		return nil, fmt.Errorf("smtest: %T keeps its state in memory: want a statemachine.Durable", r.machine)
 	}
@@ -166,15 +167,16 @@ func (c *check) open(name, dir string) (*kept, error) {
 	return k, nil
 }
 
-func (k *kept) close() { _ = k.durable.Close() }
+func (k *durableReplica) close() { _ = k.durable.Close() }
 
-// reach applies the requests up to a number of them. Now and then it commits, and looks whether that state stays as it is.
-func (k *kept) reach(until int, r *rand.Rand) error {
+// reach applies the requests before index until. It commits at random points, and checks that views of each commit stay
+// unchanged.
+func (k *durableReplica) reach(until int, r *rand.Rand) error {
 	for k.applied < until {
 		if err := k.durable.Commit(nil); err != nil {
 			return fmt.Errorf("%s does not commit: %w", k.name, err)
 		}
-		ended, err := k.watch()
+		ended, err := k.checkViews()
 		if err != nil {
 			return err
 		}
@@ -188,8 +190,9 @@ func (k *kept) reach(until int, r *rand.Rand) error {
 	return nil
 }
 
-// watch reads the state of the last commit beside the commands that follow, and compares it with what the state says now.
-func (k *kept) watch() (ended <-chan error, err error) {
+// checkViews reads the last commit concurrently with the commands that follow, and compares the results with the
+// answers of the state now.
+func (k *durableReplica) checkViews() (ended <-chan error, err error) {
 	type read struct {
 		request statemachine.Request
 		want    []byte

@@ -6,15 +6,15 @@ import (
 	"sync"
 )
 
-// link carries the connections from one node to another, and can be cut.
+// link carries the connections from one node to another, and can be blocked.
 type link struct {
 	listener net.Listener
 	to       string
 	carrying sync.WaitGroup
 	mu       struct {
 		sync.Mutex
-		isCut, isClosed bool
-		conns           map[net.Conn]struct{}
+		isBlocked, isClosed bool
+		conns               map[net.Conn]struct{}
 	}
 }
 
@@ -63,11 +63,11 @@ func (l *link) carry(from net.Conn) {
 	back.Wait()
 }
 
-// add takes a connection in, unless the link is cut.
+// add registers a connection, unless the link is blocked or closed.
 func (l *link) add(c net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.isCut || l.mu.isClosed {
+	if l.mu.isBlocked || l.mu.isClosed {
 		return false
 	}
 	l.mu.conns[c] = struct{}{}
@@ -81,12 +81,12 @@ func (l *link) drop(c net.Conn) {
 	l.mu.Unlock()
 }
 
-// cut breaks the connections and takes no new ones, or takes them again.
-func (l *link) cut(isCut bool) {
+// setBlocked closes all connections and refuses new ones, or accepts them again.
+func (l *link) setBlocked(isBlocked bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.isCut = isCut
-	if isCut {
+	l.mu.isBlocked = isBlocked
+	if isBlocked {
 		for c := range l.mu.conns {
 			_ = c.Close()
 		}
@@ -94,7 +94,7 @@ func (l *link) cut(isCut bool) {
 }
 
 func (l *link) close() {
-	l.cut(true)
+	l.setBlocked(true)
 	l.mu.Lock()
 	l.mu.isClosed = true
 	l.mu.Unlock()

@@ -11,14 +11,14 @@ import (
 
 const (
 	simulateSeeds = 30
-	simulateTime  = 10 * time.Second // of the cluster, with faults
+	simulateTime  = 10 * time.Second // virtual time during which faults are injected
 )
 
-// Simulate runs the state machine of a service in simulated clusters, in virtual time: nodes crash, lose power, are cut off,
-// fill their disks, get snapshots from each other, and have wrong clocks. The replicas must have equal states all the time, and
-// the cluster must serve again in the end. draw returns commands of the service.
+// Simulate runs the state machine of a service in simulated clusters, in virtual time: nodes crash, lose power, are
+// partitioned, fill their disks, get snapshots from each other, and have wrong clocks. The replicas must have equal
+// states all the time, and the cluster must serve again in the end. draw returns commands of the service.
 //
-// A service whose state is on disk is for [CheckDurable] and [NewCluster].
+// For a service whose state is on disk, use [CheckDurable] and [NewCluster] instead.
 //
 // [Check] finds most mistakes sooner, and names the command that shows them.
 func Simulate(t *testing.T, service server.Service, draw Draw) {
