@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// check looks at values that are allowed by themselves but not together, and at keys that are not
-// there. A key that has a problem already takes no part.
+// check reports missing keys, and values that are valid alone but conflict with each other. It skips keys that already
+// have a problem.
 func (l *loader) check(noNode bool) {
 	for _, section := range l.config.sections()[:2] { // cluster and node: all keys are required
 		if noNode && section.name == nodeTable {
@@ -40,8 +40,8 @@ func (l *loader) check(noNode bool) {
 		"log.segment", "at least twice", "limits.entry")
 }
 
-// require reports unless ok, which is a relation between the values at two paths. It is the value
-// at path that should change, but where that is a default the user has to look at the other.
+// require reports a problem unless ok, which is a relation between the values at path and other. The problem names
+// path, or other if path is not set in the file.
 func (l *loader) require(ok bool, path, relation, other string) {
 	set, there := l.good[path]
 	otherSet, otherThere := l.good[other]
@@ -64,7 +64,7 @@ func (l *loader) checkNode() {
 	var ids []string
 	for i, m := range l.config.Members {
 		if !l.good[child(element(memberTable, i), "id")] {
-			return // it may be this one
+			return // the member with the invalid id may be this node
 		}
 		if id := fmt.Sprint(m.ID); !slices.Contains(ids, id) {
 			ids = append(ids, id)
@@ -82,14 +82,14 @@ func (l *loader) checkMembers() {
 		m := &l.config.Members[i]
 		for _, s := range m.settings() {
 			path := child(element(memberTable, i), s.key)
-			if _, isAddress := s.value.(optionalAddress); !l.good[path] || !s.required() && !isAddress { // flags may be alike
+			if _, isAddress := s.value.(optionalAddress); !l.good[path] || !s.required() && !isAddress { // only ids and addresses must be unique
 				continue
 			}
 			kind, own, each := "id", s.value.String(), "member"
 			if a, ok := addressOf(s.value); ok {
-				kind, own, each = "address", m.listener(*a.field), "member and listener"
+				kind, own, each = "address", m.canonicalAddress(*a.field), "member and listener"
 			}
-			if first, twice := seen[kind+own]; twice && !isAny(own) {
+			if first, twice := seen[kind+own]; twice && !hasPortZero(own) {
 				l.report(path, fmt.Sprintf("the same as %s in line %d", label(first),
 					l.places[first].Line), "another "+kind+" for each "+each)
 				continue
@@ -111,14 +111,13 @@ func addressOf(v value) (address, bool) {
 	return a, ok
 }
 
-// checkListeners holds what a member listens at against listen.public: its own addresses, or those that
-// take their place. With a port mapping others may reach it from anywhere although it listens at a loopback
-// address only, and the reverse.
+// checkListeners checks the addresses that a member binds, against listen.public and for port conflicts. A listen_* key
+// replaces the published address here: with a port mapping, one can be loopback while the other is not.
 func (l *loader) checkListeners(member int) {
 	m, table := &l.config.Members[member], element(memberTable, member)
 	type listener struct {
 		path, at string
-		own      bool // not the address that others use: no two of those are the same anyway
+		own      bool // from a listen_* key; checkMembers has compared the published addresses
 	}
 	var before []listener
 	for _, p := range []struct{ key, address, listen, example string }{
@@ -145,25 +144,25 @@ func (l *loader) checkListeners(member int) {
 	}
 }
 
-// overlap reports whether two addresses of one machine cannot be listened at at once.
+// overlap reports whether two addresses of one machine cannot both be bound.
 func overlap(a, b string) bool {
-	if isAny(a) {
+	if hasPortZero(a) {
 		return false
 	}
 	hostA, portA, _ := net.SplitHostPort(a)
 	hostB, portB, _ := net.SplitHostPort(b)
-	return portA == portB && (hostA == hostB || isEvery(hostA) || isEvery(hostB))
+	return portA == portB && (hostA == hostB || isWildcard(hostA) || isWildcard(hostB))
 }
 
-// isEvery reports whether a host stands for every address of the machine.
-func isEvery(host string) bool {
+// isWildcard reports whether a host stands for every address of the machine.
+func isWildcard(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "" || err == nil && ip.IsUnspecified()
 }
 
-// listener returns the same for all ways to write an address. "Every address" is that at which the others
-// find the member: each machine has its own.
-func (m *Member) listener(address string) string {
+// canonicalAddress returns one form for all spellings of an address. A wildcard host becomes the host of the member's
+// peer address, because wildcards on different machines do not conflict.
+func (m *Member) canonicalAddress(address string) string {
 	host, port, _ := net.SplitHostPort(address)
 	if ip, err := netip.ParseAddr(host); err == nil && ip.IsUnspecified() {
 		if peer, _, err := net.SplitHostPort(m.Peer); err == nil {
@@ -185,17 +184,17 @@ func (l *loader) checkHost(path, key, address, example string) {
 	if err != nil {
 		return
 	}
-	if isAny(address) && len(l.config.Members) > 1 { // the others could not know which port it is
+	if hasPortZero(address) && len(l.config.Members) > 1 { // the others could not know which port it is
 		l.report(path, "", `host:port, such as "`+example+`"`)
 	}
-	if key != "admin" && key != "http" && isEvery(host) {
+	if key != "admin" && key != "http" && isWildcard(host) {
 		l.report(path, "nobody can dial this address",
 			fmt.Sprintf("an address at which the others reach this member, such as %q, "+
 				"and this one as listen_%s", example, key))
 	}
 }
 
-// checkPublic refuses an address to listen at that can be reached from other machines, unless that is wanted.
+// checkPublic refuses a listen address beyond loopback, unless listen.public is true.
 func (l *loader) checkPublic(path, address, example string) {
 	public, there := l.good["listen.public"]
 	if l.config.Listen.Public || there && !public {

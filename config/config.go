@@ -1,11 +1,11 @@
 // Package config reads the TOML file that describes a cluster.
 //
-// One file serves all nodes of a cluster: it names every member, those that a new cluster begins with
-// and those that join it later, and each node learns which of them it is from the file, the
-// environment or a flag. Reading is strict. An unknown key, a value
-// out of its range, an address that is none: each is a [Problem] that names file, line, key, value
-// and what is allowed, and all problems of a file are reported at once. Nothing is written
-// or started by this package, and nothing is read but the file and the certificates that it names.
+// One file serves all nodes of a cluster. It lists every member, both the initial ones and those that join later. Each
+// node learns its own id from the file, the environment or a flag.
+//
+// Parsing is strict. An unknown key, a value out of range or a malformed address is a [Problem] that names the file,
+// line, key, value and what is allowed. All problems of a file are reported at once. The package writes and starts
+// nothing, and reads only the file and the certificates that it names.
 //
 // docs/configuration.md shows every key with its default and its range.
 package config
@@ -19,8 +19,8 @@ import (
 	"time"
 )
 
-// Config is a valid configuration, made by Load, or by Parse where there is no file: Validate checks one
-// that a program has put together itself. It is a value: nothing changes it afterwards.
+// Config is a valid configuration. Load makes one from a file, and Parse from bytes; Validate checks one that a program
+// has built itself. Nothing modifies a Config afterwards.
 type Config struct {
 	Cluster  Cluster
 	Node     Node
@@ -35,12 +35,12 @@ type Config struct {
 	TLS      TLS
 }
 
-// Cluster is what all nodes have in common.
+// Cluster identifies the cluster.
 type Cluster struct {
 	ID string // 1 to 63 of a-z, 0-9 and -; nodes of another cluster are refused
 }
 
-// Node is what makes this process one of the members.
+// Node says which member this process is, and where it keeps its data.
 type Node struct {
 	ID   uint64 // the id of one of the members
 	Data string // directory of this node alone; relative to the working directory
@@ -53,21 +53,21 @@ type Member struct {
 	Client string // for clients
 	Admin  string // for operators: health, status, metrics and changes over HTTP
 	HTTP   string // for clients that send typed commands as JSON; "" = there is no such listener
-	Join   bool   // not one of those the cluster begins with: it waits until it is added
+	Join   bool   // not an initial member: the node waits until it is added
 
-	// Where this member itself listens, each host:port or :port; "" = at the address above. They are for a
-	// machine on which that address is none of its own, as behind NAT or a port mapping.
+	// The addresses that this member binds, each host:port or :port; "" = the matching address above. Set them when the
+	// address above is not local to the machine, as behind NAT or a port mapping.
 	ListenPeer   string
 	ListenClient string
 	ListenAdmin  string
 
-	Leads Leads // how gladly it leads groups
+	Leads Leads // its preference for leading groups
 }
 
-// Leads says how gladly a member leads groups; "" is LeadsNormal.
+// Leads is a member's preference for leading groups; "" is LeadsNormal.
 type Leads string
 
-// A member leads a group only as long as no voter that leads more gladly can be reached.
+// A member leads a group only while no voter with a higher preference is reachable.
 const (
 	LeadsPreferred Leads = "preferred"
 	LeadsNormal    Leads = "normal"
@@ -78,11 +78,11 @@ const (
 type Raft struct {
 	Tick           time.Duration // unit of the two below
 	ElectionTicks  int           // without a leader for one to two times this, a node campaigns
-	HeartbeatTicks int           // a leader is heard at least this often
+	HeartbeatTicks int           // a leader sends heartbeats at least this often
 	Balance        bool          // members spread the leaderships of the groups among them
 
-	// ReplaceAfter is how long the leaders must not have heard a member's former disk before its node, which has lost its log,
-	// takes that place by itself; 0 = a minute, negative = "never".
+	// ReplaceAfter applies to a node that has lost its log. It is how long the leaders must have heard nothing from the
+	// member's former disk before the node replaces that disk automatically; 0 = a minute, negative = "never".
 	ReplaceAfter time.Duration
 }
 
@@ -92,8 +92,8 @@ type Log struct {
 	Cache   int64 // bytes of recent entries kept in memory
 }
 
-// Snapshot says when the state is written and the log before it dropped: after so many log entries
-// or so many bytes of them, whatever comes first.
+// Snapshot says when a snapshot is written and the log before it is dropped: after Entries log entries or Bytes bytes
+// of them, whichever comes first.
 type Snapshot struct {
 	Entries uint64
 	Bytes   int64
@@ -115,23 +115,23 @@ type Listen struct {
 	Public bool // without it a member listens at loopback addresses only
 }
 
-// Output says what the program of a node logs.
+// Output configures a node's logging.
 type Output struct {
 	Format    string        // text or json; "" = text
 	Level     string        // debug, info, warn or error; "" = info
-	SlowWrite time.Duration // a write that takes so long is logged; 0 = none is
+	SlowWrite time.Duration // writes that take this long are logged; 0 = never
 }
 
-// Access says who may do what. Without it everybody may do everything.
+// Access says who may do what. Without it there is no access control.
 type Access struct {
-	Users string // the file of users; a relative path begins at the working directory
+	Users string // the file of users; a relative path is resolved from the working directory
 }
 
 // fileBytesMax bounds what is read of a configuration file.
 const fileBytesMax = 1 << 20
 
-// Validate checks a configuration that a program has put together itself, as Load checks a file. The lines in the
-// problems are those of String.
+// Validate checks a configuration that a program has built itself, as Load checks a file. Line numbers in the problems
+// refer to the output of String.
 func (c *Config) Validate() error {
 	_, err := Parse("configuration", []byte(c.String()), Overrides{})
 	return err
@@ -154,8 +154,8 @@ func Default() *Config {
 	}
 }
 
-// Load reads the file at path. The error is an [*Error] with every problem there is; the program
-// that gets it starts nothing and exits.
+// Load reads the file at path. The error is an [*Error] that lists every problem; the program should then exit without
+// starting anything.
 func Load(path string, over Overrides) (*Config, error) {
 	data, err := read(path)
 	if err != nil {
@@ -172,7 +172,7 @@ func Load(path string, over Overrides) (*Config, error) {
 	return parse(path, data, over, (*loader).checkCertificates)
 }
 
-// read goes by what it gets and not by the size that the file claims: a device has none.
+// read reads at most fileBytesMax bytes. It does not trust the file's size, because a device has none.
 func read(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -196,7 +196,7 @@ func (c *Config) Member(id uint64) (Member, bool) {
 	return Member{}, false
 }
 
-// Self returns the member that this node is.
+// Self returns this node's own member.
 func (c *Config) Self() Member {
 	m, ok := c.Member(c.Node.ID)
 	if !ok {

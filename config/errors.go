@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// Error has every problem of a configuration, those of the file in the order of its lines. Load
-// and Parse return it; nothing has been started or written. The user corrects the file, the
-// environment or the flags.
+// Error lists every problem of a configuration, ordered by line. Load and Parse return it; nothing has been started or
+// written. The user corrects the file, the environment or the flags.
 type Error struct {
 	Problems []Problem
 }
@@ -34,13 +33,13 @@ func (e *Error) Unwrap() []error {
 type Problem struct {
 	// File is the path of the file, or "environment" or "command line".
 	File string
-	// Line counts from 1. For a key that is missing it is the line of the table that misses it,
-	// or 1. It is 0 where there are no lines.
+	// Line counts from 1. For a key that is missing it is the line of the table that lacks it, or 1. It is 0 where
+	// there are no lines.
 	Line int
 	// Key is the full name of the key, such as raft.tick or member.peer, of the environment
 	// variable or of the flag; empty for a problem of the file as a whole.
 	Key string
-	// Value is what stands there, as it stands there; empty when nothing does.
+	// Value is the value as it was written; empty if there is none.
 	Value string
 	// Reason says what is wrong where Want does not say it.
 	Reason string

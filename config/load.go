@@ -13,13 +13,13 @@ import (
 	"github.com/connectraft/connect/internal/system/positions"
 )
 
-// Parse is [Load] for bytes, without a look at the files of [tls]; file is the name used in problems. It never panics,
-// whatever data is.
+// Parse is [Load] for bytes, except that it does not read the files of [tls]; file is the name used in problems. It
+// never panics, whatever data is.
 func Parse(file string, data []byte, over Overrides) (*Config, error) {
 	return parse(file, data, over)
 }
 
-// parse reads a configuration and checks it, at last for what else the caller wants.
+// parse reads a configuration and checks it, and then runs the caller's additional checks.
 func parse(file string, data []byte, over Overrides, checks ...func(*loader)) (*Config, error) {
 	text := string(data)
 	tree, err := decode(text)
@@ -41,8 +41,7 @@ func parse(file string, data []byte, over Overrides, checks ...func(*loader)) (*
 	return l.config, nil
 }
 
-// decode reads TOML into Go's general types. The library panics where it finds a fault of its own;
-// to the user that is a file that cannot be read like any other.
+// decode reads TOML into Go's general types. A panic in the library is reported like any other unreadable file.
 func decode(text string) (tree map[string]any, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -53,7 +52,7 @@ func decode(text string) (tree map[string]any, err error) {
 	return tree, err
 }
 
-// syntaxProblem is the first thing the library cannot read; it stops there.
+// syntaxProblem describes a syntax error. The library stops at the first one.
 func syntaxProblem(file string, err error) Problem {
 	p := Problem{File: file, Line: 1, Reason: err.Error(), Want: "valid TOML"}
 	if e, ok := errors.AsType[toml.ParseError](err); ok {
@@ -68,11 +67,11 @@ type loader struct {
 	places     map[string]positions.Position
 	config     *Config
 	overridden map[string]Problem // where the value of an overridden key comes from
-	good       map[string]bool    // paths that have an allowed value
+	good       map[string]bool    // for each key that is set: whether its value is valid
 	problems   []Problem
 }
 
-// at begins a problem of the key at path.
+// at returns a problem with the location and the value of the key at path.
 func (l *loader) at(path string) Problem {
 	if p, ok := l.overridden[path]; ok {
 		return p
@@ -89,7 +88,7 @@ func (l *loader) report(path, reason, want string) {
 	l.problems = append(l.problems, p)
 }
 
-// label is a path without the numbers of array elements, which do not stand in the file.
+// label returns a path without its array indexes, which do not appear in the file.
 func label(path string) string {
 	for {
 		before, rest, ok := strings.Cut(path, "[")
@@ -209,7 +208,7 @@ func (l *loader) setting(path string) setting {
 	panic("config: no key " + path)
 }
 
-// missing reports a required key that is not there, in the line of the table that misses it.
+// missing reports a required key that is not there, in the line of the table that lacks it.
 func (l *loader) missing(table string, s setting) {
 	p := l.at(table)
 	p.Key, p.Value = label(child(table, s.key)), ""

@@ -29,7 +29,7 @@ func (o Overrides) list() []override {
 	}
 }
 
-// override takes settings from where they weigh most.
+// override applies flags and environment variables over the file.
 func (l *loader) override(over Overrides) {
 	for _, o := range over.list() {
 		origin := Problem{File: "command line", Key: o.flag}
@@ -45,14 +45,14 @@ func (l *loader) override(over Overrides) {
 		path := child(o.table, o.key)
 		l.overridden[path] = origin
 		s := l.setting(path)
-		if l.good[path] = s.value.set(typed(s.value, given)); !l.good[path] {
+		if l.good[path] = s.value.set(tomlValue(s.value, given)); !l.good[path] {
 			l.report(path, "", s.value.want())
 		}
 	}
 }
 
-// typed makes of a word what the TOML library would make of it in the place of v.
-func typed(v value, given string) any {
+// tomlValue converts the text of a flag or variable to the type that the TOML library would produce for v.
+func tomlValue(v value, given string) any {
 	if _, ok := v.(number[uint64]); ok {
 		if id, err := strconv.ParseInt(given, 10, 64); err == nil {
 			return id

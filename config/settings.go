@@ -29,8 +29,8 @@ const (
 	membersMax  = 32
 )
 
-// sections returns every table but [[member]] with its keys, bound to the fields of c: the one
-// list that reading, printing and the messages go by.
+// sections returns every table but [[member]] with its keys, bound to the fields of c: parsing, printing and error
+// messages all use this list.
 func (c *Config) sections() []section {
 	const (
 		kib, mib, gib = 1 << 10, 1 << 20, 1 << 30
@@ -78,7 +78,7 @@ func (c *Config) sections() []section {
 	}
 }
 
-// settings returns the keys of [[member]]. The flag and the addresses to listen at may be left out.
+// settings returns the keys of [[member]]. See required for those that may be left out.
 func (m *Member) settings() []setting {
 	return []setting{
 		{"id", number[uint64]{&m.ID, 1, lifeid.MemberMax}},
@@ -103,7 +103,7 @@ func (s setting) required() bool {
 	return true
 }
 
-// unset reports whether a key that may be left out has to be, because it has no value.
+// unset reports whether an optional key has no value, so that String omits it.
 func (s setting) unset() bool {
 	switch a := s.value.(type) {
 	case listenAddress:

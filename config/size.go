@@ -2,7 +2,7 @@ package config
 
 import "fmt"
 
-// ParseSize reads a size as the file has it, such as "64MiB".
+// ParseSize reads a size in the file's syntax, such as "64MiB".
 func ParseSize(s string) (int64, error) {
 	bytes, ok := parseSize(s)
 	if !ok {

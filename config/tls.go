@@ -11,19 +11,19 @@ import (
 
 // TLS configures encryption, and which clients and nodes need a certificate. It is off unless all three files are set.
 type TLS struct {
-	// Cert, Key and CA are files in PEM: the certificate of this node, its private key, and the CAs whose signatures
-	// count. {id} stands for the id of the node, so that one cluster file serves all of them.
+	// Cert, Key and CA are files in PEM: the certificate of this node, its private key, and the CAs that are trusted.
+	// {id} stands for the id of the node, so that one cluster file serves all of them.
 	Cert, Key, CA string
 
-	// What the ports ask of those who connect: "off" = no TLS, "optional" = with or without, "tls" = TLS, and "mutual" = a
-	// certificate too. Peers is one of "optional" and "mutual".
+	// What each port requires of a connection: "off" = no TLS, "optional" = TLS or plain, "tls" = TLS, and "mutual" =
+	// TLS with a client certificate. Peers must be "optional" or "mutual".
 	Peers, Clients, Operators string
 }
 
 // Enabled reports whether there is TLS at all.
 func (t TLS) Enabled() bool { return t.Cert != "" }
 
-// Of returns the settings as they are for one node, with the defaults of those that are empty.
+// Of returns the settings for one node, with {id} replaced and defaults filled in.
 func (t TLS) Of(id uint64) TLS {
 	d := defaultTLS()
 	t.Peers, t.Clients = cmp.Or(t.Peers, d.Peers), cmp.Or(t.Clients, d.Clients)
@@ -61,7 +61,7 @@ func (l *loader) checkTLS() {
 	}
 }
 
-// checkCertificates reads the certificates of this node: others would refuse wrong ones.
+// checkCertificates loads and checks this node's certificates, because other nodes would refuse wrong ones.
 func (l *loader) checkCertificates() {
 	if !l.config.TLS.Enabled() || len(l.problems) > 0 {
 		return

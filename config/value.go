@@ -15,10 +15,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// value is one key's way between TOML and a field of Config.
+// value converts one key between TOML and a field of Config.
 type value interface {
-	// set takes what the TOML library made of the file and reports whether it is allowed. The
-	// field is unchanged when it is not.
+	// set stores a decoded TOML value, and reports whether it is allowed. The field is unchanged when it is not.
 	set(v any) bool
 	// want says what is allowed.
 	want() string
@@ -56,7 +55,7 @@ func (p path) set(v any) bool {
 func (p path) want() string   { return `a directory of this node alone, such as "data/1"` }
 func (p path) String() string { return quote(*p.field) }
 
-// optionalFile is the name of a file that there need not be.
+// optionalFile is the name of an optional file.
 type optionalFile struct {
 	field *string
 	what  string
@@ -66,7 +65,7 @@ func (f optionalFile) set(v any) bool { return path{f.field}.set(v) }
 func (f optionalFile) want() string   { return "the path of " + f.what }
 func (f optionalFile) String() string { return quote(*f.field) }
 
-// address is a host and a port, both of which are there.
+// address is a host and a port, both required.
 type address struct {
 	field   *string
 	example string
@@ -92,14 +91,14 @@ func isHost(s string) bool {
 	return err == nil || hostPattern.MatchString(s)
 }
 
-// isPort takes 0 too, which is any port that is free.
+// isPort also accepts 0, which means any free port.
 func isPort(s string) bool {
 	_, err := strconv.ParseUint(s, 10, 16)
 	return err == nil
 }
 
-// isAny reports whether an address has port 0.
-func isAny(address string) bool {
+// hasPortZero reports whether an address has port 0.
+func hasPortZero(address string) bool {
 	_, port, err := net.SplitHostPort(address)
 	return err == nil && strings.Trim(port, "0") == ""
 }
@@ -107,10 +106,10 @@ func isAny(address string) bool {
 func (a address) want() string   { return `host:port, such as "` + a.example + `"` }
 func (a address) String() string { return quote(*a.field) }
 
-// optionalAddress is an address of a listener that there need not be.
+// optionalAddress is the address of an optional listener.
 type optionalAddress struct{ address }
 
-// listenAddress is a port, with a host if it is not for every address of the machine.
+// listenAddress is a port with an optional host; no host means every address of the machine.
 type listenAddress struct {
 	field   *string
 	example string
@@ -122,7 +121,7 @@ func (a listenAddress) set(v any) bool {
 		return false
 	}
 	host, port, err := net.SplitHostPort(s)
-	if err != nil || host != "" && !isHost(host) || !isPort(port) || isAny(s) {
+	if err != nil || host != "" && !isHost(host) || !isPort(port) || hasPortZero(s) {
 		return false
 	}
 	*a.field = s

@@ -1,5 +1,5 @@
-// Package typed is what every way into a service does with a typed command: it makes the command from Go values, words
-// or JSON, checks it before it enters the log, and shows its answer in the caller's form.
+// Package typed handles typed commands for every protocol: it encodes a command from Go values, words or JSON, checks
+// it before it enters the log, and converts its answer to the caller's form.
 package typed
 
 import (
@@ -23,11 +23,11 @@ type Declaration struct {
 	Source  any    // the command with its types
 
 	args, answer *value.Type
-	isForeign    bool         // args may not read what they write
+	isForeign    bool         // args have their own marshalers, which may not round-trip
 	validates    bool         // args are a Validator
 	scratch      sync.Pool    // of pointers to arguments, all of them zero
 	header       []byte       // what each of its commands begins with
-	room         atomic.Int64 // bytes of the largest command so far
+	sizeHint     atomic.Int64 // size of the largest command so far, used as the capacity for the next
 }
 
 // Validator is an optional capability of the arguments of a command.
@@ -55,7 +55,7 @@ func Declare(name string, isRead bool, args, answer reflect.Type) *Declaration {
 	return d
 }
 
-// Encode returns the command with arguments, which are addressable. What Validate refuses is not encoded.
+// Encode validates args, which must be addressable, and returns the encoded command.
 func (d *Declaration) Encode(args reflect.Value) ([]byte, error) {
 	if d.Err != nil {
 		return nil, d.Err
@@ -65,10 +65,10 @@ func (d *Declaration) Encode(args reflect.Value) ([]byte, error) {
 			return nil, err
 		}
 	}
-	room := d.room.Load()
+	room := d.sizeHint.Load()
 	command, err := d.args.Append(append(make([]byte, 0, room), d.header...), args)
-	if size := int64(len(command)); size > room && size <= roomMax {
-		d.room.Store(size)
+	if size := int64(len(command)); size > room && size <= sizeHintMax {
+		d.sizeHint.Store(size)
 	}
 	if err == nil && d.isForeign {
 		err = d.args.Parse(command[len(d.header):], reflect.New(d.args.Go()).Elem())
@@ -76,8 +76,8 @@ func (d *Declaration) Encode(args reflect.Value) ([]byte, error) {
 	return command, err
 }
 
-// roomMax bounds the memory that a command gets because an earlier one needed it.
-const roomMax = 256
+// sizeHintMax bounds the capacity that is allocated for a command in advance.
+const sizeHintMax = 256
 
 // EncodeWords returns the command with arguments from the words of a command line.
 func (d *Declaration) EncodeWords(words [][]byte) ([]byte, error) {
@@ -98,7 +98,7 @@ func (d *Declaration) encodeFrom(parse func(args reflect.Value) error) (command 
 	if d.Err != nil {
 		return nil, d.Err
 	}
-	defer d.survive(&err)
+	defer d.recoverPanic(&err)
 	scratch := d.scratch.Get()
 	args := reflect.ValueOf(scratch).Elem()
 	defer d.release(scratch, args)
@@ -108,9 +108,9 @@ func (d *Declaration) encodeFrom(parse func(args reflect.Value) error) (command 
 	return d.Encode(args)
 }
 
-// survive makes an error of a panic. Code of the service looks at arguments before they are admitted, such as Validate, and
-// one client's arguments must not end the process of a node.
-func (d *Declaration) survive(err *error) {
+// recoverPanic turns a panic into an error. Code of the service, such as Validate, runs on arguments before they are
+// admitted, and one client's arguments must not crash a node.
+func (d *Declaration) recoverPanic(err *error) {
 	if v := recover(); v != nil {
 		*err = fmt.Errorf("the service panicked when it looked at the arguments of '%s': %v", d.Name, v)
 	}
@@ -121,9 +121,9 @@ func (d *Declaration) release(scratch any, args reflect.Value) {
 	d.scratch.Put(scratch)
 }
 
-// Check refuses arguments that came encoded and that no node could apply, and what Validate refuses.
+// Check rejects encoded arguments that cannot be decoded, or that fail Validate.
 func (d *Declaration) Check(args []byte) (err error) {
-	defer d.survive(&err)
+	defer d.recoverPanic(&err)
 	scratch := d.scratch.Get()
 	v := reflect.ValueOf(scratch).Elem()
 	defer d.release(scratch, v)
@@ -136,7 +136,7 @@ func (d *Declaration) Check(args []byte) (err error) {
 	return nil
 }
 
-// ParseArgs reads encoded arguments into ones that are addressable and zero.
+// ParseArgs decodes arguments into args, which must be addressable and zero.
 func (d *Declaration) ParseArgs(src []byte, args reflect.Value) error { return d.args.Parse(src, args) }
 
 // Words says how many words of a command line the command takes, its name not counted.

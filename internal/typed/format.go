@@ -16,7 +16,7 @@ import (
 //	| format | size |  name |  args   |
 //	+--------+------+-- - --+-- - - --+
 //
-// format is 2, name is size bytes, and args goes on to the end: a value of package value.
+// format is 2, name is size bytes, and args extends to the end: a value of package value.
 const commandFormat = 2
 
 // NameBytes is the size of the longest name of a command.
@@ -49,8 +49,8 @@ func Split(command []byte) (name, args []byte, err error) {
 //	0    value
 //	1    code │ text │ value
 //
-// The second is an error of the service: code is the name that programs know it by and text is for people, each a
-// length as a varint and so many bytes. value is of package value; after an error it may be missing, for none.
+// The second is an error of the service: code is for programs and text is for people, each a varint length followed by
+// that many bytes. value is encoded by package value; after an error a zero value is omitted.
 const (
 	answerValue = 0
 	answerError = 1
@@ -61,7 +61,7 @@ type Failure struct {
 	Code, Text string
 }
 
-// AppendAnswer appends an answer, which is addressable, or an error and what the service answered with it.
+// AppendAnswer appends an answer, which must be addressable, and the service's error if failure is not nil.
 func (d *Declaration) AppendAnswer(dst []byte, answer reflect.Value, failure *Failure) ([]byte, error) {
 	if failure == nil {
 		return d.answer.Append(append(dst, answerValue), answer)
@@ -78,8 +78,8 @@ func AppendFailure(dst []byte, failure *Failure) []byte {
 	return codec.AppendString(codec.AppendString(append(dst, answerError), failure.Code), failure.Text)
 }
 
-// ComparableAnswer returns what an answer has to have in common on all nodes, in two parts: all but the text of an error, which
-// a newer program may word anew.
+// ComparableAnswer returns the two parts of an answer that must be equal on all nodes. They cover everything but the
+// text of an error, which a newer program may reword.
 func ComparableAnswer(answer []byte) (first, second []byte) {
 	if block.IsAnswer(answer) {
 		return comparableBlockAnswer(answer), nil
@@ -96,8 +96,9 @@ func ComparableAnswer(answer []byte) (first, second []byte) {
 	return code, r.Rest()
 }
 
-// comparableBlockAnswer has the essence of what the writes of a block were answered. Reads may look at the clock.
-func comparableBlockAnswer(answer []byte) (essence []byte) {
+// comparableBlockAnswer joins the comparable answers of a block's writes. Reads are left out, because they may use the
+// clock.
+func comparableBlockAnswer(answer []byte) (joined []byte) {
 	answers, _, err := block.ParseAnswers(answer)
 	if err != nil || len(answers) == 0 {
 		return answer
@@ -105,13 +106,13 @@ func comparableBlockAnswer(answer []byte) (essence []byte) {
 	for _, a := range answers {
 		if a.Outcome == block.Written {
 			first, second := ComparableAnswer(a.Bytes)
-			essence = append(append(essence, first...), second...)
+			joined = append(append(joined, first...), second...)
 		}
 	}
-	return essence
+	return joined
 }
 
-// ParseAnswer reads an answer into one that is addressable and zero. Fields of a newer service are ignored.
+// ParseAnswer decodes into answer, which must be addressable and zero. Fields of a newer service are ignored.
 func (d *Declaration) ParseAnswer(src []byte, answer reflect.Value) (*Failure, error) {
 	r := codec.NewReader(src)
 	var failure *Failure

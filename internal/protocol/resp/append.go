@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Version is a version of the protocol. Its methods append values to dst. What version 2 does not have becomes what
-// Redis sends in its place: a bulk string or an array.
+// Version is a version of the protocol. Its methods append values to dst. For a type that version 2 lacks, they append
+// what Redis sends instead: a bulk string or an array.
 type Version uint8
 
 // The versions of the protocol.
@@ -45,7 +45,7 @@ func (v Version) AppendBool(dst []byte, b bool) []byte {
 	return append(dst, ":0\r\n"...)
 }
 
-// AppendUint appends an integer of which 63 bits may be too few.
+// AppendUint appends an unsigned integer, as a big number if it exceeds int64.
 func (v Version) AppendUint(dst []byte, n uint64) []byte {
 	if n > math.MaxInt64 {
 		return v.AppendBigNumber(dst, strconv.FormatUint(n, 10))
@@ -80,7 +80,7 @@ func (v Version) AppendFloat(dst []byte, f float64) []byte {
 	return AppendBulk(dst, digits)
 }
 
-// AppendVerbatim appends a text that is meant for people as it is.
+// AppendVerbatim appends a verbatim string: text to be shown to people unchanged.
 func (v Version) AppendVerbatim(dst []byte, text string) []byte {
 	if v != V3 {
 		return AppendBulk(dst, text)
@@ -89,7 +89,7 @@ func (v Version) AppendVerbatim(dst []byte, text string) []byte {
 	return append(append(append(dst, "txt:"...), text...), "\r\n"...)
 }
 
-// AppendMap begins a map: so many keys follow, each with its value. Version 2 has an array of both.
+// AppendMap appends the header of a map; the caller appends the keys and values. Version 2 uses a flat array.
 func (v Version) AppendMap(dst []byte, entries int) []byte {
 	if v == V3 {
 		return appendHead(dst, '%', entries)
@@ -97,7 +97,7 @@ func (v Version) AppendMap(dst []byte, entries int) []byte {
 	return AppendArray(dst, 2*entries)
 }
 
-// AppendSet begins a set of so many values.
+// AppendSet appends the header of a set.
 func (v Version) AppendSet(dst []byte, values int) []byte {
 	if v == V3 {
 		return appendHead(dst, '~', values)
@@ -105,10 +105,10 @@ func (v Version) AppendSet(dst []byte, values int) []byte {
 	return AppendArray(dst, values)
 }
 
-// AppendPush begins a message of so many values that answers no command. Only version 3 has them.
+// AppendPush appends the header of a push message, which answers no command. Only version 3 has them.
 func AppendPush(dst []byte, values int) []byte { return appendHead(dst, '>', values) }
 
-// AppendArray begins an array of so many values.
+// AppendArray appends the header of an array.
 func AppendArray(dst []byte, values int) []byte { return appendHead(dst, '*', values) }
 
 // AppendInt appends an integer.

@@ -1,6 +1,6 @@
-// Package resp is the protocol of Redis: it cuts what clients send into commands, and writes values in version 2 and
-// version 3 of the protocol. What the commands do is the business of package server.
+// Package resp implements the Redis protocol: it parses commands from clients, and writes values in RESP2 and RESP3.
+// Package server executes the commands.
 //
-// Its parser is the project's own because it refuses a command as soon as a header shows that it is too large, and then
-// goes on with the next command; and because it treats plain lines as Redis does.
+// The project has its own parser for two reasons: it refuses an oversized command as soon as a header shows the size,
+// and then continues with the next command; and it treats inline commands as Redis does.
 package resp

@@ -4,9 +4,9 @@ import "errors"
 
 var errQuotes = errors.New("unbalanced quotes in request")
 
-// SplitLine cuts a plain line into words as Redis does: at white space, with quotes around words that contain some.
-// Within double quotes a backslash begins an escape such as \n or \x41; within single ones only \' does. A zero byte
-// ends the line. The words may alias the line.
+// SplitLine splits an inline command into words as Redis does: at white space, with quotes around words that contain
+// some. Within double quotes a backslash begins an escape such as \n or \x41; within single ones only \' does. A zero
+// byte ends the line. The words may alias the line.
 func SplitLine(line []byte) (words [][]byte, err error) {
 	for {
 		for len(line) > 0 && isSpace(line[0]) {
@@ -38,7 +38,7 @@ func nextWord(line []byte) (word, rest []byte, err error) {
 	return line[:len(line):len(line)], nil, nil
 }
 
-// quoted appends to word what a line has between the quote that it begins with and the next one.
+// quoted appends to word the text between the line's opening quote and the closing one.
 func quoted(word, line []byte) (_, rest []byte, err error) {
 	quote := line[0]
 	for i := 1; i < len(line); i++ {

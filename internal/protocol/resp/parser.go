@@ -11,8 +11,8 @@ const (
 	headerBytesMax = 32        // "*3\r\n" or "$5\r\n", with room for zeros in front
 	lineBytesMax   = 64 << 10  // a plain line of text
 	wordsMax       = 1 << 20   // of one command, its name included
-	bulkBytesMax   = 512 << 20 // of one word, whatever becomes of it
-	wordsKeep      = 64        // memory for more is given back by Forget
+	bulkBytesMax   = 512 << 20 // of one word, even in a command that is skipped
+	wordsKeep      = 64        // Forget frees a larger slice of words
 )
 
 // ProtocolError is the last answer on a connection: where the client's next command begins is not known, so the
@@ -24,9 +24,8 @@ func (e ProtocolError) Error() string { return "ERR Protocol error: " + string(e
 // ErrTooLarge says that the words of a command have more bytes than are allowed. The command was skipped.
 var ErrTooLarge = errors.New("the command is too large")
 
-// Parser cuts a stream into commands. It looks at the headers as they arrive: a command that turns out to be too large
-// is skipped from there on, so it takes no memory, and one that arrives in pieces is not parsed from its beginning
-// again and again.
+// Parser splits a stream into commands. It checks headers as they arrive: an oversized command is skipped without being
+// buffered, and a command that arrives in pieces is not parsed from its start each time.
 type Parser struct {
 	bytesMax int // the most that all words of one command may have together
 
@@ -36,7 +35,7 @@ type Parser struct {
 
 // scanState is how far the parser has come in an unfinished command.
 type scanState struct {
-	at      int   // offset from the command's first byte that is left; what is before it was looked at
+	at      int   // bytes already scanned, from the start of what remains of the command
 	counted bool  // the header that counts the words was seen
 	count   int   // of the words
 	left    int   // words that are still to come
@@ -54,8 +53,8 @@ func (p *Parser) Limit(bytesMax int) { p.bytesMax = bytesMax }
 // words is to be ignored; it may be a part of one that is skipped. The words alias buffer, and the slice of them is
 // only valid until the next call.
 //
-// After a ProtocolError the parser is of no use. Any other error is why a command was skipped, and is returned once,
-// with the size of what is left of it.
+// After a ProtocolError the parser is of no use. Any other error says why a command was skipped. It is returned once,
+// with the size of the command's last piece.
 func (p *Parser) Next(buffer []byte) (words [][]byte, size int, err error) {
 	switch {
 	case len(buffer) == 0:
@@ -68,8 +67,8 @@ func (p *Parser) Next(buffer []byte) (words [][]byte, size int, err error) {
 	return p.nextLine(buffer)
 }
 
-// Skip has the parser skip the command that has begun, and return why at its end. It reports false if the end cannot be
-// found: the number of its words has not arrived yet, or it is a plain line.
+// Skip makes the parser skip the current command; Next returns why when the command ends. It reports false if the end
+// cannot be found: the number of its words has not arrived yet, or it is a plain line.
 func (p *Parser) Skip(why error) bool {
 	if p.scan.counted && p.scan.refused == nil {
 		p.scan.refused = why
@@ -77,7 +76,7 @@ func (p *Parser) Skip(why error) bool {
 	return p.scan.counted
 }
 
-// Forget lets go of the buffer that the words of the last command alias, and of the memory for many words.
+// Forget releases the buffer that the words of the last command alias, and of the memory for many words.
 func (p *Parser) Forget() {
 	if cap(p.words) > wordsKeep {
 		p.words = nil
@@ -122,13 +121,13 @@ func (p *Parser) nextArray(buffer []byte) (words [][]byte, size int, err error) 
 	}
 	size, err = s.at, s.refused
 	if err == nil && s.count > 0 {
-		words, err = p.cut(buffer[:size])
+		words, err = p.splitWords(buffer[:size])
 	}
 	p.scan = scanState{}
 	return words, size, err
 }
 
-// scanArray goes on with the headers of a command and reports whether all of it has arrived.
+// scanArray continues to scan the headers of a command and reports whether all of it has arrived.
 func (p *Parser) scanArray(buffer []byte) (isWhole bool, err error) {
 	s := &p.scan
 	if !s.counted {
@@ -140,7 +139,7 @@ func (p *Parser) scanArray(buffer []byte) (isWhole bool, err error) {
 			return false, nil
 		}
 		s.counted, s.count, s.left, s.at = true, count, max(count, 0), n
-		if count > p.bytesMax { // each takes at least a byte wherever it goes
+		if count > p.bytesMax { // every word takes at least a byte in any encoding
 			s.refused = ErrTooLarge
 		}
 	}
@@ -165,8 +164,8 @@ func (p *Parser) scanArray(buffer []byte) (isWhole bool, err error) {
 	return s.left == 0 && s.at <= len(buffer), nil
 }
 
-// cut returns the words of a whole command, whose headers are known to be right.
-func (p *Parser) cut(command []byte) ([][]byte, error) {
+// splitWords returns the words of a complete command, whose headers have been checked.
+func (p *Parser) splitWords(command []byte) ([][]byte, error) {
 	words := p.words[:0]
 	rest := command[bytes.IndexByte(command, '\n')+1:]
 	for len(rest) > 0 {
@@ -196,7 +195,7 @@ func scanHeader(b []byte) (value, size int, ok bool) {
 	return value, end + 1, ok
 }
 
-// scanInteger reads what fits into 31 bits, which is far above every limit.
+// scanInteger parses an integer of up to 31 bits, which is far above every limit.
 func scanInteger(digits []byte) (int, bool) {
 	isNegative := len(digits) > 1 && digits[0] == '-'
 	if isNegative {

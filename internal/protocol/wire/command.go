@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// A command of a RESP service, as it stands in the log and in the payload of a frame:
+// A command of a RESP service, as it is stored in the log and in the payload of a frame:
 //
 //	 0        1      2
 //	+--------+------+-- - --+-------+--------+-- - - --+--- - -
@@ -17,25 +17,25 @@ import (
 // format is 1; name is size bytes; count and each length are varints. There is nothing after the
 // last argument.
 //
-// Format 4 is the same with a setting behind the format, which the connection of the client has made: the version of the
-// Redis protocol that the answer is wanted in, one byte, and the number of a database, a varint. If the highest bit of the
-// version is set, a length and a text of the service follow.
+// Format 4 has the connection's Setting after the format byte: the version of the Redis protocol for the answer (one
+// byte), and the number of a database (a varint). If the highest bit of the version is set, a length and a text of the
+// service follow.
 const (
 	commandFormat = 1
 	settingFormat = 4
 )
 
-// Setting is what a connection sets for its commands.
+// Setting is the state of a Redis connection that its commands carry into the log.
 type Setting struct {
 	Version  uint8  // of the Redis protocol; 0 = 2
 	Database uint64 // see server.Service
 	Text     string // see server.Connection
 }
 
-// IsPlain reports whether commands with the setting need no format of their own.
+// IsPlain reports whether the setting is the default, for which format 1 is used.
 func (s Setting) IsPlain() bool { return s.Version <= 2 && s.Database == 0 && s.Text == "" }
 
-// hasText is the bit of the version.
+// hasText is set in the version byte when a text follows.
 const hasText = 0x80
 
 func (s Setting) append(dst []byte) []byte {
@@ -52,7 +52,7 @@ func parseSetting(d *codec.Reader) (s Setting) {
 		return s
 	}
 	if s.Text = d.String(); s.Text == "" {
-		d.Fail() // there is one form for each setting
+		d.Fail() // every setting has exactly one encoding
 	}
 	return s
 }
@@ -65,13 +65,13 @@ func HasSetting(command []byte) (hasSetting, hasItsText bool) {
 	return true, command[1]&hasText != 0
 }
 
-// settingBytes is the most that a setting takes besides its text.
+// settingBytes is the largest size of a setting without its text.
 const settingBytes = 1 + 2*binary.MaxVarintLen64
 
 // NameBytes is the size of the longest name of a command.
 const NameBytes = 255
 
-// AppendCommand appends the encoding of a command to dst. A name of more than NameBytes is cut.
+// AppendCommand appends the encoding of a command to dst. A name of more than NameBytes is truncated.
 func AppendCommand(dst []byte, name string, args [][]byte) []byte {
 	return appendWords(append(dst, commandFormat), name, args)
 }
@@ -98,7 +98,7 @@ func appendWords(dst []byte, name string, args [][]byte) []byte {
 	return dst
 }
 
-// CommandBytes is at least the size of what AppendCommandWith appends.
+// CommandBytes is an upper bound of the size that AppendCommandWith appends, not counting the text of the setting.
 func CommandBytes(name string, args [][]byte) int {
 	size := 2 + settingBytes + len(name) + binary.MaxVarintLen32*(1+len(args))
 	for _, arg := range args {
@@ -124,8 +124,7 @@ func ParseCommand(src []byte) (s Setting, name []byte, args [][]byte, err error)
 
 func parseArgs(d *codec.Reader) (args [][]byte, err error) {
 	count := d.Uvarint()
-	// Every argument takes at least the byte of its length, so a count beyond the bytes that are
-	// there is a lie and takes no memory.
+	// Every argument takes at least the byte of its length, so a larger count is invalid. Check that before allocating.
 	if d.Failed() || count > uint64(len(d.Rest())) {
 		return nil, fmt.Errorf("%w: %d arguments", ErrCommand, count)
 	}

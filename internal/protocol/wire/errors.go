@@ -12,9 +12,9 @@ var (
 	// ErrChecksum: a frame was damaged on its way. What follows it cannot be trusted, so the
 	// connection must be closed.
 	ErrChecksum = errors.New("wire: frame checksum does not match")
-	// ErrFrame: the content of a sound frame is not what its kind says. The sender is at fault.
+	// ErrFrame: a frame has a valid checksum, but its content does not match its kind. The sender is at fault.
 	ErrFrame = errors.New("wire: malformed frame")
-	// ErrCommand: bytes that are no encoding of a command.
+	// ErrCommand: the bytes are not an encoded command.
 	ErrCommand = errors.New("wire: malformed command")
 )
 

@@ -46,7 +46,7 @@ const (
 	Read Kind = 2
 	// Reply answers a request.
 	Reply Kind = 3
-	// OpenSession asks for a session; the payload of the reply is what ParseSession takes.
+	// OpenSession asks for a session; ParseSession decodes the payload of the reply.
 	OpenSession Kind = 4
 	// CloseSession forgets a session.
 	CloseSession Kind = 5
@@ -59,8 +59,8 @@ const (
 //	| length | crc32c |   request id   | kind |  content  |
 //	+--------+--------+----------------+------+-- - - - --+
 //
-// length counts the bytes from the request id on. crc32c (Castagnoli) covers the same bytes. What
-// the content of a request is, request.go tells. That of a reply is
+// length counts the bytes from the request id on. crc32c (Castagnoli) covers the same bytes. See Request for the
+// content of a request. The content of a reply is
 //
 //	 17       18        26     27
 //	+--------+---------+------+-- - - --+-- - - - --+
@@ -86,7 +86,7 @@ const (
 	replyBytes  = 10 // status, index and the size of leader
 )
 
-// Overhead is at least what the body of a frame has beyond its payload.
+// Overhead is an upper bound of the size of a frame's body without its payload.
 const Overhead = bodyMin + replyBytes + 255
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -121,9 +121,9 @@ const LengthBytes = 4
 // Length returns the size of the body that the first bytes of a frame declare.
 func Length(header []byte) uint32 { return binary.LittleEndian.Uint32(header) }
 
-// ReadFrame reads one frame whose body is at most limit bytes. The frame's payload is memory of
-// its own. io.EOF means that the other side ended the connection between two frames. Memory grows
-// with what arrives, not with what the length promises.
+// ReadFrame reads one frame whose body is at most limit bytes. The payload is newly allocated. io.EOF means that the
+// other side ended the connection between two frames. Memory grows with what arrives, not with what the length
+// promises.
 func ReadFrame(r io.Reader, limit int) (Frame, error) {
 	var header [headerBytes]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {
@@ -160,7 +160,7 @@ func SkipFrame(r io.Reader) (id uint64, err error) {
 	return binary.LittleEndian.Uint64(header[headerBytes:]), nil
 }
 
-// bodyStep is how much memory is taken ahead of the bytes that fill it.
+// bodyStep is how much memory is allocated before the first bytes of a body arrive.
 const bodyStep = 64 << 10
 
 func readBody(r io.Reader, length int) ([]byte, error) {

@@ -6,9 +6,8 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// LoginGroup is another group that never exists. A read of it shows who the client is. A server that asks nobody
-// who he is answers as for any group that it does not have, so a client can be given a password before the servers
-// want one.
+// LoginGroup is a group that never exists, like ProbeGroup. A read of it is a login. A server without users answers as
+// for any unknown group, so clients can be given a password before the servers require one.
 const LoginGroup = math.MaxUint64 - 1
 
 // The payload of a login is the name of the user, with its length as a varint, and the password:
@@ -17,8 +16,7 @@ const LoginGroup = math.MaxUint64 - 1
 //	| size |  user | password
 //	+------+-- - --+-- - - --+
 
-// Login returns the request by which a client shows who it is. Its connection has to be the one of the requests
-// that follow.
+// Login returns a login request. It authenticates only the connection on which it is sent.
 func Login(id uint64, user, password string) Frame {
 	return Frame{ID: id, Kind: Read, Request: Request{Group: LoginGroup},
 		Payload: append(codec.AppendString(nil, user), password...)}

@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// ProbeGroup is a group that never exists. A read of it is answered at once, so it shows whether a node
-// lives that owes other answers.
+// ProbeGroup is a group that never exists. A read of it is answered at once, so it shows whether a node with unanswered
+// requests is alive.
 const ProbeGroup = math.MaxUint64
 
 // Probe returns a read of that group.
@@ -30,20 +30,19 @@ const (
 	Stale Level = 3
 )
 
-// Request is what a request says besides its payload. The content of a frame is, with varints where
-// nothing else is said,
+// Request holds the fields of a request other than its payload. The content of a frame, in varints unless noted, is
 //
 //	write:          group │ session │ sequence │ acked │ command
 //	read:           group │ u8 level │ bound │ query
 //	open session:   group
 //	close session:  group │ session
 //
-// and goes on to the end of the frame. Group 0 is the first one, which every cluster has.
+// and extends to the end of the frame. Group 0 is the first one, which every cluster has.
 type Request struct {
 	Group uint64
-	// A write in a session is applied once, however often it is sent with the same sequence: above
-	// 0, a new one for each command. The client has the answers of every sequence up to Acked,
-	// or does not need them. All are 0 without a session.
+	// A write in a session is applied once, however often it is sent with the same sequence. Each command has a new
+	// sequence above 0. The client has the answers of every sequence up to Acked, or does not need them. All are 0
+	// without a session.
 	Session, Sequence, Acked uint64
 	Level                    Level
 	Bound                    uint64
@@ -89,7 +88,7 @@ func parseRequest(kind Kind, src []byte) (r Request, rest []byte, ok bool) {
 // AppendSession appends the payload of the reply that opens a session.
 func AppendSession(dst []byte, id uint64) []byte { return binary.AppendUvarint(dst, id) }
 
-// ParseSession is the inverse of AppendSession; ok is false when src is nothing of the kind.
+// ParseSession is the inverse of AppendSession; ok is false when src is malformed.
 func ParseSession(src []byte) (id uint64, ok bool) {
 	d := codec.NewReader(src)
 	id = d.Uvarint()

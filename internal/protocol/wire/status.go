@@ -38,7 +38,7 @@ const (
 	// SessionFull: too many answers of the session are kept; try again when earlier ones are
 	// acknowledged.
 	SessionFull Status = 13
-	// Behind: of a read at an index, the node has not applied so much in time; ask another one.
+	// Behind: the node has not applied the index of an AtLeast read in time; ask another node.
 	Behind Status = 14
 )
 

@@ -11,10 +11,10 @@ type Outcome uint8
 
 // The outcomes.
 const (
-	Written  Outcome = iota // its answer follows
-	Read                    // the same, of a read
+	Written  Outcome = iota // a write was applied; its answer follows
+	Read                    // a read was answered; its answer follows
 	Panicked                // the service panicked on a read; the panic and its stack follow, for the log
-	TooLarge                // a write was carried out; the answers had no room, or the reads took too long
+	TooLarge                // no answer: the answers were too large, or the reads took too long. A write was still applied
 )
 
 // Answer is the answer to a part of a block.

@@ -1,5 +1,5 @@
-// Package block is the encoding of transactions: several commands that the log has as one, and that are applied with
-// nothing in between.
+// Package block is the encoding of transactions: several commands that are stored in the log as one, and that are
+// applied with nothing in between.
 package block
 
 import (
@@ -9,22 +9,22 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Block is commands that are carried out together if the guard allows it.
+// Block is a list of commands that are applied together if the guard allows it.
 type Block struct {
 	Guard Guard
 	Parts []Part
 }
 
-// Part is a command of a block, as it would stand alone in the log or in a read.
+// Part is a command of a block, encoded as it would be on its own.
 type Part struct {
 	IsRead  bool
 	Command []byte
 }
 
-// Guard is what must not have changed since a client has looked at it. The zero value allows everything.
+// Guard names what must be unchanged since the client's WATCH. The zero value allows everything.
 type Guard struct {
-	// After is the index of the log that the client has seen. Nothing may have been applied between it and the block. 0 =
-	// the keys alone count.
+	// After is the index of the log that the client has seen. Nothing may have been applied between it and the block. 0
+	// = only Keys is checked.
 	After uint64
 	Keys  []Key
 }

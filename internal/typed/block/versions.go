@@ -22,7 +22,7 @@ func AppendVersionsOf[T string | []byte](dst []byte, keys []T) []byte {
 // IsVersionsOf reports whether a read asks for versions.
 func IsVersionsOf(query []byte) bool { return len(query) > 0 && query[0] == versionsFormat }
 
-// Versions answers such a read. version reports false if the service does not tell versions.
+// Versions answers a read that asks for versions. version reports false if the service is not a Versioner.
 func Versions(query []byte, version func(key string) (uint64, bool)) (answer []byte) {
 	r := codec.NewReader(query[1:])
 	for len(r.Rest()) > 0 {
