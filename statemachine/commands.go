@@ -3,6 +3,7 @@ package statemachine
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/connectraft/connect/internal/typed"
@@ -102,4 +103,77 @@ func (c *Commands[S]) Query(state S, query []byte) (answer []byte, err error) {
 		defer func(begun time.Time) { p.record(time.Since(begun)) }(time.Now())
 	}
 	return b.query(state, args)
+}
+
+// binding is a command bound to one state machine. Only one goroutine at a time calls apply; several may call query.
+type binding[S any] interface {
+	apply(state S, meta Meta, args []byte) (answer []byte, err error)
+	query(state S, args []byte) (answer []byte, err error)
+}
+
+func (c *Command[S, A, R]) bind() (binding[S], error) {
+	if c.apply == nil && c.query == nil {
+		return nil, fmt.Errorf("command %s has no function: it was nil when the command was declared", c.declaration.Name)
+	}
+	return &bound[S, A, R]{command: c, scratch: newScratch[A, R]()}, nil
+}
+
+// bound implements binding, with scratch memory that apply reuses.
+type bound[S, A, R any] struct {
+	command *Command[S, A, R]
+	*scratch[A, R]
+	bytes int // size of the last answer, used as the capacity for the next
+}
+
+// answerBytesKeep bounds the capacity that is allocated for an answer in advance.
+const answerBytesKeep = 1 << 10
+
+func (b *bound[S, A, R]) parse(args []byte) error {
+	b.args = *new(A)
+	return b.command.declaration.ParseArgs(args, b.argsValue)
+}
+
+func (b *bound[S, A, R]) apply(state S, meta Meta, args []byte) ([]byte, error) {
+	err := b.parse(args)
+	if err == nil && b.command.apply == nil {
+		err = errors.New("it only reads")
+	}
+	if err != nil {
+		return nil, unknownCommand(meta, b.command.declaration.Name, err)
+	}
+	b.answer, err = b.command.apply(state, meta, b.args)
+	if fatal := asFatal(err); fatal != nil {
+		return nil, fatal
+	}
+	encoded := appendAnswer(make([]byte, 0, b.bytes), b.command.declaration, b.answerValue, err)
+	b.bytes = min(len(encoded), answerBytesKeep)
+	return encoded, nil
+}
+
+// appendAnswer appends an answer and the service's own error. An answer that cannot be encoded becomes an error for the
+// caller. It must not stop the machine, which would happen on every node.
+func appendAnswer(dst []byte, d *typed.Declaration, answer reflect.Value, err error) []byte {
+	encoded, unfit := d.AppendAnswer(dst, answer, failureOf(err))
+	if unfit != nil {
+		return typed.AppendFailure(nil, failureOf(fmt.Errorf("'%s' was carried out, and its answer cannot be sent: %w", d.Name,
+			unfit)))
+	}
+	return encoded
+}
+
+// query allocates its own arguments and answer, so that reads can run concurrently.
+func (b *bound[S, A, R]) query(state S, encoded []byte) ([]byte, error) {
+	d, args, answer := b.command.declaration, new(A), new(R)
+	err := d.ParseArgs(encoded, reflect.ValueOf(args).Elem())
+	if err == nil && b.command.query == nil {
+		err = errors.New("the command does not only read")
+	}
+	if err != nil {
+		return typed.AppendFailure(nil, failureOf(err)), nil
+	}
+	*answer, err = b.command.query(state, *args)
+	if fatal := asFatal(err); fatal != nil {
+		return nil, fatal
+	}
+	return appendAnswer(nil, d, reflect.ValueOf(answer).Elem(), err), nil
 }
