@@ -189,7 +189,7 @@ func survivorOf(s *admin.Status, address string) *recovery.Survivor {
 
 // decide refuses, or says what to type, or acts.
 func (r *rescue) decide(v *recovery.Verdict, apply, abandon bool) error {
-	if living := slices.Concat(r.unclear, v.Living); len(living) > 0 && !abandon {
+	if living := slices.Concat(r.unclear, v.Objections); len(living) > 0 && !abandon {
 		return bad("nothing was changed: %s", strings.Join(living, "\n  "))
 	}
 	// The survivor that is recovered must be a directory that no node runs on.

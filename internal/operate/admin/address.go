@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
-// Dialable is the admin address of a member as others reach it. One that listens on every address is asked at
-// the host where its peers find it.
+// Dialable returns an admin address that other machines can dial: a wildcard host is replaced by the host of the
+// member's peer address.
 func Dialable(address, peer string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

@@ -1,9 +1,9 @@
 package admin
 
-// Backup is the body of POST /v1/backup. The answer is a backup as package backup has it.
+// Backup is the body of POST /v1/backup. The answer is a backup in the format of package backup.
 type Backup struct {
-	// Have is what the caller has of groups. Of these it gets the log after it, or is told that the node has that no
-	// more. Of all others it gets the whole state, unless it wants only what follows.
+	// Have lists the groups of which the caller already has a backup. For each, the node sends the log after that
+	// point, or says that it no longer has that log. For all other groups it sends the whole state, unless Only is set.
 	Have []Have `json:"have,omitempty"`
 	Only bool   `json:"only,omitempty"`
 }

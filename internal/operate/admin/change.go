@@ -59,8 +59,8 @@ func (c *ChangeRequest) Empty() bool {
 	return len(c.Add)+len(c.Learn)+len(c.Promote)+len(c.Remove)+len(c.Readdress) == 0
 }
 
-// Line is one line of the answer to POST /v1/members. It has one of the three, and the last line
-// has one of the last two. Empty lines in between say that the connection lives.
+// Line is one line of the answer to POST /v1/members. Exactly one field is set; in the last line it is Membership or
+// Error. Empty lines in between are keep-alives.
 type Line struct {
 	Progress   *Progress   `json:"progress,omitempty"`
 	Membership *Membership `json:"membership,omitempty"` // done: this is the membership now
@@ -103,10 +103,10 @@ type Groups struct {
 // LogLevel is the body of POST /v1/log, and the answer to it and to GET.
 type LogLevel struct {
 	Member uint64 `json:"member,omitempty"` // in the output of the command line
-	Level  string `json:"level"`            // the least one that is logged: debug, info, warn or error
+	Level  string `json:"level"`            // the lowest level that is logged: debug, info, warn or error
 }
 
-// Done is the answer to a request that has nothing to tell but that it has been done.
+// Done is the answer to a request that has no result to report.
 type Done struct {
 	Done bool `json:"done"`
 }

@@ -1,8 +1,8 @@
 package admin
 
-// What an Error means for what was asked.
+// The values of Error.Outcome.
 const (
-	// NotDone: it was not done. The message says what stands where it has several steps.
+	// NotDone: the request was not done. If it has several steps, the message says which of them took effect.
 	NotDone = "not done"
 	// Unknown: it may have been done, in part or whole, or may yet be. Every request may be sent
 	// again: what has been done already is not done twice.
@@ -15,15 +15,15 @@ const (
 	KindConflict   = "conflict"   // the membership is not the version that was named
 	KindExists     = "exists"     // there is such a group already
 	KindPending    = "pending"    // another change is under way; ask again later
-	KindNoQuorum   = "no quorum"  // the new voters could not agree on anything now
+	KindNoQuorum   = "no quorum"  // too few of the new voters are reachable to form a quorum
 	KindNoLeader   = "no leader"  // the group has no leader; ask again later
 	KindNotFound   = "not found"  // this node does not know the group or the path
 	KindOverloaded = "overloaded" // too much under way on this node; ask again later, or another
 	KindStopping   = "stopping"   // this node shuts down; ask another
 	KindOther      = "other"      // see the message
 	KindTimeout    = "timeout"    // not finished in time
-	KindForbidden  = "forbidden"  // not from a web page
-	KindDenied     = "denied"     // not without a token or a password, or not with this one
+	KindForbidden  = "forbidden"  // not allowed from this origin or on this connection
+	KindDenied     = "denied"     // the token or password is missing, wrong or not sufficient
 )
 
 // Error says why a request was not done. It is the body of every answer with a status of 400 and

@@ -35,7 +35,8 @@ func transfersToMembers(list []SnapshotTransfer) {
 	}
 }
 
-// ToMembers lists each member once, in its best part, and reports whether there was a later life to translate.
+// ToMembers lists each member once, in the first of Voters, Learners and Leaving that has one of its lives, and reports
+// whether there was a later life to translate.
 func (m *Membership) ToMembers() bool {
 	if !slices.ContainsFunc(slices.Concat(m.Voters, m.Learners, m.Leaving), func(x Member) bool { return lifeid.IsLater(x.ID) }) {
 		return false

@@ -12,13 +12,13 @@ type Recent struct {
 	Groups  []GroupBrief   `json:"groups,omitempty"` // all that run on the node
 }
 
-// Figures has a value for each period, the oldest first; -1 where there is none. Rates are those of commands that
-// clients sent to this node, latencies are in seconds from the start of a command on this node to its outcome.
+// Figures has one value for each period, the oldest first; -1 = no value. Rates count the commands that clients sent to
+// this node. Latencies are in seconds, from the start of a command on this node to its outcome.
 type Figures struct {
 	PeriodSeconds float64   `json:"period_seconds"`
-	Writes        []float64 `json:"writes"` // a second
-	Reads         []float64 `json:"reads"`  // a second
-	Failed        []float64 `json:"failed"` // a second: not applied, or the outcome is unknown
+	Writes        []float64 `json:"writes"` // per second
+	Reads         []float64 `json:"reads"`  // per second
+	Failed        []float64 `json:"failed"` // per second: not applied, or the outcome is unknown
 	WriteP50      []float64 `json:"write_p50"`
 	WriteP99      []float64 `json:"write_p99"`
 	ReadP50       []float64 `json:"read_p50"`
@@ -26,14 +26,14 @@ type Figures struct {
 	Sync          []float64 `json:"sync"` // seconds for one sync of the log, on average
 }
 
-// Stage is how long writes took in one stage on their way.
+// Stage is how long writes took in one stage of the write path.
 type Stage struct {
 	Name string  `json:"name"`
 	P50  float64 `json:"p50"`
 	P99  float64 `json:"p99"`
 }
 
-// RecentEvent is an event, with how many more like it followed closely, of any group.
+// RecentEvent is an event, with the number of similar events, in any group, that followed it closely.
 type RecentEvent struct {
 	Event
 	More int `json:"more,omitempty"`
@@ -46,7 +46,7 @@ type ActiveChange struct {
 	Progress Progress  `json:"progress"`
 }
 
-// GroupBrief is the little of a group on one node that tells whether to look closer.
+// GroupBrief is a short status of a group on one node: enough to tell whether the group needs a closer look.
 type GroupBrief struct {
 	Group     uint64             `json:"group"`
 	Role      string             `json:"role"`

@@ -8,10 +8,10 @@ const (
 	StateNotReady = "not ready"
 	// StateWaiting: a node without data that waits until it is added to the cluster.
 	StateWaiting = "waiting"
-	// StateRefused: the others do not take this node for the member that it says it is, because its
-	// data directory is another one; Status.NotReady says what it waits for, or the command that helps.
+	// StateRefused: the other members refuse this node, because its data directory is not the one that they know.
+	// Status.NotReady says what the node waits for, or which command helps.
 	StateRefused = "refused"
-	// StateRemoved: this node was a member and is none any more; it can be stopped.
+	// StateRemoved: this node is no longer a member; it can be stopped.
 	StateRemoved = "removed"
 )
 
@@ -28,19 +28,20 @@ type Status struct {
 	NotReady string `json:"not_ready,omitempty"` // why clients are not served here
 	// Namesake says that the cluster file of a refused node names a node that is, or may be, of another cluster with the same id.
 	Namesake bool `json:"namesake,omitempty"`
-	// NewDisk says that the node has lost its log, and lacks its member's part in some group. It rejoins by itself, unless Manual
-	// says that it is configured to wait for an operator.
+	// NewDisk says that the node has lost its log, and has not yet regained its member's role in some group. It rejoins
+	// by itself, unless Manual says that it is configured to wait for an operator.
 	NewDisk bool `json:"new_disk,omitempty"`
 	Manual  bool `json:"manual,omitempty"`
-	// Summary is over all groups, Groups are those asked for with ?group=N, else all.
+	// Summary covers all groups. Groups has those asked for with ?group=N, or all without that query.
 	Summary Summary `json:"summary"`
 	Groups  []Group `json:"groups"`
 	Peers   []Peer  `json:"peers"`
 	Log     Log     `json:"log"`
 	Disk    Disk    `json:"disk"`
-	// Configured are the members in the cluster file of this node: the nodes to ask when it is none of them.
+	// Configured are the members in the cluster file of this node: the nodes to ask while this node is not a member
+	// itself.
 	Configured []Member `json:"configured,omitempty"`
-	Recent     *Recent  `json:"recent,omitempty"` // see there
+	Recent     *Recent  `json:"recent,omitempty"` // only with ?recent=true
 }
 
 // Summary counts groups on one node.
@@ -67,14 +68,14 @@ type Group struct {
 	LogBytes      int64              `json:"log_bytes"`
 	SnapshotIndex uint64             `json:"snapshot_index"`
 	SnapshotBytes int64              `json:"snapshot_bytes"`
-	SnapshotAge   float64            `json:"snapshot_age_seconds"`  // of the state in it
-	SnapshotTook  float64            `json:"snapshot_took_seconds"` // the newest one that the member has written, in all
-	Standstill    float64            `json:"standstill_seconds"`    // nothing was applied while snapshots were written
+	SnapshotAge   float64            `json:"snapshot_age_seconds"`  // age of the state in the snapshot
+	SnapshotTook  float64            `json:"snapshot_took_seconds"` // total time to write the member's newest snapshot
+	Standstill    float64            `json:"standstill_seconds"`    // time in which writing snapshots blocked commands
 	Inflight      int64              `json:"inflight"`              // commands admitted here and not finished
 	Failed        string             `json:"failed,omitempty"`
 	NotReady      string             `json:"not_ready,omitempty"`
 	NewDisk       bool               `json:"new_disk,omitempty"` // as in Status, for this group
-	Differs       string             `json:"differs,omitempty"`  // from which members, and what to do
+	Differs       string             `json:"differs,omitempty"`  // the members that this replica differs from, and what to do
 	Membership    Membership         `json:"membership"`
 	Transfers     []SnapshotTransfer `json:"transfers,omitempty"` // of snapshots, to this node and from it
 }

@@ -2,7 +2,7 @@ package admin
 
 import "time"
 
-// StepNoLeader is the Step of a change that waits for a leader, which alone can make it.
+// StepNoLeader is the Step of a change that waits for a leader, because only a leader can make it.
 const StepNoLeader = "waiting for a leader"
 
 // Progress tells what a change is doing.
@@ -17,16 +17,16 @@ type MemberProgress struct {
 	Connected bool   `json:"connected"`
 	Entries   uint64 `json:"entries_behind"`
 	Bytes     int64  `json:"bytes_behind"`
-	Snapshot  uint64 `json:"snapshot,omitempty"`  // index of the one that it is being sent
+	Snapshot  uint64 `json:"snapshot,omitempty"`  // index of the snapshot that it is being sent
 	Restoring bool   `json:"restoring,omitempty"` // it has the snapshot, and its state machine is reading it
 }
 
-// Event is one line of the answer to GET /v1/events: something that has happened on a node. Empty
-// lines in between say that the connection lives.
+// Event is one line of the answer to GET /v1/events: something that has happened on a node. Empty lines in between are
+// keep-alives.
 type Event struct {
 	Node uint64    `json:"node"`
 	Time time.Time `json:"time"`
-	// Kind says what; the list is in docs/command-line.md. Fields that it does not name are zero.
+	// Kind is the kind of event; the list is in docs/command-line.md. Fields that a kind does not use are zero.
 	Kind   string        `json:"kind"`
 	Group  uint64        `json:"group,omitempty"` // 0 = the node as a whole
 	Peer   uint64        `json:"peer,omitempty"`  // the other node, or the leader
@@ -34,7 +34,7 @@ type Event struct {
 	Index  uint64        `json:"index,omitempty"`
 	Bytes  int64         `json:"bytes,omitempty"`
 	Took   time.Duration `json:"took_ns,omitempty"`
-	Stood  time.Duration `json:"stood_ns,omitempty"` // of Took: no command was applied
+	Stood  time.Duration `json:"stood_ns,omitempty"` // the part of Took in which no command was applied
 	Detail string        `json:"detail,omitempty"`
 	// Missed is how many events before this one were dropped because they were not read in time.
 	Missed uint64 `json:"missed,omitempty"`

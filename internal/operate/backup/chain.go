@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// A directory in which the log is followed has whole backups and parts of the log. They are called <number>.whole and
-// <number>.log, and each has a higher number than those that were begun before it. What was followed while a whole
-// backup was made has higher numbers than that, so the newest whole one and everything after it have the newest state.
+// A directory of continuous backups has whole backups, <number>.whole, and parts of the log, <number>.log. Numbers grow
+// in the order in which the files were started. Log that was received while a whole backup was being made has higher
+// numbers than that backup, so the newest whole backup and all files after it give the newest state.
 const (
 	wholeSuffix = ".whole"
 	logSuffix   = ".log"
@@ -31,8 +31,8 @@ func ParseFileName(name string) (number uint64, isWhole, ok bool) {
 	return number, isWhole, err == nil && FileName(number, isWhole) == name
 }
 
-// Chain returns the files that have the newest state, in the order in which they follow each other: a file alone, or
-// those of a directory from its newest whole backup on.
+// Chain returns the files that give the newest state, in order: path itself if it is a file, else the directory's
+// newest whole backup and all files after it.
 func Chain(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -70,18 +70,18 @@ func Chain(path string) ([]string, error) {
 	return chain, nil
 }
 
-// Ends is how far each group reaches in backups that follow each other.
+// Ends tracks how far each group reaches in a sequence of backups.
 type Ends map[uint64]End
 
 // End is how far a group reaches.
 type End struct {
 	Position
-	// IsLost says that the log was not followed any further, and what comes after it needs a state first.
+	// IsLost says that the log broke off here. The group can continue only with a whole state.
 	IsLost bool
 }
 
-// Add adds a group of the next backup, and reports whether it has anything new. It may begin before the end of what
-// there is. If it begins after that, and the log was not lost, a backup is missing.
+// Add adds a group of the next backup, and reports whether it has anything new. The group's data may overlap what was
+// added before. A gap means that a backup is missing, unless the log was lost.
 func (e Ends) Add(g *Group) (isNew bool, err error) {
 	end, begun := e[g.ID]
 	switch {

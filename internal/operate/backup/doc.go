@@ -4,14 +4,14 @@
 //	file:  magic "CNCTBKUP" │ version u32 = 1 │ frame × n
 //	frame: kind u8 │ length u32 │ payload │ crc u32
 //
-// Integers are big-endian. The crc is the CRC-32C of everything before it but the other checksums, from the first byte
-// of the file on: a frame that is missing, there twice or in another place fails the next check.
+// Integers are big-endian. The crc is the CRC-32C of all bytes of the file before it, except the other checksums: a
+// frame that is missing, duplicated or misplaced fails the next check.
 //
 //	kind   payload
 //	1      the [Header], as JSON; the first frame
 //	2      a [Group], as JSON; what follows up to the next one belongs to it
 //	3      data of the group, up to 256 KiB
-//	4      nothing: the sender lives, and is preparing what comes next
+//	4      nothing: a keep-alive while the sender prepares the next data
 //	5      why the sender gave up, as text; the last frame of a backup that is not whole
 //	6      the SHA-256 of everything before this frame; the last frame of a whole backup
 //
@@ -20,8 +20,8 @@
 //
 //	entry: term uvarint │ length uvarint │ data
 //
-// An entry that has changed the members has no data here: a cluster that begins with a backup has its own.
+// A membership change has no data here, because a restored cluster gets its own membership.
 //
-// JSON may get further fields. A reader ignores those that it does not know, so whatever it must know makes another
+// JSON may get further fields. Readers ignore unknown fields, so a field that readers must understand needs a new
 // version.
 package backup

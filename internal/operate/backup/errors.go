@@ -15,7 +15,7 @@ var (
 
 // DamageError says that a backup is not what was written. Nothing of it may be used.
 type DamageError struct {
-	// Offset is the byte at which the frame begins that fails its check. What is wrong may be anywhere in it.
+	// Offset is the start of the frame that fails its check. The damage may be anywhere in that frame.
 	Offset          int64
 	Expected, Found string
 }

@@ -17,8 +17,8 @@ type History struct {
 	applied             uint64
 }
 
-// Add adds the header of the next backup. It returns an error, and adds nothing, if that is of another history: entries
-// with the same index and term may differ then.
+// Add adds the header of the next backup. It returns an error, and adds nothing, if the backup belongs to another
+// history, in which entries with the same index and term may differ.
 func (h *History) Add(next *Header) error {
 	if h.isKnown && (next.Cluster != h.cluster || next.Generation != h.generation) {
 		return fmt.Errorf("it is of cluster %q, generation %q, and what came before is of cluster %q, generation %q",
@@ -37,13 +37,12 @@ func (h *History) Add(next *Header) error {
 	return nil
 }
 
-// isAnew reports whether no data directory of the cluster before is left. One member with another directory is no sign of
-// that: its id may have been removed and given to a new node. A cluster that has begun anew takes no member with a directory of
-// the one before, because each of them refuses the other.
+// isAnew reports whether the cluster has begun anew: none of its earlier data directories is left. One member with a
+// new directory proves nothing, because its id may have been given to a new node. One known directory proves the
+// opposite, because a new cluster and a member of the old one refuse each other.
 //
-// If all members are new, they have either replaced the others one by one, and then the log has only grown, or they have begun
-// an empty cluster. The same holds if all have new directories: in a cluster that lives, each of these came in by a change of the
-// members after the backup before.
+// If all members or all directories are new, either they replaced the old ones one by one, or they began an empty
+// cluster. In the first case the log has only grown, and the membership has changed since the previous backup.
 func (h *History) isAnew(next *Header) bool {
 	hasChanged := false
 	for member, incarnation := range next.Incarnations {

@@ -11,8 +11,8 @@ import (
 	"io"
 )
 
-// Reader reads a backup, and checks each frame before it gives anything of it away. Only when Next has returned io.EOF
-// is the backup known to be whole. One goroutine uses it.
+// Reader reads a backup, and checks each frame before it returns any of its data. Only when Next has returned io.EOF is
+// the backup known to be whole. One goroutine uses it.
 type Reader struct {
 	r      io.Reader
 	header Header
@@ -22,8 +22,8 @@ type Reader struct {
 
 	frame []byte // the last one that was read, without its checksum
 	kind  byte
-	data  []byte // what of it is data that was not read
-	err   error  // why there is no more; io.EOF at the end of a whole backup
+	data  []byte // the frame's unread data
+	err   error  // why reading has stopped; io.EOF at the end of a whole backup
 }
 
 // NewReader reads the beginning of a backup. The error is [ErrForeign], a [*DamageError] or that of r.
@@ -44,7 +44,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, fmt.Errorf("%w: it is of version %d, and this program reads version %d", ErrForeign, v, version)
 	}
 	b.crc = checksum(0, head)
-	b.take(head)
+	b.accept(head)
 	if err := b.next(); err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	return b, b.parse(&b.header)
 }
 
-// Header returns what the backup is a backup of.
+// Header returns the backup's header.
 func (b *Reader) Header() Header { return b.header }
 
 // Next skips what was not read of a group, and returns the next one. It returns io.EOF after the last one of a whole
@@ -118,8 +118,7 @@ func (b *Reader) Entry() (term uint64, data []byte, err error) {
 // Bytes returns how much of the backup was read.
 func (b *Reader) Bytes() int64 { return b.offset }
 
-// Digest returns the SHA-256 that the end of a whole backup has. Two backups have the same one only if they are the
-// same.
+// Digest returns the SHA-256 from the last frame of a whole backup. Only identical backups have the same digest.
 func (b *Reader) Digest() (digest [sha256.Size]byte) {
 	if b.kind == kindEnd {
 		copy(digest[:], b.frame[frameHeadBytes:])
@@ -158,18 +157,18 @@ func (b *Reader) next() error {
 	case kindFailure:
 		return fmt.Errorf("%w: %s", ErrGivenUp, b.frame[frameHeadBytes:])
 	case kindEnd:
-		if err := b.end(); err != nil {
+		if err := b.checkEnd(); err != nil {
 			return err
 		}
-		b.take(frame)
+		b.accept(frame)
 		return io.EOF
 	}
-	b.take(frame)
+	b.accept(frame)
 	return nil
 }
 
-// end checks that everything before the last frame is what was written, and that nothing comes after it.
-func (b *Reader) end() error {
+// checkEnd verifies the digest in the last frame, and that nothing follows the frame.
+func (b *Reader) checkEnd() error {
 	if digest := b.hash.Sum(nil); !bytes.Equal(digest, b.frame[frameHeadBytes:]) {
 		return b.damage(fmt.Sprintf("digest %x", b.frame[frameHeadBytes:]), fmt.Sprintf("%x", digest))
 	}
@@ -191,8 +190,8 @@ func (b *Reader) fill(p []byte, had int) error {
 	return err
 }
 
-// take counts bytes that were checked.
-func (b *Reader) take(p []byte) {
+// accept adds checked bytes to the digest and the offset.
+func (b *Reader) accept(p []byte) {
 	b.hash.Write(p)
 	b.offset += int64(len(p))
 }

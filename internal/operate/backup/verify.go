@@ -20,8 +20,8 @@ type Content struct {
 	Bytes int64
 }
 
-// Verify reads a backup to its end. It returns an error unless all of it is whole; what the summary has then was read
-// before the damage. Unless begins is nil it is called with each group before its data is read.
+// Verify reads a backup to its end. If the backup is damaged or incomplete, it returns an error and a summary of what
+// came before. If begins is not nil, it is called for each group before the group's data is read.
 func Verify(r io.Reader, begins func(*Group)) (*Summary, error) {
 	b, err := NewReader(r)
 	if err != nil {

@@ -30,7 +30,7 @@ const (
 	kindEnd
 )
 
-// Header says what a backup is a backup of.
+// Header says where and when a backup was taken.
 type Header struct {
 	Cluster    string    `json:"cluster"`
 	Generation string    `json:"generation,omitempty"` // of the cluster
@@ -45,7 +45,7 @@ type Header struct {
 	MembersChanged uint64 `json:"members_changed,omitempty"`
 }
 
-// Position is a place in the log of a group.
+// Position identifies an entry in the log of a group.
 type Position struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
@@ -56,8 +56,7 @@ type Group struct {
 	ID uint64 `json:"group"`
 	// After is the entry before the first one, if the data is a part of the log. It is zero for a whole state.
 	After Position `json:"after,omitzero"`
-	// Position is that of the last entry which is in the data. It is zero if the log was to be sent and is not there
-	// any more.
+	// Position is the last entry that the data covers. It is zero if the sender no longer has the requested log.
 	Position
 	// Clock is the replicated time of a whole state, in nanoseconds since 1970.
 	Clock int64 `json:"clock,omitempty"`
@@ -69,16 +68,16 @@ type Group struct {
 // IsLog reports whether the data is a part of the log, and not a whole state.
 func (g *Group) IsLog() bool { return g.After.Index != 0 }
 
-// IsLost reports whether there is no data, because the log does not go on any more after what the receiver has.
+// IsLost reports whether there is no data, because the sender no longer has the log that follows the receiver's backup.
 func (g *Group) IsLost() bool { return g.Index == 0 }
 
-// Writer writes a backup. One goroutine uses it. Its first error is what every later call returns.
+// Writer writes a backup. One goroutine uses it. After an error, every later call returns that error.
 type Writer struct {
 	w     io.Writer
 	crc   uint32
 	hash  hash.Hash
-	frame []byte // of the data that waits, from its head on
-	text  []byte // memory of other frames
+	frame []byte // the pending data frame, including its head
+	text  []byte // buffer for other frames
 	err   error
 }
 
@@ -168,7 +167,7 @@ func (b *Writer) put(kind byte, payload []byte) error {
 	return b.seal(kind, b.text)
 }
 
-// flush writes the data that waits.
+// flush writes the pending data frame.
 func (b *Writer) flush() error {
 	if len(b.frame) == frameHeadBytes {
 		return b.err
@@ -195,7 +194,7 @@ func (b *Writer) write(p []byte) error {
 	return b.err
 }
 
-// checksum goes on with the CRC-32C of everything before p.
+// checksum extends a CRC-32C with p.
 func checksum(crc uint32, p []byte) uint32 {
 	return crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), p)
 }

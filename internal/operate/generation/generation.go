@@ -1,10 +1,10 @@
-// Package generation tells apart the lives of a cluster.
+// Package generation tells a restored or recovered cluster from the cluster that it came from.
 //
-// A cluster that is restored from a backup, or that goes on without its majority, has a history of its own from
-// then on. Nodes of the life before must not talk to it: they may lead each other, and may have acknowledged and
-// voted what the new one does not know. So each recovery draws a new generation. It is kept in the data directory
-// and belongs to what a node says in its handshakes, where another identity is refused. A directory without one is
-// of generation zero, as all are that no recovery has made.
+// A cluster that is restored from a backup, or that continues without its majority, has its own history from then on.
+// Nodes of the previous generation must not talk to it: they may have their own leader, and may have acknowledged
+// entries and cast votes that the new cluster does not know. So each recovery creates a new generation. The generation
+// is stored in the data directory and is part of the identity in a node's handshakes, where any other identity is
+// refused. A directory that no recovery has touched stores no generation, and is of generation zero.
 package generation
 
 import (
@@ -37,21 +37,22 @@ const (
 	FileName = "generation"
 	tempName = "generation.new"
 	nextName = "generation.next" // see Prepare
-	// separator comes in no name of a cluster that a cluster file may have.
+	// separator cannot occur in a valid cluster id.
 	separator = "~"
 )
 
 var pattern = regexp.MustCompile(`^[0-9]{14}-[0-9a-f]{16}$`)
 
-// New draws a generation that compares greater than the one before it, also if the clock of that machine was ahead.
+// New draws a generation that compares greater than before, even if before was drawn on a machine whose clock was
+// ahead.
 func New(before ID) ID {
 	var random [randomBytes]byte
 	_, _ = rand.Read(random[:]) // which never fails
 	return after(before, time.Now(), random)
 }
 
-// Of returns the generation of a cluster that begins at several machines with the same content, which get the same one
-// without talking to each other: that of the time at and the content, unless the one before it is later.
+// Of derives a generation from a time and some content, so that machines which restore the same backup get the same
+// generation without talking to each other. The result compares greater than before, even if at is earlier.
 func Of(before ID, at time.Time, content []byte) ID {
 	sum := sha256.Sum256(content)
 	return after(before, at, [randomBytes]byte(sum[:randomBytes]))
@@ -116,8 +117,8 @@ func Split(identity string) (cluster string, g ID) {
 // that of the next generation.
 var ErrUnfinished = errors.New("generation: the recovery of this data directory was interrupted: repeat it")
 
-// ErrRestoring is what Read returns for a directory that package restore is writing, or was when it was interrupted. No node
-// may start on it, nor make anything in it: that would be in the way of the repetition.
+// ErrRestoring is what Read returns for a directory that package restore is writing, or was when it was interrupted. No
+// node may start on it, nor make anything in it: that would obstruct a repeated restore.
 var ErrRestoring = errors.New("generation: the restore of this data directory has not ended: if it was interrupted, give " +
 	"the same connect restore again")
 
@@ -143,7 +144,7 @@ func Read(dir string) (ID, error) {
 	return read(vfs.OS{}, dir)
 }
 
-// Prepare says that the data of a directory is about to become that of a later generation. Until Commit, Read refuses.
+// Prepare marks a directory as about to enter generation g. Until Commit, Read returns ErrUnfinished.
 func Prepare(dir string, g ID) error {
 	files, path := vfs.OS{}, filepath.Join(dir, nextName)
 	err := writeFile(files, path, encode(g))
@@ -173,7 +174,8 @@ func Commit(dir string) error {
 func Before(dir string) (ID, error) { return read(vfs.OS{}, dir) }
 
 // Write gives a data directory a generation, and makes the directory if it is missing. When it returns nil the
-// generation is on disk; after a crash the directory has it or the one before. No node may run on the directory.
+// generation is on disk; after a crash the directory has either the new generation or the old one. No node may run on
+// the directory.
 func Write(dir string, g ID) error { return write(vfs.OS{}, dir, g) }
 
 // The file has the generation, a space, the CRC-32C of the generation in 8 hexadecimal digits, and a newline.
@@ -223,7 +225,7 @@ func encode(g ID) string {
 	return fmt.Sprintf("%s %08x\n", string(g), crc32.Checksum([]byte(g), crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// replace puts a file with content in the place of another one.
+// replace atomically replaces the content of a file.
 func replace(files vfs.FS, temp, path, content string) error {
 	if err := writeFile(files, temp, content); err != nil {
 		return err

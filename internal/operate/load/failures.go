@@ -20,7 +20,7 @@ type failures struct {
 	total  uint64
 }
 
-// kindsMax bounds the kinds, which a service may make up.
+// kindsMax bounds the kinds, because a service can return any number of error codes.
 const kindsMax = 100
 
 func (f *failures) add(kind string, err error) {

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	stepBits = 6 // each power of two is cut into 64 buckets, which keeps the error of a quantile below 1.6 %
+	stepBits = 6 // each power of two is divided into 64 buckets, which keeps the error of a quantile below 1.6 %
 	steps    = 1 << stepBits
 	buckets  = (40 - stepBits) * steps // up to 9 minutes; the last one has everything above
 )
@@ -72,7 +72,7 @@ func (d *distribution) count() (n uint64) {
 	return n
 }
 
-// quantile returns the shortest latency that a part of all did not exceed; 1 is for the longest one.
+// quantile returns the lowest latency that the given fraction of requests did not exceed; 1 gives the maximum.
 func (d *distribution) quantile(part float64) time.Duration {
 	total := d.count()
 	if total == 0 {

@@ -10,11 +10,12 @@ import (
 // ErrNoRoom is the failure of a request that a system has refused because it has no room for it.
 var ErrNoRoom = &Failure{Kind: "refused", Err: errors.New("the system has no room")}
 
-// Offer is [Run] for more requests than a system can take. Its Send gives a request to the system itself, and its Receive
-// returns [ErrNoRoom] for one that was refused. Refusals are no failures, and the next request does not wait for them.
+// Offer is [Run] for more requests than a system can take. The Conn's Send must submit a request directly to the
+// system, and its Receive must return [ErrNoRoom] for a refused request. Refusals are no failures, and the next request
+// does not wait for them.
 //
 // Requests are sent in batches of Plan.Depth when the last one of the batch is due. Their latency counts from Send: the
-// system keeps no request waiting before it, and a load that is itself too slow shows as Result.Missed.
+// system cannot delay a request before that, and a load generator that is too slow shows as Result.Missed.
 func Offer(ctx context.Context, plan Plan, dial Dial, tell func(Second)) *Result {
 	o := &offering{run: newRun(plan, dial), turns: make(chan struct{}, runtime.NumCPU())}
 	for range cap(o.turns) {
@@ -26,12 +27,12 @@ func Offer(ctx context.Context, plan Plan, dial Dial, tell func(Second)) *Result
 // offering is the run of Offer.
 type offering struct {
 	*run
-	// turns has a token for each client that may send. The other clients wait for answers or for a token: if each had a timer
-	// for its next request, they would take more of the machine than the system.
+	// turns has a token for each client that may send. The other clients wait for answers or for a token: if each had a
+	// timer for its next request, they would use more CPU than the system under test.
 	turns chan struct{}
 }
 
-// offered is a request that was sent. Send began and ended at times since the run began.
+// offered is a request that was sent. began and ended are the times of its Send, measured from the start of the run.
 type offered struct {
 	began, ended time.Duration
 	isRead       bool
@@ -77,7 +78,7 @@ func (o *offering) receive(requests context.Context, conn Conn, batch []offered)
 		} else if err != nil {
 			return o.lost(requests, len(batch)-i, err)
 		} else {
-			o.answered(underway{o.schedule.began.Add(request.began), request.isRead})
+			o.answered(inflight{o.schedule.began.Add(request.began), request.isRead})
 		}
 	}
 	return nil

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 )
 
-// values has random text of which every value is a part, so that a request costs the client no random bytes of its own.
+// values holds random text. Every value is a slice of it, so the client generates no random bytes per request.
 type values struct {
 	text []byte
 	size int

@@ -38,7 +38,7 @@ func latencies(d *distribution) Latencies {
 	return Latencies{Count: d.count(), P50: at(0.5), P90: at(0.9), P99: at(0.99), P999: at(0.999), Longest: at(1)}
 }
 
-// Milliseconds returns a duration as a number of them.
+// Milliseconds returns a duration in milliseconds.
 func Milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // measurement is the time between the warm-up and the end of a run.
@@ -49,8 +49,8 @@ type measurement struct {
 	missed                          uint64
 }
 
-// result is called when all clients have ended. What was under way at the end of the time counts for the latencies,
-// and not for the rate.
+// result is called when all clients have ended. Requests that were in flight at the end count for the latencies, but
+// not for the rate.
 func (m *measurement) result(r *run) *Result {
 	if m.elapsed == 0 { // the run was interrupted within the warm-up
 		return &Result{Failures: r.failures.list()}

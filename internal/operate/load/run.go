@@ -9,7 +9,7 @@ import (
 // lastWait is how long an interrupted run waits for the requests that are under way.
 const lastWait = time.Second
 
-// run is one load while it lasts.
+// run is the state of a running load.
 type run struct {
 	plan     Plan
 	dial     Dial
@@ -48,8 +48,7 @@ func (r *run) carryOut(ctx context.Context, use useConn, tell func(Second)) *Res
 	}
 	measured := r.watch(ctx, tell)
 	stop()
-	// A request that hangs now is one that users would wait for, so it is waited for; a user who interrupts is not
-	// kept for long.
+	// Wait for hanging requests, as real users would have to. After an interrupt, wait only for lastWait.
 	interrupted := context.AfterFunc(ctx, func() { time.AfterFunc(lastWait, cut) })
 	clients.Wait()
 	interrupted()
@@ -73,8 +72,8 @@ func (r *run) client(requests, sending context.Context, number int, use useConn)
 	}
 }
 
-// underway is a request without an answer.
-type underway struct {
+// inflight is a request without an answer.
+type inflight struct {
 	since  time.Time
 	isRead bool
 }
@@ -82,7 +81,7 @@ type underway struct {
 // use sends requests over a connection until it breaks, or sending ends and every request has its answer.
 func (r *run) use(requests, sending context.Context, conn Conn) error {
 	random := newRandom()
-	var queue []underway
+	var queue []inflight
 	for {
 		for len(queue) < r.plan.Depth && sending.Err() == nil {
 			since, ok := r.schedule.next()
@@ -95,7 +94,7 @@ func (r *run) use(requests, sending context.Context, conn Conn) error {
 				}
 			}
 			request := r.plan.request(random, r.values)
-			queue = append(queue, underway{since, request.IsRead})
+			queue = append(queue, inflight{since, request.IsRead})
 			if err := conn.Send(requests, request); err != nil {
 				r.unanswered(queue...)
 				return r.lost(requests, len(queue), err)
@@ -108,7 +107,7 @@ func (r *run) use(requests, sending context.Context, conn Conn) error {
 		if failure, ok := err.(*Failure); ok { //nolint:errorlint // of this very request, and in the path of every one
 			r.unanswered(queue[0])
 			r.failures.add(failure.Kind, failure.Err)
-			sleep(sending, time.Millisecond) // what refuses everything at once would be asked in a tight loop
+			sleep(sending, time.Millisecond) // avoid a tight loop when the system refuses everything at once
 		} else if err != nil {
 			r.unanswered(queue...)
 			return r.lost(requests, len(queue), err)
@@ -119,7 +118,7 @@ func (r *run) use(requests, sending context.Context, conn Conn) error {
 	}
 }
 
-func (r *run) answered(request underway) {
+func (r *run) answered(request inflight) {
 	latency := time.Since(request.since)
 	if request.isRead {
 		r.reads.add(latency)
@@ -129,13 +128,13 @@ func (r *run) answered(request underway) {
 }
 
 // unanswered counts how long requests took until they failed.
-func (r *run) unanswered(requests ...underway) {
+func (r *run) unanswered(requests ...inflight) {
 	for _, request := range requests {
 		r.failed.add(time.Since(request.since))
 	}
 }
 
-// lost counts the requests whose connection broke, or that had no answer when the run was cut off.
+// lost counts the requests whose connection broke, or that had no answer when the run was interrupted.
 func (r *run) lost(requests context.Context, count int, err error) error {
 	kind := "connection lost"
 	if requests.Err() != nil {

@@ -10,7 +10,7 @@ import (
 // leaves the next request to another one.
 type schedule struct {
 	began time.Time
-	rate  float64 // a second; 0 = whenever a client has room
+	rate  float64 // per second; 0 = whenever a client has room
 	taken atomic.Int64
 }
 

@@ -13,7 +13,7 @@ type Second struct {
 	Failed    uint64
 }
 
-// watch waits until the plan is over or ctx ends, and tells of every second.
+// watch waits until the plan is over or ctx ends, and calls tell every second.
 func (r *run) watch(ctx context.Context, tell func(Second)) *measurement {
 	if !r.follow(ctx, r.schedule.began, r.plan.WarmUp, -r.plan.WarmUp, tell) {
 		return r.measurement()
@@ -29,14 +29,14 @@ func (r *run) watch(ctx context.Context, tell func(Second)) *measurement {
 	return m
 }
 
-// measurement begins one.
+// measurement starts a measurement at the current counts.
 func (r *run) measurement() *measurement {
 	return &measurement{reads: r.reads.distribution(), writes: r.writes.distribution(), failed: r.failed.distribution(),
 		refusals: r.refusals.distribution()}
 }
 
-// follow tells of every second of a part of the run, and reports whether ctx let it come to its end. offset is the time
-// at which the part begins, as Second.Elapsed has it.
+// follow calls tell every second for one phase of the run, and reports false if ctx ends first. offset is the
+// Second.Elapsed at which the phase begins.
 func (r *run) follow(ctx context.Context, began time.Time, length, offset time.Duration, tell func(Second)) bool {
 	before, failed, last := r.all(), r.failures.count(), began
 	for mark := time.Second; mark <= length; mark += time.Second {

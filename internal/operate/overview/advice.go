@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// Advice is what an operator can do about something that is not as it should be.
+// Advice tells an operator what to do about a problem.
 type Advice struct {
 	Member uint64 `json:"member,omitempty"` // 0 = it is about the cluster
 	Text   string `json:"text"`
@@ -18,7 +18,7 @@ type Advice struct {
 }
 
 // Next says what to do about the members of a group, the most urgent first; nothing when all is well. The commands name
-// a member that answers, so that they can be given anywhere.
+// a responding member, so they can be run from any machine.
 func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	if a := aboutNamesakes(rows); a != nil {
 		return a
@@ -31,7 +31,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	}
 	var list []Advice
 	serves := slices.ContainsFunc(rows, func(r Row) bool { return r.serves })
-	living := livingOf(rows)
+	current := currentGeneration(rows)
 	isFull := func(r Row) bool { return r.full && r.Role == "leader" } // a leader that refuses writes
 	m := Newest(answers, group)
 	if a := aboutLostLogs(rows, m); a != nil {
@@ -45,7 +45,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 			list = append(list, Advice{Text: fmt.Sprintf("No majority: nothing can be changed without %d of the voters %s. Now "+
 				"%s.", len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)})
 			rows = slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.noTLS }) // the others are not to be replaced
-		} else if living == severalLives {
+		} else if current == severalGenerations {
 			list = append(list, Advice{Text: "No leader serves, because the members have data of several generations, and these do " +
 				"not talk to each other. Stop them, put their data directories aside, and restore all of them from the same backup: see " +
 				"docs/backup.md."})
@@ -56,7 +56,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		}
 	}
 	for i := range rows {
-		if a := rows[i].next(ask, m != nil, living); a != nil {
+		if a := rows[i].advice(ask, m != nil, current); a != nil {
 			a.Member = rows[i].ID
 			list = append(list, *a)
 		}
@@ -86,22 +86,23 @@ func aboutNamesakes(rows []Row) (list []Advice) {
 	return list
 }
 
-// severalLives is what livingOf returns when it cannot tell. No generation is called so.
-const severalLives = "several"
+// severalGenerations is the result of currentGeneration when it cannot decide. It is not a valid generation.
+const severalGenerations = "several"
 
-// livingOf returns the generation that has a leader, the latest if several have one, else that of all members.
-func livingOf(rows []Row) string {
+// currentGeneration returns the latest generation that has a leader. Without a leader it returns the generation that
+// all members share, or severalGenerations.
+func currentGeneration(rows []Row) string {
 	all, leading := map[string]bool{}, map[string]bool{}
 	for _, r := range rows {
 		if r.member && r.hasData() {
 			all[r.Generation] = true
 		}
-		if r.Leader != 0 { // which may answer its members, and not here
+		if r.Leader != 0 { // the leader may be reachable for its members, though not from here
 			leading[r.Generation] = true
 		}
 	}
 	if len(leading) == 0 && len(all) > 1 {
-		return severalLives
+		return severalGenerations
 	}
 	if len(leading) == 0 {
 		leading = all
@@ -109,10 +110,11 @@ func livingOf(rows []Row) string {
 	return slices.Max(append(slices.Collect(maps.Keys(leading)), ""))
 }
 
-// hasData reports whether the member belongs to a generation. One with an empty directory takes on that of the others.
+// hasData reports whether the member belongs to a generation. A member with an empty directory adopts the generation of
+// the others.
 func (r *Row) hasData() bool { return r.Term != 0 }
 
-// ofVoters is an answer for each voter.
+// ofVoters returns an answer for each voter.
 func ofVoters(m *admin.Membership, answers []Answer) (voters []Answer) {
 	for _, v := range m.Voters {
 		i := slices.IndexFunc(answers, func(a Answer) bool { return a.Member.ID == v.ID })
@@ -125,14 +127,14 @@ func ofVoters(m *admin.Membership, answers []Answer) (voters []Answer) {
 	return voters
 }
 
-// isSilent reports whether nothing that belongs to the member answers.
+// isSilent reports whether nothing at all responds at the member's address.
 func (r *Row) isSilent() bool {
 	return r.Role == RoleUnreachable && !r.denies && !r.foreign && !r.noTLS && !r.starts
 }
 
-// next is what to do about one member, nil for nothing. Unless the members are known, one that is silent may have been
-// removed, and still be in the cluster file.
-func (r *Row) next(ask string, known bool, living string) *Advice {
+// advice says what to do about one member; nil = nothing. If the membership is not known, a silent node may be a
+// removed member that is still in the cluster file.
+func (r *Row) advice(ask string, known bool, current string) *Advice {
 	switch {
 	case r.Healthy, r.ID == 0:
 		return nil
@@ -156,7 +158,7 @@ func (r *Row) next(ask string, known bool, living string) *Advice {
 		return &Advice{Text: fmt.Sprintf("Node %d waits to be added.", r.ID),
 			Command: fmt.Sprintf("connect member add %s%s", r.Admin, ask)}
 	case r.NewDisk != "" && !r.full && r.Role != "failed":
-		return r.nextOfNewDisk(ask)
+		return r.newDiskAdvice(ask)
 	case r.Role == admin.StateRefused:
 		return &Advice{Text: fmt.Sprintf("Node %d has come back with another data directory, and takes part in "+
 			"nothing. Stop it, start it with an empty directory, with join = true and an id that was never used, and put "+
@@ -164,7 +166,7 @@ func (r *Row) next(ask string, known bool, living string) *Advice {
 			Command: fmt.Sprintf("connect member replace %d=%s%s", r.ID, r.Admin, ask)}
 	case r.Role == admin.StateRemoved:
 		return &Advice{Text: fmt.Sprintf("Node %d is no member any more: stop it, and delete its directory.", r.ID)}
-	case !r.member: // it has left this group alone
+	case !r.member: // it has left only this group
 		return nil
 	case r.Role == "failed":
 		return &Advice{Text: fmt.Sprintf("The state machine has stopped on member %d. If only there: restart the node. "+
@@ -174,10 +176,10 @@ func (r *Row) next(ask string, known bool, living string) *Advice {
 			"(log.segment). The member resumes by itself.", r.ID)}
 	case r.Role == RoleNone:
 		return nil
-	case r.hasData() && r.Generation < living:
+	case r.hasData() && r.Generation < current:
 		return &Advice{Text: fmt.Sprintf("Member %d has the data of an earlier generation, and takes part in nothing: the cluster "+
 			"was restored or recovered without it. Stop it, put its data directory aside, and start it on an empty one.", r.ID)}
-	case r.hasData() && r.Generation > living:
+	case r.hasData() && r.Generation > current:
 		return &Advice{Text: fmt.Sprintf("Member %d was restored or recovered, and the members that serve were not, or from another "+
 			"backup. Either stop these and restore them from the same backup, or stop member %d and put its data directory aside.",
 			r.ID, r.ID)}

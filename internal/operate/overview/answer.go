@@ -8,14 +8,14 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// Answer is what a member says of itself, or why it says nothing.
+// Answer is a member's status, or the error from asking for it.
 type Answer struct {
 	Member admin.Member // as the others or the cluster file have it; ID is 0 if no member names it
 	Status *admin.Status
 	Err    error
 }
 
-// Group is what the member says of a group, nil when it does not run there or was not asked for.
+// Group returns the member's status of a group; nil if the group does not run there or was not asked for.
 func (a *Answer) Group(id uint64) *admin.Group {
 	if a.Status == nil {
 		return nil
@@ -27,20 +27,20 @@ func (a *Answer) Group(id uint64) *admin.Group {
 	return &a.Status.Groups[i]
 }
 
-// IsOut reports whether it is from a node that is no member of any group any more.
+// IsOut reports whether the node is no longer a member of any group.
 func (a *Answer) IsOut() bool {
 	return a.Status != nil && (a.Status.State == admin.StateRefused ||
 		a.Status.State == admin.StateRemoved && a.Status.Summary.Groups == 0)
 }
 
-// isStarting reports whether it is from a node that still reads its data. Err says how far it is.
+// isStarting reports whether the node is still reading its data. Err says how far it is.
 func (a *Answer) isStarting() bool {
 	e, ok := errors.AsType[*admin.Error](a.Err)
 	return ok && e.Kind == admin.KindOverloaded
 }
 
 // Check returns an error if a status is not that of the member that was asked. An id of 0 or an empty name of the
-// cluster fits everything.
+// cluster matches any.
 func Check(s *admin.Status, member uint64, cluster string) error {
 	switch {
 	case s.Self.ID == 0:
@@ -61,7 +61,7 @@ type StrangerError struct {
 
 func (e *StrangerError) Error() string { return e.text }
 
-// OneForEach leaves one answer for each member, one that has a status if there is any.
+// OneForEach keeps one answer for each member, and prefers answers that have a status.
 func OneForEach(answers []Answer) []Answer {
 	var list []Answer
 	seen := make(map[uint64]int)
@@ -87,10 +87,10 @@ func OneForEach(answers []Answer) []Answer {
 // a higher version than the cluster has, so only one generation counts.
 func Newest(answers []Answer, group uint64) *admin.Membership {
 	var membership *admin.Membership
-	living := generationOf(answers, group)
+	current := generationOf(answers, group)
 	for i := range answers {
 		g := answers[i].Group(group)
-		if g != nil && len(g.Membership.Voters) > 0 && answers[i].Status.Generation == living &&
+		if g != nil && len(g.Membership.Voters) > 0 && answers[i].Status.Generation == current &&
 			(membership == nil || g.Membership.Version > membership.Version) {
 			membership = &g.Membership
 		}

@@ -17,8 +17,8 @@ const firstGroup = 1
 const (
 	groupsShown = 50
 	eventsShown = 60
-	lagging     = 1000            // entries that a member lacks of a group before that is worth a word
-	sameMoment  = 2 * time.Second // in which members tell of the same thing
+	lagging     = 1000            // a member that lags by this many entries is reported
+	sameMoment  = 2 * time.Second // equal events of several members within this time are shown as one
 )
 
 // Cluster is the answer to GET /v1/cluster: everything that the page of the admin port shows, as one node has heard it.
@@ -26,7 +26,7 @@ type Cluster struct {
 	Cluster string    `json:"cluster"`
 	Self    uint64    `json:"self"` // the node that answers
 	Time    time.Time `json:"time"` // by its clock
-	// Verdict is "" when every member is healthy and a leader serves, else what is not so.
+	// Verdict is "" when every member is healthy and a leader serves, else it says what is wrong.
 	Verdict string          `json:"verdict,omitempty"`
 	Serves  bool            `json:"serves"`
 	Spare   int             `json:"spare"` // voters that may still fail before nothing can be written any more
@@ -66,7 +66,7 @@ type Activity struct {
 type Groups struct {
 	All      int     `json:"all"`
 	Troubled int     `json:"troubled"`
-	Found    int     `json:"found"` // that fit what was looked for
+	Found    int     `json:"found"` // groups that match the search
 	Shown    []Group `json:"shown"`
 }
 
@@ -81,19 +81,19 @@ type Group struct {
 	Trouble string   `json:"trouble,omitempty"`
 }
 
-// Event is something that members have told of at the same time.
+// Event is an event that one or more members reported at about the same time.
 type Event struct {
 	Time  time.Time `json:"time"`
 	Nodes []uint64  `json:"nodes"`
 	Group uint64    `json:"group,omitempty"`
-	More  int       `json:"more,omitempty"` // alike that followed closely
+	More  int       `json:"more,omitempty"` // similar events that followed closely
 	Kind  string    `json:"kind"`
 	Text  string    `json:"text"`
 	Bad   bool      `json:"bad,omitempty"`
 }
 
-// Of puts together what members have answered to GET /v1/status?group=1&recent=true. Silent says for how long those
-// without an answer have given none; find chooses the groups whose id begins with it.
+// Of combines the members' answers to GET /v1/status?group=1&recent=true. silent says how long each unresponsive member
+// has been silent. find selects the groups whose id begins with it.
 func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster {
 	rows := Rows(answers, firstGroup)
 	c := &Cluster{Advice: append([]Advice{}, Next(answers, rows, firstGroup)...), Members: []MemberFigures{}, Changes: []Activity{}}
@@ -145,8 +145,8 @@ func (m *MemberFigures) add(s *admin.Status, groups map[uint64]*Group) {
 	}
 }
 
-// lagOf returns how many entries are committed anywhere and not applied on one member. Where it has no part it lacks
-// none.
+// lagOf returns how many entries are committed anywhere and not applied on one member. It returns 0 for a member that
+// has no replica of the group.
 func (g *Group) lagOf(member *admin.GroupBrief) uint64 {
 	if member.Term == 0 {
 		return 0
@@ -199,7 +199,7 @@ func groupsOf(answers []Answer) map[uint64]*Group {
 	return groups
 }
 
-// chosen sorts the groups, those in trouble first, and takes the first ones that fit.
+// chosen sorts the groups, those in trouble first, and returns the first ones that match find.
 func chosen(groups map[uint64]*Group, find string) Groups {
 	list := Groups{All: len(groups), Shown: []Group{}}
 	for id, g := range groups {
@@ -231,7 +231,7 @@ func changesOf(s *admin.Status) (changes []Activity) {
 	}
 	for _, g := range s.Recent.Groups {
 		for _, t := range g.Transfers {
-			if t.Sending { // its receiver tells it too
+			if t.Sending { // the receiver reports the same transfer
 				changes = append(changes, Activity{Node: s.Self.ID, Group: g.Group, Text: Transfer(s.Self.ID, &t),
 					Part: float64(t.Done) / float64(max(t.Bytes, 1))})
 			}
@@ -240,7 +240,7 @@ func changesOf(s *admin.Status) (changes []Activity) {
 	return changes
 }
 
-// eventsOf returns the newest events. What several members tell of at the same time is one.
+// eventsOf returns the newest events. Equal events of several members are merged.
 func eventsOf(answers []Answer) []Event {
 	var all []admin.RecentEvent
 	for i := range answers {

@@ -1,4 +1,3 @@
-// Package overview puts together what the members of a cluster say of themselves: a row for each, whether the
-// cluster is healthy, and what an operator can do next. The command line and the page of the admin port show the
-// same one.
+// Package overview combines the status of a cluster's members into a row for each, a verdict on the cluster's health,
+// and advice for the operator. The command line and the page of the admin port both show it.
 package overview

@@ -13,9 +13,9 @@ type MajorityError struct{ text string }
 
 func (e *MajorityError) Error() string { return e.text }
 
-// Majority returns a *[MajorityError] when too few voters of a group run it or are starting. Answers has one for each of
-// them. It returns nil when one of them knows a leader, because that has a majority: the others may only be out of reach
-// from here, or have moved.
+// Majority returns a *[MajorityError] when too few voters of a group run it or are starting. answers has an answer for
+// each voter. If any voter knows a leader, Majority returns nil, because a leader has a majority: the other voters may
+// just be unreachable from here, or have moved.
 func Majority(m *admin.Membership, answers []Answer) error {
 	var here []uint64
 	var missing []string

@@ -16,7 +16,7 @@ func (a *Answer) hasLostLog(group uint64) bool {
 	return a.Status != nil && a.Status.NewDisk
 }
 
-// newDiskOf says how far a member is that has lost its log, "" for any other node. m may be nil.
+// newDiskOf describes the progress of a member that has lost its log, "" for any other node. m may be nil.
 func newDiskOf(a *Answer, r *Row, m *admin.Membership) string {
 	isLearner := m != nil && slices.Contains(m.NewDisks, r.ID)
 	switch {
@@ -101,8 +101,8 @@ func aboutLostLogs(rows []Row, m *admin.Membership) []Advice {
 		Command: "connect recover DIR..."}}
 }
 
-// nextOfNewDisk is what to do about a node that has lost its log.
-func (r *Row) nextOfNewDisk(ask string) *Advice {
+// newDiskAdvice says what to do about a node that has lost its log.
+func (r *Row) newDiskAdvice(ask string) *Advice {
 	switch {
 	case r.ID > lifeid.RenewableMax:
 		return &Advice{Text: fmt.Sprintf("Member %d has lost its log, and its id is too high to rejoin by itself. Stop it, start it "+

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// Row is what a member says of itself and of one group.
+// Row is the status of one member, and of one group on it.
 type Row struct {
 	ID    uint64 `json:"id"` // 0 if the member does not answer and no other member names it
 	Admin string `json:"admin"`
@@ -35,13 +35,14 @@ type Row struct {
 	Groups    admin.Summary            `json:"groups"`
 	// Generation of the cluster that the member's data belongs to: "" until it is restored or recovered.
 	Generation string `json:"generation,omitempty"`
-	// NewDisk says how far a member is that has lost its log, such as "new disk, catching up: 340 of 1024 MiB".
+	// NewDisk describes the progress of a member that has lost its log, such as "new disk, catching up: 340 of 1024
+	// MiB".
 	NewDisk string `json:"new_disk,omitempty"`
 
 	member bool // counts for the health of the cluster
 	serves bool // leads the group, whatever is wrong with others
 	full   bool // its log has no room
-	denies bool // runs, and tells nothing to whoever asks
+	denies bool // runs, but denies access to its status
 	// foreign: a node of another cluster answers at the address of the member.
 	foreign bool
 	// namesake: the node does not serve because its cluster file names another cluster with the same id.
@@ -140,7 +141,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	return r
 }
 
-// Verdict is nil when every member is healthy and a leader serves, else what is not so.
+// Verdict returns nil when every member is healthy and a leader serves, else an error that says what is wrong.
 func Verdict(rows []Row) error {
 	var sick, all int
 	serves, runs, lacks := false, false, false

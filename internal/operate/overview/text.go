@@ -18,7 +18,7 @@ func IDs(list []uint64) string {
 	return strings.Join(words, " ")
 }
 
-// Line is a text that others may have written, in one line: what cannot be printed is escaped.
+// Line makes an untrusted text safe to print on one line, by escaping unprintable characters.
 func Line(text string) string {
 	if strings.IndexFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) < 0 {
 		return text
@@ -48,7 +48,7 @@ func Bytes(n int64) string {
 	return fmt.Sprintf("%.2f GiB", float64(n)/(kib*kib*kib))
 }
 
-// EventText is what an event tells after its time, node and group.
+// EventText formats an event, without its time, node and group.
 func EventText(e *admin.Event) string {
 	var b strings.Builder
 	b.WriteString(e.Kind)
@@ -78,7 +78,7 @@ func EventText(e *admin.Event) string {
 	return b.String()
 }
 
-// Progress is what a change of members is doing, and how far the members are that it waits for.
+// Progress formats the current step of a membership change, with the progress of the members that it waits for.
 func Progress(p *admin.Progress) string {
 	var b strings.Builder
 	b.WriteString(p.Step)
@@ -100,7 +100,7 @@ func Progress(p *admin.Progress) string {
 	return b.String()
 }
 
-// Transfer is how far the snapshot is that a node sends.
+// Transfer formats the progress of a snapshot that a node sends.
 func Transfer(from uint64, t *admin.SnapshotTransfer) string {
 	return fmt.Sprintf("node %d sends node %d the snapshot at %d: %s of %s (%d %%)", from, t.Peer, t.Index, Bytes(t.Done),
 		Bytes(t.Bytes), t.Done*100/max(t.Bytes, 1))

@@ -10,13 +10,14 @@ import (
 	"github.com/connectraft/connect/internal/system/dial"
 )
 
-// TLSError says that a node runs, and that it and the one that asks cannot agree on TLS.
+// TLSError says that a node runs, but the TLS handshake with it fails.
 type TLSError struct{ Err error }
 
 func (e *TLSError) Error() string { return e.Err.Error() }
 func (e *TLSError) Unwrap() error { return e.Err }
 
-// DialTLS returns what connects with TLS. When the other side is there and TLS with it fails, the error has a [TLSError].
+// DialTLS returns a dial function that uses TLS. When the other side is there and TLS with it fails, the error has a
+// [TLSError].
 func DialTLS(dialer dial.Dialer, config *tls.Config) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial.TLS(ctx, dialer, address, config)

@@ -22,14 +22,14 @@ type Result struct {
 	Aside      map[string]string // where the directories of the others are now
 }
 
-// Apply lets the target of a verdict go on alone, in a new generation, and renames the directories of the others. All
-// survivors of the verdict have to be stopped directories.
+// Apply makes the target the only member of a new generation, and renames the directories of the others. All survivors
+// of the verdict must be directories of stopped nodes.
 //
 //  1. The log of the target is locked, and the target prepared for its generation: no node starts on it any more. A
-//     repetition finds it by that.
+//     repeated recovery recognizes the target by that.
 //  2. The groups of which others know more are copied to it.
 //  3. The change of the members is appended to all groups, with one write.
-//  4. The target gets its generation: from here on the recovery counts.
+//  4. The target gets its generation: this is the commit point.
 //  5. The other directories are renamed, or emptied where that fails.
 func (v *Verdict) Apply() (*Result, error) {
 	if err := v.Refuse(); err != nil {
@@ -61,7 +61,7 @@ func (v *Verdict) Apply() (*Result, error) {
 	return r, nil
 }
 
-// target is the directory that goes on, open.
+// target is the open data directory that the cluster continues from.
 type target struct {
 	*Survivor
 	log   *wal.Log
@@ -88,7 +88,7 @@ func (v *Verdict) rewrite(g generation.ID) (err error) {
 	if err := generation.Prepare(t.Dir, g); err != nil {
 		return err
 	}
-	if err := t.takeAll(v); err != nil {
+	if err := t.rewriteGroups(v); err != nil {
 		return fmt.Errorf("%w; no node starts on %s until the recovery is repeated", err, t.Dir)
 	}
 	return nil
@@ -106,12 +106,12 @@ func (t *target) check() error {
 	return nil
 }
 
-// takeAll brings together what the survivors know, and ends each group with the change of its members.
-func (t *target) takeAll(v *Verdict) error {
+// rewriteGroups copies each group from its best survivor, and ends its log with the membership change.
+func (t *target) rewriteGroups(v *Verdict) error {
 	var updates []wal.Update
 	for _, c := range v.Groups {
 		if c.Best != v.Target {
-			if err := t.take(&c); err != nil {
+			if err := t.copyGroup(&c); err != nil {
 				return fmt.Errorf("copy group %d from %s: %w", c.Group, c.Best.Dir, err)
 			}
 		} else if ahead := c.Best.Groups[c.Group].ahead; ahead != nil {
@@ -119,7 +119,7 @@ func (t *target) takeAll(v *Verdict) error {
 				return err
 			}
 		}
-		u, err := t.goOnAlone(&c, v.termOf(c.Group))
+		u, err := t.soleMemberUpdate(&c, v.termOf(c.Group))
 		if err != nil {
 			return err
 		}
@@ -148,7 +148,7 @@ func segmentBytes(dir string) (size int64) {
 	return min(size, 1<<30)
 }
 
-// termOf is a term that no survivor has heard of.
+// termOf returns a term above all that the survivors have seen.
 func (v *Verdict) termOf(group uint64) (term uint64) {
 	for _, s := range append([]*Survivor{v.Target}, v.Sources...) {
 		if g := s.Groups[group]; g != nil {
@@ -158,7 +158,7 @@ func (v *Verdict) termOf(group uint64) (term uint64) {
 	return term + 1
 }
 
-// beginAfter lets the log of a group begin after a state that has more, as the node does when it starts: see
+// beginAfter resets the log of a group to begin after a state that is ahead of it, as a starting node does: see
 // resetAfter of package drive.
 func (t *target) beginAfter(group uint64, m *snap.Meta) error {
 	state := t.log.Group(group).State()
@@ -170,10 +170,10 @@ func (t *target) beginAfter(group uint64, m *snap.Meta) error {
 		Mark: &wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState}}}, true)
 }
 
-// goOnAlone is the end of the log of a group: the target becomes its only member, and everything up to there is
-// committed. The change goes through a joint configuration, because it may be of any size. The leader of the new
-// term could have written the same.
-func (t *target) goOnAlone(c *Choice, term uint64) (wal.Update, error) {
+// soleMemberUpdate returns the entries that make the target the only member of a group, and commits the log up to them.
+// The change uses joint consensus, because it may remove any number of members. A leader of the new term could have
+// written the same entries.
+func (t *target) soleMemberUpdate(c *Choice, term uint64) (wal.Update, error) {
 	state, last := c.Best.Groups[c.Group].State, t.log.Group(c.Group).LastIndex()
 	u := wal.Update{Group: c.Group}
 	add := func(change *pb.ConfChangeV2) error {
@@ -205,8 +205,9 @@ func (t *target) goOnAlone(c *Choice, term uint64) (wal.Update, error) {
 	return u, errors.Join(errs...)
 }
 
-// unfence lifts the fences of groups that had lost something: nobody counts on that any more. That includes groups that do not go
-// on, because one lost end would keep the whole node from taking part. A hole with entries after it does not.
+// unfence lifts the fences of groups that have lost the end of their log: no member relies on those entries any more.
+// That includes groups that do not continue, because one lost end would keep the whole node from taking part. A hole
+// with entries after it does not, and keeps its fence.
 func (t *target) unfence() error {
 	for _, group := range t.log.Groups() {
 		if d := t.log.Group(group).Damage(); d == nil || d.Resume != 0 {

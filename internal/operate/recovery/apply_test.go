@@ -239,7 +239,7 @@ func TestGroupsThatDiffer(t *testing.T) {
 	// The same command again leaves the survivor alone.
 	two.dir = result.Aside[two.dir]
 	again := read(t, one, two)
-	if !again.Done || len(again.Living) > 0 || len(again.Behind) != 1 {
+	if !again.Done || len(again.Objections) > 0 || len(again.Behind) != 1 {
 		t.Errorf("after the recovery: %+v", again)
 	}
 	if r, err := again.Apply(); err != nil || len(r.Aside) > 0 {
@@ -444,7 +444,7 @@ func TestInterruptedRecovery(t *testing.T) {
 	if err := os.Rename(hidden, filepath.Join(two.dir, "wal")); err != nil {
 		t.Fatal(err)
 	}
-	if v = read(t, two, one); v.Target.ID != 1 || !v.Target.Interrupted || len(v.Living) > 0 {
+	if v = read(t, two, one); v.Target.ID != 1 || !v.Target.Interrupted || len(v.Objections) > 0 {
 		t.Errorf("the recovery does not go on: %+v", v)
 	}
 	if _, err := v.Apply(); err != nil {

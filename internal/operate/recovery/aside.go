@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// asideMark comes between the name of a directory that was renamed and the generation that it is not of.
+// asideMark joins the old name of a renamed directory and the generation that has replaced it.
 const asideMark = ".before-"
 
 // IsAside reports whether a recovery has renamed a directory.
@@ -101,7 +101,7 @@ func moveInto(dir, inside string) error {
 			for _, name := range slices.Backward(parts[:i]) {
 				err = errors.Join(err, files.Rename(moved[name], filepath.Join(dir, name)))
 			}
-			_ = os.Remove(inside) // which spares a directory that has something in it
+			_ = os.Remove(inside) // fails, as it should, if the directory is not empty
 			return err
 		}
 		if err := errors.Join(files.SyncDir(inside), files.SyncDir(dir)); err != nil {

@@ -11,16 +11,16 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// take replaces what the target has of a group by what the survivor has that knows most about it: the snapshot, the
-// state on disk and the log. What the target had of it is the beginning of the same, or does not count.
-func (t *target) take(c *Choice) error {
+// copyGroup replaces the target's snapshot, state on disk and log of a group by those of the best survivor. The
+// target's own log was a prefix of that log, or was never committed.
+func (t *target) copyGroup(c *Choice) error {
 	from := c.Best.Groups[c.Group]
 	if from.base != nil {
-		if err := t.takeSnapshot(c.Best.Dir, from); err != nil {
+		if err := t.copySnapshot(c.Best.Dir, from); err != nil {
 			return err
 		}
 	}
-	if err := t.takeState(c.Best.Dir, c.Group); err != nil {
+	if err := t.copyState(c.Best.Dir, c.Group); err != nil {
 		return err
 	}
 	if from.ahead != nil {
@@ -32,19 +32,19 @@ func (t *target) take(c *Choice) error {
 	}
 	o := wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(c.Best.Dir, logDir)}
 	err = wal.ViewStopped(o, store.ends, func(_ wal.Identity, groups map[uint64]*wal.Group) error {
-		return t.takeLog(c.Group, groups[c.Group])
+		return t.copyLog(c.Group, groups[c.Group])
 	})
 	return errors.Join(err, store.close())
 }
 
-func (t *target) takeLog(group uint64, log *wal.Group) error {
+func (t *target) copyLog(group uint64, log *wal.Group) error {
 	mark, last := log.Mark(), log.LastIndex()
 	state := t.log.Group(group).State()
 	if theirs := log.State(); theirs.Term > state.Term {
 		state.Term, state.Vote = theirs.Term, 0
 	}
 	state.Commit = mark.Index
-	// The target may have truncated its log further, and no log begins earlier than it did.
+	// The target may have truncated its log further, and the start of a log cannot move back.
 	if err := t.log.RemoveGroup(group); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (t *target) takeLog(group uint64, log *wal.Group) error {
 	return nil
 }
 
-func (t *target) takeSnapshot(dir string, from *Group) error {
+func (t *target) copySnapshot(dir string, from *Group) error {
 	store, err := readSnapshots(dir)
 	if err != nil {
 		return err
@@ -77,9 +77,9 @@ func (t *target) takeSnapshot(dir string, from *Group) error {
 	return errors.Join(err, store.close())
 }
 
-// takeState copies the state on disk, if there is one. It gets its name when it is whole. What the target had stays beside it,
-// as the node does with a state that is of no use: the next one removes it.
-func (t *target) takeState(dir string, group uint64) error {
+// copyState copies the state on disk, if there is one, and renames the copy into place when it is complete. The
+// target's old state is kept beside it, as a node keeps an unusable state, until the next such state replaces it.
+func (t *target) copyState(dir string, group uint64) error {
 	name := strconv.FormatUint(group, 10)
 	from, to := filepath.Join(dir, stateDir, name), filepath.Join(t.Dir, stateDir, name)
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {

@@ -30,8 +30,8 @@ const (
 	entryBytes = 4 << 20 // read at once
 )
 
-// Read looks at the data directory of a node that does not run, and changes nothing. The error is [wal.ErrLocked]
-// if one does.
+// Read inspects the data directory of a stopped node, and changes nothing. The error is [wal.ErrLocked] if the node
+// runs.
 func Read(dir string) (*Survivor, error) {
 	s, err := read(dir)
 	for _, ended := range []string{filepath.Join(dir, logDir+".ended"), filepath.Join(dir, logDir, "ended")} {
@@ -81,13 +81,13 @@ func read(dir string) (*Survivor, error) {
 // snapshots are those of a data directory. The store is nil if it has never had any.
 type snapshots struct{ store *snap.Store }
 
-// openSnapshots makes a place for snapshots if there is none, as the node would.
+// openSnapshots opens the snapshots, and creates their directory if it is missing, as a node would.
 func openSnapshots(dir string) (snapshots, error) {
 	store, err := snap.Open(filepath.Join(dir, snapDir), snap.Options{})
 	return snapshots{store}, err
 }
 
-// readSnapshots changes nothing.
+// readSnapshots opens the snapshots without creating anything.
 func readSnapshots(dir string) (snapshots, error) {
 	if _, err := os.Stat(filepath.Join(dir, snapDir)); errors.Is(err, fs.ErrNotExist) {
 		return snapshots{}, nil
@@ -132,13 +132,13 @@ func (s snapshots) check(group, index uint64) error {
 // reader reads one group.
 type reader struct {
 	Group
-	dir   string
-	group uint64
-	log   *wal.Group
-	store snapshots
-	at    uint64 // the entry that State belongs to
-	begun bool   // State is that of a snapshot or of a state on disk
-	clock int64  // replicated time there
+	dir     string
+	group   uint64
+	log     *wal.Group
+	store   snapshots
+	at      uint64 // the entry that State belongs to
+	hasBase bool   // State is that of a snapshot or of a state on disk
+	clock   int64  // replicated time there
 }
 
 func (r *reader) read() error {
@@ -171,7 +171,8 @@ func (r *reader) read() error {
 	return r.scan()
 }
 
-// findBase finds the state that the log goes on from: the newest whole snapshot that it reaches, or a state on disk.
+// findBase finds the state that the log continues from: the newest intact snapshot that the log reaches, or a state on
+// disk.
 func (r *reader) findBase(mark wal.Mark) error {
 	reached := mark.Index <= 1
 	for _, m := range r.store.list(r.group) {
@@ -180,7 +181,7 @@ func (r *reader) findBase(mark wal.Mark) error {
 		}
 		if damage := r.store.check(r.group, m.Index); damage != nil {
 			r.Damage = damage.Error()
-		} else if r.begin(&m.Meta) {
+		} else if r.tryBase(&m.Meta) {
 			r.base, reached = &m, true
 		}
 	}
@@ -188,14 +189,14 @@ func (r *reader) findBase(mark wal.Mark) error {
 	records, err := bolt.Records(dir)
 	switch {
 	case err != nil:
-		r.Damage = err.Error() // the node makes another one, if the log reaches the beginning or a snapshot
+		r.Damage = err.Error() // the node rebuilds the state, if the log reaches back to the beginning or to a snapshot
 	case len(records) > 0:
 		at, err := apply.PositionOf(records)
 		if err != nil {
 			return err
 		}
 		before := r.ahead
-		if at.Index >= mark.Index && r.begin(&snap.Meta{Group: r.group, Index: at.Index, Term: at.Term,
+		if at.Index >= mark.Index && r.tryBase(&snap.Meta{Group: r.group, Index: at.Index, Term: at.Term,
 			ConfState: at.Members, Time: at.Clock}) {
 			reached = true
 			if r.ahead != before { // entries are in the log before they are applied
@@ -213,13 +214,13 @@ func (r *reader) findBase(mark wal.Mark) error {
 	return nil
 }
 
-// begin notes a state that the node can begin with, and reports whether it can: the log goes on where it ends, or
-// has less. What it holds was committed.
-func (r *reader) begin(m *snap.Meta) bool {
+// tryBase records a snapshot or a state on disk as the base, and reports whether a node could start from it: the log
+// must contain its last entry, or be older. Everything in a base was committed.
+func (r *reader) tryBase(m *snap.Meta) bool {
 	term, err := r.log.Term(m.Index)
 	fits, at := err == nil && term == m.Term, Position{m.Term, m.Index}
 	switch {
-	case r.begun && m.Index <= r.at:
+	case r.hasBase && m.Index <= r.at:
 		return fits
 	case fits && r.ahead == nil:
 	case at.Compare(r.Last) > 0:
@@ -228,15 +229,14 @@ func (r *reader) begin(m *snap.Meta) bool {
 		return false
 	}
 	r.Term, r.Commit = max(r.Term, m.Term), max(r.Commit, m.Index)
-	r.State, r.at, r.clock, r.begun = m.ConfState, m.Index, m.Time, true
+	r.State, r.at, r.clock, r.hasBase = m.ConfState, m.Index, m.Time, true
 	if m.Time != 0 { // 0 = no command was applied yet
 		r.Until = time.Unix(0, m.Time).UTC()
 	}
 	return true
 }
 
-// scan reads the entries for the members after the last one, and for the time up to which they are known to be
-// committed.
+// scan reads the entries to find the final membership, and the replicated time of the last entry known to be committed.
 func (r *reader) scan() error {
 	for next := r.log.FirstIndex(); next <= r.Last.Index; {
 		entries, err := r.log.Entries(next, r.Last.Index+1, entryBytes)
@@ -244,7 +244,7 @@ func (r *reader) scan() error {
 			return err
 		}
 		for _, e := range entries {
-			if err := r.see(e); err != nil {
+			if err := r.scanEntry(e); err != nil {
 				return err
 			}
 		}
@@ -253,7 +253,7 @@ func (r *reader) scan() error {
 	return nil
 }
 
-func (r *reader) see(e *pb.Entry) (err error) {
+func (r *reader) scanEntry(e *pb.Entry) (err error) {
 	index := e.GetIndex()
 	if e.GetTerm() != r.terms[len(r.terms)-1].Term {
 		r.terms = append(r.terms, Position{e.GetTerm(), index})

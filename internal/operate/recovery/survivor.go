@@ -1,23 +1,23 @@
-// Package recovery lets a cluster go on whose majority is lost for good.
+// Package recovery restarts a cluster whose majority is permanently lost.
 //
-// # What is safe about it
+// # Safety
 //
-// Nothing can tell what the lost members had committed: the survivors may lack acknowledged writes, and may have
-// entries that were replaced. What can be kept is one history from now on. The accidents that such tools are known
-// for come from members that go on in both histories, from memberships that differ between survivors, and from logs
-// that were made to look newer than they are. So here
+// What the lost members had committed cannot be known: the survivors may lack acknowledged writes, and may have entries
+// that were overwritten. Recovery guarantees only a single history from now on. Tools of this kind typically fail when
+// members continue in both histories, when survivors disagree on the membership, or when a log is made to look newer
+// than it is. So here
 //
-//   - one survivor goes on alone. It has the newest log of each group, by the rule by which raft votes: the later
-//     term of the last entry, then the longer log. Every entry that any survivor knows to be committed is in that log.
-//     Where others know more about a group, it is copied from them.
-//   - the change of the members is an entry of its log, like any other, and whatever follows from the members does so
-//     as usual. It has a term above all that the survivors know.
-//   - the survivor gets a new generation (package generation): members of the life before are refused, whatever they
-//     have and whenever they come back. They can only join again as new members without data.
-//   - no survivor is changed but the one that goes on. The directories of the others are renamed.
+//   - one survivor, the target, continues alone. It gets the newest log of each group, by raft's rule for votes: the
+//     later term of the last entry, then the longer log. That log has every entry that any survivor knows to be
+//     committed. Where another survivor has the newest log of a group, the group is copied to the target.
+//   - the membership change is an ordinary log entry, and is applied like any other. Its term is above all that the
+//     survivors know.
+//   - the target gets a new generation (package generation), so members of the previous generation are refused,
+//     whatever they have and whenever they return. They can only rejoin as new members without data.
+//   - only the target is modified. The directories of the others are renamed.
 //
-// Until all of this is on the disk no node starts on the directory, and the recovery can be repeated: it takes the same
-// directory and does again what it had done.
+// No node starts on the directory until all of this is on disk. An interrupted recovery can be repeated: it picks the
+// same target and redoes its steps.
 package recovery
 
 import (
@@ -35,13 +35,13 @@ import (
 // Survivor is what is left of a member: a data directory, a running node, or both.
 type Survivor struct {
 	ID uint64 // of the member
-	// Life is the id in its log (package lifeid); 0 for a running node, which tells members only.
+	// Life is the id in its log (package lifeid); 0 for a running node, which reports only member ids.
 	Life, Incarnation uint64
 	Cluster           string
-	Generation        generation.ID // before a recovery that was interrupted
-	Dir               string        // "" = not at hand
+	Generation        generation.ID // after an interrupted recovery, still the old generation
+	Dir               string        // "" = the directory is not available
 	Admin             string        // of a running node; "" = none runs
-	Interrupted       bool          // Dir is that of a recovery that has not ended
+	Interrupted       bool          // Dir is the target of an unfinished recovery
 	Ended             string        // an earlier log in Dir, which the node has given up; "" = none
 	Groups            map[uint64]*Group
 }
@@ -61,7 +61,7 @@ type Group struct {
 	Commit uint64        // up to here it knows the entries to be committed
 	Until  time.Time     // replicated time of the last of these; zero = not known
 	State  *pb.ConfState // the members after the last entry: their lives if it was read from a log
-	Leader uint64        // that a running node knows; 0 = none
+	Leader uint64        // as a running node reports it; 0 = none
 	// Damage says what cannot be read; "" = nothing. Unusable says why the group cannot go on from here at all.
 	Damage, Unusable string
 
@@ -91,8 +91,8 @@ func members(lives []uint64) []uint64 {
 	return slices.Compact(list)
 }
 
-// isAmong reports whether a survivor is one of the ids that another one knows. Between two logs it has to be the very life: another
-// one of the same member has not made the same promises.
+// isAmong reports whether s is among the ids that knownBy knows. If both were read from logs, the life must match too:
+// another life of the same member has not made the same promises.
 func (s *Survivor) isAmong(ids []uint64, knownBy *Survivor) bool {
 	if s.Life == 0 || knownBy.Life == 0 {
 		return slices.Contains(members(ids), s.ID)
@@ -107,8 +107,8 @@ func ids(state *pb.ConfState) []uint64 {
 	return slices.Compact(list)
 }
 
-// Members is the configuration of a group as a running node tells it. leaving are those that vote until a change
-// has ended.
+// Members builds the configuration of a group from the report of a running node. leaving are the members that vote
+// until a joint change has ended.
 func Members(voters, leaving, learners []uint64) *pb.ConfState {
 	state := &pb.ConfState{Voters: voters, Learners: learners}
 	if len(leaving) > 0 {

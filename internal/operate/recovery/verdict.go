@@ -11,32 +11,33 @@ import (
 	"github.com/connectraft/connect/internal/operate/generation"
 )
 
-// Choice is who knows most about a group, and what that means.
+// Choice names the survivor with the newest log of a group, and says how much of the group is left.
 type Choice struct {
 	Group    uint64
 	Best     *Survivor
 	Voters   []uint64 // members, as the best one knows them
 	Present  []uint64 // voters that are left, and have lost nothing
 	Majority bool     // these are a majority
-	// Uncertain is how many of the last entries are not known to be committed. They count from now on.
+	// Uncertain is how many of the last entries are not known to be committed. The recovery commits them.
 	Uncertain uint64
 }
 
 // Verdict is what can be done for a cluster.
 type Verdict struct {
 	Cluster string
-	// Target goes on alone. It is nil if no data directory is at hand that could.
+	// Target is the survivor that continues alone. It is nil if no suitable data directory is available.
 	Target *Survivor
 	Groups []Choice // by id
 	// Hopeless says of which groups no survivor has enough to go on, and why.
 	Hopeless []string
 	// Behind are the directories of an earlier generation: a recovery has left them behind.
 	Behind []*Survivor
-	// Sources are the other directories: they have something that the target takes over, or nothing that counts.
+	// Sources are the other directories of the current generation. The target copies groups from them where they are
+	// newer.
 	Sources []*Survivor
-	// Living says why nothing should be given up, each reason with what to do instead.
-	Living []string
-	// Done says that the target has gone on alone already, and only the other directories are to be put aside.
+	// Objections are the reasons not to recover, each with what to do instead.
+	Objections []string
+	// Done says that the target has already been recovered, and only the other directories remain to be put aside.
 	Done bool
 }
 
@@ -46,9 +47,9 @@ func Judge(survivors []*Survivor) (*Verdict, error) {
 	if err := v.sort(survivors); err != nil {
 		return nil, err
 	}
-	living := v.living(survivors)
-	for _, id := range groupsOf(living) {
-		c, err := choose(id, living)
+	current := v.currentSurvivors(survivors)
+	for _, id := range groupsOf(current) {
+		c, err := choose(id, current)
 		if err != nil {
 			return nil, err
 		}
@@ -56,15 +57,15 @@ func Judge(survivors []*Survivor) (*Verdict, error) {
 			v.Groups = append(v.Groups, c)
 			continue
 		}
-		for _, s := range living {
+		for _, s := range current {
 			if g := s.Groups[id]; g != nil && g.Unusable != "" {
 				v.Hopeless = append(v.Hopeless, fmt.Sprintf("group %d does not go on: at %s %s", id, s.place(), g.Unusable))
 			}
 		}
 	}
-	v.chooseTarget(living)
+	v.chooseTarget(current)
 	v.preferTarget()
-	v.findLife(living)
+	v.findObjections(current)
 	return v, nil
 }
 
@@ -118,7 +119,7 @@ func newestOf(survivors []*Survivor) (newest generation.ID) {
 	return newest
 }
 
-func (v *Verdict) living(survivors []*Survivor) []*Survivor {
+func (v *Verdict) currentSurvivors(survivors []*Survivor) []*Survivor {
 	return slices.DeleteFunc(slices.Clone(survivors), func(s *Survivor) bool { return slices.Contains(v.Behind, s) })
 }
 
@@ -134,8 +135,8 @@ func groupsOf(survivors []*Survivor) []uint64 {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// choose finds the survivor that knows most about a group. Between equals an interrupted recovery goes on, then a
-// whole log counts, and one that is at hand.
+// choose finds the survivor that knows most about a group. Between equal logs it prefers the target of an interrupted
+// recovery, then an undamaged log, then an available directory.
 func choose(id uint64, survivors []*Survivor) (Choice, error) {
 	c := Choice{Group: id}
 	for _, s := range survivors {
@@ -157,7 +158,7 @@ func choose(id uint64, survivors []*Survivor) (Choice, error) {
 		commit = max(commit, min(g.Commit, best.Last.Index))
 		here, there := best.termAt(g.Commit), g.termAt(g.Commit)
 		known := g.Commit
-		if !c.Best.Interrupted { // else it has taken over already what there was
+		if !c.Best.Interrupted { // an interrupted target has already copied what there was
 			known = max(known, g.knew)
 		}
 		if known > best.Last.Index || here != 0 && there != 0 && here != there {
@@ -205,8 +206,8 @@ func (c *Choice) isMajority(voters []uint64, present []*Survivor) bool {
 	return len(voters) == 0 || count > len(voters)/2
 }
 
-// chooseTarget takes the stopped survivor that knows most about most groups: the least has to be copied then.
-func (v *Verdict) chooseTarget(living []*Survivor) {
+// chooseTarget picks the stopped survivor that is best for the most groups, so that the least has to be copied.
+func (v *Verdict) chooseTarget(current []*Survivor) {
 	best := func(s *Survivor) (count int) {
 		for _, c := range v.Groups {
 			if c.isAsGood(s) {
@@ -215,7 +216,7 @@ func (v *Verdict) chooseTarget(living []*Survivor) {
 		}
 		return count
 	}
-	for _, s := range living {
+	for _, s := range current {
 		if s.Dir == "" || s.Admin != "" || len(s.Groups) == 0 {
 			continue
 		}
@@ -224,7 +225,7 @@ func (v *Verdict) chooseTarget(living []*Survivor) {
 			v.Target = s
 		}
 	}
-	for _, s := range living {
+	for _, s := range current {
 		if s.Dir != "" && s.Admin == "" && s != v.Target {
 			v.Sources = append(v.Sources, s)
 		}
@@ -243,28 +244,29 @@ func (v *Verdict) chooseTarget(living []*Survivor) {
 	}
 }
 
-// findLife looks for what must not be given up.
-func (v *Verdict) findLife(living []*Survivor) {
+// findObjections looks for reasons not to recover: a leader, a surviving majority, or a running node with the newest
+// log.
+func (v *Verdict) findObjections(current []*Survivor) {
 	if v.Done {
 		return
 	}
 	for _, c := range v.Groups {
-		for _, s := range living {
+		for _, s := range current {
 			if g := s.Groups[c.Group]; g != nil && s.Admin != "" && g.Leader != 0 {
-				v.Living = append(v.Living, fmt.Sprintf("group %d has a leader, member %d", c.Group, g.Leader))
+				v.Objections = append(v.Objections, fmt.Sprintf("group %d has a leader, member %d", c.Group, g.Leader))
 				break
 			}
 		}
 	}
 	lacks := slices.ContainsFunc(v.Groups, func(c Choice) bool { return !c.Majority })
 	if interrupted := v.Target != nil && v.Target.Interrupted; !lacks && !interrupted && len(v.Groups) > 0 {
-		v.Living = append(v.Living, fmt.Sprintf("a majority is left: start the members %s on their directories, and "+
+		v.Objections = append(v.Objections, fmt.Sprintf("a majority is left: start the members %s on their directories, and "+
 			"nothing is lost", listed(v.Groups[0].Present)))
 	}
-	if len(v.Living) > 0 {
+	if len(v.Objections) > 0 {
 		return
 	}
-	for _, s := range living {
+	for _, s := range current {
 		var most []uint64
 		for _, c := range v.Groups {
 			if c.Best == s && s.Admin != "" {
@@ -272,13 +274,13 @@ func (v *Verdict) findLife(living []*Survivor) {
 			}
 		}
 		if len(most) > 0 {
-			v.Living = append(v.Living, fmt.Sprintf("member %d, which runs at %s, knows most about group %s: stop it, and "+
+			v.Objections = append(v.Objections, fmt.Sprintf("member %d, which runs at %s, knows most about group %s: stop it, and "+
 				"name its data directory too, or a copy of it", s.ID, s.Admin, listed(most)))
 		}
 	}
 }
 
-// Refuse returns why nothing can go on from these survivors, nil if something can. Living is another matter.
+// Refuse returns why these survivors cannot be recovered, or nil. It does not consider Objections.
 func (v *Verdict) Refuse() error {
 	switch {
 	case len(v.Groups) == 0:

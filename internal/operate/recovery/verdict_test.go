@@ -99,7 +99,7 @@ func TestWhoKnowsMost(t *testing.T) {
 				if v.Target != nil {
 					target = v.Target.ID
 				}
-				reasons := strings.Join(v.Living, "; ")
+				reasons := strings.Join(v.Objections, "; ")
 				if !slices.Equal(best, c.best) || target != c.target || (reasons == "") != (c.living == "") ||
 					!strings.Contains(reasons, c.living) {
 					t.Errorf("best %d, target %d, living %q; want %d, %d, %q", best, target, reasons, c.best, c.target, c.living)

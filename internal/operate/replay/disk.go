@@ -9,9 +9,9 @@ import (
 	"strconv"
 )
 
-// beginOnDisk begins with the state that the machine keeps on disk, in a copy of it. It reports false when the machine has none, or
-// it is of no use: then an empty state is open.
-func (r *replay) beginOnDisk() (begun bool, err error) {
+// loadStateOnDisk opens a copy of the state that the machine keeps on disk. It reports false if the machine keeps none,
+// or if that state is unusable; in the latter case it opens an empty state.
+func (r *replay) loadStateOnDisk() (begun bool, err error) {
 	if !r.stage.IsDurable() {
 		return false, nil
 	}

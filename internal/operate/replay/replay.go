@@ -26,12 +26,12 @@ type Options struct {
 	Group   uint64
 	To      uint64               // the last index to apply, 0 = all that the log knows to be committed
 	Machine statemachine.Machine // in its initial state
-	// Scratch is an empty directory for a machine that keeps its state on disk. It has a copy of the state afterwards, which the
-	// machine has open.
+	// Scratch is an empty directory for a machine that keeps its state on disk. Afterwards it holds a copy of the
+	// state, which the machine still has open.
 	Scratch string
 }
 
-// State is where the machine stands afterwards.
+// State describes the machine after a replay.
 type State struct {
 	Index, Term uint64
 	Time        time.Time // replicated time
@@ -75,7 +75,7 @@ func (r *replay) run() error {
 	if state == (wal.State{}) && last == 0 {
 		return errors.New("the log has nothing of the group")
 	}
-	if err := r.begin(); err != nil {
+	if err := r.loadBase(); err != nil {
 		return err
 	}
 	r.state.Committed = max(min(state.Commit, last), r.state.Snapshot)
@@ -118,9 +118,10 @@ func (r *replay) beyond(last uint64) error {
 	return fmt.Errorf("index %d: the log ends at %d", r.To, last)
 }
 
-// begin restores the newest snapshot that is not beyond the last index, or begins with the first entry.
-func (r *replay) begin() error {
-	if begun, err := r.beginOnDisk(); begun || err != nil {
+// loadBase loads the state to replay from: the state on disk, else the newest snapshot at or before To, else the
+// initial state.
+func (r *replay) loadBase() error {
+	if begun, err := r.loadStateOnDisk(); begun || err != nil {
 		return err
 	}
 	mark := r.log.Mark()

@@ -1,7 +1,7 @@
-// Package restore writes the data directories with which the members of a new cluster begin, from backups.
+// Package restore builds the data directories of a new cluster from backups.
 //
-// Each member gets the same: for each group a snapshot with the new members in it, and a log that begins after it. That
-// is what the members of a running cluster have, so they start as these do.
+// Every member gets the same data: for each group a snapshot with the new membership, and a log that begins after it.
+// Members of a running cluster have just that, so the restored nodes start in the usual way.
 //
 // # Crash safety
 //
@@ -12,8 +12,8 @@
 //  2. Everything is written and synced under state/restoring. A node does not start on such a directory, nor write to it:
 //     see [generation.ErrRestoring].
 //  3. The generation and the snapshots are moved to their places, then the log. That move is the commit point.
-//  4. The caller removes what is left of state/restoring with [Finish], when all members that it writes are there. Until then
-//     the directory starts, and [IsWritten] tells a repetition that it is one of them.
+//  4. The caller removes what is left of state/restoring with [Finish], once it has written all its members. A node
+//     can start before that; [IsWritten] tells a repeated restore that the directory is already done.
 package restore
 
 import (
@@ -48,8 +48,9 @@ type Target struct {
 	SegmentBytes int64    // of the log, 0 = its default
 }
 
-// Write writes the data directory of a member from backups, each of which goes on where the ones before it end. The
-// backups are whole: [backup.Verify] has read them. An error leaves nothing that starts. After Write comes [Finish].
+// Write writes the data directory of a member from backups, each of which continues the previous ones. The caller must
+// have checked them with [backup.Verify], and calls [Finish] afterwards. After an error no partly written directory is
+// left for a node to start on.
 func Write(m Target, backups []string) error {
 	if err := CheckEmpty(m.Dir); err != nil {
 		return err
@@ -75,8 +76,9 @@ func Write(m Target, backups []string) error {
 	return nil
 }
 
-// Reserve keeps nodes from starting on a free directory, while the backups are read that Write is to be given. Free takes that
-// back if Write is not called after all. When the directory is not free, or cannot be made, nothing happens: Write says why.
+// Reserve keeps nodes from starting on an empty directory while the caller verifies the backups. Call free if Write is
+// not called after all. If the directory is not empty, or cannot be created, Reserve does nothing, and Write reports
+// the reason.
 func Reserve(dir string) (free func()) {
 	var made []string // from the deepest one up
 	if CheckEmpty(dir) == nil {
@@ -92,7 +94,7 @@ func Reserve(dir string) (free func()) {
 	}
 	return func() {
 		for _, path := range made {
-			_ = os.Remove(path) // which spares a directory that has something in it
+			_ = os.Remove(path) // fails, as it should, if the directory is not empty
 		}
 	}
 }
@@ -218,11 +220,11 @@ func write(m Target, dir string, backups []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.log.Close()) }() // which makes it durable
-	if len(backups) == 1 {                                   // in the log after a state, sessions are opened under the ids that their clients know
+	if len(backups) == 1 {                                   // if a log follows the state, its sessions must get the ids that their clients know
 		w.session = firstSession(m.Generation)
 	}
 	for _, name := range backups {
-		if err := w.file(name); err != nil {
+		if err := w.writeBackup(name); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -232,23 +234,24 @@ func write(m Target, dir string, backups []string) (err error) {
 	return nil
 }
 
-// firstSession returns a number beyond the ids of the sessions that the clusters before have opened. Each generation is at
-// least a second later than the one that it comes from, which leaves that one 2^32 ids for each second of the difference.
+// firstSession returns a number above all session ids of earlier generations. A generation is at least a second later
+// than its predecessor, which leaves the predecessor 2^32 ids for each second between them.
 func firstSession(g generation.ID) uint64 { return uint64(g.Time().Unix()) << 32 }
 
-// termsSince returns how many terms a member begins above the last entry of the backup. Somebody may restore members a second time
-// after the cluster has begun, and keep others. Were the terms the same again, another leader could be elected in one that has
-// had a leader, and the members would take different entries for the same. So the terms count the time, faster than elections do.
+// termsSince returns how many terms above the backup's last entry a member starts. An operator may restore some members
+// a second time after the cluster has started, and keep the others. With the same terms again, a term could get a
+// second leader, and members would mistake different entries for the same. So the term grows with the time since the
+// backup, faster than elections can raise it.
 func termsSince(backup time.Time) uint64 {
 	return uint64(max(time.Since(backup)/(100*time.Millisecond), 0))
 }
 
-// at is what a member remembers whose log ends at a position.
-func (w *writer) at(p backup.Position) *wal.State {
+// hardState returns the term and the commit index of a member whose log ends at p.
+func (w *writer) hardState(p backup.Position) *wal.State {
 	return &wal.State{Term: p.Term + w.terms, Commit: p.Index}
 }
 
-func (w *writer) file(name string) error {
+func (w *writer) writeBackup(name string) error {
 	f, err := os.Open(name)
 	if err != nil {
 		return err
@@ -272,9 +275,9 @@ func (w *writer) file(name string) error {
 		case err != nil:
 			return err
 		case isNew && g.IsLog():
-			err = w.entries(g.ID, g.After.Index, end, b)
+			err = w.writeEntries(g.ID, g.After.Index, end, b)
 		case isNew:
-			err = w.state(g, b)
+			err = w.writeState(g, b)
 		}
 		if err != nil {
 			return fmt.Errorf("group %d: %w", g.ID, err)
@@ -282,8 +285,8 @@ func (w *writer) file(name string) error {
 	}
 }
 
-// state makes a snapshot the beginning of a group.
-func (w *writer) state(g *backup.Group, r io.Reader) error {
+// writeState writes a whole state as the snapshot that a group's log begins after.
+func (w *writer) writeState(g *backup.Group, r io.Reader) error {
 	s, err := w.snaps.Create(snap.Meta{Group: g.ID, Index: g.Index, Term: g.Term, ConfState: w.members, Time: g.Clock,
 		Machine: g.Machine, Version: g.Version})
 	if err != nil {
@@ -298,16 +301,16 @@ func (w *writer) state(g *backup.Group, r io.Reader) error {
 	if err := w.snaps.RemoveBefore(g.ID, g.Index); err != nil {
 		return err
 	}
-	return w.log.Append([]wal.Update{{Group: g.ID, State: w.at(g.Position),
+	return w.log.Append([]wal.Update{{Group: g.ID, State: w.hardState(g.Position),
 		Mark: &wal.Mark{Index: g.Index, Term: g.Term, ConfState: w.members}}}, false)
 }
 
 // updateBytes is how much of the log is written at once.
 const updateBytes = 1 << 20
 
-// entries appends what a backup has of the log of a group after an index. Those up to end are there already, because a
-// whole backup was made while the log was followed.
-func (w *writer) entries(group, after uint64, end backup.Position, r *backup.Reader) error {
+// writeEntries appends a backup's entries of a group, which begin after index after. It skips those up to end: they
+// overlap a whole backup that was made while the log was being received.
+func (w *writer) writeEntries(group, after uint64, end backup.Position, r *backup.Reader) error {
 	u, bytes := wal.Update{Group: group}, 0
 	for index := after + 1; ; index++ {
 		term, data, err := r.Entry()
@@ -315,7 +318,7 @@ func (w *writer) entries(group, after uint64, end backup.Position, r *backup.Rea
 			return err
 		}
 		if len(u.Entries) > 0 && (err == io.EOF || bytes >= updateBytes) {
-			u.State = w.at(end)
+			u.State = w.hardState(end)
 			if err := w.log.Append([]wal.Update{u}, false); err != nil {
 				return err
 			}

@@ -1,5 +1,4 @@
-// Package caller makes the clients that a load calls a service with: the Go client, or connections that speak the
-// protocol of Redis.
+// Package caller has the clients with which package load calls a service: the Go client, and Redis connections.
 package caller
 
 import (
@@ -43,7 +42,7 @@ func SetAndGet() *Commands {
 	}
 }
 
-// fill returns the words of the command that a request is.
+// fill returns the words of the command for a request, with its key and value filled in.
 func (c *Commands) fill(r load.Request) [][]byte {
 	command := c.Write
 	if r.IsRead {

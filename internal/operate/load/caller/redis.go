@@ -26,7 +26,7 @@ type Redis struct {
 	// User and Password are for a server that wants them.
 	User, Password string
 
-	lost atomic.Uint64 // connections, which sends the next ones elsewhere
+	lost atomic.Uint64 // counts lost connections; selects the address for new ones
 }
 
 // Dial is a [load.Dial].
@@ -38,7 +38,7 @@ func (r *Redis) Dial(ctx context.Context, _ int) (load.Conn, error) {
 		return nil, err
 	}
 	c := r.newConn(conn)
-	// Reads and writes know nothing of ctx. Whoever uses the connection gets the error.
+	// Reads and writes ignore ctx, so close the connection when ctx ends. Its user then gets an error.
 	c.release = context.AfterFunc(ctx, func() { _ = conn.Close() })
 	if r.Password != "" {
 		if err := c.do([]byte("auth"), []byte(cmp.Or(r.User, "default")), []byte(r.Password)); err != nil {
@@ -114,21 +114,21 @@ func (c *redisConn) send(words ...[]byte) error {
 }
 
 func (c *redisConn) Send(_ context.Context, r load.Request) error {
-	return c.note(c.send(c.redis.Commands.fill(r)...))
+	return c.countLoss(c.send(c.redis.Commands.fill(r)...))
 }
 
-func (c *redisConn) Receive(context.Context) error { return c.note(c.receive()) }
+func (c *redisConn) Receive(context.Context) error { return c.countLoss(c.receive()) }
 
-// note sends the next connections elsewhere when this one is lost.
-func (c *redisConn) note(err error) error {
+// countLoss returns err. If err means that the connection is lost, new connections go to the next address.
+func (c *redisConn) countLoss(err error) error {
 	if _, alone := errors.AsType[*load.Failure](err); err != nil && !alone {
 		c.redis.lost.Add(1)
 	}
 	return err
 }
 
-// receive reads an answer. What was sent since goes out first, unless there are answers to read at once: then one
-// packet carries the commands that follow several of them.
+// receive reads an answer. It flushes buffered commands first, unless answers are ready to be read: that way one packet
+// carries several commands.
 func (c *redisConn) receive() error {
 	if c.in.Buffered() == 0 {
 		if err := c.out.Flush(); err != nil {
@@ -145,7 +145,7 @@ func (c *redisConn) Close() error {
 	return c.conn.Close()
 }
 
-// readAnswer reads a value of any kind and forgets it, unless there is an error in it.
+// readAnswer reads a value of any kind and discards it. It returns any error that the value contains.
 func readAnswer(in *bufio.Reader) (refused error) {
 	for values := 1; values > 0; values-- {
 		line, err := in.ReadSlice('\n')
