@@ -12,34 +12,34 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// FirstGroup is the group whose log says which others exist.
+// FirstGroup is the group whose log records which other groups exist.
 const FirstGroup = 1
 
 const (
 	// GroupIDMax is the largest id of a group.
 	GroupIDMax = 1 << 63
-	// groupsMax is how many groups can exist at a time beside the first one.
+	// groupsMax is how many groups can exist at a time, not counting the first group.
 	groupsMax = 1 << 14
-	// idRunsMax bounds what is remembered of ids that were used: runs of ids without a gap.
+	// idRunsMax bounds the record of used ids, which is kept as runs of consecutive ids.
 	idRunsMax = 1 << 16
 )
 
-// Founder is a voter that a group begins with. Incarnation tells its data membership from one that
-// came later under its id; 0 = it was not known when the group was created.
+// Founder is a voter that a group begins with. Incarnation tells its data directory from a later one under the same id; 0 = it
+// was not known when the group was created.
 type Founder struct{ ID, Incarnation uint64 }
 
 // CreatedGroup is a group of the catalog.
 type CreatedGroup struct {
 	ID uint64
-	// Index is that of the entry, in the log of the first group, which created the group. Its
-	// voters then are the founders.
+	// Index is the entry in the log of the first group that created this group. The voters of the first group at that entry
+	// are the founders.
 	Index    uint64
 	Founders []Founder
-	token    uint64 // tells a command that was repeated from another one
+	token    uint64 // tells a repeated command from another command for the same id
 }
 
-// Catalog is which groups exist beside the first one. An id that was removed never returns. A
-// catalog that was published is never changed.
+// Catalog lists the groups that exist, except the first group. The id of a removed group is never used again. A published
+// catalog is immutable.
 type Catalog struct {
 	groups map[uint64]*CreatedGroup
 	used   []idRun // ids that exist or have existed, in order, not adjoining
@@ -66,7 +66,7 @@ func (c *Catalog) Groups() []CreatedGroup {
 	return list
 }
 
-// Removed reports whether a group existed and does not any more. No catalog knows of none.
+// Removed reports whether a group has existed and was removed. It is false for a nil catalog.
 func (c *Catalog) Removed(id uint64) bool {
 	return c != nil && c.wasUsed(id) && c.groups[id] == nil
 }
@@ -87,7 +87,7 @@ func (c *Catalog) runAfter(id uint64) int {
 	return i
 }
 
-// use marks an id that was not used. It reports false when the ids are too scattered.
+// use marks a new id as used. It reports false if that would make more than idRunsMax runs.
 func (c *Catalog) use(id uint64) bool {
 	i := c.runAfter(id)
 	before := i > 0 && c.used[i-1].last+1 == id
@@ -108,13 +108,13 @@ func (c *Catalog) use(id uint64) bool {
 	return true
 }
 
-// catalog is the stage's own catalog, and the one it has published.
+// catalog is the stage's mutable catalog, with the immutable copy that it has published.
 type catalog struct {
 	Catalog
-	published *Catalog // nil = another one than is published
+	published *Catalog // nil = the catalog has changed since it was last published
 }
 
-// get returns the catalog as of now.
+// get returns an immutable copy of the catalog.
 func (c *catalog) get() *Catalog {
 	if c.published == nil {
 		c.published = &Catalog{groups: maps.Clone(c.groups), used: slices.Clone(c.used)}
@@ -122,12 +122,10 @@ func (c *catalog) get() *Catalog {
 	return c.published
 }
 
-// Catalog returns which groups exist as of the last entry applied. The same pointer means the same
-// groups.
+// Catalog returns the groups that exist as of the last entry applied. It returns the same pointer until they change.
 func (s *Stage) Catalog() *Catalog { return s.catalog.get() }
 
-// The commands of the catalog, and what they are answered with. Numbers are part of the log's
-// format.
+// The commands of the catalog and their answers. The numbers are part of the log's format.
 //
 //	create: u8 1 │ uvarint id │ uvarint token │ founders
 //	remove: u8 2 │ uvarint id
@@ -145,21 +143,20 @@ const (
 	catalogScattered = 6
 )
 
-// CreateGroup returns the command of the system that creates a group. Those of the founders count
-// that have a vote in the first group when it is applied; who is not named is a founder too, with
-// an incarnation that is not known. A command with the same token may be repeated.
+// CreateGroup returns the system command that creates a group. The group's founders are the voters of the first group when the
+// command is applied. The argument founders only supplies their incarnations; a voter that it does not name gets incarnation
+// 0. A command with the same token may be repeated.
 func CreateGroup(id, token uint64, founders []Founder) []byte {
 	b := binary.AppendUvarint([]byte{systemCatalog, catalogCreate}, id)
 	return appendFounders(binary.AppendUvarint(b, token), founders)
 }
 
-// RemoveGroup returns the command of the system that removes a group. It may be repeated.
+// RemoveGroup returns the system command that removes a group. It may be repeated.
 func RemoveGroup(id uint64) []byte {
 	return binary.AppendUvarint([]byte{systemCatalog, catalogRemove}, id)
 }
 
-// ParseCatalogAnswer returns what the answer to a command of the catalog says: nil, or one of the
-// refusals of this package.
+// ParseCatalogAnswer decodes the answer to a catalog command: nil, or one of the refusals of this package.
 func ParseCatalogAnswer(answer []byte) error {
 	if len(answer) != 1 {
 		return fmt.Errorf("%w: answer of the catalog", ErrMalformed)
@@ -257,7 +254,7 @@ func (c *catalog) remove(id uint64) byte {
 	return catalogDone
 }
 
-// catalogFormat is the first byte of an encoded catalog. One that has never had a group is empty.
+// catalogFormat is the first byte of an encoded catalog. A catalog that has never had a group is encoded as no bytes.
 const catalogFormat = 1
 
 // appendTo appends the encoding of the catalog:

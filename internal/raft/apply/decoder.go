@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// checkEnd returns an error when the bytes are not exactly what was read.
+// checkEnd returns an error if r has failed or has bytes left.
 func checkEnd(r *codec.Reader, what string) error {
 	if !r.Done() {
 		return fmt.Errorf("%w: %s", ErrMalformed, what)

@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// A machine with its state on disk keeps these records of ours too, in the same commits. A commit has only those that have
-// changed:
+// A machine with its state on disk also stores these records of the stage, in the same commits. A commit contains only
+// the records that have changed:
 //
 //	"at":            u8 format = 1 │ uvarint index │ uvarint term │ uvarint clock │ uvarint id of the next session
 //	"members":       uvarint length │ raft's ConfState, as protobuf │ membership, as in a snapshot
@@ -31,7 +31,7 @@ var (
 	sessionKeys = []byte("session")
 )
 
-// committed is what the last commit of a stage had, as far as it need not be written again.
+// committed is the membership and the catalog as of the last commit. They are written again only when they have changed.
 type committed struct {
 	membership *Membership
 	catalog    *Catalog
@@ -40,9 +40,11 @@ type committed struct {
 // IsDurable reports whether the machine keeps its state on disk.
 func (s *Stage) IsDurable() bool { return s.durable != nil }
 
-// Open has the machine open the state in a directory, and takes what was committed with it. It reports false when there is
-// none: Begin or Restore come next, as for a state in memory. Records that cannot be read are [statemachine.ErrDamaged], but not
-// those of another version: the state has to be there when the node goes back to that.
+// Open has the state machine open the state in a directory, and loads the records that were committed with it. It reports
+// false when there is no state: the caller then calls Begin or Restore, as for a state in memory.
+//
+// Unreadable records are reported as [statemachine.ErrDamaged]. Records of another version are not, because a damaged state is
+// replaced, and this one must still be there when the node returns to that version.
 func (s *Stage) Open(dir string) (found bool, err error) {
 	records, err := s.durable.Open(dir)
 	if err != nil || len(records) == 0 {
@@ -58,7 +60,7 @@ func (s *Stage) Open(dir string) (found bool, err error) {
 	return true, nil
 }
 
-// Commit makes the state durable, as of the last entry applied. After an error the state means nothing any more.
+// Commit makes the state durable, as of the last entry applied. After an error the state is undefined.
 func (s *Stage) Commit() error {
 	if err := s.durable.Commit(s.records()); err != nil {
 		return fmt.Errorf("apply: commit the state at index %d: %w", s.at.Index, err)
@@ -72,10 +74,10 @@ func (s *Stage) Commit() error {
 // Uncommitted returns how many commands were applied since the last commit.
 func (s *Stage) Uncommitted() int { return s.pending }
 
-// View returns what answers one read, from the state as of the last commit, beside the stage.
+// View returns a function that answers one read from the state as of the last commit. It may run on another goroutine.
 func (s *Stage) View() (query func([]byte) ([]byte, error)) { return s.durable.View() }
 
-// IsQuick reports whether Query may answer a read of a state on disk in the place of View.
+// IsQuick reports whether a read of a state on disk is cheap enough for Query, so that it needs no View.
 func (s *Stage) IsQuick(query []byte) bool {
 	q, ok := s.durable.(statemachine.Quicker)
 	return ok && q.Quick(query)
@@ -84,7 +86,7 @@ func (s *Stage) IsQuick(query []byte) bool {
 // Close closes the files of the state, without a commit.
 func (s *Stage) Close() error { return s.durable.Close() }
 
-// records returns what has changed since the last commit.
+// records returns the records that have changed since the last commit.
 func (s *Stage) records() []statemachine.Record {
 	at := binary.AppendUvarint([]byte{durableFormat}, s.at.Index)
 	at = binary.AppendUvarint(binary.AppendUvarint(at, s.at.Term), uint64(s.at.Clock))
@@ -150,7 +152,7 @@ func (s *Stage) readPosition(src []byte) error {
 	return checkEnd(&d, "position of the state")
 }
 
-// parseUsed reads a session after its use.
+// parseUsed decodes the record of a session: its use counter, then the session.
 func parseUsed(src []byte) (*session, error) {
 	d := codec.NewReader(src)
 	use := d.Uvarint()
@@ -164,7 +166,7 @@ func parseUsed(src []byte) (*session, error) {
 	return one, err
 }
 
-// appendWhole appends the membership together with raft's ConfState, which a snapshot has in its manifest.
+// appendWhole appends the membership together with raft's ConfState. A snapshot has the ConfState in its manifest instead.
 func (d *Membership) appendWhole(dst []byte) []byte {
 	state, err := proto.Marshal(d.State)
 	if err != nil {

@@ -5,19 +5,18 @@ import (
 	"fmt"
 )
 
-// Refusals of commands of sessions. They are answers, the same on every replica, and the command
-// was not applied by the submission that they answer. An earlier submission of the same sequence
-// may have been.
+// Refusals of commands of sessions. Every replica gives the same refusal. The refused submission was
+// not applied, but an earlier submission of the same sequence may have been.
 var (
-	// ErrSessionExpired: the session does not exist (any more). What it knew of its commands is
-	// gone, so nothing of it can be repeated safely; the caller opens another session.
+	// ErrSessionExpired: the session does not exist, or no longer does. Its answers are gone, so none of its commands can be
+	// repeated safely. The caller opens another session.
 	ErrSessionExpired = errors.New("session expired: it was closed, not used for long, or made " +
 		"room for newer ones; open another")
 	// ErrSequenceTooOld: the session's owner has acknowledged the answer to this sequence, or given
 	// it up, and the answer is no longer kept.
 	ErrSequenceTooOld = errors.New("sequence too old: the session has acknowledged it")
-	// ErrSessionFull: the session has as many answers kept as it may have; the caller acknowledges
-	// answers that it has and repeats the same sequence.
+	// ErrSessionFull: the session keeps as many answers as it may. The caller acknowledges the answers that it has received,
+	// and repeats the same sequence.
 	ErrSessionFull = errors.New("session full: too many answers are not acknowledged")
 )
 
@@ -29,7 +28,7 @@ var (
 	ErrGroupRemoved = errors.New("a group of this id was removed, and ids never return")
 	// ErrNoGroup: no group of that id was ever created.
 	ErrNoGroup = errors.New("no such group")
-	// ErrGroupID: the id is not one that a group can be created or removed under.
+	// ErrGroupID: the id is outside the range of groups that can be created or removed.
 	ErrGroupID = errors.New("invalid id of a group: want 2 to 2^63")
 	// ErrTooManyGroups: there is no room for another group.
 	ErrTooManyGroups = errors.New("too many groups")
@@ -39,10 +38,10 @@ var (
 // group cannot go on on this node.
 var ErrMalformed = errors.New("apply: malformed")
 
-// errOtherVersion is the part of ErrMalformed that is no damage: the release that has written it reads it.
+// errOtherVersion is an ErrMalformed that does not mean damage: the release that wrote the data can read it.
 var errOtherVersion = fmt.Errorf("%w", ErrMalformed)
 
-// otherFormat is the error of what is in another format than this version reads.
+// otherFormat returns the error for data in a format that this version does not read.
 func otherFormat(what string, found, read byte) error {
 	return fmt.Errorf("%w: %s of format %d, this version reads format %d: another version has written it", errOtherVersion,
 		what, found, read)

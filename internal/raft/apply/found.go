@@ -7,13 +7,12 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// CopyForNew copies what Snapshot wrote at an index, for a cluster that begins with it: its members are the voters of
-// state, and the other groups of the catalog begin with these too. Everything else stays as it is, the sessions among
-// it.
+// CopyForNew copies the stream that Snapshot wrote at an index, for a new cluster that begins with it. The voters of state
+// become the members, and the founders of all groups in the catalog. Everything else is unchanged, including the sessions.
 //
-// New sessions get ids from session on, unless those in r are higher. The cluster before has opened others after the
-// snapshot, and who has one of these must not meet a new session of the same id: each would be given answers to commands of the
-// other, which are not applied then.
+// New sessions get ids from session on, unless the ids in r are higher. The previous cluster may have opened sessions after
+// the snapshot. If a new session got one of their ids, its client and the old one would receive each other's answers, and
+// their own commands would not be applied.
 func CopyForNew(w io.Writer, r io.Reader, index uint64, state *pb.ConfState, session uint64) error {
 	s := (&Stage{sessions: newSessions()}).with(Position{Members: state})
 	err := s.readHead(r)

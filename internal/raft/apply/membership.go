@@ -12,32 +12,29 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Member is what the group knows about one of its nodes beside its vote.
+// Member is what the group knows about one of its nodes, apart from whether it votes.
 type Member struct {
 	ID      uint64
 	Address string // of the peer listener, host:port
 	Client  string // of the client listener, "" = none or not known
 	Admin   string // of the admin listener, "" = none or not known
-	// Incarnation tells a node from another one that came later under the same id; 0 = not known.
+	// Incarnation tells a node from a later one under the same id; 0 = not known.
 	Incarnation uint64
 }
 
-// Membership says who the members of a group are. It is never changed once it is published: a change
-// of the configuration makes another one.
+// Membership lists the members of a group. It is immutable once published: a change of the configuration makes a new one.
 type Membership struct {
 	// Version is the index of the last change of the configuration.
 	Version uint64
 	// Members has at most one element for each id of State, in the order of ids.
 	Members []Member
-	// State is who votes and who learns. It is not part of the membership's encoding: a snapshot
-	// has it in its own place.
+	// State lists the voters and learners. It is not part of the membership's encoding: a snapshot has it in its manifest.
 	State *pb.ConfState
-	// Removed has the ids of those that were members and have left, in the order in which they did. Only the
-	// last removedMax are kept.
+	// Removed has the ids of former members, in the order of their removal. Only the last removedMax are kept.
 	Removed []uint64
 }
 
-// removedMax bounds Membership.Removed. It is part of what every replica does alike.
+// removedMax bounds Membership.Removed. It shapes the replicated state, so it must be the same on every replica.
 const removedMax = 256
 
 // Member returns the member of an id.
@@ -58,8 +55,8 @@ func isMember(state *pb.ConfState, id uint64) bool {
 		slices.Contains(state.GetLearnersNext(), id)
 }
 
-// with returns the membership after a change at version: changed members take the place of those
-// with their ids, and those that are not in the configuration leave.
+// with returns the membership after a change at version. The changed members replace those with the same ids, and members that
+// are not in state are removed.
 func (d *Membership) with(version uint64, state *pb.ConfState, changed []Member) *Membership {
 	members := slices.Clone(d.Members)
 	for _, m := range changed {
@@ -73,7 +70,7 @@ func (d *Membership) with(version uint64, state *pb.ConfState, changed []Member)
 	return &Membership{Version: version, Members: members, State: state, Removed: d.removedBy(state)}
 }
 
-// removedBy returns who was a member and is none in state.
+// removedBy returns the ids of present and former members that are not in state.
 func (d *Membership) removedBy(state *pb.ConfState) (removed []uint64) {
 	before := slices.Concat(d.State.GetVoters(), d.State.GetLearners(), d.State.GetVotersOutgoing(),
 		d.State.GetLearnersNext())
@@ -131,7 +128,7 @@ func AppendMembers(dst []byte, members []Member) []byte {
 	return dst
 }
 
-// ParseMembers is the inverse of AppendMembers. It keeps nothing of src.
+// ParseMembers is the inverse of AppendMembers. The result does not refer to src.
 func ParseMembers(src []byte) ([]Member, error) {
 	if len(src) == 0 {
 		return nil, fmt.Errorf("%w: no members", ErrMalformed)
@@ -152,8 +149,8 @@ func ParseMembers(src []byte) ([]Member, error) {
 	return members, checkEnd(&d, "members")
 }
 
-// appendTo puts the removed members, with their ids alone, after those of now. A program that does not know
-// about them drops everybody who is not in the configuration, so it reads the same membership without them.
+// appendTo encodes the membership. The removed members follow the present ones, with only their ids. An earlier release drops
+// all members that are not in the configuration, so it reads the same membership without them.
 func (d *Membership) appendTo(dst []byte) []byte {
 	members := slices.Clip(d.Members)
 	for _, id := range d.Removed {
@@ -162,7 +159,7 @@ func (d *Membership) appendTo(dst []byte) []byte {
 	return AppendMembers(binary.AppendUvarint(dst, d.Version), members)
 }
 
-// parseMembership is the inverse of appendTo; state comes from the snapshot's own place.
+// parseMembership is the inverse of appendTo. state is stored apart from src.
 func parseMembership(src []byte, state *pb.ConfState) (*Membership, error) {
 	d := codec.NewReader(src)
 	version := d.Uvarint()
@@ -172,7 +169,7 @@ func parseMembership(src []byte, state *pb.ConfState) (*Membership, error) {
 	}
 	stored := &Membership{}
 	for _, m := range members {
-		stored.Removed = append(stored.Removed, m.ID) // but for those that are members
+		stored.Removed = append(stored.Removed, m.ID) // with drops the present members from this list
 	}
 	return stored.with(version, state, members), nil
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// PositionOf tells where a state on disk stands, from the records that were committed with it.
+// PositionOf returns the position of a state on disk, from the records that were committed with it.
 func PositionOf(records []statemachine.Record) (Position, error) {
 	s := (&Stage{sessions: newSessions()}).with(Position{})
 	if err := s.readRecords(records); err != nil {

@@ -11,11 +11,11 @@ import (
 // limits bound the sessions of a group. They decide which commands are applied, so they are the
 // same on every replica: constants, not options.
 type limits struct {
-	sessions     int   // at most; the least recently used one goes
+	sessions     int   // the most sessions; beyond it the least recently used one is evicted
 	idle         int64 // ns of replicated time after which an unused session expires
-	window       int   // a sequence is at most so far beyond the acknowledged one
+	window       int   // how far a sequence may be beyond the acknowledged one
 	sessionBytes int   // answers kept for a session: a new sequence is refused beyond this
-	bytes        int   // answers kept for all sessions: the least recently used one goes
+	bytes        int   // answers kept for all sessions: beyond this the least recently used session is evicted
 }
 
 const hour = 3600e9
@@ -28,28 +28,28 @@ func defaultLimits() limits {
 		bytes: 64 << 20}
 }
 
-// sessions is the table that makes commands apply exactly once. Every entry of the log finds the
-// same table on every replica, and so does the decision which session expires.
+// sessions is the table that makes commands apply exactly once. At each entry of the log it is the same on every replica, so
+// all replicas expire the same sessions.
 type sessions struct {
 	limits limits
-	next   uint64 // the id of the next session; none is used twice, unless entries are lost
+	next   uint64 // the id of the next session; no id is used twice, unless entries are lost
 	byID   map[uint64]*session
 	// oldest is the least recently used session, newest the most recently used one.
 	oldest, newest *session
-	bytes          int // answers kept
-	uses           uint64
-	changed        map[uint64]struct{} // ids, since the last commit; nil = the state is in memory
+	bytes          int                 // answers kept
+	uses           uint64              // counts the uses of all sessions
+	changed        map[uint64]struct{} // ids of the sessions changed since the last commit; nil = the state is in memory
 }
 
-// session is what is known of the commands of one session.
+// session holds the answers that one client may still ask for.
 type session struct {
 	id    uint64
 	used  int64  // replicated time of its last command, ns
-	acked uint64 // the owner asks for nothing up to this sequence any more
-	// answers are of the sequences from acked+1 on; nil is one that was not applied.
+	acked uint64 // the client no longer asks for answers up to this sequence
+	// answers has the answers from sequence acked+1 on; nil stands for a sequence that was not applied.
 	answers      [][]byte
 	bytes        int
-	use          uint64 // uses of all sessions before its last one: their order on disk
+	use          uint64 // the value of sessions.uses at its last use; it orders the sessions on disk
 	older, newer *session
 }
 
@@ -57,8 +57,7 @@ func newSessions() *sessions {
 	return &sessions{limits: defaultLimits(), next: 1, byID: map[uint64]*session{}}
 }
 
-// open makes a session and returns its id. The least recently used one goes when there are too
-// many.
+// open creates a session and returns its id. It evicts the least recently used session when there are too many.
 func (t *sessions) open(clock int64) uint64 {
 	if len(t.byID) >= t.limits.sessions {
 		t.remove(t.oldest)
@@ -69,7 +68,7 @@ func (t *sessions) open(clock int64) uint64 {
 	return s.id
 }
 
-// add puts a session at the end of the most recently used.
+// add inserts a session as the most recently used one.
 func (t *sessions) add(s *session) {
 	t.byID[s.id] = s
 	t.bytes += s.bytes
@@ -89,7 +88,7 @@ func (t *sessions) link(s *session) {
 	t.newest = s
 }
 
-// note notes that a session is not as the last commit has it.
+// note marks a session as changed since the last commit.
 func (t *sessions) note(s *session) {
 	if t.changed != nil {
 		t.changed[s.id] = struct{}{}
@@ -130,8 +129,8 @@ func (t *sessions) expire(clock int64) {
 	}
 }
 
-// admit decides about a command of a session. A new one is to be applied and its answer given to
-// keep; for a repeated one, answer is that of the first time.
+// admit decides about a command of a session. For a new command it returns the session: the caller applies the command and
+// passes the answer to keep. For a repeated command it returns the first answer.
 func (t *sessions) admit(c *replica.Command, clock int64) (s *session, answer []byte, err error) {
 	if s = t.byID[c.Session]; s == nil {
 		return nil, nil, ErrSessionExpired
@@ -150,7 +149,7 @@ func (t *sessions) admit(c *replica.Command, clock int64) (s *session, answer []
 	if beyond < uint64(len(s.answers)) && s.answers[beyond] != nil {
 		return nil, s.answers[beyond], nil
 	}
-	// The first sequence is always taken: its answer is what the owner's acknowledgement waits for.
+	// The sequence after the acknowledged one is always admitted: the client needs its answer to acknowledge more.
 	if beyond >= uint64(t.limits.window) || beyond > 0 && s.bytes >= t.limits.sessionBytes {
 		return nil, nil, ErrSessionFull
 	}
@@ -174,7 +173,7 @@ func (t *sessions) acknowledge(s *session, acked uint64) {
 	s.acked = acked
 }
 
-// keep notes a copy of the answer to a sequence that admit has let pass.
+// keep stores a copy of the answer to a sequence that admit has admitted.
 func (t *sessions) keep(s *session, sequence uint64, answer []byte) {
 	i := int(sequence - s.acked - 1)
 	for len(s.answers) <= i {
@@ -188,7 +187,7 @@ func (t *sessions) keep(s *session, sequence uint64, answer []byte) {
 	}
 }
 
-// appendHead appends what the sessions have in common, and how many follow.
+// appendHead appends the id of the next session, and how many sessions follow.
 func (t *sessions) appendHead(dst []byte, count uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, t.next), count)
 }

@@ -11,13 +11,13 @@ import (
 
 const (
 	snapshotFormat = 1
-	// blockBytesMax refuses a block that no state within its limits can have: a session that is
-	// full has answers beyond its limit by the size of two.
+	// blockBytesMax is larger than any valid block. The largest is a full session, whose answers may exceed their limit by two
+	// answers.
 	blockBytesMax = 1 << 30
 )
 
-// Snapshot writes the whole state to w. The position is not part of it: it goes with the snapshot's
-// own meta data, and comes back through Restore.
+// Snapshot writes the whole state to w, except the position. The caller stores that in the snapshot's manifest, and passes it
+// to Restore.
 func (s *Stage) Snapshot(w io.Writer) error {
 	if err := s.writePreamble(w); err != nil {
 		return err
@@ -25,7 +25,8 @@ func (s *Stage) Snapshot(w io.Writer) error {
 	return s.machine.Snapshot(w)
 }
 
-// Freeze returns what writes the state as it is now, while entries go on being applied; nil when the machine cannot do that.
+// Freeze returns a function that writes the present state while further entries are applied; nil if the state machine cannot
+// be frozen.
 func (s *Stage) Freeze() (write func(w io.Writer) error) {
 	machine := statemachine.FreezeOf(s.machine)
 	if machine == nil {
@@ -50,7 +51,7 @@ type failed struct{ err error }
 
 func (f failed) Write([]byte) (int, error) { return 0, f.err }
 
-// writePreamble writes what stands before the state of the machine.
+// writePreamble writes everything that precedes the bytes of the state machine.
 func (s *Stage) writePreamble(w io.Writer) error {
 	b := blocks{w: w}
 	b.buf = append(b.buf, snapshotFormat)
@@ -66,7 +67,7 @@ func (s *Stage) writePreamble(w io.Writer) error {
 	return nil
 }
 
-// blocks writes blocks, many small ones at once.
+// blocks writes blocks through a buffer, and remembers the first error.
 type blocks struct {
 	w   io.Writer
 	buf []byte
@@ -96,8 +97,8 @@ func (b *blocks) flush() error {
 	return b.err
 }
 
-// Restore replaces the whole state by what Snapshot wrote at a position. Everything before the
-// machine's part is read before the machine is touched.
+// Restore replaces the whole state by the stream that Snapshot wrote at a position. It reads the whole preamble before it
+// touches the state machine.
 func (s *Stage) Restore(at Position, r io.Reader) error {
 	restored := s.with(at)
 	if err := restored.readPreamble(r); err != nil {
@@ -117,7 +118,7 @@ func (s *Stage) readPreamble(r io.Reader) error {
 	return s.readSessions(r)
 }
 
-// readHead reads what stands before the sessions.
+// readHead reads the format, the membership and the catalog.
 func (s *Stage) readHead(r io.Reader) error {
 	var format [1]byte
 	if _, err := io.ReadFull(r, format[:]); err != nil {
@@ -139,7 +140,7 @@ func (s *Stage) readHead(r io.Reader) error {
 	return s.catalog.parse(block)
 }
 
-// readSessionsHead reads what stands before the single sessions, and returns how many follow.
+// readSessionsHead reads the head of the sessions, and returns how many sessions follow.
 func (s *Stage) readSessionsHead(r io.Reader) (count uint64, err error) {
 	block, err := readBlock(r)
 	if err != nil {
@@ -167,7 +168,7 @@ func (s *Stage) readSessions(r io.Reader) error {
 	return nil
 }
 
-// readBlock reads one block. Its memory grows with what is there, not with what a length claims.
+// readBlock reads one block. It allocates as the bytes arrive, so a wrong length costs no memory.
 func readBlock(r io.Reader) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

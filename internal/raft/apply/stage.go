@@ -12,15 +12,15 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Position is where in the log a state stands.
+// Position is the point in the log that a state has reached.
 type Position struct {
 	Index, Term uint64
 	Clock       int64         // replicated time, ns since 1970
-	Members     *pb.ConfState // who votes and who learns; not to be changed
+	Members     *pb.ConfState // the voters and learners; not to be changed
 }
 
-// Stage is the state of one replica as of one index. One goroutine at a time calls it. After an
-// error of Entry or Restore its state means nothing, until a Restore succeeds.
+// Stage is the state of one replica as of one index. It is not safe for concurrent use. After an error of Entry or Restore its
+// state is undefined, until a Restore succeeds.
 type Stage struct {
 	machine    statemachine.Machine
 	at         Position // Members is in the membership
@@ -32,13 +32,13 @@ type Stage struct {
 	pending    int // commands since the last commit
 }
 
-// New makes a stage around a machine that holds nothing. Begin or Restore come next.
+// New makes a stage around an empty state machine. The caller calls Begin or Restore next.
 func New(machine statemachine.Machine) *Stage {
 	s := &Stage{machine: machine, durable: statemachine.DurableOf(machine), sessions: newSessions()}
 	return s.with(Position{})
 }
 
-// with returns a stage around the same machine that holds nothing.
+// with returns an empty stage at a position, around the same state machine.
 func (s *Stage) with(at Position) *Stage {
 	next := &Stage{machine: s.machine, durable: s.durable, at: at, membership: &Membership{}, sessions: newSessions()}
 	next.sessions.limits = s.sessions.limits
@@ -48,14 +48,14 @@ func (s *Stage) with(at Position) *Stage {
 	return next
 }
 
-// Begin sets the beginning of a group of which nothing is applied: the members are those of the
-// imaginary snapshot that the log begins with.
+// Begin sets the initial state of a group that has applied nothing. The log of a new group begins as if after a snapshot,
+// whose position and members these are.
 func (s *Stage) Begin(at Position, members []Member) {
 	*s = *s.with(at)
 	s.membership = (&Membership{}).with(at.Index, at.Members, members)
 }
 
-// Position returns where the stage stands.
+// Position returns the position of the last entry applied.
 func (s *Stage) Position() Position {
 	at := s.at
 	at.Members = s.membership.State
@@ -65,13 +65,14 @@ func (s *Stage) Position() Position {
 // Index returns the index of the last entry applied.
 func (s *Stage) Index() uint64 { return s.at.Index }
 
-// Membership returns the members as of the last entry applied; it stays as it is.
+// Membership returns the members as of the last entry applied. The result is immutable.
 func (s *Stage) Membership() *Membership { return s.membership }
 
-// Entry applies the entry that follows. members is the configuration after an entry that changes
-// it, nil for any other and for a change that was refused. done, unless it is nil, is called for
-// each command of the entry in its order, with the answer, which belongs to it, or with one of the
-// refusals of this package; i counts from 0. An error means that this replica cannot go on.
+// Entry applies the next entry. members is the configuration after an entry that changes it; it is nil for other entries and
+// for a refused change. An error means that this replica cannot go on.
+//
+// done, unless nil, is called for each command of the entry in order, with i counting from 0. It gets the answer, which it may
+// keep, or one of the refusals of this package.
 func (s *Stage) Entry(e *pb.Entry, members *pb.ConfState,
 	done func(i int, answer []byte, refusal error)) error {
 	index := e.GetIndex()
@@ -92,8 +93,8 @@ func (s *Stage) Entry(e *pb.Entry, members *pb.ConfState,
 	return nil
 }
 
-// change applies a change of the configuration. One that has no configuration after it was
-// refused, by every replica alike: it is a version, and changes no member.
+// change applies a change of the configuration. If members is nil, every replica has refused the change: it advances the
+// version and changes no member.
 func (s *Stage) change(e *pb.Entry, members *pb.ConfState) error {
 	if members == nil {
 		s.membership = s.membership.with(e.GetIndex(), s.membership.State, nil)
@@ -112,8 +113,8 @@ func (s *Stage) commands(data []byte, done func(int, []byte, error)) error {
 	if err != nil {
 		return err
 	}
-	// The only rule about time that all replicas have to share, and that old logs rely on. The leader
-	// decides the rest before it proposes: see package clocks.
+	// Replicated time never goes back. That is the only rule about time that all replicas share, and old logs rely on it. The
+	// leader decides the rest before it proposes: see package clocks.
 	s.at.Clock = max(s.at.Clock, entry.Clock)
 	s.sessions.expire(s.at.Clock)
 	s.pending += int(entry.Commands)
@@ -143,8 +144,8 @@ func (s *Stage) commands(data []byte, done func(int, []byte, error)) error {
 	return nil
 }
 
-// once applies a command of a session unless it was applied before. The answer is the caller's own
-// when it is asked for.
+// once applies a command of a session unless it was applied before. For a repeated command it returns a copy of the first
+// answer if asked is true.
 func (s *Stage) once(meta statemachine.Meta, c *replica.Command, asked bool) (answer []byte,
 	refusal, err error) {
 	session, known, refusal := s.sessions.admit(c, s.at.Clock)
@@ -161,8 +162,7 @@ func (s *Stage) once(meta statemachine.Meta, c *replica.Command, asked bool) (an
 	return answer, nil, nil
 }
 
-// The first byte of a command of the system tells whose it is. Numbers are part of the log's
-// format.
+// The first byte of a system command tells its kind. The numbers are part of the log's format.
 const (
 	systemOpenSession  = 1 // nothing follows; answered with the id (uvarint)
 	systemCloseSession = 2 // the id follows (uvarint)
@@ -187,7 +187,7 @@ func (s *Stage) system(data []byte) (answer []byte, err error) {
 		ErrMalformed, data[0])
 }
 
-// OpenSession returns the command of the system that opens a session.
+// OpenSession returns the system command that opens a session.
 func OpenSession() []byte { return []byte{systemOpenSession} }
 
 // ParseSession reads the answer to OpenSession.
@@ -197,7 +197,7 @@ func ParseSession(answer []byte) (id uint64, err error) {
 	return id, checkEnd(&d, "answer to open session")
 }
 
-// CloseSession returns the command of the system that closes a session.
+// CloseSession returns the system command that closes a session.
 func CloseSession(id uint64) []byte {
 	return binary.AppendUvarint([]byte{systemCloseSession}, id)
 }
