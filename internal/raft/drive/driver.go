@@ -30,9 +30,10 @@ type Driver struct {
 	place          int // among those that get ticks, from 1; 0 = gets none
 	starved, holds bool
 
-	idle       int   // ticks for which nothing was asked of the group
-	quiescedAt int64 // as Peers.Ticks
-	termSince  int64 // as Peers.Ticks
+	idle       int    // ticks for which nothing was asked of the group
+	quiescedAt int64  // as Peers.Ticks
+	termSince  int64  // as Peers.Ticks
+	decided    uint64 // the last term whose leader this replica has known
 
 	backoffs  transferBackoffs
 	transfers []transferWait // of the leadership
@@ -326,6 +327,9 @@ func (d *Driver) observeLeader(s *replica.Status) {
 	d.Role.Store(uint64(s.Role))
 	if d.Term.Swap(s.Term) != s.Term {
 		d.termSince = d.Node.Peers.Ticks()
+	}
+	if s.Leader != raft.None {
+		d.decided = s.Term
 	}
 	before := d.Leader.Load()
 	if before != s.Leader {

@@ -30,12 +30,13 @@ const electionSyncs = 4
 
 // awaitsVotes reports whether raft's election timer stands still, because the election of this term may still wait for slow disks.
 // Raft would begin the next election after one to two election timeouts, and so on for ever, each before the votes are durable.
-// The timer never stands while a majority syncs within a quarter of an election timeout.
+// The timer never stands while a majority syncs within a quarter of an election timeout. Nor does it stand once the term has had a
+// leader: that election is over, and a leader that falls silent must be replaced without delay.
 //
 // To raft this is a slow clock, and its safety depends on no clock. Promises to a leader (lease.go of package replica) are counted
 // apart from raft's timer, and the timer stands only while there is no leader.
 func (d *Driver) awaitsVotes() bool {
-	if d.Leader.Load() != raft.None {
+	if d.Leader.Load() != raft.None || d.decided == d.Term.Load() {
 		return false
 	}
 	n, members := d.Node, d.core.Members()

@@ -79,3 +79,17 @@ func TestElectionHasTheTimeOfSlowDisks(t *testing.T) {
 		}
 	}
 }
+
+// Slow disks do not put off the first election after a leader falls silent, however young its term is.
+func TestSlowDisksDoNotDelayTheNextElection(t *testing.T) {
+	c := newCutter(t)
+	c.follow()
+	slow := int64(30 * c.Node.Tick)
+	c.Node.Disk.slowest.Store(slow)
+	c.Node.Peers.hear(3, 1)
+	(*c.Node.Peers.known.Load())[3].slowest.Store(slow)
+	c.tick(2 * c.Node.ElectionTicks)
+	if s := c.core.Status(); s.Role != raft.StatePreCandidate {
+		t.Errorf("the member does not stand within two election timeouts: %+v", s)
+	}
+}
