@@ -72,12 +72,10 @@ const (
 )
 
 type controlAnswer struct {
-	Code   string `json:"code,omitempty"`  // of the error, "" = done
-	Error  string `json:"error,omitempty"` // for people
-	Leader uint64 `json:"leader,omitempty"`
-	Leads  bool   `json:"leads,omitempty"` // the node that answers: see Group.look
-	// Passes: the node that answers takes commands and reads of nodes without a leader; see detour.go.
-	Passes bool        `json:"passes,omitempty"`
+	Code   string      `json:"code,omitempty"`  // of the error, "" = done
+	Error  string      `json:"error,omitempty"` // for people
+	Leader uint64      `json:"leader,omitempty"`
+	Leads  bool        `json:"leads,omitempty"` // the node that answers: see Group.look
 	Now    *Membership `json:"now,omitempty"`
 	Since  uint64      `json:"since,omitempty"` // see drive.Applier.Since
 	// Unplaced has the members without an address in the membership. For these, Now has the address from the options of
@@ -275,7 +273,7 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 	switch r.Ask {
 	case askMembers:
 		now := g.membership()
-		return controlAnswer{Now: &now, Leader: g.leader(), Passes: true, Unplaced: g.unplaced(),
+		return controlAnswer{Now: &now, Leader: g.leader(), Unplaced: g.unplaced(),
 			Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
 	case askLook:
 		if r.Confirm {

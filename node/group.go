@@ -42,7 +42,6 @@ type Group struct {
 
 	starting    sync.WaitGroup
 	startupWake chan struct{}              // holds a token when a peer has answered
-	detours     atomic.Bool                // a way around the leader is looked for
 	founded     atomic.Pointer[time.Time]  // when this life of the node began the group as new, nil = it did not
 	toldMembers atomic.Pointer[Membership] // as the peer has told it that says that this node was removed
 }

@@ -59,8 +59,6 @@ func (s groupShell) admissionOf(c *drive.Call) *admission {
 	return &s.admission
 }
 
-func (s groupShell) FindDetour() { s.findDetour() }
-
 func (s groupShell) FollowMembers(d *apply.Membership, same bool) { s.followMembers(d, same) }
 
 func (s groupShell) Started(first bool) {

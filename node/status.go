@@ -74,6 +74,12 @@ var (
 	errCatchingUp  = errors.New("catching up")
 )
 
+// LeaderIsOverdue reports whether this node has been without a leader for longer than a usual election takes. The other members
+// may have a leader that this node cannot reach, so a server should send its clients to another node. Calls still wait here.
+func (g *Group) LeaderIsOverdue() bool {
+	return g.drive.LeaderIsOverdue() && errors.Is(g.Ready(), ErrNoLeader)
+}
+
 // Ready returns nil when the group serves on this node, else what it waits for. A change of leader does not interrupt
 // that, because calls wait for the next one. A node does not serve when it has had no leader for an election timeout,
 // or hears no majority of the voters.

@@ -146,7 +146,10 @@ func serve(t testing.TB, cfg *config.Config, service func() server.Service) *ser
 func serveWith(t testing.TB, cfg *config.Config, service server.Service, o server.Options) *server.Server {
 	t.Helper()
 	if self := cfg.Self(); nettest.IsVirtual(t) {
-		o.Dialer, o.PeerListener = nettest.Dialer(t), nettest.ListenAt(t, self.Peer)
+		if o.Dialer == nil {
+			o.Dialer = nettest.Dialer(t)
+		}
+		o.PeerListener = nettest.ListenAt(t, self.Peer)
 		o.ClientListener, o.AdminListener = nettest.ListenAt(t, self.Client), nettest.ListenAt(t, self.Admin)
 		if self.HTTP != "" {
 			o.HTTPListener = nettest.ListenAt(t, self.HTTP)

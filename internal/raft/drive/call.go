@@ -80,9 +80,8 @@ func (c *Call) Withdrawn() bool {
 	return c.state.Load() == callAbandoned || c.frame != nil && c.frame.isGivenUp()
 }
 
-// Local reports whether the call may only be proposed by this node itself: what was forwarded goes no further,
-// unless the node that has sent it does not reach the leader.
-func (c *Call) Local() bool { return c.frame != nil && c.frame.kind != KindPass }
+// Local reports whether the call may only be proposed by this node itself: what was forwarded goes no further.
+func (c *Call) Local() bool { return c.frame != nil }
 
 // Freshness is part of the core's view of a read.
 func (c *Call) Freshness() replica.Freshness { return c.Level.Freshness }

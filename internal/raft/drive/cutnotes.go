@@ -66,7 +66,7 @@ func (d *Driver) takeCutNote(from uint64, n CutNote) {
 			return
 		}
 		c.answered = now
-		d.detour.Store(from) // it takes reads of others
+		d.readsGoTo.Store(from)
 		// The leader counts the permit from a later moment on than this node, and for twice as long.
 		fresh := d.Node.Clock.Now().Elapsed-n.Asked < int64(d.Node.ElectionTimeout()/2)
 		if n.Kind == cutPermits && fresh && s.phase.CompareAndSwap(cutWanted, cutDraining) {

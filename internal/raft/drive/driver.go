@@ -91,7 +91,6 @@ func (d *Driver) Turn(in *Input) {
 		event(d.core)
 	}
 	d.collect()
-	d.takeDetour()
 	d.heed(in.notes)
 }
 
@@ -190,7 +189,6 @@ func (d *Driver) tick(diskHung bool) {
 		finishRead(r, ErrNoLeader)
 	}
 	d.collect()
-	d.takeDetour()
 	d.tryQuiesce()
 }
 

@@ -19,6 +19,16 @@ func (g *Group) Leaderless() bool {
 		!g.hearsMajority(g.Applier.Membership().State)
 }
 
+// LeaderIsOverdue reports whether the group has had no leader on this node for longer than a usual election takes: an election
+// timeout, or two after the start of the group.
+func (g *Group) LeaderIsOverdue() bool {
+	if g.Leader.Load() != raft.None || !g.Begun.Load() {
+		return false
+	}
+	now, timeout := g.Node.Peers.Ticks(), int64(g.Node.ElectionTicks)
+	return now-g.LeaderSince.Load() >= timeout && now-g.begunAt.Load() >= 2*timeout
+}
+
 // hearsMajority reports whether the voters that were heard within the last election timeout can elect a leader.
 func (g *Group) hearsMajority(members *pb.ConfState) bool {
 	return IsMajority(members, func(id uint64) bool { return id == g.Node.ID() || g.Node.Peers.Alive(id) })

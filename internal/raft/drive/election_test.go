@@ -93,3 +93,28 @@ func TestSlowDisksDoNotDelayTheNextElection(t *testing.T) {
 		t.Errorf("the member does not stand within two election timeouts: %+v", s)
 	}
 }
+
+// Clients wait through a usual election, and through the first one after a start, which begins later.
+func TestLeaderIsOverdue(t *testing.T) {
+	for _, c := range []struct {
+		leader      uint64
+		begun, lost int64 // ticks ago; an election timeout has 10
+		want        bool
+	}{
+		{0, 100, 9, false},
+		{0, 100, 10, true},
+		{0, 19, 100, false},
+		{0, 20, 100, true},
+		{2, 100, 100, false},
+	} {
+		_, d := newFake(t, 1, 2, 3)
+		d.Node.Peers.now.Store(1000 - c.begun)
+		d.markBegun()
+		d.Node.Peers.now.Store(1000)
+		d.Leader.Store(c.leader)
+		d.LeaderSince.Store(1000 - c.lost)
+		if got := d.LeaderIsOverdue(); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}

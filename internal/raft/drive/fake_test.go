@@ -117,7 +117,6 @@ func (f *fake) SendSnapshot(uint64, *pb.Message, func(error)) {}
 func (f *fake) Admit(*Call) error                             { return nil }
 func (f *fake) Release(*Call)                                 {}
 func (f *fake) TellCut(to uint64, n CutNote)                  { f.notes = append(f.notes, told{to, n}) }
-func (f *fake) FindDetour()                                   {}
 func (f *fake) FollowMembers(*apply.Membership, bool)         {}
 func (f *fake) Started(bool)                                  {}
 func (f *fake) Answered()                                     {}

@@ -31,13 +31,6 @@ type Forward struct {
 	kind  transport.Kind
 }
 
-// ended takes a frame off the count of passes, when it is answered or given up.
-func (f *Forward) ended() {
-	if f.kind == KindPass {
-		f.group.passes.Add(-1)
-	}
-}
-
 // Forwards keeps the frames that wait for a reply, as Requests does. They are bounded by admission.
 type Forwards interface {
 	Add(Forward) (id uint64)
@@ -48,22 +41,17 @@ type Forwards interface {
 // forward asks the leader to propose commands. While the leader misses its beats the commands wait here: what was sent
 // to a leader that turns out to be gone has an unknown outcome.
 func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
-	if d.Node.Lags(leader) || d.passes.Load() > 0 && d.passedTo != leader { // earlier commands are on another route: see detour.go
+	if d.Node.Lags(leader) {
 		d.core.Return(proposals)
 		return
 	}
-	d.hand(leader, KindForward, proposals)
-}
-
-// hand gives commands to a node. Those that were surely not sent stay in the group, and it reports false.
-func (d *Driver) hand(to uint64, kind transport.Kind, proposals []replica.Proposal) bool {
 	calls := make([]*Call, 0, len(proposals))
 	for _, p := range proposals {
 		calls = append(calls, p.(*Call))
 	}
-	calls = d.sendCalls(to, kind, calls)
+	calls = d.sendCalls(leader, KindForward, calls)
 	if len(calls) == 0 {
-		return true
+		return
 	}
 	unsent := make([]replica.Proposal, 0, len(calls))
 	for _, c := range calls {
@@ -71,7 +59,6 @@ func (d *Driver) hand(to uint64, kind transport.Kind, proposals []replica.Propos
 		unsent = append(unsent, c)
 	}
 	d.core.Return(unsent)
-	return false
 }
 
 // sendCalls takes calls and sends them, in frames of about EntryBytes. It returns those that were surely not sent.
@@ -115,19 +102,12 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 	}
 	forwards := g.Node.Forwards
 	// From here on the loss of the peer may end the calls, whose memory then serves others.
-	if kind == KindPass {
-		g.passes.Add(1)
-		g.passedTo = to
-	}
 	id := forwards.Add(Forward{to: to, group: g, calls: calls, since: g.Node.Peers.Ticks(), kind: kind})
 	binary.LittleEndian.PutUint64(payload, id)
 	if err := g.Node.Network.Send(to, g.ID, kind, payload); err == nil {
 		return true
 	}
-	f, mine := forwards.Take(id, func(Forward) bool { return true })
-	if mine {
-		f.ended()
-	}
+	_, mine := forwards.Take(id, func(Forward) bool { return true })
 	return !mine
 }
 
@@ -152,11 +132,9 @@ func (n *Node) endForwards() {
 			return true
 		}
 		leader, since := f.group.Leader.Load(), now-f.group.LeaderSince.Load()
-		switch {
-		case f.kind == KindPass && leader != raft.None && leader != f.to && (leader == n.ID() || since >= timeout):
-			return true // newer commands wait (detour.go)
-		case leader == raft.None || leader == f.to,
-			now-f.since < since: // sent to a newer leader, which the group cannot publish while the disk hangs: see redirect
+		// The frame may have gone to a newer leader, which the group cannot publish while the disk hangs: see redirect.
+		toNewer := now-f.since < since
+		if leader == raft.None || leader == f.to || toNewer {
 			return n.Peers.silence(f.to) >= 2*timeout
 		}
 		return n.Lags(f.to) || since >= patience
@@ -169,7 +147,6 @@ func (n *Node) patience() int64 { return max(5*int64(n.ElectionTicks), int64(n.S
 
 func (n *Node) endForwardsThat(end func(Forward) bool, why string) {
 	for _, f := range n.Forwards.TakeAll(end) {
-		f.ended()
 		if f.kind == KindQuery {
 			f.group.askAgain(f.calls)
 			continue
@@ -188,17 +165,14 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 	if !ok {
 		return nil // ended before, by the loss of the connection or by its age
 	}
-	f.ended()
 	if count != uint64(len(f.calls)) {
 		d.Fail()
 	}
 	var again []replica.Proposal
 	var reads []*Call
-	refused := false
 	for _, c := range f.calls {
 		reply, index, body := d.U8(), d.Uvarint(), d.Bytes()
 		elsewhere := leaderless(reply) || repliedError(reply) == ErrOverloaded
-		refused = refused || elsewhere && !d.Failed()
 		switch {
 		case d.Failed():
 			c.Finish(Result{}, UnknownFor("the leader's reply is malformed"))
@@ -217,8 +191,8 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 			c.Finish(Result{}, UnknownFor(fmt.Sprintf("the leader answered with code %d", reply)))
 		}
 	}
-	if refused && f.kind != KindForward {
-		f.group.detour.CompareAndSwap(from, raft.None)
+	if len(reads) > 0 {
+		f.group.readsGoTo.CompareAndSwap(from, raft.None)
 	}
 	f.group.askAgain(reads)
 	f.group.retry(again)
@@ -264,9 +238,9 @@ func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, pa
 	return nil
 }
 
-// takes admits a call of the frame, or refuses it.
+// takes admits a call of the frame, or refuses it. Only a leader takes reads, and no node takes a [KindPass].
 func (f *frame) takes(g *Group, c *Call) bool {
-	if g == nil || f.kind != KindForward && g.Leader.Load() == raft.None {
+	if g == nil || f.kind == KindPass || f.kind == KindQuery && !g.Leads() {
 		c.Refuse(&NotLeaderError{})
 		return false
 	}

@@ -21,7 +21,7 @@ const (
 	KindWake        transport.Kind = 10
 	KindBeat        transport.Kind = 11
 	KindAskSnapshot transport.Kind = 12
-	KindPass        transport.Kind = 13
+	KindPass        transport.Kind = 13 // commands to pass on to the leader: earlier releases send it, and are refused
 	KindQuery       transport.Kind = 14
 )
 

@@ -54,21 +54,18 @@ type View struct {
 	conf atomic.Pointer[pb.ConfState]
 	// settled says that the log has no change that conf lacks, committed or not.
 	settled atomic.Bool
-	// detour is the member through which calls go while the leader is out of reach; 0 = none is known. Replies that
-	// say otherwise reset it.
-	detour atomic.Uint64
-	// passes counts the frames of commands on a detour that are not answered yet.
-	passes atomic.Int64
-	// passedTo is the member that has all of these frames. It belongs to the event loop.
-	passedTo uint64
+	// readsGoTo is the leader that takes the reads of this node while it writes a snapshot; 0 = none. A leader shows that it
+	// knows such frames by answering a notice about a snapshot.
+	readsGoTo atomic.Uint64
 }
 
 // Life is how far a group has come, from its beginning to its end.
 type Life struct {
-	New          atomic.Bool // the log is empty, and the group waits to hear what that means
-	Begun        atomic.Bool // core and state machine are there
-	CaughtUp     atomic.Bool // this life of the node has served a linearizable read
-	GroupRemoved atomic.Bool // the group is no more
+	New          atomic.Bool  // the log is empty, and the group waits to hear what that means
+	Begun        atomic.Bool  // core and state machine are there
+	begunAt      atomic.Int64 // the tick at which Begun was set
+	CaughtUp     atomic.Bool  // this life of the node has served a linearizable read
+	GroupRemoved atomic.Bool  // the group is no more
 	failed       atomic.Pointer[string]
 	// removal says how it is known that this node is no member any more; nil when it is not.
 	removal atomic.Pointer[Removal]
@@ -95,8 +92,6 @@ type Shell interface {
 	Release(*Call)
 	// TellCut sends a notice to another member, whose Driver.HearCut takes it. Earlier releases ignore it.
 	TellCut(to uint64, note CutNote)
-	// FindDetour looks for a member that reaches the leader, and has Detour take it.
-	FindDetour()
 	// FollowMembers follows the membership of the apply stage, which is another one now. same says that the members
 	// are those of before, but for their incarnations.
 	FollowMembers(d *apply.Membership, same bool)

@@ -1,16 +1,27 @@
 package drive
 
 import (
+	"encoding/binary"
+	"time"
+
 	"go.etcd.io/raft/v3"
 
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/system/codec"
 )
+
+// A follower whose state machine is paused for a snapshot sends its reads to the leader, which answers them from its own state:
+//
+//	queries: u64 id │ uvarint queries │ query × queries
+//	query:   u8 leased │ uvarint age in ns │ uvarint length │ bytes
+//
+// The answer is a reply, as for forwarded commands. The first release does not know the frame: see View.readsGoTo.
 
 // passReads gives reads to the leader that would wait here until the state machine has written a snapshot, and returns those
 // that stay. What another node has sent here goes no further.
 func (d *Driver) passReads(reads []replica.Read) (rest []replica.Read) {
 	leader := d.Leader.Load()
-	if !d.standsStill() || leader == raft.None || leader == d.Node.ID() || d.detour.Load() != leader {
+	if !d.standsStill() || leader == raft.None || leader == d.Node.ID() || d.readsGoTo.Load() != leader {
 		return reads
 	}
 	var calls []*Call
@@ -30,7 +41,7 @@ func (d *Driver) passReads(reads []replica.Read) (rest []replica.Read) {
 
 // passWaiting is passReads for those that wait in the core.
 func (d *Driver) passWaiting() {
-	_, reads := d.core.Strand(func(replica.Proposal) bool { return false }, isPassed)
+	reads := d.core.TakeReads(isPassed)
 	if len(reads) > 0 {
 		d.core.Read(d.passReads(reads))
 	}
@@ -39,4 +50,43 @@ func (d *Driver) passWaiting() {
 func isPassed(r replica.Read) bool {
 	c, ok := r.(*Call)
 	return ok && !c.Forwarded() && !c.System
+}
+
+// askAgain queues reads again that the leader has not answered.
+func (g *Group) askAgain(calls []*Call) {
+	for _, c := range calls {
+		c.Release()
+		g.Read(c)
+	}
+}
+
+// HearQuery takes a frame of reads from a peer; g is nil when the group does not run here.
+func (n *Node) HearQuery(g *Group, group, from uint64, payload []byte) error {
+	answer, err := n.readFrame(g, group, from, KindQuery, payload)
+	if err != nil {
+		return err
+	}
+	for _, c := range answer.calls {
+		if answer.takes(g, c) {
+			g.Read(c)
+		}
+	}
+	return nil
+}
+
+func appendQuery(dst []byte, c *Call) []byte {
+	leased := byte(0)
+	if c.Level.Freshness.Leased {
+		leased = 1
+	}
+	dst = append(dst, leased)
+	dst = binary.AppendUvarint(dst, uint64(c.Level.Freshness.MaxAge))
+	dst = binary.AppendUvarint(dst, uint64(len(c.Payload)))
+	return append(dst, c.Payload...)
+}
+
+func (c *Call) readQuery(d *codec.Reader) {
+	c.Level.Freshness.Leased = d.U8() == 1
+	c.Level.Freshness.MaxAge = time.Duration(d.Uvarint())
+	c.Payload = d.Bytes()
 }

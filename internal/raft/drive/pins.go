@@ -82,9 +82,9 @@ func (o *Options) budget(size int64) int64 { return max(size, pinnedLogFactor*o.
 func (d *Driver) connected(peer uint64) bool { return slices.Contains(d.Node.Network.Peers(), peer) }
 
 // LosePeer says that something that was sent to a peer is lost. If it has started again, with an older program perhaps, it
-// has to say anew that it takes commands and reads of others.
+// has to say anew that it takes reads of others.
 func (d *Driver) LosePeer(peer uint64) {
-	d.detour.CompareAndSwap(peer, raft.None)
+	d.readsGoTo.CompareAndSwap(peer, raft.None)
 	if !d.Leads() && d.Leader.Load() != peer {
 		return
 	}

@@ -100,6 +100,7 @@ func (d *Driver) startCore() error {
 // because either may be first. So the group counts as begun when Start returns, and before its core does anything.
 func (g *Group) markBegun() {
 	g.New.Store(false)
+	g.begunAt.Store(g.Node.Peers.Ticks())
 	g.Begun.Store(true)
 }
 

@@ -260,18 +260,12 @@ func (r *Replica) Sweep() (proposals []Proposal, reads []Read) {
 	return proposals, reads
 }
 
-// Strands reports whether commands or reads wait because there is no leader.
-func (r *Replica) Strands() bool {
-	return r.lead == raft.None && len(r.queue)+len(r.reads.arrived)+len(r.reads.waiting) > 0
-}
-
-// Strand takes those of them out that may go another way. The others keep their places.
-func (r *Replica) Strand(command func(Proposal) bool, read func(Read) bool) (commands []Proposal, reads []Read) {
+// TakeReads removes and returns the wanted reads among those that wait for a round. The others keep their order.
+func (r *Replica) TakeReads(wanted func(Read) bool) (reads []Read) {
 	r.reads.waiting = append(r.reads.waiting, r.reads.arrived...)
 	r.reads.arrived = nil
-	r.queue, commands = part(r.queue, command)
-	r.reads.waiting, reads = part(r.reads.waiting, read)
-	return commands, reads
+	r.reads.waiting, reads = part(r.reads.waiting, wanted)
+	return reads
 }
 
 // Owes reports whether this replica has proposed commands that are not committed as far as it knows, or has a round of reads

@@ -24,7 +24,6 @@ type group struct {
 	scheduled bool
 	inflight  int
 	steps     uint64 // of the repair that were scheduled: only the last one counts
-	looking   int64  // until then a detour is looked for
 
 	machine *machine
 	stage   *apply.Stage // around the machine
@@ -228,21 +227,6 @@ func (g *group) Emit(e drive.Event) {
 	case drive.DamageRepaired:
 		g.w.stats.mended++
 		g.p.h.mended(g.id, g.drive.Wal())
-	}
-}
-
-// FindDetour asks the members whether they have a leader (node/detour.go).
-func (g *group) FindDetour() {
-	if g.looking > g.w.now {
-		return
-	}
-	g.looking = g.w.now + int64(g.w.plan.config.electionTime())/2
-	id := g.id
-	for _, peer := range g.drive.Detours() {
-		_ = g.w.net.sendRequest(g.p, peer, func(q *process) {
-			leader := q.driven(id).Leader.Load()
-			_ = q.w.net.sendRequest(q, g.p.id, func(p *process) { p.driven(id).TakeDetour(peer, leader) })
-		})
 	}
 }
 

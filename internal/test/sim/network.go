@@ -93,10 +93,10 @@ func (p *process) request(to, group uint64, kind transport.Kind, payload []byte,
 func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) {
 	var err error
 	switch kind {
-	case drive.KindForward, drive.KindPass:
+	case drive.KindForward:
 		err = p.node.HearForward(p.driven(group), group, from, kind, payload)
 	case drive.KindQuery:
-		p.w.stats.detours++
+		p.w.stats.passedReads++
 		err = p.node.HearQuery(p.driven(group), group, from, payload)
 	case drive.KindReply:
 		err = p.node.HearReply(from, payload)

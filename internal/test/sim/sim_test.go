@@ -95,7 +95,7 @@ func TestSeeds(t *testing.T) {
 			total.outcomes[k] += n
 		}
 		total.repeats += r.stats.repeats
-		total.detours += r.stats.detours
+		total.passedReads += r.stats.passedReads
 		total.damages += r.stats.damages
 		total.mended += r.stats.mended
 		total.refetched += r.stats.refetched
@@ -113,11 +113,11 @@ func TestSeeds(t *testing.T) {
 	}
 	took := time.Since(began).Seconds()
 	t.Logf("%d seeds, %.0f virtual seconds in %.1f s (%.0f per second), %d events, %d elections, "+
-		"%d entries, hash %x, %d damaged logs, %d mended, %d lost snapshots, %d states opened again, outcomes %v, %d repeats, %d detours, "+
+		"%d entries, hash %x, %d damaged logs, %d mended, %d lost snapshots, %d states opened again, outcomes %v, %d repeats, %d frames of reads, "+
 		"%d changes of members, %d transfers, %d rests, %d standstills, %d of them not permitted, %d disks set back, %d groups caught up, faults %v",
 		*flags.seeds, virtual.Seconds(), took, virtual.Seconds()/took, events, elections, committed,
 		hash, total.damages, total.mended, total.refetched, total.reopened, total.outcomes,
-		total.repeats, total.detours, total.changes, total.transfers, total.rests, total.standstills, total.unpermitted, total.setBack,
+		total.repeats, total.passedReads, total.changes, total.transfers, total.rests, total.standstills, total.unpermitted, total.setBack,
 		total.caughtUp,
 		total.faults)
 	t.Logf("reached: %v", total.reached)

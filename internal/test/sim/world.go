@@ -42,7 +42,7 @@ type stats struct {
 	mended      int
 	changes     int // of members, that the node asked has seen applied
 	rests       int
-	detours     int    // reads that went around a leader out of reach
+	passedReads int    // frames of reads that went to a leader while their node wrote a snapshot
 	transfers   int    // of leaderships, that succeeded
 	standstills int    // snapshots during which nothing was applied, and that took a while
 	unpermitted int    // of these

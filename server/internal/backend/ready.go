@@ -77,7 +77,7 @@ func (b *Backend) Recovery() error {
 }
 
 // checkOtherGroups looks for groups besides the first that this very node does not serve, and names one. Groups that
-// it has no part in do not count, nor those without a leader: another node would serve them no better.
+// it has no part in do not count, nor those without a leader: one group without a majority would make every node unready.
 func (b *Backend) checkOtherGroups() (first error) {
 	unstarted := b.Node.Unstarted()
 	count := len(unstarted)

@@ -206,6 +206,10 @@ func (c *frameConn) request(f wire.Frame) (wire.Status, string) {
 		c.refused.Store(true)
 		return wire.NoGroup, backend.NoGroup(f.Group)
 	}
+	if needsLeader(f) && group.LeaderIsOverdue() {
+		// The other members may have a leader that this node cannot reach. Waiting here would use up the client's time.
+		return wire.NoLeader, "CLUSTERDOWN this node has no leader; not applied, ask another node"
+	}
 	call := frameCall{id: f.ID, group: group, started: time.Now()}
 	line := lineWrites
 	switch f.Kind {
@@ -276,6 +280,11 @@ func (c *frameCall) changeSession(ctx context.Context) (node.Result, error) {
 // isOfNode reports whether a read asks for the state of this very node, and no other one can answer for it.
 func isOfNode(f wire.Frame) bool {
 	return f.Level == wire.AtLeast || f.Level == wire.Stale && f.Bound == 0
+}
+
+// needsLeader reports whether a request can only be answered with the help of a leader.
+func needsLeader(f wire.Frame) bool {
+	return f.Kind != wire.Read || f.Level != wire.AtLeast && f.Level != wire.Stale
 }
 
 // readLevel says a level of the protocol in the node's terms.

@@ -1,0 +1,76 @@
+package node_test
+
+import (
+	"bytes"
+	"encoding/binary"
+	"testing"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/transport"
+)
+
+// Nodes of earlier releases that cannot reach the leader ask the other members to pass their commands on and to answer their
+// reads. A node does not offer that, and refuses such frames with "no leader", upon which the sender looks elsewhere.
+func TestFramesOfNodesWithoutALeaderAreRefused(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		_, _, peer := underFakeLeader(t)
+		ask := func(kind, answer transport.Kind, body []byte) []byte {
+			t.Helper()
+			id := binary.LittleEndian.AppendUint64(nil, uint64(kind))
+			if err := peer.Send(1, 1, kind, append(id, body...)); err != nil {
+				t.Fatal(err)
+			}
+			for {
+				if f := peer.next(t); f.kind == answer && bytes.HasPrefix(f.payload, id) {
+					return f.payload[len(id):]
+				}
+			}
+		}
+		const reply, control, controlAnswer, pass, query = 2, 7, 8, 13, 14
+		for kind, body := range map[transport.Kind][]byte{
+			pass:  replica.AppendCommand([]byte{1}, replica.Command{Data: []byte("command")}),
+			query: {1, 0, 0, 1, 'q'},
+		} {
+			if got := ask(kind, reply, body); got[0] != 1 || got[1] != codeNotLeader {
+				t.Errorf("the reply to a frame of kind %d is %q", kind, got)
+			}
+		}
+		got := ask(control, controlAnswer, []byte(`{"ask":"members"}`))
+		if !bytes.Contains(got, []byte(`"leader":2`)) || bytes.Contains(got, []byte(`"passes"`)) {
+			t.Errorf("the node answers %s", got)
+		}
+	})
+}
+
+// A node without the leader gets no new entries. It has caught up only when it has the leader again.
+func TestNodeWithoutTheLeaderHasNotCaughtUp(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newLinkedCluster(t, 1, tick)
+		group := func(id uint64) *node.Group { return c.nodes[id].Group(1) }
+		c.within("all nodes serve", func() bool {
+			return group(1).Ready() == nil && group(2).Ready() == nil && group(3).Ready() == nil
+		})
+		leader := group(1).Leader()
+		cutOff := leader%3 + 1
+		for _, ends := range [][2]uint64{{cutOff, leader}, {leader, cutOff}} {
+			c.links[ends].set(true)
+		}
+		c.within("the follower has lost the leader", func() bool { return group(cutOff).Leader() == 0 })
+		r, err := group(leader).Propose(background(t), number(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		caughtUp := make(chan error, 1)
+		go func() { caughtUp <- group(cutOff).CatchUp(background(t)) }()
+		for _, ends := range [][2]uint64{{cutOff, leader}, {leader, cutOff}} {
+			c.links[ends].set(false)
+		}
+		if err := <-caughtUp; err != nil {
+			t.Fatal(err)
+		}
+		if s := group(cutOff).Status(); s.Applied < r.Index {
+			t.Errorf("the node has caught up with entry %d applied, and command %d was acknowledged before", s.Applied, r.Index)
+		}
+	})
+}

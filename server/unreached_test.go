@@ -1,0 +1,152 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+)
+
+// blockingDialer is the dialer of one node, which can be kept from one address.
+type blockingDialer struct {
+	network server.Dialer
+
+	mu      sync.Mutex
+	blocked string
+	conns   map[string][]net.Conn // by address
+}
+
+func (d *blockingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := d.network.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if address == d.blocked {
+		return nil, errors.Join(errors.New("no route"), conn.Close())
+	}
+	d.conns[address] = append(d.conns[address], conn)
+	return conn, nil
+}
+
+// block closes the connections to an address and refuses new ones; "" ends that.
+func (d *blockingDialer) block(address string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.blocked = address
+	for _, conn := range d.conns[address] {
+		conn.Close()
+	}
+}
+
+// partialPartition is a cluster of three in which one follower and the leader do not reach each other. Both reach the third node,
+// so the leader stays.
+type partialPartition struct {
+	leader, apart, third *config.Config
+	heal                 func()
+}
+
+func newPartialPartition(t *testing.T) partialPartition {
+	t.Helper()
+	configs := threeConfigs(t)
+	var servers []*server.Server
+	var dialers []*blockingDialer
+	for _, cfg := range configs {
+		cfg.Limits.RequestTimeout = config.Default().Limits.RequestTimeout
+		d := &blockingDialer{network: nettest.Dialer(t), conns: map[string][]net.Conn{}}
+		dialers = append(dialers, d)
+		servers = append(servers, serveWith(t, cfg, counterService(), server.Options{Dialer: d}))
+	}
+	for _, s := range servers {
+		awaitReady(t, s)
+	}
+	leader := int(servers[0].Node().Group(1).Leader()) - 1
+	apart, third := (leader+1)%3, (leader+2)%3
+	dialers[leader].block(configs[apart].Self().Peer)
+	dialers[apart].block(configs[leader].Self().Peer)
+	await(t, "the follower without the leader is not ready", func() bool {
+		code, _ := get(t, configs[apart], "/readyz")
+		return code != http.StatusOK
+	})
+	if now := servers[third].Node().Group(1).Leader(); now != configs[leader].Node.ID {
+		t.Fatalf("node %d leads, want %d still", now, configs[leader].Node.ID)
+	}
+	return partialPartition{configs[leader], configs[apart], configs[third], func() {
+		dialers[leader].block("")
+		dialers[apart].block("")
+	}}
+}
+
+// A balancer must learn that a node cannot reach the leader, and only of that node.
+func TestNodeApartFromTheLeaderIsNotReady(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		p := newPartialPartition(t)
+		if code, why := get(t, p.apart, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "no leader") {
+			t.Errorf("/readyz of the node without the leader: %d %q", code, why)
+		}
+		for _, cfg := range []*config.Config{p.leader, p.third} {
+			if code, why := get(t, cfg, "/readyz"); code != http.StatusOK {
+				t.Errorf("/readyz of node %d: %d %q", cfg.Node.ID, code, why)
+			}
+		}
+		p.heal()
+		await(t, "the node is ready again", func() bool {
+			code, _ := get(t, p.apart, "/readyz")
+			return code == http.StatusOK
+		})
+	})
+}
+
+// The Go client leaves a node that cannot reach the leader at once, also with a write that it may not send twice.
+func TestClientLeavesANodeApartFromTheLeader(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		p := newPartialPartition(t)
+		open := func() *client.Client { return openClient(t, p.apart.Self().Client, p.third.Self().Client) }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // on the virtual clock
+		defer cancel()
+		if r, err := open().Write(ctx, client.Command("incr")); err != nil || string(r.Answer) != ":1\r\n" {
+			t.Fatalf("write: %q, %v", r.Answer, err)
+		}
+		if r, err := open().Read(ctx, client.Command("get")); err != nil || string(r.Answer) != ":1\r\n" {
+			t.Errorf("read: %q, %v", r.Answer, err)
+		}
+		if _, err := open().OpenSession(ctx); err != nil {
+			t.Errorf("session: %v", err)
+		}
+	})
+}
+
+// A client that knows only such a node can read that node's own state. It learns that its writes are not applied.
+func TestOnlyAddressIsApartFromTheLeader(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		p := newPartialPartition(t)
+		c := openClient(t, p.apart.Self().Client)
+		if _, err := c.Group(1).Read(t.Context(), client.Command("get"), client.Stale(0)); err != nil {
+			t.Errorf("a read of the node's own state: %v", err)
+		}
+		if _, err := c.Write(t.Context(), client.Command("incr")); !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown) {
+			t.Errorf("write: %v, want it to be surely not applied", err)
+		}
+		redis := dial(t, p.apart)
+		if redis.send("incr\r\n"); !strings.HasPrefix(redis.line(), "-CLUSTERDOWN") {
+			t.Error("a Redis client is not told that there is no leader")
+		}
+		p.heal()
+		if r, err := c.Write(t.Context(), client.Command("incr")); err != nil || string(r.Answer) != ":1\r\n" {
+			t.Errorf("write with the leader again: %q, %v", r.Answer, err)
+		}
+	})
+}
