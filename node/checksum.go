@@ -15,40 +15,43 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Replicas of a group that answer one command in different ways have different states, and nothing in raft notices. So
-// each replica sums up the answers of its state machine over blocks of the log, tells the others, and compares. A block
-// ends at the same index everywhere, and says nothing about those before it: a replica that has loaded a snapshot takes
-// part again from the next block on.
+// Replicas that answer the same command differently have diverged, and raft does not notice. So each
+// replica computes a checksum of its state machine's answers for each block of the log, sends it to the
+// other members, and compares. Blocks end at the same indexes on all members, and a checksum does not
+// depend on earlier blocks, so a replica that has loaded a snapshot takes part again from the next block
+// on.
 
 // checkEntries is the size of a block, in log entries.
 const checkEntries = 1024
 
-// checkEvery says which entries of a block count: states that differ show in many answers, and to sum up all of them costs more
-// than 1 % of the throughput.
+// checkEvery is the sampling interval: only every checkEvery-th entry is checksummed. Diverged states
+// show in many answers, and checksumming all of them costs more than 1 % of the throughput.
 const checkEvery = 8
 
-// checksKept is how many blocks of each member a replica remembers, for those that are told late.
+// checksKept is how many checksums of each member a replica keeps, since members report a block at
+// different times.
 const checksKept = 8
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checkedMachine sums up what a state machine answers. The apply stage owns it.
+// checkedMachine checksums the answers of a state machine. The apply stage owns it.
 type checkedMachine struct {
 	statemachine.Machine
-	report func(index uint64, sum uint64) // of a whole block, by its last index
-	block  uint64
-	sum    uint32
-	count  uint32
-	part   bool // the beginning of the block is missing
-	// resumed says that the state is that of a snapshot or of the disk: what was applied before the next command is not summed up.
+	report  func(index uint64, sum uint64) // called for each complete block, with its last index
+	block   uint64
+	sum     uint32
+	count   uint32
+	partial bool // the beginning of the block is missing
+	// resumed says that the state was just loaded from a snapshot or from disk, so the checksum lacks
+	// the commands before the next one.
 	resumed bool
 }
 
 func (m *checkedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
 	if block := (meta.Index - 1) / checkEntries; m.resumed {
-		m.block, m.part, m.resumed = block, true, false
+		m.block, m.partial, m.resumed = block, true, false
 	} else if block != m.block {
-		m.end(block)
+		m.finishBlock(block)
 	}
 	answer, err := m.Machine.Apply(meta, command)
 	if meta.Index%checkEvery != 0 {
@@ -60,19 +63,19 @@ func (m *checkedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, 
 	return answer, err
 }
 
-// end begins another block.
-func (m *checkedMachine) end(next uint64) {
-	if !m.part && m.count > 0 {
+// finishBlock reports the current block, if it is complete, and starts block next.
+func (m *checkedMachine) finishBlock(next uint64) {
+	if !m.partial && m.count > 0 {
 		sum := uint64(m.count)<<32 | uint64(m.sum)
 		if h, ok := m.Machine.(statemachine.Hasher); ok {
 			sum ^= h.Hash()
 		}
 		m.report((m.block+1)*checkEntries, sum)
 	}
-	m.block, m.sum, m.count, m.part = next, 0, 0, false
+	m.block, m.sum, m.count, m.partial = next, 0, 0, false
 }
 
-// Freeze passes on the capability of the machine.
+// Freeze forwards to the wrapped machine, if that can freeze.
 func (m *checkedMachine) Freeze() func(io.Writer) error { return statemachine.FreezeOf(m.Machine) }
 
 // Unwrap returns the machine, which may keep its state on disk.
@@ -87,12 +90,12 @@ func (m *checkedMachine) Restore(r io.Reader) error {
 type checks struct {
 	mu struct {
 		sync.Mutex
-		sums    map[uint64]map[uint64]uint64 // by member, this one too, and index
+		sums    map[uint64]map[uint64]uint64 // by member (including this one), then by index
 		differs map[uint64]uint64            // members that differ from this one, and since which index
 	}
 }
 
-// checked makes a machine whose answers are compared with those of the other members.
+// checked wraps a machine so that its answers are compared with those of the other members.
 func (g *Group) checked(machine statemachine.Machine) *checkedMachine {
 	return &checkedMachine{Machine: machine, report: func(index, sum uint64) {
 		g.compare(g.node.id(), index, sum)
@@ -105,18 +108,18 @@ func (g *Group) checked(machine statemachine.Machine) *checkedMachine {
 	}}
 }
 
-// compare takes the sum of a member for the block that ends at an index.
+// compare records a member's checksum for the block that ends at index, and reports members that differ.
 func (g *Group) compare(member, index, sum uint64) {
 	self := g.node.id()
 	g.checks.mu.Lock()
-	if g.node.programs.differ() { // and so may answers, which get another field in an upgrade
+	if g.node.programs.differ() { // during an upgrade answers may differ too, by a new field
 		clear(g.checks.mu.sums)
 		g.checks.mu.Unlock()
 		return
 	}
 	if member != self && !drive.IsMember(g.drive.Applier.Membership().State, member) {
 		g.checks.mu.Unlock()
-		return // it has left the group, so forget would not be called for it again
+		return // it has left the group, and forget would never remove the entry
 	}
 	news := g.checks.addLocked(member, index, sum, self)
 	g.checks.mu.Unlock()
@@ -133,7 +136,7 @@ const differenceAdvice = "the state machine depends on something besides its com
 	"map, or the memory of a machine is damaged; find it with package smtest, start a program without the fault, and " +
 	"replace the member that differs from the majority"
 
-// addLocked returns the members that turn out to differ from this one.
+// addLocked records a checksum and returns the members that are newly found to differ from this one.
 func (c *checks) addLocked(member, index, sum, self uint64) (news []uint64) {
 	if c.mu.sums == nil {
 		c.mu.sums, c.mu.differs = map[uint64]map[uint64]uint64{}, map[uint64]uint64{}
@@ -162,7 +165,8 @@ func (c *checks) addLocked(member, index, sum, self uint64) (news []uint64) {
 	return news
 }
 
-// forget drops what members have told that have left: they may have another state when they are added again.
+// forget drops the checksums of members that have left: they may have a different state when they are
+// added again.
 func (c *checks) forget(left []uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -172,7 +176,7 @@ func (c *checks) forget(left []uint64) {
 	}
 }
 
-// differing tells which members have another state than this one, "" when none is known to.
+// differing describes which members are known to have a different state than this one, "" if none is.
 func (g *Group) differing() string {
 	g.checks.mu.Lock()
 	defer g.checks.mu.Unlock()

@@ -7,9 +7,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// machineClocks returns how the clocks of this machine are read, at the price of one time.Now. No other call
-// is needed to notice that the machine was suspended: the operating system then moves the wall clock on,
-// by as much as CLOCK_BOOTTIME of Linux, and the monotonic clock of Go stands still or moves with it.
+// machineClocks returns a function that reads this machine's clocks with one time.Now. That is enough to
+// notice that the machine was suspended: the operating system then advances the wall clock, by as much
+// as Linux's CLOCK_BOOTTIME, while Go's monotonic clock either stands still or advances with it.
 func machineClocks() func() clocks.Reading {
 	started := time.Now()
 	return func() clocks.Reading {
@@ -18,8 +18,8 @@ func machineClocks() func() clocks.Reading {
 	}
 }
 
-// ClockOffsets returns how far the wall clock of each other member is ahead of that of this node, less the time that its last
-// message took. A member that was not heard yet is missing.
+// ClockOffsets returns how far the wall clock of each other member is ahead of this node's, minus the
+// transit time of the member's last message. Members that have not been heard from yet are missing.
 func (n *Node) ClockOffsets() map[uint64]time.Duration {
 	offsets := map[uint64]time.Duration{}
 	for id, offset := range n.drive.Clock.Offsets() {

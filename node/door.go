@@ -205,7 +205,7 @@ func (d *door) findSuccessor() {
 		d.suspected = time.Time{}
 	case d.suspected.IsZero():
 		d.suspected = time.Now()
-	case slices.ContainsFunc(d.seeks(d.suspected.Add(doubtTimeouts*n.drive.ElectionTimeout())), replaces):
+	case slices.ContainsFunc(d.seeks(d.suspected.Add(contradictionTimeouts*n.drive.ElectionTimeout())), replaces):
 		_ = n.drive.EndLife(n.Groups()[0].id, fmt.Errorf("the cluster has gone on with another data directory of member %d", n.options.ID))
 	}
 }

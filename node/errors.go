@@ -13,90 +13,92 @@ import (
 // Errors of commands and reads. [AdviceOf] tells whether the command may have been applied, whether
 // the same bytes can be sent again, and to which node.
 var (
-	// ErrNoLeader: the group had no leader until the caller's context ended, or has not begun on this
-	// node, which [Group.Ready] tells. Not applied.
+	// ErrNoLeader: the group had no leader until the caller's context ended, or has not started on this
+	// node (see [Group.Ready]). Not applied.
 	ErrNoLeader = drive.ErrNoLeader
-	// ErrBehind: a read at an index waited until its context ended for this node to apply so much.
-	// Read later, or on another node.
+	// ErrBehind: the context of a read at an index ended before this node had applied that index. Read
+	// later, or on another node.
 	ErrBehind = drive.ErrBehind
 	// ErrOverloaded: the group has as many commands in flight as the options allow. Not applied;
 	// try again later, on any node.
 	ErrOverloaded = drive.ErrOverloaded
 	// ErrTooLarge: the command exceeds Options.CommandBytes. Not applied; it never will be.
 	ErrTooLarge = drive.ErrTooLarge
-	// ErrDiskFull: the leader's disk has no room for more commands. Not applied; reads go on, and
-	// writes are taken again by themselves when there is room.
+	// ErrDiskFull: the leader's disk has no room for more commands. Not applied; reads go on, and writes
+	// resume by themselves when there is room.
 	ErrDiskFull = drive.ErrDiskFull
 	// ErrClosed: the node is shutting down. Not applied; ask another node.
 	ErrClosed = drive.ErrClosed
 	// ErrGroupFailed: the group's state machine or its storage failed on this node; Status says
 	// why. Ask another node.
 	ErrGroupFailed = drive.ErrGroupFailed
-	// ErrQueryPanic: the state machine panicked on this read; the log has where. The group goes on,
-	// and the same read would end so on any node.
+	// ErrQueryPanic: the state machine panicked on this read; the node's log shows where. The group goes
+	// on, and the same read would panic on any node.
 	ErrQueryPanic = drive.ErrQueryPanic
-	// ErrGroupRemoved: the group was removed from the cluster, and its id never returns. Not applied.
-	// CreateGroup returns it too.
+	// ErrGroupRemoved: the group was removed from the cluster, and its id is never used again. Not
+	// applied. CreateGroup returns it too.
 	ErrGroupRemoved = apply.ErrGroupRemoved
-	// ErrSessionExpired: the session does not exist (any more): it was closed, not used for an hour,
-	// or made room for newer ones. This submission was not applied; whether an earlier one of the
-	// same sequence was cannot be found out any more. Open another session.
+	// ErrSessionExpired: the session does not exist (any more): it was closed, not used for an hour, or
+	// evicted for newer sessions. This submission was not applied; whether an earlier submission of the
+	// same sequence was applied can no longer be found out. Open another session.
 	ErrSessionExpired = apply.ErrSessionExpired
-	// ErrSequenceTooOld: the session has acknowledged the answer to this sequence, or given it up.
-	// This submission was not applied; an earlier one may have been.
+	// ErrSequenceTooOld: the session has acknowledged the answer to this sequence, or abandoned the
+	// sequence. This submission was not applied; an earlier one may have been.
 	ErrSequenceTooOld = apply.ErrSequenceTooOld
 	// ErrSessionFull: the session has 1,024 sequences or 1 MiB of answers that it has not
 	// acknowledged. This submission was not applied; repeat it under the same sequence with a newer
 	// acknowledgement.
 	ErrSessionFull = apply.ErrSessionFull
-	// ErrUnknown: the command was given to the log and its fate was not learned in time: it may
-	// have been applied, it may yet be, or never. Repeat it only if it can be applied twice.
+	// ErrUnknown: the command was proposed and its outcome was not learned in time. It may have been
+	// applied, may be applied later, or never. Repeat it only if applying it twice is harmless.
 	ErrUnknown = drive.ErrUnknown
 )
 
-// Errors of changes of the members and of transfers: each says that what was asked was not done. A
-// [ChangeError] says what stands.
+// Errors of membership changes and leadership transfers. Each means that the request was not carried
+// out. A [ChangeError] says which part of a change is in effect.
 var (
-	// ErrConflict: the membership is not the one that the change was decided on. Look at it again.
+	// ErrConflict: the membership is no longer the one that the change was based on. Read it again.
 	ErrConflict = drive.ErrConflict
 	// ErrChangePending: another change, or transfer, is under way. Ask again later.
 	ErrChangePending = drive.ErrChangePending
-	// ErrNoQuorum: with the members that answer now the new voters could commit nothing, or the
-	// present ones cannot. Start those that are down, or replace them, one after the other.
+	// ErrNoQuorum: too few members answer for the present voters, or the new ones, to commit anything.
+	// Start the members that are down, or replace them one at a time.
 	ErrNoQuorum = drive.ErrNoQuorum
-	// ErrInvalidChange: the change can never be made like this.
+	// ErrInvalidChange: the change can never be made as requested.
 	ErrInvalidChange = drive.ErrInvalidChange
-	// ErrTransferFailed: the voter that was to lead did not take over.
+	// ErrTransferFailed: the chosen voter did not become leader.
 	ErrTransferFailed = drive.ErrTransferFailed
 )
 
-// Errors of a node that has no part in a group, from Ready and from every call. Not applied.
+// Errors of a node that is not a member of a group, from Ready and from every call. Not applied.
 var (
 	// ErrNotAdded: this node waits until it is added to the group.
 	ErrNotAdded = drive.ErrNotAdded
-	// ErrRemoved: this node was a member of the group and is none any more; it can be stopped when the change that removed it
-	// has returned.
+	// ErrRemoved: this node was removed from the group. It can be stopped once the change that removed
+	// it has returned.
 	ErrRemoved = drive.ErrRemoved
 	// ErrRefused: the others know this member with another data directory. They may be another cluster with the same id: see
 	// [Node.MeetsNamesake].
 	ErrRefused = drive.ErrRefused
-	// ErrNewDisk: this node has lost its log, or the end of it, and does not have its member's part in the group again yet. It
-	// gets there by itself, unless the text says what a person has to do. While it waits to be a learner the error is
-	// ErrRefused too if the cluster looks for the member here, else ErrNotAdded. A learner serves calls, and only Ready returns it.
+	// ErrNewDisk: this node has lost its log, or the end of it, and has not fully rejoined the group
+	// yet. It rejoins by itself, unless the error's text says what an operator has to do. While the node
+	// waits to become a learner, the error also matches ErrRefused if the cluster expects the member at
+	// this address, and ErrNotAdded otherwise. Once the node is a learner it serves calls, and only
+	// Ready returns this error.
 	ErrNewDisk = drive.ErrNewDisk
 )
 
-// NotLeaderError says that a node that was asked as the leader is not. Not applied.
+// NotLeaderError says that a request for the leader reached a node that does not lead. Not applied.
 type NotLeaderError struct {
 	Leader uint64 // the node to ask, 0 = it is not known
 }
 
 func (e *NotLeaderError) Error() string { return e.Unwrap().Error() }
 
-// Unwrap returns the same error as the driver has it.
+// Unwrap returns the driver's form of the error.
 func (e *NotLeaderError) Unwrap() error { return &drive.NotLeaderError{Leader: e.Leader} }
 
-// public returns an error of the driver as callers of this package know it.
+// public converts an error of the driver to the type that this package exports.
 func public(err error) error {
 	if e, ok := errors.AsType[*drive.NotLeaderError](err); ok && !errors.Is(err, ErrUnknown) {
 		return &NotLeaderError{Leader: lifeid.Member(e.Leader)}
@@ -116,15 +118,15 @@ const (
 	Unknown
 )
 
-// Ask says where a command that ended with an error has a chance.
+// Ask says on which node a failed command is worth retrying.
 type Ask int
 
 const (
-	// AskNobody: the same bytes end the same everywhere, or must not be repeated.
+	// AskNobody: the command fails on every node, or must not be repeated.
 	AskNobody Ask = iota
 	// AskAnyone: the same or another node, a moment later.
 	AskAnyone
-	// AskAnother: another node; this one cannot.
+	// AskAnother: another node; this one cannot serve it.
 	AskAnother
 	// AskLeader: the node that Advice.Leader names.
 	AskLeader
@@ -134,20 +136,20 @@ const (
 type Advice struct {
 	// Outcome: may the command have been applied?
 	Outcome Outcome
-	// RetrySafe: the same bytes can be given to the cluster again and are not applied twice for it.
-	// A command of a session can be repeated under its sequence after any error but
-	// ErrSessionExpired; a read after any.
+	// RetrySafe: sending the same bytes again cannot apply the command twice. Regardless of this field,
+	// a command of a session can be repeated under its sequence after any error but ErrSessionExpired,
+	// and a read after any error.
 	RetrySafe bool
 	// Ask: which node is worth asking.
 	Ask Ask
-	// Leader is the node that leads, with AskLeader.
+	// Leader is the node that leads, if Ask is AskLeader.
 	Leader uint64
 }
 
-// AdviceOf says what the error of Wait, Propose, Read or another call of a group means. nil is
-// Applied; an error that is none of this package is Unknown, and not safe to repeat, unless it has
-// a method Advice() Advice: package server refuses commands with such errors. What the method Validate of a typed command
-// refuses is not applied.
+// AdviceOf says what the error of Wait, Propose, Read or another call of a group means. nil is Applied.
+// An error from outside this package is Unknown and not safe to repeat, unless it has a method Advice()
+// Advice, as the refusals of package server do. A typed command that its Validate method refuses is not
+// applied.
 //
 //	error              applied?  the same bytes again     ask
 //	ErrUnknown         perhaps   only if twice is harmless
@@ -175,8 +177,9 @@ type Advice struct {
 //	ChangeError        in part, if it has begun: yes, it goes on from there
 //	NotLeaderError     no        yes                      the leader it names, or anyone
 //
-// What is said of a command of a session is said of one submission of it; an earlier one of the same
-// sequence may have been applied. [Session] minds that, and callers of Group.GoSession do.
+// For a command of a session the advice covers only this submission; an earlier submission of the same
+// sequence may have been applied. [Session] takes care of that; callers of Group.GoSession must do so
+// themselves.
 func AdviceOf(err error) Advice {
 	if err == nil {
 		return Advice{Outcome: Applied}
@@ -209,7 +212,7 @@ func AdviceOf(err error) Advice {
 // AdviceOf.
 func OutcomeOf(err error) Outcome { return AdviceOf(err).Outcome }
 
-// isAny reports whether an error is one of these.
+// isAny reports whether err matches one of the given errors.
 func isAny(err error, these ...error) bool {
 	return slices.ContainsFunc(these, func(e error) bool { return errors.Is(err, e) })
 }
@@ -220,13 +223,13 @@ var (
 	ErrGroupExists = apply.ErrGroupExists
 	// ErrNoGroup: no group of that id was ever created.
 	ErrNoGroup = apply.ErrNoGroup
-	// ErrGroupID: the id is not one that a group can be created or removed under.
+	// ErrGroupID: no group can be created or removed under that id.
 	ErrGroupID = apply.ErrGroupID
 	// ErrTooManyGroups: there is no room for another group.
 	ErrTooManyGroups = apply.ErrTooManyGroups
 )
 
-// noRoomError is an ErrOverloaded. Its text is only made when somebody reads it: a cluster with too much to do refuses
+// noRoomError wraps ErrOverloaded. Its text is formatted lazily, because an overloaded cluster refuses
 // hundreds of thousands of commands a second.
 type noRoomError struct {
 	group    uint64

@@ -18,9 +18,11 @@ const (
 	// MembershipChanged: the configuration of the entry at Index is in force; Detail lists it.
 	MembershipChanged EventKind = "membership_changed"
 
-	// SnapshotCut: this node has written a snapshot up to Index, of Bytes, in Took. For Stood of it nothing was applied.
+	// SnapshotCut: this node has written a snapshot up to Index. It has Bytes and took Took, of which
+	// the state machine was paused for Stood.
 	SnapshotCut EventKind = "snapshot_cut"
-	// SnapshotPutOff: a snapshot is due here since an election timeout, and waits for the reason in Detail.
+	// SnapshotPutOff: a snapshot has been due on this node for an election timeout, and waits for the
+	// reason in Detail.
 	SnapshotPutOff EventKind = "snapshot_put_off"
 	// SnapshotSent: Peer has made the snapshot up to Index durable.
 	SnapshotSent EventKind = "snapshot_sent"
@@ -28,20 +30,22 @@ const (
 	SnapshotReceived EventKind = "snapshot_received"
 	// SnapshotRestored: the state machine holds the snapshot up to Index that a leader sent.
 	SnapshotRestored EventKind = "snapshot_restored"
-	// SnapshotFailed: one of these did not happen; Detail says which and why. It is tried again.
+	// SnapshotFailed: writing, sending, receiving or restoring a snapshot failed; Detail says which and
+	// why. It is retried.
 	SnapshotFailed EventKind = "snapshot_failed"
 
 	// DamageFound: the group's log or a snapshot of it cannot be read; Detail says where.
 	DamageFound EventKind = "damage_found"
-	// DamageMended: what was missing in the log up to Index came from Peer.
+	// DamageMended: the entries missing from the log up to Index were fetched from Peer.
 	DamageMended EventKind = "damage_mended"
-	// LogRenewed: this node has begun a new log, and takes its member's place again as a learner first; Detail says why.
+	// LogRenewed: this node has started a new log and rejoins as the same member, first as a learner;
+	// Detail says why.
 	LogRenewed EventKind = "log_renewed"
 	// GroupFenced is not reported any more: see LogRenewed.
 	GroupFenced EventKind = "group_fenced"
 	// GroupUnfenced is not reported any more.
 	GroupUnfenced EventKind = "group_unfenced"
-	// DiskFull: this node takes no commands until there is room.
+	// DiskFull: this node accepts no commands until its disk has room.
 	DiskFull EventKind = "disk_full"
 	// DiskRoom: there is room again.
 	DiskRoom EventKind = "disk_room"
@@ -49,33 +53,33 @@ const (
 	DiskHung EventKind = "disk_hung"
 	// DiskReturned: that sync has returned.
 	DiskReturned EventKind = "disk_returned"
-	// SlowStage: the stage that Detail names, [StageApply], [StageLog] or [StageLoop], has taken
-	// longer for one step than Options.SlowStage, namely Took.
+	// SlowStage: one step of a stage took Took, which is longer than Options.SlowStage. Detail names the
+	// stage: [StageApply], [StageLog] or [StageLoop].
 	SlowStage EventKind = "slow_stage"
 
-	// GroupStarted: the group takes part, from Term and Index on.
+	// GroupStarted: the group has started on this node, at Term and Index.
 	GroupStarted EventKind = "group_started"
 	// GroupFailed: the group has stopped on this node alone; Detail says why.
 	GroupFailed EventKind = "group_failed"
 	// GroupStopped: the group was stopped on purpose.
 	GroupStopped EventKind = "group_stopped"
 
-	// ReplicasDiffer: the state machine of Peer has answered the same commands in another way than the one here, in the
-	// block of the log that ends at Index; Detail says what to do.
+	// ReplicasDiffer: the state machines of Peer and of this node have answered the same commands
+	// differently, in the block of the log that ends at Index; Detail says what to do.
 	ReplicasDiffer EventKind = "replicas_differ"
 
 	// PeerUp: the connections to Peer are established.
 	PeerUp EventKind = "peer_up"
 	// PeerLost: a connection to Peer broke.
 	PeerLost EventKind = "peer_lost"
-	// PeerRefused: Peer wanted to connect and must not, or it refuses this node; Detail says which,
-	// why, and what to do.
+	// PeerRefused: this node refused a connection from Peer, or Peer refuses this node; Detail says
+	// which, why, and what to do.
 	PeerRefused EventKind = "peer_refused"
 )
 
 // The stages that a SlowStage event names in its Detail.
 const (
-	StageApply = "apply" // the state machine, for what one step of the apply stage held
+	StageApply = "apply" // the state machine, for one step of the apply stage
 	StageLog   = "log"   // one write of the log with its sync
 	StageLoop  = "loop"  // one pass of an event loop over the groups that had something to do
 )
@@ -90,32 +94,32 @@ type Event struct {
 	Index  uint64        `json:"index,omitempty"`
 	Bytes  int64         `json:"bytes,omitempty"`
 	Took   time.Duration `json:"took_ns,omitempty"`
-	Stood  time.Duration `json:"stood_ns,omitempty"` // of Took: no command was applied
+	Stood  time.Duration `json:"stood_ns,omitempty"` // the part of Took in which no command was applied
 	Detail string        `json:"detail,omitempty"`   // for a human
-	// Missed is how many events this subscription has dropped between the one before and this.
+	// Missed is how many events the subscription dropped between the previous event and this one.
 	Missed uint64 `json:"missed,omitempty"`
 }
 
-// Subscription receives the events of a node from the moment of Subscribe on. What happens while
-// its channel is full is dropped and counted: a subscriber that does not read costs the node no
-// memory and no time. Events of one group come in the order in which they happened.
+// Subscription receives the events of a node from the call of Subscribe on. While its channel is full,
+// events are dropped and counted, so a subscriber that does not read costs the node no memory and no
+// time. The events of one group arrive in the order in which they happened.
 type Subscription struct {
 	// C yields the events. It is closed by Close, and when the node has closed.
 	C <-chan Event
 
 	source *events
-	// mu keeps the sends of several stages in order and apart from the close of the channel. No
-	// send waits, so it is never held for long.
+	// mu orders the sends of the stages and keeps them from racing with the close of the channel. Sends
+	// never block, so it is never held for long.
 	mu struct {
 		sync.Mutex
 		out    chan Event
-		missed uint64 // since the last event that had room
+		missed uint64 // dropped since the last delivered event
 		closed bool
 	}
 	dropped atomic.Uint64
 }
 
-// Dropped returns how many events had no room.
+// Dropped returns how many events were dropped because the channel was full.
 func (s *Subscription) Dropped() uint64 { return s.dropped.Load() }
 
 // Close ends the subscription and closes C; what is in C can still be read. It is idempotent.
@@ -146,24 +150,25 @@ func (s *Subscription) offer(e Event) {
 	}
 }
 
-// events hands what happens to the subscriptions. Without any, an event costs one load.
+// events delivers events to the subscriptions. Without subscriptions an event costs one atomic load.
 type events struct {
 	// subscriptions is replaced as a whole; nil = there are none.
 	subscriptions atomic.Pointer[[]*Subscription]
 	mu            struct {
 		sync.Mutex
-		closed bool // the node is; held by whoever replaces subscriptions
+		closed bool // the node has closed; mu also guards replacing subscriptions
 	}
-	// peers are those that are told to be up. They are the transport's: it calls one at a time.
+	// peers holds the peers that were last reported as up. Only the transport's callbacks use it, and
+	// they run one at a time.
 	peers map[uint64]struct{}
 }
 
 // subscriptionsMax bounds what one event can cost.
 const subscriptionsMax = 64
 
-// Subscribe returns a subscription whose channel holds so many events, at least 1. When the node
-// has closed, or has 64 subscriptions already, the channel is closed from the beginning. It must be
-// closed by its owner.
+// Subscribe returns a subscription whose channel buffers the given number of events, at least 1. If the
+// node has closed, or has 64 subscriptions already, the channel is closed from the start. The caller
+// must close the subscription.
 func (n *Node) Subscribe(buffer int) *Subscription { return n.events.add(buffer) }
 
 // emit tells the subscribers what has happened. It never waits, and may be called from any stage.
@@ -186,7 +191,8 @@ func (v *events) emit(e Event) {
 	}
 }
 
-// up notes that a peer is connected. One that was up before has been lost meanwhile.
+// up reports that a peer is connected. If the peer was up already, its old connection broke, which is
+// reported first.
 func (v *events) up(peer uint64) {
 	if _, was := v.peers[peer]; was {
 		v.emit(Event{Kind: PeerLost, Peer: peer})
@@ -198,8 +204,8 @@ func (v *events) up(peer uint64) {
 	v.emit(Event{Kind: PeerUp, Peer: peer})
 }
 
-// lost notes that something sent to a peer is lost. The transport says so for each of the streams
-// that break together, and for a queue that was full; one event for a connection is enough.
+// lost is called when a frame for a peer may have been lost. The transport reports that for each stream
+// of a broken connection, and for a full queue; only one event is emitted for each connection.
 func (v *events) lost(peer uint64, connected bool) {
 	if _, was := v.peers[peer]; was && !connected {
 		delete(v.peers, peer)
@@ -232,7 +238,7 @@ func (v *events) remove(s *Subscription) {
 	}
 }
 
-// close ends all subscriptions; the stages have ended.
+// close ends all subscriptions. The stages must have ended.
 func (v *events) close() {
 	v.mu.Lock()
 	v.mu.closed = true

@@ -9,44 +9,48 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// Whether a first member with an empty directory begins a new cluster.
+// When an initial member with an empty directory starts a new cluster
 //
-// It looks the same whether the cluster is new, or lives and this directory was lost. A second cluster of the
-// same name takes writes that are not found again, so the node asks every node that its options name, and
-// begins only when
+// An empty directory looks the same whether the cluster is new, or exists and this directory was lost. A
+// second cluster of the same name would accept writes that are later lost. So the node asks every node
+// that its options name, and starts a cluster only when
 //
-//  1. no node refuses it, as removed or for its other directory, and none says that anything has happened;
-//  2. the other first members say that nothing has (founding.go of package drive has why all of them must);
-//  3. each of Options.Others, the nodes that joined or are to join, says the same, or was out of reach for
-//     joinTimeouts.
+//  1. no node refuses it (as removed, or as known with another directory), and no node reports any
+//     history;
+//  2. all other initial members report no history (founding.go of package drive explains why all must);
+//  3. each of Options.Others, the nodes that joined or will join, reports no history too, or was
+//     unreachable for joinTimeouts.
 //
-// The third is a compromise. When the first members were replaced, only those that joined know the cluster,
-// and they may be down just now. But a file may also name machines that are not installed yet, and these must
-// not hold a new cluster up for ever. So a node that can be reached is waited for however long its answer
-// takes, and one that cannot is given the time of a restart. A first member tells the others that nothing
-// has happened only when it would begin itself as far as 1 and 3 go: what one of them has found out counts for all.
+// The third rule is a compromise. If the initial members were replaced, only the nodes that joined know
+// the cluster, and they may be down just now. But a file may also name machines that are not installed
+// yet, and those must not block a new cluster for ever. So the node waits without limit for the answer
+// of a reachable node, and gives an unreachable node the time of a restart. An initial member reports
+// "no history" to the others only when rules 1 and 3 hold for itself, so what one of them finds out
+// stops all of them.
 
-// joinTimeouts is for how many election timeouts a new cluster waits for nodes that are to join and cannot be
-// reached: 15 s with the defaults.
+// joinTimeouts is how many election timeouts a new cluster waits for unreachable nodes of
+// Options.Others: 15 s with the defaults.
 const joinTimeouts = 15
 
-// A cluster that was begun beside one that lives
+// When a cluster was started beside an existing one
 //
-// All nodes that know better may have been out of reach, or in no file that this node has. They find it once they
-// run: they dial the members of their own cluster and the nodes of their options. So for doubtTime after this node
-// has begun a new cluster it listens to nodes that are no members of it. When one refuses this node, or tells of
-// members without it, the life of this node is over. What was written here stays on the disk, beside the next log.
+// All nodes of the existing cluster may have been unreachable, or missing from this node's file. They
+// find this node once they run, because they dial the members of their own cluster and the nodes of
+// their options. So for foreignWatchTime after this node has started a new cluster, it listens to
+// strangers: nodes that are not members. If a stranger refuses this node, or reports a membership
+// without it, this node's life ends. What was written here stays on the disk, beside the next log.
 //
-// A member of an old cluster does not go by this: a stranger with a wrong address in its file must not stop it. Nor
-// does one that was just removed and has not applied that: such a node has no leader for long, and hears of it otherwise
-// (membershipLoop.askWhetherRemoved), hence doubtTimeouts. A node that was a member and has left is no stranger: it may have seen
-// this one leave, and not that it was added again.
+// A member of an older cluster ignores strangers, so that a wrong address in a stranger's file cannot
+// stop it. The rule must not stop a member that was just removed and has not applied the removal,
+// either. Such a member soon has no leader, and learns of its removal from
+// membershipLoop.askWhetherRemoved; hence contradictionTimeouts. A former member is not a stranger: it
+// may have seen this node leave, and not seen that it was added again.
 const (
-	doubtTime     = time.Hour
-	doubtTimeouts = 2 // election timeouts for which a contradiction must last
+	foreignWatchTime      = time.Hour
+	contradictionTimeouts = 2 // election timeouts for which a contradiction must last
 )
 
-// checkForeignCluster stops groups that this node has begun by mistake.
+// checkForeignCluster stops groups that this node has started by mistake.
 func (s *membershipLoop) checkForeignCluster() {
 	s.node.groups.each(func(g *Group) {
 		why := g.contradiction()
@@ -56,18 +60,18 @@ func (s *membershipLoop) checkForeignCluster() {
 			delete(s.contradictedSince, g.id)
 		case !known:
 			s.contradictedSince[g.id] = time.Now()
-		case time.Since(since) >= doubtTimeouts*s.node.drive.ElectionTimeout():
+		case time.Since(since) >= contradictionTimeouts*s.node.drive.ElectionTimeout():
 			delete(s.contradictedSince, g.id)
 			g.giveUp(why)
 		}
 	})
 }
 
-// contradiction returns what a node that is no member says against a group that was begun here a while ago, and asks
-// those that have said nothing yet.
+// contradiction returns a stranger's evidence that a recently founded group was started by mistake, ""
+// if there is none. It also asks the strangers that have not answered yet.
 func (g *Group) contradiction() string {
 	n, begun := g.node, g.founded.Load()
-	if begun == nil || time.Since(*begun) > doubtTime || g.leader() == 0 || g.drive.NodeRemoved() ||
+	if begun == nil || time.Since(*begun) > foreignWatchTime || g.leader() == 0 || g.drive.NodeRemoved() ||
 		g.drive.Failure() != nil {
 		return ""
 	}
@@ -92,14 +96,15 @@ func (g *Group) contradiction() string {
 	return ""
 }
 
-// mayHaveBeenIn reports whether this node can be a former member of the cluster of a stranger. A cluster that has only first
-// members, and remembers no removal, began apart from this one and is no reason to stop.
+// mayHaveBeenIn reports whether this node can be a former member of a stranger's cluster. A cluster that
+// has only its initial members, and remembers no removal, started independently of this one and is no
+// reason to stop.
 func (g *Group) mayHaveBeenIn(stranger uint64) bool {
 	a, ok := g.membersAt(stranger)
 	return ok && !a.Now.neverGrew() && (len(a.Unplaced) < len(a.Now.all()) || len(a.Now.Removed) > 0)
 }
 
-// giveUp stops a group that was begun by mistake.
+// giveUp stops a group that was started by mistake.
 func (g *Group) giveUp(why string) {
 	g.drive.Fail(g.node.drive.EndLife(g.id, fmt.Errorf("this node began a new cluster while another one of this name lives, "+
 		"and what was written here is not there: %s", why)))

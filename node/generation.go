@@ -11,39 +11,40 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// A cluster that was restored or recovered has another generation than a node that is new to it. A node without
-// data belongs to no life of the cluster yet, so it takes on the generation of a node that it meets, and the later
-// one if it meets several: what it may hear from an earlier one is history. With the first entry, vote or snapshot
-// that it keeps it belongs to its generation for good.
+// A cluster that was restored or recovered has a different generation than a node that is new to it. A
+// node without data belongs to no generation yet, so it adopts the generation of a node that it meets.
+// If it meets several it adopts the latest, since earlier generations are obsolete. Once the node has
+// stored an entry, a vote or a snapshot, its generation is fixed.
 
 var (
 	_ transport.Adopter        = handler{}
 	_ transport.ClusterHandler = handler{}
 )
 
-// openGeneration reads which generation of the cluster the data directory belongs to. The log has locked the
-// directory, so nobody else changes that any more.
+// openGeneration reads which generation of the cluster the data directory belongs to. The log has locked
+// the directory, so no other process can change the generation any more.
 func (n *Node) openGeneration() error {
 	g, err := generation.Read(n.options.Dir)
 	n.generation.Store(&g)
 	return err
 }
 
-// Generation names the life of the cluster that this node's data belongs to: "" until the cluster is restored from a
-// backup or recovered without its majority. Nodes of other generations are refused.
+// Generation returns the generation of the cluster that this node's data belongs to. It is "" until the
+// cluster is restored from a backup or recovered without its majority. Nodes of other generations are
+// refused.
 func (n *Node) Generation() string { return string(*n.generation.Load()) }
 
 var errHasData = errors.New("the node has data")
 
-// PeerOfCluster notes a peer whose data is of another life of this cluster.
+// PeerOfCluster records a peer whose data belongs to another generation of this cluster.
 func (h handler) PeerOfCluster(peer uint64, identity string) {
 	if cluster, g := generation.Split(identity); cluster == h.node.options.ClusterID {
-		h.node.lives.meet(peer, g)
+		h.node.generations.meet(peer, g)
 	}
 }
 
-// AdoptCluster takes on a later generation of the cluster, as long as this node has nothing of the present one.
-// Everything that a node keeps goes through the log writer, which therefore decides.
+// AdoptCluster adopts a later generation of the cluster, unless this node has stored something in its
+// present one. The check runs on the log writer, because everything that a node stores goes through it.
 func (h handler) AdoptCluster(identity string) bool {
 	n := h.node
 	cluster, g := generation.Split(identity)
@@ -51,7 +52,7 @@ func (h handler) AdoptCluster(identity string) bool {
 		return false
 	}
 	err := n.onLog(func() error {
-		lostLog := n.renewal.lostLog != nil && n.drive.Ending() != nil // it may be mounted late
+		lostLog := n.renewal.lostLog != nil && n.drive.Ending() != nil // the log's disk may just be mounted late
 		if lostLog || len(n.wal().Groups()) > 0 || len(n.snaps.Groups()) > 0 || len(n.snaps.PartialGroups()) > 0 {
 			return errHasData
 		}
@@ -66,13 +67,14 @@ func (h handler) AdoptCluster(identity string) bool {
 	return err == nil
 }
 
-// lives are the generations of the peers that this node has met and cannot talk to, because its own is another one.
-type lives struct {
+// peerGenerations records the peers that this node cannot talk to because they belong to another
+// generation.
+type peerGenerations struct {
 	mu sync.Mutex
 	of map[uint64]generation.ID // by peer
 }
 
-func (l *lives) meet(peer uint64, g generation.ID) {
+func (l *peerGenerations) meet(peer uint64, g generation.ID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.of == nil {
@@ -81,15 +83,16 @@ func (l *lives) meet(peer uint64, g generation.ID) {
 	l.of[peer] = g
 }
 
-func (l *lives) forget(peer uint64) {
+func (l *peerGenerations) forget(peer uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.of, peer)
 }
 
-// besides says what to do when peers of another generation than this node's may be why it has no leader, "" when there are
-// none. Nobody can tell from here which of the lives is to go on, so it names both ways.
-func (l *lives) besides(own generation.ID) string {
+// advice says what to do when peers of another generation may be the reason why this node has no leader,
+// "" if there are no such peers. The node cannot know which generation is meant to go on, so the text
+// covers both cases.
+func (l *peerGenerations) advice(own generation.ID) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var latest generation.ID

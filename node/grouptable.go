@@ -10,9 +10,8 @@ import (
 
 const groupShards = 256
 
-// groupTable is the groups of a node by their ids. The transport looks a group up for each frame
-// without a lock; a change copies one shard, so that ten thousand groups can come one after the
-// other.
+// groupTable maps ids to the groups of a node. Lookups take no lock, because the transport does one for
+// each frame. A change copies only one shard, so that adding ten thousand groups one by one stays cheap.
 type groupTable struct {
 	shards [groupShards]atomic.Pointer[map[uint64]*Group]
 	change sync.Mutex
@@ -55,7 +54,7 @@ func (t *groupTable) replace(id uint64, change func(map[uint64]*Group)) {
 	place.Store(&shard)
 }
 
-// each calls visit for every group that is there all the time, in no order.
+// each calls visit, in no order, for every group that is in the table during the whole call.
 func (t *groupTable) each(visit func(*Group)) {
 	for i := range t.shards {
 		if shard := t.shards[i].Load(); shard != nil {
@@ -66,7 +65,7 @@ func (t *groupTable) each(visit func(*Group)) {
 	}
 }
 
-// list returns the groups by id.
+// list returns the groups, sorted by id.
 func (t *groupTable) list() []*Group {
 	var list []*Group
 	t.each(func(g *Group) { list = append(list, g) })

@@ -136,5 +136,5 @@ func (n *Node) apart() string {
 		return fmt.Sprintf("; this node refuses others (%s), whose data directories are not those that it knows: if they were restored "+
 			"again, stop all nodes, put their directories aside, and restore each with the same, new --attempt", listed(ids))
 	}
-	return n.lives.besides(*n.generation.Load())
+	return n.generations.advice(*n.generation.Load())
 }

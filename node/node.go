@@ -24,18 +24,19 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// readyChannelSize is the capacity of the Ready channel. Loops stop collecting before it is full.
+// readyChannelSize is the capacity of the Ready channel. The event loops stop collecting Readys before
+// it is full.
 const readyChannelSize = 4096
 
 // Node hosts the groups of one process over one log, one snapshot store and one transport.
 type Node struct {
 	options      Options
 	log          *slog.Logger
-	flushLog     func() // writes what waits in the log
+	flushLog     func() // writes the log lines that are still queued
 	snaps        *snap.Store
 	transport    *transport.Transport
 	drive        *drive.Node
-	fetches      chan struct{} // one token for each read for a damaged peer
+	fetches      chan struct{} // semaphore for the disk reads that serve peers
 	startupBatch startupBatch
 	control      *control
 	reconciler   *groupReconciler
@@ -54,7 +55,7 @@ type Node struct {
 	lifecycle
 }
 
-// stages are what a command passes on its way.
+// stages are the goroutines that a command passes through.
 type stages struct {
 	workers  []*worker
 	ready    chan drive.Ready // the Ready channel
@@ -62,32 +63,32 @@ type stages struct {
 	pool     *pool // runs the apply stages
 }
 
-// budgets bound what all groups have accepted and not finished.
+// budgets bound the commands that all groups together have accepted and not finished.
 type budgets struct {
 	inflight  budget
-	forwarded budget // the same of what other nodes forward
+	forwarded budget // for commands that other nodes forward
 }
 
-// others is what a node knows of the other ones.
+// others holds what a node knows about the other nodes.
 type others struct {
-	registry       *registry       // where they are
-	membershipLoop *membershipLoop // keeps that up to date
-	refusals       refusals        // of this node, by them
+	registry       *registry       // their addresses
+	membershipLoop *membershipLoop // keeps the registry up to date
+	refusals       refusals        // why they refuse this node
 	programs       *programs       // which commands they know
-	lives          lives           // of the cluster, that they belong to and this node does not
+	generations    peerGenerations // of the peers whose generation is not this node's
 }
 
-// spares is the memory of calls that have ended, for the next ones.
+// spares recycles the memory of finished calls.
 type spares struct {
 	signals sync.Pool // channels
-	calls   sync.Pool // calls that nothing else holds
+	calls   sync.Pool // calls that nothing refers to any more
 }
 
-// lifecycle is how a node begins, ends and fails.
+// lifecycle coordinates the start, the shutdown and the failure of a node.
 type lifecycle struct {
-	// claims is held while a group is taken in, so that none is once the node closes.
+	// claims is held while a group is registered, so that no group is registered once Close has begun.
 	claims     sync.Mutex
-	starting   sync.WaitGroup // groups that begin, and the door: they need the log writer
+	starting   sync.WaitGroup // starting groups and the door, which need the log writer
 	background sync.WaitGroup // transfers and snapshots
 	ctx        context.Context
 	cancel     context.CancelFunc
@@ -97,11 +98,11 @@ type lifecycle struct {
 
 	failOnce sync.Once
 	done     chan struct{} // closed when the node has failed
-	err      error         // why; written before done is closed
+	err      error         // why it failed; written before done is closed
 }
 
-// Open takes the data directory, recovers the log and begins to listen to its peers. Nothing is
-// replicated before StartGroup.
+// Open locks the data directory, recovers the log and starts listening for peers. Nothing is replicated
+// before StartGroup.
 func Open(options Options) (*Node, error) {
 	o := options.withDefaults()
 	if err := o.validate(); err != nil {
@@ -118,7 +119,7 @@ func Open(options Options) (*Node, error) {
 	return n, nil
 }
 
-// open is Open with options that are complete.
+// open is Open after the defaults are filled in and validated.
 func open(o Options) (*Node, error) {
 	n := &Node{options: o, log: lifeid.Logger(o.Logger).With("node", o.ID), fetches: make(chan struct{}, fetchesAtOnce),
 		observation: observe(o.Observer)}
@@ -154,7 +155,7 @@ func open(o Options) (*Node, error) {
 	n.background.Go(n.membershipLoop.run)
 	n.transport.Start()
 	n.starting.Go(n.door.run)
-	n.background.Go(func() { n.programs.wait(context.Background()) }) // start to wait now, not at the first command
+	n.background.Go(func() { n.programs.wait(context.Background()) }) // start the timeout now, not at the first command
 	return n, nil
 }
 
@@ -194,13 +195,13 @@ func (n *Node) openTransport() error {
 	return nil
 }
 
-// StartGroup starts a group with its state machine. A group that is new to this node's log begins
-// with the members of the options as its voters. The machine must be in its initial state, and
-// belongs to the node from now on. Calls before the group has begun, which can need the other
-// members, end with ErrNoLeader at once; [Group.Ready] tells when it serves.
+// StartGroup starts a group with its state machine. A group that is new to this node's log starts with
+// Options.Members as its voters. The machine must be in its initial state, and belongs to the node from
+// now on. Starting can require the other members; until it is done, calls fail at once with ErrNoLeader.
+// [Group.Ready] reports when the group serves.
 //
-// Those voters are the members with the logs that they first had. So once a majority of them has
-// had new disks, a further group can only be made by [Node.CreateGroup].
+// The initial voters are the members with their original logs. So once a majority of them has had its
+// disks replaced, further groups can only be created with [Node.CreateGroup].
 func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, error) {
 	if machine == nil {
 		return nil, fmt.Errorf("node %d: start group %d: machine = nil: want a state machine",
@@ -213,7 +214,7 @@ func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, erro
 	return g, nil
 }
 
-// startNew takes a group in and begins it.
+// startNew registers a group and starts it.
 func (n *Node) startNew(g *Group) error {
 	err := n.claim(g)
 	if err == nil {
@@ -227,7 +228,8 @@ func (n *Node) startNew(g *Group) error {
 	return nil
 }
 
-// claim takes a group in that is to begin. Its caller ends both waits for starting groups.
+// claim registers a group that is about to start. The caller must call Done on n.starting and
+// g.starting.
 func (n *Node) claim(g *Group) error {
 	n.claims.Lock()
 	defer n.claims.Unlock()
@@ -252,7 +254,7 @@ func (n *Node) onLog(work func() error) error {
 	return n.await(result)
 }
 
-// await waits for something that the log writer does.
+// await waits for a result from the log writer, or for the node to close or fail.
 func (n *Node) await(result <-chan error) error {
 	select {
 	case err := <-result:
@@ -264,23 +266,24 @@ func (n *Node) await(result <-chan error) error {
 	}
 }
 
-// Group returns a running group, nil when there is none of that id.
+// Group returns the running group with that id, or nil if there is none.
 func (n *Node) Group(id uint64) *Group { return n.groups.get(id) }
 
-// Groups returns the running groups, by id.
+// Groups returns the running groups, sorted by id.
 func (n *Node) Groups() []*Group { return n.groups.list() }
 
-// Incarnation is the number that was drawn when this node's data directory was made. It tells the
-// node from others that came under its id.
+// Incarnation returns the random number that was chosen when this node's data directory was created. It
+// distinguishes the node from others that have used the same id.
 func (n *Node) Incarnation() uint64 { return n.wal().Identity().Incarnation }
 
-// wal returns the log of this node's life.
+// wal returns the node's current log.
 func (n *Node) wal() *wal.Log { return n.drive.Wal() }
 
-// LogStats returns figures of the log.
+// LogStats returns statistics of the log.
 func (n *Node) LogStats() wal.Stats { return n.wal().Stats() }
 
-// DiskFull reports whether this node takes no commands, and leads no group if another one can, because its disk is full.
+// DiskFull reports whether this node's disk is full. The node then accepts no commands, and leads a
+// group only if no other member can.
 func (n *Node) DiskFull() bool { return n.drive.Disk.Refuses() }
 
 // Done is closed when the node cannot go on; Err says why.
@@ -296,8 +299,8 @@ func (n *Node) Err() error {
 	}
 }
 
-// fail stops the node after its log has failed: nothing is acknowledged any more, and every group
-// falls silent, so that others lead.
+// fail stops the node after its log has failed. Nothing more is acknowledged, and every group stops
+// sending, so that the other members elect new leaders.
 func (n *Node) fail(err error) {
 	n.failOnce.Do(func() {
 		n.err = err
@@ -343,7 +346,7 @@ func (n *Node) close() error {
 	n.background.Wait()
 	n.drive.CloseForwards()
 	for _, g := range n.Groups() {
-		g.drive.Close() // the event loop has ended: what is its own is this goroutine's now
+		g.drive.Close() // the event loop has ended, so this goroutine owns its state now
 	}
 	n.events.close()
 	for _, g := range n.Groups() {
@@ -354,7 +357,7 @@ func (n *Node) close() error {
 	return err
 }
 
-// handler takes what the transport receives.
+// handler receives the frames and events of the transport.
 type handler struct{ node *Node }
 
 var (
@@ -405,9 +408,9 @@ func (h handler) PeerLost(peer uint64) {
 
 func (h handler) PeerUp(peer, _ uint64) {
 	h.node.events.up(peer)
-	h.node.drive.Beat(peer) // before any vote, which may make a leader of the peer
-	h.node.programs.tell(peer)
+	h.node.drive.Beat(peer) // before any vote, which could make the peer leader
+	h.node.programs.announce(peer)
 	h.node.refusals.lifted(peer)
-	h.node.lives.forget(peer)
+	h.node.generations.forget(peer)
 	h.node.membershipLoop.kick()
 }

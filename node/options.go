@@ -17,9 +17,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Member is one node of a cluster. Client and Admin are for whoever asks where a member is; this
-// package does not use them. Incarnation names the directory that the member is known with: 0 until
-// it is registered, and ignored in what a caller passes in.
+// Member is one node of a cluster. Client and Admin are addresses that this package only stores and
+// reports. Incarnation identifies the data directory that the member is registered with: it is 0 until
+// then, and ignored in what a caller passes in.
 type Member struct {
 	ID          uint64 `json:"id"`      // not 0
 	Address     string `json:"address"` // host:port of the peer listener
@@ -28,30 +28,33 @@ type Member struct {
 	Incarnation uint64 `json:"incarnation,omitempty"`
 }
 
-// Options say how a node runs. A zero value of any field but the first four means its default.
+// Options configure a node. The first four fields are required; for the others the zero value means the
+// default.
 type Options struct {
 	ClusterID string // 1 to 63 bytes; nodes of other clusters are refused
 	ID        uint64 // this node; must be among Members
 	Dir       string // data directory, of this node alone; created when missing
-	// Members has this node, and the voters that a fresh data directory starts with. Later the
-	// group's own membership counts, which Group.Change changes.
+	// Members lists this node and the voters that a fresh data directory starts with. After that the
+	// group's own membership applies; see Group.Change.
 	Members []Member
-	// Others are nodes that no cluster begins with, and that may know of one that lives, such as those of a
-	// cluster file that have joined since. They are dialled like Members, and a fresh data directory asks
-	// them too before it begins a new cluster: see the comment of foreigncluster.go. This node is ignored here.
+	// Others are nodes that are not initial voters but may know of an existing cluster, such as the
+	// nodes in a cluster file that joined later. They are dialled like Members, and a node with a fresh
+	// data directory asks them too before it starts a new cluster (foreigncluster.go has the rules). An
+	// entry for this node is ignored.
 	Others []Member
-	// Join says that this node is none of the first voters: a fresh data directory waits until
-	// Group.Change adds it. Members are then this node and, if wanted, others that it can ask.
-	// A directory with something in it goes on where it was, whatever Join says.
+	// Join says that this node is not an initial voter: with a fresh data directory it waits until
+	// Group.Change adds it. Members then lists this node and, optionally, others that it can ask. Join
+	// has no effect on a directory that has data.
 	Join bool
 
-	// Machines makes the state machine of a group that CreateGroup has created, in its initial
-	// state; it is called for each such group in each life of the node, again when the group could
-	// not be started, and for several groups at a time. nil = groups are started by StartGroup only.
+	// Machines returns the state machine, in its initial state, for a group that CreateGroup has
+	// created. It is called for each such group in each run of the node, again after the group failed to
+	// start, and concurrently for several groups. nil = groups are started by StartGroup only.
 	Machines func(group uint64) (statemachine.Machine, error)
 
-	// Commands names the commands that the service of this program knows, each with its form: a text that changes with what
-	// others have to know of it, or nothing. The other nodes are told; see [Node.KnownElsewhere].
+	// Commands maps the name of each command that this program's service knows to its form: a text,
+	// possibly empty, that changes whenever the command changes in a way that other members must know.
+	// The map is sent to the other nodes; see [Node.KnownElsewhere].
 	Commands map[string]string
 
 	// PeerListener accepts the other nodes; nil = listen on this member's address. The node
@@ -69,32 +72,36 @@ type Options struct {
 	ElectionTicks  int           // a follower campaigns after 1 to 2 times this; default 10
 	HeartbeatTicks int           // default 1
 
-	// A node whose log has had a sync under way for so long hands its leaderships over to members with
-	// faster disks, and stands for no election until the sync returns; default one election timeout.
+	// SyncTimeout is how long a sync of the log may take. After that the node transfers its leaderships
+	// to members with faster disks, and does not campaign until the sync returns; default one election
+	// timeout.
 	SyncTimeout time.Duration
 
-	// ReplaceAfter is for how long the leaders must not have heard this member's former log before a node that has lost it
-	// takes its place by itself; default one minute, negative = only [Group.Change] puts it there.
+	// ReplaceAfter applies to a node that has lost its log. It rejoins by itself once the leaders have
+	// not heard from the old log for this long; default one minute, negative = it rejoins only through
+	// [Group.Change].
 	ReplaceAfter time.Duration
 
-	// A step of a stage that takes longer is told to the subscribers of events; default one tick,
-	// because that is what the timers of raft are counted in.
+	// SlowStage is how long one step of a stage may take before a SlowStage event is emitted; default
+	// one tick, the unit of raft's timers.
 	SlowStage time.Duration
 
 	SegmentBytes int64 // size of a file of the log; default 64 MiB
 	CacheBytes   int64 // recent log entries kept in memory, over all groups; default 32 MiB
 
-	// A snapshot is cut when so many log entries, or bytes of them, were applied since the last.
+	// A snapshot is taken when this many log entries, or bytes of entries, were applied since the last
+	// snapshot.
 	SnapshotEntries uint64 // default 10,000
 	SnapshotBytes   int64  // default 64 MiB
-	// All snapshots together that this node sends take at most so many bytes a second; default 64 MiB, negative = no
-	// limit. Nothing else that it sends is held up by them.
+	// SnapshotRate limits the bytes per second of all snapshots together that this node sends; default
+	// 64 MiB, negative = no limit. Snapshots do not delay the node's other messages.
 	SnapshotRate int64
 
 	CommandBytes int // largest command; default 1 MiB
 	EntryBytes   int // commands are packed into log entries up to this size; default 1 MiB
 
-	// What was admitted here and is not finished. A leader takes as much again that other nodes forward.
+	// Limits on the commands that were admitted on this node and are not finished. A leader accepts the
+	// same amount again in commands that other nodes forward.
 	InflightCommands int   // per group; default 65,536
 	InflightBytes    int64 // the same in bytes; default 64 MiB
 
@@ -104,18 +111,19 @@ type Options struct {
 	// Observer is told how long writes take; nil = they are not timed.
 	Observer Observer
 
-	// Logger takes what the node logs; nil = no log. A handler that blocks does not hold up the node: it is
-	// called by a goroutine of its own, in the order of the lines, until Close returns. What a bounded queue
-	// has no room for meanwhile is dropped, and a line tells how much.
+	// Logger receives the node's log; nil = no log. A handler that blocks does not hold up the node: a
+	// separate goroutine calls it, in the order of the lines, until Close returns. Lines that overflow a
+	// bounded queue meanwhile are dropped, and a later line reports how many.
 	Logger *slog.Logger
 
-	readClocks func() clocks.Reading // of this machine; tests have others
+	readClocks func() clocks.Reading // reads this machine's clocks; tests replace it
 }
 
 // commandBytesMax keeps an entry well within a frame of the transport.
 const commandBytesMax = 32 << 20
 
-// withDefaults returns the options with every default filled in. Their lists are copies: the caller may change its own.
+// withDefaults returns the options with every default filled in. Slices and maps are copied, so the
+// caller may change the originals.
 func (o Options) withDefaults() Options {
 	o.Members, o.Others, o.Commands = slices.Clone(o.Members), slices.Clone(o.Others), maps.Clone(o.Commands)
 	o.Tick = cmp.Or(o.Tick, 100*time.Millisecond)
@@ -198,7 +206,7 @@ func (o Options) validate() error {
 	return errors.Join(errs...)
 }
 
-// closeListener closes the listener of the options, for a node that does not open.
+// closeListener closes PeerListener, if there is one, when the node fails to open.
 func (o Options) closeListener() error {
 	if o.PeerListener == nil {
 		return nil
@@ -209,7 +217,7 @@ func (o Options) closeListener() error {
 // member returns one of Members.
 func (o Options) member(id uint64) (Member, bool) { return find(o.Members, id) }
 
-// named returns a node that the options name, whatever its part.
+// named returns the node with that id from Members or Others.
 func (o Options) named(id uint64) Member {
 	id = lifeid.Member(id)
 	if m, ok := find(o.Members, id); ok {

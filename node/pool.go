@@ -2,26 +2,27 @@ package node
 
 import "sync"
 
-// poolIdleMax is the most goroutines that wait for work, over all groups of a node.
+// poolIdleMax bounds the idle goroutines of a node's pool.
 const poolIdleMax = 32
 
-// pool runs functions, in the order in which they come, on as few goroutines as do without waiting for
-// each other: to wake one costs more than most of the work. With 48 busy groups that allows 7 % more commands than a
-// goroutine for each task.
+// pool is a worker pool that starts functions in the order of their arrival. It uses as few goroutines
+// as it can without one function waiting for another, because waking a goroutine costs more than most of
+// the functions. With 48 busy groups that allows 7 % more commands than a goroutine for each task.
 //
-// A goroutine that takes work and leaves some wakes another one, unless that was done before. So one
-// goroutine does nearly all that is short, and one that gets stuck in its work does not hold up the others.
+// A worker that takes a function and leaves others in the queue wakes another worker, unless one is
+// already waking. So one worker runs nearly all short functions, and a function that blocks does not
+// hold up the others.
 type pool struct {
-	wake    chan struct{} // has room for a token for each member that rests
+	wake    chan struct{} // has room for a token for each idle worker
 	quit    chan struct{}
-	members sync.WaitGroup
+	workers sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
 		work []func()
-		next int // what of work is to be taken next
-		// Members rest, or were woken and have not looked for work yet, or work.
-		resting, woken int
+		next int // index in work of the next function to run
+		// A worker is idle, or woken (it has not looked at the queue yet), or running a function.
+		idle, woken int
 	}
 }
 
@@ -33,30 +34,30 @@ func newPool() *pool {
 func (c *pool) do(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.mu.work) == cap(c.mu.work) && c.mu.next > 0 { // make room where work was taken
+	if len(c.mu.work) == cap(c.mu.work) && c.mu.next > 0 { // reuse the slots of functions that were taken
 		n := copy(c.mu.work, c.mu.work[c.mu.next:])
 		clear(c.mu.work[n:])
 		c.mu.work, c.mu.next = c.mu.work[:n], 0
 	}
 	c.mu.work = append(c.mu.work, f)
-	c.callLocked()
+	c.wakeLocked()
 }
 
-// callLocked makes sure that a goroutine looks for work when there is some.
-func (c *pool) callLocked() {
+// wakeLocked makes sure that a worker looks at the queue if it is not empty.
+func (c *pool) wakeLocked() {
 	if c.mu.woken > 0 || c.mu.next == len(c.mu.work) {
 		return
 	}
 	c.mu.woken++
-	if c.mu.resting == 0 {
-		c.members.Go(c.serve)
+	if c.mu.idle == 0 {
+		c.workers.Go(c.serve)
 		return
 	}
-	c.mu.resting--
+	c.mu.idle--
 	c.wake <- struct{}{}
 }
 
-// serve is a member, from when it is woken.
+// serve is the loop of a worker, which starts as woken.
 func (c *pool) serve() {
 	c.mu.Lock()
 	for {
@@ -65,17 +66,17 @@ func (c *pool) serve() {
 			work := c.mu.work[c.mu.next]
 			c.mu.work[c.mu.next] = nil
 			c.mu.next++
-			c.callLocked()
+			c.wakeLocked()
 			c.mu.Unlock()
 			work()
 			c.mu.Lock()
 		}
 		c.mu.work, c.mu.next = c.mu.work[:0], 0
-		if c.mu.resting == poolIdleMax {
+		if c.mu.idle == poolIdleMax {
 			c.mu.Unlock()
 			return
 		}
-		c.mu.resting++
+		c.mu.idle++
 		c.mu.Unlock()
 		select {
 		case <-c.wake:
@@ -86,8 +87,8 @@ func (c *pool) serve() {
 	}
 }
 
-// close ends the goroutines that wait and waits for those that work.
+// close ends the idle workers and waits for the busy ones.
 func (c *pool) close() {
 	close(c.quit)
-	c.members.Wait()
+	c.workers.Wait()
 }

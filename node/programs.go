@@ -11,23 +11,25 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// programs is which commands the services of the other members know: while a cluster is upgraded, not all know the same,
-// and an entry that a member cannot apply stops the group there. Each node tells its peers when they connect.
+// programs tracks which commands the services of the other members know. During an upgrade they differ,
+// and an entry that a member cannot apply stops the group on that member. Each node announces its
+// commands to a peer when they connect.
 type programs struct {
 	node *Node
 	// elsewhere is what KnownElsewhere returns, by command; it is replaced as a whole. nil = all know the same.
 	elsewhere atomic.Pointer[map[string][]Program]
-	heard     chan struct{} // closed when all members have told, or had the time to
+	heard     chan struct{} // closed when all members have announced, or the wait has timed out
 	once      sync.Once     // closes heard
 	mu        struct {
 		sync.Mutex
-		told map[uint64]told // by node
+		announced map[uint64]announcement // by node
 	}
 }
 
-// told is what a node has told in one of its lives. It may start again with an older program, which tells nothing.
-type told struct {
-	life     uint64            // as Peers.Life
+// announcement holds the commands that a node announced in one run. The node may restart with an older
+// program, which announces nothing.
+type announcement struct {
+	life     uint64            // identifies the run; see Peers.Life
 	commands map[string]string // as in Options.Commands
 }
 
@@ -40,19 +42,19 @@ type Program struct {
 
 func newPrograms(n *Node) *programs {
 	p := &programs{node: n, heard: make(chan struct{})}
-	p.mu.told = map[uint64]told{}
+	p.mu.announced = map[uint64]announcement{}
 	if len(n.options.Commands) == 0 || len(n.options.Members) == 1 {
 		p.settle()
 	}
 	return p
 }
 
-// settle ends the wait for members that have not told yet.
+// settle ends the wait for members that have not announced their commands yet.
 func (p *programs) settle() { p.once.Do(func() { close(p.heard) }) }
 
-// tell tells a peer which commands this node knows. It does so on the lane of the beats: the first one, which tells the peer
-// that this node has started again, arrives before.
-func (p *programs) tell(peer uint64) {
+// announce sends this node's commands to a peer. It uses the lane of the beats, so that the first beat,
+// from which the peer learns that this node has restarted, arrives first.
+func (p *programs) announce(peer uint64) {
 	if len(p.node.options.Commands) == 0 {
 		return
 	}
@@ -62,12 +64,12 @@ func (p *programs) tell(peer uint64) {
 	}
 }
 
-// hear takes what a peer knows.
+// hear records a peer's announcement.
 func (p *programs) hear(peer uint64, commands map[string]string) {
 	p.mu.Lock()
 	life, _ := p.node.drive.Peers.Life(peer)
-	p.mu.told[peer] = told{life, commands}
-	isLast, tellers := true, lifeid.Members(slices.Collect(maps.Keys(p.mu.told)))
+	p.mu.announced[peer] = announcement{life, commands}
+	isLast, tellers := true, lifeid.Members(slices.Collect(maps.Keys(p.mu.announced)))
 	for _, m := range p.node.options.Members {
 		isLast = isLast && (slices.Contains(tellers, m.ID) || m.ID == p.node.options.ID)
 	}
@@ -78,26 +80,27 @@ func (p *programs) hear(peer uint64, commands map[string]string) {
 	}
 }
 
-// isOver reports whether a peer has started again since it told something, and had the time to tell it anew.
-func (p *programs) isOver(peer uint64, t told) bool {
+// isObsolete reports whether a peer has restarted since an announcement, and has had time to send a new
+// one.
+func (p *programs) isObsolete(peer uint64, t announcement) bool {
 	life, ticks := p.node.drive.Peers.Life(peer)
 	return t.life != life && ticks >= int64(p.node.options.ElectionTicks)
 }
 
-// update works out anew which commands the members know in different forms. The membership loop does so too, because members come
-// and go.
+// update recomputes which commands the members know in different forms. The membership loop calls it
+// too, because members come and go.
 func (p *programs) update() {
 	members, speaks := p.node.registry.members(), map[uint64]bool{}
 	for _, s := range p.node.transport.Stats() {
-		speaks[s.ID] = s.Connected && s.ReceivedFrames > 0 // a member that does not reach this node yet cannot tell
+		speaks[s.ID] = s.Connected && s.ReceivedFrames > 0 // a member that does not reach this node yet cannot announce
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.mu.told, p.isOver)
+	maps.DeleteFunc(p.mu.announced, p.isObsolete)
 	elsewhere := map[string][]Program{}
 	for name, own := range p.node.options.Commands {
 		for _, id := range members {
-			t, hasTold := p.mu.told[id]
+			t, hasTold := p.mu.announced[id]
 			if !hasTold && (own == "" || !speaks[id]) {
 				continue // an old version that knows the command, or not heard since this node started
 			}
@@ -107,7 +110,7 @@ func (p *programs) update() {
 		}
 	}
 	for _, id := range members {
-		for name, form := range p.mu.told[id].commands {
+		for name, form := range p.mu.announced[id].commands {
 			if _, known := p.node.options.Commands[name]; !known {
 				elsewhere[name] = append(elsewhere[name], Program{lifeid.Member(id), true, form})
 			}
@@ -123,12 +126,14 @@ func (p *programs) update() {
 // differ reports whether some member knows other commands than this node, or knows one in another form.
 func (p *programs) differ() bool { return p.elsewhere.Load() != nil }
 
-// KnownElsewhere returns the other members whose program does not know a command of Options.Commands, or knows it in
-// another form; of any other command, those whose program knows it. Usually there are none, and the call costs next to
-// nothing. Soon after the start of a node it waits a moment for members that have not told yet, or until ctx ends.
+// KnownElsewhere returns the other members whose program differs from this one in a command. For a
+// command in Options.Commands, those are the members that do not know it or know it in another form; for
+// any other command, the members that know it. Usually there are none, and the call is almost free.
+// Shortly after the node's start it waits a moment, or until ctx ends, for members that have not
+// announced their commands yet.
 //
-// A node of a version of Connect that tells nothing knows the commands whose form is empty, and no others. A member that
-// this node has not heard since its start counts as one that knows everything.
+// A node whose version of Connect announces nothing is taken to know exactly the commands whose form is
+// empty. A member that this node has not heard from since its start is taken to know every command.
 func (n *Node) KnownElsewhere(ctx context.Context, command string) []Program {
 	select {
 	case <-n.programs.heard:
@@ -151,7 +156,7 @@ func (n *Node) KnowsPrograms() bool {
 	}
 }
 
-// wait waits for members that have not told yet what they know.
+// wait waits, for at most two election timeouts, until all members have announced their commands.
 func (p *programs) wait(ctx context.Context) {
 	patience := time.NewTimer(2 * p.node.drive.ElectionTimeout())
 	defer patience.Stop()

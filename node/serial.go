@@ -6,27 +6,27 @@ import "sync"
 // there are many groups, and most of them are idle.
 const spareTasksMax = 4
 
-// serial works values off one after the other, in the order in which they were put. It is one of the
-// pool's tasks only while there is something to do, so that an idle one costs no stack. It has no bound
-// of its own: each user says in its comment what bounds it.
+// serial is a queue that processes values one at a time, in the order in which they were put. It
+// occupies a goroutine of the pool only while it has values, so an idle serial costs no stack. It is
+// unbounded: each user says in its comment what bounds it.
 type serial[T any] struct {
 	pool *pool
 	work func(T)
-	run  func() // the task
+	run  func() // drain, as the task for the pool
 	mu   struct {
 		sync.Mutex
 		items []T
 		spare []T
-		begun bool          // before that values only wait
+		begun bool          // until then values are only queued
 		runs  bool          // the pool has the task
-		ended bool          // nothing is taken any more
+		ended bool          // put refuses values
 		quiet chan struct{} // closed when the task ends; nil while no goroutine waits for that
 	}
 }
 
 func newSerial[T any](pool *pool, work func(T)) *serial[T] {
 	s := &serial[T]{pool: pool, work: work}
-	s.run = s.workOff
+	s.run = s.drain
 	return s
 }
 
@@ -43,7 +43,7 @@ func (s *serial[T]) put(item T) bool {
 	return !ended
 }
 
-// begin has the values worked off, those that wait and those that come.
+// begin starts processing the queued values and those that come later.
 func (s *serial[T]) begin() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,9 +59,9 @@ func (s *serial[T]) startLocked() {
 	}
 }
 
-func (s *serial[T]) workOff() {
+func (s *serial[T]) drain() {
 	for {
-		items := s.take()
+		items := s.nextBatch()
 		if items == nil {
 			return
 		}
@@ -71,9 +71,9 @@ func (s *serial[T]) workOff() {
 	}
 }
 
-// take returns what waits; nil when there is nothing and the task ends. The slice is the task's until
-// its next take.
-func (s *serial[T]) take() []T {
+// nextBatch returns the queued values, or nil if there are none and the task ends. The slice is valid
+// until the next call.
+func (s *serial[T]) nextBatch() []T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.mu.spare)
@@ -99,8 +99,8 @@ func (s *serial[T]) take() []T {
 	return items
 }
 
-// end refuses whatever comes later, waits until the task has ended, and returns what was not worked
-// off. Only the first call returns anything.
+// end refuses further values, waits until the task has ended, and returns the values that were not
+// processed. Only the first call returns any.
 func (s *serial[T]) end() []T {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -41,7 +41,7 @@ func (s groupShell) Apply(t drive.Task) bool {
 	return s.tasks.put(t)
 }
 
-// Admit takes room for a call when there is some and no other one waits for it.
+// Admit reserves room for a call, if there is room and no other call is waiting for it.
 func (s groupShell) Admit(c *drive.Call) error {
 	a := s.admissionOf(c)
 	if a.enter(len(c.Payload)) {
@@ -63,7 +63,7 @@ func (s groupShell) FollowMembers(d *apply.Membership, same bool) { s.followMemb
 
 func (s groupShell) Started(first bool) {
 	if first && !s.drive.Created {
-		s.drive.Startup.CompareAndSwap(nil, drive.NewStartup(s.drive)) // takes the answers of strangers
+		s.drive.Startup.CompareAndSwap(nil, drive.NewStartup(s.drive)) // collects the answers for checkForeignCluster
 		s.founded.Store(new(time.Now()))
 	}
 	s.tasks.begin()
@@ -94,7 +94,7 @@ func (p process) Later(work func())  { p.appender.later(work) }
 
 func (p process) OnLog(work func() error) error { return p.onLog(work) }
 func (p process) Append(u wal.Update) error     { return p.appendNow(u) }
-func (p process) Read(work func())              { p.beside(work) }
+func (p process) Read(work func())              { p.readForPeer(work) }
 
 func (p process) Random() uint64             { return rand.Uint64() }
 func (p process) Emit(e drive.Event)         { p.emit(eventOf(e)) }
@@ -121,9 +121,9 @@ func eventOf(e drive.Event) Event {
 		Stood: e.Stood, Detail: e.Detail}
 }
 
-// beside does for a peer what reads the disk, beside the transport's reader. When too much is read already it does
-// nothing, and the peer will ask again.
-func (n *Node) beside(work func()) {
+// readForPeer runs work, a disk read for a peer, on its own goroutine so that the transport's reader is
+// not blocked. If too many such reads are running it does nothing, and the peer asks again.
+func (n *Node) readForPeer(work func()) {
 	select {
 	case n.fetches <- struct{}{}:
 	default:
@@ -137,10 +137,10 @@ func (n *Node) beside(work func()) {
 	})
 }
 
-// fetchesAtOnce bounds what a node reads for its peers at a time.
+// fetchesAtOnce bounds the concurrent disk reads for peers.
 const fetchesAtOnce = 2
 
-// driveOptions returns the options as package drive has them.
+// driveOptions converts the node's options to those of package drive.
 func (n *Node) driveOptions() drive.Options {
 	o := &n.options
 	own, _ := o.member(o.ID)

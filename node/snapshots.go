@@ -82,7 +82,7 @@ func (s groupShell) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 		return
 	}
 	// A starting peer has asked for it. If this node already reads too much for peers, the peer has to ask again.
-	s.node.beside(work)
+	s.node.readForPeer(work)
 }
 
 // send streams the snapshot that m names to a peer, and logs the result.

@@ -21,16 +21,16 @@ type Status struct {
 	SnapshotBytes int64  `json:"snapshot_bytes"` // of the newest snapshot
 	SnapshotFigures
 	Inflight int64  `json:"inflight"`         // commands admitted and not finished
-	Resting  bool   `json:"resting"`          // idle: it costs nothing until something is asked
+	Resting  bool   `json:"resting"`          // quiesced: idle, and costs nothing until the next request
 	Failed   string `json:"failed,omitempty"` // why the group stopped on this node
-	// Differs says which members have another state, and what to do.
+	// Differs says which members have a different state, and what to do.
 	Differs string `json:"differs,omitempty"`
-	// Absent says why this node has no part in the group, and what to do: it was removed, it is
+	// Absent says why this node is not a member of the group, and what to do: it was removed, it is
 	// refused, or it waits to be added. Ready returns the same as an error.
 	Absent string `json:"absent,omitempty"`
 }
 
-// Transfers returns the snapshots of the group that are on their way to other nodes or from them.
+// Transfers returns the snapshots of the group that are being sent or received.
 func (g *Group) Transfers() []SnapshotTransfer { return g.snapshots.inFlight.list() }
 
 // Applied returns the index up to which this node has applied the log.
@@ -68,7 +68,7 @@ func (g *Group) Status() Status {
 	return s
 }
 
-// These are why a group does not serve on a node that will do so by itself.
+// Temporary reasons why a group does not serve on a node. They pass by themselves.
 var (
 	errStandsStill = errors.New("the state machine writes a snapshot, and answers nothing meanwhile")
 	errCatchingUp  = errors.New("catching up")
@@ -80,9 +80,10 @@ func (g *Group) LeaderIsOverdue() bool {
 	return g.drive.LeaderIsOverdue() && errors.Is(g.Ready(), ErrNoLeader)
 }
 
-// Ready returns nil when the group serves on this node, else what it waits for. A change of leader does not interrupt
-// that, because calls wait for the next one. A node does not serve when it has had no leader for an election timeout,
-// or hears no majority of the voters.
+// Ready returns nil when the group serves on this node, and otherwise an error that says what the group
+// waits for. A change of leader does not make the group unready, because calls wait for the next leader.
+// The group is unready when the node has had no leader for an election timeout, or does not hear from a
+// majority of the voters.
 func (g *Group) Ready() error {
 	d := g.drive
 	if d.Failure() != nil {
@@ -111,7 +112,7 @@ func (g *Group) Ready() error {
 	if since := g.node.syncing(); since > g.node.options.SyncTimeout {
 		return fmt.Errorf("group %d: a sync of the log has been under way for %v", g.id, since)
 	}
-	if d.Node.Disk.Stopped() && !d.Leads() { // it cannot follow, so it reads nothing that is new
+	if d.Node.Disk.Stopped() && !d.Leads() { // it cannot append, so its reads would fall behind
 		return fmt.Errorf("group %d: the log waits for room on the disk", g.id)
 	}
 	if since := d.Applier.Hangs(); since != 0 {

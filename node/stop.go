@@ -6,17 +6,17 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// removeGroup stops a group for good and forgets its log and its snapshots, while the others go on.
-// Its commands end with ErrGroupRemoved, or with ErrUnknown when they are in the log. The stages
-// are left one after the other, each when nothing of the group can reach it any more:
+// removeGroup stops a group for good and deletes its log and its snapshots, while the other groups go
+// on. Its commands end with ErrGroupRemoved, or with ErrUnknown if they are in the log. The group leaves
+// the stages in order, each once no more work of the group can reach that stage:
 //
-//  1. It takes no more commands, and its repair ends.
-//  2. The event loop ends what waits for the core and gives the group up. The last thing it puts
-//     into the Ready channel for the group is the end of it.
-//  3. The log writer has reached that end: nothing of the group is written after it.
-//  4. The apply stage has ended, and the snapshot it may have begun is written or given up.
-//  5. The state on disk, the log, then the snapshots are forgotten. After a crash before this is done the catalog
-//     still says that the group was removed, and it is done again.
+//  1. The group accepts no more commands, and its repair ends.
+//  2. The event loop fails the calls that wait for the core and drops the group. The last item that it
+//     puts into the Ready channel for the group is an end marker.
+//  3. The log writer reaches the marker: nothing of the group is written after it.
+//  4. The apply stage ends, and a snapshot in progress is finished or abandoned.
+//  5. The state on disk, the log, then the snapshots are deleted. After a crash during this step the
+//     catalog still says that the group was removed, and the step is repeated.
 func (n *Node) removeGroup(g *Group) error {
 	g.drive.Halt()
 	g.starting.Wait()
@@ -39,9 +39,10 @@ func (n *Node) removeGroup(g *Group) error {
 	return err
 }
 
-// forget removes what the disk has of a group.
+// forget deletes a group's data from the disk.
 func (n *Node) forget(group uint64) error {
-	// First: what the next start finds of a group that was removed, in the log, has it done again.
+	// The state goes first: after a crash the next start repeats the removal only if it finds the group
+	// in the log.
 	if err := n.removeState(group); err != nil {
 		return fmt.Errorf("node %d: remove the state of group %d: %w", n.options.ID, group, err)
 	}

@@ -17,18 +17,18 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// The parts of a data directory, beside stateDir. What a life has left behind is in NAME.ended, or in NAME/ended if NAME cannot be
-// renamed.
+// The parts of a data directory, besides stateDir. The files of an ended life are kept in NAME.ended, or
+// in NAME/ended if NAME cannot be renamed.
 const (
 	walDir  = "wal"
 	snapDir = "snap"
 	ended   = "ended"
 )
 
-// openStorage opens the snapshots and the log. If the log is gone or unreadable, and there may be others that have the data, an empty
-// one in memory stands in for it, and renewal.lostLog says why.
+// openStorage opens the snapshots and the log. If the log is gone or unreadable and other members may
+// have the data, an empty log in memory stands in for it, and renewal.lostLog says why.
 func (n *Node) openStorage() (log *wal.Log, err error) {
-	// What is only half restored or recovered stays as it is.
+	// Leave a directory untouched if a restore or recovery of it is unfinished.
 	if _, err := generation.Read(n.options.Dir); err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 	damage, isDamage := errors.AsType[*wal.DamageError](err)
 	switch isLost := errors.Is(err, wal.ErrMissing) || isDamage && damage.Group == 0; {
 	case err == nil:
-		// The log has locked itself, so whoever wrote these snapshots is gone.
+		// This process holds the log's lock now, so the writer of unfinished snapshots is gone.
 		if err = n.snaps.RemoveUnfinished(); err != nil {
 			err = errors.Join(err, log.Close())
 		}
@@ -52,7 +52,7 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 	case isLost:
 		err = fmt.Errorf("open the log: %w: put it back; if it is lost, so is what this node has stored since its newest snapshot: "+
 			"no other member is configured", err)
-	case isDamage: // a node that may have peers begins, and asks them
+	case isDamage: // only without peers: a node that has peers starts and asks them
 		err = fmt.Errorf("open the log: %w", drive.OnlyVoterError(err))
 	default:
 		err = fmt.Errorf("open the log: %w", err)
@@ -63,10 +63,11 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 	return log, nil
 }
 
-// openLog opens the log, of whichever life of this member it is.
+// openLog opens the log, whichever life of this member it belongs to.
 func (n *Node) openLog() (*wal.Log, error) {
 	o := n.logOptions(n.options.ID, 0)
-	// A new log would be taken for that of these snapshots or states as soon as it is as long.
+	// Do not create a log beside existing snapshots or states: once it was long enough, it would be
+	// mistaken for theirs.
 	o.Existing = len(n.snaps.Groups()) > 0 || n.hasStates() || n.hasEndedLog()
 	log, err := wal.Open(o)
 	if e, ok := errors.AsType[*wal.IdentityError](err); ok {
@@ -84,15 +85,17 @@ func (n *Node) openLog() (*wal.Log, error) {
 	if err != nil || !lifeid.IsLater(o.Identity.NodeID) || len(log.Groups()) > 0 || len(n.snaps.Groups()) > 0 || n.hasEndedLog() {
 		return log, err
 	}
-	// This life has promised nothing. It may have heard of a cluster only because its file named the wrong addresses, and a
-	// later life would never begin the right one.
+	// This later life has stored nothing, so go back to the first life. The node may have heard of a
+	// cluster only because its file named wrong addresses, and a later life would never found the right
+	// cluster.
 	if err := errors.Join(log.Close(), n.discardLog()); err != nil {
 		return nil, err
 	}
 	return wal.Open(n.logOptions(n.options.ID, 0))
 }
 
-// logOptions are those of the log of a life. An incarnation of 0 is drawn if the log is new.
+// logOptions returns the options for the log of the life id. If incarnation is 0 and the log is new, a
+// random one is chosen.
 func (n *Node) logOptions(id, incarnation uint64) wal.Options {
 	return wal.Options{
 		FS:           vfs.OS{},
@@ -111,7 +114,7 @@ func (n *Node) logOptions(id, incarnation uint64) wal.Options {
 	}
 }
 
-// intactSnapshots reads all snapshots of a group, and returns the ends of those that are whole.
+// intactSnapshots reads all snapshots of a group, and returns the positions of the undamaged ones.
 func (n *Node) intactSnapshots(group uint64) (ends []wal.Mark) {
 	for _, m := range n.snaps.List(group) {
 		r, err := n.snaps.Load(group, m.Index)
@@ -127,7 +130,7 @@ func (n *Node) intactSnapshots(group uint64) (ends []wal.Mark) {
 
 func (n *Node) path(part string) string { return filepath.Join(n.options.Dir, part) }
 
-// endedPaths returns the two places for what a life has left of a part of the data directory.
+// endedPaths returns the two places where a part of the data directory is kept after its life has ended.
 func (n *Node) endedPaths(part string) (beside, inside string) {
 	return n.path(part + "." + ended), filepath.Join(n.path(part), ended)
 }
@@ -145,7 +148,7 @@ func (n *Node) removeEnded(part string) error {
 	return errors.Join(os.RemoveAll(beside), os.RemoveAll(inside))
 }
 
-// discardLog removes a log that is closed and has nothing in it.
+// discardLog removes a closed, empty log.
 func (n *Node) discardLog() error {
 	if err := n.putAside(walDir); err != nil {
 		return err
@@ -153,8 +156,9 @@ func (n *Node) discardLog() error {
 	return errors.Join(n.removeEnded(walDir), vfs.OS{}.SyncDir(n.options.Dir))
 }
 
-// putAside empties a part of the data directory, unless it is empty. Its files take the place of what was put aside before. That is
-// one rename, but for a part on a disk of its own. There a crash leaves some files, and so a log that is damaged.
+// putAside moves the files of a part of the data directory aside, replacing those that were put aside
+// before. It does nothing if the part is empty. Usually this is one rename. If the part is on a disk of
+// its own the files move one by one, and a crash leaves some behind, so that the log reads as damaged.
 func (n *Node) putAside(part string) error {
 	dir, files := n.path(part), vfs.OS{}
 	entries, err := os.ReadDir(dir)
@@ -174,7 +178,7 @@ func (n *Node) putAside(part string) error {
 	if info, err := os.Lstat(dir); err == nil && info.IsDir() && os.Rename(dir, beside) == nil {
 		return errors.Join(files.SyncName(beside), files.MkdirAll(dir))
 	}
-	moving := inside + ".part" // after a crash the rest follows
+	moving := inside + ".part" // after a crash the next call moves the rest
 	if err := files.MkdirAll(moving); err != nil {
 		return err
 	}

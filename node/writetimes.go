@@ -13,29 +13,30 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Observer is told how long writes take. The stages call its methods, from several goroutines, so they must not wait.
+// Observer is told how long writes take. The stages call its methods from several goroutines, so the
+// methods must not block.
 type Observer interface {
-	// Written is called by the leader's node when an entry of the log with commands is applied there.
+	// Written is called on the leader's node when a log entry with commands is applied there.
 	Written(WriteTimes)
-	// Answered is called with the time from the end of a command to when its caller, who waits for it, has the answer. It is
-	// measured for one command in 64, on the node of the caller.
+	// Answered is called with the time from the end of a command until its waiting caller has the
+	// answer. It is measured for one command in 64, on the node of the caller.
 	Answered(time.Duration)
 }
 
-// WriteTimes tells how long a write was at each stage, on the leader of its group. One entry of the log carries all commands that
-// wait, and entries that are made at once count as one.
+// WriteTimes tells how long a write spent in each stage, on the leader of its group. One log entry
+// carries all waiting commands, and entries that are created together count as one write.
 type WriteTimes struct {
 	Group, Index uint64
-	Queue        time.Duration // that the first of its commands waited for the entry to be made
+	Queue        time.Duration // from the arrival of the first command until the entry was created
 	Log          time.Duration // until the entry was on the leader's disk
 	Replicate    time.Duration // until the leader knew that a majority has it as well
 	Apply        time.Duration // until the state machine had carried out the last of its commands
 }
 
-// Total is how long the first command has taken, but for its answer.
+// Total is how long the first command took, without the delivery of its answer.
 func (t *WriteTimes) Total() time.Duration { return t.Queue + t.Log + t.Replicate + t.Apply }
 
-// observation is the observer of a node, and the clock that the stages are timed by.
+// observation holds the observer of a node, and the clock that times the stages.
 type observation struct {
 	Observer // nil = none, and no clock is read
 	begun    time.Time
@@ -43,34 +44,37 @@ type observation struct {
 
 func observe(o Observer) observation { return observation{o, time.Now()} }
 
-// now is never 0.
+// now returns the nanoseconds since the node opened. It is never 0, which means "not yet" in timedWrite.
 func (o *observation) now() int64 { return int64(time.Since(o.begun)) + 1 }
 
-// writeTimer times the writes of one group that this node leads. Each stage notes when it has handed a write over, so a
-// write costs five readings of the clock however many commands it carries.
+// writeTimer times the writes of one group that this node leads. Each stage records when it hands a
+// write on, so a write costs five readings of the clock however many commands it carries.
 type writeTimer struct {
 	*observation
 	group uint64
-	// waiting is since when the core has had commands that are in no entry; 0 = it has none. It belongs to the event loop.
+	// waiting is the arrival time of the oldest command that the core has not put into an entry yet; 0 =
+	// there is none. The event loop owns it.
 	waiting int64
-	// first is the index of the first of writes, 0 when there is none: most stages look no further.
+	// first is the index of writes[0], 0 when writes is empty. It lets most calls return without the
+	// lock.
 	first atomic.Uint64
 	mu    struct {
 		sync.Mutex
-		writes []timedWrite // on their way, by index
+		writes []timedWrite // in flight, sorted by index
 	}
 }
 
-// timedWrite is when a write left each stage; 0 = it has not.
+// timedWrite records when a write left each stage; 0 = not yet.
 type timedWrite struct {
 	index, term                       uint64 // of its last entry
 	queued, packed, logged, committed int64
 }
 
-// timedWritesMax bounds the writes that are timed at once. A leader whose followers are far away has several on their way.
+// timedWritesMax bounds the writes that are timed at once. A leader whose followers are far away has
+// several in flight.
 const timedWritesMax = 64
 
-// came returns the time if a mail brings commands for the log, else 0.
+// came returns the current time if the mail carries commands for the log, else 0.
 func (t *writeTimer) came(m *drive.Mail) int64 {
 	if t.Observer != nil && (m.Kind == drive.MailCommand || m.Kind == drive.MailCommands || m.Kind == drive.MailRetry) {
 		return t.now()
@@ -78,8 +82,9 @@ func (t *writeTimer) came(m *drive.Mail) int64 {
 	return 0
 }
 
-// wait notes that commands which came at a moment are about to reach the core, 0 = there are none. Those that were there
-// before may have left it since, with their callers or for another leader.
+// wait records that commands which arrived at time came are about to reach the core; 0 = there are none.
+// Earlier commands may have left the core since, because their callers gave up or they went to another
+// leader.
 func (t *writeTimer) wait(came int64, core *replica.Replica) {
 	if t.Observer == nil {
 		return
@@ -122,24 +127,25 @@ func (t *writeTimer) pack(entries []*pb.Entry) {
 
 // log notes that the entries up to index are on the disk.
 func (t *writeTimer) log(index uint64, now int64) {
-	t.pass(index, func(w *timedWrite) {
+	t.forEachUpTo(index, func(w *timedWrite) {
 		if w.logged == 0 {
 			w.logged = now
 		}
 	})
 }
 
-// commit notes that the entries up to index are committed, and the apply stage has what there is of them on the disk.
+// commit notes that the entries up to index are committed. Only writes that are on the local disk count,
+// because the apply stage gets no others.
 func (t *writeTimer) commit(index uint64) {
-	t.pass(index, func(w *timedWrite) {
+	t.forEachUpTo(index, func(w *timedWrite) {
 		if w.committed == 0 && w.logged != 0 {
 			w.committed = t.now()
 		}
 	})
 }
 
-// pass has a stage note something on all writes up to index.
-func (t *writeTimer) pass(index uint64, note func(*timedWrite)) {
+// forEachUpTo calls note for every write up to index.
+func (t *writeTimer) forEachUpTo(index uint64, note func(*timedWrite)) {
 	if first := t.first.Load(); first == 0 || first > index {
 		return
 	}
@@ -152,22 +158,22 @@ func (t *writeTimer) pass(index uint64, note func(*timedWrite)) {
 	}
 }
 
-// apply notes that an entry is applied, and tells the observer if it ends a write. Another leader may have put another entry in
-// the place of the one that was timed.
+// apply notes that an entry is applied, and tells the observer if it is the last entry of a write. The
+// terms are compared because another leader may have overwritten the entry that was timed.
 func (t *writeTimer) apply(e *pb.Entry) {
 	if first := t.first.Load(); first == 0 || first > e.GetIndex() {
 		return
 	}
 	now := t.now()
-	if w := t.take(e.GetIndex()); w.index == e.GetIndex() && w.term == e.GetTerm() && w.committed != 0 {
+	if w := t.removeUpTo(e.GetIndex()); w.index == e.GetIndex() && w.term == e.GetTerm() && w.committed != 0 {
 		t.Written(WriteTimes{Group: t.group, Index: w.index, Queue: time.Duration(w.packed - w.queued),
 			Log: time.Duration(w.logged - w.packed), Replicate: time.Duration(w.committed - w.logged),
 			Apply: time.Duration(now - w.committed)})
 	}
 }
 
-// take removes the writes up to index, and returns the last of them.
-func (t *writeTimer) take(index uint64) (last timedWrite) {
+// removeUpTo removes the writes up to index, and returns the last of them.
+func (t *writeTimer) removeUpTo(index uint64) (last timedWrite) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	writes, n := t.mu.writes, 0
@@ -184,7 +190,7 @@ func (t *writeTimer) take(index uint64) (last timedWrite) {
 	return last
 }
 
-// timedStage tells the timer of its group what it has applied.
+// timedStage reports each applied entry to the timer of its group.
 type timedStage struct {
 	drive.Stage
 	timer *writeTimer
@@ -196,22 +202,23 @@ func (s timedStage) Entry(e *pb.Entry, members *pb.ConfState, done func(int, []b
 	return err
 }
 
-// answerSample says that the answer to one command in so many is timed.
+// answerSample is the sampling interval: the answer to one command in answerSample is timed.
 const answerSample = 64
 
-// answerTimer times what lies between the end of a call and its caller. It is a part of the memory of a call, which serves many.
+// answerTimer measures the time from the end of a call until its caller has the answer. It is part of
+// the call struct, which is reused for many commands.
 type answerTimer struct {
-	commands uint32 // that the memory has served
+	commands uint32 // how many have used this call struct
 	isTimed  bool
-	awaited  int64 // since when the caller waits
-	ended    int64 // when the call was over
+	awaited  int64 // when the caller began to wait
+	ended    int64 // when the call ended
 }
 
 // sample chooses the commands whose answer is timed.
 func (c *call) sample() {
 	c.answer.commands++
 	count := uint64(c.answer.commands)
-	if s := c.Session; s != nil { // its memory serves no other command
+	if s := c.Session; s != nil { // calls of a session are not reused, so commands is always 1
 		count = s.ID + s.Sequence
 	}
 	c.answer.isTimed = count%answerSample == 1 && c.node.observation.Observer != nil
@@ -231,7 +238,7 @@ func (c *call) over() {
 	}
 }
 
-// answered tells the observer for how long the caller went on waiting when the call had ended.
+// answered tells the observer how long the caller went on waiting after the call had ended.
 func (c *call) answered() {
 	if a := &c.answer; a.isTimed && c.Err == nil {
 		c.node.observation.Answered(time.Duration(c.node.observation.now() - max(a.awaited, a.ended)))
