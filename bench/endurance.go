@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// endurance has three servers do the same work minute after minute, with snapshots. A length below a minute is a
-// single short row.
+// endurance runs the same load on three servers minute after minute, with snapshots on. A length below a
+// minute gives a single short row.
 func endurance(length time.Duration) *study {
 	t := turn{system: system{System: report.System{Name: "connect-native", Title: "Connect, Go client", Kind: serving},
 		program: "connectkv", flags: []string{"-native", "-snapshots"}}}

@@ -8,11 +8,11 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// usual is the work that one thing at a time is changed of.
+// usual is the baseline load. Each row of a study changes one of its parameters.
 func usual() load.Plan { return load.Plan{Clients: 256, Depth: 1, Keys: 10_000, ValueBytes: 128} }
 
-// growth has Connect do rows in which one thing grows and the others stay. Each begins with a new cluster. Where the
-// machine may be the limit, the least work that is possible does the same row.
+// growth measures Connect in rows in which one parameter grows and the others stay fixed. Each row
+// starts with a new cluster. Where the machine may be the limit, the program bound runs the same row.
 func growth() *study {
 	s := &study{name: "growth", draw: noPictures, show: func(r *report.Report, _ string) report.Sections {
 		return report.Sections{"growth": r.Growth()}

@@ -30,7 +30,7 @@ type options struct {
 	directory   string        // on the disk that is measured
 	out         string        // for the pictures and the JSON
 	pages       []string      // that have sections to replace
-	from        string        // figures to show again; "" = measure
+	from        string        // file with earlier results to show again; "" = measure
 }
 
 func main() {
@@ -105,7 +105,7 @@ func parse() (*options, error) {
 
 // run measures, or reads what was measured, and shows it.
 func (o *options) run(ctx context.Context) error {
-	for _, page := range o.pages { // a page that has no place for the figures is found before they are measured
+	for _, page := range o.pages { // fail before the measurement if a page has no section for the figures
 		if err := o.study.sections(new(report.Report), "").Check(page); err != nil {
 			return err
 		}

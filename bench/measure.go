@@ -21,8 +21,8 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// measureAll has every system do its rows as often as is wanted. They take turns, so that what changes on the machine
-// meanwhile changes for all of them.
+// measureAll runs the rows of every system for the requested number of repetitions. The systems take
+// turns, so that a change on the machine affects all of them alike.
 func (o *options) measureAll(ctx context.Context) (_ *report.Report, err error) {
 	for _, s := range o.study.turns {
 		if _, err := exec.LookPath(s.needs); s.needs != "" && err != nil {
@@ -52,13 +52,13 @@ func (o *options) measureAll(ctx context.Context) (_ *report.Report, err error) 
 	r := o.study.report(o.duration, o.repetitions)
 	r.Facts = *facts
 	for i := range o.repetitions {
-		for j := range o.study.turns { // each one is the first once
+		for j := range o.study.turns { // rotate which system goes first
 			t := &o.study.turns[(i+j)%len(o.study.turns)]
 			runs, err := o.measure(ctx, t, programs, filepath.Join(directory, "data"))
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
-			if err != nil { // the others are worth what they were without it
+			if err != nil { // the other runs are still valid
 				r.LeftOut = append(r.LeftOut, fmt.Sprintf("%s, run %d: %v", t.title(), i+1, err))
 				fmt.Fprintln(os.Stderr, "left out:", r.LeftOut[len(r.LeftOut)-1])
 			}
@@ -92,8 +92,8 @@ func (o *options) build(ctx context.Context, programs string) error {
 // warmUp is how long a row is loaded before it is measured, at most.
 const warmUp = 500 * time.Millisecond
 
-// measure has a system do its rows once, in a directory that is removed afterwards. After an error there are no runs: a
-// system whose replicas differ at the end was not measured at all.
+// measure runs the rows of a system once, in a directory that is removed afterwards. On an error it
+// returns no runs: the figures of a system whose replicas differ at the end do not count.
 func (o *options) measure(ctx context.Context, t *turn, programs, directory string) (_ []report.Run, err error) {
 	if err := os.Mkdir(directory, 0o755); err != nil {
 		return nil, err
@@ -105,12 +105,13 @@ func (o *options) measure(ctx context.Context, t *turn, programs, directory stri
 		return nil, err
 	}
 	command := exec.CommandContext(ctx, programs+"/"+t.program, append(slices.Clone(t.flags), string(task))...)
-	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) } // it has servers to end
+	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) } // so that it can stop its servers
 	var said bytes.Buffer
 	command.Stderr = &said
 	if t.Kind == libraries {
-		// A goroutine that syncs keeps its place among the GOMAXPROCS until the scheduler notices. With a place for each
-		// core, three nodes in one process would hold each other up, which they never do on machines of their own.
+		// A goroutine in a sync holds one of the GOMAXPROCS slots until the scheduler notices. With one
+		// slot for each core, three nodes in one process would hold each other up, which they never do
+		// on separate machines.
 		command.Env = append(os.Environ(), fmt.Sprintf("GOMAXPROCS=%d", 4*runtime.NumCPU()))
 	}
 	out, err := command.StdoutPipe()
@@ -128,7 +129,7 @@ func (o *options) measure(ctx context.Context, t *turn, programs, directory stri
 	return runs, err
 }
 
-// read takes the outcomes of a system as they come, and tells of each.
+// read decodes the outcomes of a system as they arrive, and prints a line for each.
 func read(out io.Reader, name string) (runs []report.Run, err error) {
 	for decoder := json.NewDecoder(out); ; {
 		run := report.Run{System: name}

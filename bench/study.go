@@ -12,11 +12,12 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// study is what one run of this program finds out.
+// study is what one invocation of this program measures.
 type study struct {
 	name  string // of its section, and of the file with its figures
 	turns []turn
-	// show makes the sections of the pages. pictures is the directory of the pictures, as the page links to it.
+	// show returns the sections for the pages. pictures is the directory of the pictures, relative to
+	// the page.
 	show func(r *report.Report, pictures string) report.Sections
 	draw func(r *report.Report, directory string) error
 }
@@ -24,11 +25,11 @@ type study struct {
 // noPictures draws nothing.
 func noPictures(*report.Report, string) error { return nil }
 
-// turn is a system that does some rows, from an empty directory on.
+// turn is one system running some rows, starting from an empty directory.
 type turn struct {
 	system
 	rows []trial.Row
-	fill bool // write every key before
+	fill bool // write every key before measuring
 }
 
 // title names the turn in messages.
@@ -88,7 +89,8 @@ func (s *study) report(duration time.Duration, repetitions int) *report.Report {
 	return r
 }
 
-// sections are those that a page may have. The ones of other studies stay as they are.
+// sections returns every section that a page may have. Those of other studies are empty, so they stay
+// unchanged.
 func (s *study) sections(r *report.Report, pictures string) report.Sections {
 	all := report.Sections{"figures": "", "headlines": "", "growth": "", "endurance": "", "overload": ""}
 	maps.Copy(all, s.show(r, pictures))

@@ -1,4 +1,4 @@
-// Package machine tells what a figure was measured on.
+// Package machine describes the machine that a figure was measured on.
 package machine
 
 import (
@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Facts stand beside every figure.
+// Facts describe the machine and the versions. They are published with the figures.
 type Facts struct {
 	Time      time.Time `json:"time"`
 	Commit    string    `json:"commit"` // of Connect; with a + if files were changed since
@@ -31,11 +31,11 @@ func (f *Facts) IsBusy() bool {
 	return err == nil && load > 0.5*float64(f.Cores)
 }
 
-// peers are the modules whose versions count.
+// peers are the modules of the other systems, whose versions are reported.
 var peers = []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "go.etcd.io/etcd/server/v3"}
 
-// Look finds the facts out, with the latency of the disk that has a directory. What this machine does not tell is
-// "unknown".
+// Look collects the facts, including the sync latency of the disk that holds directory. A fact that this
+// machine does not report is "unknown".
 func Look(ctx context.Context, directory string) (*Facts, error) {
 	sync, err := measureSync(directory)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Resident returns how many bytes of memory a process has, and 0 if the system does not tell.
+// Resident returns the resident memory of a process in bytes, or 0 if the system does not report it.
 func Resident(process int) int64 {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", process))
 	if err != nil {
@@ -24,7 +24,7 @@ func Resident(process int) int64 {
 	return 0
 }
 
-// Evict has the system forget what it keeps of files in memory, so that the next one who reads them waits for the disk.
+// Evict drops files from the page cache, so that the next read goes to the disk.
 func Evict(ctx context.Context, files ...string) error {
 	for _, file := range files {
 		out, err := exec.CommandContext(ctx, "dd", "if="+file, "iflag=nocache", "count=0", "status=none").CombinedOutput()

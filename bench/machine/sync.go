@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Sync is how long the disk takes to make 4 KiB durable that are written into a file of fixed size. No log can
-// acknowledge a write faster.
+// Sync is how long the disk takes to write and sync 4 KiB in a preallocated file. No log can acknowledge
+// a write faster.
 type Sync struct {
 	P50 float64 `json:"p50_ms"`
 	P99 float64 `json:"p99_ms"`
@@ -32,7 +32,7 @@ func measureSync(directory string) (_ Sync, err error) {
 	for i := range data {
 		data[i] = byte(i) // zeros may cost less
 	}
-	// The first round gives the file its blocks.
+	// The first round allocates the file's blocks and is not measured.
 	var latencies []time.Duration
 	for round := range 2 {
 		for i := range blocks {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Endurance is the section that shows whether the same load gives the same figures for long. Each row was measured
-// once, after the one before it.
+// Endurance returns the section that shows whether the figures stay the same under a long, constant
+// load. Each row was measured once, in order.
 func (r *Report) Endurance() string {
 	b := new(strings.Builder)
 	b.WriteString(r.circumstances())

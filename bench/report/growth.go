@@ -13,16 +13,17 @@ const (
 	Values   = "size of a value"
 	Groups   = "groups"
 	Keys     = "keys"
-	Commands = "commands in the log" // that a node comes back from
+	Commands = "commands in the log" // that a node replays at its start
 )
 
-// Names of the systems that it shows.
+// Names of the systems that [Report.Growth] shows.
 const (
 	Connect = "connect"
 	Bound   = "bound" // what the machine allows
 )
 
-// Growth is the section that shows whether throughput lasts while one thing grows, with a table for each.
+// Growth returns the section that shows whether throughput holds while one dimension grows, with a table
+// for each dimension.
 func (r *Report) Growth() string {
 	b := new(strings.Builder)
 	b.WriteString(r.circumstances())
@@ -44,7 +45,8 @@ func (r *Report) rowsOf(dimension string) (rows []trial.Row) {
 	return rows
 }
 
-// tableOfGrowth compares each row with the best one before it: in bytes where values grow, else in writes.
+// tableOfGrowth compares each row with the best row before it: in bytes a second for the size of values,
+// otherwise in writes a second.
 func (r *Report) tableOfGrowth(b *strings.Builder, dimension string) {
 	rows := r.rowsOf(dimension)
 	if len(rows) == 0 {

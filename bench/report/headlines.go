@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Comparison sets Connect against another system in one row.
+// Comparison compares Connect with another system in one row.
 type Comparison struct{ Work, Row, Connect, Other string }
 
 // Headlines is the section for the README: a line for each comparison, and one picture.

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Figures is the section of a page with everything: the machine, a table for each kind of system, and its picture.
-// pictures is the directory of the pictures, as the page links to it; "" = there are none.
+// Figures returns the full section: the machine, and a table and a picture for each kind of system.
+// pictures is the directory of the pictures, relative to the page; "" = no pictures.
 func (r *Report) Figures(pictures string) string {
 	b := new(strings.Builder)
 	f := &r.Facts
@@ -79,7 +79,7 @@ func (f figure) cell() string {
 	return fmt.Sprintf("%s (%s / %s)", thousands(f.perSecond), digits(f.p50), digits(f.p99))
 }
 
-// spread is how far a run was from the median of its system and row, as a part of that.
+// spread returns the largest relative deviation of a run from the median of its system and row.
 func (r *Report) spread() (most float64) {
 	for _, run := range r.Runs {
 		if f, ok := r.figure(run.System, run.Row); ok && f.perSecond > 0 {

@@ -26,7 +26,7 @@ func Bytes(size int64) string {
 	return strconv.FormatFloat(value, 'f', decimals, 64) + " " + units[0]
 }
 
-// thousands writes a number with three digits that count, and with commas.
+// thousands formats a number with three significant digits and commas.
 func thousands(value float64) string {
 	if value >= 1000 {
 		unit := math.Pow(10, math.Floor(math.Log10(value))-2)
@@ -42,7 +42,7 @@ func commas(digits string) string {
 	return digits
 }
 
-// digits writes a latency with two digits that count, or all before the point.
+// digits formats a latency with two significant digits, or with all digits before the point.
 func digits(ms float64) string {
 	decimals := 0
 	for limit := 10.0; ms < limit && decimals < 3; limit /= 10 {

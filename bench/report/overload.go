@@ -48,7 +48,7 @@ func (r *Report) rowOfOverload(b *strings.Builder, row string) {
 		median(ofPeakP99), refusal)
 }
 
-// missed returns which part of the requests that were due was not offered, in the run with the most of them.
+// missed returns the fraction of due requests that the load failed to send, in the worst run.
 func (r *Report) missed() (most float64) {
 	for _, run := range r.Runs {
 		if o := run.Overload; o != nil && o.Missed > 0 {

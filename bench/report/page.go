@@ -7,12 +7,13 @@ import (
 	"strings"
 )
 
-// Sections are the texts that this program writes into a page, by name. Each has its place between two comments:
+// Sections are the texts that this program writes into a page, by name. Each goes between two HTML
+// comments:
 //
 //	<!-- measured: NAME -->
 //	<!-- end -->
 //
-// One whose text is empty stays as it is.
+// A section whose text is empty is left unchanged.
 type Sections map[string]string
 
 const (

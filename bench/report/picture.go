@@ -33,7 +33,8 @@ text { font: 13px system-ui, sans-serif; fill: #24292f }
 // HeadlinePicture is the file of the picture for the README.
 const HeadlinePicture = "headlines.svg"
 
-// WritePictures writes a picture for each kind of system into a directory, and one of some rows alone, of one kind.
+// WritePictures writes one picture for each kind of system into directory, and the headline picture,
+// which shows headlineRows of headlineKind.
 func (r *Report) WritePictures(directory, headlineKind string, headlineRows []string) error {
 	pictures := make(map[string]string)
 	for _, kind := range r.kinds() {
@@ -48,8 +49,8 @@ func (r *Report) WritePictures(directory, headlineKind string, headlineRows []st
 	return nil
 }
 
-// picture draws a group of bars for each row that is wanted. The longest bar of each group has the same length: rows
-// differ by far more than systems.
+// picture draws a group of bars for each wanted row. Each group is scaled to its own longest bar,
+// because rows differ far more than systems do.
 func (r *Report) picture(kind string, wanted func(row string) bool) string {
 	systems := r.of(kind)
 	body := new(strings.Builder)

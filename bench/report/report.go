@@ -18,10 +18,10 @@ type System struct {
 	Kind  string `json:"kind"` // systems of one kind are compared
 }
 
-// Report has everything that was measured at a time.
+// Report holds all results of one invocation.
 type Report struct {
 	Facts       machine.Facts `json:"facts"`
-	Seconds     float64       `json:"seconds"` // that each row took, once
+	Seconds     float64       `json:"seconds"` // duration of one run of a row
 	Repetitions int           `json:"repetitions"`
 	Systems     []System      `json:"systems"`
 	Rows        []trial.Row   `json:"rows"`
@@ -51,13 +51,13 @@ func (r *Report) Write(path string) error {
 	return os.WriteFile(path, append(data, '\n'), 0o644)
 }
 
-// Run is what a system has done once with a row.
+// Run is the result of one system running one row once.
 type Run struct {
 	System string `json:"system"`
 	trial.Outcome
 }
 
-// figure is the median of what a system has done with a row.
+// figure is the median of a system's runs of a row.
 type figure struct {
 	perSecond, p50, p99 float64
 }
@@ -70,7 +70,7 @@ func (r *Report) figure(system, row string) (figure, bool) {
 			continue
 		}
 		latencies := run.All
-		if latencies.Count == 0 { // the file is from before there were All
+		if latencies.Count == 0 { // older reports have no field All
 			latencies = run.Writes
 			if run.Reads.Count > run.Writes.Count {
 				latencies = run.Reads

@@ -29,7 +29,7 @@ func (g *Group) Start(name, program string, args ...string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = log.Close() }() // the server has it
+	defer func() { _ = log.Close() }() // the server has its own descriptor
 	command := exec.Command(program, args...)
 	command.Dir, command.Stdout, command.Stderr = g.directory, log, log
 	if err := g.starter.Start(command); err != nil {
@@ -53,7 +53,7 @@ func (g *Group) Close() error {
 	for _, command := range g.running {
 		_ = command.Process.Signal(syscall.SIGTERM) // it may have ended
 		timer := time.AfterFunc(patience, func() { _ = command.Process.Kill() })
-		_ = command.Wait() // how it ended says nothing of the measurement
+		_ = command.Wait() // the exit status does not affect the measurement
 		timer.Stop()
 	}
 	g.starter.Close()
@@ -67,7 +67,7 @@ func Addresses(count int) (addresses []string, err error) {
 		if listenErr != nil {
 			return nil, errors.Join(err, listenErr)
 		}
-		defer func() { err = errors.Join(err, listener.Close()) }() // all at the end, or one would come twice
+		defer func() { err = errors.Join(err, listener.Close()) }() // close only at the end, or a port could be chosen twice
 		addresses = append(addresses, listener.Addr().String())
 	}
 	return addresses, nil

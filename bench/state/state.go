@@ -1,4 +1,4 @@
-// Package state is what the libraries replicate: values by keys, in memory.
+// Package state is the state that the libraries replicate: a key-value map in memory.
 package state
 
 import (
@@ -33,7 +33,7 @@ func AppendCommand(b []byte, r load.Request) []byte {
 	return append(binary.LittleEndian.AppendUint32(b, uint32(r.Key)), r.Value...)
 }
 
-// Apply carries out commands, which may be changed afterwards.
+// Apply executes commands. It copies their bytes, so the caller may reuse them.
 func (s *State) Apply(commands ...[]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,7 +48,7 @@ func (s *State) Apply(commands ...[]byte) {
 	}
 }
 
-// Get returns a copy of the value of a key: the next write goes to its place.
+// Get returns a copy of the value of a key, because the next write overwrites the value in place.
 func (s *State) Get(key int) []byte {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Await asks again and again until there is no error, for at most a minute. It returns the last one.
+// Await polls ready until it returns nil, for at most a minute. After that it returns the last error.
 func Await(ctx context.Context, what string, ready func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

@@ -7,27 +7,28 @@ import (
 	"github.com/connectraft/connect/bench/machine"
 )
 
-// Servers is a [System] with processes of its own, whose memory can be told from that of the load.
+// Servers is a [System] that runs in its own processes, so its memory can be measured apart from the
+// load's.
 type Servers interface {
 	System
 	// Processes returns their ids.
 	Processes() []int
 }
 
-// Footprint is the most that [Servers] took while they did a row, looked at once a second.
+// Footprint is the peak resource use of [Servers] during a row, sampled once a second.
 type Footprint struct {
 	Memory int64 `json:"memory_bytes"` // resident, of all processes
 	Disk   int64 `json:"disk_bytes"`   // of all files
 }
 
-// watcher looks at the footprint of a system.
+// watcher samples the footprint of a system.
 type watcher struct {
 	system    System
 	directory string
 	most      Footprint
 }
 
-// look does nothing for a system that is a part of this process.
+// look takes one sample. It does nothing for a system that runs in this process.
 func (w *watcher) look() {
 	servers, ok := w.system.(Servers)
 	if !ok {

@@ -7,16 +7,17 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// Refuser is a [System] that refuses at once what it has no room for.
+// Refuser is a [System] that refuses requests at once when it is full.
 type Refuser interface {
 	System
 	// DialDirectly makes a connection as [load.Offer] needs it.
 	DialDirectly(ctx context.Context, client int) (load.Conn, error)
 }
 
-// Clients of an overload, and how many requests each sends at a time. A client sends the next ones when all of them have
-// their outcome, so it waits even if only one was accepted. Together the clients send eight times as many requests as a
-// group of Connect accepts by default, so some of them are free.
+// The number of clients in an overload, and how many requests each sends at a time. A client sends its
+// next batch when every request of the last has an outcome, so it waits even if only one was accepted.
+// Together the clients can send eight times as many requests as a group of Connect accepts by default,
+// so some clients are always free to send.
 const (
 	offerers     = 2048
 	offererDepth = 256

@@ -1,5 +1,5 @@
-// Package trial puts the same rows of work on every system. Each system is a program of its own, which calls Main:
-// so none of them sees the memory and the goroutines of another one.
+// Package trial runs the same rows of work on every system. Each system is a separate program that calls
+// Main, so no system is affected by the memory and the goroutines of another.
 package trial
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// System is something that holds values by keys, three times unless it says otherwise.
+// System is a key-value store, with three replicas unless it says otherwise.
 type System interface {
 	// Dial makes a connection of the load; see [load.Dial].
 	Dial(ctx context.Context, client int) (load.Conn, error)
@@ -29,9 +29,11 @@ type System interface {
 // Row is one kind of work.
 type Row struct {
 	Name string `json:"name"`
-	// Dimension is what differs from the other rows that have the same one; "" = this row stands alone.
+	// Dimension names the parameter that varies among the rows that share it; "" = this row stands
+	// alone.
 	Dimension string `json:"dimension,omitempty"`
-	// Overload is how many times the rate of the row a [Refuser] is offered afterwards; 0 = this is not measured.
+	// Overload is the multiple of the row's measured rate that a [Refuser] is offered afterwards; 0 =
+	// overload is not measured.
 	Overload float64 `json:"overload,omitempty"`
 	load.Plan
 }
@@ -45,7 +47,7 @@ type Task struct {
 	Rows      []Row         `json:"rows"`
 }
 
-// Outcome is what a system has done with a row.
+// Outcome is the result of a system running a row.
 type Outcome struct {
 	Row string `json:"row"`
 	*load.Result
@@ -54,7 +56,7 @@ type Outcome struct {
 	Overload  *load.Result `json:"overload,omitempty"`
 }
 
-// Recovery is how long a node took to come back from its log, in seconds.
+// Recovery is how long a node took to restart from its log, in seconds.
 type Recovery struct {
 	LogBytes int64   `json:"log_bytes"`
 	Read     float64 `json:"read_seconds"`     // of a loop that reads the same files, and does nothing with them
@@ -68,8 +70,8 @@ func Main(open func(ctx context.Context, directory string) (System, error)) {
 	Program(func(ctx context.Context, t *Task, out io.Writer) error { return t.run(ctx, open, out) })
 }
 
-// Program takes a [Task] as the argument of this program, and has it carried out: that prints an [Outcome] for each
-// row, as JSON.
+// Program reads a [Task] from the program's argument and passes it to carryOut, which prints an
+// [Outcome] for each row as JSON.
 func Program(carryOut func(ctx context.Context, t *Task, out io.Writer) error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -129,7 +131,7 @@ func failure(ctx context.Context, row Row, result *load.Result) error {
 	return nil
 }
 
-// fillers is how many clients fill a system, whatever the row has.
+// fillers is how many clients fill a system, regardless of the row's own number.
 const fillers = 1024
 
 func (t *Task) prepare(ctx context.Context, plan load.Plan, system System) error {

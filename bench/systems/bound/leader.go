@@ -25,9 +25,9 @@ type leader struct {
 	goroutines sync.WaitGroup
 
 	mu      sync.Mutex
-	records [][]*command // that are not committed
-	applied uint64       // number of the last record that is
-	synced  [3]uint64    // by each replica
+	records [][]*command // not committed yet
+	applied uint64       // number of the last committed record
+	synced  [3]uint64    // number of the last record that each replica has synced
 }
 
 func newLeader(l *log) *leader {
@@ -105,7 +105,7 @@ func (l *leader) close() error {
 	return nil
 }
 
-// must ends the program: a bound with errors is none.
+// must panics on an error: a run with errors is no valid bound.
 func must(_ int, err error) {
 	if err != nil {
 		panic(err)

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// logBytes is the size of a log. When it is full it begins again: the file never grows, so a sync writes nothing but
+// logBytes is the size of a log. A full log wraps around, so the file never grows and a sync writes only
 // the records.
 const logBytes = 16 << 20
 
@@ -43,7 +43,8 @@ func (l *log) append(records []byte) error {
 	return l.file.SyncData()
 }
 
-// A record is its size, a checksum of what follows, and commands with their sizes, in numbers of four bytes.
+// A record consists of its size, a checksum of the rest, and the commands, each preceded by its size.
+// All numbers have four bytes.
 const headerBytes = 8
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -1,10 +1,11 @@
-// Bound is the least work that a log of three replicas can do. It is no system that anybody could use: it has a leader
-// that never changes, no terms, no elections and no recovery. What it reaches on a machine is what the others are
-// measured against.
+// Bound does the least work that a log with three replicas can do. It is not a usable system: it has a
+// fixed leader, no terms, no elections and no recovery. The other systems are measured against what it
+// reaches on the same machine.
 //
-// All commands that wait become one record. The leader sends it to both followers and writes and syncs it at the same
-// time. When two of the three have synced a record, its commands are applied and answered. The leader sends the next record
-// after its own sync, so a system that does not wait for that can be faster with few clients.
+// All waiting commands become one record. The leader sends the record to both followers while it writes
+// and syncs it. When two of the three have synced a record, its commands are applied and answered. The
+// leader sends the next record only after its own sync, so with few clients a system that does not wait
+// for that sync can be faster.
 package main
 
 import (

@@ -2,7 +2,7 @@ package main
 
 import "sync"
 
-// queue collects what waits for one goroutine.
+// queue is an unbounded queue with one consumer.
 type queue[T any] struct {
 	mu     sync.Mutex
 	more   *sync.Cond

@@ -11,7 +11,7 @@ type reads struct {
 	waiting *queue[chan struct{}]
 }
 
-// confirm returns after a question that was asked later than this call began.
+// confirm returns after a round trip to the follower that started after this call.
 func (r *reads) confirm() {
 	confirmed := make(chan struct{})
 	r.waiting.add(confirmed)

@@ -18,12 +18,13 @@ func (c *cluster) DialDirectly(context.Context, int) (load.Conn, error) {
 	return &direct{cluster: c}, nil
 }
 
-// direct has the calls of a client in their order.
+// direct is a connection that calls the nodes directly. It keeps a client's calls in order.
 type direct struct {
 	cluster *cluster
 	calls   []node.Call
 	ended   int // how many of them have their outcome
-	// commands has room for the next ones, so that the load takes less of the processors than with an allocation for each.
+	// commands is a buffer for the next commands. Sharing one allocation leaves more processor time for
+	// the system under test.
 	commands []byte
 }
 

@@ -85,7 +85,8 @@ func (c *cluster) begin(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// findLeader finds the node that the load calls: another one would pass the commands on.
+// findLeader finds the leader of a group. The load calls it directly, because a follower would forward
+// the commands.
 func (c *cluster) findLeader(id uint64) error {
 	for _, n := range c.nodes {
 		replica := n.Group(id)
@@ -140,7 +141,7 @@ func (c *cluster) Close() error {
 	return errors.Join(errs...)
 }
 
-// machine has a state replicated.
+// machine adapts a state to statemachine.Machine.
 type machine struct{ state *state.State }
 
 var errNoSnapshots = fmt.Errorf("snapshots are not measured: %w", errors.ErrUnsupported)

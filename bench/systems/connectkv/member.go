@@ -15,7 +15,7 @@ type member struct {
 	peer, client, admin string
 }
 
-// group asks the member what its group is like, and fails while it does not serve.
+// group returns the status of the member's group. It fails while the member does not serve.
 func (m *member) group(ctx context.Context) (_ *admin.Group, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.admin+"/v1/status?group=1", nil)
 	if err != nil {

@@ -63,8 +63,9 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 	return c, nil
 }
 
-// connect finds the leader, which the clients call: another member would pass their requests on. They share one
-// connection, as those of Connect do. Over 64 connections etcd answers fewer of them.
+// connect finds the leader, which the clients call directly because a follower would forward their
+// requests. The clients share one connection, as Connect's do. With 64 connections etcd answers fewer
+// requests.
 func (c *cluster) connect(ctx context.Context) error {
 	err := trial.Await(ctx, "no leader of etcd", func(ctx context.Context) error {
 		for _, url := range c.urls {

@@ -10,7 +10,8 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// serve is a server: its name, which is also that of its directory, its two addresses, and all members.
+// serve runs one etcd server. args are its name (also the name of its directory), its client and peer
+// URLs, and the list of all members.
 func serve(args []string) {
 	config := embed.NewConfig()
 	config.Name, config.Dir, config.InitialCluster = args[0], args[0], args[3]

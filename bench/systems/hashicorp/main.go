@@ -125,7 +125,7 @@ func (c *cluster) Close() error {
 	return errors.Join(errs...)
 }
 
-// machine has a state replicated.
+// machine adapts a state to raft.FSM.
 type machine struct{ state *state.State }
 
 var _ raft.BatchingFSM = machine{}

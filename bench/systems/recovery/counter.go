@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// counter is a state that tells when it has so many commands.
+// counter is a state machine that signals when it has applied a given number of commands.
 type counter struct {
 	state    state.State
 	missing  int

@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// logFiles are the files of a log, without what follows its end in them.
+// logFiles are the files of a log. The sizes exclude the unused space at their ends.
 type logFiles struct {
 	names []string
 	sizes []int64
@@ -33,7 +33,7 @@ func findLog(directory string) (*logFiles, error) {
 	return l, nil
 }
 
-// evict makes the next one who reads the log wait for the disk.
+// evict drops the log from the page cache.
 func (l *logFiles) evict(ctx context.Context) error { return machine.Evict(ctx, l.names...) }
 
 // read reads the log from the disk, does nothing with it, and returns how many seconds that takes.

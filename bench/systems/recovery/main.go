@@ -1,4 +1,4 @@
-// Recovery is a node of package node that writes many commands into its log, and comes back from it.
+// Recovery measures how long a node of package node takes to restart from a log with many commands.
 package main
 
 import (
@@ -21,7 +21,7 @@ import (
 
 func main() { trial.Program(carryOut) }
 
-// carryOut has a node come back from as many commands as each row has keys.
+// carryOut measures one restart for each row, from a log with as many commands as the row has keys.
 func carryOut(ctx context.Context, task *trial.Task, out io.Writer) error {
 	addresses, err := servers.Addresses(1)
 	if err != nil {
@@ -71,7 +71,8 @@ func write(ctx context.Context, options node.Options, plan load.Plan) (err error
 	if err := load.Fill(ctx, plan, dial); err != nil {
 		return err
 	}
-	// With this one the log learns that those before it are committed. Else the node would wait for its election to know.
+	// This last command stores the commit index of those before it. Otherwise the restarted node would
+	// have to win an election to learn it.
 	return propose(ctx, load.Request{})
 }
 
@@ -82,7 +83,8 @@ func reopen(ctx context.Context, options node.Options, plan load.Plan) (_ *trial
 		return nil, err
 	}
 	r := &trial.Recovery{LogBytes: log.bytes, Apply: apply(plan)}
-	// The host of a virtual machine may cache its disk. After the first time it does so for the loop and for the node.
+	// The host of a virtual machine may cache the disk. Read twice, so that the measured read and the
+	// node both find that cache warm.
 	for range 2 {
 		if r.Read, err = log.read(ctx); err != nil {
 			return nil, err

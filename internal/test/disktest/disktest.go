@@ -1,4 +1,4 @@
-// Package disktest gives tests the times that suit the disk they run on.
+// Package disktest scales the timeouts of tests to the speed of the disk they run on.
 package disktest
 
 import (
@@ -8,24 +8,26 @@ import (
 	"time"
 )
 
-// syncsPerElection is how many syncs fit into an election timeout of ten ticks. An election takes two of them, one after the
-// other: the candidate's term and vote are durable before it asks for votes, and the votes before they are given. Raft's timer
-// does not wait for that. If it runs out first the candidate stands again, in a new term, and no leader is ever elected.
+// syncsPerElection is how many syncs must fit into an election timeout of ten ticks. An election takes
+// two syncs in sequence: the candidate syncs its term and vote before it asks for votes, and each voter
+// syncs before it answers. Raft's timer does not wait for them. If it fires first, the candidate
+// campaigns again in a new term, and no leader is ever elected.
 const syncsPerElection = 5
 
-// Tick returns the tick of a cluster whose election timeout is ten ticks: least, or more where the disk of the temporary
-// directory is so slow that a leader could not be elected in time. The disk is measured once for each process.
+// Tick returns the tick for a cluster whose election timeout is ten ticks. That is least, or more if the
+// disk of the temporary directory is too slow to elect a leader in time. The disk is measured once for
+// each process.
 func Tick(least time.Duration) time.Duration {
 	return max(least, syncsPerElection*syncTime()/10)
 }
 
-// Limit returns how long something may take that is promised within some time, and does so many syncs one after the other: the
-// promise is not about how long these take.
+// Limit returns the time limit for an operation that is promised within some time and does the given
+// number of syncs in sequence. The promise excludes the time of the syncs.
 func Limit(promised time.Duration, syncs int) time.Duration {
 	return promised + time.Duration(syncs)*syncTime()
 }
 
-// syncTime is the longest of several syncs. They run beside each other, as those of the nodes of a cluster do.
+// syncTime is the longest of several syncs. They run concurrently, like those of the nodes of a cluster.
 var syncTime = sync.OnceValue(func() time.Duration {
 	times := make([]time.Duration, 3)
 	var files sync.WaitGroup
@@ -36,8 +38,8 @@ var syncTime = sync.OnceValue(func() time.Duration {
 	return max(times[0], times[1], times[2])
 })
 
-// slowestSync returns the longest of a few syncs of a file that grows, and 0 if there can be no such file: then the test itself
-// has something to say about the directory.
+// slowestSync returns the longest of a few syncs of a growing file. It returns 0 if the file cannot be
+// written; the test itself will then report the problem with the directory.
 func slowestSync() (slowest time.Duration) {
 	f, err := os.CreateTemp("", "disktest")
 	if err != nil {

@@ -190,7 +190,8 @@ func (s *stream) write(p []byte) (n int, err error) {
 	}
 }
 
-// waitLocked waits for a change of the stream, or for the first of some times. A zero time never comes.
+// waitLocked waits until the stream changes or the earliest of the times has come. Zero times are
+// ignored.
 func (s *stream) waitLocked(times ...time.Time) {
 	for _, t := range times {
 		if !t.IsZero() {

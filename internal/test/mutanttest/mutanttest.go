@@ -11,10 +11,11 @@ import (
 	"testing"
 )
 
-// Edit is one change of a source file: its path, a text that stands there once, and what replaces it.
+// Edit is one change to a source file: the path, a text that occurs exactly once in the file, and its
+// replacement.
 type Edit [3]string
 
-// Source is the files that a mutant changes, by path, as they are with it.
+// Source holds the mutated contents of the files that a mutant changes, by path.
 type Source map[string]string
 
 // Of applies edits to files below a folder, without writing them.

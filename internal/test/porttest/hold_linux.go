@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// hold binds a socket and never listens with it. Its port is taken for all processes that let the kernel
-// choose one, connections included. A listener with SO_REUSEADDR, which package net sets, may share
-// it by number, because no other process listens.
+// hold binds a socket and never listens on it. The kernel then gives the port to no process that asks
+// for any free port, for outgoing connections either. A listener with SO_REUSEADDR, which package net
+// sets, can still bind the port by number, because no other socket listens on it.
 func hold() (address string, release func() error, _ error) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -24,8 +24,8 @@ func hold() (address string, release func() error, _ error) {
 		func() error { return syscall.Close(fd) }, nil
 }
 
-// bind binds a socket to a port that the kernel chooses. It is to be shared only from then on, so that
-// the choice is of a free one.
+// bind binds a socket to a port that the kernel chooses. SO_REUSEADDR is set only afterwards, so that
+// the kernel chooses a port that is really free.
 func bind(fd int) (port int, _ error) {
 	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
 		return 0, os.NewSyscallError("bind", err)

@@ -4,7 +4,7 @@ package porttest
 
 import "net"
 
-// hold lets go of the address at once: what two sockets may share differs between systems.
+// hold releases the address at once, because the rules for sharing a port differ between systems.
 func hold() (address string, release func() error, _ error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -1,13 +1,12 @@
-// Package porttest finds addresses of this machine for tests that listen there later, or again and
-// again.
+// Package porttest reserves loopback addresses for tests that listen on them later, or repeatedly.
 package porttest
 
 import "testing"
 
-// Address returns a loopback address at which nothing listens until somebody is told to. While the
-// test runs, the kernel does not give the port to processes that ask for any free one, as tests of other
-// packages do at the same time; it can be listened at by its number, as often as wanted, and refuses
-// connections meanwhile. Outside Linux it is only an address that was free a moment ago.
+// Address reserves a loopback address for the test. While the test runs, the kernel does not give the
+// port to processes that ask for any free port, as the tests of other packages do at the same time. The
+// test can listen on it by number as often as it likes; while nothing listens, connections are refused.
+// Outside Linux it is only an address that was free a moment ago.
 func Address(t testing.TB) string {
 	t.Helper()
 	address, release, err := hold()
@@ -22,7 +21,7 @@ func Address(t testing.TB) string {
 	return address
 }
 
-// Addresses returns as many different addresses, each as Address does.
+// Addresses reserves count different addresses; see Address.
 func Addresses(t testing.TB, count int) []string {
 	t.Helper()
 	addresses := make([]string, count)

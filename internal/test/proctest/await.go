@@ -21,7 +21,7 @@ func (c *Cluster) Await(what string, condition func() bool) {
 	}
 }
 
-// Await is that of the node's cluster.
+// Await calls Await of the node's cluster.
 func (n *Node) Await(what string, condition func() bool) {
 	n.cluster.t.Helper()
 	n.cluster.Await(what, condition)
@@ -40,7 +40,8 @@ func (c *Cluster) progress() string {
 	return b.String()
 }
 
-// bytesIn adds up the files below a directory. A snapshot that arrives shows there, and in no index.
+// bytesIn sums the sizes of the files below a directory. An incoming snapshot shows as progress there,
+// but in no index.
 func bytesIn(dir string) (sum int64) {
 	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil { // the node may remove a file at any moment
@@ -72,8 +73,8 @@ func (c *Cluster) ready(n *Node) {
 	})
 }
 
-// AwaitLeader waits until one of the running nodes leads, and returns it. That every node has been ready
-// is not enough: a leadership may pass on at any moment, and on a busy machine it does.
+// AwaitLeader waits until one of the running nodes leads, and returns it. Waiting until every node is
+// ready is not enough: leadership may move at any moment, and on a busy machine it does.
 func (c *Cluster) AwaitLeader() (leader *Node) {
 	c.t.Helper()
 	c.Await("one of the nodes leads", func() bool {

@@ -76,7 +76,7 @@ func Build(t testing.TB, pkg string) string {
 	return binary
 }
 
-// once returns what builds a package when it is called first, and gives the same answer ever after.
+// once returns a function that builds a package on its first call and then repeats the result.
 func (p *programs) once(pkg string) func() (string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// QuickReturn is a part of a configuration with which a member that has lost its log rejoins after a second.
+// QuickReturn is a piece of configuration with which a member that has lost its log rejoins after a
+// second.
 const QuickReturn = "[raft]\nreplace_after = \"1s\"\n"
 
 // LoseDirectory kills a node and removes its data directory. It first waits until the cluster knows the directories of all nodes.
@@ -30,8 +31,8 @@ func (c *Cluster) Wipe(n *Node) {
 	}
 }
 
-// AwaitVoters waits until every node is ready, and knows that the members of each group are just the nodes of the cluster: all of
-// them voters, with the directories that they have now.
+// AwaitVoters waits until every node is ready and sees exactly the cluster's nodes as the members of
+// each group: all of them voters, with their current directories.
 func (c *Cluster) AwaitVoters() {
 	c.t.Helper()
 	c.Ready()
@@ -53,7 +54,8 @@ func (c *Cluster) AwaitVoters() {
 	})
 }
 
-// AwaitReturn waits until a node that has lost its log is ready. It must be a voter in so many groups at that moment.
+// AwaitReturn waits until a node that has lost its log is ready. At that moment it must be a voter in
+// the given number of groups.
 func (c *Cluster) AwaitReturn(n *Node, groups int) {
 	c.t.Helper()
 	c.ready(n)
@@ -73,7 +75,7 @@ func hasVoter(m *admin.Membership, node admin.Member) bool {
 	return votes && found.Incarnation == node.Incarnation
 }
 
-// Report returns all that a node tells of itself; nothing when it does not answer.
+// Report returns a node's full status, or the zero value if the node does not answer.
 func (n *Node) Report() (s admin.Status) {
 	if code, body := n.Get("/v1/status"); code != http.StatusOK || json.Unmarshal(body, &s) != nil {
 		return admin.Status{}
@@ -82,7 +84,8 @@ func (n *Node) Report() (s admin.Status) {
 	return s
 }
 
-// AwaitNotReady waits until /readyz of a node has some words, and returns all that it says. The node must not be ready before.
+// AwaitNotReady waits until a node's /readyz contains words, and returns the whole text. The test fails
+// if the node becomes ready first.
 func (n *Node) AwaitNotReady(words string) (says string) {
 	n.cluster.t.Helper()
 	n.Await(fmt.Sprintf("/readyz of node %d says %q", n.ID, words), func() bool {

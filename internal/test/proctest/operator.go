@@ -24,8 +24,7 @@ func NewOperator(t testing.TB, path string) *Operator {
 	return &Operator{t, Build(t, path)}
 }
 
-// Try runs a command, whose words may stand in one string, and returns its exit code and all it has
-// said.
+// Try runs a command, whose arguments are split at spaces, and returns its exit code and its output.
 func (o *Operator) Try(args ...string) (code int, said string) {
 	var out bytes.Buffer
 	cmd := exec.Command(o.Binary, Unhurried(strings.Fields(strings.Join(args, " ")))...)
@@ -46,7 +45,7 @@ func Unhurried(args []string) []string {
 
 var waits = regexp.MustCompile(`^(status .*--wait|group create|group remove|transfer|drain) `)
 
-// Run requires that a command is done.
+// Run runs a command and fails the test unless it succeeds.
 func (o *Operator) Run(args ...string) string {
 	o.T.Helper()
 	begin := time.Now()

@@ -35,7 +35,7 @@ type Cluster struct {
 	starter   *children.Starter
 	Config    string // the cluster file
 	Dir       string
-	Nodes     []*Node // Nodes[i] has id i+1, but for those that Become another
+	Nodes     []*Node // Nodes[i] has id i+1, unless Become has changed it
 }
 
 // Node is one process of a cluster.
@@ -43,11 +43,11 @@ type Node struct {
 	ID                  uint64
 	Client, Peer, Admin string // addresses
 	ListenPeer          string // where it listens for peers, if that is not Peer
-	Join                bool   // none of those the cluster begins with
+	Join                bool   // not an initial member
 	Dir                 string // data directory
-	Log                 string // file with everything the process has said, over all its lives
-	Program             string // another binary than that of the cluster
-	Config              string // another file than that of the cluster
+	Log                 string // file with the output of all its runs
+	Program             string // overrides the cluster's binary
+	Config              string // overrides the cluster's file
 	cluster             *Cluster
 	cmd                 *exec.Cmd
 	stopped             bool // by SIGSTOP
@@ -111,8 +111,7 @@ func (c *Cluster) Forget(nodes ...*Node) {
 	c.write()
 }
 
-// Become gives a node that does not run another id, and an empty directory, with which it is to
-// join.
+// Become gives a stopped node a new id and an empty directory, with which it will join.
 func (c *Cluster) Become(n *Node, id uint64) {
 	c.t.Helper()
 	n.ID, n.Join = id, true
@@ -120,7 +119,7 @@ func (c *Cluster) Become(n *Node, id uint64) {
 	c.write()
 }
 
-// append gives a node the next id.
+// append adds a node with the next id.
 func (c *Cluster) append(n *Node) {
 	n.cluster, n.ID = c, uint64(len(c.Nodes)+1)
 	n.Dir = filepath.Join(c.Dir, fmt.Sprintf("n%d", n.ID))
@@ -128,15 +127,16 @@ func (c *Cluster) append(n *Node) {
 	c.Nodes = append(c.Nodes, n)
 }
 
-// smallLog is for clusters that do not choose themselves. A node at rest fills four segments with zeros, and
-// with those of 64 MiB a short test would do little else.
+// smallLog is the default for clusters without a table [log]. An idle node fills four segments with
+// zeros, and with segments of 64 MiB a short test would do little else.
 const smallLog = "[log]\nsegment = \"2MiB\"\n"
 
-// DefaultTimeout is a part of a configuration for tests that are about the default request timeout.
+// DefaultTimeout is a piece of configuration for tests of the default request timeout.
 const DefaultTimeout = "[limits]\nrequest_timeout = \"10s\"\n"
 
-// patient is for clusters that do not choose themselves. A node that waits for the processor or the disk may answer late, and
-// by default the outcome of a command is unknown after 2.5 s. It is less than waittest.Patience, so a client gets an answer.
+// patient is the default for clusters that set no request timeout. A node that waits for the processor
+// or the disk may answer late, and by default the outcome of a command is unknown after 2.5 s. The
+// timeout is below waittest.Patience, so a client gets an answer.
 const patient = "[limits]\nrequest_timeout = \"50s\"\n"
 
 // write writes the configuration.
@@ -203,7 +203,7 @@ func (c *Cluster) StartAll() {
 // Running reports whether the node was started and not ended by this package.
 func (n *Node) Running() bool { return n.cmd != nil }
 
-// PID of the running process.
+// PID returns the id of the running process.
 func (n *Node) PID() int { return n.cmd.Process.Pid }
 
 // Signal sends a signal to the process. After SIGSTOP it waits until no thread of it runs.
@@ -224,7 +224,7 @@ func (c *Cluster) Kill(n *Node) {
 	n.cmd = nil
 }
 
-// ExitCode is the exit code that the error of a command's end stands for; -1 for any other error.
+// ExitCode returns the exit code in the error of a finished command; -1 for any other error.
 func ExitCode(err error) int {
 	if err == nil {
 		return 0

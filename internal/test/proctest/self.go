@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-// asProgram is set in the environment of what tests start.
+// asProgram is set in the environment of the processes that tests start.
 const asProgram = "CONNECT_TEST_SELF"
 
-// AsProgram is for the beginning of TestMain in a main package: where a test has started this binary, it runs main
-// and ends. So the tests need no other binary than their own, which saves a link.
+// AsProgram is for the beginning of TestMain in a main package. If a test has started this binary,
+// AsProgram runs main and exits. So the tests need no binary but their own, which saves a link.
 func AsProgram(main func()) {
 	if os.Getenv(asProgram) != "" {
 		main()
@@ -20,7 +20,8 @@ func AsProgram(main func()) {
 	}
 }
 
-// Self returns the path of this binary, which is the program of its package when a test starts it: see AsProgram.
+// Self returns the path of the test binary, which acts as its package's program when a test starts it;
+// see AsProgram.
 func Self(t testing.TB) string {
 	t.Helper()
 	path, err := os.Executable()

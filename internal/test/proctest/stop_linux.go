@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// signaled notes whether the node is stopped. After SIGSTOP it returns when every thread stands still: a busy processor may
-// run some of them for a while.
+// signaled records whether the node is stopped. After SIGSTOP it returns once every thread has stopped:
+// on a busy machine some may run on for a while.
 func (n *Node) signaled(sent syscall.Signal) error {
 	if sent == syscall.SIGCONT {
 		n.stopped = false

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// status is what is looked at of a node's /status.
+// status holds the fields that are used of a node's /status.
 type status struct {
 	Role     string `json:"role"`
 	Term     uint64 `json:"term"`

@@ -12,9 +12,9 @@ import (
 	"sync"
 )
 
-// alias is another address of a node's admin listener, which tells the gateway as the node's peer
-// address: that is what the cluster learns when the node joins, so that all go through the links. A
-// node itself can only tell where it listens.
+// alias is a proxy for a node's admin listener that reports the node's gateway as its peer address. The
+// cluster learns that address when the node joins, so all peers reach it through the links. The node
+// itself could only report where it listens.
 type alias struct {
 	listener net.Listener
 	server   *http.Server
@@ -36,7 +36,7 @@ func newAlias(c *cluster, p *process) (*alias, error) {
 		ErrorLog:       quiet,
 	}
 	a := &alias{listener: listener, server: &http.Server{Handler: proxy, ErrorLog: quiet}}
-	a.served.Go(func() { _ = a.server.Serve(listener) }) // it ends with an error, always
+	a.served.Go(func() { _ = a.server.Serve(listener) }) // Serve always returns an error
 	return a, nil
 }
 

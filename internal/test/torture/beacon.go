@@ -7,9 +7,9 @@ import (
 	"github.com/connectraft/connect/client"
 )
 
-// beacon increments a counter through one node and waits for the answer a moment only. So something is
-// acknowledged as soon as there is a new leader, when all others still wait for an old one, which
-// must not answer from its past. How many increments are unknown does not matter.
+// beacon increments a counter through one node and waits only briefly for the answer. So a write is
+// acknowledged as soon as there is a new leader, while all other clients still wait for the old leader,
+// which must not answer them from its stale state. Any number of a beacon's increments may be unknown.
 type beacon struct {
 	client   *client.Client
 	patience time.Duration
@@ -21,7 +21,7 @@ func (b *beacon) close()      {} // the workload closes the client
 func (b *beacon) do(o *operation, words []string) (reply, outcome, string) {
 	ctx, cancel := context.WithTimeout(context.Background(), b.patience)
 	defer cancel()
-	// A fresh Group asks the node itself, which passes the command on, and not the old leader.
+	// A fresh Group sends to this node, which forwards the command, and not to the old leader.
 	result, err := b.client.Group(1).Write(ctx, client.Command(words[0], words[1:]...))
 	return conclude(o, result, err)
 }

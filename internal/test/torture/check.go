@@ -13,9 +13,9 @@ const (
 	checkAllTime = 2 * time.Minute
 )
 
-// checkHistories looks for an order of the operations of each key that explains what was seen, and
-// writes a page that shows it where there is none. ended says that the histories end with reads of
-// the nodes at rest, which counters are held against.
+// checkHistories checks that the history of each key is linearizable, and writes a page that visualizes
+// each one that is not. ended says that the histories end with reads from the idle nodes, which the
+// counters are checked against.
 func checkHistories(keys []*key, ended bool, dir string, f *findings) {
 	deadline := time.Now().Add(checkAllTime)
 	for _, k := range keys {
@@ -30,13 +30,13 @@ func checkHistories(keys []*key, ended bool, dir string, f *findings) {
 		}
 		limit := min(checkKeyTime, time.Until(deadline))
 		if limit <= 0 {
-			f.doubt("the histories are too long to be checked in %v", checkAllTime)
+			f.inconclusive("the histories are too long to be checked in %v", checkAllTime)
 			return
 		}
 		result, info := porcupine.CheckOperationsVerbose(model, checkable(k.history), limit)
 		switch result {
 		case porcupine.Unknown:
-			f.doubt("key %s: %d operations could not be checked in %v", k.name, len(k.history), limit)
+			f.inconclusive("key %s: %d operations could not be checked in %v", k.name, len(k.history), limit)
 		case porcupine.Illegal:
 			page := filepath.Join(dir, k.name+".html")
 			if err := porcupine.VisualizePath(model, info, page); err != nil {
@@ -47,8 +47,9 @@ func checkHistories(keys []*key, ended bool, dir string, f *findings) {
 	}
 }
 
-// checkable leaves out what says nothing: reads without an answer or of the past, and writes that were
-// surely not applied. If one of these was, the value that no client wrote is what gives it away.
+// checkable leaves out the operations that prove nothing: unanswered reads, reads that may be stale, and
+// writes that were reported as not applied. If such a write was applied after all, a read returns a
+// value that no write in the history explains.
 func checkable(history []operation) (operations []porcupine.Operation) {
 	for _, o := range history {
 		if o.Outcome == applied && !o.Level.weak() || o.Outcome == unknown && o.write() {
@@ -59,8 +60,8 @@ func checkable(history []operation) (operations []porcupine.Operation) {
 	return operations
 }
 
-// checkCounter holds the last value against the increments: each acknowledged one counts once, with
-// an answer of its own, and an unknown one at most once.
+// checkCounter checks the final value against the increments: each acknowledged increment counts once
+// and has a unique answer, and each unknown one counts at most once.
 func checkCounter(k *key, ended bool, f *findings) {
 	acknowledged, open, last := 0, 0, ""
 	answers := map[string]bool{}
@@ -75,7 +76,7 @@ func checkCounter(k *key, ended bool, f *findings) {
 		case o.Kind == incr && o.Outcome == unknown:
 			open++
 		case o.Kind == get && o.Outcome == applied && !o.Level.weak():
-			last = o.Value // those of the end come last
+			last = o.Value // the final reads come last
 		}
 	}
 	if !ended {

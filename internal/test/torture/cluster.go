@@ -15,18 +15,19 @@ import (
 	"github.com/connectraft/connect/internal/system/children"
 )
 
-// electionTimeout is what the configuration of the nodes amounts to: a node campaigns after one to
-// two times this without a leader.
+// electionTimeout is the election timeout of the nodes: a node campaigns after one to two times this
+// without a leader.
 const electionTimeout = 500 * time.Millisecond
 
 // requestTimeout is the cluster's limits.request_timeout.
 const requestTimeout = 2 * time.Second
 
-// cluster is the nodes and the network between them. There is a place more than nodes, for one that
-// joins. A member that leaves frees its place for another, which has a new id.
+// cluster is the nodes and the network between them. A slot is the addresses and the disk for one node.
+// There is one slot more than there are nodes, for a node that joins. A member that leaves frees its
+// slot for a node with a new id.
 type cluster struct {
-	places  []*process
-	nodes   []*process // those that are to run; only the goroutine of the run changes them
+	slots   []*process
+	nodes   []*process // those that should run; only the run's goroutine changes them
 	network *network
 	disks   *disks
 	starter *children.Starter
@@ -36,31 +37,31 @@ type cluster struct {
 
 // newCluster prepares a cluster of size nodes in dir and starts nothing.
 func newCluster(dir, binary string, size int, random *rand.Rand, f *findings) (*cluster, error) {
-	places := size + 1
-	addresses, err := freeAddresses(3*places, random)
+	slots := size + 1
+	addresses, err := freeAddresses(3*slots, random)
 	if err != nil {
 		return nil, err
 	}
 	c := &cluster{disks: newDisks(), sizes: drawSizes(random), starter: children.New()}
 	var peers []string
-	for i := range places {
+	for i := range slots {
 		p := &process{number: i, client: addresses[3*i], peer: addresses[3*i+1],
 			admin: addresses[3*i+2], binary: binary, findings: f,
 			starter: c.starter}
-		name := filepath.Join(dir, fmt.Sprintf("place%d", i+1))
+		name := filepath.Join(dir, fmt.Sprintf("slot%d", i+1))
 		p.log, p.config, p.dir = name+".log", name+".toml", filepath.Join(name, "data")
 		if err := os.Mkdir(name, 0o755); err != nil {
 			return nil, errors.Join(err, c.close())
 		}
 		c.disks.mount(name)
-		c.places, peers = append(c.places, p), append(peers, p.peer)
+		c.slots, peers = append(c.slots, p), append(peers, p.peer)
 	}
 	if c.network, err = newNetwork(peers); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
-	c.nodes = slices.Clone(c.places[:size])
+	c.nodes = slices.Clone(c.slots[:size])
 	for _, p := range c.nodes {
-		c.name(p)
+		c.assignID(p)
 	}
 	for _, p := range c.nodes {
 		if err := c.configure(p, false); err != nil {
@@ -70,14 +71,14 @@ func newCluster(dir, binary string, size int, random *rand.Rand, f *findings) (*
 	return c, nil
 }
 
-// name gives a place's node an id that no node had before.
-func (c *cluster) name(p *process) {
+// assignID gives the node in a slot an id that no node had before.
+func (c *cluster) assignID(p *process) {
 	c.newest++
 	p.identity.Store(c.newest)
-	c.network.settle(c.newest, p.number)
+	c.network.assign(c.newest, p.number)
 }
 
-// drawSizes draws sizes so small that segments end and snapshots are cut and sent all the time.
+// drawSizes draws sizes so small that segments fill up and snapshots are taken and sent all the time.
 func drawSizes(random *rand.Rand) string {
 	var b strings.Builder
 	segment := []string{"128KiB", "256KiB", "1MiB"}[random.IntN(3)]
@@ -89,8 +90,8 @@ func drawSizes(random *rand.Rand) string {
 	return b.String()
 }
 
-// configure writes the file of a node, in which the others are where their gateways are. No node
-// writes it again when members come and go.
+// configure writes a node's cluster file, which lists the other nodes under the addresses of their
+// gateways. The file is not rewritten when members come and go.
 func (c *cluster) configure(p *process, join bool) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "[cluster]\nid = \"torture\"\n")
@@ -126,10 +127,10 @@ func freeAddresses(count int, random *rand.Rand) (addresses []string, _ error) {
 
 // close ends all nodes at once and takes the network down.
 func (c *cluster) close() error {
-	for _, p := range c.places {
+	for _, p := range c.slots {
 		p.signal(os.Kill)
 	}
-	for _, p := range c.places {
+	for _, p := range c.slots {
 		p.kill()
 		p.waiters.Wait()
 	}
@@ -151,8 +152,8 @@ func (c *cluster) startAll() error {
 	return errors.Join(errs...)
 }
 
-// mend ends every fault: links, disks, and nodes that are paused or down.
-func (c *cluster) mend() error {
+// heal ends every fault: it heals the links, empties the disks, and resumes or starts the nodes.
+func (c *cluster) heal() error {
 	c.network.heal()
 	err := c.disks.empty()
 	for _, p := range c.nodes {
@@ -166,7 +167,7 @@ func (c *cluster) mend() error {
 // checkBypass is network.checkBypass for this cluster.
 func (c *cluster) checkBypass() error {
 	var peers []string
-	for _, p := range c.places {
+	for _, p := range c.slots {
 		peers = append(peers, p.peer)
 	}
 	var members []int
@@ -189,12 +190,12 @@ func (c *cluster) leader(ctx context.Context) (leader *process, term uint64) {
 	return leader, term
 }
 
-// awaitLeader waits for a leader; without one there is nothing to break yet, and whoever waits for
-// service finds out why.
+// awaitLeader waits for a leader. A timeout only means that there is nothing to break yet; the later
+// wait for service reports the cause.
 func (c *cluster) awaitLeader(ctx context.Context) (leader *process, term uint64, _ error) {
 	err := within(ctx, 20*time.Second, func() error {
 		if leader, term = c.leader(ctx); leader == nil {
-			return not("no leader")
+			return notHappened("no leader")
 		}
 		return nil
 	})
@@ -217,7 +218,7 @@ func (c *cluster) awaitReady(ctx context.Context, limit time.Duration) error {
 	})
 }
 
-// within polls until condition returns nil. At the end of limit it returns what condition last said.
+// within polls until condition returns nil. After limit it returns the last error.
 func within(ctx context.Context, limit time.Duration, condition func() error) error {
 	deadline := time.Now().Add(limit)
 	for {

@@ -35,7 +35,7 @@ func (d *disks) mount(dir string) {
 	d.mounted = append(d.mounted, dir)
 }
 
-// fill takes all the room of a node's disk and reports how many bytes that was.
+// fill fills a node's disk and returns how many bytes that took.
 func (d *disks) fill(p *process) (bytes int64, _ error) {
 	p.filled.Store(true)
 	f, err := os.OpenFile(filepath.Join(filepath.Dir(p.dir), fillerName),
@@ -66,7 +66,7 @@ func (d *disks) empty() error {
 	return errors.Join(errs...)
 }
 
-// close unmounts. The data is lost with it, except in what was copied.
+// close unmounts the disks. Data that was not copied off them is lost.
 func (d *disks) close() error {
 	var errs []error
 	for _, dir := range d.mounted {

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// churn adds a node to the members and then removes one of the others. While the commands run, nodes
-// are killed, each when it is its turn; a command that does not survive that is given again.
+// churn adds a node to the members and then removes one of the others. While the commands run, nodes are
+// killed one at a time; a command that fails because of that is repeated.
 func (r *run) churn(ctx context.Context) (string, error) {
 	joins := r.spare()
 	r.cluster.nodes = append(r.cluster.nodes, joins)
@@ -43,7 +43,7 @@ func (r *run) churn(ctx context.Context) (string, error) {
 		return "", r.stuck(ctx, fmt.Sprintf("node %d is not removed", leaves.id()), err)
 	}
 	if added+removed == 0 {
-		return "", not("no kill met the changes")
+		return "", notHappened("no kill met the changes")
 	}
 	return fmt.Sprintf("node %d came, node %d went, %d and %d kills meanwhile", joins.id(), leaves.id(),
 		added, removed), nil
@@ -54,22 +54,22 @@ func (r *run) stuck(ctx context.Context, what string, err error) error {
 	if ctx.Err() == nil {
 		r.findings.violation("%s: %v", what, err)
 	}
-	return not("%s: %v", what, err)
+	return notHappened("%s: %v", what, err)
 }
 
-// spare is the place that no node has.
+// spare returns the free slot.
 func (r *run) spare() *process {
-	i := slices.IndexFunc(r.cluster.places, func(p *process) bool {
+	i := slices.IndexFunc(r.cluster.slots, func(p *process) bool {
 		return !slices.Contains(r.cluster.nodes, p)
 	})
-	return r.cluster.places[i]
+	return r.cluster.slots[i]
 }
 
 // killsMax bounds the kills during one change.
 const killsMax = 3
 
-// amidKills gives a command until it is done and kills nodes in the middle. It returns how many
-// kills met a command that was under way.
+// amidKills repeats a command until it succeeds, and kills nodes while it runs. It returns how many
+// kills hit a running command.
 func (r *run) amidKills(ctx context.Context, give func() *order) (met int, _ error) {
 	deadline := time.Now().Add(2 * commandMax)
 	for attempt := 0; ; attempt++ {
@@ -128,7 +128,7 @@ func (r *run) votes(ctx context.Context, p *process, want bool) error {
 	})
 }
 
-// dismiss waits until a removed node says so, and ends it. Its place is free then.
+// dismiss waits until a removed node reports its removal, and ends it. That frees its slot.
 func (r *run) dismiss(ctx context.Context, p *process) error {
 	r.cluster.nodes = slices.DeleteFunc(slices.Clone(r.cluster.nodes), func(q *process) bool {
 		return q == p
@@ -167,13 +167,13 @@ func servesNobody(p *process) error {
 	return nil
 }
 
-// newcomer starts a node with a new id and an empty directory, which is to join; it is among the
-// nodes already. The cluster knows it by an alias, which the caller closes.
+// newcomer starts a joining node with a new id and an empty directory; p must be in cluster.nodes
+// already. The cluster reaches it through an alias, which the caller closes.
 func (r *run) newcomer(p *process) (*alias, error) {
 	if err := os.RemoveAll(p.dir); err != nil {
 		return nil, err
 	}
-	r.cluster.name(p)
+	r.cluster.assignID(p)
 	if err := r.cluster.configure(p, true); err != nil {
 		return nil, err
 	}

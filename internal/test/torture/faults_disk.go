@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// fillDisk takes the room of the leader's disk, and keeps it when the node gives some back, until
-// the node says that its log is full, and hands over or, if others have no room either, refuses commands.
+// fillDisk fills the leader's disk, and keeps it full when the node frees space. It ends when the node
+// reports a full log and transfers leadership or, if the others are full too, refuses commands.
 func (r *run) fillDisk(ctx context.Context) (string, error) {
 	leader, term, err := r.cluster.awaitLeader(ctx)
 	if err != nil {
@@ -32,7 +32,7 @@ func (r *run) fillDisk(ctx context.Context) (string, error) {
 		switch {
 		case leads:
 		case !full && refused == 0:
-			return "", not("node %d ceased to lead", leader.id())
+			return "", notHappened("node %d ceased to lead", leader.id())
 		default:
 			if _, err := r.awaitWrite(ctx, r.clock.now()); err != nil {
 				return "", r.unserved(ctx, "with one disk full", err)
@@ -41,13 +41,12 @@ func (r *run) fillDisk(ctx context.Context) (string, error) {
 		}
 	}
 	if !full || refused == 0 {
-		return "", not("full: %v, refused: %d, after %d bytes", full, refused, filled)
+		return "", notHappened("full: %v, refused: %d, after %d bytes", full, refused, filled)
 	}
 	return fmt.Sprintf("node %d, %d MiB taken, commands refused", leader.id(), filled>>20), nil
 }
 
-// press writes large values, so that the log comes to its end, and returns how many were refused
-// for want of room.
+// press writes large values to use up the log's space, and returns how many were refused with DISKFULL.
 func (r *run) press(p *process) (refused int) {
 	conn, err := dialRESP(p.client, time.Second)
 	if err != nil {

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// draw returns the places of all members in an order that is drawn.
+// draw returns the slots of all members in random order.
 func (r *run) draw() []int {
-	places := r.sides(nil)
-	r.random.Shuffle(len(places), func(i, j int) { places[i], places[j] = places[j], places[i] })
-	return places
+	slots := r.othersThan(nil)
+	r.random.Shuffle(len(slots), func(i, j int) { slots[i], slots[j] = slots[j], slots[i] })
+	return slots
 }
 
-// sides divides the places of the members: those of minority, and the others.
-func (r *run) sides(minority []int) (others []int) {
+// othersThan returns the slots of the members that are not in minority.
+func (r *run) othersThan(minority []int) (others []int) {
 	for _, p := range r.cluster.nodes {
 		if !slices.Contains(minority, p.number) {
 			others = append(others, p.number)
@@ -49,7 +49,7 @@ func (r *run) isolateLeader(ctx context.Context) (string, error) {
 			side = append(side, i)
 		}
 	}
-	others := r.sides(side)
+	others := r.othersThan(side)
 	flows := append(r.cluster.network.between(side, others),
 		r.cluster.network.between(others, side)...)
 	before, began := held(flows), r.clock.now()
@@ -72,7 +72,7 @@ func (r *run) isolateLeader(ctx context.Context) (string, error) {
 	took := time.Duration(r.clock.now() - began)
 	Sleep(ctx, r.long(10*time.Millisecond))
 	if held(flows) == before {
-		return "", not("nothing met the cut")
+		return "", notHappened("nothing met the cut")
 	}
 	return fmt.Sprintf("node %d of term %d with %d of %d, node %d served after %v", leader.id(), term,
 		len(side), len(r.cluster.nodes), next.id(), round(took)), nil
@@ -91,7 +91,7 @@ func (r *run) isolateFollowers(ctx context.Context) (string, error) {
 			side = append(side, i)
 		}
 	}
-	others := r.sides(side)
+	others := r.othersThan(side)
 	flows := append(r.cluster.network.between(side, others),
 		r.cluster.network.between(others, side)...)
 	before := held(flows)
@@ -104,9 +104,9 @@ func (r *run) isolateFollowers(ctx context.Context) (string, error) {
 	still, nextTerm := r.cluster.leader(ctx)
 	switch {
 	case held(flows) == before:
-		return "", not("nothing met the cut")
+		return "", notHappened("nothing met the cut")
 	case still != leader || nextTerm != term:
-		return "", not("node %d ceased to lead meanwhile", leader.id())
+		return "", notHappened("node %d ceased to lead meanwhile", leader.id())
 	}
 	return fmt.Sprintf("node %d of term %d stayed, %d cut off for %v", leader.id(), term, len(side),
 		round(d)), nil
@@ -119,7 +119,7 @@ func (r *run) muteLeader(ctx context.Context) (string, error) {
 		return "", err
 	}
 	one := []int{leader.number}
-	return r.cutFor(ctx, r.cluster.network.between(one, r.sides(one)),
+	return r.cutFor(ctx, r.cluster.network.between(one, r.othersThan(one)),
 		fmt.Sprintf("node %d is not heard", leader.id()))
 }
 
@@ -130,12 +130,12 @@ func (r *run) deafenLeader(ctx context.Context) (string, error) {
 		return "", err
 	}
 	one := []int{leader.number}
-	return r.cutFor(ctx, r.cluster.network.between(r.sides(one), one),
+	return r.cutFor(ctx, r.cluster.network.between(r.othersThan(one), one),
 		fmt.Sprintf("node %d hears nothing", leader.id()))
 }
 
-// cutOneWay cuts one direction between two nodes, mostly the leader and another; others have little
-// to say to each other.
+// cutOneWay cuts one direction between two nodes, mostly the leader and a follower, because followers
+// have little to say to each other.
 func (r *run) cutOneWay(ctx context.Context) (string, error) {
 	leader, _, err := r.cluster.awaitLeader(ctx)
 	if err != nil {
@@ -147,8 +147,8 @@ func (r *run) cutOneWay(ctx context.Context) (string, error) {
 		pair[end], pair[at] = pair[at], pair[end]
 	}
 	return r.cutFor(ctx, r.cluster.network.between(pair[:1], pair[1:2]),
-		fmt.Sprintf("from node %d to node %d", r.cluster.places[pair[0]].id(),
-			r.cluster.places[pair[1]].id()))
+		fmt.Sprintf("from node %d to node %d", r.cluster.slots[pair[0]].id(),
+			r.cluster.slots[pair[1]].id()))
 }
 
 // cutFor cuts flows long enough for an election.
@@ -157,7 +157,7 @@ func (r *run) cutFor(ctx context.Context, flows []*flow, detail string) (string,
 	cut(flows)
 	Sleep(ctx, d)
 	if held(flows) == before {
-		return "", not("nothing met the cut")
+		return "", notHappened("nothing met the cut")
 	}
 	return fmt.Sprintf("%s for %v", detail, round(d)), nil
 }
@@ -171,8 +171,8 @@ func (r *run) delaySome(ctx context.Context) (string, error) {
 	before := int64(0)
 	for _, p := range nodes {
 		one := []int{p.number}
-		flows = append(flows, r.cluster.network.between(one, r.sides(one))...)
-		flows = append(flows, r.cluster.network.between(r.sides(one), one)...)
+		flows = append(flows, r.cluster.network.between(one, r.othersThan(one))...)
+		flows = append(flows, r.cluster.network.between(r.othersThan(one), one)...)
 	}
 	for _, f := range flows {
 		before += f.delayed.Load()
@@ -185,7 +185,7 @@ func (r *run) delaySome(ctx context.Context) (string, error) {
 		after += f.delayed.Load()
 	}
 	if after == before {
-		return "", not("nothing was delayed")
+		return "", notHappened("nothing was delayed")
 	}
 	return fmt.Sprintf("%s by %v to %v for %v", ids(nodes), round(delay), round(delay+jitter),
 		round(d)), nil
@@ -196,8 +196,8 @@ func (r *run) delaySome(ctx context.Context) (string, error) {
 func (r *run) corruptSome(ctx context.Context) (string, error) {
 	const noticed = 30 * time.Second
 	one := []int{r.some(1)[0].number}
-	flows := append(r.cluster.network.between(one, r.sides(one)),
-		r.cluster.network.between(r.sides(one), one)...)
+	flows := append(r.cluster.network.between(one, r.othersThan(one)),
+		r.cluster.network.between(r.othersThan(one), one)...)
 	for _, f := range flows {
 		f.setDamage(true)
 	}
@@ -220,8 +220,8 @@ func (r *run) corruptSome(ctx context.Context) (string, error) {
 		}
 	}
 	if len(damaged) == 0 {
-		return "", not("no byte was changed")
+		return "", notHappened("no byte was changed")
 	}
 	return fmt.Sprintf("node %d, a byte in each of %d connections within %v",
-		r.cluster.places[one[0]].id(), len(damaged), round(d)), nil
+		r.cluster.slots[one[0]].id(), len(damaged), round(d)), nil
 }

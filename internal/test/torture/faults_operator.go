@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// transferLeader gives the leadership to another node by command. Half of the time it does so several
-// times, and the old leader hears late of it: it has to know by itself that its lease is over.
+// transferLeader moves the leadership to another node by command. Half of the time it does so several
+// times, with messages to the old leader delayed: the old leader has to know by itself that its lease is
+// over.
 func (r *run) transferLeader(ctx context.Context) (detail string, err error) {
 	if r.random.IntN(2) == 0 {
 		return r.transferOnce(ctx, 0)
@@ -32,7 +33,7 @@ func (r *run) transferOnce(ctx context.Context, delay time.Duration) (string, er
 		to = r.some(1)[0]
 	}
 	one := []int{leader.number}
-	late := r.cluster.network.between(r.sides(one), one)
+	late := r.cluster.network.between(r.othersThan(one), one)
 	for _, f := range late {
 		f.setDelay(delay, 0)
 	}
@@ -43,14 +44,14 @@ func (r *run) transferOnce(ctx context.Context, delay time.Duration) (string, er
 		f.setDelay(0, 0)
 	}
 	if err != nil {
-		return "", not("%v", err)
+		return "", notHappened("%v", err)
 	}
 	if s, err := to.status(ctx); err == nil && s.Term <= term {
 		r.findings.violation("a transfer to node %d is done, which is in term %d as before", to.id(),
 			s.Term)
 	}
 	if now, _ := r.cluster.leader(ctx); now != to {
-		return "", not("node %d does not lead any more", to.id())
+		return "", notHappened("node %d does not lead any more", to.id())
 	}
 	return fmt.Sprintf("to node %d in %v from node %d", to.id(), round(took), leader.id()), nil
 }
@@ -64,14 +65,14 @@ func (r *run) drainLeader(ctx context.Context) (string, error) {
 	}
 	c := r.operator.start(ctx, "drain", strconv.FormatUint(leader.id(), 10))
 	if err := c.err(); err != nil {
-		return "", not("%v", err)
+		return "", notHappened("%v", err)
 	}
 	if s, err := leader.status(ctx); err == nil && s.Role == "leader" && s.Term == term {
 		r.findings.violation("node %d is drained, and leads in term %d as before", leader.id(), term)
 	}
 	next, _ := r.cluster.leader(ctx)
 	if next == nil || next == leader {
-		return "", not("node %d leads again", leader.id())
+		return "", notHappened("node %d leads again", leader.id())
 	}
 	began := r.clock.now()
 	r.awaitEnd(leader, leader.terminate())

@@ -39,7 +39,7 @@ func (r *run) killMinority(ctx context.Context) (string, error) {
 
 func (r *run) killAll(ctx context.Context) (string, error) { return r.kill(ctx, r.cluster.nodes) }
 
-// kill ends nodes with SIGKILL at once and starts each after a time of its own.
+// kill ends nodes with SIGKILL at the same moment, and restarts them one after the other.
 func (r *run) kill(ctx context.Context, nodes []*process) (string, error) {
 	r.kills = append(r.kills, r.clock.now())
 	for _, p := range nodes {
@@ -48,7 +48,7 @@ func (r *run) kill(ctx context.Context, nodes []*process) (string, error) {
 	for _, p := range nodes {
 		p.kill()
 		if p.exitCode() != -1 {
-			return "", not("node %d ended before it was killed", p.id())
+			return "", notHappened("node %d ended before it was killed", p.id())
 		}
 	}
 	down := r.long(10 * time.Millisecond)
@@ -81,12 +81,12 @@ func (r *run) killLeader(ctx context.Context) (string, error) {
 	return fmt.Sprintf("node %d of term %d, failover %v", leader.id(), term, round(failover)), nil
 }
 
-// unserved notes that the cluster did not serve although a majority was whole.
+// unserved records that the cluster did not serve although a majority was healthy.
 func (r *run) unserved(ctx context.Context, when string, err error) error {
 	if ctx.Err() == nil {
 		r.findings.violation("%s: %v", when, err)
 	}
-	return not("%s: %v", when, err)
+	return notHappened("%s: %v", when, err)
 }
 
 func (r *run) pauseSome(ctx context.Context) (string, error) {
@@ -105,28 +105,28 @@ func (r *run) pauseLeader(ctx context.Context) (string, error) {
 	return r.pause(ctx, []*process{leader}, r.long(2*electionTimeout))
 }
 
-// pause stops nodes with SIGSTOP and lets them go on, each when it is its turn.
+// pause stops nodes with SIGSTOP for d, and then resumes them.
 func (r *run) pause(ctx context.Context, nodes []*process, d time.Duration) (string, error) {
 	for _, p := range nodes {
 		running := p.running()
 		if running == nil {
-			return "", not("node %d does not run", p.id())
+			return "", notHappened("node %d does not run", p.id())
 		}
 		if err := pause(running); err != nil {
-			return "", not("node %d: %v", p.id(), err)
+			return "", notHappened("node %d: %v", p.id(), err)
 		}
 	}
 	Sleep(ctx, d)
 	for _, p := range nodes {
 		running := p.running()
 		if running == nil {
-			return "", not("node %d ended", p.id())
+			return "", notHappened("node %d ended", p.id())
 		}
 		if is, known := stopped(running.Pid); known && !is {
-			return "", not("node %d went on", p.id())
+			return "", notHappened("node %d went on", p.id())
 		}
 		if err := resume(running); err != nil {
-			return "", not("node %d: %v", p.id(), err)
+			return "", notHappened("node %d: %v", p.id(), err)
 		}
 	}
 	return fmt.Sprintf("%s for %v", ids(nodes), round(d)), nil

@@ -11,15 +11,15 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// wipeOne takes the disk of a running member and starts the node again as it was. It has to become a voter by itself. Half of the
-// time nodes are killed meanwhile.
+// wipeOne kills a member, deletes its data and restarts it with the same configuration. It has to become
+// a voter again by itself. Half of the time nodes are killed meanwhile.
 func (r *run) wipeOne(ctx context.Context) (string, error) {
 	p := r.some(1)[0]
 	if err := within(ctx, 10*time.Second, func() error { return r.registered(ctx) }); err != nil {
-		return "", not("%v", err)
+		return "", notHappened("%v", err)
 	}
 	if err := mark(p); err != nil {
-		return "", not("%v", err)
+		return "", notHappened("%v", err)
 	}
 	p.kill()
 	if err := os.RemoveAll(p.dir); err != nil {
@@ -41,7 +41,7 @@ func (r *run) wipeOne(ctx context.Context) (string, error) {
 	return fmt.Sprintf("node %d, a voter again after %v and %d kills", p.id(), round(time.Since(began)), kills), nil
 }
 
-// killUntilReady kills nodes and starts them again, until it has killed so many or a wiped node is ready.
+// killUntilReady kills and restarts nodes until it has made `most` kills or the wiped node is ready.
 func (r *run) killUntilReady(ctx context.Context, wiped *process, most int) (kills int, _ error) {
 	goesOn := func() bool { return ctx.Err() == nil && wiped.ready(ctx) != nil }
 	if most > 0 {
@@ -74,8 +74,9 @@ func (p *process) members(ctx context.Context) (m admin.Membership, _ error) {
 	return m, err
 }
 
-// registered returns nil when the cluster knows the directories of all nodes: before that it could
-// not tell that one was wiped. What it knows of a directory must not change unless that was wiped.
+// registered returns nil when the cluster knows the directories of all nodes: before that it could not
+// tell that one was wiped. The registered incarnation of a node must not change unless the node was
+// wiped.
 func (r *run) registered(ctx context.Context) error {
 	m, err := r.members(ctx)
 	if err != nil {
@@ -98,8 +99,8 @@ func (r *run) registered(ctx context.Context) error {
 	return nil
 }
 
-// rejoins waits until a wiped node is ready, by when its new directory must have the vote of the old one. It must never answer from
-// the state that it does not have.
+// rejoins waits until a wiped node is ready. By then it must be a voter with its new directory. It must
+// never answer a read from its empty state.
 func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
 	var wrong error
 	err := within(ctx, unavailableMax, func() error {
@@ -122,7 +123,7 @@ func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
 	if found, votes := own.Find(p.id()); !votes || found.Incarnation == old {
 		return fmt.Errorf("it is ready, and its new directory has no vote: %+v", own)
 	}
-	// The next fault counts on a change that has ended.
+	// The next fault assumes that the change has finished.
 	return within(ctx, unavailableMax, func() error {
 		m, err := r.members(ctx)
 		if err == nil && (m.Joint || len(m.NewDisks) > 0 || m.Version < own.Version) {
@@ -135,7 +136,7 @@ func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
 // markKey is a key that every member has.
 const markKey = "before the wipe"
 
-// mark writes the key with a node that is about to lose its disk.
+// mark writes markKey through a node that is about to lose its disk.
 func mark(p *process) error {
 	conn, err := dialRESP(p.client, time.Second)
 	if err != nil {
@@ -149,8 +150,8 @@ func mark(p *process) error {
 	return err
 }
 
-// answersAsMember returns an error when a node answers a read from a state without the key. It may connect its clients to a
-// member.
+// answersAsMember returns an error when a node answers a read from a state without markKey. The node may
+// proxy its clients to a member.
 func answersAsMember(p *process) error {
 	conn, err := dialRESP(p.client, time.Second)
 	if err != nil {

@@ -40,8 +40,8 @@ func (c *cluster) settle(ctx context.Context) error {
 	})
 }
 
-// compare reads every key from every node and holds the answers against each other. A read is
-// answered from the state of the node that was asked. The reads become part of the histories.
+// compare reads every key from every node and compares the answers. Each node answers from its own
+// state. The reads become part of the histories.
 func (r *run) compare(ctx context.Context, when string) error {
 	if err := r.cluster.awaitReady(ctx, settleTime); err != nil {
 		return err
@@ -59,7 +59,7 @@ func (r *run) compare(ctx context.Context, when string) error {
 	return nil
 }
 
-// readAll reads every key from a node; seen has what was read first, and whence.
+// readAll reads every key from a node. seen holds the first value that was read for each key.
 func (r *run) readAll(p *process, when string, seen map[string]string) error {
 	conn, err := dialRESP(p.client, time.Second)
 	if err != nil {
@@ -83,8 +83,8 @@ func (r *run) readAll(p *process, when string, seen map[string]string) error {
 		if err != nil {
 			return fmt.Errorf("get %s: %w", k.name, err)
 		}
-		value := whole(answer.text, k.name, r.findings)
-		client := clientsPerNode*sessionUsers*len(r.cluster.places) + p.number
+		value := nameOf(answer.text, k.name, r.findings)
+		client := clientsPerNode*sessionUsers*len(r.cluster.slots) + p.number
 		r.keys.add(k, operation{Client: client, Key: k.name, Kind: get, Value: value,
 			Via: fmt.Sprintf("resp %d, %s", p.id(), when), Outcome: applied, Call: call, Return: r.clock.now()})
 		first, known := seen[k.name]

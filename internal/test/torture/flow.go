@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// flow is one direction between two nodes, whichever of them dialled: what is cut here is not heard
-// there, and its sender does not learn it. Bytes that meet a cut wait and go on when it is healed,
-// as TCP would send them again.
+// flow is one direction between two nodes, whichever of them dialled. While it is cut the receiver hears
+// nothing, and the sender is not told. Bytes wait at a cut and go on when it is healed, as if TCP had
+// retransmitted them.
 type flow struct {
 	from, to int
 
@@ -24,7 +24,7 @@ type flow struct {
 		cut           bool
 		delay, jitter time.Duration
 		damage        bool     // one byte of each connection is to be changed
-		damaged       []*relay // of which one was
+		damaged       []*relay // connections in which a byte was changed
 	}
 }
 
@@ -93,8 +93,8 @@ func (f *flow) due() time.Time {
 	return time.Now().Add(delay + rand.N(jitter+1))
 }
 
-// spoil changes a byte of what goes over r if that is wanted, once for each connection.
-func (f *flow) spoil(r *relay, bytes []byte) {
+// corrupt changes one byte of the data on r if the flow is set to be damaged, once for each connection.
+func (f *flow) corrupt(r *relay, bytes []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.mu.damage && r.damaged.CompareAndSwap(false, true) {

@@ -11,24 +11,24 @@ import (
 	"time"
 )
 
-// gateway is the address at which all nodes know one of them. The dialling node is known by the hello that
-// every connection between nodes begins with (package transport has its layout), so a node that
-// joins later goes through links of its own although all learn one address from the membership.
+// gateway is the address under which all other nodes know a node. It identifies the dialling node by the
+// hello that starts every peer connection (package transport has the layout). So a node that joins later
+// gets its own links, although all nodes learn the same address from the membership.
 type gateway struct {
 	network  *network
-	place    int
+	slot     int
 	listener net.Listener
 	served   sync.WaitGroup
 	ctx      context.Context
 	cancel   context.CancelFunc
 }
 
-func newGateway(n *network, place int) (*gateway, error) {
+func newGateway(n *network, slot int) (*gateway, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	g := &gateway{network: n, place: place, listener: listener}
+	g := &gateway{network: n, slot: slot, listener: listener}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.served.Go(g.accept)
 	return g, nil
@@ -57,7 +57,7 @@ func (g *gateway) accept() {
 	}
 }
 
-// serve gives a connection to the link that it belongs to. One of a stranger ends.
+// serve passes a connection to its link. A connection from an unknown node is closed.
 func (g *gateway) serve(conn net.Conn) {
 	const patience = 10 * time.Second // a paused node may be slow to say its hello
 	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
@@ -67,8 +67,8 @@ func (g *gateway) serve(conn net.Conn) {
 	if err != nil || conn.SetReadDeadline(time.Time{}) != nil {
 		return
 	}
-	if from, ok := g.network.place(id); ok && from != g.place {
-		g.network.links[from][g.place].serve(g.ctx, conn, io.MultiReader(bytes.NewReader(hello), conn))
+	if from, ok := g.network.slot(id); ok && from != g.slot {
+		g.network.links[from][g.slot].serve(g.ctx, conn, io.MultiReader(bytes.NewReader(hello), conn))
 	}
 }
 

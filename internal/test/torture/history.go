@@ -27,8 +27,8 @@ const (
 	unknown    outcome = "unknown"     // perhaps, or yet to be
 )
 
-// never is the time of return of an operation whose outcome is unknown: it may be applied as late as
-// one likes.
+// never is the return time of an operation whose outcome is unknown: it may take effect arbitrarily
+// late.
 const never = math.MaxInt64
 
 // operation is what a client did and saw.

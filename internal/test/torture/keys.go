@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// The checker's work grows with the number of writes that may still happen, with concurrency and
-// with length, so these are bounded for each key; a key that has reached a bound gets no more
-// operations, and another takes its place.
+// The checker's work grows with the number of writes that may still take effect, with concurrency and
+// with the length of a history, so these are bounded for each key. A key that has reached a bound is
+// retired and replaced.
 const (
 	unknownMax     = 7 // writes with unknown outcome, or under way
 	concurrentMax  = 6
@@ -26,7 +26,7 @@ type key struct {
 	name    string
 	counter bool
 	exact   bool // a counter that only sessions use
-	beacon  bool // a counter that only beacons use, of whose writes any number may be unknown
+	beacon  bool // a counter that only beacons increment; any number of its writes may be unknown
 
 	// The keyspace's mutex guards the rest.
 	history  []operation
@@ -44,11 +44,11 @@ func (k *key) full() bool {
 type keyspace struct {
 	mu struct {
 		sync.Mutex
-		active, retired []*key // of active, exact ones and a beacon come last
+		active, retired []*key // in active, the exact keys and the beacon key come last
 		made            int
 		random          *rand.Rand
 		outcomes        map[outcome]int
-		acknowledged    []int64 // times of return of acknowledged writes, with the calls
+		acknowledged    []int64 // return times of the acknowledged writes; calls has their call times
 		calls           []int64
 	}
 }
@@ -72,7 +72,7 @@ func (s *keyspace) rotate() {
 	}
 }
 
-// freshLocked makes a key for a place among the active ones.
+// freshLocked makes a new key for index i of active.
 func (s *keyspace) freshLocked(i int) *key {
 	s.mu.made++
 	switch {
@@ -86,9 +86,9 @@ func (s *keyspace) freshLocked(i int) *key {
 	return &key{name: fmt.Sprintf("e%d", s.mu.made), counter: true, exact: true}
 }
 
-// placesLocked draws an order in which keys are tried: for half of what a session does, exact ones
-// first.
-func (s *keyspace) placesLocked(by user) []int {
+// orderLocked draws the order in which the active keys are tried. For half of a session's operations the
+// exact keys come first.
+func (s *keyspace) orderLocked(by user) []int {
 	const shared = registersCount + countersCount
 	order := s.mu.random.Perm(shared)
 	exact := s.mu.random.Perm(exactCount)
@@ -97,7 +97,7 @@ func (s *keyspace) placesLocked(by user) []int {
 	}
 	const beacon = shared + exactCount
 	switch {
-	case by == beaming, by == reading && s.mu.random.IntN(2) == 0:
+	case by == asBeacon, by == reading && s.mu.random.IntN(2) == 0:
 		return []int{beacon}
 	case by == anybody, by == reading:
 		return order
@@ -109,7 +109,7 @@ func (s *keyspace) placesLocked(by user) []int {
 	return append(order, exact...)
 }
 
-// user is what kind of a client takes keys.
+// user is a kind of client, which decides the keys that it uses.
 type user int
 
 const (
@@ -117,22 +117,22 @@ const (
 	inSession             // all keys
 	watching              // exact keys, to read them
 	reading               // the others, to read them
-	beaming               // beacons, to increment them
+	asBeacon              // beacons, to increment them
 )
 
-// take begins an operation of a client: it draws a key, a kind and a value. ok is false when
-// all keys have as much under way as they may.
-func (s *keyspace) take(by user) (k *key, o operation, ok bool) {
+// begin begins an operation of a client: it draws a key, a kind and a value. ok is false when every key
+// has reached its limit of concurrent operations.
+func (s *keyspace) begin(by user) (k *key, o operation, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, i := range s.placesLocked(by) {
+	for _, i := range s.orderLocked(by) {
 		if k = s.mu.active[i]; k.full() {
 			s.mu.retired = append(s.mu.retired, k)
 			k = s.freshLocked(i)
 			s.mu.active[i] = k
 		}
-		free := k.exact || k.beacon // of the limits of porcupine, which does not judge it
-		write := by == beaming ||
+		free := k.exact || k.beacon // no limit, because porcupine does not judge these keys
+		write := by == asBeacon ||
 			by < watching && s.mu.random.IntN(2) == 0 && k.unknown+k.writing < unknownMax
 		if k.underway >= concurrentMax && !free {
 			continue
@@ -154,8 +154,8 @@ func (s *keyspace) take(by user) (k *key, o operation, ok bool) {
 	return nil, operation{}, false
 }
 
-// give ends an operation that take began. A write whose outcome is unknown never returns.
-func (s *keyspace) give(k *key, o operation) {
+// finish records the end of an operation. A write whose outcome is unknown gets the return time never.
+func (s *keyspace) finish(k *key, o operation) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k.underway--
@@ -167,19 +167,19 @@ func (s *keyspace) give(k *key, o operation) {
 			o.Return = never
 		case applied:
 			if k.beacon {
-				break // they come by other ways than what waits for service looks at
+				break // beacons take another path than the writes that show that the cluster serves
 			}
 			s.mu.acknowledged = append(s.mu.acknowledged, o.Return)
 			s.mu.calls = append(s.mu.calls, o.Call)
 		}
 	}
-	if o.Via != viaWatcher && o.Via != viaBeacon { // some of its reads are answered whatever is broken
+	if o.Via != viaWatcher && o.Via != viaBeacon { // some of their reads succeed whatever is broken
 		s.mu.outcomes[o.Outcome]++
 	}
 	k.history = append(k.history, o)
 }
 
-// add records a read that was not begun by take.
+// add records a read that did not go through begin.
 func (s *keyspace) add(k *key, o operation) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,7 +15,7 @@ func TestKeysStayWithinTheirBounds(t *testing.T) {
 	}
 	var underway []begun
 	for range 20_000 {
-		if k, o, ok := s.take(user(random.IntN(2))); ok {
+		if k, o, ok := s.begin(user(random.IntN(2))); ok {
 			underway = append(underway, begun{k, o})
 		}
 		for len(underway) > 30 || random.IntN(3) == 0 && len(underway) > 0 {
@@ -24,7 +24,7 @@ func TestKeysStayWithinTheirBounds(t *testing.T) {
 			underway[i] = underway[len(underway)-1]
 			underway = underway[:len(underway)-1]
 			b.o.Outcome = []outcome{applied, notApplied, unknown}[random.IntN(3)]
-			s.give(b.k, b.o)
+			s.finish(b.k, b.o)
 		}
 	}
 	values := map[string]bool{}
@@ -65,7 +65,7 @@ func TestTheFirstWriteOfATime(t *testing.T) {
 		{Kind: set, Outcome: applied, Call: 103, Return: 140},
 		{Kind: set, Outcome: applied, Call: 104, Return: 130},
 	} {
-		s.give(k, o)
+		s.finish(k, o)
 	}
 	if at, ok := s.firstWrite(100); !ok || at != 130 {
 		t.Errorf("got %d, %v, want the one that returned at 130", at, ok)

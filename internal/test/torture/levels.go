@@ -26,18 +26,19 @@ var levels = []level{linearizable, leased, staleLevel, localLevel, atLeast}
 // weak says that a read of the level may be answered from the past.
 func (l level) weak() bool { return l == staleLevel || l == localLevel || l == atLeast }
 
-// Reads of every level are judged on the keys that are counters of sessions alone: since each
-// increment is applied once and its answer is its place in their order, the value of a read says
-// exactly which of them it reflects; a beacon may be further than what was acknowledged. All times are of one machine, on which clocks run at one
-// speed, and begin before the node learns of the read, so nothing is allowed for.
+// Reads of every level are judged on the counters that only sessions or only beacons increment. Each
+// increment is applied once and its answer is its position in their order, so the value of a read says
+// exactly which increments it reflects; a beacon's counter may be ahead of what was acknowledged. All
+// times come from one machine, whose clocks run at one speed, and a read's call time is before the node
+// sees it, so no tolerance is needed.
 
-// point is an increment, or several, with what must be seen from then on.
+// point says that from at on, the counter must be seen with at least value.
 type point struct {
 	at    int64 // a time, or an index
 	value int64 // the largest so far
 }
 
-// rising sorts points by at and has each know the largest value up to it.
+// rising sorts points by at and replaces each value with the running maximum.
 func rising(points []point) []point {
 	slices.SortFunc(points, func(a, b point) int { return int(max(-1, min(1, a.at-b.at))) })
 	most := int64(math.MinInt64)
@@ -48,7 +49,7 @@ func rising(points []point) []point {
 	return points
 }
 
-// before returns the largest value of the points below a place, 0 if there are none.
+// before returns the largest value among the points before at, 0 if there are none.
 func before(points []point, at int64) int64 {
 	i, _ := slices.BinarySearchFunc(points, at, func(p point, at int64) int {
 		return int(max(-1, min(1, p.at-at)))
@@ -59,12 +60,12 @@ func before(points []point, at int64) int64 {
 	return points[i-1].value
 }
 
-// levelCheck is what reads of levels are held against.
+// levelCheck holds what the reads of all levels are checked against.
 type levelCheck struct {
 	findings *findings
-	indices  []point // of all writes in sessions: from when on which index is acknowledged
+	indices  []point // of all writes in sessions: the highest acknowledged index, by time
 	reads    map[level]int
-	behind   map[level]int // reads that did not reflect all that was acknowledged, as they may
+	behind   map[level]int // reads that lagged behind acknowledged writes, as their level allows
 }
 
 func newLevelCheck(keys []*key, f *findings) *levelCheck {
@@ -80,17 +81,17 @@ func newLevelCheck(keys []*key, f *findings) *levelCheck {
 	return c
 }
 
-// course is how a counter went.
-type course struct {
+// timeline is the history of a counter, indexed for the checks.
+type timeline struct {
 	key     *key
-	times   []point         // acknowledged increments by the time of that
-	indices []point         // the same by the index of the log
-	seen    []point         // what linearizable reads were answered with, by the time of that
+	times   []point         // acknowledged increments, by return time
+	indices []point         // the same, by log index
+	seen    []point         // answers of linearizable reads, by return time
 	calls   map[int64]int64 // when an increment began, by its answer
 }
 
-func newCourse(k *key) *course {
-	c := &course{key: k, calls: map[int64]int64{}}
+func newTimeline(k *key) *timeline {
+	c := &timeline{key: k, calls: map[int64]int64{}}
 	for _, o := range k.history {
 		switch n := number(o.Value); {
 		case o.Outcome != applied:
@@ -107,17 +108,17 @@ func newCourse(k *key) *course {
 	return c
 }
 
-// fresh is the least value that something linearizable that began at a time must find.
-func (c *course) fresh(call int64) int64 { return max(before(c.times, call), before(c.seen, call)) }
+// fresh returns the least value that a linearizable operation called at that time must see.
+func (c *timeline) fresh(call int64) int64 { return max(before(c.times, call), before(c.seen, call)) }
 
 // check judges a counter that only sessions or only beacons increment.
 func (c *levelCheck) check(k *key) {
-	went := newCourse(k)
+	counter := newTimeline(k)
 	for _, o := range k.history {
-		switch least := went.fresh(o.Call); {
+		switch least := counter.fresh(o.Call); {
 		case o.Outcome != applied:
 		case !o.write():
-			c.checkRead(went, o)
+			c.checkRead(counter, o)
 		case number(o.Value) <= least:
 			c.findings.violation("counter %s: an increment at %v made it %s, but it was at %d before",
 				k.name, time.Duration(o.Call), o.Value, least)
@@ -125,10 +126,10 @@ func (c *levelCheck) check(k *key) {
 	}
 }
 
-func (c *levelCheck) checkRead(went *course, o operation) {
-	n, least, since := number(o.Value), before(went.indices, o.Index+1), o.Call
+func (c *levelCheck) checkRead(counter *timeline, o operation) {
+	n, least, since := number(o.Value), before(counter.indices, o.Index+1), o.Call
 	c.reads[o.Level]++
-	if n < before(went.times, o.Call) {
+	if n < before(counter.times, o.Call) {
 		c.behind[o.Level]++
 	}
 	switch o.Level {
@@ -137,21 +138,21 @@ func (c *levelCheck) checkRead(went *course, o operation) {
 	case localLevel:
 		since = 0
 	case atLeast:
-		since, least = 0, max(least, before(went.indices, o.Bound+1))
+		since, least = 0, max(least, before(counter.indices, o.Bound+1))
 		if o.Index < o.Bound {
-			c.wrong(went.key, o, "the index %d", o.Index)
+			c.wrong(counter.key, o, "the index %d", o.Index)
 		}
 	default:
-		least = max(least, before(went.seen, o.Call))
+		least = max(least, before(counter.seen, o.Call))
 	}
-	if least = max(least, before(went.times, since)); n < least {
-		c.wrong(went.key, o, "%d, which must be at least %d", n, least)
+	if least = max(least, before(counter.times, since)); n < least {
+		c.wrong(counter.key, o, "%d, which must be at least %d", n, least)
 	}
-	if call, known := went.calls[n]; known && call > o.Return {
-		c.wrong(went.key, o, "%d, which was written later", n)
+	if call, known := counter.calls[n]; known && call > o.Return {
+		c.wrong(counter.key, o, "%d, which was written later", n)
 	}
 	if acknowledged := before(c.indices, since); o.Index > 0 && o.Index < acknowledged {
-		c.wrong(went.key, o, "the index %d when %d was acknowledged", o.Index, acknowledged)
+		c.wrong(counter.key, o, "the index %d when %d was acknowledged", o.Index, acknowledged)
 	}
 }
 
@@ -171,7 +172,7 @@ func (c *levelCheck) wrong(k *key, o operation, format string, args ...any) {
 
 // number reads a counter; one that is not there is at 0.
 func number(value string) int64 {
-	n, _ := strconv.ParseInt(value, 10, 64) // execute has looked at it
+	n, _ := strconv.ParseInt(value, 10, 64) // execute has validated it
 	return n
 }
 
@@ -190,7 +191,7 @@ func checkLevels(keys []*key, f *findings) string {
 	for _, l := range levels {
 		name := cmp.Or(string(l), "linearizable")
 		if c.reads[l] < levelReadsMin {
-			f.doubt("%d reads (%s) were answered, want at least %d", c.reads[l], name, levelReadsMin)
+			f.inconclusive("%d reads (%s) were answered, want at least %d", c.reads[l], name, levelReadsMin)
 		}
 		lines = append(lines, fmt.Sprintf("%s %d (%d behind)", name, c.reads[l], c.behind[l]))
 	}

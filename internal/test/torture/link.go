@@ -40,9 +40,9 @@ func newLink(there, back *flow, target string) *link {
 	return l
 }
 
-// serve dials the target as soon as both directions are open, since a connection cannot be made
-// while either is cut, and carries bytes until both sides are closed. What source yields begins with
-// the hello, which was read from dialler before.
+// serve dials the target as soon as both directions are open, since a connection cannot be made while
+// either is cut, and carries bytes until both sides are closed. source yields the hello that was already
+// read from dialler, and then the rest.
 func (l *link) serve(ctx context.Context, dialler net.Conn, source io.Reader) {
 	l.accepted.Add(1)
 	if !l.there.pass(ctx) || !l.back.pass(ctx) {
@@ -92,8 +92,8 @@ type chunk struct {
 	due   time.Time
 }
 
-// pump carries bytes in one direction. The end of the source passes the flow like a byte does, and
-// then ends the whole connection: nodes do not half close.
+// pump carries bytes in one direction. The end of the source waits at a cut like any byte, and then
+// closes the whole connection: nodes do not half close.
 func (r *relay) pump(from io.Reader, to io.Writer, f *flow) {
 	chunks := make(chan chunk, chunksMax)
 	var reader sync.WaitGroup
@@ -105,10 +105,10 @@ func (r *relay) pump(from io.Reader, to io.Writer, f *flow) {
 		if !r.wait(c.due) || !f.pass(r.ctx) {
 			break
 		}
-		f.spoil(r, c.bytes)
+		f.corrupt(r, c.bytes)
 		if _, err := to.Write(c.bytes); err == nil {
 			f.bytes.Add(int64(len(c.bytes)))
-		} // else the other direction ends the connection, when it is heard
+		} // on an error the other direction closes the connection, once it is not cut
 	}
 	if f.pass(r.ctx) {
 		r.cancel()

@@ -7,9 +7,9 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// The models are of one key, with operations as inputs. A key that is not there is the empty value,
-// which no client writes. A write whose outcome is unknown returns never, so it may also stand
-// after everything else, where it has no effect: that covers that it was not applied.
+// Each model is of one key, with operations as inputs. A missing key has the empty value, which no
+// client writes. A write whose outcome is unknown has the return time never, so the checker may order it
+// after everything else, where it has no effect: that covers the case that it was not applied.
 
 func registerModel() porcupine.Model {
 	return model("", func(state string, o operation) (bool, string) {

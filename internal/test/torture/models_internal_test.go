@@ -72,7 +72,7 @@ func TestVerdicts(t *testing.T) {
 	if f.verdict() != Valid {
 		t.Errorf("nothing found: %v", f.verdict())
 	}
-	f.doubt("too slow")
+	f.inconclusive("too slow")
 	if f.verdict() != Inconclusive {
 		t.Errorf("a doubt: %v", f.verdict())
 	}

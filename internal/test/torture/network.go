@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// network is all ways between the nodes of a cluster. The places of nodes are numbered from 0; which
-// node has which place may change.
+// network is all links between the nodes of a cluster. Slots are numbered from 0; the node in a slot may
+// change.
 type network struct {
 	flows    [][]*flow // by sender and receiver
 	links    [][]*link // by dialler and acceptor
@@ -20,14 +20,14 @@ type network struct {
 
 	mu struct {
 		sync.Mutex
-		places map[uint64]int // by id; of those of the past, too
+		slots map[uint64]int // by id, including former ids
 	}
 }
 
-// newNetwork makes a gateway for each place; peers are the addresses that the nodes listen on.
+// newNetwork makes a gateway for each slot; peers are the addresses that the nodes listen on.
 func newNetwork(peers []string) (*network, error) {
 	n := &network{}
-	n.mu.places = map[uint64]int{}
+	n.mu.slots = map[uint64]int{}
 	for from := range peers {
 		n.flows = append(n.flows, make([]*flow, len(peers)))
 		n.links = append(n.links, make([]*link, len(peers)))
@@ -51,19 +51,19 @@ func newNetwork(peers []string) (*network, error) {
 	return n, nil
 }
 
-// settle notes that the node of an id has a place.
-func (n *network) settle(id uint64, place int) {
+// assign records which slot the node with that id has.
+func (n *network) assign(id uint64, slot int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.mu.places[id] = place
+	n.mu.slots[id] = slot
 }
 
-// place finds a node by the id that its peers know, which is that of its life.
-func (n *network) place(id uint64) (place int, ok bool) {
+// slot finds a node by the id that its peers know, which is the id of its life.
+func (n *network) slot(id uint64) (slot int, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	place, ok = n.mu.places[lifeid.Member(id)]
-	return place, ok
+	slot, ok = n.mu.slots[lifeid.Member(id)]
+	return slot, ok
 }
 
 func (n *network) close() {
@@ -117,15 +117,15 @@ func (n *network) checkBypass(peers []string, members []int) error {
 		from, to := l.there.from, l.there.to
 		if slices.Contains(members, from) && slices.Contains(members, to) &&
 			(l.there.bytes.Load() == 0 || l.accepted.Load() == 0) {
-			errs = append(errs, fmt.Errorf("nothing went from place %d to place %d through its link",
+			errs = append(errs, fmt.Errorf("nothing went from slot %d to slot %d through its link",
 				from+1, to+1))
 		}
 	}
 	sockets, err := establishedSockets()
 	if err != nil {
-		return errors.Join(errs...) // a system without such a list
+		return errors.Join(errs...) // this system does not list its sockets
 	}
-	for _, l := range n.everyLink() { // after the list, so that it has nothing newer
+	for _, l := range n.everyLink() { // after listing the sockets, so that every listed relay is found
 		for _, r := range l.open() {
 			ours[portOf(r.acceptor.LocalAddr().String())] = true
 		}

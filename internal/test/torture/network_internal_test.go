@@ -30,7 +30,7 @@ func dialPair(t *testing.T) pair {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.settle(7, 0)
+	n.assign(7, 0)
 	dialler := greet(t, n, 7, 1)
 	acceptor, err := listener.Accept()
 	if err != nil {
@@ -53,10 +53,10 @@ func hello(id uint64) string {
 	return string(binary.LittleEndian.AppendUint64([]byte("CNCTPEER........"), id))
 }
 
-// greet dials the node of a place as another does.
-func greet(t *testing.T, n *network, id uint64, place int) net.Conn {
+// greet dials the node of a slot as another does.
+func greet(t *testing.T, n *network, id uint64, slot int) net.Conn {
 	t.Helper()
-	conn, err := net.Dial("tcp", n.gateways[place].address())
+	conn, err := net.Dial("tcp", n.gateways[slot].address())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -214,7 +214,7 @@ func TestABypassIsNoticed(t *testing.T) {
 		l.accepted.Add(1)
 		l.there.bytes.Add(1)
 	}
-	n.settle(9, 1)
+	n.assign(9, 1)
 	through := greet(t, n, 9, 0)
 	defer through.Close()
 	members := []int{0, 1}

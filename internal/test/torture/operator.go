@@ -74,7 +74,7 @@ func (c *order) running() bool {
 	}
 }
 
-// err says how the command failed, nil if it is done.
+// err waits for the command, and returns nil if it succeeded.
 func (c *order) err() error {
 	<-c.ended
 	if c.code == 0 {

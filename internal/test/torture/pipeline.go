@@ -29,23 +29,24 @@ type pipeliner struct {
 	key          string
 	batches      int
 	sent         int          // the last number written
-	acknowledged int          // the last number of which that is known
+	acknowledged int          // the last number whose write was acknowledged
 	seen         int          // the largest number read
 	refused      map[int]bool // numbers that were surely not written
 	failed       bool         // something was not acknowledged
 }
 
-// command is one of a batch; number is what it writes, 0 for a read, and before what was sent.
+// command is one command of a batch. number is what it writes, 0 for a read; before is the last number
+// sent up to then.
 type command struct{ number, before int }
 
 func (p *pipeliner) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := p.batch(); err != nil || p.failed || p.batches >= batchesOnKey {
-			p.last(ctx)
+			p.finalRead(ctx)
 		}
 		Sleep(ctx, batchPause)
 	}
-	p.last(ctx)
+	p.finalRead(ctx)
 }
 
 // begin connects and takes a fresh key.
@@ -106,12 +107,12 @@ func (p *pipeliner) judge(c command, r reply) {
 	case c.number > 0:
 		p.acknowledged = c.number
 	default:
-		p.look(r, c.before)
+		p.checkRead(r, c.before)
 	}
 }
 
-// look judges the answer to a read before which numbers up to most were sent.
-func (p *pipeliner) look(r reply, most int) {
+// checkRead checks the answer to a read that was sent after the writes up to most.
+func (p *pipeliner) checkRead(r reply, most int) {
 	number, err := strconv.Atoi(r.text)
 	if r.absent {
 		number, err = 0, nil
@@ -134,9 +135,9 @@ func (p *pipeliner) refusals() (numbers []int) {
 	return numbers
 }
 
-// last reads the key over another connection, some time after the last write, when what was
-// unknown has mostly been decided, and gives up connection and key.
-func (p *pipeliner) last(ctx context.Context) {
+// finalRead reads the key over a new connection, some time after the last write, when most unknown
+// writes have been decided. It then abandons the connection and the key.
+func (p *pipeliner) finalRead(ctx context.Context) {
 	if p.conn == nil {
 		return
 	}
@@ -152,6 +153,6 @@ func (p *pipeliner) last(ctx context.Context) {
 	defer conn.close()
 	r, err := conn.do(operationTimeout, string(get), p.key)
 	if err == nil && r.failed == "" {
-		p.look(r, p.sent)
+		p.checkRead(r, p.sent)
 	}
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/connectraft/connect/internal/system/children"
 )
 
-// process is a place of the cluster with the node that has it, over all its lives. Its methods may be
+// process is a slot of the cluster with the node that occupies it, over all its runs. Its methods may be
 // called from any goroutine.
 type process struct {
-	number              int           // of the place
+	number              int           // of the slot
 	identity            atomic.Uint64 // the id of the node; it changes while none runs
 	client, peer, admin string        // addresses
 	dir, log, config    string
@@ -30,7 +30,7 @@ type process struct {
 		sync.Mutex
 		command  *exec.Cmd
 		ended    chan struct{} // closed when the process is gone
-		wanted   bool          // it is to be gone: its end is no surprise
+		wanted   bool          // it was signalled, so its end is expected
 		exitCode int           // of the last process that is gone; -1 after a signal
 	}
 }
@@ -39,7 +39,7 @@ func (p *process) id() uint64 { return p.identity.Load() }
 
 var errRuns = errors.New("the node runs already")
 
-// start starts the process. Its end is a violation unless end or kill was called.
+// start starts the process. Its end is a violation unless signal was called.
 func (p *process) start() error {
 	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -70,10 +70,10 @@ func (p *process) wait(command *exec.Cmd, ended chan struct{}) {
 	switch {
 	case p.mu.wanted:
 	case p.filled.Load() && p.lastWords("no space left"):
-		// A start that follows another on a full disk fails, and says so; it is repeated when there
-		// is room.
+		// A repeated start on a full disk fails, and says so; the node is started again when there is
+		// room.
 	case p.lastWords("address already in use"):
-		p.findings.doubt("another program has taken a port of node %d", p.id())
+		p.findings.inconclusive("another program has taken a port of node %d", p.id())
 	default:
 		p.findings.violation("node %d ended by itself (%v): see %s", p.id(), ending(err), p.log)
 	}

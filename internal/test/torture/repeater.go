@@ -19,17 +19,17 @@ const (
 	repeaterSequences = 500 // of a session, below what the cluster keeps answers for
 )
 
-// repeater increments a counter of its own in a session, one write after the other, and sends old
-// writes again long after they were answered, so over restarts, snapshots and changes of members.
-// Package client acknowledges answers and would not. The answer to each sequence is its number,
-// however often and whomever it asks.
+// repeater increments its own counter in a session, one write at a time, and resends old writes long
+// after they were answered, across restarts, snapshots and membership changes. Package client would
+// never do that, because it acknowledges answers. The answer to each sequence must be the sequence's
+// number, however often and on whichever node it asks.
 type repeater struct {
 	number   int
-	places   []*process
+	slots    []*process
 	findings *findings
 	random   *rand.Rand
 
-	turn     int // of the places, while it knows no leader
+	turn     int // the slot to try next while no leader is known
 	conn     net.Conn
 	keys     int
 	key      string
@@ -91,7 +91,7 @@ func (r *repeater) begin() error {
 func (r *repeater) ask(request wire.Frame) (reply wire.Frame, err error) {
 	if r.conn == nil {
 		r.turn++
-		if err := r.dial(r.places[r.turn%len(r.places)].client); err != nil {
+		if err := r.dial(r.slots[r.turn%len(r.slots)].client); err != nil {
 			return reply, err
 		}
 	}
@@ -124,7 +124,7 @@ func (r *repeater) wrong(sequence uint64, format string, args ...any) {
 		args...)
 }
 
-// leave gives the connection up, for one to leader if that is known.
+// leave closes the connection, and connects to leader if that is known.
 func (r *repeater) leave(leader string) {
 	if r.conn != nil {
 		_ = r.conn.Close()

@@ -16,18 +16,18 @@ const rateMin = 20
 
 // judge looks at everything that the run has left.
 func (r *run) judge() {
-	for _, p := range r.cluster.places {
+	for _, p := range r.cluster.slots {
 		p.kill()
 		r.scan(p)
 	}
 	checkHistories(r.keys.all(), r.compared, r.options.Dir, r.findings)
 	r.levels = checkLevels(r.keys.all(), r.findings)
 	if r.outlived = outlived(r.keys.all(), r.kills); r.outlived == 0 {
-		r.findings.doubt("no write in a session was under way when a node was killed")
+		r.findings.inconclusive("no write in a session was under way when a node was killed")
 	}
 	ok, _, _ := r.keys.counts()
 	if rate := float64(ok) / max(r.faulted.Seconds(), 1); rate < rateMin {
-		r.findings.doubt("%.1f operations a second succeeded, want at least %d", rate, rateMin)
+		r.findings.inconclusive("%.1f operations a second succeeded, want at least %d", rate, rateMin)
 	}
 }
 
@@ -45,14 +45,15 @@ func outlived(keys []*key, times []int64) (count int) {
 	return count
 }
 
-// scan looks for what must not stand in the log of a node. The faults of a run damage no disk.
+// scan looks for panics, data races and reports of damage in a node's log. The faults of a run damage no
+// disk.
 func (r *run) scan(p *process) {
 	f, err := os.Open(p.log)
 	if errors.Is(err, os.ErrNotExist) {
-		return // no node ever had the place
+		return // no node ever had the slot
 	}
 	if err != nil {
-		r.findings.doubt("%v", err)
+		r.findings.inconclusive("%v", err)
 		return
 	}
 	defer f.Close()
@@ -68,11 +69,12 @@ func (r *run) scan(p *process) {
 		}
 	}
 	if err := lines.Err(); err != nil {
-		r.findings.doubt("log of node %d: %v", p.id(), err)
+		r.findings.inconclusive("log of node %d: %v", p.id(), err)
 	}
 }
 
-// keep writes the history and copies the data out of what is unmounted, unless the run is valid.
+// keep writes the history and copies the data off the disks before they are unmounted, unless the run is
+// valid.
 func (r *run) keep() error {
 	if r.findings.verdict() == Valid {
 		return nil
@@ -90,7 +92,7 @@ func (r *run) keep() error {
 	errs := []error{w.Flush(), f.Close()}
 	if len(r.cluster.disks.mounted) > 0 {
 		errs = append(errs, r.cluster.disks.empty())
-		for _, p := range r.cluster.places {
+		for _, p := range r.cluster.slots {
 			kept := filepath.Join(r.options.Dir, fmt.Sprintf("data%d", p.number+1))
 			if _, err := os.Stat(p.dir); err == nil {
 				errs = append(errs, os.CopyFS(kept, os.DirFS(p.dir)))
@@ -100,7 +102,7 @@ func (r *run) keep() error {
 	return errors.Join(errs...)
 }
 
-// summary prints what the run was, what it found, and how to have it again.
+// summary prints what the run did, what it found, and how to repeat it.
 func (r *run) summary() {
 	o := r.options
 	ok, definite, open := r.keys.counts()

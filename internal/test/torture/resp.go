@@ -95,7 +95,7 @@ func (c *respConn) do(limit time.Duration, words ...string) (reply, error) {
 	return readReply(c.r)
 }
 
-// send sends commands without waiting for answers. All of them have to be there within limit.
+// send sends commands without waiting for answers. All answers have to arrive within limit.
 func (c *respConn) send(limit time.Duration, commands ...[]string) error {
 	if err := c.conn.SetDeadline(time.Now().Add(limit)); err != nil {
 		return err

@@ -17,7 +17,7 @@ type Options struct {
 	Command  string        // the binary of cmd/connect
 	Dir      string        // an empty directory for logs, data and artifacts
 	Nodes    int           // 3 to 5
-	Duration time.Duration // of the faults; the first round of them is finished in any case
+	Duration time.Duration // of the faults; their first round is always finished
 	Seed     uint64        // of the schedule, the keys and the sizes in the configuration
 	Out      io.Writer     // a line for each fault, and the summary
 }
@@ -52,7 +52,7 @@ type run struct {
 	levels      string            // what was read at which level
 	failovers   []time.Duration
 	recoveries  []time.Duration
-	faulted     time.Duration // how long the faults went on, with the clients at work
+	faulted     time.Duration // how long the faults went on while the clients worked
 }
 
 // Run tortures a cluster. It returns when all processes have ended and nothing is mounted any more;
@@ -72,12 +72,12 @@ func Run(ctx context.Context, o Options) (Verdict, error) {
 	}
 	r.operator = &operator{r.cluster, o.Command, filepath.Join(o.Dir, "operator.log")}
 	if err := r.torture(ctx); err != nil {
-		r.findings.doubt("%v", err)
+		r.findings.inconclusive("%v", err)
 	}
 	if ctx.Err() != nil {
-		r.findings.doubt("%v", context.Cause(ctx))
+		r.findings.inconclusive("%v", context.Cause(ctx))
 	}
-	for _, p := range r.cluster.places {
+	for _, p := range r.cluster.slots {
 		p.signal(os.Kill)
 	}
 	r.judge()
@@ -103,7 +103,7 @@ func (r *run) torture(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(r.faults(ctx), c.mend())
+	err = errors.Join(r.faults(ctx), c.heal())
 	w.end()
 	if err := errors.Join(err, ctx.Err()); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (r *run) torture(ctx context.Context) error {
 	return r.terminateAll()
 }
 
-// unsettled notes that the cluster did not come to rest although nothing disturbed it.
+// unsettled records that the cluster did not settle although nothing disturbed it.
 func (r *run) unsettled(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		r.findings.violation("%v", err)
@@ -137,7 +137,7 @@ func (r *run) unsettled(ctx context.Context, err error) error {
 	return nil
 }
 
-// terminateAll ends all nodes with SIGTERM at once, which each must survive to an orderly end.
+// terminateAll sends SIGTERM to all nodes at once. Each must shut down cleanly.
 func (r *run) terminateAll() error {
 	var gone []<-chan struct{}
 	for _, p := range r.cluster.nodes {

@@ -13,16 +13,16 @@ import (
 // nemesis is a kind of fault.
 type nemesis struct {
 	name string
-	// strike does it and returns what it did. An error that matches errNot says why the fault did
-	// not happen as the name promises. What it leaves broken is mended afterwards.
+	// strike causes the fault and describes what it did. An error that matches errNotHappened says why
+	// the fault did not happen as its name promises. What strike leaves broken is healed afterwards.
 	strike func(r *run, ctx context.Context) (detail string, err error)
 }
 
-// errNot means that a fault did not happen, which is no error: it is tried again.
-var errNot = errors.New("did not happen")
+// errNotHappened means that a fault did not happen. That is not a failure: the fault is tried again.
+var errNotHappened = errors.New("did not happen")
 
-func not(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", errNot, fmt.Sprintf(format, args...))
+func notHappened(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", errNotHappened, fmt.Sprintf(format, args...))
 }
 
 // nemeses returns the faults that have to happen in every run.
@@ -58,7 +58,7 @@ func (r *run) nemeses() []nemesis {
 }
 
 const (
-	// unavailableMax is how long the cluster may be without service although a majority is whole.
+	// unavailableMax is how long the cluster may be without service although a majority is healthy.
 	unavailableMax = 30 * time.Second
 	// overtime is how long the first round may go on after the end of the duration.
 	overtime = 90 * time.Second
@@ -84,7 +84,7 @@ func (r *run) faults(ctx context.Context) error {
 			r.missing(list)
 			return nil
 		}
-		if err := r.one(ctx, next); err != nil {
+		if err := r.runFault(ctx, next); err != nil {
 			return err
 		}
 		if r.happened[next.name] == 0 {
@@ -101,25 +101,25 @@ func (r *run) faults(ctx context.Context) error {
 func (r *run) missing(list []nemesis) {
 	for _, n := range list {
 		if r.happened[n.name] == 0 {
-			r.findings.doubt("%s did not happen", n.name)
+			r.findings.inconclusive("%s did not happen", n.name)
 		}
 	}
 }
 
-// one has one fault happen, mends it and waits until the cluster serves again.
-func (r *run) one(ctx context.Context, n nemesis) error {
+// runFault causes one fault, heals it and waits until the cluster serves again.
+func (r *run) runFault(ctx context.Context, n nemesis) error {
 	began := r.clock.now()
 	okBefore, _, openBefore := r.keys.counts()
 	detail, err := n.strike(r, ctx)
 	switch {
-	case errors.Is(err, errNot):
+	case errors.Is(err, errNotHappened):
 		detail = strings.TrimSpace(detail + " " + err.Error())
 	case err != nil:
 		return fmt.Errorf("%s: %w", n.name, err)
 	default:
 		r.happened[n.name]++
 	}
-	if err := r.cluster.mend(); err != nil {
+	if err := r.cluster.heal(); err != nil {
 		return fmt.Errorf("after %s: %w", n.name, err)
 	}
 	healed := r.clock.now()
@@ -146,13 +146,13 @@ func (r *run) recovered(ctx context.Context, healed int64) (time.Duration, error
 	took := max(write, time.Duration(ready-healed))
 	if err == nil {
 		r.recoveries = append(r.recoveries, took)
-		_ = r.registered(ctx) // it notes what must not be; the rest comes with time
+		_ = r.registered(ctx) // it records violations itself; its errors are temporary
 	}
 	return took, err
 }
 
-// awaitWrite waits for the acknowledgement of a write that was begun since the given time, and
-// returns when that was, counted from it.
+// awaitWrite waits for the acknowledgement of a write that was called at or after since, and returns how
+// long after since that came.
 func (r *run) awaitWrite(ctx context.Context, since int64) (took time.Duration, _ error) {
 	err := within(ctx, unavailableMax, func() error {
 		at, ok := r.keys.firstWrite(since)
@@ -165,7 +165,7 @@ func (r *run) awaitWrite(ctx context.Context, since int64) (took time.Duration, 
 	return took, err
 }
 
-// between draws a duration of which small ones are as likely as large ones.
+// between draws a duration from a log-uniform distribution.
 func (r *run) between(least, most time.Duration) time.Duration {
 	if most <= least {
 		return least

@@ -11,8 +11,8 @@ const operationTimeout = requestTimeout + 500*time.Millisecond
 
 // session is a client's way into the cluster: of RESP or of the binary protocol.
 type session interface {
-	// do has an operation done and tells what became of it; detail says more about a failure. It
-	// notes in o at what level a read was, and the index of the answer.
+	// do runs an operation and returns its outcome; detail describes a failure. It records in o the
+	// level of a read and the index of the answer.
 	do(o *operation, words []string) (r reply, _ outcome, detail string)
 	via() string
 	close()

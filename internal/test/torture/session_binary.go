@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/client"
 )
 
-// watchTimeout is how long a read of a watcher waits at least. How long it waits at most is drawn, so
-// that some begin late in a pause of their node and are answered at its end.
+// watchTimeout is the shortest timeout of a watcher's read. The actual timeout is random, so that some
+// reads begin late in a pause of their node and are answered at its end.
 const watchTimeout = 50 * time.Millisecond
 
 const (
@@ -20,8 +20,8 @@ const (
 	viaBeacon  = "beacon"
 )
 
-// sessionTimeout is after how long a write in a session must have an outcome. Nothing is broken for
-// so long that the cluster does not serve in between.
+// sessionTimeout is the time within which a write in a session must have an outcome. No fault lasts so
+// long that the cluster does not serve in between.
 const sessionTimeout = 2 * settleTime
 
 // binarySession writes in a session of package client, which repeats a write until its outcome is
@@ -29,7 +29,7 @@ const sessionTimeout = 2 * settleTime
 type binarySession struct {
 	run      context.Context // of the run, which may be ended early
 	client   *client.Client
-	session  *client.Session // which others use at the same time; nil = it only reads
+	session  *client.Session // shared with other goroutines; nil = this is a watcher, which only reads
 	levels   []level         // of the reads of a watcher
 	random   *rand.Rand
 	newest   *atomic.Int64 // the newest index that any client knows of
@@ -59,14 +59,14 @@ func (s *binarySession) do(o *operation, words []string) (reply, outcome, string
 	return conclude(o, result, err)
 }
 
-// saw lets the watchers ask for what is as new as an index.
+// saw raises newest to index, so that the watchers ask for a state at least that new.
 func (s *binarySession) saw(index int64) {
 	for known := s.newest.Load(); index > known && !s.newest.CompareAndSwap(known, index); {
 		known = s.newest.Load()
 	}
 }
 
-// conclude tells what a call of package client has come to, and notes where its answer stands.
+// conclude converts the result of a call of package client, and records the index of its answer in o.
 func conclude(o *operation, result client.Result, err error) (reply, outcome, string) {
 	switch {
 	case errors.Is(err, client.ErrUnknown):
@@ -93,8 +93,8 @@ func (s *binarySession) write(command []byte) (client.Result, error) {
 	return result, err
 }
 
-// read draws a level and reads at it: one that reflects all that was acknowledged, but for a watcher,
-// which uses all.
+// read reads at a random level. Sessions use only the levels that reflect every acknowledged write;
+// watchers use their own list.
 func (s *binarySession) read(o *operation, query []byte) (client.Result, error) {
 	limit, asked := operationTimeout, client.Linearizable
 	if o.Level = levels[s.random.IntN(2)]; s.session == nil {

@@ -43,6 +43,6 @@ func stopped(pid int) (is, known bool) {
 	if err != nil {
 		return false, false
 	}
-	_, rest, _ := strings.Cut(string(b), ") ") // behind the name, which may hold anything
+	_, rest, _ := strings.Cut(string(b), ") ") // after the name, which may hold anything
 	return strings.HasPrefix(rest, "T"), true
 }

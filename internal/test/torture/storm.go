@@ -18,14 +18,14 @@ func (r *run) storm(ctx context.Context) (string, error) {
 		Sleep(ctx, r.between(20*time.Millisecond, 400*time.Millisecond))
 	}
 	if steps < 3 {
-		return "", not("only %d steps", steps)
+		return "", notHappened("only %d steps", steps)
 	}
 	return fmt.Sprintf("%d steps", steps), nil
 }
 
 func (r *run) stormStep(p *process) error {
 	one := []int{p.number}
-	network, others := r.cluster.network, r.sides(one)
+	network, others := r.cluster.network, r.othersThan(one)
 	switch r.random.IntN(9) {
 	case 0, 1:
 		r.kills = append(r.kills, r.clock.now())

@@ -28,8 +28,8 @@ func (v Verdict) String() string {
 	return "inconclusive"
 }
 
-// findings collects what speaks against the cluster and what speaks against the run. Its methods
-// may be called from any goroutine.
+// findings collects the violations, and the reasons why the run is inconclusive. Its methods may be
+// called from any goroutine.
 type findings struct {
 	mu struct {
 		sync.Mutex
@@ -47,8 +47,8 @@ func (f *findings) violation(format string, args ...any) {
 	f.mu.violations = note(f.mu.violations, format, args)
 }
 
-// doubt notes a reason why the run proves nothing.
-func (f *findings) doubt(format string, args ...any) {
+// inconclusive records a reason why the run proves nothing.
+func (f *findings) inconclusive(format string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.doubts = note(f.mu.doubts, format, args)

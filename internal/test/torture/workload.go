@@ -14,11 +14,11 @@ import (
 
 const (
 	clientsPerNode = 3
-	sessionUsers   = 2 // of each session, at the same time
-	beaconUsers    = 4 // of the same
-	watcherUsers   = 4 // of each client that watches a node
-	// pace is the time between the beginnings of two operations of a client, if they are so fast:
-	// the machine has the faults to carry, too.
+	sessionUsers   = 2 // concurrent users of each session
+	beaconUsers    = 4 // beacons for each slot
+	watcherUsers   = 4 // watchers for each slot
+	// pace is the least time between the starts of two operations of a client, which leaves processor
+	// time for the faults.
 	pace = 8 * time.Millisecond
 	// watchPause is how long a watcher rests on average.
 	watchPause = 25 * time.Millisecond
@@ -27,7 +27,7 @@ const (
 	rotateEvery  = 3 * time.Second
 )
 
-// These are the numbers of the first clients that watch a node, and that are its beacons.
+// The client numbers of the first watcher and the first beacon.
 const (
 	watcherNumber = 1000
 	beaconNumber  = 2000
@@ -45,28 +45,28 @@ type workload struct {
 	newest   atomic.Int64     // see binarySession
 }
 
-// startWorkload starts clients, half of them with RESP and half with sessions of the binary protocol,
-// two for each place, one that pipelines and one that only reads there, and two that repeat old
+// startWorkload starts the clients. Half of the ordinary ones use RESP and half use sessions of the
+// binary protocol. Each slot also gets a pipeliner, watchers and beacons, and two repeaters resend old
 // writes.
 func startWorkload(run context.Context, c *cluster, clk clock, keys *keyspace, f *findings) (
 	*workload, error,
 ) {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &workload{whole: run, clock: clk, keys: keys, findings: f, stop: cancel}
-	if err := w.open(c.places); err != nil {
+	if err := w.open(c.slots); err != nil {
 		w.end()
 		return nil, err
 	}
 	for i := range clientsPerNode * len(c.nodes) {
 		if i%2 == 0 {
-			s := &respSession{nodes: c.places, turn: i % len(c.nodes)}
+			s := &respSession{nodes: c.slots, turn: i % len(c.nodes)}
 			w.clients.Go(func() { w.run(ctx, i*sessionUsers, s, anybody) })
-		} else if err := w.startSession(ctx, i, w.shared[i/2%len(c.places)]); err != nil {
+		} else if err := w.startSession(ctx, i, w.shared[i/2%len(c.slots)]); err != nil {
 			w.end()
 			return nil, err
 		}
 	}
-	for _, p := range c.places {
+	for _, p := range c.slots {
 		pl := &pipeliner{node: p, findings: f, random: rand.New(rand.NewPCG(uint64(p.number), 3))}
 		w.clients.Go(func() { pl.run(ctx) })
 		if err := w.startWatcher(ctx, p); err != nil {
@@ -75,7 +75,7 @@ func startWorkload(run context.Context, c *cluster, clk clock, keys *keyspace, f
 		}
 	}
 	for i := range repeaterCount {
-		again := &repeater{number: i, places: c.places, turn: i, findings: f,
+		again := &repeater{number: i, slots: c.slots, turn: i, findings: f,
 			random: rand.New(rand.NewPCG(uint64(i), 5))}
 		w.clients.Go(func() { again.run(ctx) })
 	}
@@ -101,15 +101,16 @@ func (w *workload) startSession(ctx context.Context, number int, through *client
 	return nil
 }
 
-// startWatcher starts the users of one client that begins everything at one place, whoever has it:
-// watchers, which read, and beacons.
+// startWatcher starts the watchers, which read, and the beacons of a slot. They share a client that
+// starts every request at that slot, whichever node occupies it.
 func (w *workload) startWatcher(ctx context.Context, p *process) error {
 	near, err := client.Open(client.Options{Addresses: []string{p.client}})
 	if err != nil {
 		return err
 	}
 	w.shared = append(w.shared, near)
-	// A node that is cut off keeps clients waiting that need the others, and must not keep the rest.
+	// A node that is cut off blocks the reads that need the other nodes. Those must not hold up the
+	// other reads, so the levels are split among the watchers.
 	watcherLevels := [watcherUsers][]level{{leased}, {leased}, {staleLevel, localLevel, atLeast},
 		levels}
 	for i := range watcherUsers {
@@ -123,7 +124,7 @@ func (w *workload) startWatcher(ctx context.Context, p *process) error {
 	}
 	for i := range beaconUsers {
 		s := &beacon{client: near, patience: time.Duration(1+i) * watchTimeout}
-		w.clients.Go(func() { w.run(ctx, beaconNumber+beaconUsers*p.number+i, s, beaming) })
+		w.clients.Go(func() { w.run(ctx, beaconNumber+beaconUsers*p.number+i, s, asBeacon) })
 	}
 	return nil
 }
@@ -144,7 +145,7 @@ func (w *workload) open(nodes []*process) error {
 	return nil
 }
 
-// end stops the clients; what they have under way goes on to its end.
+// end stops the clients; operations under way run to their end.
 func (w *workload) end() {
 	w.stop()
 	w.clients.Wait()
@@ -157,14 +158,14 @@ func (w *workload) run(ctx context.Context, number int, s session, by user) {
 	defer s.close()
 	for ctx.Err() == nil {
 		begin := time.Now()
-		k, o, ok := w.keys.take(by)
+		k, o, ok := w.keys.begin(by)
 		if !ok {
 			Sleep(ctx, pace)
 			continue
 		}
 		o.Client, o.Via = number, s.via()
 		o = w.execute(s, o)
-		w.keys.give(k, o)
+		w.keys.finish(k, o)
 		if o.Outcome == notApplied {
 			Sleep(ctx, pauseRefused)
 		}
@@ -175,8 +176,7 @@ func (w *workload) run(ctx context.Context, number int, s session, by user) {
 	}
 }
 
-// execute does an operation. It goes on when the workload ends: an operation that was begun is worth
-// its end.
+// execute runs an operation. It is not cancelled when the workload ends, so that its outcome is known.
 func (w *workload) execute(s session, o operation) operation {
 	words := []string{string(o.Kind), o.Key}
 	if o.Kind == set {
@@ -193,13 +193,13 @@ func (w *workload) execute(s session, o operation) operation {
 		w.findings.violation("%s %s was answered with %s", o.Kind, o.Key, wrong)
 	}
 	if o.Kind != set {
-		o.Value = whole(r.text, o.Key, w.findings)
+		o.Value = nameOf(r.text, o.Key, w.findings)
 	}
 	return o
 }
 
-// whole returns the name of a value that was read.
-func whole(stored, key string, f *findings) string {
+// nameOf returns the name of a value that was read, and records a violation if the value is corrupt.
+func nameOf(stored, key string, f *findings) string {
 	name, ok := unpad(stored)
 	if !ok {
 		f.violation("%s was answered with %d bytes that nobody wrote: %.60q", key, len(stored), stored)

@@ -14,9 +14,9 @@ const (
 	Max = 8 * time.Minute
 
 	pollPeriod = 10 * time.Millisecond // between two calls of the condition
-	lookPeriod = 5 * time.Second       // between two looks at the progress, so a short wait costs none
-	// looksMin is how many looks in a row must find no progress. While the whole machine stands still the clock goes on, but
-	// no look is taken.
+	lookPeriod = 5 * time.Second       // between two looks at the progress, so a short wait takes no look
+	// looksMin is how many looks in a row must find no progress. If the whole machine stalls, the clock
+	// advances but no look is taken, so a stall alone does not fail a wait.
 	looksMin = 4
 )
 

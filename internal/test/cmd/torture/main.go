@@ -73,7 +73,7 @@ func faults(ctx context.Context, o torture.Options) torture.Verdict {
 	return check(torture.Run(ctx, o))
 }
 
-// check prints an error, with which nothing is valid.
+// check prints an error, if there is one, and makes the verdict at best Inconclusive.
 func check(verdict torture.Verdict, err error) torture.Verdict {
 	if err == nil {
 		return verdict
@@ -82,7 +82,7 @@ func check(verdict torture.Verdict, err error) torture.Verdict {
 	return worse(verdict, torture.Inconclusive)
 }
 
-// worse returns the verdict that decides: a violation, then a run that proves nothing.
+// worse returns the worse of two verdicts: Violation, then Inconclusive, then Valid.
 func worse(a, b torture.Verdict) torture.Verdict {
 	if a == torture.Violation || b == torture.Violation {
 		return torture.Violation

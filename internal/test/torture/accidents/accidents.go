@@ -23,7 +23,7 @@ type Options struct {
 	Rounds   int       // how many
 	Parallel int       // at a time
 	Seed     uint64    // of the first round; the next one has the next seed
-	Out      io.Writer // a line for each round, and the summary
+	Out      io.Writer // receives a line for each round, and the summary
 }
 
 func (o Options) validate() error {
@@ -40,7 +40,7 @@ type report struct {
 	outcome      outcome
 	acknowledged int
 	violation    error
-	doubt        error // why the round proves nothing
+	inconclusive error // why the round proves nothing
 	diary        []string
 	met          []stage
 	kept         string // where its files are
@@ -65,7 +65,7 @@ func Run(ctx context.Context, o Options) (torture.Verdict, error) {
 	for slot := range o.Parallel {
 		workers.Go(func() {
 			for seed := range seeds {
-				total.add(one(ctx, o, s, seed, host(slot)))
+				total.add(runRound(ctx, o, s, seed, host(slot)))
 			}
 		})
 	}
@@ -82,8 +82,8 @@ func Run(ctx context.Context, o Options) (torture.Verdict, error) {
 	return total.end(ctx.Err()), s.close()
 }
 
-// host is an address that only one round has at a time, of this program or another one. Elsewhere than on
-// Linux there is one loopback address, so only one round at a time can run there.
+// host returns a loopback address that no other round uses at the same time, in this process or another.
+// Systems other than Linux have one loopback address, so only one round at a time can run there.
 func host(slot int) string {
 	if runtime.GOOS != "linux" {
 		return "127.0.0.1"
@@ -92,23 +92,23 @@ func host(slot int) string {
 	return fmt.Sprintf("127.%d.%d.%d", 1+pid>>8%250, pid&0xff, 1+slot)
 }
 
-// roundMax ends a round that hangs in this program.
+// roundMax ends a round in which the harness itself hangs.
 const roundMax = 5 * time.Minute
 
-// one runs a round and cleans up after it.
-func one(ctx context.Context, o Options, s *store, seed uint64, host string) report {
+// runRound runs a round and cleans up after it.
+func runRound(ctx context.Context, o Options, s *store, seed uint64, host string) report {
 	result := report{plan: draw(seed)}
 	dir := filepath.Join(s.dir, fmt.Sprintf("round-%d", seed))
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		result.doubt = err
+		result.inconclusive = err
 		return result
 	}
 	r, err := newRound(result.plan, o, s, dir, host)
 	if err == nil {
-		result.outcome, err = r.whole(ctx)
+		result.outcome, err = r.play(ctx)
 	}
 	if _, ours := errors.AsType[*harnessError](err); ours {
-		result.doubt = err
+		result.inconclusive = err
 	} else {
 		result.violation = err
 	}
@@ -118,16 +118,16 @@ func one(ctx context.Context, o Options, s *store, seed uint64, host string) rep
 	kill(r.cluster.machines...)
 	result.violation = errors.Join(result.violation, r.scan())
 	result.diary, result.met = r.diary, r.met
-	if result.violation != nil || result.doubt != nil {
+	if result.violation != nil || result.inconclusive != nil {
 		result.kept = filepath.Join(o.Dir, filepath.Base(dir))
-		result.doubt = errors.Join(result.doubt, r.keep(result.kept))
+		result.inconclusive = errors.Join(result.inconclusive, r.keep(result.kept))
 	}
-	result.doubt = errors.Join(result.doubt, r.close(), os.RemoveAll(dir))
+	result.inconclusive = errors.Join(result.inconclusive, r.close(), os.RemoveAll(dir))
 	return result
 }
 
-// whole is a round from its beginning to its end. An error is a violation, unless it is a harnessError.
-func (r *round) whole(ctx context.Context) (outcome, error) {
+// play runs all phases of a round. An error is a violation, unless it is a harnessError.
+func (r *round) play(ctx context.Context) (outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, roundMax)
 	defer cancel()
 	if err := r.prepare(ctx); err != nil {
@@ -136,7 +136,7 @@ func (r *round) whole(ctx context.Context) (outcome, error) {
 		}
 		return outcome{}, err
 	}
-	if err := r.shake(ctx); err != nil {
+	if err := r.runAccidents(ctx); err != nil {
 		return outcome{}, harness(err)
 	}
 	end, err := r.recover(ctx)
@@ -148,7 +148,7 @@ func (r *round) whole(ctx context.Context) (outcome, error) {
 	return end, errors.Join(err, r.verify(ctx))
 }
 
-// keep copies the files of a round out of the disks that go with it.
+// keep copies the files of a round off its disks, which are removed with the round.
 func (r *round) keep(to string) error {
 	errs := []error{os.MkdirAll(to, 0o755)}
 	for _, m := range r.cluster.machines {

@@ -35,21 +35,21 @@ var damages = []damageKind{newestCut, newestZeroed, newestFlipped, newestLost, o
 	superblockLost, superblocksLost, endLost, snapshotsLost, snapshotsFlipped, logLost, directoryLost,
 	directoryLost}
 
-// spoiler damages the data directory of a node that does not run.
-type spoiler struct {
+// damager damages the data directory of a stopped node.
+type damager struct {
 	command string // the binary of cmd/connect, which says where the log ends
 	data    string
 	where   float64
 }
 
-// segment is what is looked at of a segment in `connect wal stat --json`.
+// segment holds the fields that are used of a segment in `connect wal stat --json`.
 type segment struct {
 	File string `json:"file"`
 	Use  string `json:"use"`
 	End  int64  `json:"end"`
 }
 
-// logReport is what is looked at of the whole log.
+// logReport holds the fields that are used of the whole output.
 type logReport struct {
 	Segments []segment `json:"segments"`
 	Floor    *struct {
@@ -58,13 +58,14 @@ type logReport struct {
 	} `json:"floor"` // how far the superblock knows the log to be durable
 }
 
-// confirmed is how far behind a place of the newest segment the log must go on, so that what was
-// written later proves that the place was synced. Damage after that is a write that the crash has torn, as
-// far as anybody can tell.
+// confirmed is how far the log must continue after an offset in the newest segment for the later writes
+// to prove that the offset was synced. Damage closer to the end cannot be told from a write that the
+// crash has torn.
 const confirmed = 8 << 10
 
-// spoil does the damage, and returns what it has hit. It returns errNothing if there is nothing of the kind.
-func (s *spoiler) spoil(kind damageKind) (string, error) {
+// inflict does the damage and returns what it has hit. It returns errNothing if there is nothing of that
+// kind to damage.
+func (s *damager) inflict(kind damageKind) (string, error) {
 	wal := func(name string) string { return filepath.Join(s.data, "wal", name) }
 	switch kind {
 	case directoryLost:
@@ -125,7 +126,7 @@ func (s *spoiler) spoil(kind damageKind) (string, error) {
 
 var errNothing = errors.New("there is nothing to damage yet")
 
-func (s *spoiler) inspect() (*logReport, error) {
+func (s *damager) inspect() (*logReport, error) {
 	out, err := exec.Command(s.command, "wal", "stat", "--json", s.data).Output()
 	log := new(logReport)
 	if len(out) == 0 || json.Unmarshal(out, log) != nil {
@@ -145,7 +146,7 @@ func (r *logReport) split() (newest segment, old []segment, _ error) {
 }
 
 // flip changes one bit below end.
-func (s *spoiler) flip(path string, end int64) (string, error) {
+func (s *damager) flip(path string, end int64) (string, error) {
 	if end <= 0 {
 		return "", errNothing
 	}
@@ -163,10 +164,11 @@ func (s *spoiler) flip(path string, end int64) (string, error) {
 	return fmt.Sprintf("%s at %d", filepath.Base(path), at), errors.Join(err, f.Close())
 }
 
-// zero has the file read zero from an offset on. It must lie below what the superblock knows to be durable: a log
-// whose last writes are gone, all of them, is just what a power cut before their sync leaves. And it lies after the
-// activation of the segment: without that it was never in use, which is another damage.
-func (s *spoiler) zero(path string, from int64) (string, error) {
+// zero overwrites a file with zeros from an offset on. The offset must be below what the superblock
+// records as durable, because a log that lacks only its last writes is exactly what a power cut before
+// their sync leaves. It must also be after the segment's activation record: without that the segment
+// looks unused, which is a different kind of damage.
+func (s *damager) zero(path string, from int64) (string, error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return "", err
@@ -187,8 +189,8 @@ func (s *spoiler) zero(path string, from int64) (string, error) {
 	return fmt.Sprintf("%s from %d on", filepath.Base(path), from), err
 }
 
-// newerSuperblock removes the one with the higher counter.
-func (s *spoiler) newerSuperblock() (string, error) {
+// newerSuperblock removes the superblock with the higher counter.
+func (s *damager) newerSuperblock() (string, error) {
 	newer, highest := "", uint64(0)
 	for _, name := range []string{"superblock.a", "superblock.b"} {
 		b, err := os.ReadFile(filepath.Join(s.data, "wal", name))
@@ -206,7 +208,7 @@ func (s *spoiler) newerSuperblock() (string, error) {
 }
 
 // snapshots removes the snapshots of all groups, or flips a bit in each.
-func (s *spoiler) snapshots(kind damageKind) (string, error) {
+func (s *damager) snapshots(kind damageKind) (string, error) {
 	hit := 0
 	err := filepath.WalkDir(filepath.Join(s.data, "snap"), func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// disk is where a machine keeps the data of its node. Where the system lets us mount it, it is an ext4 of
-// its own on a file, whose power can be cut: what was not synced is gone then. Elsewhere it is a
-// directory, and a power cut takes no more than the process.
+// disk holds the data of a machine's node. Where mounting is allowed it is an ext4 file system on an
+// image file, and a power cut loses what was not synced. Elsewhere it is a plain directory, and a power
+// cut only kills the process.
 type disk struct {
 	dir     string // where it is mounted
 	image   string // the file that it is on
@@ -21,13 +21,12 @@ type disk struct {
 // data is the data directory of the node.
 func (d *disk) data() string { return filepath.Join(d.dir, "data") }
 
-// store makes disks, in memory if it can: the rounds are to wait for the nodes, not for one real disk that
-// all of them share.
+// store creates disks, in memory if it can, so that the rounds do not all wait for one real disk.
 type store struct {
 	dir      string
 	inMemory bool
 	blank    string // an empty file system to copy; empty if disks cannot be mounted
-	why      string // they cannot
+	why      string // why they cannot be mounted
 }
 
 const diskBytes = 40 << 20
@@ -80,7 +79,7 @@ func (s *store) close() error {
 	return run("umount", s.dir)
 }
 
-// newDisk makes an empty one.
+// newDisk creates an empty disk.
 func (s *store) newDisk(dir string) (*disk, error) {
 	d := &disk{dir: dir}
 	if err := os.Mkdir(dir, 0o755); err != nil || s.blank == "" {
@@ -101,9 +100,9 @@ func (d *disk) mount() error {
 	return nil
 }
 
-// cutPower takes everything from the disk that was not synced, as the end of its power does: ext4 stops where it
-// stands, without writing its journal or a page that the kernel still has in memory, and recovers
-// from what has reached the device. Nothing may use the disk.
+// cutPower drops everything on the disk that was not synced, as a power cut does: ext4 stops without
+// writing its journal or its dirty pages, and then recovers from what has reached the device. No process
+// may be using the disk.
 func (d *disk) cutPower() error {
 	if !d.mounted {
 		return nil
@@ -117,7 +116,8 @@ func (d *disk) cutPower() error {
 	return d.mount()
 }
 
-// sync makes durable what this program has done to the disk, so that a power cut does not take a part of it back.
+// sync makes the harness's own changes to the disk durable, so that a power cut does not undo a part of
+// them.
 func (d *disk) sync() error {
 	if !d.mounted {
 		return nil
@@ -125,8 +125,8 @@ func (d *disk) sync() error {
 	return run("sync", "-f", d.dir)
 }
 
-// close unmounts the disk. A process that this program starts just now still has copies of its open files, until it runs
-// its own binary; so the disk may be busy for a moment.
+// close unmounts the disk. The disk may be busy for a moment: a child process that is just starting
+// holds copies of this program's open files until it calls exec.
 func (d *disk) close() error {
 	if !d.mounted {
 		return nil

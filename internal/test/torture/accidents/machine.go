@@ -18,17 +18,17 @@ import (
 	"github.com/connectraft/connect/internal/system/children"
 )
 
-// machine has a node, its disk and its addresses.
-// Only the goroutine of the round uses it, but for the addresses.
+// machine is a node with its disk and its addresses. Only the round's goroutine uses it, except for the
+// addresses.
 type machine struct {
 	name                string // A, B, C, …
 	client, peer, admin string // addresses
 	disk                *disk
-	log                 string // file with everything that its nodes have said
+	log                 string // file with the output of its nodes
 
 	id      uint64
 	join    bool
-	off     int // accidents that keep it switched off
+	off     int // number of accidents that keep it switched off
 	command *exec.Cmd
 	ended   chan struct{} // closed when the process is gone
 	started time.Time
@@ -48,14 +48,14 @@ type cluster struct {
 	store    *store
 	starter  *children.Starter
 
-	machines []*machine // all there ever were
-	members  []*machine // those that the file has
+	machines []*machine // including those that were dismissed
+	members  []*machine // those in the cluster file
 	newest   uint64     // the newest id; none is used twice
 }
 
 func (c *cluster) file() string { return filepath.Join(c.dir, "cluster.toml") }
 
-// newMachine adds one to the cluster file, and starts nothing.
+// newMachine adds a machine to the cluster file, and starts nothing.
 func (c *cluster) newMachine(join bool) (*machine, error) {
 	number := len(c.machines)
 	m := &machine{name: string(rune('A' + number)), join: join}
@@ -109,7 +109,7 @@ func (c *cluster) start(m *machine) error {
 	m.command, m.ended, m.started, m.paused = command, ended, time.Now(), false
 	go func() { // ends with the process, which kill waits for
 		defer close(ended)
-		_ = command.Wait() // how it ended stands in its log
+		_ = command.Wait() // its log shows how it ended
 	}()
 	return nil
 }
@@ -140,7 +140,8 @@ func kill(machines ...*machine) {
 	}
 }
 
-// switchOff cuts the power of machines at the same moment. They stay off until each is switched on as often.
+// switchOff cuts the power of machines at the same moment. Each stays off until switchOn is called for
+// it as many times.
 func switchOff(machines ...*machine) error {
 	kill(machines...)
 	var errs []error
@@ -176,8 +177,8 @@ func without(list []*machine, m *machine) []*machine {
 	return rest
 }
 
-// setBack puts a copy in the place of the data directory of a machine that is off.
-func (m *machine) setBack(backup string) error {
+// restoreCopy replaces the data directory of a machine that is off with a copy.
+func (m *machine) restoreCopy(backup string) error {
 	if err := errors.Join(os.RemoveAll(m.disk.data()), os.CopyFS(m.disk.data(), os.DirFS(backup))); err != nil {
 		return err
 	}
@@ -195,7 +196,7 @@ func (c *cluster) close() error {
 	return errors.Join(errs...)
 }
 
-// httpClient asks nodes; a connection each, because they die all the time.
+// httpClient opens a connection for each request, because the nodes die all the time.
 var httpClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true, Proxy: nil}}
 
 // get asks the admin port. The error has what the node answered with any status but 200.
@@ -227,7 +228,8 @@ func (m *machine) status(ctx context.Context) (*admin.Status, error) {
 	return s, json.Unmarshal(body, s)
 }
 
-// says is what the node says of itself: "ok", why it is not ready, or its last words.
+// says returns the node's own account of its state: "ok", why it is not ready, or its last log line if
+// it has ended.
 func (m *machine) says(ctx context.Context) string {
 	switch {
 	case m.off > 0:

@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// order is a change that the operator wants. It is given again until it is done.
+// order is a command that the operator repeats until it succeeds.
 type order struct {
 	words []string
-	then  func() error // what the operator does when it is done
-	last  string       // what the last attempt ended with
-	told  string       // that, when the diary was told last
-	next  time.Time    // when it is given again
+	then  func() error // what the operator does after it has succeeded
+	last  string       // the error of the last attempt
+	told  string       // the last such error that the diary has
+	next  time.Time    // when to repeat it
 }
 
 // attempt is a run of cmd/connect.
@@ -41,7 +41,8 @@ type operator struct {
 // attemptMax is how long one command may try.
 const attemptMax = 10 * time.Second
 
-// start begins a command. With lines above 0 it is killed when it has printed as many, unless it has ended.
+// start starts a command. If lines is above 0, the command is killed once it has printed that many
+// lines.
 func (o *operator) start(ctx context.Context, given *order, lines int) (*attempt, error) {
 	words := slices.Concat(given.words, []string{"--config", o.file, "--timeout", attemptMax.String()})
 	a := &attempt{order: given, command: exec.CommandContext(ctx, o.binary, words...), ended: make(chan struct{})}
@@ -54,7 +55,7 @@ func (o *operator) start(ctx context.Context, given *order, lines int) (*attempt
 	if err := a.command.Start(); err != nil {
 		return nil, err
 	}
-	go func() { // ends with the process; whoever started it waits for that
+	go func() { // ends with the process; the caller waits for that
 		defer close(a.ended)
 		_ = a.command.Wait() // the exit code tells
 		o.note(begin, words, a)
@@ -62,8 +63,8 @@ func (o *operator) start(ctx context.Context, given *order, lines int) (*attempt
 	return a, nil
 }
 
-// unknown is the exit code of a change that did not end in time, and that goes on when the command is given again.
-// attempts is how often it is.
+// unknown is the exit code of a change that did not finish in time and continues when the command is
+// repeated. attempts is how often complete runs the command.
 const (
 	unknown  = 3
 	attempts = 6
@@ -120,7 +121,7 @@ func (a *attempt) running() bool {
 	}
 }
 
-// err is nil when the command that has ended says that it is done.
+// err returns nil if the finished command succeeded.
 func (a *attempt) err() error {
 	if a.command.ProcessState.ExitCode() == 0 {
 		return nil
@@ -136,7 +137,7 @@ func lastLines(text string, count int) string {
 // output keeps what a command prints.
 type output struct {
 	limit int    // of lines; 0 is none
-	full  func() // called when there are as many
+	full  func() // called when the limit is reached
 
 	mu struct {
 		sync.Mutex

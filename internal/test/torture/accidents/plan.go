@@ -14,8 +14,8 @@ type kind string
 const (
 	powerCut    kind = "power cut"
 	damage      kind = "damage"        // of the disk of a machine that is down
-	restore     kind = "restored disk" // set back to a copy made a moment before
-	rejoin      kind = "rejoin"        // a lost log, and a setback while its member comes back
+	restore     kind = "restored disk" // rolled back to a copy made a moment before
+	rejoin      kind = "rejoin"        // a lost log, and a second accident while the member rejoins
 	pause       kind = "pause"
 	add         kind = "member add"
 	remove      kind = "member remove"
@@ -25,22 +25,22 @@ const (
 	transfer    kind = "transfer"
 )
 
-// accident is one of those that meet in a round. All of them overlap in time.
+// accident is one of the accidents of a round. All of them overlap in time.
 type accident struct {
 	kind       kind
-	victims    []int           // members, by their place at the beginning of the accidents
+	victims    []int           // members, by their index at the beginning of the accidents
 	begin, end time.Duration   // since the beginning of the accidents
 	returns    []time.Duration // when each victim of a power cut starts again, the first one at end
 	damage     damageKind
-	where      float64 // which place of a file is damaged, from 0 to 1
-	lines      int     // of output, after which a command is killed; it is given again at the end
+	where      float64 // where in a file the damage is, from 0 to 1
+	lines      int     // of output, after which a command is killed; it is repeated at end
 	group      uint64  // of a change of groups or a transfer
 
-	// Of a rejoin, whose machine starts again at end:
+	// For a rejoin, whose machine restarts at end:
 	setback setback
-	stage   stage         // at which that happens
-	delay   time.Duration // after the start, before which it does not
-	off     time.Duration // for how long it keeps a machine off
+	stage   stage         // at which the setback happens
+	delay   time.Duration // least time from the restart to the setback
+	off     time.Duration // how long the setback keeps a machine off
 }
 
 func (a *accident) String() string {
@@ -72,7 +72,8 @@ func (a *accident) away() bool {
 	return slices.Contains([]kind{powerCut, damage, restore, rejoin, pause}, a.kind)
 }
 
-// plan is all that the seed of a round decides. When exactly the processes get how far is not among it.
+// plan is everything that the seed of a round determines. The exact timing of the processes is not part
+// of it.
 type plan struct {
 	seed      uint64
 	size      int    // members at the beginning of the accidents
@@ -92,7 +93,7 @@ func draw(seed uint64) plan {
 		p.size = 5
 		d.fresh = random.Perm(p.size)
 	case 2:
-		// The last of the first members comes first when there are accidents.
+		// The remaining initial member is the first victim.
 		p.replaced = p.size - 1
 		d.fresh = []int{0, 1, 2}
 	default:
@@ -100,7 +101,7 @@ func draw(seed uint64) plan {
 	}
 	switch scene := random.IntN(30); {
 	case scene < 8:
-		d.darkness()
+		d.blackout()
 	case scene < 11:
 		d.change()
 	case scene >= 20:
@@ -114,8 +115,8 @@ func draw(seed uint64) plan {
 	return p
 }
 
-// drawer draws the accidents of a plan. Machines that nothing has happened to come first, because
-// accidents of different machines are worse than several of one.
+// drawer draws the accidents of a plan. It prefers machines that were not hit yet, because accidents on
+// different machines are worse than several on one.
 type drawer struct {
 	*rand.Rand
 	plan  *plan
@@ -143,7 +144,7 @@ func (d *drawer) kind() kind {
 	panic("unreachable")
 }
 
-// accident adds one that the others leave room for.
+// accident adds an accident that fits the others.
 func (d *drawer) accident() {
 	for {
 		a := accident{kind: d.kind(), where: d.Float64(), begin: d.between(0, 900),
@@ -164,9 +165,9 @@ func (d *drawer) between(least, most int) time.Duration {
 	return time.Duration(least+d.IntN(most-least)) * time.Millisecond
 }
 
-// fits reports whether an accident of this kind can be judged beside the others. Nothing can tell a
-// restored disk from the present one: only the other members know what its node has acknowledged since. So
-// they stay there while a disk is restored. Two changes of members at once are one too many for an operator.
+// fits reports whether an accident of this kind can be judged together with the others. A node cannot
+// tell that its disk was rolled back: only the other members know what it has acknowledged since. So
+// they stay up while a disk is restored. And an operator does not make two membership changes at once.
 func (d *drawer) fits(k kind) bool {
 	for _, a := range d.plan.accidents {
 		other := accident{kind: k}
@@ -182,7 +183,7 @@ func (d *drawer) fits(k kind) bool {
 	return k != removeGroup || d.plan.groups > 1
 }
 
-// detail draws what an accident of its kind needs; those that can hit several machines hit count.
+// detail draws the parameters of an accident. Kinds that can hit several machines hit count of them.
 func (d *drawer) detail(a *accident, count int) {
 	switch a.kind {
 	case powerCut, pause:
@@ -210,9 +211,9 @@ func (d *drawer) detail(a *accident, count int) {
 	}
 }
 
-// darkness cuts the power of all machines one after the other, damages one of them, and has them come back in
-// another order: the first ones must go on without the last, or know that they must not.
-func (d *drawer) darkness() {
+// blackout cuts the power of all machines one after the other, damages one of them, and restarts them in
+// a different order. The first to return must go on without the last, or know that they must not.
+func (d *drawer) blackout() {
 	kinds := []kind{damage, powerCut, powerCut}
 	begins, ends := d.Perm(3), d.Perm(3)
 	for i, k := range kinds {
@@ -224,8 +225,8 @@ func (d *drawer) darkness() {
 	}
 }
 
-// change cuts the power of all machines while the members change. The operator gives the command again when they
-// are dark or just start.
+// change cuts the power of all machines during a membership change. The operator repeats the command
+// while they are off or just starting.
 func (d *drawer) change() {
 	cut := accident{kind: powerCut, begin: d.between(300, 1000), end: d.between(1900, 2800)}
 	d.detail(&cut, d.plan.size)
@@ -235,8 +236,8 @@ func (d *drawer) change() {
 	d.plan.accidents = append(d.plan.accidents, a, cut)
 }
 
-// rejoin takes the log of a member, which meets a setback on its way back. In half of the rounds another accident happens meanwhile,
-// one that the cluster must survive.
+// rejoin destroys the log of a member, which then suffers a setback while it rejoins. In half of the
+// rounds another accident happens meanwhile, one that the cluster must survive.
 func (d *drawer) rejoin() {
 	a := accident{kind: rejoin, victims: d.victims(1), damage: losses[d.IntN(len(losses))], where: d.Float64(),
 		end: d.between(1, 300), setback: setbacks[d.IntN(len(setbacks))], stage: stage(d.IntN(int(stages))),
@@ -256,10 +257,10 @@ func (a *accident) postpone(by time.Duration) {
 	}
 }
 
-// changes are those of members.
+// changes are the kinds that change the membership.
 var changes = []kind{add, remove, replace}
 
-// victims takes machines, fresh ones first.
+// victims chooses machines, first those that were not hit yet.
 func (d *drawer) victims(count int) []int {
 	list := append(slices.Clone(d.fresh), d.Perm(d.plan.size)...)
 	var victims []int
@@ -278,7 +279,7 @@ func (d *drawer) victims(count int) []int {
 // members change either configuration may be in force.
 func (p *plan) guaranteed() bool { return p.keepsMajority(func(int) bool { return false }) }
 
-// keepsMajority is guaranteed, but for the victims that are known to be whole all the same.
+// keepsMajority is like guaranteed, but does not count a victim as lost if whole reports true for it.
 func (p *plan) keepsMajority(whole func(victim int) bool) bool {
 	voters, lost := map[int]bool{}, map[int]bool{}
 	for i := range p.size {
@@ -307,7 +308,7 @@ func (p *plan) keepsMajority(whole func(victim int) bool) bool {
 	return true
 }
 
-// changed is the voters when a change of members is done; new members have numbers from size on.
+// changed returns the voters after a membership change; new members are numbered from size on.
 func (p *plan) changed(a accident) map[int]bool {
 	voters := map[int]bool{}
 	for i := range p.size {

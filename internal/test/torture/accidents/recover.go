@@ -11,11 +11,11 @@ import (
 	"github.com/connectraft/connect/internal/test/torture"
 )
 
-// How long the cluster may stand still, with the same words from everybody, until something follows.
+// How long the harness waits while the nodes keep reporting the same, before it draws a conclusion.
 const (
-	refusalAfter  = 5 * time.Second  // a cluster that may refuse is taken at its word
-	standstillMax = 20 * time.Second // one that must come back has failed
-	recoveryMax   = 90 * time.Second // the same, whatever happens meanwhile
+	refusalAfter  = 5 * time.Second  // then a cluster that may refuse is believed
+	standstillMax = 20 * time.Second // then a cluster that must recover has failed
+	recoveryMax   = 90 * time.Second // the same, even if the reports keep changing
 )
 
 // outcome is how a round ended.
@@ -25,8 +25,9 @@ type outcome struct {
 	renewed int // members that came back with a new log
 }
 
-// recover starts every machine and finishes the changes that were cut off, until the cluster is healthy or says for good that it
-// cannot serve. The operator does nothing about damage: members rejoin by themselves. An error is a violation.
+// recover starts every machine and finishes the interrupted changes, until the cluster is healthy or
+// keeps saying that it cannot serve. The operator does nothing about damage: members rejoin by
+// themselves. An error is a violation.
 func (r *round) recover(ctx context.Context) (outcome, error) {
 	begin := time.Now()
 	r.note("recovery begins")
@@ -62,10 +63,10 @@ func (r *round) recover(ctx context.Context) (outcome, error) {
 	}
 }
 
-// harnessError is a failure of the program and not of the cluster.
+// harnessError is a failure of this program, not of the cluster.
 type harnessError struct{ error }
 
-// harness marks an error as one of the program.
+// harness wraps an error in a harnessError.
 func harness(err error) error {
 	if err == nil {
 		return nil
@@ -97,7 +98,8 @@ func namesRecover(says []string) bool {
 	return slices.ContainsFunc(says, func(s string) bool { return strings.Contains(s, "connect recover") })
 }
 
-// refusal takes the cluster at its word that it cannot serve; that must be plain to see, and a node must name the way out.
+// refusal accepts that the cluster cannot serve. `connect status` must show that, and a node must name
+// `connect recover`.
 func (r *round) refusal(ctx context.Context, says []string, why error) (outcome, error) {
 	if status := r.operator.run(ctx, "status"); status == nil {
 		return outcome{}, fmt.Errorf("connect status says that all is well, but %w\n%s", why,
@@ -122,7 +124,8 @@ func (r *round) startEnded() error {
 	return nil
 }
 
-// words is what each member says. A node that starts again and again says what it ended with.
+// words returns what each member says of its state. For a node in a crash loop that is its last log
+// line.
 func (r *round) words(ctx context.Context) (list []string) {
 	for _, m := range r.cluster.members {
 		says := m.says(ctx)
@@ -135,7 +138,7 @@ func (r *round) words(ctx context.Context) (list []string) {
 	return list
 }
 
-// undone tells of the orders that are not done.
+// undone describes the orders that have not succeeded yet.
 func (r *round) undone() (list []string) {
 	for _, o := range r.orders {
 		list = append(list, fmt.Sprintf("not done: connect %s: %s", strings.Join(o.words, " "), o.last))
@@ -143,7 +146,7 @@ func (r *round) undone() (list []string) {
 	return list
 }
 
-// operate gives one order again: one that was not tried again yet, or else one that has failed before.
+// operate repeats one order: preferably one that has not failed yet, otherwise one whose retry is due.
 func (r *round) operate(ctx context.Context) error {
 	if len(r.attempts) > 0 {
 		return nil

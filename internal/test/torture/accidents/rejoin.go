@@ -12,8 +12,9 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// A member that has lost its log rejoins by itself. The accident rejoin takes a log away, watches the member come back, and has a
-// setback happen at one stage of that. Some stages last only moments, so the round waits for them and not for the clock.
+// A member that has lost its log rejoins by itself. The accident rejoin destroys a log, watches the
+// member come back, and causes a setback at one stage of the return. Some stages last only moments, so
+// the round polls for the stage and does not go by the clock.
 
 // stage is how far a member with a new log has come.
 type stage int
@@ -48,9 +49,10 @@ var losses = []damageKind{directoryLost, directoryLost, logLost, newestCut, endL
 const (
 	// replaceAfter is the least that a cluster file allows.
 	replaceAfter = time.Second
-	// stageMax is how long a round waits for a stage. Another accident may keep the member from it, or remove the member.
+	// stageMax is how long a round waits for a stage. Another accident may keep the member from reaching
+	// it, or remove the member.
 	stageMax = 6 * time.Second
-	// lookEvery is the time between two looks at the stage.
+	// lookEvery is the interval at which the stage is polled.
 	lookEvery = 5 * time.Millisecond
 )
 
@@ -63,13 +65,14 @@ func (r *round) rejoin(a *accident, m *machine) []step {
 		if err := os.CopyFS(old, os.DirFS(m.disk.data())); err != nil {
 			return err
 		}
-		return r.spoil(m, a.damage, a.where)
+		return r.damageDisk(m, a.damage, a.where)
 	}}, r.back(a.end, m), {a.end + a.delay, func(ctx context.Context) error {
 		return r.awaitStage(ctx, a, m, old, time.Now().Add(stageMax))
 	}}}
 }
 
-// awaitStage has the setback happen if the member has reached its stage, and else looks again a moment later.
+// awaitStage causes the setback if the member has reached the planned stage, and otherwise schedules
+// another look.
 func (r *round) awaitStage(ctx context.Context, a *accident, m *machine, old string, deadline time.Time) error {
 	reached, leader := r.stageOf(ctx, m)
 	if reached < a.stage && time.Now().Before(deadline) {
@@ -85,7 +88,7 @@ func (r *round) awaitStage(ctx context.Context, a *accident, m *machine, old str
 	err := switchOff(victim)
 	switch a.setback {
 	case oldDiskBack:
-		err = errors.Join(err, m.setBack(old))
+		err = errors.Join(err, m.restoreCopy(old))
 	case newcomerWiped:
 		m.harmed = true
 		err = errors.Join(err, os.RemoveAll(m.disk.data()), m.disk.sync())
@@ -94,7 +97,8 @@ func (r *round) awaitStage(ctx context.Context, a *accident, m *machine, old str
 	return err
 }
 
-// stageOf asks another member how far m has come, and for the leader of the group in which it has come least far.
+// stageOf asks another member which stage m has reached, and who leads the group in which m is least
+// advanced.
 func (r *round) stageOf(ctx context.Context, m *machine) (reached stage, leader *machine) {
 	i := slices.IndexFunc(r.cluster.members, func(other *machine) bool { return other != m && other.running() && !other.paused })
 	if i < 0 {
@@ -115,7 +119,7 @@ func (r *round) stageOf(ctx context.Context, m *machine) (reached stage, leader 
 	return reached, leader
 }
 
-// stageIn tells from the members of a group how far a machine has come there with a new log.
+// stageIn derives from a group's membership which stage a machine with a new log has reached there.
 func (m *machine) stageIn(members *admin.Membership) stage {
 	found, votes := members.Find(m.id)
 	switch {

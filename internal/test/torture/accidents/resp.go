@@ -25,7 +25,7 @@ func dial(address string, group uint64, limit time.Duration) (*conn, error) {
 	}
 	connection := &conn{c, bufio.NewReader(c)}
 	if group == 1 {
-		return connection, nil // where everybody begins
+		return connection, nil // connections start in group 1
 	}
 	if _, err := connection.do(limit, []string{"select", fmt.Sprint(group)}); err != nil {
 		return nil, errors.Join(err, c.Close())
@@ -33,8 +33,8 @@ func dial(address string, group uint64, limit time.Duration) (*conn, error) {
 	return connection, nil
 }
 
-// do sends commands at once and returns their answers; nil stands for one without a value. An answer that is
-// an error ends it, and those before it are returned too.
+// do pipelines commands and returns their answers; nil stands for a null. It stops at the first error
+// reply, and returns the answers before it too.
 func (c *conn) do(limit time.Duration, commands ...[]string) ([]*string, error) {
 	if err := c.SetDeadline(time.Now().Add(limit)); err != nil {
 		return nil, err

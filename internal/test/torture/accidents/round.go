@@ -19,21 +19,21 @@ import (
 	"github.com/connectraft/connect/internal/test/torture"
 )
 
-// round is one cluster with its accidents. But for the clients, one goroutine does everything.
+// round is one cluster with its accidents. Except for the clients, one goroutine does everything.
 type round struct {
-	plan     plan
-	cluster  *cluster
-	operator *operator
-	traffic  *traffic
-	began    time.Time
-	groups   []uint64 // that are to exist
-	orders   []*order // that are not done yet
-	attempts []*attempt
-	diary    []string // what was done, with times
-	shaken   time.Time
-	first    []*machine // the members at that time
-	agenda   []step     // what is still to happen, the next one first
-	met      []stage    // at which setbacks happened
+	plan           plan
+	cluster        *cluster
+	operator       *operator
+	traffic        *traffic
+	began          time.Time
+	groups         []uint64 // that are to exist
+	orders         []*order // that are not done yet
+	attempts       []*attempt
+	diary          []string // what was done, with times
+	accidentsBegan time.Time
+	first          []*machine // the members when the accidents began
+	agenda         []step     // what is still to happen, the next one first
+	met            []stage    // at which setbacks happened
 }
 
 // step is one moment of an accident.
@@ -63,7 +63,7 @@ func (r *round) note(format string, args ...any) {
 	r.diary = append(r.diary, fmt.Sprintf("%5.2f s  ", time.Since(r.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// calmMax is how long anything may take while nothing is broken.
+// calmMax is the time limit for any step while nothing is broken.
 const calmMax = time.Minute
 
 // prepare starts the cluster, makes its groups, and replaces as many of the first members as the plan says.
@@ -183,9 +183,9 @@ func (r *round) membership(ctx context.Context, group uint64) (newest admin.Memb
 	return newest, fmt.Errorf("group %d runs nowhere: %w", group, err)
 }
 
-// shake has the accidents happen.
-func (r *round) shake(ctx context.Context) error {
-	r.shaken = time.Now()
+// runAccidents carries out the accidents of the plan.
+func (r *round) runAccidents(ctx context.Context) error {
+	r.accidentsBegan = time.Now()
 	r.first = slices.Clone(r.cluster.members)
 	for i := range r.plan.accidents {
 		a := &r.plan.accidents[i]
@@ -198,7 +198,7 @@ func (r *round) shake(ctx context.Context) error {
 	for len(r.agenda) > 0 {
 		s := r.agenda[0]
 		r.agenda = r.agenda[1:]
-		if !torture.Sleep(ctx, time.Until(r.shaken.Add(s.at))) {
+		if !torture.Sleep(ctx, time.Until(r.accidentsBegan.Add(s.at))) {
 			return context.Cause(ctx)
 		}
 		if err := s.do(ctx); err != nil {
@@ -215,7 +215,7 @@ func (r *round) schedule(steps ...step) {
 
 // later schedules a step for some time from now.
 func (r *round) later(after time.Duration, do func(ctx context.Context) error) {
-	r.schedule(step{time.Since(r.shaken) + after, do})
+	r.schedule(step{time.Since(r.accidentsBegan) + after, do})
 }
 
 // steps says what happens when in an accident.
@@ -275,14 +275,14 @@ func (r *round) damage(a *accident, m *machine) []step {
 		if err := switchOff(m); err != nil {
 			return err
 		}
-		return r.spoil(m, a.damage, a.where)
+		return r.damageDisk(m, a.damage, a.where)
 	}}, r.back(a.end, m)}
 }
 
-// spoil damages the disk of a machine that is off.
-func (r *round) spoil(m *machine, kind damageKind, where float64) error {
-	s := &spoiler{r.operator.binary, m.disk.data(), where}
-	what, err := s.spoil(kind)
+// damageDisk damages the disk of a machine that is off.
+func (r *round) damageDisk(m *machine, kind damageKind, where float64) error {
+	s := &damager{r.operator.binary, m.disk.data(), where}
+	what, err := s.inflict(kind)
 	if errors.Is(err, errNothing) {
 		what, err = "nothing: "+err.Error(), nil
 	} else if kind != snapshotsLost && kind != snapshotsFlipped {
@@ -292,16 +292,16 @@ func (r *round) spoil(m *machine, kind damageKind, where float64) error {
 	return errors.Join(err, m.disk.sync())
 }
 
-// restoreAfter is how long after the copy a disk is set back to it, and how long its machine then stays off:
-// until the others have a leader that has all that was acknowledged. Before that the node would vote for
-// one that has not, and no node could know.
+// restoreAfter is the time from copying a disk to rolling it back. restoreOff is how long the machine
+// then stays off: until the others have a leader with every acknowledged write. Before that the node
+// could vote for a candidate that lacks some, and no node could know.
 const restoreAfter, restoreOff = 700 * time.Millisecond, 1500 * time.Millisecond
 
 func (r *round) restore(a *accident, m *machine) []step {
 	backup := filepath.Join(r.cluster.dir, m.name+".backup")
 	return []step{{a.begin, func(context.Context) error {
 		r.note("backup of the disk of %s", m.name)
-		// The node stands still meanwhile, so the copy is one that a snapshot of the disk could have.
+		// The node is paused during the copy, so the copy is what a snapshot of the disk could hold.
 		if err := pauseProcess(m.command); err != nil {
 			return err
 		}
@@ -312,7 +312,7 @@ func (r *round) restore(a *accident, m *machine) []step {
 			return err
 		}
 		m.harmed = true
-		return m.setBack(backup)
+		return m.restoreCopy(backup)
 	}}, r.back(max(a.end, a.begin+restoreAfter+restoreOff), m)}
 }
 
@@ -338,7 +338,7 @@ func (r *round) pause(a *accident, victims []*machine) []step {
 	}}}
 }
 
-// change has the operator begin something that is cut off, and give it again at the end of the accident.
+// change has the operator start a command that is interrupted, and repeat it at the end of the accident.
 func (r *round) change(a *accident, victims []*machine) []step {
 	var given *order
 	return []step{{a.begin, func(ctx context.Context) (err error) {
@@ -353,7 +353,7 @@ func (r *round) change(a *accident, victims []*machine) []step {
 	}}}
 }
 
-// order says what the operator wants with a change.
+// order returns the operator's command for a change.
 func (r *round) order(a *accident, victims []*machine) (*order, error) {
 	switch a.kind {
 	case createGroup:
@@ -408,12 +408,12 @@ func (r *round) dismiss(machines []*machine) error {
 		}
 	}
 	if r.traffic != nil {
-		r.traffic.aim(r.cluster.members)
+		r.traffic.setMembers(r.cluster.members)
 	}
 	return nil
 }
 
-// give starts a command that ends beside everything else.
+// give starts a command in the background.
 func (r *round) give(ctx context.Context, o *order, lines int) error {
 	a, err := r.operator.start(ctx, o, lines)
 	if err == nil {
@@ -422,7 +422,7 @@ func (r *round) give(ctx context.Context, o *order, lines int) error {
 	return err
 }
 
-// again gives an order again unless it is done or under way.
+// again repeats an order unless it has succeeded or is running.
 func (r *round) again(ctx context.Context, o *order) error {
 	if err := r.reap(); err != nil || !slices.Contains(r.orders, o) {
 		return err
@@ -437,7 +437,7 @@ func (r *round) again(ctx context.Context, o *order) error {
 	return r.give(ctx, o, 0)
 }
 
-// reap looks at the commands that have ended, and does what follows from those that are done.
+// reap collects the commands that have ended, and runs the follow-up of those that succeeded.
 func (r *round) reap() error {
 	var errs []error
 	r.attempts = slices.DeleteFunc(r.attempts, func(a *attempt) bool {

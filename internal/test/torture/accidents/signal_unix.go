@@ -11,5 +11,5 @@ import (
 func pauseProcess(command *exec.Cmd) error  { return command.Process.Signal(syscall.SIGSTOP) }
 func resumeProcess(command *exec.Cmd) error { return command.Process.Signal(syscall.SIGCONT) }
 
-// shield keeps signals of the terminal, which are for this program, from a process.
+// shield keeps the terminal's signals, which are meant for this program, away from a child process.
 func shield(command *exec.Cmd) { command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }

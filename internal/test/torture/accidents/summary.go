@@ -17,10 +17,10 @@ type summary struct {
 
 	mu struct {
 		sync.Mutex
-		rounds, back, refused, violations, doubts, acknowledged int
-		seeds                                                   []string // of the violations
-		renewed                                                 int
-		met                                                     stageCounts
+		rounds, back, refused, violations, inconclusive, acknowledged int
+		seeds                                                         []string // of the violations
+		renewed                                                       int
+		met                                                           stageCounts
 	}
 }
 
@@ -45,9 +45,9 @@ func (s *summary) add(r report) {
 		s.mu.seeds = append(s.mu.seeds, fmt.Sprint(r.plan.seed))
 		fmt.Fprintf(s.out, "VIOLATION %s\n%s\n%v\nlogs and data are in %s\n", head, strings.Join(r.diary, "\n"),
 			r.violation, r.kept)
-	case r.doubt != nil:
-		s.mu.doubts++
-		fmt.Fprintf(s.out, "not conclusive %s %v\n", head, r.doubt)
+	case r.inconclusive != nil:
+		s.mu.inconclusive++
+		fmt.Fprintf(s.out, "not conclusive %s %v\n", head, r.inconclusive)
 	case r.outcome.refuses != "":
 		s.mu.refused++
 		fmt.Fprintf(s.out, "%s refuses: %s\n", head, r.outcome.refuses)
@@ -64,13 +64,13 @@ func (s *summary) end(interrupted error) torture.Verdict {
 	fmt.Fprintf(s.out, "%d members rejoined with a new log; setbacks met them %v\n", s.mu.renewed, s.mu.met)
 	fmt.Fprintf(s.out, "%d rounds in %.0f s, %d acknowledged writes: %d clusters came back, %d said that they "+
 		"cannot, %d violations, %d not conclusive\n", s.mu.rounds, time.Since(s.began).Seconds(), s.mu.acknowledged,
-		s.mu.back, s.mu.refused, s.mu.violations, s.mu.doubts)
+		s.mu.back, s.mu.refused, s.mu.violations, s.mu.inconclusive)
 	switch {
 	case s.mu.violations > 0:
 		fmt.Fprintf(s.out, "%v: seeds %s; run one again with scripts/torture.sh -rounds 1 -seed N\n", torture.Violation,
 			strings.Join(s.mu.seeds, " "))
 		return torture.Violation
-	case s.mu.doubts > 0 || interrupted != nil || s.mu.acknowledged == 0:
+	case s.mu.inconclusive > 0 || interrupted != nil || s.mu.acknowledged == 0:
 		return torture.Inconclusive
 	}
 	return torture.Valid

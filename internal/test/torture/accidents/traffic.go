@@ -26,7 +26,7 @@ type traffic struct {
 	}
 }
 
-// write is one of which a client has learned something, or nothing.
+// write is one write of a client, acknowledged or not.
 type write struct {
 	key, value   string
 	acknowledged bool
@@ -38,7 +38,7 @@ const (
 	clientsPerGroup = 2
 	batchMax        = 8               // commands that a client sends at a time
 	answerMax       = 3 * time.Second // above the request_timeout of the cluster
-	writesMax       = 800             // of a client; then it writes slowly, so that a round that waits stays small
+	writesMax       = 800             // for each client; after that it slows down, so that a long round stays small
 )
 
 // startTraffic begins to write to the groups.
@@ -46,7 +46,7 @@ func startTraffic(ctx context.Context, began time.Time, seed uint64, groups []ui
 	ctx, stop := context.WithCancel(ctx)
 	t := &traffic{began: began, stop: stop}
 	t.mu.writes = map[uint64][]write{}
-	t.aim(members)
+	t.setMembers(members)
 	for _, group := range groups {
 		for client := range clientsPerGroup {
 			random := rand.New(rand.NewPCG(seed, group<<8|uint64(client)))
@@ -57,8 +57,8 @@ func startTraffic(ctx context.Context, began time.Time, seed uint64, groups []ui
 	return t
 }
 
-// aim tells the clients where the nodes are.
-func (t *traffic) aim(members []*machine) {
+// setMembers tells the clients where the nodes are.
+func (t *traffic) setMembers(members []*machine) {
 	var addresses []string
 	for _, m := range members {
 		addresses = append(addresses, m.client)
@@ -113,7 +113,7 @@ func (t *traffic) address(random *rand.Rand) string {
 	return t.mu.addresses[random.IntN(len(t.mu.addresses))]
 }
 
-// note remembers writes with the answers that they got, which may be fewer.
+// note records writes with their answers, of which there may be fewer.
 func (t *traffic) note(group uint64, batch []write, answers []*string) {
 	at := time.Since(t.began)
 	for i := range batch {
@@ -125,14 +125,14 @@ func (t *traffic) note(group uint64, batch []write, answers []*string) {
 	t.mu.writes[group] = append(t.mu.writes[group], batch...)
 }
 
-// writes returns what is known of a group.
+// writes returns the recorded writes of a group.
 func (t *traffic) writes(group uint64) []write {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clone(t.mu.writes[group])
 }
 
-// acknowledged counts the writes of all groups that were.
+// acknowledged counts the acknowledged writes of all groups.
 func (t *traffic) acknowledged() (count int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// verify reads every key of every group from every member, and writes a last one to each group. It reads twice,
-// because a write without an answer may still take place: a member that was read before has it only the second time.
+// verify reads every key of every group from every member, and writes one last key to each group. It
+// reads twice, because an unanswered write may still take effect: a member that was read before that
+// shows it only the second time.
 func (r *round) verify(ctx context.Context) error {
 	r.traffic.end()
 	var errs []error
@@ -46,7 +47,8 @@ func (r *round) read(ctx context.Context, m *machine, group uint64, writes []wri
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	_, err = c.do(limit, []string{"set", "last", m.name})
 	if err != nil && strings.Contains(err.Error(), "-UNKNOWN") {
-		// The members still spread the leaderships, and a write that meets a change of leader may rightly end so.
+		// The members are still balancing leaderships, and a write that meets a change of leader may
+		// rightly end as unknown.
 		_, err = c.do(limit, []string{"set", "last", m.name})
 	}
 	if err != nil {
@@ -79,8 +81,8 @@ func missing(m *machine, group uint64, writes []write, values []*string) error {
 		acknowledged, group, ends(lost))
 }
 
-// differing returns an error if a member lacks a write without an answer that another one had before: seen, which
-// it completes.
+// differing returns an error if a member lacks an unanswered write that another member was seen to have.
+// It adds this member's writes to seen.
 func differing(m *machine, group uint64, writes []write, values []*string, seen []bool) error {
 	var keys []string
 	for i, w := range writes {
@@ -96,7 +98,7 @@ func differing(m *machine, group uint64, writes []write, values []*string, seen 
 		m.name, m.id, len(keys), group, ends(keys))
 }
 
-// ends is the first and the last of a list.
+// ends formats the first and the last item of a list.
 func ends(list []string) string {
 	if len(list) < 3 {
 		return strings.Join(list, ", ")
@@ -104,8 +106,8 @@ func ends(list []string) string {
 	return list[0] + " … " + list[len(list)-1]
 }
 
-// renewed counts the members that have a new log. A member may have one only if its log was harmed: a power cut, a pause or the loss of
-// snapshots takes no promise away.
+// renewed counts the members that have a new log. Only a member whose log was damaged may have one: a
+// power cut, a pause or lost snapshots do not make a node forget anything that it has acknowledged.
 func (r *round) renewed(ctx context.Context) (count int, _ error) {
 	for _, m := range r.cluster.members {
 		s, err := m.status(ctx)
@@ -122,7 +124,7 @@ func (r *round) renewed(ctx context.Context) (count int, _ error) {
 	return count, nil
 }
 
-// scan looks for what must not stand in the log of any node.
+// scan looks for panics and data races in the logs of the nodes.
 func (r *round) scan() error {
 	var errs []error
 	for _, m := range r.cluster.machines {
