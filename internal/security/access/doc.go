@@ -1,6 +1,5 @@
-// Package access knows who the users of a cluster are, by which password or token they are recognized, and how much
-// each of them may do. It reads them from a file, and again when the file changes. How a client shows its password
-// is the business of whoever asks: this package knows no protocol.
+// Package access authenticates the users of a cluster by password or token, and knows their roles. It reads them from a
+// file, and reloads the file when it changes. It knows no protocol: its callers extract the credentials from requests.
 //
 // A file of users is TOML with a table for each:
 //
@@ -10,9 +9,10 @@
 //	password = "$pbkdf2-sha256$i=600000$..."
 //	token = "sha256:..."
 //
-// A user has a password, a token or both. Either may be "env:NAME" instead: then the environment of the process has it.
+// A user has a password, a token or both. Either may be "env:NAME" instead: then it is read from the environment
+// variable NAME.
 //
-// People choose passwords, so their hashes are slow, and a stranger who tries some must not take the processor from
-// the service: see turns. A password that was right once is recognized by a fast hash from then on, which only this
-// process can calculate. Tokens are random, so their hashes are fast.
+// People choose passwords, so their hashes are slow, and guessing must not take the CPU from the service: see
+// hashLimiter. After one successful login a password is recognized by a fast keyed hash, whose key only this process
+// has. Tokens are random, so their hashes are fast.
 package access

@@ -15,10 +15,10 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// File is a file of users that is being changed. What stands between the users stays as it is.
+// File is a file of users that is being changed. Comments and other text between the users are preserved.
 type File struct {
 	path    string
-	saved   []byte // what the file has; nil = there is none
+	saved   []byte // the content on disk; nil = there is no file
 	text    string
 	entries []Entry
 }
@@ -32,7 +32,7 @@ var ErrChanged = errors.New("the file was changed meanwhile, and stays as it is:
 // ErrNotDurable: the file has the new users, and the disk has failed to confirm that.
 var ErrNotDurable = errors.New("the file was changed, but a power cut may undo that")
 
-// Edit reads a file to change it. One that is not there has no users.
+// Edit reads a file to change it. A missing file has no users.
 func Edit(path string) (*File, error) {
 	text, err := read(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,7 +80,7 @@ func (f *File) Put(e Entry) error {
 		}
 	}
 	wanted := slices.DeleteFunc(slices.Clone(f.entries), func(old Entry) bool { return old.Name == e.Name })
-	return f.become(text, append(wanted, e))
+	return f.setText(text, append(wanted, e))
 }
 
 // Remove removes a user.
@@ -92,7 +92,7 @@ func (f *File) Remove(name string) error {
 		return fmt.Errorf("%s: %s is the last user, and nodes do not take over a file without users", f.path, name)
 	}
 	i := f.index(name)
-	return f.become(f.without(i), slices.Delete(slices.Clone(f.entries), i, i+1))
+	return f.setText(f.without(i), slices.Delete(slices.Clone(f.entries), i, i+1))
 }
 
 // without returns the text without the lines of the i-th user.
@@ -115,9 +115,9 @@ func (f *File) without(i int) string {
 	return strings.Join(slices.Delete(lines, first-1, last), "")
 }
 
-// become takes a text if it says what it should. It may not if the users stand in the file in another way than Put
-// writes them.
-func (f *File) become(text string, wanted []Entry) error {
+// setText adopts a new text if it parses to the wanted users. That can fail if the file is laid out differently from
+// what Put writes.
+func (f *File) setText(text string, wanted []Entry) error {
 	byHand := fmt.Errorf("%s has its users in a form that can only be changed by hand", f.path)
 	if _, line := decode(text); line > 0 { // Parse would name a line of the new text, which is never saved
 		return byHand
@@ -133,9 +133,9 @@ func (f *File) become(text string, wanted []Entry) error {
 	return nil
 }
 
-// Save replaces the file atomically and durably: a reader sees either the old users or the new ones. A new file is readable by
-// its owner only. An existing file keeps its owner and mode, so that the nodes can still read it, if this process may set
-// the owner. The error is [ErrChanged] if the file is not the one any more that was read.
+// Save replaces the file atomically and durably: a reader sees either the old users or the new ones. A new file is
+// readable by its owner only. An existing file keeps its owner and mode, so that the nodes can still read it, if this
+// process may set the owner. The error is [ErrChanged] if the file has changed since it was read.
 func (f *File) Save() error {
 	path := f.path
 	if target, err := filepath.EvalSymlinks(path); err == nil {
@@ -148,7 +148,7 @@ func (f *File) Save() error {
 	if before, errBefore := os.Stat(path); errBefore == nil {
 		if err = giveTo(temporary, before); err == nil {
 			err = temporary.Chmod(before.Mode().Perm())
-		} else if errors.Is(err, os.ErrPermission) { // only root can give files away: then it stays a new one
+		} else if errors.Is(err, os.ErrPermission) { // only root can change the owner: keep the owner and mode of a new file
 			err = nil
 		}
 	}

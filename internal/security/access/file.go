@@ -20,7 +20,7 @@ import (
 
 const (
 	userTable    = "user"
-	usersMax     = 1000 // each token that a client shows is compared with all
+	usersMax     = 1000 // every token that a client presents is compared with all users
 	fileBytesMax = 1 << 20
 )
 
@@ -51,8 +51,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Parse reads a file of users; file is the name used in problems. The error is a *config.Error with every problem
-// there is. None shows what the file has for a password or a token, or where it may have one by mistake.
+// Parse reads a file of users; file is the name used in problems. The error is a *config.Error that lists every
+// problem. No problem quotes a password or a token, or a value that might be a misplaced one.
 func Parse(file string, data []byte) ([]Entry, error) {
 	entries, _, err := parse(file, data)
 	return entries, err
@@ -73,8 +73,8 @@ func parse(file string, data []byte) ([]Entry, *reader, error) {
 	return entries, r, r.err()
 }
 
-// decode reads TOML into Go's general types, or returns the line of what it cannot read. The library panics where
-// it finds a fault of its own.
+// decode reads TOML into Go's general types, or returns the line of the first syntax error. A panic in the library
+// counts as an error in line 1.
 func decode(text string) (tree map[string]any, line int) {
 	defer func() {
 		if recover() != nil {
@@ -177,7 +177,7 @@ func (r *reader) user(path string, table map[string]any) (e Entry) {
 			}
 			r.report(where, shown, "", want)
 		case key == "name" || key == "token":
-			r.once(where, key, text)
+			r.checkUnique(where, key, text)
 		}
 	}
 	for _, required := range []struct{ key, want string }{{"name", wantName}, {"role", wantRole}} {
@@ -193,8 +193,8 @@ func (r *reader) user(path string, table map[string]any) (e Entry) {
 	return e
 }
 
-// once reports what two users have in common and must not.
-func (r *reader) once(path, key, text string) {
+// checkUnique reports a name or token that another user already has.
+func (r *reader) checkUnique(path, key, text string) {
 	if first, twice := r.seen[key+text]; twice {
 		r.report(path, "", fmt.Sprintf("the same as in line %d", r.places[first].Line), "another "+key+" for each user")
 		return
@@ -211,7 +211,7 @@ var environPattern = regexp.MustCompile(`^` + environPrefix + `[A-Za-z_][A-Za-z0
 
 func isEnviron(stored string) bool { return environPattern.MatchString(stored) }
 
-// read reads a file of users. It goes by what it gets and not by the size that the file claims.
+// read reads a file of users. It limits the bytes read, and does not trust the file's size.
 func read(path string) ([]byte, error) {
 	data, err := readBounded(path)
 	if err == nil {

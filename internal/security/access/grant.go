@@ -1,20 +1,19 @@
 package access
 
-// Grant is what a client has shown. The zero value is that of a client which has shown nothing. It belongs to one
-// goroutine.
+// Grant is the result of a client's login. The zero value is an unauthenticated client. Only one goroutine may use it.
 type Grant struct {
-	in     *table // the users when it was looked at last
-	user   *user  // nil = nobody
-	secret string // that was shown, as the file has it
+	in     *table // the table that user was last checked against
+	user   *user  // nil = not authenticated
+	secret string // the stored form of the password or token that was used
 }
 
-// Role returns what the client may do now. It loses everything when its user is no longer there, or has another
-// password or token.
+// Role returns what the client may do now. The grant is revoked when its user has been removed, or the password or
+// token that it used has changed.
 func (u *Users) Role(g *Grant) Role {
 	if g.user == nil {
 		return None
 	}
-	if now := u.now.Load(); now != g.in {
+	if now := u.current.Load(); now != g.in {
 		g.in, g.user = now, now.find(g.user.Name)
 		if g.user == nil || g.user.Password != g.secret && g.user.Token != g.secret {
 			*g = Grant{}
@@ -24,7 +23,7 @@ func (u *Users) Role(g *Grant) Role {
 	return g.user.Role
 }
 
-// User returns the name of the client's user, "" for nobody.
+// User returns the name of the client's user, or "" if the client is not authenticated.
 func (g *Grant) User() string {
 	if g.user == nil {
 		return ""

@@ -4,7 +4,7 @@ package access
 type Role uint8
 
 const (
-	None  Role = iota // nothing: the client has not shown who it is
+	None  Role = iota // nothing: the client is not authenticated
 	Read              // see the state of the service and of the cluster
 	Write             // change the state of the service
 	Admin             // change the cluster

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// iterations of a new hash take a processor 0.1 to 0.2 s. It is what OWASP recommends for PBKDF2 with SHA-256.
+	// iterations is the PBKDF2-SHA-256 count that OWASP recommends. One hash takes 0.1 to 0.2 s of CPU.
 	iterations    = 600_000
 	iterationsMin = 10_000
 	iterationsMax = 10_000_000
@@ -24,20 +24,20 @@ const (
 	tokenPrefix    = "sha256:"
 	environPrefix  = "env:"
 
-	environTokenMin = 16 // characters: nothing slows down those who guess it
+	environTokenMin = 16 // characters; guessing tokens is not rate-limited
 )
 
 // digest is a fast hash.
 type digest = [sha256.Size]byte
 
-// password recognizes a password.
+// password is the stored hash of a password.
 type password struct {
 	iterations int
 	salt, hash []byte
-	known      atomic.Pointer[digest] // of the right password, by the key of the process; nil = it was not shown yet
+	known      atomic.Pointer[digest] // keyed hash of the right password; nil = no successful login yet
 }
 
-// HashPassword returns what a file of users has of a password.
+// HashPassword returns the form in which a file of users stores a password.
 func HashPassword(text string) string { return hashPassword(text, iterations) }
 
 func hashPassword(text string, iterations int) string {
@@ -61,7 +61,7 @@ func parsePassword(stored string) (*password, bool) {
 	return &password{iterations: count, salt: salt, hash: hash}, ok
 }
 
-// unknownPassword is one that nobody has.
+// unknownPassword returns a random hash that no password matches.
 func unknownPassword(iterations int) *password {
 	return &password{iterations: iterations, salt: random(saltBytes), hash: random(sha256.Size)}
 }
@@ -74,7 +74,7 @@ func (p *password) derive(text string) []byte {
 	return key
 }
 
-// matches takes a while.
+// matches checks a password with the slow hash.
 func (p *password) matches(text string) bool { return hmac.Equal(p.derive(text), p.hash) }
 
 // knows reports whether a password with this digest was right before.
@@ -86,7 +86,7 @@ func (p *password) knows(shown *digest) bool {
 // NewToken returns a token that nobody can guess.
 func NewToken() string { return base64.RawURLEncoding.EncodeToString(random(sha256.Size)) }
 
-// HashToken returns what a file of users has of a token.
+// HashToken returns the form in which a file of users stores a token.
 func HashToken(token string) string {
 	sum := sha256.Sum256([]byte(token))
 	return tokenPrefix + hex.EncodeToString(sum[:])

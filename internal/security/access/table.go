@@ -9,11 +9,11 @@ import (
 	"github.com/connectraft/connect/internal/system/positions"
 )
 
-// table is what a file says. Nothing in it changes but what passwords know.
+// table is the content of a file of users. It is immutable, except for password.known.
 type table struct {
 	users  map[string]*user
 	tokens []*user
-	decoy  *password // is compared where there is no user, which must not show by the time that it takes
+	decoy  *password // checked for unknown users, so that timing does not reveal who exists
 }
 
 type user struct {
@@ -22,13 +22,13 @@ type user struct {
 	token    *digest   // likewise
 }
 
-// load makes a table of a text. Whoever has the same password as before is recognized as fast as before.
+// load parses a table. Unchanged passwords keep their fast hash.
 func (u *Users) load(text []byte) (*table, error) {
 	entries, r, err := parse(u.file, text)
 	if err != nil {
 		return nil, err
 	}
-	before, cost := u.now.Load(), costOf(entries)
+	before, cost := u.current.Load(), costOf(entries)
 	next := &table{users: make(map[string]*user, len(entries)), decoy: unknownPassword(cost)}
 	for i, e := range entries {
 		v, path := &user{Entry: e}, positions.Element(userTable, i)
@@ -54,7 +54,8 @@ func (u *Users) load(text []byte) (*table, error) {
 	return next, r.err()
 }
 
-// costOf returns the iterations that wrong passwords take, whatever is wrong with them.
+// costOf returns the highest iteration count among the users. The decoy uses it, so that an unknown user costs as much
+// as a wrong password.
 func costOf(entries []Entry) int {
 	most := 0
 	for _, e := range entries {
@@ -65,7 +66,8 @@ func costOf(entries []Entry) int {
 	return cmp.Or(most, iterations)
 }
 
-// fromEnviron returns the value of a variable, which must have some characters.
+// fromEnviron returns the value of an environment variable, and reports a problem if it has fewer than least
+// characters.
 func (u *Users) fromEnviron(r *reader, path, stored string, least int) string {
 	name := strings.TrimPrefix(stored, environPrefix)
 	text := u.environ(name)

@@ -6,7 +6,7 @@ import (
 	"os"
 )
 
-// Variables of the environment by which programs that ask for something show who they are.
+// The environment variables from which client programs read their token.
 const (
 	TokenVariable     = "CONNECT_TOKEN"
 	TokenFileVariable = "CONNECT_TOKEN_FILE"

@@ -7,11 +7,10 @@ import (
 	"time"
 )
 
-// turns bounds what the slow hashes of passwords cost. One is calculated at a time, so strangers take one processor
-// at most. Clients wait by their addresses: many that come from one machine take turns with each other, and hold up
-// those of other machines by one hash at most. A wrong password keeps its machine waiting for a few times as long
-// as it took.
-type turns struct {
+// hashLimiter bounds the cost of slow password hashes. Only one hash runs at a time, so login attempts use at most one
+// CPU. Clients queue by source address: many clients on one machine delay those of another machine by at most one hash.
+// After a wrong password, the machine has to wait for penaltyFactor times as long as the hash took.
+type hashLimiter struct {
 	slot chan struct{} // one token
 	mu   struct {
 		sync.Mutex
@@ -19,50 +18,50 @@ type turns struct {
 	}
 }
 
-// source is where clients come from that wait, or are served.
+// source is the queue of the clients from one machine.
 type source struct {
 	slot    chan struct{} // one token
-	clients int           // guarded by turns.mu
+	clients int           // guarded by hashLimiter.mu
 }
 
-const restFactor = 3
+const penaltyFactor = 3
 
-func newTurns() *turns {
-	t := &turns{slot: make(chan struct{}, 1)}
-	t.mu.sources = make(map[netip.Prefix]*source)
-	return t
+func newHashLimiter() *hashLimiter {
+	l := &hashLimiter{slot: make(chan struct{}, 1)}
+	l.mu.sources = make(map[netip.Prefix]*source)
+	return l
 }
 
 // do calls check when it is the client's turn, unless ctx ends before.
-func (t *turns) do(ctx context.Context, from string, check func() bool) (bool, error) {
+func (l *hashLimiter) do(ctx context.Context, from string, check func() bool) (bool, error) {
 	prefix := prefixOf(from)
-	s := t.enter(prefix)
-	if err := take(ctx, s.slot); err != nil {
-		t.leave(prefix, s)
+	s := l.enter(prefix)
+	if err := acquire(ctx, s.slot); err != nil {
+		l.leave(prefix, s)
 		return false, err
 	}
 	end := func() {
 		<-s.slot
-		t.leave(prefix, s)
+		l.leave(prefix, s)
 	}
-	if err := take(ctx, t.slot); err != nil {
+	if err := acquire(ctx, l.slot); err != nil {
 		end()
 		return false, err
 	}
 	begun := time.Now()
 	isRight := check()
-	<-t.slot
+	<-l.slot
 	if isRight {
 		end()
 		return true, nil
 	}
-	pause := restFactor * time.Since(begun)
+	pause := penaltyFactor * time.Since(begun)
 	time.AfterFunc(pause, end) // the machine waits even if the client leaves before
-	rest(ctx, pause)
+	sleep(ctx, pause)
 	return false, nil
 }
 
-func take(ctx context.Context, slot chan struct{}) error {
+func acquire(ctx context.Context, slot chan struct{}) error {
 	select {
 	case slot <- struct{}{}:
 		return nil
@@ -71,7 +70,7 @@ func take(ctx context.Context, slot chan struct{}) error {
 	}
 }
 
-func rest(ctx context.Context, d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -80,28 +79,28 @@ func rest(ctx context.Context, d time.Duration) {
 	}
 }
 
-func (t *turns) enter(prefix netip.Prefix) *source {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s := t.mu.sources[prefix]
+func (l *hashLimiter) enter(prefix netip.Prefix) *source {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.mu.sources[prefix]
 	if s == nil {
 		s = &source{slot: make(chan struct{}, 1)}
-		t.mu.sources[prefix] = s
+		l.mu.sources[prefix] = s
 	}
 	s.clients++
 	return s
 }
 
-func (t *turns) leave(prefix netip.Prefix, s *source) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (l *hashLimiter) leave(prefix netip.Prefix, s *source) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if s.clients--; s.clients == 0 {
-		delete(t.mu.sources, prefix)
+		delete(l.mu.sources, prefix)
 	}
 }
 
-// prefixOf returns the machine of an address with a port; a machine has 2^64 addresses of IPv6. All that are no
-// such address count as one machine.
+// prefixOf returns the prefix that identifies the machine of a host:port address: /32 for IPv4, /64 for IPv6. All other
+// addresses count as one machine.
 func prefixOf(address string) (p netip.Prefix) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {

@@ -13,35 +13,35 @@ import (
 )
 
 var (
-	// ErrWrong: there is no such user, or the password or the token is another one.
+	// ErrWrong: there is no such user, or the password or token is wrong.
 	ErrWrong = errors.New("access: no such user, or not with this password or token")
-	// ErrBusy: the password was not looked at in time, because many others are. The client may try again.
+	// ErrBusy: the password was not checked in time, because many others are waiting. The client may try again.
 	ErrBusy = errors.New("access: too many passwords are waiting to be checked")
 )
 
 // refreshPeriod is how often Run looks at the file.
 const refreshPeriod = 500 * time.Millisecond
 
-// Users are those of a file, as it is now. Methods may be called by any goroutine.
+// Users holds the current users of a file. Its methods may be called from any goroutine.
 type Users struct {
 	file    string
 	environ func(string) string
 	logger  *slog.Logger
 	key     []byte // of fast hashes of passwords; no other process has it
-	turns   *turns
+	limiter *hashLimiter
 
-	now atomic.Pointer[table]
+	current atomic.Pointer[table]
 
 	refresh struct {
 		sync.Mutex
-		seen   string // what the file was like at the last look
-		isDone bool   // that has taken effect, or the log says why it cannot
+		seen   string // the file's content, or its error, at the last poll
+		isDone bool   // seen has been loaded, or its error has been logged
 	}
 }
 
 // Open reads the users of a file. environ is usually os.Getenv.
 func Open(file string, environ func(string) string, logger *slog.Logger) (*Users, error) {
-	u := &Users{file: file, environ: environ, logger: logger, key: random(sha256.Size), turns: newTurns()}
+	u := &Users{file: file, environ: environ, logger: logger, key: random(sha256.Size), limiter: newHashLimiter()}
 	text, err := read(file)
 	if err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func Open(file string, environ func(string) string, logger *slog.Logger) (*Users
 		return nil, err
 	}
 	u.refresh.seen, u.refresh.isDone = string(text), true
-	u.now.Store(now)
+	u.current.Store(now)
 	return u, nil
 }
 
@@ -69,8 +69,8 @@ func (u *Users) Run(ctx context.Context) {
 	}
 }
 
-// Refresh takes over a change of the file, once the file is the same at two looks: it may be half written at the
-// first. If anything is wrong with it, the users stay as they are and the log says what.
+// Refresh polls the file. It loads a change once two polls in a row see the same content, because the file may be half
+// written at the first. If the file is invalid, Refresh keeps the old users and logs the error.
 func (u *Users) Refresh() {
 	r := &u.refresh
 	r.Lock()
@@ -96,7 +96,7 @@ func (u *Users) Refresh() {
 		u.logger.Error("the file of users cannot be used; the users stay as they were", "error", err)
 		return
 	}
-	u.now.Store(next)
+	u.current.Store(next)
 	u.logger.Info("users read", "file", u.file, "users", len(next.users))
 }
 
@@ -107,9 +107,9 @@ func (u *Users) digest(text string) *digest {
 	return (*digest)(mac.Sum(nil))
 }
 
-// Known recognizes a user whose password was right before. It takes no time.
+// Known recognizes a user whose password was right before. It uses only the fast hash.
 func (u *Users) Known(name, text string) (Grant, bool) {
-	now := u.now.Load()
+	now := u.current.Load()
 	found := now.find(name)
 	if found == nil || found.password == nil || !found.password.knows(u.digest(text)) {
 		return Grant{}, false
@@ -117,20 +117,20 @@ func (u *Users) Known(name, text string) (Grant, bool) {
 	return Grant{in: now, user: found, secret: found.Password}, true
 }
 
-// Password recognizes a user who shows a password and comes from an address with a port. It may take a while: a wrong
-// one always does.
+// Password authenticates a user by password; from is the client's host:port. It may be slow, and always is for a wrong
+// password.
 func (u *Users) Password(ctx context.Context, from, name, text string) (Grant, error) {
 	if g, ok := u.Known(name, text); ok {
 		return g, nil
 	}
-	now := u.now.Load()
+	now := u.current.Load()
 	found, shown := now.find(name), u.digest(text)
 	compared := now.decoy
 	if found != nil && found.password != nil {
 		compared = found.password
 	}
 	// Another client may have shown the password while this one waited.
-	isRight, err := u.turns.do(ctx, from, func() bool { return compared.knows(shown) || compared.matches(text) })
+	isRight, err := u.limiter.do(ctx, from, func() bool { return compared.knows(shown) || compared.matches(text) })
 	switch {
 	case err != nil:
 		return Grant{}, ErrBusy
@@ -141,9 +141,9 @@ func (u *Users) Password(ctx context.Context, from, name, text string) (Grant, e
 	return Grant{in: now, user: found, secret: found.Password}, nil
 }
 
-// Token recognizes a user who shows a token.
+// Token authenticates a user by token.
 func (u *Users) Token(text string) (Grant, error) {
-	now, shown := u.now.Load(), sha256.Sum256([]byte(text))
+	now, shown := u.current.Load(), sha256.Sum256([]byte(text))
 	var found *user
 	for _, v := range now.tokens {
 		if subtle.ConstantTimeCompare(v.token[:], shown[:]) == 1 {

@@ -98,7 +98,7 @@ func TestWhoIsRecognized(t *testing.T) {
 func TestKnownPasswordsDoNotWait(t *testing.T) {
 	u := open(t, entry("web", Write, "pass"))
 	u.login("web", "pass")
-	u.turns.slot <- struct{}{}
+	u.limiter.slot <- struct{}{}
 	u.login("web", "pass")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
@@ -159,7 +159,7 @@ func TestChangesOfTheFile(t *testing.T) {
 // Clients of one machine that guess hold up each other, and those of other machines by one hash.
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns, begun := newTurns(), time.Now()
+		limiter, begun := newHashLimiter(), time.Now()
 		var clients sync.WaitGroup
 		for _, c := range []struct {
 			from    string
@@ -171,7 +171,7 @@ func TestTurns(t *testing.T) {
 			{"192.0.2.2:1", true, 2 * time.Second},
 		} {
 			clients.Go(func() {
-				isRight, err := turns.do(t.Context(), c.from, func() bool { time.Sleep(time.Second); return c.isRight })
+				isRight, err := limiter.do(t.Context(), c.from, func() bool { time.Sleep(time.Second); return c.isRight })
 				if took := time.Since(begun); isRight != c.isRight || err != nil || took != c.answer {
 					t.Errorf("%s: %v, %v after %v, want %v", c.from, isRight, err, took, c.answer)
 				}
@@ -179,7 +179,7 @@ func TestTurns(t *testing.T) {
 			synctest.Wait()
 		}
 		clients.Wait()
-		if n := len(turns.mu.sources); n != 0 {
+		if n := len(limiter.mu.sources); n != 0 {
 			t.Errorf("%d machines are remembered", n)
 		}
 	})
@@ -189,13 +189,13 @@ func TestTurns(t *testing.T) {
 func TestRestOutlastsClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const guessing, hash = 40 * time.Second, 100 * time.Millisecond
-		turns, begun, guesses := newTurns(), time.Now(), 0
+		limiter, begun, guesses := newHashLimiter(), time.Now(), 0
 		var clients sync.WaitGroup
 		for range 50 {
 			clients.Go(func() {
 				for time.Since(begun) < guessing {
 					ctx, cancel := context.WithTimeout(t.Context(), 150*time.Millisecond)
-					_, _ = turns.do(ctx, "192.0.2.1:1", func() bool {
+					_, _ = limiter.do(ctx, "192.0.2.1:1", func() bool {
 						guesses++
 						time.Sleep(hash)
 						return false
@@ -205,7 +205,7 @@ func TestRestOutlastsClients(t *testing.T) {
 			})
 		}
 		clients.Wait()
-		if most := int(guessing/(hash+restFactor*hash)) + 1; guesses > most {
+		if most := int(guessing/(hash+penaltyFactor*hash)) + 1; guesses > most {
 			t.Errorf("%d guesses in %v, want at most %d", guesses, guessing, most)
 		}
 	})

@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	authorityLife = 10 * 365 * 24 * time.Hour
-	holderLife    = 5 * 365 * 24 * time.Hour
-	// clockSlack lets a certificate count at once on machines whose clocks are late.
+	authorityValidity = 10 * 365 * 24 * time.Hour
+	holderValidity    = 5 * 365 * 24 * time.Hour
+	// clockSlack backdates certificates, so that they are valid at once on machines whose clocks are slow.
 	clockSlack = time.Hour
 )
 
 // Authority signs the certificates of a cluster.
 type Authority struct {
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-	life time.Duration // of what it signs
+	cert     *x509.Certificate
+	key      *ecdsa.PrivateKey
+	validity time.Duration // of what it signs
 }
 
 // Pair is a certificate and its private key, in PEM.
@@ -35,7 +35,7 @@ type Pair struct{ Cert, Key []byte }
 
 // NewAuthority makes a CA.
 func NewAuthority(cluster string) (*Authority, Pair, error) {
-	template, err := template(pkix.Name{Organization: []string{cluster}, CommonName: "Connect CA"}, authorityLife)
+	template, err := template(pkix.Name{Organization: []string{cluster}, CommonName: "Connect CA"}, authorityValidity)
 	if err != nil {
 		return nil, Pair{}, err
 	}
@@ -71,7 +71,7 @@ func ReadAuthority(pair Pair) (*Authority, error) {
 			if reason := timeProblem(c, time.Now()); reason != "" {
 				return nil, fmt.Errorf("the CA: %s", reason)
 			}
-			return &Authority{cert: c, key: key, life: holderLife}, nil
+			return &Authority{cert: c, key: key, validity: holderValidity}, nil
 		}
 	}
 	return nil, errors.New("the key of the CA belongs to another certificate")
@@ -84,7 +84,7 @@ func (a *Authority) Issue(name string, hosts []string) (Pair, error) {
 		return Pair{}, err
 	}
 	subject := pkix.Name{Organization: []string{uri.Host}, CommonName: strings.ReplaceAll(uri.Path[1:], "/", " ")}
-	template, err := template(subject, a.life)
+	template, err := template(subject, a.validity)
 	if err != nil {
 		return Pair{}, err
 	}
@@ -111,14 +111,14 @@ func (a *Authority) Issue(name string, hosts []string) (Pair, error) {
 	return sign(template, a.cert, key, a.key)
 }
 
-func template(subject pkix.Name, life time.Duration) (*x509.Certificate, error) {
+func template(subject pkix.Name, validity time.Duration) (*x509.Certificate, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
 		return nil, err
 	}
 	now := time.Now()
 	return &x509.Certificate{SerialNumber: serial, Subject: subject,
-		NotBefore: now.Add(-clockSlack), NotAfter: now.Add(life)}, nil
+		NotBefore: now.Add(-clockSlack), NotAfter: now.Add(validity)}, nil
 }
 
 func sign(template, parent *x509.Certificate, key, parentKey *ecdsa.PrivateKey) (Pair, error) {

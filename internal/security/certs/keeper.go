@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	// lookPeriod is how often the files are looked at.
-	lookPeriod = 5 * time.Second
-	// expirySoon is how long before its end a certificate is warned about, once in expiryPeriod.
+	// pollPeriod is how often the files are checked for changes.
+	pollPeriod = 5 * time.Second
+	// Warnings begin expirySoon before the certificate expires, and repeat every expiryPeriod.
 	expirySoon   = 30 * 24 * time.Hour
 	expiryPeriod = 24 * time.Hour
 )
 
 // Keeper has the certificates of a running process, and reads them again when their files change. New connections use
-// the new ones; those that are open go on. Its methods are safe for concurrent use.
+// the new ones; open connections are not affected. Its methods are safe for concurrent use.
 type Keeper struct {
 	files   Files
 	name    string
@@ -26,16 +26,16 @@ type Keeper struct {
 	current atomic.Pointer[Set]
 
 	cancel  context.CancelFunc
-	looking sync.WaitGroup
+	polling sync.WaitGroup
 
-	// Of the goroutine that looks.
-	seen   content   // by the last look
-	taken  content   // the files that the present certificates were read from
-	told   content   // the files that were last logged as unusable
-	warned time.Time // of the end of the own certificate
+	// Only the polling goroutine uses these.
+	seen   content   // the files at the last poll
+	loaded content   // the files that the present certificates were read from
+	logged content   // the files that were last logged as unusable
+	warned time.Time // when the last expiry warning was logged
 }
 
-// Open reads the certificates and begins to look for changes. name is that of the node. Close ends it.
+// Open reads the certificates and polls their files until Close. name is the node's name, see [NodeName].
 func Open(files Files, name string, logger *slog.Logger) (*Keeper, error) {
 	k, err := newKeeper(files, name, logger)
 	if err != nil {
@@ -43,7 +43,7 @@ func Open(files Files, name string, logger *slog.Logger) (*Keeper, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	k.cancel = cancel
-	k.looking.Go(func() { k.run(ctx) })
+	k.polling.Go(func() { k.run(ctx) })
 	return k, nil
 }
 
@@ -56,7 +56,7 @@ func newKeeper(files Files, name string, logger *slog.Logger) (*Keeper, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &Keeper{files: files, name: name, logger: logger, seen: now, taken: now}
+	k := &Keeper{files: files, name: name, logger: logger, seen: now, loaded: now}
 	k.current.Store(set)
 	return k, nil
 }
@@ -67,14 +67,14 @@ func (k *Keeper) Set() *Set { return k.current.Load() }
 // Config returns the configuration for the next connection; see [Set.Config].
 func (k *Keeper) Config() *tls.Config { return k.Set().Config() }
 
-// Close ends the looks at the files.
+// Close stops polling the files.
 func (k *Keeper) Close() {
 	k.cancel()
-	k.looking.Wait()
+	k.polling.Wait()
 }
 
 func (k *Keeper) run(ctx context.Context) {
-	ticker := time.NewTicker(lookPeriod)
+	ticker := time.NewTicker(pollPeriod)
 	defer ticker.Stop()
 	k.warn(time.Now())
 	for {
@@ -82,27 +82,27 @@ func (k *Keeper) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case now := <-ticker.C:
-			k.look()
+			k.poll()
 			k.warn(now)
 		}
 	}
 }
 
-// look loads new certificates once two looks in a row have found the same files: a certificate and its key are two files,
-// and cannot be replaced at once. Files that are unusable are tried again at each look, because a certificate may not be
-// valid yet by the clock of this node.
-func (k *Keeper) look() {
+// poll loads new certificates once two polls in a row have found the same content: a certificate and its key are two
+// files, and cannot be replaced atomically. Unusable files are retried at every poll, because a certificate may not be
+// valid yet by this node's clock.
+func (k *Keeper) poll() {
 	now, err := k.files.read()
 	if err != nil {
-		now = content{cert: err.Error()} // no PEM: says the same if it is parsed
+		now = content{cert: err.Error()} // stands for the content, so that a repeated error is logged once
 	}
 	before := k.seen
 	k.seen = now
 	if now != before {
 		return
 	}
-	if now == k.taken {
-		k.told = content{}
+	if now == k.loaded {
+		k.logged = content{}
 		return
 	}
 	var set *Set
@@ -110,18 +110,18 @@ func (k *Keeper) look() {
 		set, err = k.files.parse(now, k.name)
 	}
 	if err != nil {
-		if now != k.told {
-			k.told = now
+		if now != k.logged {
+			k.logged = now
 			k.logger.Error("new certificates are unusable: the ones before stay", "problem", err)
 		}
 		return
 	}
-	k.taken, k.told = now, content{}
+	k.loaded, k.logged = now, content{}
 	k.current.Store(set)
 	k.logger.Info("certificates read again", "cert", k.files.Cert, "expires", set.Expires())
 }
 
-// warn tells in time that the own certificate ends.
+// warn logs a warning if this node's certificate expires soon.
 func (k *Keeper) warn(now time.Time) {
 	ends := k.Set().Expires()
 	if ends.Sub(now) > expirySoon || now.Sub(k.warned) < expiryPeriod {

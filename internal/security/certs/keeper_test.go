@@ -24,17 +24,17 @@ func TestNewCertificatesAreReadAgain(t *testing.T) {
 	s := newShelf(t)
 	k, log := newTestKeeper(t, s)
 	before := k.Set()
-	k.look()
+	k.poll()
 	s.issue(t, NodeName("main", 1))
-	k.look()
+	k.poll()
 	if k.Set() != before {
 		t.Error("taken at the first look: the files may be half written")
 	}
-	k.look()
+	k.poll()
 	if k.Set() == before {
 		t.Error("not taken at the second look")
 	}
-	k.look()
+	k.poll()
 	if n := strings.Count(log.String(), "certificates read again"); n != 1 {
 		t.Errorf("told %d times:\n%s", n, log)
 	}
@@ -53,7 +53,7 @@ func TestBrokenCertificatesChangeNothing(t *testing.T) {
 		log.Reset()
 		spoil()
 		for range 3 {
-			k.look()
+			k.poll()
 		}
 		if k.Set() != before {
 			t.Fatal("taken")
@@ -64,8 +64,8 @@ func TestBrokenCertificatesChangeNothing(t *testing.T) {
 	}
 	write(t, s.Cert, good.Cert)
 	write(t, s.Key, good.Key)
-	k.look()
-	k.look()
+	k.poll()
+	k.poll()
 	if k.Set() == before {
 		t.Error("good ones are not taken after broken ones")
 	}
@@ -99,7 +99,7 @@ func TestCertificatesOfAClockAhead(t *testing.T) {
 		s := newShelf(t)
 		k, log := newTestKeeper(t, s)
 		before := k.Set()
-		ahead, err := template(pkix.Name{}, holderLife)
+		ahead, err := template(pkix.Name{}, holderValidity)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -111,13 +111,13 @@ func TestCertificatesOfAClockAhead(t *testing.T) {
 		write(t, s.Cert, pair.Cert)
 		write(t, s.Key, pair.Key)
 		for range 3 {
-			k.look()
+			k.poll()
 		}
 		if n := strings.Count(log.String(), "counts only from"); n != 1 || k.Set() != before {
 			t.Errorf("told %d times before it counts:\n%s", n, log)
 		}
 		time.Sleep(time.Minute) // on the fake clock of synctest
-		if k.look(); k.Set() == before {
+		if k.poll(); k.Set() == before {
 			t.Error("not taken when it counts")
 		}
 	})

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// A certificate says in a URI among its subject alternative names whose it is:
+// A URI among the subject alternative names identifies the holder of a certificate:
 //
-//	connect://CLUSTER/node/ID     a node: may be that node for the others, and ask admin ports
-//	connect://CLUSTER/operator    may ask admin ports
+//	connect://CLUSTER/node/ID     may connect to peers as that node, and use admin ports
+//	connect://CLUSTER/operator    may use admin ports
 //	connect://CLUSTER/client      may do what any client may
 //
-// The names of hosts in a certificate are for clients alone, who check that they have reached the host that they
-// wanted. Nodes do not look at them: the address of a node may change, its id does not.
+// Only clients check the host names in a certificate. Nodes ignore them, because a node's address may change while its
+// id does not.
 const scheme = "connect"
 
 // NodeName is the name of a node.
@@ -27,7 +27,7 @@ func NodeName(cluster string, id uint64) string {
 	return nameOf(cluster, "/node/"+strconv.FormatUint(id, 10))
 }
 
-// OperatorName is the name of whoever may ask the admin ports of a cluster.
+// OperatorName is the name of an operator, who may use the admin ports of a cluster.
 func OperatorName(cluster string) string { return nameOf(cluster, "/operator") }
 
 // ClientName is the name of a client.
@@ -37,7 +37,7 @@ func nameOf(cluster, path string) string {
 	return (&url.URL{Scheme: scheme, Host: cluster, Path: path}).String()
 }
 
-// names returns those that a certificate has for Connect.
+// names returns the connect:// URIs of a certificate.
 func names(c *x509.Certificate) []string {
 	var found []string
 	for _, uri := range c.URIs {
@@ -48,10 +48,10 @@ func names(c *x509.Certificate) []string {
 	return found
 }
 
-// Roots are the CAs whose signatures count.
+// Roots are the trusted CAs.
 type Roots = *x509.CertPool
 
-// CheckNode returns nil if a chain of certificates, as a connection has shown it, is that of a node.
+// CheckNode returns nil if a chain of certificates, as presented on a connection, is that of a node.
 func CheckNode(chain []*x509.Certificate, roots Roots, cluster string, id uint64) error {
 	want := NodeName(cluster, id)
 	return check(chain, roots, want, func(names []string) bool { return slices.Contains(names, want) })
@@ -120,7 +120,7 @@ func verify(chain []*x509.Certificate, roots Roots) error {
 	return nil
 }
 
-// timeProblem says why a certificate does not count now, "" if it does.
+// timeProblem says why a certificate is not valid now, or "" if it is.
 func timeProblem(c *x509.Certificate, now time.Time) string {
 	switch {
 	case now.After(c.NotAfter):

@@ -16,9 +16,9 @@ import (
 
 // Files are where the certificates of a process are. All are in PEM.
 type Files struct {
-	Cert string // its own certificate, and those between it and the CA
+	Cert string // the process's certificate, and any intermediates
 	Key  string
-	CA   string // one or more CAs; what they have signed counts
+	CA   string // one or more trusted CAs
 }
 
 // Problem is what is wrong with one of the files.
@@ -53,13 +53,13 @@ func Load(files Files, name string) (*Set, error) {
 	return files.parse(content, name)
 }
 
-// Roots are the CAs whose signatures count.
+// Roots returns the trusted CAs.
 func (s *Set) Roots() Roots { return s.roots }
 
-// Expires is when the own certificate does.
+// Expires returns when the process's own certificate expires.
 func (s *Set) Expires() time.Time { return s.own.Leaf.NotAfter }
 
-// Cluster is the one that the own certificate is for, empty if it names none.
+// Cluster returns the cluster that the process's own certificate names, or "".
 func (s *Set) Cluster() string {
 	for _, uri := range s.own.Leaf.URIs {
 		if uri.Scheme == scheme {
@@ -69,11 +69,11 @@ func (s *Set) Cluster() string {
 	return ""
 }
 
-// Config is for connections of either direction. Who dials holds the other side to the CAs, and to the name of the
-// host. Change only a clone of it.
+// Config returns the configuration for both incoming and outgoing connections. When dialing, it verifies the other side
+// against the CAs and the host name. Clone it before changing it.
 func (s *Set) Config() *tls.Config { return s.config }
 
-// content is what stands in the files.
+// content is the text of the three files.
 type content struct{ cert, key, ca string }
 
 const fileBytesMax = 1 << 20
@@ -108,7 +108,7 @@ func (f Files) read() (c content, err error) {
 	return c, nil
 }
 
-// parse checks everything that others would refuse later.
+// parse builds a Set, and rejects certificates that peers would refuse later.
 func (f Files) parse(c content, name string) (*Set, error) {
 	s := &Set{roots: x509.NewCertPool()}
 	if !s.roots.AppendCertsFromPEM([]byte(c.ca)) {

@@ -77,7 +77,7 @@ func TestProblemsNameTheFile(t *testing.T) {
 			write(t, s.CA, pair.Cert)
 		}},
 		{"expired", "cert", "expired on", func(t *testing.T, s shelf) {
-			s.ca.life = -time.Minute
+			s.ca.validity = -time.Minute
 			s.issue(t, NodeName("main", 1))
 		}},
 	} {

@@ -7,9 +7,9 @@ import (
 	"runtime"
 )
 
-// Starter starts processes. On Linux they are killed when the thread that started them ends, so they
-// are started by one that lives until Close; elsewhere a process that is killed leaves them. Its
-// methods may be called from any goroutine.
+// Starter starts processes. Linux kills them when the thread that started them ends, so Starter uses a thread that
+// lives until Close. On other systems they survive if this process is killed. Its methods may be called from any
+// goroutine.
 type Starter struct {
 	requests chan request
 	ended    chan struct{}

@@ -3,8 +3,8 @@ package codec
 
 import "encoding/binary"
 
-// Reader reads values from bytes. The first value that is not there makes it fail: from then on it has nothing left, and
-// everything reads as zero. So its user looks once, at the end.
+// Reader reads values from bytes. It fails at the first missing value, and returns only zeros from then on, so callers
+// check for failure once, at the end.
 type Reader struct {
 	rest   []byte
 	failed bool
@@ -13,7 +13,7 @@ type Reader struct {
 // NewReader reads from b. Bytes that it returns alias b.
 func NewReader(b []byte) Reader { return Reader{rest: b} }
 
-// Fail makes the reader fail, for a value that cannot be.
+// Fail makes the reader fail, after the caller has found an invalid value.
 func (r *Reader) Fail() { r.rest, r.failed = nil, true }
 
 // Failed reports whether a value was not there.
@@ -22,7 +22,7 @@ func (r *Reader) Failed() bool { return r.failed }
 // Rest returns what was not read yet.
 func (r *Reader) Rest() []byte { return r.rest }
 
-// Done reports whether the bytes were exactly what was read.
+// Done reports whether all bytes were read without a failure.
 func (r *Reader) Done() bool { return !r.failed && len(r.rest) == 0 }
 
 // Take reads n bytes.
@@ -79,10 +79,10 @@ func (r *Reader) Uvarint() uint64 {
 	return v
 }
 
-// Bytes reads a length and so many bytes.
+// Bytes reads a length and that many bytes.
 func (r *Reader) Bytes() []byte { return r.Take(r.Uvarint()) }
 
-// String reads a length and a string of so many bytes.
+// String reads a length and a string of that many bytes.
 func (r *Reader) String() string { return string(r.Bytes()) }
 
 // AppendString appends what Reader.String reads.

@@ -1,4 +1,4 @@
-// Package deadline gives requests contexts that end by themselves, without a timer for each.
+// Package deadline provides contexts with deadlines without a timer for each request.
 package deadline
 
 import (
@@ -8,31 +8,31 @@ import (
 	"time"
 )
 
-// Shared gives contexts that end after a time between two bounds. Requests that begin at about the same time share one: a
-// timer for each would cost as much as to send the request.
+// Shared provides contexts whose timeout lies between two bounds. Requests that begin at about the same time share a
+// context, because a timer costs about as much as sending a request.
 type Shared struct {
 	least, most time.Duration
 	newest      atomic.Pointer[shared]
 }
 
-// shared is a context that requests share. Nobody cancels it.
+// shared is a context that requests share. It ends only at its deadline.
 type shared struct {
 	context.Context
 	cancel context.CancelFunc
-	until  time.Time     // it is for requests that begin before
-	least  time.Duration // that they have
+	until  time.Time     // requests that begin before this time use the context
+	least  time.Duration // the shortest timeout that any of them gets
 }
 
-// After gives requests a time, or up to a sixteenth more.
+// After returns a Shared with timeouts from d to a sixteenth more.
 func After(d time.Duration) *Shared {
 	d = min(d, longest)
 	return Between(d, d+d/16)
 }
 
-// longest is the most that a sixteenth can be added to: 275 years.
+// longest is the largest duration to which a sixteenth can be added without overflow: 275 years.
 const longest = math.MaxInt64 / 17 * 16
 
-// Between gives requests a time between two.
+// Between returns a Shared with timeouts from least to most.
 func Between(least, most time.Duration) *Shared { return &Shared{least: least, most: most} }
 
 // Context returns a context for a request that begins now.
@@ -50,7 +50,7 @@ func (s *Shared) Context() context.Context {
 	return own
 }
 
-// EndsWithin reports whether a context ends within a time, or is a shared one for requests that have no more.
+// EndsWithin reports whether ctx ends within d. For a shared context it uses the lower bound of the timeout.
 func EndsWithin(ctx context.Context, d time.Duration) bool {
 	if s, ok := ctx.(*shared); ok {
 		return s.least <= d

@@ -21,13 +21,12 @@ const (
 	closeTime = 2 * time.Second
 )
 
-// Protect returns a logger that logs what logger does and never waits. What the queue has no room for, or
-// the handler returns an error for, is dropped and counted, and the next line that is written comes after
-// one that tells how many are missing.
+// Protect returns a logger that logs what logger does and never waits. A line is dropped and counted if the queue is
+// full or the handler returns an error. The number of dropped lines is logged before the next line.
 //
-// Close writes what is left, for at most two seconds; later lines are dropped. It belongs to whoever has
-// called Protect first: for a logger that is protected already, or that discards everything, Protect
-// returns the logger itself and a Close that does nothing.
+// Close writes what is left, for at most two seconds; later lines are dropped. Only the first call of Protect owns the
+// queue: for a logger that is protected already, or that discards everything, Protect returns the logger itself and a
+// Close that does nothing.
 func Protect(logger *slog.Logger) (protected *slog.Logger, Close func()) {
 	given := logger.Handler()
 	if _, ok := given.(*handler); ok || given == slog.DiscardHandler {
@@ -46,7 +45,7 @@ type handler struct {
 
 var _ slog.Handler = (*handler)(nil)
 
-// Enabled asks the handler after the queue.
+// Enabled asks the underlying handler.
 func (h *handler) Enabled(ctx context.Context, level slog.Level) bool {
 	return h.next.Enabled(ctx, level)
 }
@@ -85,12 +84,12 @@ type line struct {
 	ctx     context.Context
 	record  slog.Record
 	bytes   int
-	dropped uint64 // lines between the one before and this one
+	dropped uint64 // lines dropped between the previous line and this one
 }
 
 // queue has the lines of one logger and of all that were derived from it, in their order.
 type queue struct {
-	handler slog.Handler  // takes the lines about lines that are missing
+	handler slog.Handler  // receives the reports of dropped lines
 	wake    chan struct{} // there is something to do
 	done    chan struct{} // closed when run has ended
 
@@ -129,7 +128,7 @@ func (q *queue) signal() {
 // next waits for the next line; false when the queue is closed and empty.
 func (q *queue) next() (line, bool) {
 	for {
-		l, ok, closed := q.take()
+		l, ok, closed := q.pop()
 		if ok || closed {
 			return l, ok
 		}
@@ -137,8 +136,8 @@ func (q *queue) next() (line, bool) {
 	}
 }
 
-// take returns the oldest line if there is one.
-func (q *queue) take() (l line, ok, closed bool) {
+// pop removes and returns the oldest line, if there is one.
+func (q *queue) pop() (l line, ok, closed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.mu.lines) == 0 {
@@ -172,7 +171,7 @@ func missingLines(count uint64) slog.Record {
 	return r
 }
 
-// handle calls a handler. A panic of it would end the process here, and is an error instead.
+// handle calls a handler. It turns a panic into an error, because a panic on this goroutine would crash the process.
 func handle(h slog.Handler, ctx context.Context, r slog.Record) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -182,7 +181,7 @@ func handle(h slog.Handler, ctx context.Context, r slog.Record) (err error) {
 	return h.Handle(ctx, r)
 }
 
-// close ends the queue. A handler that does not return in time finds nothing more to do when it does.
+// close ends the queue. Lines that are not written within closeTime are discarded.
 func (q *queue) close() {
 	q.mu.Lock()
 	q.mu.closed = true

@@ -1,4 +1,4 @@
-// Package positions tells in which line of a TOML text a key stands, for messages about what is wrong with it.
+// Package positions finds the line of each key in a TOML text, for error messages.
 package positions
 
 import (
@@ -12,9 +12,9 @@ type Position struct {
 	Source string // text of the value as it stands in the file; empty for a table's header
 }
 
-// Of finds the line of every key of a TOML text that the TOML library has accepted, which
-// keeps no lines for keys of arrays of tables and for values that are wrong only to us. Keys of
-// the result are made by [Child] and [Element]: member[1].peer is the address of the second member.
+// Of finds the line of every key of a TOML text that the TOML library has accepted. The library itself gives no lines
+// for keys in arrays of tables, or for values that only our own checks reject. Keys of the result are made by [Child]
+// and [Element]: member[1].peer is the address of the second member.
 //
 // It follows the syntax just far enough to know where keys and values begin and end. Text that is
 // not TOML gives wrong positions, but neither a panic nor an endless loop: every step consumes
