@@ -8,29 +8,30 @@ import (
 	"unsafe"
 )
 
-// ErrMalformed is in the errors of bytes that are no value, or none of the type that is asked for.
+// ErrMalformed is wrapped by the errors for bytes that do not encode a value of the requested type.
 var ErrMalformed = errors.New("not a value of this type")
 
-// Parse reads a value that is the whole of src into v, which must be addressable and zero: what the bytes do not
-// have is the zero value. It refuses fields that the type does not have. Nothing of src is kept.
+// Parse reads a value that is the whole of src into v, which must be addressable and zero: omitted fields stay zero. It
+// refuses fields that the type does not have. Nothing of src is kept.
 func (t *Type) Parse(src []byte, v reflect.Value) error {
-	return t.parseAll(&decoder{buffer: src, isShort: true, room: anyRoom}, v)
+	return t.parseAll(&decoder{buffer: src, isShort: true, budget: noBudgetLimit}, v)
 }
 
 // ParseKnown is Parse that ignores fields that the type does not have, and that takes over the memory of src: strings in v may
 // share it, so nothing may write to it any more.
 func (t *Type) ParseKnown(src []byte, v reflect.Value) error {
-	d := decoder{buffer: src, isLenient: true, isShort: true, fromService: true, room: anyRoom}
+	d := decoder{buffer: src, isLenient: true, isShort: true, fromService: true, budget: noBudgetLimit}
 	if len(src) <= sharedBytes {
 		d.text = unsafe.String(unsafe.SliceData(src), len(src))
 	}
 	return t.parseAll(&d, v)
 }
 
-// ParseUntrusted is Parse of bytes from an untrusted sender: an item of a list takes one byte of them, and as much
-// memory as its type. Parse must read what was accepted once on every machine, so it does not judge that.
+// ParseUntrusted is Parse with a memory budget, for bytes from an untrusted sender: a list item can take one byte of
+// input, but much more memory. Parse itself has no budget, because a command that was accepted once must decode on
+// every machine.
 func (t *Type) ParseUntrusted(src []byte, v reflect.Value) error {
-	return t.parseAll(&decoder{buffer: src, isShort: true, room: roomFor(len(src))}, v)
+	return t.parseAll(&decoder{buffer: src, isShort: true, budget: budgetFor(len(src))}, v)
 }
 
 func (t *Type) parseAll(d *decoder, v reflect.Value) error {
@@ -44,7 +45,7 @@ func (t *Type) parseAll(d *decoder, v reflect.Value) error {
 // Read reads what Write has written into v, which must be addressable. Fields that were added to a struct since
 // keep what v has.
 func (t *Type) Read(r io.Reader, v reflect.Value) error {
-	d := decoder{r: r, fromService: true, isState: true, room: anyRoom}
+	d := decoder{r: r, fromService: true, isState: true, budget: noBudgetLimit}
 	t.decode(&d, address(v))
 	if d.err == nil && (d.at < len(d.buffer) || d.fill(1)) {
 		d.fail("bytes after the value")
@@ -100,7 +101,7 @@ func (t *Type) decode(d *decoder, at unsafe.Pointer) {
 	}
 }
 
-// decodeParts reads a value that is made of others, or may be nil, and is no struct.
+// decodeParts reads a pointer, slice, array or Go map.
 func (t *Type) decodeParts(d *decoder, v reflect.Value) {
 	if t.kind != kindArray && d.isNull() {
 		v.SetZero()
@@ -112,13 +113,13 @@ func (t *Type) decodeParts(d *decoder, v reflect.Value) {
 			d.mismatch(t)
 			return
 		}
-		if d.items(1, t.elem.size); d.err != nil {
+		if d.reserve(1, t.elem.size); d.err != nil {
 			return
 		}
 		v.Set(reflect.New(t.elem.goType))
 		t.elem.decode(d, v.UnsafePointer())
 	case kindBytes:
-		b := d.take(d.expect(majorBytes, t))
+		b := d.next(d.expect(majorBytes, t))
 		v.SetBytes(append(make([]byte, 0, len(b)), b...))
 	case kindSlice:
 		t.decodeSlice(d, v)
@@ -135,15 +136,15 @@ func (t *Type) decodeParts(d *decoder, v reflect.Value) {
 	}
 }
 
-// roomMax bounds the memory that is taken for items because a length promises them.
-const roomMax = 256
+// preallocMax bounds how many items are allocated in advance, on the word of an encoded length.
+const preallocMax = 256
 
 func (t *Type) decodeSlice(d *decoder, v reflect.Value) {
 	count := d.expect(majorArray, t)
-	if d.items(count, t.elem.size); d.err != nil {
+	if d.reserve(count, t.elem.size); d.err != nil {
 		return
 	}
-	v.Set(reflect.MakeSlice(t.goType, 0, int(min(count, roomMax))))
+	v.Set(reflect.MakeSlice(t.goType, 0, int(min(count, preallocMax))))
 	for i := 0; uint64(i) < count && d.err == nil; i++ {
 		if i == v.Cap() {
 			v.Grow(1)
@@ -156,10 +157,10 @@ func (t *Type) decodeSlice(d *decoder, v reflect.Value) {
 
 func (t *Type) decodeMap(d *decoder, v reflect.Value) {
 	count := d.expect(majorMap, t)
-	if d.items(count, t.entrySize()); d.err != nil {
+	if d.reserve(count, t.entrySize()); d.err != nil {
 		return
 	}
-	v.Set(reflect.MakeMapWithSize(t.goType, int(min(count, roomMax))))
+	v.Set(reflect.MakeMapWithSize(t.goType, int(min(count, preallocMax))))
 	if count == 0 {
 		return
 	}

@@ -12,14 +12,14 @@ const sharedBytes = 256
 
 type decoder struct {
 	buffer      []byte
-	at          int       // what is before it was read
-	r           io.Reader // has what follows; nil = nothing does
+	at          int       // read position in buffer
+	r           io.Reader // the rest of the input; nil = buffer has all of it
 	text        string    // buffer, when strings may share it
 	isLenient   bool
 	isShort     bool // zero fields at the end of structs were omitted: see encoder
-	fromService bool // a state or an answer, and no arguments
+	fromService bool // decoding a state or an answer, not arguments
 	isState     bool
-	room        room
+	budget      budget
 	depth       int
 	err         error
 }
@@ -56,8 +56,8 @@ func (d *decoder) fill(n int) bool {
 	return true
 }
 
-// take returns the next n bytes, which are valid until the next call.
-func (d *decoder) take(n uint64) []byte {
+// next returns the next n bytes, which are valid until the next call.
+func (d *decoder) next(n uint64) []byte {
 	if uint64(len(d.buffer)-d.at) < n && (n > math.MaxInt32 || !d.fill(int(n))) {
 		d.fail("it ends too soon")
 		return nil
@@ -83,7 +83,7 @@ func (d *decoder) head() (major byte, n uint64) {
 		d.fail("an item of no fixed size")
 		return majorSimple, 0
 	}
-	for _, b := range d.take(1 << (low - 24)) {
+	for _, b := range d.next(1 << (low - 24)) {
 		n = n<<8 | uint64(b)
 	}
 	return major, n
@@ -99,16 +99,16 @@ func (d *decoder) expect(want byte, t *Type) uint64 {
 	return n
 }
 
-// items takes room for items of a size, before they are allocated.
-func (d *decoder) items(count uint64, size uintptr) {
-	if !d.room.take(count, size) {
+// reserve charges count items of a size to the memory budget, before they are allocated.
+func (d *decoder) reserve(count uint64, size uintptr) {
+	if !d.budget.spend(count, size) {
 		d.fail("it has too many items for its size")
 	}
 }
 
 func (d *decoder) mismatch(t *Type) { d.fail("want a %v", t.goType) }
 
-// isNull skips a null.
+// isNull reports whether the next item is null, and consumes it if so.
 func (d *decoder) isNull() bool {
 	if d.at == len(d.buffer) && !d.fill(1) || d.buffer[d.at] != itemNull {
 		return false
@@ -141,7 +141,7 @@ func (d *decoder) string(t *Type) string {
 		d.mismatch(t)
 		return ""
 	}
-	b := d.take(n)
+	b := d.next(n)
 	if d.r != nil || len(d.buffer) > sharedBytes || len(b) == 0 {
 		return string(b)
 	}
@@ -162,7 +162,7 @@ func (d *decoder) float(t *Type) float64 {
 		return 0
 	}
 	var bits uint64
-	for _, b := range d.take(1 << (n - 24)) {
+	for _, b := range d.next(1 << (n - 24)) {
 		bits = bits<<8 | uint64(b)
 	}
 	if t.kind == kindFloat32 {
@@ -197,7 +197,7 @@ func (d *decoder) skip() {
 	items := uint64(0)
 	switch major {
 	case majorBytes, majorText:
-		d.take(n)
+		d.next(n)
 	case majorArray:
 		items = n
 	case majorMap:
@@ -206,7 +206,7 @@ func (d *decoder) skip() {
 		items = 1
 	case majorSimple:
 		if n >= 24 && n <= 27 {
-			d.take(1 << (n - 24))
+			d.next(1 << (n - 24))
 		}
 	}
 	d.depth++

@@ -38,8 +38,8 @@ type ancestor struct {
 	length int // of a slice
 }
 
-// checkDepth fails if the value is too deep, or a part of itself. Without the latter check, all that a cycle holds would be written
-// thousands of times.
+// checkDepth fails if the value is too deep, or a part of itself. Without the latter check, everything in a cycle would
+// be written thousands of times.
 func (t *Type) checkDepth(e *encoder, at unsafe.Pointer) {
 	if err := depthError(e.depth, e.isState); err != nil {
 		e.fail(err)

@@ -53,10 +53,10 @@ func (t *Type) Write(w io.Writer, v reflect.Value) error {
 
 type encoder struct {
 	out     []byte
-	w       io.Writer // takes what is ready of a large value; nil = it stays in out
+	w       io.Writer // receives a large value in pieces; nil = all of it stays in out
 	isShort bool      // omit zero fields at the end of structs
-	isState bool      // refuse what could not be read
-	isKey   bool      // of a Go map
+	isState bool      // encoding a state: refuse values that could not be read back
+	isKey   bool      // encoding a key of a Go map
 	depth   int
 	path    []ancestor // of the present value, from depthMax on
 	err     error      // the first one
@@ -104,7 +104,7 @@ func (e *encoder) int(n int64) {
 	e.head(majorUint, uint64(n))
 }
 
-// text appends a string. One that is no UTF-8 is a string of bytes: CBOR's text has to be.
+// text appends a string. A string that is not UTF-8 becomes a byte string, because CBOR text must be UTF-8.
 func (e *encoder) text(s string) {
 	major := byte(majorText)
 	if !utf8.ValidString(s) {
@@ -174,7 +174,7 @@ func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 	}
 }
 
-// encodeParts encodes a value that is made of others, or may be nil, and is no struct.
+// encodeParts encodes a pointer, slice, array or Go map.
 func (t *Type) encodeParts(e *encoder, v reflect.Value) {
 	if t.kind != kindArray && v.IsNil() {
 		e.out = append(e.out, itemNull)
@@ -182,7 +182,7 @@ func (t *Type) encodeParts(e *encoder, v reflect.Value) {
 	}
 	switch t.kind {
 	case kindPointer:
-		// A pointer to nil would read as nil itself.
+		// Wrap the value in an array: otherwise a pointer to nil would decode as nil itself.
 		e.head(majorArray, 1)
 		t.elem.encode(e, v.UnsafePointer())
 	case kindBytes:

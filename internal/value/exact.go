@@ -10,12 +10,12 @@ import (
 	"unsafe"
 )
 
-// The methods of a type may read another value than they have written: a net.IP of 4 bytes comes back with 16, a big.Float with a
-// precision of 64 bits, an enum without a name as its default. A node that has read a snapshot would then differ from the others.
-// So where Write can compare the two values, and they differ, it uses one of two other forms:
+// A type's marshal methods may not round-trip: a net.IP of 4 bytes comes back with 16, a big.Float with a precision of
+// 64 bits, an enum without a name as its default. A node that has read a snapshot would then differ from the others. So
+// where Write can compare the two values, and they differ, it uses one of two other forms:
 //
-//   - The text as a byte string, if narrow restores the value. No other byte string in the place of a text is valid UTF-8. Older
-//     programs read it as the text.
+//   - The text as a byte string, if narrow restores the value. This is unambiguous: a text is otherwise written as a
+//     byte string only if it is invalid UTF-8. Older programs read it as the text.
 //   - Otherwise tagExact and the value without its methods. Older programs refuse that.
 //
 // Arguments and answers need neither: every node reads the same bytes into the same value.
@@ -25,8 +25,9 @@ const tagExact = 6
 
 var floatType = reflect.TypeFor[big.Float]()
 
-// coreOf returns the type without methods that a type is or wraps, if its values can be compared: a boolean, a number, a string,
-// bytes or a big.Float. Otherwise it returns nil. Structs have parts such as caches, which need not come back.
+// coreOf returns the type without methods that a type is or wraps, if its values can be compared: a boolean, a number,
+// a string, bytes or a big.Float. Otherwise it returns nil. Structs are not compared, because they may have parts such
+// as caches that need not round-trip.
 func (b *builder) coreOf(t reflect.Type, path string) *Type {
 	if t = wrapped(t); t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -80,7 +81,8 @@ func (t *Type) narrow(at unsafe.Pointer) {
 	t.variable(at).SetZero()
 }
 
-// encodeExact appends a value whose methods have written encoded, and have read that as another value, which is in back.
+// encodeExact appends a value that did not round-trip: its methods wrote encoded, and read that as the different value
+// at back.
 func (t *Type) encodeExact(e *encoder, at, back unsafe.Pointer, encoded []byte) {
 	if t.narrow(back); t.kind == kindText && utf8.Valid(encoded) && t.isSame(at, back) {
 		e.bytes(encoded)
@@ -113,7 +115,7 @@ func (t *Type) decodeExact(d *decoder, at unsafe.Pointer) {
 	core := address(unwrap(t.variable(at)))
 	if t.core.kind != kindBinary {
 		t.core.decode(d, core)
-	} else if err := (*big.Float)(core).GobDecode(d.take(d.expect(majorBytes, t))); err != nil {
+	} else if err := (*big.Float)(core).GobDecode(d.next(d.expect(majorBytes, t))); err != nil {
 		d.fail("a %v: %v", t.goType, err)
 	}
 }

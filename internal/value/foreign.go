@@ -11,12 +11,13 @@ import (
 	"unsafe"
 )
 
-// Types with methods of their own are written by MarshalBinary or MarshalText, and read by the counterpart.
+// A foreign type has its own marshal methods: it is written by MarshalBinary or MarshalText, and read by the
+// counterpart.
 
 // marshal calls MarshalBinary or MarshalText, whichever the type is encoded with. A panic is an error like any other: an answer
 // or a snapshot that cannot be written is no reason to stop the service.
 func (t *Type) marshal(at unsafe.Pointer) (encoded []byte, err error) {
-	defer t.survive(&err)
+	defer t.recoverPanic(&err)
 	if t.kind == kindBinary {
 		return t.pointer(at).(encoding.BinaryMarshaler).MarshalBinary()
 	}
@@ -25,23 +26,23 @@ func (t *Type) marshal(at unsafe.Pointer) (encoded []byte, err error) {
 
 // unmarshal is the inverse of marshal.
 func (t *Type) unmarshal(at unsafe.Pointer, encoded []byte) (err error) {
-	defer t.survive(&err)
+	defer t.recoverPanic(&err)
 	if t.kind == kindBinary {
 		return t.pointer(at).(encoding.BinaryUnmarshaler).UnmarshalBinary(encoded)
 	}
 	return t.pointer(at).(encoding.TextUnmarshaler).UnmarshalText(encoded)
 }
 
-func (t *Type) survive(err *error) {
+func (t *Type) recoverPanic(err *error) {
 	if v := recover(); v != nil {
 		*err = fmt.Errorf("a method of %v panicked: %v", t.goType, v)
 	}
 }
 
-// blank is what the methods of a type make of its zero value.
+// blank describes how a foreign type's methods treat its zero value.
 type blank struct {
-	encoded []byte // nil = they do not write it
-	isOther bool   // what they read of that is not zero memory: they may have made a map. Never with a core
+	encoded []byte // the marshaled zero value; nil = marshaling it fails
+	isOther bool   // unmarshaling it gives non-zero memory, such as an empty map; never set with a core
 }
 
 func (b *blank) is(encoded []byte) bool { return b.encoded != nil && bytes.Equal(b.encoded, encoded) }
@@ -57,15 +58,16 @@ func (t *Type) newBlank() *blank {
 	return b
 }
 
-// encodeForeign appends what marshal writes. A state has to be readable: the log that made it is removed once it is in a
-// snapshot, and then no node could start any more. So a zero value that the methods do not write is null there.
+// encodeForeign appends what marshal writes. A state must be readable: once it is in a snapshot its log is removed, and
+// with an unreadable snapshot no node could start. So in a state, a zero value that the methods cannot marshal is
+// written as null.
 func (t *Type) encodeForeign(e *encoder, at unsafe.Pointer) {
 	if e.isState && t.blank().encoded == nil && t.variable(at).IsZero() {
 		e.out = append(e.out, itemNull)
 		return
 	}
 	encoded, err := t.marshal(at)
-	// A struct that is read into a new state may need what the program has set there.
+	// Check the round trip. Skip structs that are restored in place: they may need fields that the new state sets.
 	if err == nil && e.isState && (e.isShort || t.goType.Kind() != reflect.Struct || t.core != nil) {
 		back := reflect.New(t.goType).Elem()
 		switch err = t.read(address(back), encoded, true); {
@@ -102,7 +104,7 @@ func (t *Type) decodeForeign(d *decoder, at unsafe.Pointer) {
 	isNarrow := mayBeExact && t.kind == kindText && d.isNext(majorBytes)
 	var encoded []byte
 	if t.kind == kindBinary {
-		encoded = d.take(d.expect(majorBytes, t))
+		encoded = d.next(d.expect(majorBytes, t))
 	} else {
 		encoded = []byte(d.string(t))
 	}
@@ -118,8 +120,8 @@ func (t *Type) decodeForeign(d *decoder, at unsafe.Pointer) {
 	}
 }
 
-// read reads what marshal has written. If it takesZero, the zero value comes back also if the methods do not read it, as that of
-// an enum without a name for 0.
+// read reads what marshal has written. With takesZero it restores the zero value even if the methods cannot read it, as
+// for an enum without a name for 0.
 func (t *Type) read(at unsafe.Pointer, encoded []byte, takesZero bool) error {
 	if t.blank().is(encoded) {
 		err := t.unmarshal(at, encoded)
@@ -135,7 +137,7 @@ func (t *Type) read(at unsafe.Pointer, encoded []byte, takesZero bool) error {
 	inner := unwrap(t.variable(at))
 	err := t.unmarshal(at, encoded)
 	if moment, ok := inner.Addr().Interface().(*time.Time); ok {
-		*moment = withoutPlace(*moment)
+		*moment = withFixedZone(*moment)
 	}
 	return err
 }
@@ -153,19 +155,19 @@ func wrapped(t reflect.Type) reflect.Type {
 	return t
 }
 
-// isNeverFound reports whether a type wraps a pointer to what its methods read. These make a new value each time, so a key that
-// was read is equal to no other one.
+// isNeverFound reports whether a type wraps a pointer to a foreign type. Unmarshaling allocates a new value each time,
+// so a decoded map key would equal no other key.
 func isNeverFound(t reflect.Type) bool {
 	t = wrapped(t)
 	return t.Kind() == reflect.Pointer && (hasBinary(t.Elem()) || hasText(t.Elem()))
 }
 
-// unwrap returns what a wrapper embeds. If that is a pointer to nothing, it makes the value: UnmarshalText of a *big.Int needs
-// one.
+// unwrap returns what a wrapper embeds. If that is a nil pointer, it allocates the value: UnmarshalText of a *big.Int
+// needs one.
 func unwrap(v reflect.Value) reflect.Value {
 	for isWrapper(v.Type()) {
 		inner := v.Field(0)
-		v = reflect.NewAt(inner.Type(), inner.Addr().UnsafePointer()).Elem() // which may be set, also if it is not exported
+		v = reflect.NewAt(inner.Type(), inner.Addr().UnsafePointer()).Elem() // settable even if the field is unexported
 		if v.Kind() != reflect.Pointer {
 			continue
 		}
@@ -177,9 +179,9 @@ func unwrap(v reflect.Value) reflect.Value {
 	return v
 }
 
-// withoutPlace returns a time that UnmarshalBinary has read with its offset from UTC alone. That method takes the zone of this
-// machine if the offset fits it, and half a year later the time would have another offset on this node than on the others.
-func withoutPlace(t time.Time) time.Time {
+// withFixedZone replaces the local time zone by a fixed offset. Time.UnmarshalBinary picks this machine's zone if the
+// offset matches, and after a daylight saving change the time would have a different offset here than on other nodes.
+func withFixedZone(t time.Time) time.Time {
 	if place := t.Location(); place != time.Local || place == time.UTC {
 		return t
 	}
@@ -200,8 +202,8 @@ func (t *Type) findBlank() bool {
 	return false
 }
 
-// decodeBlank reads a part that was omitted, into zero memory, as if it was there. The service may rely on what the methods
-// make, and isZero takes their word for what is zero.
+// decodeBlank initializes an omitted part as if its zero value had been unmarshaled. The service may rely on what the
+// methods set up, and isZero omits any value that marshals like the zero value.
 func (t *Type) decodeBlank(at unsafe.Pointer) {
 	switch {
 	case !t.hasBlank:

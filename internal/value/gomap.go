@@ -13,7 +13,7 @@ const (
 	mapRanges  = 4
 	mapSamples = 2048 // keys from which the ranges are estimated, at most
 
-	// A map is large from so many entries on, or from so many bytes of elements.
+	// A map is large if it has this many entries, or this many bytes of elements.
 	largeMapEntries = 4096
 	largeMapBytes   = 1 << 20
 )

@@ -16,17 +16,17 @@ import (
 	"unicode/utf8"
 )
 
-// ParseJSON reads a value from JSON into v, which must be addressable and zero. Names of fields count in any case, and
-// unknown ones are refused. Nothing at all is the zero value.
+// ParseJSON reads a value from JSON into v, which must be addressable and zero. Field names are case-insensitive, and
+// unknown ones are refused. Empty input gives the zero value.
 func (t *Type) ParseJSON(src []byte, v reflect.Value) error {
 	if len(bytes.TrimSpace(src)) == 0 {
 		return nil
 	}
-	left := roomFor(len(src))
+	left := budgetFor(len(src))
 	return t.parseJSON(src, v, "", &left)
 }
 
-func (t *Type) parseJSON(src []byte, v reflect.Value, name string, left *room) error {
+func (t *Type) parseJSON(src []byte, v reflect.Value, name string, left *budget) error {
 	decoder := json.NewDecoder(bytes.NewReader(src))
 	decoder.UseNumber()
 	tree, err := readJSON(decoder, 0)
@@ -35,7 +35,7 @@ func (t *Type) parseJSON(src []byte, v reflect.Value, name string, left *room) e
 			err = errors.New("something follows the value")
 		}
 	}
-	if !utf8.Valid(src) || err == nil && hasHalf(src) { // encoding/json would replace invalid characters
+	if !utf8.Valid(src) || err == nil && hasLoneSurrogate(src) { // encoding/json would replace invalid characters
 		err = errors.New("want UTF-8")
 	}
 	if err != nil {
@@ -44,9 +44,9 @@ func (t *Type) parseJSON(src []byte, v reflect.Value, name string, left *room) e
 	return t.fromJSON(tree, v, name, left)
 }
 
-// hasHalf reports whether a text in valid JSON has one half of a surrogate pair without the other. JavaScript writes that for a
-// text which was cut within a character.
-func hasHalf(src []byte) bool {
+// hasLoneSurrogate reports whether valid JSON contains an unpaired UTF-16 surrogate. JavaScript writes one for a string
+// that was truncated inside a character.
+func hasLoneSurrogate(src []byte) bool {
 	for i := bytes.IndexByte(src, '\\'); i >= 0; i = bytes.IndexByte(src, '\\') {
 		src = src[i:]
 		first := unitOf(src)
@@ -62,7 +62,7 @@ func hasHalf(src []byte) bool {
 	return false
 }
 
-// unitOf returns the unit of UTF-16 with whose escape the rest of valid JSON begins, or 0.
+// unitOf returns the UTF-16 code unit of the \u escape that src begins with, or 0.
 func unitOf(src []byte) rune {
 	if !bytes.HasPrefix(src, []byte(`\u`)) {
 		return 0
@@ -120,13 +120,13 @@ func prefix(name string) string {
 }
 
 // fromJSON reads what readJSON has returned; name is the path to it.
-func (t *Type) fromJSON(tree any, v reflect.Value, name string, left *room) error {
+func (t *Type) fromJSON(tree any, v reflect.Value, name string, left *budget) error {
 	if t.kind == kindPointer {
 		if tree == nil {
 			return nil
 		}
-		if !left.take(1, t.elem.size) {
-			return errNoRoom(name)
+		if !left.spend(1, t.elem.size) {
+			return errOverBudget(name)
 		}
 		v.Set(reflect.New(t.elem.goType))
 		return t.elem.fromJSON(tree, v.Elem(), name, left)
@@ -188,13 +188,13 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 	return nil
 }
 
-func (t *Type) fromList(list []any, v reflect.Value, name string, left *room) error {
+func (t *Type) fromList(list []any, v reflect.Value, name string, left *budget) error {
 	switch {
-	case t.kind == kindSlice && uint64(len(list))*uint64(t.elem.size) > strangeBytes:
+	case t.kind == kindSlice && uint64(len(list))*uint64(t.elem.size) > untrustedBytes:
 		return fmt.Errorf("%s: %d are too many: a list in JSON may take %d MiB of memory", cmp.Or(name, "the arguments"), len(list),
-			strangeBytes>>20)
-	case t.kind == kindSlice && !left.take(uint64(len(list)), t.elem.size):
-		return errNoRoom(name)
+			untrustedBytes>>20)
+	case t.kind == kindSlice && !left.spend(uint64(len(list)), t.elem.size):
+		return errOverBudget(name)
 	case t.kind == kindSlice:
 		v.Set(reflect.MakeSlice(t.goType, len(list), len(list)))
 	case t.kind != kindArray || len(list) != v.Len():
@@ -210,7 +210,7 @@ func (t *Type) fromList(list []any, v reflect.Value, name string, left *room) er
 }
 
 // fromObject reads the members in the order of their names, so that the first error is always the same one.
-func (t *Type) fromObject(object []Member, v reflect.Value, name string, left *room) error {
+func (t *Type) fromObject(object []Member, v reflect.Value, name string, left *budget) error {
 	switch t.kind {
 	case kindMap:
 		v.Set(reflect.MakeMap(t.goType))
@@ -258,9 +258,9 @@ func shortPath(name string) string {
 
 func errTwice(name string) error { return fmt.Errorf("%s is there 2 times: want it once", name) }
 
-func (t *Type) putEntry(key string, item any, v reflect.Value, name string, left *room) error {
-	if !left.take(1, t.entrySize()) {
-		return errNoRoom(name)
+func (t *Type) putEntry(key string, item any, v reflect.Value, name string, left *budget) error {
+	if !left.spend(1, t.entrySize()) {
+		return errOverBudget(name)
 	}
 	var k, elem reflect.Value
 	put := func() { v.SetMapIndex(k, elem) }

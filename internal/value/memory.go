@@ -32,7 +32,7 @@ func (t *Type) int(at unsafe.Pointer) int64 {
 	return *(*int64)(at)
 }
 
-// setInt reports whether the integer has room for n.
+// setInt stores n, and reports whether it fits.
 func (t *Type) setInt(at unsafe.Pointer, n int64) bool {
 	switch t.size {
 	case 1:

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// A shape says how many fields the structs of a type have, for a program that does not have the type: whether a value
-// fits another version of it depends on nothing else, because fields are only ever added. It is a text with one of these
-// for each part of a type:
+// Shape describes how many fields the structs of a type have, for programs that do not have the type. Fields are only
+// ever added, so nothing else decides whether a value fits another version of the type. The text has one of these for
+// each part of the type:
 //
 //	.        a value without parts
 //	[x]      a list or an array
 //	{kv}     a map with its keys and values
 //	*x       a pointer
 //	(x…)     a struct with its fields
-//	#n;      the struct that began n structs after the first one, again
+//	#n;      a reference to struct number n of this text, counted from 0
 func (t *Type) Shape() string { return t.shapeWith("") }
 
 // ExactShape is Shape with a + before each Sorted. A Sorted and a Go map can read each other's encoding, but write their
@@ -79,7 +79,7 @@ func (t *Type) isEndless() bool {
 	return false
 }
 
-// shape is a text of Shape taken apart.
+// shape is a parsed result of Shape.
 type shape struct {
 	form  byte // the first byte of the text
 	parts []*shape
@@ -129,8 +129,8 @@ func (p *shapeParser) parse() *shape {
 // ErrUnknownField says that a value has a field that a type with a shape does not have.
 var ErrUnknownField = errors.New("a field is not known there")
 
-// FitsShape checks that a program whose type has a shape can read an encoded value. What follows the shape in the text does
-// not count.
+// FitsShape checks that a program whose type has a shape can read an encoded value. Any text after the shape is
+// ignored.
 func FitsShape(encoded []byte, text string) error {
 	p := shapeParser{rest: text}
 	d := decoder{buffer: encoded}

@@ -6,7 +6,7 @@ import (
 	"unsafe"
 )
 
-// Sorted is a map with sorted keys, as package statemachine has one. It is encoded as a Go map is, in the order of its keys.
+// Sorted is a map with sorted keys, such as statemachine.Map. It is encoded as a Go map is, in the order of its keys.
 type Sorted interface {
 	// Types returns the type of the map itself, and those of its keys and elements.
 	Types() (of, key, elem reflect.Type)
@@ -14,17 +14,17 @@ type Sorted interface {
 	Clear()
 	// Each calls f for each entry with its key and its element, which are addressable, and valid until f returns.
 	Each(f func(key, elem reflect.Value))
-	// Entry returns variables for a key and an element, and what puts them into the map.
+	// Entry returns variables for a key and an element, and a function that puts them into the map.
 	Entry() (key, elem reflect.Value, put func())
 	// FreezeTo makes to, of the same type, a copy that stays as it is when the map changes.
 	FreezeTo(to Sorted)
 }
 
-// container is what has a Sorted in it.
+// container is a type that holds a Sorted.
 type container interface{ Stored() Sorted }
 
-// sortedTypes returns the types of the keys and elements if t is a Sorted. A struct that embeds one has its methods too, and is
-// none.
+// sortedTypes returns the types of the keys and elements if t is a Sorted. A struct that embeds one has its methods
+// too, but is not a Sorted.
 func sortedTypes(t reflect.Type) (key, elem reflect.Type) {
 	if !reflect.PointerTo(t).Implements(reflect.TypeFor[container]()) {
 		return nil, nil
@@ -41,7 +41,7 @@ func (t *Type) sorted(at unsafe.Pointer) Sorted { return t.pointer(at).(containe
 func (t *Type) encodeSorted(e *encoder, at unsafe.Pointer) {
 	s := t.sorted(at)
 	e.head(majorMap, uint64(s.Len()))
-	each, count := *e, 0 // what the function has moves to the heap, and e should not
+	each, count := *e, 0 // the closure's variables escape to the heap, and e should not
 	s.Each(func(key, elem reflect.Value) {
 		t.key.encode(&each, address(key))
 		t.elem.encode(&each, address(elem))
@@ -61,7 +61,7 @@ func (t *Type) decodeSorted(d *decoder, at unsafe.Pointer) {
 		return
 	}
 	count := d.expect(majorMap, t)
-	if d.items(count, t.entrySize()); d.err != nil || count == 0 {
+	if d.reserve(count, t.entrySize()); d.err != nil || count == 0 {
 		return
 	}
 	key, elem, put := s.Entry()
@@ -77,8 +77,8 @@ func (t *Type) treeOfSorted(v reflect.Value) any {
 	return t.mapOrSet(members)
 }
 
-// CanFreeze reports whether Freeze can copy values of the type: they consist of what cannot be changed in place, and of
-// Sorted whose elements do too.
+// CanFreeze reports whether Freeze can copy values of the type: they consist only of plain values (see isPlain), and of
+// Sorted maps with plain elements.
 func (t *Type) CanFreeze() bool {
 	switch t.kind {
 	case kindStruct:

@@ -21,9 +21,9 @@ type Member struct {
 // Set is a map to struct{} in what Tree returns: its keys.
 type Set []string
 
-// Tree returns v, which must be addressable, in a few types that every form for people can be made of: nil, bool,
-// int64, uint64, float64, string, []byte, []any, []Member and Set. Times, durations and what has a text of its own
-// are strings.
+// Tree returns v, which must be addressable, as a tree of a few basic types, from which every output format is made:
+// nil, bool, int64, uint64, float64, string, []byte, []any, []Member and Set. Times, durations and types with
+// MarshalText are strings.
 func (t *Type) Tree(v reflect.Value) any {
 	if t.isText && t.kind != kindTime {
 		text, err := v.Addr().Interface().(encoding.TextMarshaler).MarshalText()
@@ -63,7 +63,7 @@ func (t *Type) Tree(v reflect.Value) any {
 	return t.treeOfParts(v)
 }
 
-// Shortest returns a number of 32 bits as it was written, and not what is nearest to it in 32 bits.
+// Shortest converts a float32 value to the float64 with the same shortest decimal form: 0.1 stays 0.1.
 func Shortest(f float64) float64 {
 	f, _ = strconv.ParseFloat(strconv.FormatFloat(f, 'g', -1, 32), 64) // it has just been written
 	return f
@@ -140,7 +140,7 @@ func (t *Type) mapOrSet(entries []Member) any {
 	return keys
 }
 
-// addressable returns a copy of v that methods with a pointer can be called of.
+// addressable returns a copy of v on which pointer methods can be called.
 func addressable(v reflect.Value) reflect.Value {
 	c := reflect.New(v.Type()).Elem()
 	c.Set(v)
@@ -173,7 +173,7 @@ func AppendJSON(dst []byte, tree any) []byte {
 		if math.IsInf(v, 0) || math.IsNaN(v) { // JSON has no such numbers
 			return appendString(dst, strconv.FormatFloat(v, 'g', -1, 64))
 		}
-		number, _ := json.Marshal(v) // it has a form
+		number, _ := json.Marshal(v) // cannot fail
 		return append(dst, number...)
 	case json.Number: // of readJSON
 		return append(dst, v...)
@@ -211,6 +211,6 @@ func AppendJSON(dst []byte, tree any) []byte {
 }
 
 func appendString(dst []byte, s string) []byte {
-	quoted, _ := json.Marshal(s) // a string always has a form
+	quoted, _ := json.Marshal(s) // cannot fail
 	return append(dst, quoted...)
 }

@@ -45,7 +45,7 @@ type Type struct {
 	goType reflect.Type
 	size   uintptr // of a variable in memory
 	kind   kind
-	isText bool // has a form as text of its own, whatever kind says
+	isText bool // has MarshalText and UnmarshalText, whatever kind says
 	fields []field
 	key    *Type        // of a map
 	elem   *Type        // of a slice, an array, a map or a pointer
@@ -53,7 +53,7 @@ type Type struct {
 
 	blank    func() *blank // of kindBinary and kindText
 	core     *Type         // of kindBinary and kindText: see coreOf
-	hasBlank bool          // kindBinary or kindText, or a variable of the type has such parts in itself
+	hasBlank bool          // is kindBinary or kindText, or contains one directly in a struct or an array
 }
 
 type field struct {
@@ -63,8 +63,8 @@ type field struct {
 	name   string  // as people write it
 }
 
-// Of returns how values of a type are encoded. It refuses types of which something would be lost, with the
-// path to each place.
+// Of returns how values of a type are encoded. It refuses a type that cannot be encoded without loss, and names the
+// path to each offending part.
 func Of(t reflect.Type) (*Type, error) {
 	b := builder{known: map[reflect.Type]*Type{}}
 	result := b.of(t, t.String())
@@ -104,7 +104,7 @@ func (b *builder) of(t reflect.Type, path string) *Type {
 	result.blank = sync.OnceValue(result.newBlank) // lazy: package variables may not be initialized yet
 	b.known[t] = result
 	result.isText = hasText(t)
-	if embedded := borrowed(t); embedded != nil {
+	if embedded := promotedMarshaler(t); embedded != nil {
 		b.refuse(path, fmt.Sprintf("the methods of the embedded %v would write it alone: give that field a name", embedded))
 		return result
 	}
@@ -133,9 +133,9 @@ func hasText(t reflect.Type) bool {
 	return hasMethods[encoding.TextMarshaler, encoding.TextUnmarshaler](t)
 }
 
-// borrowed returns the type of an embedded field whose methods stand for a whole struct that has more fields, or nil.
-// Reflection does not tell methods that the struct has of its own from these, so it gets no benefit of the doubt.
-func borrowed(t reflect.Type) reflect.Type {
+// promotedMarshaler returns the type of an embedded field whose marshal methods would encode a whole struct that has
+// other fields too, or nil. Reflection cannot tell promoted methods from the struct's own, so both are refused.
+func promotedMarshaler(t reflect.Type) reflect.Type {
 	if t.Kind() != reflect.Struct || !hasBinary(t) && !hasText(t) {
 		return nil
 	}
@@ -149,7 +149,7 @@ func borrowed(t reflect.Type) reflect.Type {
 		case t.NumField() > 1:
 			return f.Type
 		default:
-			return borrowed(of)
+			return promotedMarshaler(of)
 		}
 	}
 	return nil
@@ -200,8 +200,9 @@ func (b *builder) compose(result *Type, t reflect.Type, path string) {
 	}
 }
 
-// unfitKey returns the part of a key because of which different keys could have one encoding, or none be found again:
-// a NaN equals nothing, and a pointer that is read nothing that is there. nil = there is none.
+// unfitKey returns the part that makes a type unusable as a map key, or nil. With such a part, different keys could
+// share an encoding, or a decoded key could not be found: a NaN equals nothing, and a decoded pointer equals no
+// existing one.
 func (t *Type) unfitKey() *Type {
 	switch t.kind {
 	case kindFloat32, kindFloat64, kindPointer, kindTime:
@@ -258,8 +259,8 @@ func lowerFirst(name string) string {
 	return strings.ToLower(name[:upper]) + name[upper:]
 }
 
-// HasForeign reports whether the type has parts that are written by methods of their own. What those write they may refuse
-// to read.
+// HasForeign reports whether the type has parts with their own marshal methods, which may refuse to read what they
+// wrote.
 func (t *Type) HasForeign() bool { return t.hasForeign(map[*Type]bool{}) }
 
 func (t *Type) hasForeign(seen map[*Type]bool) bool {

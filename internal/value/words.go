@@ -57,13 +57,14 @@ func (t *Type) Usage() string {
 
 func (t *Type) takesRest() bool { return t.kind == kindSlice && !t.isText }
 
-// ParseWords reads a value from words into v, which must be addressable and zero. Their number is within Words.
+// ParseWords reads a value from words into v, which must be addressable and zero. The number of words must be in the
+// range that Words returns.
 func (t *Type) ParseWords(words [][]byte, v reflect.Value) error {
 	size := 0
 	for _, word := range words {
 		size += len(word) + 1
 	}
-	left := roomFor(size)
+	left := budgetFor(size)
 	if t.kind != kindStruct {
 		return t.parseRest(words, v, t.goType.String(), &left)
 	}
@@ -84,12 +85,12 @@ func (t *Type) ParseWords(words [][]byte, v reflect.Value) error {
 }
 
 // parseRest reads the words that are left for the last part of a value.
-func (t *Type) parseRest(words [][]byte, v reflect.Value, name string, left *room) error {
+func (t *Type) parseRest(words [][]byte, v reflect.Value, name string, left *budget) error {
 	if !t.takesRest() {
 		return t.parseWord(words[0], v, name, left)
 	}
-	if !left.take(uint64(len(words)), t.elem.size) {
-		return errNoRoom(name)
+	if !left.spend(uint64(len(words)), t.elem.size) {
+		return errOverBudget(name)
 	}
 	v.Set(reflect.MakeSlice(t.goType, len(words), len(words)))
 	for i, word := range words {
@@ -100,13 +101,13 @@ func (t *Type) parseRest(words [][]byte, v reflect.Value, name string, left *roo
 	return nil
 }
 
-// parseWord reads a value from one word. What has no form as a word is JSON.
-func (t *Type) parseWord(word []byte, v reflect.Value, name string, left *room) error {
+// parseWord reads a value from one word. A composite value is written as JSON.
+func (t *Type) parseWord(word []byte, v reflect.Value, name string, left *budget) error {
 	var err error
 	switch {
 	case t.kind == kindPointer:
-		if !left.take(1, t.elem.size) {
-			return errNoRoom(name)
+		if !left.spend(1, t.elem.size) {
+			return errOverBudget(name)
 		}
 		v.Set(reflect.New(t.elem.goType))
 		return t.elem.parseWord(word, v.Elem(), name, left)
@@ -128,7 +129,7 @@ func (t *Type) isScalar() bool {
 	return t.isText || t.kind <= kindString || t.kind == kindTime || t.kind == kindDuration
 }
 
-// echoBytes bounds what of a caller's own text an error shows.
+// echoBytes bounds how much of the caller's input an error quotes.
 const echoBytes = 64
 
 // notA is the error for a text that is not a value of the type. Without a name, the text stands for all the arguments.
@@ -208,8 +209,8 @@ func (t *Type) parseText(text string, v reflect.Value) error {
 	return nil
 }
 
-// ParseFields reads the fields of a struct from words by their names, in any case, into v, which must be addressable and
-// zero. A value that is no struct is the only one there, under any name.
+// ParseFields reads the fields of a struct from words by their names, in any case, into v, which must be addressable
+// and zero. For any other type, fields has one entry, under any name.
 func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 	if t.kind != kindStruct && len(fields) > 1 {
 		return fmt.Errorf("%d values: want one", len(fields))
@@ -220,7 +221,7 @@ func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 			size += len(word) + 1
 		}
 	}
-	left := roomFor(size)
+	left := budgetFor(size)
 	var taken []*field
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		f, name := t.fieldOf(key), shown(key)
