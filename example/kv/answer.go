@@ -36,7 +36,7 @@ type answer struct {
 	bytes int
 }
 
-// add adds a text. It returns false if the answer has become too large, and there is no use in more.
+// add adds a text. It returns false if the answer has become too large, and the caller should stop.
 func (a *answer) add(text string) bool {
 	a.bytes += len(text)
 	a.items = append(a.items, text)
@@ -54,8 +54,8 @@ func (a *answer) addNull() { a.items = append(a.items, nil) }
 
 func (a *answer) isFine() bool { return a.bytes <= answerBytesMax && len(a.items) <= answerItemsMax }
 
-// popped returns an error if the items are too much to be removed.
-func (a *answer) popped() error {
+// checkPopped returns an error if the items exceed what one command may remove.
+func (a *answer) checkPopped() error {
 	if a.bytes > poppedBytesMax || len(a.items) > poppedItemsMax {
 		return errPopped
 	}

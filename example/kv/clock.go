@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// clock estimates replicated time for reads. Commands carry their time; a read between two commands continues from
-// the last one with the monotonic clock, so the wall clock does not matter. The estimate is never ahead of the time
-// that the leader gives the next command, so a key that has expired for a read has also expired for every later
-// command, but for moments when the leader changes. It lags by the time that commands take to reach this node.
+// clock estimates replicated time for reads. Commands carry their time; a read between two commands continues from the
+// last one with the monotonic clock, so the wall clock does not matter. The estimate is never ahead of the time that
+// the leader gives the next command, so a key that has expired for a read has also expired for every later command,
+// except briefly when the leader changes. It lags by the time that commands take to reach this node.
 //
 // Times are in microseconds since 1970.
 type clock struct {
-	elapsed func() time.Duration // since some moment
-	begun   int64                // replicated time at that moment, at least
+	elapsed func() time.Duration // monotonic time since the clock was made
+	begun   int64                // a lower bound of the replicated time when elapsed was 0
 	last    int64                // time of the last command, a part of the state
 }
 

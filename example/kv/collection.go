@@ -46,7 +46,7 @@ func newCollection(k kind) collection {
 // collection, so a command copies it before the first change.
 type held struct {
 	collection
-	freezes uint64 // of the store at that moment
+	freezes uint64 // store.freezes when the collection was made or copied
 }
 
 // find returns the collection of a key for reading: an empty one if there is no such key.
@@ -103,7 +103,7 @@ func (r *request) replace(key string, c collection) {
 	}
 }
 
-// sizeOf is HLEN and its like.
+// sizeOf is HLEN and similar commands.
 func sizeOf[C collection](r *request) (any, error) {
 	c, err := find[C](r, r.Arg(0))
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// command is one that the store carries out.
+// command is a Redis command that the store implements.
 type command struct {
 	name   string
 	syntax string // its arguments, as people read them
@@ -85,8 +85,8 @@ func (c *command) spec() server.CommandSpec {
 	return spec.Later()
 }
 
-// keys returns which arguments are keys, as package server wants it. Redis does not tell it of commands that begin
-// with a number of keys either.
+// keys returns which arguments are keys, as package server wants it. Like Redis, it names none for commands that begin
+// with a key count.
 func (c *command) keys() (first, last, step int) {
 	begins := func(with string) bool { return strings.HasPrefix(c.syntax, with) }
 	switch {

@@ -59,7 +59,7 @@ func (r *request) expire(key string, at int64) {
 	r.expires.set(key, at)
 }
 
-// expireIn is EXPIRE and its like.
+// expireIn is EXPIRE and similar commands.
 func expireIn(unit timeUnit) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		isWanted, err := r.expiryCondition()
@@ -132,7 +132,7 @@ func persist(r *request) (any, error) {
 	return oneIf(r.expires.clear(r.Arg(0))), nil
 }
 
-// timeLeft is TTL and its like: -2 if there is no such key, -1 if it does not expire.
+// timeLeft is TTL and similar commands: -2 if there is no such key, -1 if it does not expire.
 func timeLeft(unit timeUnit) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		if _, exists := r.lookup(r.Arg(0)); !exists {

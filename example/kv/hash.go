@@ -26,7 +26,7 @@ func (h *hash) set(field, text string) {
 
 func (h *hash) remove(field string) {
 	if _, ok := h.fields.Delete(field); ok {
-		h.noteRemoved()
+		h.countRemoval()
 	}
 }
 

@@ -2,14 +2,14 @@ package main
 
 // history counts what has happened to a collection.
 type history struct {
-	made    uint64 // how many collections the store had made by then: no two have the same
+	made    uint64 // the collection's serial number in the store
 	changes uint64 // how many elements were added, replaced or removed, for WATCH
 	removed uint64 // how many were removed, for the cursors of its scans
 }
 
 func (h *history) past() *history { return h }
 
-func (h *history) noteRemoved() {
+func (h *history) countRemoval() {
 	h.changes++
 	h.removed++
 }

@@ -16,7 +16,8 @@ func (*list) empty() collection { return new(list) }
 
 func (l *list) copy() collection { return &list{l.history, *l.items.Copy()} }
 
-// gap is the distance between the positions of elements that were pushed. At 100,000 a second they last for 40 years.
+// gap is the distance between the positions of elements that were pushed. At 100,000 pushes a second the positions last
+// for 40 years.
 const gap = 1 << 16
 
 // end is one of the two ends of a list.
@@ -39,7 +40,7 @@ func (l *list) push(at end, text string) {
 }
 
 func (l *list) pop(at end) (text string, ok bool) {
-	l.noteRemoved()
+	l.countRemoval()
 	if at == right {
 		_, text, ok = l.items.PopMax()
 		return text, ok
@@ -88,7 +89,7 @@ func (l *list) insert(i int, text string) {
 // movedMax is how many elements an insert may move before new gaps are worth their time.
 const movedMax = 1000
 
-// rebuild keeps the elements from one to before another, with gaps between all of them.
+// rebuild keeps the elements [from, to), with gaps between all of them.
 func (l *list) rebuild(from, to int) {
 	var kept list
 	l.each(from, to, func(_ int, text string) bool {
@@ -98,7 +99,7 @@ func (l *list) rebuild(from, to int) {
 	l.items = kept.items
 }
 
-// each calls f for the elements from one to before another, until it returns false.
+// each calls f for the elements [from, to), until it returns false.
 func (l *list) each(from, to int, f func(i int, text string) bool) {
 	first, _, ok := l.items.GetAt(from)
 	if !ok || from >= to {
@@ -111,11 +112,11 @@ func (l *list) each(from, to int, f func(i int, text string) bool) {
 	})
 }
 
-// trim keeps the elements from one to before another.
+// trim keeps the elements [from, to).
 func (l *list) trim(from, to int) {
 	if to-from < l.size()/2 {
 		l.rebuild(from, to)
-		l.noteRemoved()
+		l.countRemoval()
 		return
 	}
 	for range l.size() - to {

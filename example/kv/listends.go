@@ -70,7 +70,7 @@ func (r *request) popItems(key string, l *list, at end, count int64) (any, error
 			break
 		}
 	}
-	if err := all.popped(); err != nil {
+	if err := all.checkPopped(); err != nil {
 		return nil, err
 	}
 	for range popped {

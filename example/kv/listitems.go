@@ -24,7 +24,7 @@ var listCommands = []command{
 	read("lpos key element [RANK rank] [COUNT count] [MAXLEN length]", findItem),
 }
 
-// item resolves an argument that is an index into a list of so many elements. ok is false if it is out of range.
+// item resolves an argument that is an index into a list of the given size. ok is false if it is out of range.
 func (r *request) item(arg, size int) (i int, ok bool, err error) {
 	n, ok := parseInteger(r.Arg(arg))
 	if !ok {
@@ -96,7 +96,7 @@ func trimList(r *request) (any, error) {
 	return done, nil
 }
 
-// insertItem puts an element before or after the first one that is equal to another.
+// insertItem is LINSERT: it inserts an element before or after the first one that equals the pivot.
 func insertItem(r *request) (any, error) {
 	after := 0
 	switch strings.ToLower(r.Arg(1)) {
@@ -124,7 +124,7 @@ func insertItem(r *request) (any, error) {
 	return l.size(), nil
 }
 
-// removeItems removes the first elements that are equal to a text, the last ones, or all.
+// removeItems is LREM: it removes the first, the last or all elements that equal a text.
 func removeItems(r *request) (any, error) {
 	count, ok := parseInteger(r.Arg(1))
 	if !ok {
@@ -150,7 +150,7 @@ func removeItems(r *request) (any, error) {
 	}
 	for _, place := range places {
 		l.items.Delete(place)
-		l.noteRemoved()
+		l.countRemoval()
 	}
 	r.keep(r.Arg(0), l)
 	return len(places), nil

@@ -14,8 +14,7 @@ var (
 	errInfinite   = errors.New("increment would produce NaN or Infinity")
 )
 
-// parseInteger takes only the one way in which an integer is printed: like Redis it refuses
-// "+1", "01" and " 1".
+// parseInteger accepts only the canonical form of an integer: like Redis it refuses "+1", "01" and " 1".
 func parseInteger(s string) (int64, bool) {
 	n, err := strconv.ParseInt(s, 10, 64)
 	return n, err == nil && strconv.FormatInt(n, 10) == s
@@ -39,7 +38,8 @@ func (r *request) indexes(i int) (first, last int64, err error) {
 	return first, last, nil
 }
 
-// between returns the part from a first to a last element of so many: negative ones count from the end.
+// between converts inclusive indexes, where negative ones count from the end, into the range [from, to) of size
+// elements.
 func between(first, last int64, size int) (from, to int) {
 	n := int64(size)
 	if first < 0 {
@@ -65,8 +65,8 @@ func parseFloat(s string) (float64, bool) {
 	return f, err == nil && !math.IsNaN(f)
 }
 
-// longBits is the precision in which INCRBYFLOAT and HINCRBYFLOAT add, like Redis on most machines: so 0.1 and 0.2
-// are 0.3.
+// longBits is the precision in which INCRBYFLOAT and HINCRBYFLOAT add, like Redis on most machines: so 0.1 + 0.2 is
+// 0.3.
 const longBits = 64
 
 // addFloats adds two numbers in decimal and prints the sum with at most 17 digits after the point.

@@ -28,7 +28,7 @@ func (r *request) newPick(option string) (p pick, err error) {
 	return pick{count: count, with: r.Len() == 3}, nil
 }
 
-// from answers with elements of a collection of so many. add appends element i.
+// from answers with elements of a collection of the given size. add appends element i.
 func (p pick) from(r *request, size int, add func(all *answer, i int)) (any, error) {
 	if p.count < -answerItemsMax && size > 0 {
 		return nil, errTooMuch
@@ -56,7 +56,7 @@ func (p pick) from(r *request, size int, add func(all *answer, i int)) (any, err
 	return all.items[0], nil
 }
 
-// sample returns so many different random numbers below size, or all of them.
+// sample returns count different random numbers below size, or all of them.
 func (r *request) sample(size int, count int64) []int {
 	all := make([]int, 0, min(int64(size), count))
 	if int64(size) <= count {

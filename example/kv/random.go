@@ -2,8 +2,8 @@ package main
 
 import "math/bits"
 
-// below returns a random number from 0 to n-1. For a command that changes the state it is made of replicated data
-// alone, so that all nodes draw the same.
+// below returns a random number from 0 to n-1. In a write it derives only from replicated data, so that all nodes draw
+// the same number.
 func (r *request) below(n int) int {
 	number := &r.drawn
 	if r.isRead {

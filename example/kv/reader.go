@@ -36,7 +36,7 @@ func (r *reader) number() uint64 {
 	return n
 }
 
-// longNumber reads a number, and tells whether it is as short as it can be.
+// longNumber reads a number, and reports whether it has the shortest encoding.
 func (r *reader) longNumber() (n uint64, isShort bool) {
 	last := &lastByte{ByteReader: r}
 	n, err := binary.ReadUvarint(last)
@@ -58,7 +58,7 @@ func (l *lastByte) ReadByte() (b byte, err error) {
 	return l.b, err
 }
 
-// text takes memory as the bytes arrive, not as the length promises.
+// text reads a string. It allocates as the bytes arrive, and does not trust the length.
 func (r *reader) text() string {
 	length := r.number()
 	if r.err != nil {

@@ -10,13 +10,13 @@ type removals struct {
 
 const (
 	periodMicros = 10 * 60 * 1e6
-	countBits    = 26 // of what a cursor has of the count: more than a hundred thousand a second
+	countBits    = 26 // bits of a cursor for the count: enough for over 100,000 removals a second
 	countMax     = 1<<countBits - 1
-	periodBits   = stampBits - countBits // of what it has of the period: some days
+	periodBits   = stampBits - countBits // bits for the period: enough for more than a day
 )
 
-// note takes the time of a command, in microseconds since 1970.
-func (r *removals) note(micros int64) {
+// advance moves to the period of a command's time, given in microseconds since 1970.
+func (r *removals) advance(micros int64) {
 	switch passed := micros/periodMicros - r.period; {
 	case passed == 1:
 		r.before, r.current = r.current, 0
@@ -26,7 +26,7 @@ func (r *removals) note(micros int64) {
 	r.period = micros / periodMicros
 }
 
-// stamp returns what a cursor has to tell since.
+// stamp returns the current period and count, which a cursor later passes to since.
 func (r *removals) stamp() uint64 {
 	return uint64(r.period)%(1<<periodBits)<<countBits | min(r.current, countMax)
 }

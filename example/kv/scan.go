@@ -23,7 +23,7 @@ const (
 	pageBytesMax = 4 << 20
 )
 
-// scan is one call of SCAN or its like.
+// scan is one call of SCAN or a similar command.
 type scan struct {
 	cursor  uint64
 	count   int
@@ -98,7 +98,7 @@ func (s *scan) page(of scanned) any {
 	return []any{strconv.FormatUint(next, 10), page.items}
 }
 
-// scanCollection is HSCAN and its like.
+// scanCollection is HSCAN and similar commands.
 func scanCollection[C collection](r *request, scannedOf func(C, *scan) scanned) (any, error) {
 	s, err := r.newScan(1)
 	if err != nil {

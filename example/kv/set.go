@@ -33,7 +33,7 @@ func (s *memberSet) remove(member string) bool {
 		return false
 	}
 	s.members.Delete(member)
-	s.noteRemoved()
+	s.countRemoval()
 	return true
 }
 
@@ -114,7 +114,7 @@ func popMembers(r *request) (any, error) {
 		member, _ := s.members.GetAt(i)
 		popped.add(member)
 	}
-	if err := popped.popped(); err != nil {
+	if err := popped.checkPopped(); err != nil {
 		return nil, err
 	}
 	for _, member := range popped.items {

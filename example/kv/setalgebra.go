@@ -22,7 +22,7 @@ var setAlgebraCommands = []command{
 	write("sdiffstore destination key...", storeCombined(difference)),
 }
 
-// sets returns the sets of the arguments from one to before another.
+// sets returns the sets that the arguments [from, to) name.
 func (r *request) sets(from, to int) (sets []*memberSet, err error) {
 	for i := from; i < to; i++ {
 		s, err := find[*memberSet](r, r.Arg(i))

@@ -12,7 +12,7 @@ const setWithOptions = "set.options"
 type options struct {
 	ifNew, ifThere, get, keep, persist bool
 
-	unit timeUnit // of time; none = the key does not get one
+	unit timeUnit // unit of time; zero = no expiry is given
 	time string
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// A snapshot has all keys in their order with their values, and then what else there is to know:
+// A snapshot has all keys in their order with their values, followed by the rest of the state:
 //
 //	+------+-------+--------+-- - --+--------+-- - - --+--- - -+------+
 //	| more | count | length |  key  | length |  value  |  ...  | rest |
@@ -24,10 +24,10 @@ import (
 //
 // Equal states give equal snapshots.
 //
-// The snapshots of the first release end with the last value. During an upgrade its program also has to read those of
-// this one. It ignores what follows the values, and it refuses "more" as a count that is not true. Count has a
-// redundant zero byte here, which the first release accepts, and from which this program knows that the rest has to
-// follow.
+// The snapshots of the first release end with the last value. During an upgrade that release must also read the
+// snapshots of this one. It ignores what follows the values, and it rejects "more" as an impossible count. This release
+// writes count with a redundant zero byte, which the first release accepts, and which tells this release that the rest
+// must follow.
 const (
 	moreFollows    = math.MaxUint64
 	snapshotFormat = 1
@@ -98,7 +98,7 @@ func (s *store) readRest(in *reader) {
 		in.fail(fmt.Errorf("format %d, this program reads %d", format, snapshotFormat))
 	}
 	s.clock.restart(int64(in.number()))
-	s.removed.note(s.clock.last)
+	s.removed.advance(s.clock.last)
 	s.removed.current, s.removed.before = in.number(), in.number()
 	s.drawn, s.made = in.number(), in.number()
 	s.expires.read(in)

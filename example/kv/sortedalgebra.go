@@ -42,7 +42,7 @@ func (o *operand) score(member string) (float64, bool) {
 	} else {
 		score, exists = o.sorted.scores.Get(member)
 	}
-	return float64(score * o.weight), exists // rounded here: some processors would add to it without that
+	return float64(score * o.weight), exists // the conversion forces rounding: some CPUs would fuse this with a later addition
 }
 
 // each calls f for all members, until it returns false.
@@ -112,7 +112,7 @@ func (r *request) operands(i int) (all []operand, next int, err error) {
 	return all, next, nil
 }
 
-// combination reads the arguments of ZUNION and its like, from the number of keys on.
+// combination reads the arguments of ZUNION and similar commands, from the number of keys on.
 func (r *request) combination(i int) (c combination, err error) {
 	c.aggregate = aggregates["sum"]
 	if c.operands, i, err = r.operands(i); err != nil {

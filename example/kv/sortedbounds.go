@@ -20,11 +20,11 @@ const (
 	byText // of the members; all have to have the same score
 )
 
-// parts finds a range in a sorted set.
-type parts func(*sortedSet) ranks
+// rangeFinder finds a range in a sorted set.
+type rangeFinder func(*sortedSet) ranks
 
 // bounds reads two bounds.
-func (by order) bounds(low, high string) (parts, error) {
+func (by order) bounds(low, high string) (rangeFinder, error) {
 	switch by {
 	case byScore:
 		return scoreBounds(low, high)
@@ -43,7 +43,7 @@ func (by order) bounds(low, high string) (parts, error) {
 }
 
 // scoreBounds parses bounds that are scores. A ( in front excludes the score itself.
-func scoreBounds(low, high string) (parts, error) {
+func scoreBounds(low, high string) (rangeFinder, error) {
 	low, isLowOut := strings.CutPrefix(low, "(")
 	high, isHighOut := strings.CutPrefix(high, "(")
 	lowest, isLow := parseFloat(cmp.Or(low, "0")) // as Redis takes it
@@ -60,7 +60,7 @@ func scoreBounds(low, high string) (parts, error) {
 }
 
 // textBounds parses bounds that are members: [ in front includes the member, ( excludes it, and - and + are the ends.
-func textBounds(low, high string) (parts, error) {
+func textBounds(low, high string) (rangeFinder, error) {
 	isBeforeLow, isLow := textBound(low, false)
 	isBeforeHigh, isHigh := textBound(high, true)
 	if !isLow || !isHigh {

@@ -36,7 +36,7 @@ func (r *request) popScored(key string, s *sortedSet, isHighest bool, count int6
 		part = ranks{s.size() - part.to, s.size()}
 	}
 	s.each(part, isHighest, func(e scored) bool { return popped.addScored(e, true) })
-	if err := popped.popped(); err != nil {
+	if err := popped.checkPopped(); err != nil {
 		return popped, err
 	}
 	for i := 0; i < len(popped.items); i += 2 {

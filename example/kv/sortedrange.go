@@ -28,12 +28,12 @@ var sortedRangeCommands = []command{
 
 // selection is the members that a command selects from a sorted set, and their order.
 type selection struct {
-	isFree        bool // the arguments may choose what follows
+	isFree        bool // the arguments may choose by and isReversed, as in ZRANGE
 	by            order
 	isReversed    bool
 	withScores    bool
 	offset, count int64 // of LIMIT; a negative count is all
-	parts         parts
+	parts         rangeFinder
 }
 
 var anyOrder = selection{isFree: true}
@@ -99,7 +99,7 @@ func (s *selection) each(of *sortedSet, f func(scored) bool) {
 	of.each(part, s.isReversed, f)
 }
 
-// getRanked is ZRANGE and its like.
+// getRanked is ZRANGE and similar commands.
 func getRanked(kind selection) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		wanted, err := r.selection(kind, 1)

@@ -56,7 +56,7 @@ func (s *sortedSet) remove(member string) bool {
 	score, exists := s.scores.Delete(member)
 	if exists {
 		s.order.Delete(scored{score, member})
-		s.noteRemoved()
+		s.countRemoval()
 	}
 	return exists
 }
@@ -72,7 +72,7 @@ func (s *sortedSet) rankOf(isBefore func(scored) bool) int {
 	return sort.Search(s.size(), func(i int) bool { return !isBefore(s.at(i)) })
 }
 
-// ranks is a range of a sorted set: the members from one rank to before another.
+// ranks is a range of a sorted set: the members with ranks [from, to).
 type ranks struct{ from, to int }
 
 func (r ranks) size() int { return max(0, r.to-r.from) }

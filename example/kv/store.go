@@ -12,21 +12,21 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// store is the state machine: keys and their values. A copy of its trees costs nothing until one of the two is
-// changed, so snapshots are written while commands go on.
+// store is the state machine: keys and their values. Its trees are copy-on-write, so snapshots can be written while
+// commands are applied.
 type store struct {
 	values  btree.Map[string, string] // of all keys; empty for a key whose value is in others
 	others  btree.Map[string, held]   // the hashes, lists, sets and sorted sets
 	expires deadlines
 
 	removed removals
-	drawn   uint64    // how many random numbers were, for SPOP
-	made    uint64    // how many collections were
+	drawn   uint64    // random numbers drawn so far, for SPOP
+	made    uint64    // collections created so far
 	freezes uint64    // how often this replica has frozen the state
-	overdue time.Time // what NextWake has said, if Wake was not done by then
+	overdue time.Time // the due time, while Wake has left expired keys; else zero
 
 	clock    clock
-	requests *sync.Pool // of *request: most commands take less time than to make one
+	requests *sync.Pool // of *request: allocating one takes longer than most commands
 }
 
 var (
@@ -42,7 +42,7 @@ func newStore() *store {
 
 // Apply executes a command that changes the state.
 func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
-	s.note(meta.Time)
+	s.setTime(meta.Time)
 	command := commands[c.Name()]
 	if command == nil || command.isRead {
 		return nil, fmt.Errorf("%s is not a write", c.Name())
@@ -54,10 +54,10 @@ func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 	return answer, err
 }
 
-// note takes the time of a command.
-func (s *store) note(t time.Time) {
+// setTime records the time of a command.
+func (s *store) setTime(t time.Time) {
 	s.clock.last = t.UnixMicro()
-	s.removed.note(s.clock.last)
+	s.removed.advance(s.clock.last)
 }
 
 // Query answers a command that only reads.
@@ -82,7 +82,7 @@ func (s *store) run(c *command, what request) (any, error) {
 	return answer, err
 }
 
-// Freeze returns what writes the state as it is now.
+// Freeze returns a function that writes the state as it is now.
 func (s *store) Freeze() func(io.Writer) error {
 	frozen := store{values: *s.values.Copy(), others: *s.others.Copy(), expires: s.expires.copy(),
 		removed: s.removed, drawn: s.drawn, made: s.made, clock: s.clock}

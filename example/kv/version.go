@@ -9,15 +9,15 @@ import (
 
 var _ statemachine.Versioner = (*store)(nil)
 
-// Version returns another number when a value or its expiry has changed. A string that is as it was before has the number that it
-// had. Collections count their changes, so that they need not be read.
+// Version returns a number that changes when a key's value or expiry does. A string that returns to an earlier value
+// gets its earlier number. Collections count their changes, so that they need not be hashed.
 func (s *store) Version(key string) uint64 {
 	text, exists := s.values.Get(key)
 	if !exists {
 		return 0
 	}
 	sum := fnv.New64a()
-	_, _ = io.WriteString(sum, text) // a hash takes everything
+	_, _ = io.WriteString(sum, text) // cannot fail
 	version := mix(sum.Sum64())
 	if h, ok := s.others.Get(key); ok {
 		version = mix(version + h.past().made)

@@ -24,7 +24,7 @@ func (s *store) NextWake() time.Time {
 
 // Wake removes the keys that have expired, without any client.
 func (s *store) Wake(meta statemachine.Meta) {
-	s.note(meta.Time)
+	s.setTime(meta.Time)
 	s.clock.follow()
 	due := s.NextWake()
 	s.overdue = time.Time{}

@@ -1,4 +1,4 @@
-// Lock is a service of locks that end by themselves, with tokens that keep out owners who come too late.
+// Lock is a service of expiring locks, with fencing tokens that keep out owners whose lease has ended.
 package main
 
 import (

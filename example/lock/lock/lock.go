@@ -1,4 +1,4 @@
-// Package lock has locks that end by themselves: who holds one and dies does not keep it. The service and the programs that
+// Package lock has locks that expire, so an owner that dies does not keep its lock. The service and the programs that
 // call it share the package.
 package lock
 
@@ -20,8 +20,8 @@ type State struct {
 type Lease struct {
 	Owner string
 	Until time.Time
-	// Token grows with each lease. Give it to what the lock protects, which refuses a smaller one than it has seen: an owner
-	// that was stopped for long may not know yet that its lease has ended.
+	// Token grows with each lease. Pass it to the resource that the lock protects, which should refuse a token smaller
+	// than one it has seen: an owner that was paused may not know that its lease has ended.
 	Token uint64
 }
 
@@ -34,7 +34,7 @@ type AcquireArgs struct {
 	For         time.Duration
 }
 
-// Validate refuses what makes no sense before it enters the log.
+// Validate refuses invalid arguments before they enter the log.
 func (a AcquireArgs) Validate() error {
 	if a.Name == "" || a.Owner == "" || a.For < 0 {
 		return errors.New("want a name, an owner and a time")
@@ -45,7 +45,7 @@ func (a AcquireArgs) Validate() error {
 // ErrHeld is the answer when somebody else holds the lock. The lease that comes with it tells who, and until when.
 var ErrHeld = statemachine.NewError("HELD", "somebody else holds the lock")
 
-// acquire takes a lock, or makes the lease of its owner longer.
+// acquire takes a lock, or renews the lease of its owner.
 func (s *State) acquire(m statemachine.Meta, a AcquireArgs) (Lease, error) {
 	lease, isHeld := s.Held.Get(a.Name)
 	if isHeld && lease.Owner != a.Owner {

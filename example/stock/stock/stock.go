@@ -32,7 +32,7 @@ func move(tx *bbolt.Tx, _ statemachine.Meta, c Change) (left int64, err error) {
 	items, item := tx.Bucket([]byte(Bucket)), []byte(c.Item)
 	has, _ := binary.Varint(items.Get(item))
 	if has+c.Count < 0 {
-		return has, ErrShort // before anything is written: an error takes nothing back
+		return has, ErrShort // before anything is written: an error does not undo writes
 	}
 	return has + c.Count, items.Put(item, binary.AppendVarint(nil, has+c.Count))
 }
@@ -42,7 +42,7 @@ func count(tx *bbolt.Tx, item string) (int64, error) {
 	return n, nil
 }
 
-// total looks at every item. Commands go on meanwhile.
+// total reads every item. Commands are applied meanwhile.
 func total(tx *bbolt.Tx, _ struct{}) (sum int64, err error) {
 	err = tx.Bucket([]byte(Bucket)).ForEach(func(_, value []byte) error {
 		n, _ := binary.Varint(value)
