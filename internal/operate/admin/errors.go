@@ -22,7 +22,7 @@ const (
 	KindStopping   = "stopping"   // this node shuts down; ask another
 	KindOther      = "other"      // see the message
 	KindTimeout    = "timeout"    // not finished in time
-	KindForbidden  = "forbidden"  // not allowed from this origin or on this connection
+	KindForbidden  = "forbidden"  // sent by a web page, or without an operator's certificate
 	KindDenied     = "denied"     // the token or password is missing, wrong or not sufficient
 )
 

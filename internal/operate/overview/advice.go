@@ -44,7 +44,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		if Majority(m, ofVoters(m, answers)) != nil {
 			list = append(list, Advice{Text: fmt.Sprintf("No majority: nothing can be changed without %d of the voters %s. Now "+
 				"%s.", len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)})
-			rows = slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.noTLS }) // the others are not to be replaced
+			rows = slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.cause != causeTLS }) // the others are not to be replaced
 		} else if current == severalGenerations {
 			list = append(list, Advice{Text: "No leader serves, because the members have data of several generations, and these do " +
 				"not talk to each other. Stop them, put their data directories aside, and restore all of them from the same backup: see " +
@@ -127,9 +127,9 @@ func ofVoters(m *admin.Membership, answers []Answer) (voters []Answer) {
 	return voters
 }
 
-// isSilent reports whether nothing at all responds at the member's address.
+// isSilent reports whether the member gives no sign that it runs.
 func (r *Row) isSilent() bool {
-	return r.Role == RoleUnreachable && !r.denies && !r.foreign && !r.noTLS && !r.starts
+	return r.Role == RoleUnreachable && r.cause == causeSilent
 }
 
 // advice says what to do about one member; nil = nothing. If the membership is not known, a silent node may be a
@@ -138,13 +138,13 @@ func (r *Row) advice(ask string, known bool, current string) *Advice {
 	switch {
 	case r.Healthy, r.ID == 0:
 		return nil
-	case r.denies:
+	case r.cause == causeDenied:
 		return &Advice{Text: fmt.Sprintf("Member %d runs, and does not tell whoever asks how it is: show it a token or a "+
 			"certificate that it takes (docs/security.md).", r.ID)}
-	case r.foreign:
+	case r.cause == causeOtherCluster:
 		return &Advice{Text: fmt.Sprintf("At the address of member %d there is a node of another cluster: check the "+
 			"cluster id and the addresses in the cluster file.", r.ID)}
-	case r.noTLS:
+	case r.cause == causeTLS:
 		return &Advice{Text: fmt.Sprintf("Member %d runs, and TLS with it fails: check [tls] in the cluster file and the "+
 			"certificates of both sides (docs/security.md). `connect cert --renew` replaces those that have expired.", r.ID)}
 	case r.isSilent() && !known:

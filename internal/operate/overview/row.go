@@ -42,16 +42,40 @@ type Row struct {
 	member bool // counts for the health of the cluster
 	serves bool // leads the group, whatever is wrong with others
 	full   bool // its log has no room
-	denies bool // runs, but denies access to its status
-	// foreign: a node of another cluster answers at the address of the member.
-	foreign bool
+	// cause says why there is no status, if Role is RoleUnreachable.
+	cause cause
 	// namesake: the node does not serve because its cluster file names another cluster with the same id.
 	namesake bool
-	noTLS    bool // runs, and TLS with it fails
-	starts   bool // runs, and still reads its data
 	lostLog  bool // has lost its log of the group, and does not vote yet
 	// needsReplace: has lost its log, and only an operator gets it admitted.
 	needsReplace bool
+}
+
+// cause is the reason why a member has given no status.
+type cause uint8
+
+const (
+	causeSilent       cause = iota // nothing answers, or another member of this cluster does
+	causeDenied                    // the node denies access to its status
+	causeOtherCluster              // a node of another cluster answers at the address
+	causeTLS                       // the TLS handshake fails
+	causeStarting                  // the node is still reading its data
+)
+
+func causeOf(a *Answer) cause {
+	if e, ok := errors.AsType[*admin.Error](a.Err); ok && (e.Kind == admin.KindDenied || e.Kind == admin.KindForbidden) {
+		return causeDenied
+	}
+	if e, ok := errors.AsType[*StrangerError](a.Err); ok && e.ID == 0 {
+		return causeOtherCluster
+	}
+	if _, ok := errors.AsType[*TLSError](a.Err); ok {
+		return causeTLS
+	}
+	if a.isStarting() {
+		return causeStarting
+	}
+	return causeSilent
 }
 
 // The roles of members on which the group does not run. The others are states of the node, or those of admin.Group.
@@ -106,12 +130,7 @@ func displaced(membership *admin.Membership, rows []Row) (missing []Row) {
 func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	r := Row{ID: a.Member.ID, Admin: a.Member.Admin}
 	if a.Err != nil {
-		r.Role, r.Error, r.starts = RoleUnreachable, a.Err.Error(), a.isStarting()
-		e, ok := errors.AsType[*admin.Error](a.Err)
-		r.denies = ok && (e.Kind == admin.KindDenied || e.Kind == admin.KindForbidden)
-		stranger, ok := errors.AsType[*StrangerError](a.Err)
-		r.foreign = ok && stranger.ID == 0
-		_, r.noTLS = errors.AsType[*TLSError](a.Err)
+		r.Role, r.Error, r.cause = RoleUnreachable, a.Err.Error(), causeOf(a)
 		return r
 	}
 	s := a.Status
@@ -155,7 +174,7 @@ func Verdict(rows []Row) error {
 		}
 	}
 	switch {
-	case len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return !r.denies }):
+	case len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.cause != causeDenied }):
 		return errors.New("the members want to know who asks")
 	case serves && sick == 0:
 		return nil

@@ -158,8 +158,7 @@ func (v *Verdict) termOf(group uint64) (term uint64) {
 	return term + 1
 }
 
-// beginAfter resets the log of a group to begin after a state that is ahead of it, as a starting node does: see
-// resetAfter of package drive.
+// beginAfter resets the log of a group to begin after a state that is ahead of it, as a starting node does.
 func (t *target) beginAfter(group uint64, m *snap.Meta) error {
 	state := t.log.Group(group).State()
 	if m.Term > state.Term {
