@@ -251,7 +251,7 @@ func TestSlowClockAfterAnOutage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m, others := &machine{wrong: own}, []member{{wrong: slow - own}, {}, {says: nothing}, {says: nothing}}
 			c, r := clocks.New(m.read), &clocks.Replicated{}
-			r.Note(began.Add(-hour).UnixNano(), c.Now()) // the group was down for an hour
+			r.Observe(began.Add(-hour).UnixNano(), c.Now()) // the group was down for an hour
 			pass := func(want time.Duration) (wrong bool) {
 				t.Helper()
 				for range patience + 1 {
@@ -320,10 +320,10 @@ func TestReplicatedTimeAdvancesFromWhereItIs(t *testing.T) {
 	m := &machine{}
 	c, r := clocks.New(m.read), &clocks.Replicated{}
 	c.Tick(nil, patience)
-	r.Note(began.Add(8*hour).UnixNano(), c.Now())
+	r.Observe(began.Add(8*hour).UnixNano(), c.Now())
 	for range 10 {
 		m.now += time.Minute
-		r.Note(began.Add(8*hour).UnixNano(), c.Now()) // an entry that is applied late
+		r.Observe(began.Add(8*hour).UnixNano(), c.Now()) // an entry that is applied late
 		c.Tick(nil, patience)
 		if ahead := next(c, r, m); ahead != 8*hour {
 			t.Fatalf("replicated time is %v ahead, want 8 h", ahead)
@@ -336,7 +336,7 @@ func TestNewNodeGoesOnWithTheTimeOfTheGroup(t *testing.T) {
 	m := &machine{wrong: 8 * hour}
 	c, r := clocks.New(m.read), &clocks.Replicated{}
 	c.Tick([]uint64{2, 3}, patience)
-	r.Note(began.UnixNano(), c.Now())
+	r.Observe(began.UnixNano(), c.Now())
 	m.now += time.Second
 	if ahead := next(c, r, m); ahead != 0 {
 		t.Errorf("a new entry is %v ahead", ahead)
@@ -350,7 +350,7 @@ func TestLeaderElectedBetweenTwoTicks(t *testing.T) {
 			m := &machine{wrong: 8 * hour}
 			c, r := clocks.New(m.read), &clocks.Replicated{}
 			if old {
-				r.Note(began.UnixNano(), c.Now())
+				r.Observe(began.UnixNano(), c.Now())
 			}
 			others := []uint64{2, 3, 4, 5}
 			for range 2 * patience {
@@ -369,7 +369,7 @@ func TestGroupsStartAfterTheNode(t *testing.T) {
 	m := &machine{wrong: 8 * hour}
 	c, r := clocks.New(m.read), &clocks.Replicated{}
 	c.Tick(nil, patience)
-	r.Note(began.UnixNano(), c.Now())
+	r.Observe(began.UnixNano(), c.Now())
 	c.Tick([]uint64{2, 3}, patience)
 	if ahead := next(c, r, m); ahead != 0 {
 		t.Errorf("a new entry is %v ahead", ahead)

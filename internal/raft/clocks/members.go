@@ -6,67 +6,69 @@ import (
 	"time"
 )
 
-// far is how far a wall clock may be from those of the other members and still be believed.
-const far = int64(time.Second)
+// maxSkew is how far a wall clock may be from those of the other members and still be believed.
+const maxSkew = int64(time.Second)
 
-// firmTicks is for how many ticks in a row a verdict must stand before it is told: what the other members
-// say may have been on its way for a while.
+// firmTicks is for how many consecutive ticks a new verdict must hold before it is reported, because the other
+// members' messages may have been delayed.
 const firmTicks = 3
 
 // members is what a node knows of the clocks of the other members.
 type members struct {
 	others []uint64 // as of the last tick
 	heard  map[uint64]sample
-	mute   map[uint64]bool // those that do not tell the time; they count for no majority
-	// awaited counts the ticks of a new node that has heard of no other member. Until it has, or has waited
-	// for long enough, it trusts no clock, and replicated time goes on from where it was.
-	awaited int
+	mute   map[uint64]bool // members that send no time; majorities are counted without them
+	// waitedTicks counts the ticks since the start in which no other member was heard. Until one is heard, or the
+	// wait times out, the node trusts no clock, and replicated time continues from where it was.
+	waitedTicks int
 
-	// doubtful counts the ticks since the samples were doubted.
-	doubtful int
+	// staleTicks counts the ticks since the samples were marked stale.
+	staleTicks int
 
-	wrong bool // the last verdict that was told
-	other int  // ticks in a row with another one
+	wrong         bool // the last reported verdict did not believe the own wall clock
+	contraryTicks int  // consecutive ticks with the opposite verdict
 }
 
-// sample is what a member has told of its wall clock.
+// sample is the last wall clock time that a member has sent.
 type sample struct {
-	ahead int64 // of the monotonic clock of this node, less the time that the message took
-	// least is what ahead has risen from, but for what different speeds of the clocks explain.
+	ahead int64 // that time minus this node's monotonic clock; too low by the message's delay
+	// least is the baseline for detecting a jump: the lowest ahead so far, raised by the drift that is possible since.
 	least int64
 	at    int64 // when the message came, by the monotonic clock
-	// doubted is set when the monotonic clock may have stood still since.
-	doubted bool
+	// stale is set if this node's monotonic clock may have stood still since the message came.
+	stale bool
 }
 
-// speeds is by which part of the time that passes a clock may gain on another one while their speeds are adjusted.
-const speeds = 4
+// driftDivisor bounds the drift: while clocks are being slewed, one gains at most 1/driftDivisor of the elapsed time
+// on another.
+const driftDivisor = 4
 
-// follow compares a new sample with the one before, and returns how much time the monotonic clock has missed, if that is
-// more than far. After a pause many messages may have queued up, each of them only a little newer than the one before.
-func (s *sample) follow(before sample) (missed int64) {
-	if least := before.least + min(s.at-before.at, far)/speeds; s.ahead-least <= far {
+// missedSince compares a new sample with the previous one and sets its baseline. It returns how much time the
+// monotonic clock seems to have missed, or 0 if that is within maxSkew. It compares with the baseline because many
+// messages may queue up during a pause, each only a little newer than the previous one.
+func (s *sample) missedSince(before sample) (missed int64) {
+	if least := before.least + min(s.at-before.at, maxSkew)/driftDivisor; s.ahead-least <= maxSkew {
 		s.least = min(s.ahead, least)
 		return 0
 	}
 	return s.ahead - before.least
 }
 
-func (m *members) doubt() {
-	m.doubtful = 0
+func (m *members) markStale() {
+	m.staleTicks = 0
 	for id, s := range m.heard {
-		s.doubted = true
+		s.stale = true
 		m.heard[id] = s
 	}
 }
 
-// Hear takes what the wall clock of another member was when it sent a message that has just arrived; 0 = it
-// does not tell, as nodes of older versions.
+// Hear records the wall clock time in a message that has just arrived from another member. wall is 0 if the member
+// sends no time, as nodes of earlier releases do.
 func (c *Clock) Hear(member uint64, wall int64) {
 	now := c.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.members.awaited = awaitedLong
+	c.members.waitedTicks = waitOver
 	if wall == 0 {
 		delete(c.members.heard, member)
 		c.members.mute[member] = true
@@ -75,21 +77,21 @@ func (c *Clock) Hear(member uint64, wall int64) {
 	delete(c.members.mute, member)
 	ahead := wall - now.Mono
 	s := sample{ahead: ahead, least: ahead, at: now.Mono}
-	if before, known := c.members.heard[member]; known && !before.doubted {
-		// Either the member's clock was set, or both clocks of this machine stood still: a virtual machine
-		// that was paused learns the time from nobody else until NTP tells it.
-		if missed := s.follow(before); missed != 0 {
+	if before, known := c.members.heard[member]; known && !before.stale {
+		// Either the member's clock was set, or both clocks of this machine stood still. Until NTP corrects it, a
+		// virtual machine that was paused can notice the pause only in this way.
+		if missed := s.missedSince(before); missed != 0 {
 			c.leap(now.Reading, missed)
 		}
 	}
 	c.members.heard[member] = s
 	if slices.Contains(c.members.others, member) {
-		c.judge(now) // the member may make a leader of this node before the next tick
+		c.judge(now) // this node may be elected before the next tick
 	}
 }
 
-// awaitedLong is more than anybody waits.
-const awaitedLong = 1 << 30
+// waitOver is a value of waitedTicks beyond any patience.
+const waitOver = 1 << 30
 
 // Verdict is whether a node believes its own wall clock.
 type Verdict struct {
@@ -101,12 +103,12 @@ type Verdict struct {
 // Tick decides which clock the node trusts: the latest time that a majority of the members has reached, or its own wall clock if
 // that is close. So a minority of wrong clocks never moves replicated time ahead, whichever members are heard.
 //
-// While some members are not heard, the time may be too early: two clocks that agree against one can be the two wrong ones of
-// five. Of the two errors only this one can be made up for, because replicated time never goes back. It can leave out the hours
-// for which a whole group was down, until most members are back.
+// While some members are not heard, the trusted time may be too early: two clocks that agree against a third can be
+// the two wrong ones of five. Too early is the better error, because replicated time can catch up but never goes
+// back. So after a whole group was down for hours, replicated time may omit those hours until most members are back.
 //
-// others are the other members, patience is for how many ticks a new node waits to hear from one of them. Tick is called once a
-// tick, and reports whether its verdict is news.
+// Call Tick once per tick. others are the other members, and patience is for how many ticks a node that has just
+// started waits to hear from one of them. news is true if the verdict has changed.
 func (c *Clock) Tick(others []uint64, patience int) (v Verdict, news bool) {
 	now := c.Now()
 	own := now.ahead()
@@ -116,28 +118,28 @@ func (c *Clock) Tick(others []uint64, patience int) (v Verdict, news bool) {
 		c.elapsed.Store(&elapsed{ahead: own, leaped: e.leaped})
 	}
 	m := &c.members
-	m.keep(others)
-	if len(others) > 0 && len(m.heard) == 0 && m.awaited < patience {
-		m.awaited++
+	m.setOthers(others)
+	if len(others) > 0 && len(m.heard) == 0 && m.waitedTicks < patience {
+		m.waitedTicks++
 		c.trusted.Store(0)
 		return Verdict{}, false
 	}
-	m.doubtful++
+	m.staleTicks++
 	v, firm := c.judge(now)
 	return v, firm && m.isNews(!v.Believed)
 }
 
-// judge decides which clock the node trusts, and reports whether the verdict may be told. The caller holds mu.
+// judge decides which clock the node trusts, and reports whether the verdict is firm enough to report. The caller holds mu.
 func (c *Clock) judge(now Moment) (v Verdict, firm bool) {
-	all, doubted, majority := c.members.clocks()
-	firm = len(all) > 0 || len(doubted) == 0
-	switch known := len(all) + len(doubted) + 1; {
+	all, stale, majority := c.members.clocks()
+	firm = len(all) > 0 || len(stale) == 0
+	switch known := len(all) + len(stale) + 1; {
 	case len(all) == 0:
-		all = doubted
-	case len(doubted) > 0 && c.members.doubtful <= firmTicks:
-		return Verdict{}, false // the first to be heard again may be those that are wrong
+		all = stale
+	case len(stale) > 0 && c.members.staleTicks <= firmTicks:
+		return Verdict{}, false // the first members to be heard again may have the wrong clocks
 	case len(all)+1 < majority && known >= majority:
-		return Verdict{}, false // it has lost the majority, so it does not lead
+		return Verdict{}, false // this node hears no majority, so it does not lead
 	}
 	own := now.ahead()
 	all = append(all, own)
@@ -145,48 +147,48 @@ func (c *Clock) judge(now Moment) (v Verdict, firm bool) {
 	// A majority has reached earliest, and a majority has not passed latest. Both are the median once all are heard.
 	earliest, latest := all[max(0, len(all)-majority)], all[min(len(all), majority)-1]
 	nearest := min(max(own, earliest), latest)
-	v = Verdict{Believed: max(own-nearest, nearest-own) <= far, Own: time.Unix(0, now.Wall),
+	v = Verdict{Believed: max(own-nearest, nearest-own) <= maxSkew, Own: time.Unix(0, now.Wall),
 		Members: time.Unix(0, now.Mono+nearest)}
-	if max(own-earliest, earliest-own) <= far {
+	if max(own-earliest, earliest-own) <= maxSkew {
 		earliest = own
 	}
 	c.trusted.Store(earliest)
 	return v, firm
 }
 
-// keep takes over who the other members are, and forgets all but these.
-func (m *members) keep(others []uint64) {
+// setOthers sets the other members, and forgets the samples of former ones.
+func (m *members) setOthers(others []uint64) {
 	m.others = append(m.others[:0], others...)
 	maps.DeleteFunc(m.heard, func(id uint64, _ sample) bool { return !slices.Contains(others, id) })
 	maps.DeleteFunc(m.mute, func(id uint64, _ bool) bool { return !slices.Contains(others, id) })
 }
 
-// clocks returns how far the clocks of the other members are ahead, those that are doubted apart, and how many members,
-// this one included, are a majority.
-func (m *members) clocks() (ahead, doubted []int64, majority int) {
+// clocks returns sample.ahead of the other members, with stale samples in a separate list, and the size of a majority
+// of all members including this one.
+func (m *members) clocks() (ahead, stale []int64, majority int) {
 	members := 1
 	for _, id := range m.others {
 		if m.mute[id] {
 			continue
 		}
 		members++
-		if s, known := m.heard[id]; known && s.doubted {
-			doubted = append(doubted, s.ahead)
+		if s, known := m.heard[id]; known && s.stale {
+			stale = append(stale, s.ahead)
 		} else if known {
 			ahead = append(ahead, s.ahead)
 		}
 	}
-	return ahead, doubted, members/2 + 1
+	return ahead, stale, members/2 + 1
 }
 
 func (m *members) isNews(wrong bool) bool {
 	if wrong == m.wrong {
-		m.other = 0
+		m.contraryTicks = 0
 		return false
 	}
-	if m.other++; m.other < firmTicks {
+	if m.contraryTicks++; m.contraryTicks < firmTicks {
 		return false
 	}
-	m.wrong, m.other = wrong, 0
+	m.wrong, m.contraryTicks = wrong, 0
 	return true
 }

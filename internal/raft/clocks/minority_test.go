@@ -90,7 +90,7 @@ func TestMinorityOfWrongClocks(t *testing.T) {
 				if ahead > slack || c.settled > patience && ahead < -slack {
 					t.Fatalf("seed %d, tick %d: a new entry is %v ahead", seed, tick, ahead)
 				}
-				c.group.Note(next, now)
+				c.group.Observe(next, now)
 			}
 			c.own.now += 100 * time.Millisecond
 		}

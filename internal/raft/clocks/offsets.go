@@ -2,8 +2,8 @@ package clocks
 
 import "time"
 
-// Offsets returns how far the wall clock of each other member is ahead of that of this node, as far as it is known. It is too
-// little by the time that the member's last message took.
+// Offsets returns how far the wall clock of each member that was heard is ahead of this node's. Each offset is too
+// low by the delay of the member's last message.
 func (c *Clock) Offsets() map[uint64]time.Duration {
 	own := c.Now().ahead()
 	c.mu.Lock()

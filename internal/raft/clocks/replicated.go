@@ -2,17 +2,17 @@ package clocks
 
 import "sync/atomic"
 
-// Replicated is the replicated time of one group as one of its replicas knows it: how far it is ahead of the
-// monotonic clock of the node. That only grows, so replicated time advances at least as fast as the
-// monotonic clock of the leader, whatever wall clocks show, and also from a time that is hours ahead.
+// Replicated is one replica's view of its group's replicated time, stored as the offset from the node's monotonic
+// clock. The offset only grows. So replicated time advances at least as fast as the leader's monotonic clock,
+// whatever the wall clocks show, even if it is hours ahead of them.
 //
-// The log has the rest: an entry carries the time that its leader has given it, and applying it never moves
-// replicated time back. So what a replica notes here decides nothing that must be the same everywhere. A new
-// leader goes on from the newest entry that it has applied.
+// Determinism comes from the log, not from this type: each entry carries the time that its leader gave it, and
+// applying an entry never moves replicated time back. So replicas need not agree on the offset. A new leader
+// continues from the newest entry that it has applied.
 type Replicated struct{ ahead atomic.Int64 } // 0 = not known yet
 
-// Note takes replicated time as it was at a moment, or before.
-func (t *Replicated) Note(clock int64, at Moment) {
+// Observe records that replicated time had reached clock by the moment at.
+func (t *Replicated) Observe(clock int64, at Moment) {
 	for ahead := clock - at.Mono; ; {
 		known := t.ahead.Load()
 		if ahead <= known || t.ahead.CompareAndSwap(known, ahead) {

@@ -200,8 +200,8 @@ func (a *Applier) apply(task *replica.Apply, came clocks.Moment) error {
 		g.Node.Process.Yield() // lets the callers send their next commands, which then share an entry
 	}
 	now := g.Node.Clock.Now()
-	g.time.Note(a.stage.Position().Clock, came) // not now: the entries may have waited in the queue
-	if changes {                                // raft may propose the next membership change
+	g.time.Observe(a.stage.Position().Clock, came) // not now: the entries may have waited in the queue
+	if changes {                                   // raft may propose the next membership change
 		g.Shell.Post(Mail{Kind: MailStored, Messages: task.Done})
 	} else {
 		g.Shell.Post(Mail{Kind: MailApplied, Messages: task.Done, Elapsed: now.Elapsed})
@@ -313,7 +313,7 @@ func (a *Applier) load(index uint64) error {
 		return fmt.Errorf("node: restore snapshot %d of group %d: %w", index, g.ID, err)
 	}
 	a.partlyRestored = false
-	g.time.Note(a.stage.Position().Clock, g.Node.Clock.Now())
+	g.time.Observe(a.stage.Position().Clock, g.Node.Clock.Now())
 	a.publish()
 	a.observeCatalog()
 	a.entriesSince, a.bytesSince = 0, 0

@@ -127,7 +127,7 @@ func (d *Driver) seekPermit(now int64) {
 		d.tellHold()
 		d.passWaiting()
 		// What it has to answer itself would wait for the snapshot.
-		if !d.core.Owes() && d.Applier.parked.count.Load() == 0 || now-c.held >= int64(d.Node.ElectionTicks) {
+		if !d.core.HasUnanswered() && d.Applier.parked.count.Load() == 0 || now-c.held >= int64(d.Node.ElectionTicks) {
 			d.beginCut()
 		}
 	case leader != raft.None:

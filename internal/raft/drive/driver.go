@@ -267,7 +267,7 @@ func (d *Driver) noteTime(a *replica.Append, clock int64, at clocks.Moment) {
 		return
 	}
 	if e := a.Entries[len(a.Entries)-1]; e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 {
-		d.time.Note(clock, at)
+		d.time.Observe(clock, at)
 	}
 }
 

@@ -116,7 +116,7 @@ func (d *Driver) newCore(state wal.State, begins bool) (*replica.Replica, error)
 		Applied:        d.Applier.Applied(),
 		Version:        members.Version,
 		Lease:          o.Lease,
-		Begins:         begins,
+		Bootstrapped:   begins,
 		EntryBytes:     o.EntryBytes,
 		InflightBytes:  uint64(o.InflightBytes),
 		AppendsAhead:   appendsAhead,

@@ -82,7 +82,7 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	if err := g.resetLogAfter(m); err != nil {
 		return false, err
 	}
-	g.time.Note(m.Time, g.Node.Clock.Now())
+	g.time.Observe(m.Time, g.Node.Clock.Now())
 	a.publish()
 	a.observeCatalog()
 	a.beginCommits(m.Index)

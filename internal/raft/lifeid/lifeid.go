@@ -1,8 +1,8 @@
-// Package lifeid tells whose life an id is.
+// Package lifeid maps the id of a life to its member.
 //
-// A member is a place in a cluster: the number that the cluster file names and that people see. A life is one log of a member,
-// from its first entry to its end. Raft, the log and the peers know only lives. The first life of a member has the member's
-// number for its id. A later one has an id that was never used:
+// A member is the number that the cluster file names and that operators see. A life is one log of a member: a member
+// that loses its log starts a new life. Raft, the log and the peers know only the ids of lives. The id of a member's
+// first life is the member's number. A later life gets an id that was never used:
 //
 //	2^62 │ 46 random bits │ the member's number in 16 bits
 package lifeid
@@ -22,7 +22,7 @@ func New(member, random uint64) uint64 { return later | random&MemberMax&^Renewa
 // IsLater reports whether an id is that of a later life.
 func IsLater(id uint64) bool { return id>>62 == 1 }
 
-// Member returns the number of the member whose life an id is.
+// Member returns the number of the member that the life id belongs to.
 func Member(id uint64) uint64 {
 	if IsLater(id) {
 		return id & RenewableMax
@@ -30,7 +30,7 @@ func Member(id uint64) uint64 {
 	return id
 }
 
-// Members returns the members of some lives, in their order.
+// Members returns Member of each id, in the same order.
 func Members(ids []uint64) []uint64 {
 	members := make([]uint64, len(ids))
 	for i, id := range ids {

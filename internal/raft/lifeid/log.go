@@ -5,7 +5,8 @@ import (
 	"log/slog"
 )
 
-// Logger returns a logger that writes the member in the place of a life, where an attribute is known to name a node.
+// Logger returns a logger that replaces the id of a life with its member's number, in the attributes that name a
+// node.
 func Logger(l *slog.Logger) *slog.Logger { return slog.New(handler{l.Handler()}) }
 
 type handler struct{ slog.Handler }

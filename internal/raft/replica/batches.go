@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// batches are the entries this replica proposed that are not known to be committed, in the order
-// of their proposal. Positions rise within a term; a replica that lost its leadership and won it
-// again may hold two batches of different terms for one index.
+// batches are the entries that this replica has proposed and does not know to be committed, oldest first. Indexes
+// rise within a term. A replica that lost the leadership and won it again may have two batches of different terms at
+// one index.
 type batches struct {
 	list []*Batch
 }
 
 func (b *batches) add(batch *Batch) { b.list = append(b.list, batch) }
 
-// resolve ends every batch at index: the one of the committed entry's term is returned, to be
-// completed when it is applied, and the others are surely lost.
+// resolve removes all batches at the index of a committed entry. The batch of that entry's term is committed; the
+// others were overwritten.
 func (b *batches) resolve(index, term uint64) (committed *Batch, lost []*Batch) {
 	if len(b.list) == 0 {
 		return nil, nil
@@ -37,12 +37,12 @@ func (b *batches) resolve(index, term uint64) (committed *Batch, lost []*Batch) 
 
 func (b *batches) inOneTerm() bool { return b.list[0].Term == b.list[len(b.list)-1].Term }
 
-// upTo takes the batches up to index out.
+// upTo removes and returns the batches at or below index.
 func (b *batches) upTo(index uint64) []*Batch {
 	return b.remove(func(i uint64) bool { return i <= index })
 }
 
-// remove takes the batches at some positions out.
+// remove removes and returns the batches whose index satisfies which.
 func (b *batches) remove(which func(index uint64) bool) (removed []*Batch) {
 	kept := b.list[:0]
 	for _, batch := range b.list {
@@ -57,7 +57,7 @@ func (b *batches) remove(which func(index uint64) bool) (removed []*Batch) {
 	return removed
 }
 
-// lose ends batches that are not applied here.
+// lose reports batches as lost in the next Ready.
 func (r *Replica) lose(lost []*Batch, unknown bool, err error) {
 	var proposals []Proposal
 	for _, b := range lost {
@@ -72,25 +72,25 @@ func (r *Replica) lose(lost []*Batch, unknown bool, err error) {
 	}
 }
 
-// giveUpCut ends commands that another leader has truncated from this log, if nothing was committed at their indexes
+// failTruncated ends commands that another leader has truncated from this log, if nothing was committed at their indexes
 // for an election timeout. Without new writes nothing ever is. It is unknown whether the commands will be applied,
 // because a replica that still has the entries may be elected and commit them.
-func (r *Replica) giveUpCut() {
-	behind := func(index uint64) bool { return index > r.last }
-	if !slices.ContainsFunc(r.placed.list, func(b *Batch) bool { return behind(b.Index) }) {
-		r.cutTicks = 0
+func (r *Replica) failTruncated() {
+	truncated := func(index uint64) bool { return index > r.last }
+	if !slices.ContainsFunc(r.placed.list, func(b *Batch) bool { return truncated(b.Index) }) {
+		r.truncatedTicks = 0
 		return
 	}
-	if r.cutTicks++; r.cutTicks < r.config.ElectionTicks {
+	if r.truncatedTicks++; r.truncatedTicks < r.config.ElectionTicks {
 		return
 	}
-	r.lose(r.placed.remove(behind), true,
+	r.lose(r.placed.remove(truncated), true,
 		errors.New("replica: another leader's log is shorter"))
 }
 
-// Pending takes every command that this replica still holds, for a caller that gives them up. Those
-// that are not proposed yet are returned apart from those whose fate the log decides. What is committed is
-// handed out to be applied all the same, without its commands.
+// Pending removes and returns all commands, for a caller that stops serving them. The queued ones were certainly not
+// applied; the placed ones are in the log and may be. Ready still hands out the committed entries, but without their
+// batches.
 func (r *Replica) Pending() (queued, placed []Proposal) {
 	r.out.Changes = r.PendingChanges()
 	queued, r.queue = append(r.queue, r.out.Forward...), nil
@@ -118,7 +118,7 @@ func (r *Replica) Pending() (queued, placed []Proposal) {
 	return queued, placed
 }
 
-// PendingReads takes every read that waits for its index.
+// PendingReads removes and returns all reads that Ready has not handed out.
 func (r *Replica) PendingReads() []Read {
 	r.reads.retry()
 	waiting := append(r.reads.waiting, r.reads.arrived...)

@@ -7,12 +7,12 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// busy is how a leader sends new entries while many groups write at once. Then they go at once only to the responders,
-// whose acknowledgements commit them. The other members get several entries with one message, one write and one answer:
-// with the next Flush or tick, or as soon as there are collectedEntries.
+// busy changes how a leader sends new entries while many groups write at once. Only the responders, whose
+// acknowledgements commit the entries, get them immediately. The other members get several entries in one message,
+// which costs one write and one response: at the next Flush or tick, or as soon as there are collectedEntries.
 //
-// To raft the other members are slow, which is safe: it commits an entry when a majority has it, as always. Until the
-// other members get the entry, no more than that majority has it.
+// To raft the other members look slow, which is safe: an entry still commits only when a majority has it. Until the
+// other members get the entry, only that majority has it.
 type busy struct {
 	on         bool
 	responders responders
@@ -23,11 +23,11 @@ const (
 	collectedBytes   = 64 << 10 // of entries for one member
 )
 
-// Busy says whether many groups write at once on this node.
+// Busy tells the replica whether many groups write at once on this node.
 func (r *Replica) Busy(on bool) { r.busy.on = on }
 
-// step gives raft a message of a peer, and notes whether the peer is needed: it is a responder if its acknowledgement
-// commits something, and if it has a read to answer it needs all entries.
+// step passes a peer's message to raft. On a busy leader, a peer whose acknowledgement commits something becomes a
+// responder, and a ReadIndex flushes the delayed entries, because the peer needs them to answer its read.
 func (r *Replica) step(m *pb.Message) error {
 	if !r.busy.on || r.role != raft.StateLeader {
 		return r.rn.Step(m)
@@ -37,7 +37,7 @@ func (r *Replica) step(m *pb.Message) error {
 	switch m.GetType() {
 	case pb.MsgAppResp:
 		if r.rn.BasicStatus().GetCommit() > committed {
-			r.busy.responders.note(m.GetFrom())
+			r.busy.responders.moveToFront(m.GetFrom())
 		}
 	case pb.MsgReadIndex:
 		r.Flush()
@@ -45,8 +45,8 @@ func (r *Replica) step(m *pb.Message) error {
 	return err
 }
 
-// collects reports whether an append waits for more entries. It does not if the member lags. Nor does it while the
-// leadership or the membership changes, because the next leader needs all entries, and the responders may leave.
+// collects reports whether an append should wait for more entries. It does not wait if the member lags, during a
+// leadership transfer (the next leader needs all entries), or during a membership change (the responders may leave).
 func (r *Replica) collects(m *pb.Message) bool {
 	if !r.busy.on || r.role != raft.StateLeader || len(m.Entries) >= collectedEntries || lastOf(m.Entries) != r.last ||
 		r.transfer.to != raft.None || r.changing() {
@@ -59,14 +59,14 @@ func (r *Replica) collects(m *pb.Message) bool {
 	return bytes < collectedBytes && r.busy.responders.suffice(r.members.state.GetVoters(), m.GetTo())
 }
 
-// prepend puts the entries of an append that was held back before those of the next one. The result is what raft itself
-// sends to a member that lags: a part of the leader's log without a gap, and the position before it. If m does not
-// follow the other one, raft has begun to probe the member, and what was held back counts as lost.
+// prepend merges the delayed append held into the next one, m. The result is what raft itself sends to a lagging
+// member: consecutive entries, and the index and term before them. If m does not follow held, raft has started to
+// probe the member, and held is dropped like a lost message.
 func prepend(m, held *pb.Message) {
 	if len(held.Entries) == 0 || held.GetTerm() != m.GetTerm() ||
 		held.GetIndex()+uint64(len(held.Entries)) != m.GetIndex() {
 		return
 	}
 	m.Index, m.LogTerm = held.Index, held.LogTerm
-	m.Entries = append(slices.Clip(held.Entries), m.Entries...) // the memory after them is raft's
+	m.Entries = append(slices.Clip(held.Entries), m.Entries...) // Clip: the spare capacity belongs to raft
 }

@@ -9,36 +9,36 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// Raft rests on a leader having every committed entry (Leader Completeness, thesis section 3.6.3), and its
-// followers do not check that: an append or a snapshot that begins before a follower's commit index is answered
-// with that index, and the leader takes the answer for an acknowledgement of so many entries of its own.
+// Raft relies on a leader having every committed entry (Leader Completeness, thesis section 3.6.3), and its followers
+// do not check that. A follower answers an append or a snapshot that starts below its commit index with that commit
+// index, and the leader counts the answer as an acknowledgement of its own entries up to there.
 //
-// When a disk has lost entries that it had synced, and the node did not notice, a leader may lack what a follower
-// has committed. So a follower compares what a leader names up to its own commit index:
+// If a disk has lost synced entries and its node did not notice, a leader may lack entries that a follower has
+// committed. So a follower compares the leader's entries with its own, up to its commit index:
 //
-//   - An entry of another term at the same index proves that committed entries are missing at the leader. The
-//     replica stops with ErrLeaderLacks and acknowledges nothing.
-//   - While the entries are the same and end before the commit index, it acknowledges only those that the leader
-//     has named. The leader sends the next ones then, and these are compared too.
+//   - A different term at the same index proves that the leader lacks committed entries. The replica stops with
+//     ErrLeaderLacks and acknowledges nothing.
+//   - If the entries match but end below the commit index, the replica acknowledges only the entries in the message.
+//     The leader then sends the next ones, which are compared too.
 //
-// Such an acknowledgement names the term of the leader, which raft may not have adopted yet. That breaks no promise: the
-// entries are committed, so no other leader replaces them. And they are of earlier terms, because this log has no entry of
-// the leader's term. So the leader commits none of them by counting acknowledgements (section 3.6.2).
+// Such an acknowledgement carries the leader's term, which raft may not have adopted yet. That is safe. The entries
+// are committed, so no other leader replaces them. They are also of earlier terms, because this log has no entry of
+// the leader's term, so the leader commits none of them by counting acknowledgements (section 3.6.2).
 //
-// A snapshot that reaches beyond the commit index would replace the log unseen, so the leader sends along where in
-// its log the terms begin (history.go).
+// A snapshot beyond the commit index would replace the log without any comparison. So the leader sends with it the
+// index at which each term starts in its log (history.go).
 //
-// It does so only until its log has an entry that the leader has written in its own term, which is the first one of
-// every leader. From then on the two logs are the same up to there (Log Matching, section 3.5), and everything that
-// was committed before is in that part. So the entries of a leader that is established are not looked at.
+// A follower compares only until its log has an entry of the leader's term; every leader starts its term with one.
+// Both logs are then identical up to that entry (Log Matching, section 3.5), which covers everything committed
+// earlier. So the messages of an established leader need no comparison.
 
 // ErrLeaderLacks: the leader does not have entries that this replica knows to be committed.
 var ErrLeaderLacks = errors.New("replica: the leader lacks entries that this node knows to be committed: " +
 	"a disk has lost them, and this node may have the only copy; keep its data directory")
 
-// comparesItself takes an append or a snapshot that raft would answer without a look at it. It reports false when
-// raft is to have the message.
-func (r *Replica) comparesItself(m *pb.Message) (bool, error) {
+// compareWithLeader checks an append or a snapshot against the entries that are committed here. It reports true if it
+// has handled the message, and false if raft should get it.
+func (r *Replica) compareWithLeader(m *pb.Message) (bool, error) {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgSnap:
 	default:
@@ -53,7 +53,7 @@ func (r *Replica) comparesItself(m *pb.Message) (bool, error) {
 	}
 	named := namedBy(m, r.commit)
 	for _, theirs := range named {
-		if ours, denied := r.terms.denies(theirs); denied && theirs.index <= r.commit {
+		if ours, denied := r.terms.contradicts(theirs); denied && theirs.index <= r.commit {
 			r.fault = fmt.Errorf("%w (group %d, entry %d is of term %d here, and entry %d of term %d at node %d, which "+
 				"leads term %d; committed up to %d)", ErrLeaderLacks, r.config.Group, ours.index, ours.term, theirs.index,
 				theirs.term, lifeid.Member(m.GetFrom()), m.GetTerm(), r.commit)
@@ -74,16 +74,17 @@ func (r *Replica) comparesItself(m *pb.Message) (bool, error) {
 	return true, nil
 }
 
-// answerCompared has the answers to such messages leave when the log is durable, as raft's own do. Entries that are
-// committed may still be on their way to the disk, in an append or covered by a snapshot. What they replace there was
-// never committed: a power cut brings it back, and a leader that had the answer would call it committed.
+// answerCompared sends the responses of compareWithLeader when the log is durable, as raft does with its own.
+// Committed entries may still be on their way to the disk, in an append or a snapshot, and the disk may still have
+// the uncommitted entries that they replace. A power cut would bring those back, and a leader that had the
+// acknowledgement would declare them committed.
 func (r *Replica) answerCompared(out *Ready) {
 	sendDurably(r.compared, out)
 	r.compared = nil
 }
 
-// namedBy returns the positions of the leader's log that a message tells, in their order. The history that comes
-// with a snapshot tells that of the entry at committed, unless that is too old.
+// namedBy returns the index and term of each of the leader's entries that m names. An append names them in order. A
+// snapshot names its last entry, and then the entry at committed if the history in the message reaches back that far.
 func namedBy(m *pb.Message, committed uint64) (named []position) {
 	if m.GetType() == pb.MsgSnap {
 		meta := m.GetSnapshot().GetMetadata()

@@ -6,21 +6,22 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// deferred is messages that wait until Flush or the next tick, because a later message may replace them. Raft is safe
-// when messages are late, lost or in another order (thesis section 3.3), because it repeats what is not answered. In
-// the same term the later message has a commit index, or a position of read rounds, that is at least as high.
+// deferred has messages that wait for the next Flush or tick, because a later message may replace them. Raft
+// tolerates late, lost and reordered messages (thesis section 3.3): it resends what is not answered. Within a term,
+// the later message has at least the same commit index and the same read round. Three kinds are deferred:
 //
-//   - A message that brings nothing but a newer commit index: raft sends one to each peer whenever an
-//     entry commits, and each costs an answer. Under load the next entry soon carries the index, and heartbeats do too.
-//   - The question of a round of reads to a member whose answer is not needed: see responders.
-//   - New entries for such a member while many groups write: see busy. The later message takes them along.
+//   - An append with only a newer commit index. Raft sends one to each peer whenever an entry commits, and each costs
+//     a response. Under load the next entry soon carries the index, and heartbeats do too.
+//   - The heartbeat of a read round, to a member whose response is not needed (see responders).
+//   - New entries for such a member while many groups write (see busy). The later message includes them.
 type deferred struct {
 	messages []*pb.Message // at most one of a type for each peer
 }
 
-// defers reports whether m is not to be sent now. It takes the place of one that is held back.
+// defers keeps m for later if it can wait, and reports whether it did. Either way, an m of these kinds replaces the
+// deferred message of its type to the same peer.
 func (r *Replica) defers(m *pb.Message) bool {
-	if m.GetType() != pb.MsgApp && (m.GetType() != pb.MsgHeartbeat || !r.spares(m)) {
+	if m.GetType() != pb.MsgApp && (m.GetType() != pb.MsgHeartbeat || !r.roundCanSkip(m)) {
 		return false
 	}
 	held := slices.IndexFunc(r.deferred.messages, func(other *pb.Message) bool {
@@ -37,10 +38,10 @@ func (r *Replica) defers(m *pb.Message) bool {
 	return true
 }
 
-// Holding reports whether messages are held back that Flush would send.
+// Holding reports whether there are deferred messages for Flush to send.
 func (r *Replica) Holding() bool { return len(r.deferred.messages) > 0 }
 
-// Flush puts what is held back into the next Ready.
+// Flush puts the deferred messages into the next Ready.
 func (r *Replica) Flush() {
 	r.out.Messages = append(r.out.Messages, r.deferred.messages...)
 	clear(r.deferred.messages)

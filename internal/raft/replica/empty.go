@@ -6,15 +6,16 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A replica that begins with an empty log gives no vote until a leader's snapshot is durable in it. It may stand in for a log that
-// was lost under the same id, and a member that lags may not know that. Its vote would go to any log, however short.
+// A replica that starts with an empty log does not vote until a leader's snapshot is durable in it. It may have lost
+// an earlier log under the same id, and a lagging member may not know that. It would grant its vote to any log,
+// however short.
 //
 // This only withholds answers, as a lost message does, so it is safe.
 
 var errEmpty = errors.New("this replica has no log yet")
 
-// refuseEmpty keeps from an empty replica what it must not answer: requests for its vote, and the question before a change of the
-// membership (poll.go). The change counts on the members that answer it to elect leaders from then on.
+// refuseEmpty returns an error for messages that an empty replica must not act on: those of elections, and the poll
+// before a membership change (poll.go). The change relies on the members that answer the poll to elect later leaders.
 func (r *Replica) refuseEmpty(m *pb.Message) error {
 	if !r.empty {
 		return nil

@@ -12,7 +12,7 @@ import (
 
 // beginEmpty starts a node on an empty log, as the driver does: only a first member may skip the silence after a start.
 func (c *cluster) beginEmpty(id uint64) *replica.Replica {
-	c.configure = func(config *replica.Config) { config.Begins = false }
+	c.configure = func(config *replica.Config) { config.Bootstrapped = false }
 	c.begin(id)
 	c.configure = nil
 	return c.cores[id]

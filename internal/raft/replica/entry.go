@@ -15,18 +15,17 @@ import (
 //	│  u8    │ i64 ns, unix   │ u32       │                    │
 //	└────────┴────────────────┴───────────┴────────────────────┘
 //
-// The time is what the leader gives the entry when it proposes it. It may be earlier than that of an entry
-// before: then replicated time, which commands see, stays as it is. Each command is
+// The leader sets the time when it proposes the entry. If it is earlier than the time of a previous entry, replicated
+// time, which commands see, does not move. Each command is
 //
 //	┌────────────────────────────┬─────────────────────────────────────────────────┬──────┐
 //	│ length << 1 | special      │ only when special is 1:                         │ data │
 //	│ uvarint, the length of data│ session uvarint, sequence uvarint, acked uvarint│      │
 //	└────────────────────────────┴─────────────────────────────────────────────────┴──────┘
 //
-// so that an ordinary command of less than 64 bytes costs one byte. A special command of session 0
-// is one of the system. Integers are little endian. Format 2 is the only one so far. The log's
-// checksums protect the bytes; nothing here does. An entry without data is raft's own (a new
-// leader's first).
+// so an ordinary command of less than 64 bytes has one byte of overhead. A special command with session 0 is a system
+// command. Integers are little endian. Format 2 is the only one so far. An entry has no checksum of its own; the
+// log's checksums protect it. An entry without data is raft's own (a new leader's first).
 const (
 	entryFormat     = 2
 	entryHeaderSize = 1 + 8 + 4
@@ -39,11 +38,11 @@ var errEntry = errors.New("replica: malformed entry")
 type Command struct {
 	// Session is the session that the command belongs to; 0 = none.
 	Session uint64
-	// Sequence is the command's number within its session, and Acked the number up to which the
-	// session's owner has all answers.
+	// Sequence is the command's number within its session. The session's client has received all answers up to number
+	// Acked.
 	Sequence, Acked uint64
-	// System marks a command that is not for the state machine but for what replicates beside it.
-	// It has no session.
+	// System marks a command for the replicated state that package apply keeps beside the state machine. It has no
+	// session.
 	System bool
 	Data   []byte
 }
@@ -75,7 +74,7 @@ func AppendCommand(dst []byte, c Command) []byte {
 // ParseCommand reads the command at the beginning of src and returns what follows it. The command's
 // data aliases src.
 func ParseCommand(src []byte) (c Command, rest []byte, err error) {
-	if len(src) > 0 && src[0] < 0x80 && src[0]&special == 0 { // most are like this
+	if len(src) > 0 && src[0] < 0x80 && src[0]&special == 0 { // fast path: a short, ordinary command
 		if n := int(src[0]>>1) + 1; n <= len(src) {
 			return Command{Data: src[1:n:n]}, src[n:], nil
 		}
@@ -112,18 +111,18 @@ func (c *Command) parseSpecial(src []byte) (rest []byte, err error) {
 	return src, nil
 }
 
-// Scratch is the memory in which entries are packed. Raft copies what is proposed to it, so it serves
-// the next proposal again, of any replica with the same owner.
+// Scratch is the buffer in which entries are packed. Raft copies what is proposed, so the next proposal can reuse the
+// buffer, also that of another replica on the same goroutine.
 type Scratch struct {
 	buf   []byte
 	entry int // where the entry under construction begins
-	most  int // what recent proposals have needed
+	most  int // a decaying maximum of the sizes of recent proposals
 }
 
 // scratchBytes is how much a Scratch keeps from one proposal to the next, whether or not it is needed.
 const scratchBytes = 4 << 20
 
-// reset forgets the entries of the proposal before.
+// reset empties the buffer, and frees it if it is much larger than recent proposals need.
 func (s *Scratch) reset() {
 	s.most = max(len(s.buf), s.most-s.most/8)
 	if cap(s.buf) > max(scratchBytes, 4*s.most) {
@@ -132,17 +131,17 @@ func (s *Scratch) reset() {
 	s.buf = s.buf[:0]
 }
 
-// begin begins the payload of one entry.
-func (s *Scratch) begin(clock int64) {
+// startEntry writes the header of the next entry.
+func (s *Scratch) startEntry(clock int64) {
 	s.entry = len(s.buf)
 	s.buf = append(s.buf, entryFormat)
 	s.buf = binary.LittleEndian.AppendUint64(s.buf, uint64(clock))
-	s.buf = binary.LittleEndian.AppendUint32(s.buf, 0) // finish knows how many
+	s.buf = binary.LittleEndian.AppendUint32(s.buf, 0) // finish fills in the number of commands
 }
 
 func (s *Scratch) add(c Command) { s.buf = AppendCommand(s.buf, c) }
 
-// finish returns the payload, which is there until reset.
+// finish returns the payload, which is valid until reset.
 func (s *Scratch) finish(commands int) []byte {
 	payload := s.buf[s.entry:len(s.buf):len(s.buf)]
 	binary.LittleEndian.PutUint32(payload[entryHeaderSize-4:], uint32(commands))

@@ -10,16 +10,16 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// ErrRefused is the class of messages that the gate drops.
+// ErrRefused is wrapped by the error that Step returns for a message that it keeps from raft.
 var ErrRefused = errors.New("replica: message refused")
 
-// ErrLogLost: the leader knows that this replica acknowledged entries that its log does not have, and
-// the log does not know it. The replica must not take part with it.
+// ErrLogLost: a leader's message proves that this replica has acknowledged entries that its log no longer has,
+// although the log opened without damage. The replica must not take part in the group with this log.
 var ErrLogLost = errors.New("replica: this node's log lacks entries that it has acknowledged: its disk has lost " +
 	"them, or its data directory was set back to an older copy")
 
-// admit is the gate before raft: raft trusts every message, so whatever could break it (a foreign
-// sender, a missing term, entries with gaps, a commit index beyond the log) stops here.
+// admit checks a message before raft sees it. Raft trusts every message, so admit refuses those that could break it:
+// a wrong sender, a missing term, entries with gaps, a commit index beyond the log.
 func (r *Replica) admit(from uint64, m *pb.Message) error {
 	err := checkEnvelope(r.config.ID, from, m)
 	if err == nil {
@@ -29,20 +29,20 @@ func (r *Replica) admit(from uint64, m *pb.Message) error {
 		return fmt.Errorf("%w: group %d: %v of node %d: %w", ErrRefused, r.config.Group,
 			m.GetType(), lifeid.Member(from), err)
 	}
-	// A late one may have acknowledged what a power cut has taken from this replica when it led the same term.
+	// A late response may acknowledge entries that this replica lost in a power cut, if it led the same term before.
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetTerm() == r.term && r.role == raft.StateLeader &&
 		m.GetIndex() > r.last {
 		return fmt.Errorf("%w: group %d: node %d acknowledges entry %d, this leader's log ends at %d: %w", ErrRefused,
 			r.config.Group, lifeid.Member(from), m.GetIndex(), r.last, ErrLeaderLacks)
 	}
-	// The leader caps the commit index of a heartbeat by what this replica has acknowledged as
-	// durable, so one beyond the log proves a lost log. Raft would panic.
+	// The leader caps the commit index of a heartbeat at what this replica has acknowledged as durable. So a commit
+	// index beyond the log proves lost entries. Raft would panic.
 	if m.GetType() == pb.MsgHeartbeat && m.GetCommit() > r.last && m.GetTerm() >= r.term {
 		r.fault = ErrLogLost
 		return fmt.Errorf("%w: group %d: commit %d of node %d is beyond the last index %d: %w",
 			ErrRefused, r.config.Group, m.GetCommit(), lifeid.Member(from), r.last, ErrLogLost)
 	}
-	return r.checkTold(m)
+	return r.checkAckedEntries(m)
 }
 
 func checkEnvelope(self, from uint64, m *pb.Message) error {
@@ -58,7 +58,7 @@ func checkEnvelope(self, from uint64, m *pb.Message) error {
 	switch isRead := m.GetType() == pb.MsgReadIndex; {
 	case m.GetTerm() == 0 && !isRead:
 		return errors.New("has no term")
-	case m.GetTerm() != 0 && isRead: // raft panics when it passes it on
+	case m.GetTerm() != 0 && isRead: // raft would panic when it forwards the message
 		return errors.New("has a term")
 	}
 	if m.GetType() == pb.MsgHeartbeatResp && len(m.GetContext()) != 0 && len(m.GetContext()) != 8 {
@@ -110,15 +110,15 @@ func checkSnapshot(m *pb.Message) error {
 	if len(members.GetVoters()) == 0 {
 		return errors.New("carries a snapshot without voters")
 	}
-	if now, err := restore(members); err != nil || now.ConfState().Equivalent(members) != nil { // raft would panic
+	if now, err := trackerOf(members); err != nil || now.ConfState().Equivalent(members) != nil { // raft would panic
 		return fmt.Errorf("carries a snapshot with members that no group can have: %v", members)
 	}
 	return nil
 }
 
-// isNetworkMessage reports whether peers may send t. A forwarded proposal is not among them: this
-// module forwards commands with an answer of its own. Nor is MsgTransferLeader, whose From is the
-// transferee.
+// isNetworkMessage reports whether peers may send messages of type t. MsgProp is excluded because package drive
+// forwards commands in its own frames, which get a reply. MsgTransferLeader is excluded because its From is the
+// transferee, not the sender.
 func isNetworkMessage(t pb.MessageType) bool {
 	switch t {
 	case pb.MsgApp, pb.MsgAppResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgPreVote, pb.MsgPreVoteResp,

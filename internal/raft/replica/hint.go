@@ -5,40 +5,44 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Hints tell a member that a change of the membership is committed. Plain raft can be left without a leader after one,
-// because a member uses the new configuration only when it knows of the commit. Members that missed the commit, or lost
-// it in a power cut, stand in the previous configuration. Those that know it may have shorter logs, because a leader
-// sends entries after a change before the change is committed:
+// A hint tells a member that a membership change is committed. Plain raft can be left without a leader after a
+// change, because a member uses the new configuration only when it knows of the commit. Members that missed the
+// commit, or lost it in a power cut, campaign in the previous configuration. Members that know of it may have shorter
+// logs, because a leader sends the entries after a change before the change is committed. There are three ways to get
+// stuck:
 //
-//   - A member that lost its vote has applied the change, so it does not stand for election. The others still need its
-//     vote, and it refuses if its log is longer.
-//   - A new voter does not know that it is one, and does not stand. It refuses its vote because its log is longer.
-//   - A new voter knows that it is one, and its log is too short. An old voter with a longer log does not ask it.
+//   - A former voter has applied the change, so it does not campaign. The others still need its vote, and it refuses
+//     because its log is longer.
+//   - A new voter does not know that it is one, so it does not campaign. It refuses its vote because its log is
+//     longer.
+//   - A new voter knows that it is one, but its log is too short. An old voter with a longer log does not ask it.
 //
-// So every pre-vote and every answer to one names a committed entry. A member that has the same entry knows that
-// everything up to it is committed, applies the change, and stands in the present configuration.
+// So every pre-vote and every response to one names a committed entry. A member that has the same entry knows that
+// everything up to it is committed, applies the change, and campaigns in the current configuration.
 //
-// This elects a leader if a majority of the present configuration lives, and a member that has applied the change and has
-// a vote, or had one before the change:
+// With hints a leader is elected if a majority of the current configuration is up, and so is an informed member: one
+// that has applied the change, and is a voter now or was one before the change.
 //
-//   - A quorum had the change when it was committed. It was one of the present configuration, of the previous one or of
-//     both, and each of these shares a member with every majority of the present configuration. So of the voters that
-//     live, the one with the most up-to-date log has the change, and the others may vote for it.
-//   - It hears of the commit. If the member that has applied the change has a vote now, that member stands too, and asks
-//     it. If it had one before, it is asked. Nobody would ask a member that never had one.
+//   - A quorum had the change when it was committed: a quorum of the current configuration, of the previous one, or
+//     of both. Each of these overlaps every majority of the current configuration. So among the voters that are up,
+//     the one with the most up-to-date log has the change, and the others may vote for it.
+//   - That voter learns of the commit. If the informed member is a voter now, it campaigns too, and its pre-vote
+//     carries the hint. If it was a voter before, it is asked for its vote, and its response carries the hint. A
+//     member that never was a voter would not be asked.
 //
-// A change returns to its caller when a majority has applied it, so from then on there is such a member. If there is
-// none, the members elect a leader in the previous configuration, as in plain raft.
+// A change returns to its caller when a majority has applied it, so from then on there is an informed member. If
+// there is none, the members elect a leader in the previous configuration, as in plain raft.
 //
-// It is safe because the entry named is one that raft has handed out to be applied, or the last one of a
-// snapshot, with the term that raft gave it: it is committed, and by the log matching property (thesis section
-// 3.5) a candidate with an entry of the same index and term has the same log up to there. The term must not
-// come from the log on disk: while an append is in flight the log still has what that append replaces.
+// Hints are safe because the named entry is committed: raft has handed it out to be applied, or it is the last entry
+// of a snapshot, and its term is the one that raft gave it. By Log Matching (thesis section 3.5), a member with an
+// entry of the same index and term has the same log up to there. The term must not be read from the log on disk:
+// while an append is in flight, the disk still has the entries that the append replaces.
 
-// hint adds a committed entry to a pre-vote, or to the answer to one. Every election begins with them.
-func (r *Replica) hint(m *pb.Message) {
+// addHint names a committed entry in a pre-vote or in the response to one. Every election after a timeout starts with
+// these messages.
+func (r *Replica) addHint(m *pb.Message) {
 	if m.GetType() != pb.MsgPreVote && m.GetType() != pb.MsgPreVoteResp {
-		return // before memory is taken for the entry: this runs for every append
+		return // before committed is allocated: this runs for every append
 	}
 	if committed := r.acks.handed; committed.term != 0 {
 		switch m.GetType() {
@@ -50,20 +54,20 @@ func (r *Replica) hint(m *pb.Message) {
 	}
 }
 
-// takeHint takes the commit index that came with a pre-vote or with the answer. It takes the way of an append without
-// entries, for which raft compares the terms: one entry with the same index and term makes all before it the same.
-// That ends a candidacy. So unless a vote was refused, the hint only counts while the log may have a change of the
-// membership that is not known to be committed, and never for a candidate that has won its pre-votes.
+// applyHint adopts the commit index in a pre-vote or its response. It gives raft an append without entries, so raft
+// does the comparison: an entry with the same index and term proves that all earlier ones match. An append also ends
+// a candidacy. So unless a vote was refused, a hint is used only while the log may have a membership change that is
+// not known to be committed, and never by a candidate that has won its pre-votes.
 //
-// Raft answers the member that gave the hint as if it led. If it does lead this term by now, the answer is true: it
-// acknowledges committed entries, which every leader has, and leaves when they are durable here. A rejection only has the
-// leader send again what is not acknowledged. Any other member ignores both.
+// Raft responds to the sender of the hint as if that member were the leader. If it does lead this term by now, the
+// response is true: it acknowledges committed entries, which every leader has, and is sent when they are durable
+// here. A rejection only makes the leader resend unacknowledged entries. A member that does not lead ignores both.
 //
-// The replica also takes over the term of that member. The entry may have been committed in a term that is new to this replica,
-// and the leader of an earlier term may lack it. Late messages from that leader must count as those of a deposed one.
-func (r *Replica) takeHint(m *pb.Message) {
+// The replica also adopts the sender's term. The entry may have been committed in a term that is new to this replica,
+// and the leader of an earlier term may lack it. Late messages from that leader must be rejected as outdated.
+func (r *Replica) applyHint(m *pb.Message) {
 	var term *uint64
-	var theirs uint64 // the term of the member; 0 = unknown: earlier releases do not send it
+	var theirs uint64 // the sender's term; 0 = unknown: earlier releases do not send it
 	switch m.GetType() {
 	case pb.MsgPreVote:
 		term, theirs = m.RejectHint, m.GetTerm()-1 // a pre-vote is for the next term
@@ -84,8 +88,8 @@ func (r *Replica) takeHint(m *pb.Message) {
 	_ = r.rn.ForgetLeader() // the member that gave the hint does not lead
 }
 
-// changing reports whether the log has, or may have, a change of the membership that is not applied
-// here. A joint configuration is half of one: raft puts the other half into the log by itself.
+// changing reports whether the log has, or may have, a membership change that is not applied here. A joint
+// configuration counts too, because raft appends the change that leaves it by itself.
 func (r *Replica) changing() bool {
 	return !r.MembersSettled() || isJoint(r.members.state)
 }

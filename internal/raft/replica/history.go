@@ -11,19 +11,18 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// history says where in the log the terms begin: the first entry that is known of each of the newest terms, in
-// order. It goes on telling the term of entries that are compacted. A leader sends it along with a snapshot, in the
-// context of the message, so that a follower can compare what it has committed with the entries that the snapshot
-// stands for; see comparesItself. Nodes of earlier releases send none.
+// history has the first known entry of each of the newest terms in the log, in order. It still tells the terms of
+// compacted entries. A leader sends it in the context of a MsgSnap, so that a follower can compare its committed
+// entries with those that the snapshot replaces; see compareWithLeader. Nodes of earlier releases send none.
 //
 //	uvarint index │ uvarint term │ the same for each further term
 type history []position
 
-// historyMax bounds a history: a term begins with each election.
+// historyMax limits the terms in a history; every election can add one.
 const historyMax = 64
 
-// readHistory returns the history of a log as it is on the disk. The log still tells the term of the entry before its
-// first one, with which the snapshot ends that it follows.
+// readHistory returns the history of the log on disk. It includes the entry before the log's first one, which is the
+// last entry of a snapshot, if the log knows its term.
 func readHistory(log raft.Storage, last uint64) (h history) {
 	first, err := log.FirstIndex()
 	if err != nil {
@@ -75,7 +74,7 @@ func (h history) last() uint64 {
 	return h[len(h)-1].term
 }
 
-// at returns the term of an entry up to the last one, 0 when it is not known.
+// at returns the term of the entry at index, or 0 if it is not known. index must not be beyond the log.
 func (h history) at(index uint64) uint64 {
 	for _, begin := range slices.Backward(h) {
 		if begin.index <= index {
@@ -85,9 +84,10 @@ func (h history) at(index uint64) uint64 {
 	return 0
 }
 
-// denies returns the entry here that proves that this log does not have p, when there is one: that of the same index,
-// or for an index before the history the first one that is known. Terms only rise within a log.
-func (h history) denies(p position) (proof position, denied bool) {
+// contradicts reports whether this log provably lacks p, and returns the entry that proves it. That is the entry at
+// p's index if its term differs. If p is older than the history, it is the first known entry if its term is below
+// p's, because terms only rise within a log.
+func (h history) contradicts(p position) (proof position, denied bool) {
 	if len(h) == 0 {
 		return position{}, false
 	}
@@ -107,7 +107,7 @@ func (h history) encode() []byte {
 	return b
 }
 
-// decodeHistory returns what can be read of an encoded history.
+// decodeHistory decodes a history, up to the first malformed element.
 func decodeHistory(b []byte) (h history) {
 	r := codec.NewReader(b)
 	for len(h) < historyMax && len(r.Rest()) > 0 {

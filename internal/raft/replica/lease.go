@@ -8,48 +8,49 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// The lease of a leader. Raft's own (ReadOnlyLeaseBased) answers as long as the leader has not noticed
-// that it is cut off, which takes it up to two election timeouts, while the others elect after one
-// (raft issue 166). Ours is a fact about the others: a replica that hears of a leader gives no vote for an
-// election timeout. So a round of ReadIndex that began at t and was confirmed by a quorum proves that
-// no other leader is elected before t plus what Config.Lease leaves of an election timeout.
+// A lease lets the leader answer reads without a round of ReadIndex. Raft's own lease (ReadOnlyLeaseBased) lasts
+// until the leader notices that it is partitioned. That takes up to two election timeouts, while the others may elect
+// a new leader after one (raft issue 166). This lease rests on a promise of the followers instead: a replica that
+// hears from a leader withholds its vote for an election timeout. So if a quorum confirms a round that started at
+// time t, no other leader is elected before t + Config.Lease.
 //
 // That holds because
 //
-//   - a replica does not answer votes for ElectionTicks ticks after each message of a leader, whatever
-//     else it hears meanwhile, and for as long after its start, when it does not know what it had
-//     heard (raft's own check ends when a message of a higher term comes in, and with a restart);
-//   - ticks never come in bursts, so that n ticks take at least n-2 times the tick: one may have been
-//     due before the message, another one follow at once;
-//   - a forced election (campaignTransfer), which that silence does not hold up, begins only with a
-//     MsgTimeoutNow of the leader, which has no lease from that moment to the end of its term: the
-//     message may come late;
-//   - raft's ForgetLeader, and an election on request (Campaign) within the silence, are refused;
-//   - the leader's clock counts the time for which its machine was suspended, while others may have
-//     elected (package clocks);
-//   - a leader whose first entry is not committed begins no rounds;
-//   - the quorum that confirmed a round and the one that elects overlap, because a leader applies a
-//     change of the membership before it proposes the next one, and drops the lease with it.
-var errSilent = errors.New("replica: a leader may have been heard of within an election timeout")
+//   - a replica ignores vote requests for ElectionTicks ticks after each message from a leader, whatever else it
+//     receives meanwhile. It does the same after a restart, because it does not remember what it had promised.
+//     (Raft's own check ends with a message of a higher term, and with a restart.)
+//   - ticks never come in bursts, so n ticks take at least n-2 tick intervals: one tick may have been due before the
+//     message, and the next may follow at once.
+//   - the promise does not cover the election of a leadership transfer (campaignTransfer), but only the leader's
+//     MsgTimeoutNow starts one. That message may arrive late, so its sender has no lease for the rest of its term.
+//   - Campaign is refused while the promise lasts, and raft's ForgetLeader does not end the promise.
+//   - the leader's clock includes the time for which its machine was suspended, during which the others may have held
+//     an election (package clocks).
+//   - a leader starts no round before its first entry is committed.
+//   - the quorum that confirmed a round overlaps any quorum that elects a leader, because a leader applies one
+//     membership change before it proposes the next, and drops its lease when it does.
 
-// campaignTransfer is how raft marks the request for a vote that a transfer has forced.
+// errLeaderHeard is why Campaign fails while the promise lasts.
+var errLeaderHeard = errors.New("replica: a leader may have been heard of within an election timeout")
+
+// campaignTransfer is how raft marks the vote requests of a leadership transfer.
 var campaignTransfer = []byte("CampaignTransfer")
 
-// hear notes a message of a leader. It may be one that raft refuses: a silence too long costs
-// nothing but time.
-func (r *Replica) hear(m *pb.Message) {
+// renewPromise restarts noVoteTicks if m comes from a leader. Raft may still reject m, but withholding the vote for
+// too long only costs time.
+func (r *Replica) renewPromise(m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		if m.GetTerm() >= r.term {
-			r.silence = r.config.ElectionTicks
+			r.noVoteTicks = r.config.ElectionTicks
 		}
 	}
 }
 
-// keepsSilent reports whether a request for a vote must go unanswered. What raft only answers to tell
-// the candidate its own, higher term goes on.
-func (r *Replica) keepsSilent(m *pb.Message) bool {
-	if r.silence == 0 || m.GetTerm() < r.term {
+// withholdsVote reports whether m is a vote request that must go unanswered. A request of an earlier term passes,
+// because raft answers it only to tell the candidate the higher term.
+func (r *Replica) withholdsVote(m *pb.Message) bool {
+	if r.noVoteTicks == 0 || m.GetTerm() < r.term {
 		return false
 	}
 	switch m.GetType() {
@@ -59,8 +60,8 @@ func (r *Replica) keepsSilent(m *pb.Message) bool {
 	return false
 }
 
-// leased returns the index that a read under the lease may run at, 0 when there is no lease. With
-// less than half of it left the next round begins although no read waits for it.
+// leased returns the index at which a read may run under the lease, or 0 if there is no lease. If less than half of
+// the lease is left, it asks for a new round even if no read waits for one.
 func (r *Replica) leased(mono int64) uint64 {
 	lease := &r.reads.lease
 	if lease.index == 0 {
@@ -70,7 +71,7 @@ func (r *Replica) leased(mono int64) uint64 {
 	age := mono - lease.began
 	if status.RaftState != raft.StateLeader || status.GetTerm() != lease.term ||
 		lease.leader != r.config.ID || status.LeadTransferee != raft.None ||
-		r.forced == lease.term || age >= int64(r.config.Lease) {
+		r.forcedTerm == lease.term || age >= int64(r.config.Lease) {
 		return 0
 	}
 	r.reads.renewal = r.reads.renewal || age > int64(r.config.Lease)/2
@@ -79,5 +80,5 @@ func (r *Replica) leased(mono int64) uint64 {
 
 // revoke ends the lease. The round under way does not bring it back.
 func (r *reads) revoke() {
-	r.lease, r.round.lasts = round{}, false
+	r.lease, r.round.grantsLease = round{}, false
 }

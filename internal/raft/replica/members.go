@@ -12,32 +12,31 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Errors that end a change of the membership. The change surely does not happen.
+// Errors for a membership change that certainly does not happen.
 var (
-	// ErrConflict: the membership is not the one that the change was decided on.
+	// ErrConflict: the membership is no longer the version that the change was based on.
 	ErrConflict = errors.New("replica: the membership has changed meanwhile")
-	// ErrChangePending: another change is under way, and was for an election timeout.
+	// ErrChangePending: another change waits already, or one in progress did not end in time.
 	ErrChangePending = errors.New("replica: another change of the membership is under way")
-	// ErrNoQuorum: too few members have answered since the change was asked for to commit anything,
-	// before it or after it. An election timeout is waited for members that are silent, and three for
-	// those whose disks are slow. The text names both.
+	// ErrNoQuorum: too few members have answered the poll to commit entries, in the configuration before the change
+	// or after it. The leader waits one election timeout for silent members, and three for members with slow disks.
+	// The error's text names both kinds.
 	ErrNoQuorum = errors.New("replica: no majority of the members answers")
-	// ErrNewVoters comes with ErrNoQuorum when there would be a quorum if the new voters answered. The same change can be
-	// asked for again when they do.
+	// ErrNewVoters accompanies ErrNoQuorum if there would be a quorum with the new voters' answers. The caller can
+	// repeat the change when they are up.
 	ErrNewVoters = errors.New("replica: the new voters do not answer")
-	// ErrInvalidChange: the change makes no membership that a group can have.
+	// ErrInvalidChange: the change would not result in a valid configuration.
 	ErrInvalidChange = errors.New("replica: invalid change of the membership")
-	// ErrTransferFirst: the change takes the vote of the leader that was asked. It must hand its
-	// leadership over before.
+	// ErrTransferFirst: the change removes or demotes the leader, which must transfer its leadership first.
 	ErrTransferFirst = errors.New("replica: the leader must hand over first")
 )
 
-// ConfProposal is one change of the membership on its way.
+// ConfProposal is a request for a membership change.
 type ConfProposal interface {
 	// ConfChange is the entry to propose. Several changes in one go through joint consensus; the
 	// joint configuration is left without another request.
 	ConfChange() *pb.ConfChangeV2
-	// Version is the membership that the change was decided on (Status.Version), 0 = any.
+	// Version is the membership that the change is based on (Status.Version), 0 = any.
 	Version() uint64
 }
 
@@ -45,7 +44,7 @@ type ConfProposal interface {
 type ChangeEnd struct {
 	Change ConfProposal
 	Err    error
-	// Unknown is set when the change may happen all the same.
+	// Unknown is set when the change may be committed nevertheless.
 	Unknown bool
 }
 
@@ -54,111 +53,111 @@ type ChangeEnd struct {
 type Membership struct {
 	Index     uint64
 	ConfState *pb.ConfState
-	Change    ConfProposal // of this replica, that made it so; nil when it came from elsewhere
+	Change    ConfProposal // the request that led to it; nil if another replica proposed the change
 }
 
 // members is what a replica knows about the configuration of its group.
 //
-// A change takes effect when its entry is handed out to be applied. The leader proposes the next one
-// when that entry is acknowledged as applied: raft turns an earlier one into an empty entry. So does a
-// new leader until its own first entry is applied, because changes may stand before that.
+// A change takes effect when its entry is handed out to be applied. The leader proposes the next change only after
+// that entry is acknowledged as applied, because raft would replace it with an empty entry until then. For the same
+// reason a new leader waits until its first entry is applied: there may be changes before that entry.
 type members struct {
 	state *pb.ConfState
-	// version is the index of the entry that made state, versionUnknown when a snapshot did and the
-	// state machine's stage has not said yet what it is.
+	// version is the index of the entry that led to state. After a snapshot it is versionUnknown until the caller
+	// calls Restored.
 	version uint64
-	// logged is the index up to which the log may have changes: that of the last one. A log is not
-	// looked through at a start, nor when its end is overwritten.
+	// logged is an upper bound on the index of the last change in the log. It is exact, except after a start, a
+	// snapshot or a truncation: the replica does not scan its log.
 	logged  uint64
 	applied position
-	// unkept counts the changes whose commit index is on its way to the disk. Nothing is handed out to be applied
-	// meanwhile: see keepCommit.
-	unkept int
+	// unsyncedChanges counts the changes whose commit index is not durable yet. Nothing is handed out to be applied
+	// meanwhile; see syncCommit.
+	unsyncedChanges int
 
-	waiting ConfProposal // asked for and not proposed
-	crowded bool         // waiting found no room beside commands: it goes when they are applied, and they rest
-	ticks   int          // for which it has waited for another one's end
-	silence int          // for which it has waited for members that are silent
-	poll    poll         // asks them
-	polls   uint64       // that have begun in this life
+	waiting   ConfProposal // requested and not proposed yet
+	paused    bool         // raft had no room for the change: it waits, and so do new commands, until the log is applied
+	ticks     int          // how long the change has waited, other than for the poll
+	pollTicks int          // how long the change has waited for the poll
+	poll      poll         // of the waiting change
+	polls     uint64       // how many polls this replica has started
 }
 
 type position struct{ index, term uint64 }
 
 const versionUnknown = ^uint64(0)
 
-// ChangeMembers asks for a change. It waits for an election timeout at most while another one, or a
-// transfer, comes to its end, and as ErrNoQuorum says until so many members have answered that neither
-// the change nor what comes after it loses the quorum. One that is asked for while another one waits
-// ends at once. How it ends comes with Apply.Members or Changes. Commands wait for it only while they leave no room for
-// it.
+// ChangeMembers requests a change; its result comes in Apply.Members or Ready.Changes. The change waits up to an
+// election timeout for an earlier change or a leadership transfer to end. Then it waits for a quorum of both the old
+// and the new configuration to answer a poll; see ErrNoQuorum. If another change is already waiting, it fails at
+// once. Commands are delayed only while they leave the change no room under raft's limit of uncommitted bytes.
 func (r *Replica) ChangeMembers(c ConfProposal) {
 	if r.members.waiting != nil {
-		r.endChange(c, ErrChangePending)
+		r.failChange(c, ErrChangePending)
 		return
 	}
-	r.members.waiting, r.members.ticks, r.members.silence = c, 0, 0
+	r.members.waiting, r.members.ticks, r.members.pollTicks = c, 0, 0
 }
 
-func (r *Replica) endChange(c ConfProposal, err error) {
+func (r *Replica) failChange(c ConfProposal, err error) {
 	r.out.Changes = append(r.out.Changes, ChangeEnd{Change: c, Err: err})
 }
 
-// changeMoves reports whether Ready would do something with the waiting change.
-func (r *Replica) changeMoves() bool {
+// canAdvanceChange reports whether Ready would do something with the waiting change.
+func (r *Replica) canAdvanceChange() bool {
 	if r.members.waiting == nil {
 		return false
 	}
 	reason := r.refuseChange(r.members.waiting)
-	return !r.rests(reason) || errors.Is(reason, ErrNoQuorum) && !r.members.poll.asked
+	return !r.keepsWaiting(reason) || errors.Is(reason, ErrNoQuorum) && !r.members.poll.asked
 }
 
-// rests reports whether a change that is refused for this reason goes on waiting.
-func (r *Replica) rests(reason error) bool {
+// keepsWaiting reports whether a change that is refused for this reason goes on waiting.
+func (r *Replica) keepsWaiting(reason error) bool {
 	switch {
-	case errors.Is(reason, ErrChangePending) && r.members.crowded:
-		// Up to three rounds of commits: see stepChange. Given up before, the next change would begin with the first.
+	case errors.Is(reason, ErrChangePending) && r.members.paused:
+		// A paused change needs up to three rounds of commits; see stepChange. If it timed out earlier, the next
+		// attempt would start over with the first round.
 		return r.members.ticks < slowTimeouts*r.config.ElectionTicks
 	case errors.Is(reason, ErrChangePending):
 		return r.members.ticks < r.config.ElectionTicks
 	case errors.Is(reason, errSlowDisks):
-		return r.members.silence < slowTimeouts*r.config.ElectionTicks
+		return r.members.pollTicks < slowTimeouts*r.config.ElectionTicks
 	case errors.Is(reason, ErrNoQuorum):
-		return r.members.silence < r.config.ElectionTicks
+		return r.members.pollTicks < r.config.ElectionTicks
 	}
 	return false
 }
 
-// proposeChange puts the waiting change into the log, or ends it, or asks the members first.
+// proposeChange takes the waiting change one step further: it polls the members, proposes the change, or fails it.
 func (r *Replica) proposeChange() {
 	c := r.members.waiting
 	if c == nil {
 		return
 	}
 	err := r.refuseChange(c)
-	if errors.Is(err, ErrNoQuorum) && r.rests(err) {
+	if errors.Is(err, ErrNoQuorum) && r.keepsWaiting(err) {
 		r.askMembers()
 		return
 	}
 	r.members.poll = poll{}
-	if r.rests(err) {
+	if r.keepsWaiting(err) {
 		return
 	}
 	if err == nil {
 		err = r.stepChange(c)
 		if errors.Is(err, raft.ErrProposalDropped) {
-			r.stalled, r.members.crowded = true, true // no room for uncommitted bytes
+			r.stalled, r.members.paused = true, true // no room for uncommitted bytes
 			return
 		}
 	}
-	r.members.waiting, r.members.crowded = nil, false
+	r.members.waiting, r.members.paused = nil, false
 	if err != nil {
-		r.endChange(c, err)
+		r.failChange(c, err)
 	}
 }
 
-// stepChange proposes a change. Raft does not return an error for one that it refuses, but puts an
-// empty entry in its place, and shows that in the message.
+// stepChange proposes a change. If raft believes another change to be pending, it returns no error but replaces the
+// entry in the message with an empty one.
 func (r *Replica) stepChange(c ConfProposal) error {
 	data, err := proto.Marshal(c.ConfChange())
 	if err != nil {
@@ -169,7 +168,7 @@ func (r *Replica) stepChange(c ConfProposal) error {
 		return err
 	}
 	if m.GetEntries()[0].GetType() == pb.EntryNormal {
-		if r.members.crowded { // raft takes the change that it dropped for pending, until this entry is applied
+		if r.members.paused { // raft counts the attempt that it dropped as pending until this empty entry is applied
 			return raft.ErrProposalDropped
 		}
 		return ErrChangePending
@@ -178,7 +177,7 @@ func (r *Replica) stepChange(c ConfProposal) error {
 	return nil
 }
 
-// refuseChange says why a change cannot be proposed now.
+// refuseChange returns why a change cannot be proposed now, or nil.
 func (r *Replica) refuseChange(c ConfProposal) error {
 	status, m := r.rn.BasicStatus(), &r.members
 	if status.RaftState != raft.StateLeader {
@@ -189,17 +188,17 @@ func (r *Replica) refuseChange(c ConfProposal) error {
 			m.version, v)
 	}
 	if m.applied.term != status.GetTerm() || m.applied.index < m.logged || isJoint(m.state) ||
-		status.LeadTransferee != raft.None || r.stalled || m.crowded && m.applied.index < r.last {
+		status.LeadTransferee != raft.None || r.stalled || m.paused && m.applied.index < r.last {
 		return ErrChangePending
 	}
 	if err := checkChange(c.ConfChange()); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidChange, err)
 	}
-	now, err := restore(m.state)
+	now, err := trackerOf(m.state)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidChange, err)
 	}
-	next, err := changed(now, c.ConfChange())
+	next, err := configAfter(now, c.ConfChange())
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidChange, err)
 	}
@@ -209,7 +208,7 @@ func (r *Replica) refuseChange(c ConfProposal) error {
 	return r.checkAnswers(now.Config, next.Config)
 }
 
-// checkChange refuses what raft would panic at, and what it would not leave by itself.
+// checkChange refuses a change that would make raft panic, or enter a joint configuration that raft does not leave by itself.
 func checkChange(c *pb.ConfChangeV2) error {
 	switch c.GetTransition() {
 	case pb.ConfChangeTransitionAuto, pb.ConfChangeTransitionJointImplicit:
@@ -227,8 +226,8 @@ func checkChange(c *pb.ConfChangeV2) error {
 	return nil
 }
 
-// restore makes raft's form of a configuration.
-func restore(state *pb.ConfState) (tracker.ProgressTracker, error) {
+// trackerOf converts a configuration to raft's internal form.
+func trackerOf(state *pb.ConfState) (tracker.ProgressTracker, error) {
 	t := tracker.MakeProgressTracker(1, 0)
 	var err error
 	t.Config, t.Progress, err = confchange.Restore(confchange.Changer{Tracker: t, LastIndex: 1},
@@ -236,9 +235,9 @@ func restore(state *pb.ConfState) (tracker.ProgressTracker, error) {
 	return t, err
 }
 
-// changed returns the configuration after a change, or why raft would panic at it. It is a function
-// of the log alone, so every replica comes to the same result.
-func changed(now tracker.ProgressTracker, c *pb.ConfChangeV2) (tracker.ProgressTracker, error) {
+// configAfter returns the configuration after a change, or an error if raft would panic on the change. The result
+// depends only on the log, so it is the same on every replica.
+func configAfter(now tracker.ProgressTracker, c *pb.ConfChangeV2) (tracker.ProgressTracker, error) {
 	changer := confchange.Changer{Tracker: now, LastIndex: 1}
 	var err error
 	switch c.GetTransition() {
@@ -257,20 +256,20 @@ func changed(now tracker.ProgressTracker, c *pb.ConfChangeV2) (tracker.ProgressT
 	return now, err
 }
 
-// applyChange applies the change in a committed entry and returns the membership after it. One that
-// makes no membership is refused, on every replica alike.
+// applyChange applies the change in a committed entry and returns the new membership. Every replica refuses an
+// invalid change in the same way.
 func (r *Replica) applyChange(e *pb.Entry) (*pb.ConfState, error) {
 	c, err := parseChange(e)
 	if err == nil {
 		var now tracker.ProgressTracker
-		if now, err = restore(r.members.state); err == nil {
-			_, err = changed(now, c)
+		if now, err = trackerOf(r.members.state); err == nil {
+			_, err = configAfter(now, c)
 		}
 	}
 	if err != nil {
 		r.config.Logger.Warningf("group %d: the change of the membership at index %d is refused: %v",
 			r.config.Group, e.GetIndex(), err)
-		r.members.version = e.GetIndex() // as in the membership, which counts every such entry
+		r.members.version = e.GetIndex() // apply.Membership counts refused changes too
 		return nil, fmt.Errorf("%w: %w", ErrInvalidChange, err)
 	}
 	state := r.rn.ApplyConfChange(c)
@@ -290,16 +289,16 @@ func parseChange(e *pb.Entry) (*pb.ConfChangeV2, error) {
 	return &c, err
 }
 
-// tickMembers counts the age of the waiting change, has the silent members asked again, and leaves a
-// joint configuration that raft does not leave: its attempt was dropped for a transfer that failed,
-// and it makes the next one when something else is applied.
+// tickMembers ages the waiting change, and repeats its poll once per heartbeat interval. It also leaves a joint
+// configuration in which raft is stuck: raft drops its own attempt during a leadership transfer, and if the transfer
+// fails it tries again only when another entry is applied.
 func (r *Replica) tickMembers() {
 	m := &r.members
 	switch {
 	case m.waiting == nil:
 	case errors.Is(r.refuseChange(m.waiting), ErrNoQuorum):
-		m.silence++
-		m.poll.asked = m.poll.asked && m.silence%r.config.HeartbeatTicks != 0
+		m.pollTicks++
+		m.poll.asked = m.poll.asked && m.pollTicks%r.config.HeartbeatTicks != 0
 	default:
 		m.ticks++
 	}
@@ -309,13 +308,13 @@ func (r *Replica) tickMembers() {
 	status := r.rn.BasicStatus()
 	if status.RaftState == raft.StateLeader && m.applied.term == status.GetTerm() &&
 		status.LeadTransferee == raft.None && !r.rn.HasReady() {
-		// An error is that of the uncommitted bytes, which an empty entry does not meet.
+		// The only possible error is the limit of uncommitted bytes, which does not apply to an empty entry.
 		_ = r.rn.Step(r.proposal([]*pb.Entry{{Type: pb.EntryConfChangeV2.Enum()}}))
 	}
 }
 
-// noteChanges remembers where the last change stands in the log, which these entries go on.
-func (m *members) noteChanges(entries []*pb.Entry) {
+// trackLastChange updates logged for entries that are appended to the log, and may replace its end.
+func (m *members) trackLastChange(entries []*pb.Entry) {
 	if len(entries) > 0 {
 		m.logged = min(m.logged, entries[0].GetIndex()-1)
 	}
@@ -326,23 +325,22 @@ func (m *members) noteChanges(entries []*pb.Entry) {
 	}
 }
 
-// Restored says which version the membership in the snapshot has that was just restored. It comes
-// before the acknowledgement of the snapshot, or no Ready comes between them.
+// Restored sets the version of the membership in the snapshot that was just restored. Call it before acknowledging
+// the snapshot, or at least before the next Ready.
 func (r *Replica) Restored(version uint64) { r.members.version = version }
 
-// Members returns the configuration as of the last entry handed out to be applied; it is not to be
-// changed.
+// Members returns the configuration as of the last entry handed out to be applied. The caller must not modify it.
 func (r *Replica) Members() *pb.ConfState { return r.members.state }
 
-// MembersSettled reports whether the log has no change of the members that Members lacks, committed or not.
+// MembersSettled reports whether Members reflects every membership change in the log, committed or not.
 func (r *Replica) MembersSettled() bool { return r.members.logged <= r.acks.handed.index }
 
-// PendingChanges takes every change that this replica still holds, for a caller that gives it up.
+// PendingChanges removes and returns all requested changes, for a caller that stops serving them.
 func (r *Replica) PendingChanges() []ChangeEnd {
 	ends := r.out.Changes
 	r.out.Changes = nil
 	if c := r.members.waiting; c != nil {
-		r.members.waiting, r.members.crowded = nil, false
+		r.members.waiting, r.members.paused = nil, false
 		ends = append(ends, ChangeEnd{Change: c})
 	}
 	for _, b := range append(r.fresh, r.placed.list...) {
@@ -365,9 +363,9 @@ func (r *Replica) PendingChanges() []ChangeEnd {
 // Progress is what a leader knows about a member.
 type Progress struct {
 	ID          uint64
-	Match, Next uint64 // its log is known to reach Match, and gets Next next
+	Match, Next uint64 // its log is known to match up to Match; Next is the next index to send
 	State       tracker.StateType
-	Active      bool   // heard of since the last look at the quorum, one each election timeout
+	Active      bool   // heard from since the last quorum check, which runs once per election timeout
 	Learner     bool   // has no vote
 	Snapshot    uint64 // index of the snapshot it is being sent, 0 = none
 }
@@ -388,7 +386,7 @@ func (r *Replica) Progress() (list []Progress) {
 
 func isJoint(state *pb.ConfState) bool { return len(state.GetVotersOutgoing()) > 0 }
 
-// isVoter reports whether a node has a vote, if only until a joint configuration ends.
+// isVoter reports whether a node is a voter, in either half of a joint configuration.
 func isVoter(state *pb.ConfState, id uint64) bool {
 	return slices.Contains(state.GetVoters(), id) || slices.Contains(state.GetVotersOutgoing(), id)
 }

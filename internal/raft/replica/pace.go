@@ -1,7 +1,7 @@
 package replica
 
-// pace has the next entry of a leader, and the next round of reads, wait for the answers to the ones
-// before.
+// pace makes a leader's next entry wait until the commands of the previous one are answered. reads.answering does the
+// same for read rounds.
 //
 // Clients usually send their next command as soon as they have an answer. If the next entry is packed as soon as the
 // previous one is durable, it misses the commands of clients that are about to get their answers. Then the clients
@@ -10,36 +10,36 @@ package replica
 // append itself (distant members, a slow state machine), or if more commands wait than one proposal takes. Then entries
 // follow each other as fast as the disk takes them.
 type pace struct {
-	newest uint64 // index of the newest entry of commands of this leadership; 0 = none
+	newest uint64 // index of the entry whose answers the next entry waits for; 0 = none
 
-	// One entry at a time is watched, for how long it takes.
+	// One entry at a time is timed. All times are in ns, on the monotonic clock.
 	watched uint64 // its index; 0 = none
-	packed  int64  // when, as all times on the monotonic clock, ns
+	packed  int64  // when it was packed
 	durable int64  // when the append was acknowledged here; 0 = not yet
 	appends int64  // how long appends take, on average
 	answers int64  // how long after that the answers are out, on average
 }
 
-// paceWeight is the part that one entry has in the averages: one in so many.
+// paceWeight sets the moving averages: a new measurement counts for 1/paceWeight.
 const paceWeight = 8
 
-// pack notes a new entry of commands.
-func (p *pace) pack(index uint64, mono int64) {
+// onPacked notes a new entry of commands.
+func (p *pace) onPacked(index uint64, mono int64) {
 	p.newest = index
 	if p.watched == 0 {
 		p.watched, p.packed, p.durable = index, mono, 0
 	}
 }
 
-// append notes that an append is durable here.
-func (p *pace) append(mono int64) {
+// onDurable notes that an append is durable here.
+func (p *pace) onDurable(mono int64) {
 	if p.watched != 0 && p.durable == 0 {
 		p.durable = mono
 	}
 }
 
-// answer notes that entries up to applied are answered.
-func (p *pace) answer(applied uint64, mono int64) {
+// onAnswered notes that entries up to applied are answered.
+func (p *pace) onAnswered(applied uint64, mono int64) {
 	if p.watched == 0 || p.durable == 0 || applied < p.watched {
 		return
 	}

@@ -12,48 +12,47 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// poll asks the members, before a change is proposed, whether they are there now. What raft knows of
-// them is too old for that: of a member that died a moment ago it believes for up to two election
-// timeouts that it answers.
+// poll checks that the members are up right before a change is proposed. Raft's own knowledge is too old for that: it
+// considers a dead member active for up to two election timeouts.
 //
-// A poll is a round of heartbeats of its own, marked in their context, which comes back with the
-// answers. It begins when nothing else stands in the way of the waiting change, and ends with whatever
-// comes in its way, so all that counts was answered after that moment. All are asked again, in the
-// same poll, with each heartbeat interval: a message may be lost, and a member that has answered may be gone. An
-// answer counts for two intervals from when it came, so the majority is one of about the same time.
-// How long an answer was on its way does not matter: members may be far away.
+// A poll is an extra round of heartbeats with a mark in their context, which the responses echo. It starts when
+// nothing else blocks the waiting change and is dropped as soon as something does, so only answers after that moment
+// count. The leader repeats the heartbeats, with the same id, every heartbeat interval: a message may be lost, and a
+// member that has answered may have died. An answer counts for two intervals after it arrives, so the majority was up
+// at about the same time. How long the answer travelled does not matter, because members may be far away.
 //
-// The answer leaves when the member's log is durable (mustBeDurable). A member whose disk hangs answers all other
-// heartbeats, and commits nothing. It has longer to answer than a silent member.
+// A member answers when its log is durable (mustBeDurable), because a member whose disk hangs still answers ordinary
+// heartbeats but cannot commit anything. The leader waits longer for such a member than for a silent one.
 //
-// To the members such a heartbeat is one of raft's: it comes from the leader of its term, and its commit index is at
-// most what the member has acknowledged. Raft does not see the mark of the answer. A poll only decides whether a change
-// is proposed, so a wrong result may cost a group its quorum, but no committed entry.
+// To the members a poll is an ordinary heartbeat: it comes from the leader of its term, and its commit index is at
+// most what the member has acknowledged. The leader removes the mark before raft sees the response. A poll only
+// decides whether a change is proposed, so a wrong result can cost a group its quorum, but no committed entry.
 //
-// The change ends with the leadership, so a poll never outlives its term. An id is not used twice in a
-// life of a node, and no node leads in one term in two lives: an answer counts by its id and its term.
+// The waiting change fails when the leadership ends, so a poll never outlives its term. No id is used twice in a run
+// of a node, and no node leads the same term in two runs. So id and term identify the poll that an answer belongs to.
 type poll struct {
 	id       uint64 // with pollMark; 0 = none is under way
 	term     uint64
 	asked    bool           // in this heartbeat interval
-	own      bool           // this replica is to answer too
-	answered map[uint64]int // when the newest answer of a member came, as members.silence
-	heard    map[uint64]int // when a member answered any heartbeat last, as members.silence
+	own      bool           // the leader's own answer is still to be queued; see answerSelf
+	answered map[uint64]int // when each member last answered the poll, in members.pollTicks
+	heard    map[uint64]int // when each member last answered any heartbeat, in members.pollTicks
 }
 
-// slowTimeouts is for how many election timeouts a poll waits for members whose disks are slow. A sync that
-// takes one does not count as hung yet, and an answer may have two to wait for: the one under way, and
-// its own. With one timeout most changes fail when a sync takes half of it, with three nearly all succeed.
+// slowTimeouts is for how many election timeouts a poll waits for members with slow disks. A sync may take an
+// election timeout without counting as hung, and an answer may wait for two syncs: the one in progress, and its own.
+// When a sync takes half an election timeout, most changes fail with a limit of one, and nearly all succeed with
+// three.
 const slowTimeouts = 3
 
-// errSlowDisks is an ErrNoQuorum that would be none if the members that are there answered.
+// errSlowDisks is the ErrNoQuorum for a majority that answers heartbeats but has not answered the poll.
 var errSlowDisks = fmt.Errorf("%w in time", ErrNoQuorum)
 
-// pollMark sets the ids of polls apart from what raft writes into the context of a heartbeat, the
-// position of a read round, which it counts from 1 in each term.
+// pollMark distinguishes the id of a poll from raft's own heartbeat context, the number of a read round, which starts
+// at 1 in each term.
 const pollMark = 1 << 63
 
-// pollID returns the id in the context of a heartbeat or its answer, 0 when it has none of a poll.
+// pollID returns the id in the context of a heartbeat or its answer, or 0 if the message is not part of a poll.
 func pollID(m *pb.Message) uint64 {
 	if len(m.GetContext()) != 8 {
 		return 0
@@ -64,7 +63,7 @@ func pollID(m *pb.Message) uint64 {
 	return 0
 }
 
-// askMembers begins the poll of the waiting change, or goes on with it.
+// askMembers sends the heartbeats of the poll, at most once per heartbeat interval. The first call starts the poll.
 func (r *Replica) askMembers() {
 	p := &r.members.poll
 	if p.asked {
@@ -81,8 +80,8 @@ func (r *Replica) askMembers() {
 		if id == r.config.ID {
 			return
 		}
-		// The commit index is as in every heartbeat: the gate of a member that has lost its log
-		// refuses it, and so does not answer.
+		// The commit index is that of an ordinary heartbeat. A member that has lost its log refuses it (see admit),
+		// and so does not answer.
 		r.out.Messages = append(r.out.Messages, &pb.Message{Type: pb.MsgHeartbeat.Enum(),
 			From: new(r.config.ID), To: new(id), Term: new(p.term), Context: readID(p.id),
 			Commit: new(min(at.Match, status.GetCommit()))})
@@ -98,14 +97,14 @@ func (r *Replica) answerSelf(out *Ready) {
 	}
 }
 
-// takeAnswer notes the answer to a poll and hides from raft that it is one: raft would take the id for
-// the position of a read round, and every read for confirmed.
-func (r *Replica) takeAnswer(m *pb.Message) {
+// recordPollAnswer records a heartbeat response for the poll, and removes the poll's mark from it. Raft would read
+// the id as the number of a read round, and confirm every pending read.
+func (r *Replica) recordPollAnswer(m *pb.Message) {
 	if m.GetType() != pb.MsgHeartbeatResp {
 		return
 	}
 	if p := &r.members.poll; p.id != 0 && m.GetTerm() == p.term {
-		p.heard[m.GetFrom()] = r.members.silence
+		p.heard[m.GetFrom()] = r.members.pollTicks
 	}
 	id := pollID(m)
 	if id == 0 {
@@ -113,11 +112,11 @@ func (r *Replica) takeAnswer(m *pb.Message) {
 	}
 	m.Context = nil
 	if p := &r.members.poll; id == p.id && m.GetTerm() == p.term {
-		p.answered[m.GetFrom()] = r.members.silence
+		p.answered[m.GetFrom()] = r.members.pollTicks
 	}
 }
 
-// checkAnswers refuses a change for want of a quorum, and says so if only answers of new voters are missing.
+// checkAnswers returns ErrNoQuorum if too few members have answered the poll, with ErrNewVoters if theirs would suffice.
 func (r *Replica) checkAnswers(now, next tracker.Config) error {
 	err := r.checkQuorum(r.hasAnswered, now, next)
 	if err == nil {
@@ -130,8 +129,8 @@ func (r *Replica) checkAnswers(now, next tracker.Config) error {
 	return err
 }
 
-// checkQuorum refuses a change when its entry, or what comes after it, could not be committed: each
-// half of the configurations before and after it needs a majority of members that answer.
+// checkQuorum returns an error if the change, or the entries after it, could not be committed. A majority must answer
+// in each half of each configuration.
 func (r *Replica) checkQuorum(answers func(id uint64) bool, configs ...tracker.Config) error {
 	for _, c := range configs {
 		for _, half := range c.Voters {
@@ -139,12 +138,12 @@ func (r *Replica) checkQuorum(answers func(id uint64) bool, configs ...tracker.C
 			if len(half) == 0 || 2*len(missing) < len(half) {
 				continue
 			}
-			silent := slices.DeleteFunc(slices.Clone(missing), r.isThere)
+			silent := slices.DeleteFunc(slices.Clone(missing), r.isReachable)
 			if 2*len(silent) >= len(half) {
 				return fmt.Errorf("%w: of the voters %v these are silent: %v", ErrNoQuorum,
 					lifeid.Members(half.Slice()), lifeid.Members(silent))
 			}
-			slow := slices.DeleteFunc(missing, func(id uint64) bool { return !r.isThere(id) })
+			slow := slices.DeleteFunc(missing, func(id uint64) bool { return !r.isReachable(id) })
 			return fmt.Errorf("%w: of the voters %v these are silent: %v, and these answer, but cannot vote now: %v "+
 				"(their disks are slow, or they have no log yet)", errSlowDisks, lifeid.Members(half.Slice()), lifeid.Members(silent),
 				lifeid.Members(slow))
@@ -153,14 +152,14 @@ func (r *Replica) checkQuorum(answers func(id uint64) bool, configs ...tracker.C
 	return nil
 }
 
-// hasAnswered reports whether an answer of a member to the poll counts.
+// hasAnswered reports whether a member has answered the poll recently enough.
 func (r *Replica) hasAnswered(id uint64) bool {
 	at, ok := r.members.poll.answered[id]
-	return ok && r.members.silence-at < 2*r.config.HeartbeatTicks
+	return ok && r.members.pollTicks-at < 2*r.config.HeartbeatTicks
 }
 
-// isThere reports whether a member that has not answered the poll answers other heartbeats.
-func (r *Replica) isThere(id uint64) bool {
+// isReachable reports whether a member has recently answered any heartbeat.
+func (r *Replica) isReachable(id uint64) bool {
 	at, ok := r.members.poll.heard[id]
-	return id == r.config.ID || ok && r.members.silence-at <= 2*r.config.HeartbeatTicks
+	return id == r.config.ID || ok && r.members.pollTicks-at <= 2*r.config.HeartbeatTicks
 }

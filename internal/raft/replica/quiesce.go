@@ -5,21 +5,21 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// Quiescence is the state in which a group is quiesced: every live member has the same log, all of it is committed, and
-// nothing is under way. Then no member needs ticks.
+// Quiescence describes a group that needs no ticks: every live member has the same log, all of it is committed, and
+// nothing is in progress.
 //
-// Raft's safety does not depend on time (thesis section 3.9). The lease does, and it ends by the leader's clock, which
-// goes on. The other members refuse their votes for longer without ticks, never for less.
+// Raft's safety does not depend on time (thesis section 3.9). The lease does, but it expires by the leader's clock,
+// which keeps running. Without ticks the other members withhold their votes for longer, never for less.
 type Quiescence struct {
 	Term, Index uint64
 	Peers       []uint64 // the members that quiesce with the leader
 }
 
-// Quiesce reports whether this replica leads a group that may be quiesced. Only live members count. They must be a
-// majority, and the leader must have heard from them since its last check of the quorum. So the first check after the
-// group wakes succeeds, and the one after that only counts members that have answered since.
-func (r *Replica) Quiesce(lives func(id uint64) bool) (Quiescence, bool) {
-	if r.role != raft.StateLeader || r.acks.handed.term != r.term || !r.still() {
+// Quiesce reports whether this replica leads a group that may quiesce. Only the members that are alive count. They
+// must be a majority, and the leader must have heard from each since its last quorum check. So the first check after
+// the group wakes succeeds, and the second counts only members that have answered since.
+func (r *Replica) Quiesce(alive func(id uint64) bool) (Quiescence, bool) {
+	if r.role != raft.StateLeader || r.acks.handed.term != r.term || !r.isIdle() {
 		return Quiescence{}, false
 	}
 	rest := Quiescence{Term: r.term, Index: r.last}
@@ -32,7 +32,7 @@ func (r *Replica) Quiesce(lives func(id uint64) bool) (Quiescence, bool) {
 		switch {
 		case id == r.config.ID:
 			present++
-		case !lives(id):
+		case !alive(id):
 		case !p.RecentActive || p.State != tracker.StateReplicate || p.Match != r.last:
 			behind = true
 		default:
@@ -49,14 +49,14 @@ func (r *Replica) Quiesce(lives func(id uint64) bool) (Quiescence, bool) {
 // leader wants to quiesce.
 func (r *Replica) QuiescesWith(leader, term, index uint64) bool {
 	return r.role == raft.StateFollower && r.lead == leader && r.term == term && r.last == index &&
-		r.still()
+		r.isIdle()
 }
 
-// still reports whether nothing is under way that takes time, or that ends by it.
-func (r *Replica) still() bool {
+// isIdle reports whether nothing is in progress or waits for a timeout.
+func (r *Replica) isIdle() bool {
 	waiting := len(r.queue) + len(r.fresh) + len(r.placed.list) + len(r.reads.arrived) +
 		len(r.reads.waiting)
-	if waiting != 0 || r.ahead != 0 || r.commit != r.last || r.HasReady() || r.Holding() ||
+	if waiting != 0 || r.unsyncedAppends != 0 || r.commit != r.last || r.HasReady() || r.Holding() ||
 		r.reads.open || r.reads.renewal || r.members.waiting != nil || isJoint(r.members.state) ||
 		r.empty || r.fault != nil {
 		return false

@@ -79,7 +79,7 @@ func (h *host) begin() {
 		HeartbeatTicks: h.plan.heartbeat, Storage: storage{h.disk.log, h}, Applied: h.state.index,
 		Version: h.state.version, EntryBytes: h.plan.entryBytes, InflightBytes: h.plan.inflightBytes,
 		AppendsAhead: h.plan.appendsAhead, Lease: time.Duration(int64(h.plan.election-2) * randomTick),
-		Begins: h.lives == 1 && h.disk.last() != 0, ReadSeed: h.lives << 32,
+		Bootstrapped: h.lives == 1 && h.disk.last() != 0, ReadSeed: h.lives << 32,
 		Logger: &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}})
 	if err != nil {
 		h.violated("node %d does not start: %v", h.id, err)

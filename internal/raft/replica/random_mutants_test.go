@@ -29,7 +29,7 @@ var randomMutants = []randomMutant{
 	{"an empty member answers the question before a change", "changes of members,long transfers", 500,
 		[]mutanttest.Edit{{"empty.go", "if pollID(m) != 0 {", "if false {"}}},
 	{"a change is applied before its commit index is durable", "power cuts,changes of members", 100,
-		[]mutanttest.Edit{{"ready.go", "len(r.committed) > 0 && r.members.unkept == 0", "len(r.committed) > 0"}}},
+		[]mutanttest.Edit{{"ready.go", "len(r.committed) > 0 && r.members.unsyncedChanges == 0", "len(r.committed) > 0"}}},
 	{"entries are acknowledged before they are durable", "power cuts", 20, sendEarly("MsgAppResp")},
 	{"a leader that lacks committed entries is not compared", "partitions,power cuts,unseen losses", 500,
 		[]mutanttest.Edit{{"compare.go", "if m.GetTerm() == r.terms.last() || m.GetTerm() < r.term {",
@@ -37,18 +37,18 @@ var randomMutants = []randomMutant{
 	{"the comparison with a leader is answered before the log is durable", "partitions,slow disks,transfers", 100,
 		[]mutanttest.Edit{{"compare.go", "	sendDurably(r.compared, out)", "	out.Messages = append(out.Messages, r.compared...)"}}},
 	{"hints about the committed membership are ignored", "changes of members,lost members", 600,
-		[]mutanttest.Edit{{"replica.go", "	r.takeHint(m)\n", ""}}},
+		[]mutanttest.Edit{{"replica.go", "	r.applyHint(m)\n", ""}}},
 	{"a transfer does not end the lease", "partitions,transfers", 200, []mutanttest.Edit{
 		{"transfer.go", "	r.reads.revoke()\n", ""},
-		{"lease.go", " || status.LeadTransferee != raft.None ||\n		r.forced == lease.term ||", " ||"}}},
+		{"lease.go", " || status.LeadTransferee != raft.None ||\n		r.forcedTerm == lease.term ||", " ||"}}},
 	{"the clock stands still during a suspension", "partitions,suspensions", 200,
 		[]mutanttest.Edit{{"../clocks/clock.go", "Elapsed: r.Mono + e.leaped", "Elapsed: r.Mono"}}},
 }
 
 // sendEarly has a response leave with the messages that wait for nothing.
 func sendEarly(kind string) []mutanttest.Edit {
-	return []mutanttest.Edit{{"ready.go", "	for _, m := range a.Responses {\n		r.hint(m)\n	}\n",
-		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.hint(m)\n" +
+	return []mutanttest.Edit{{"ready.go", "	for _, m := range a.Responses {\n		r.addHint(m)\n	}\n",
+		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.addHint(m)\n" +
 			"		if m.GetType() == pb." + kind + " {\n			r.out.Messages = append(r.out.Messages, m)\n" +
 			"		} else {\n			late = append(late, m)\n		}\n	}\n	a.Responses = late\n"}}
 }

@@ -7,42 +7,42 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// Read is a read waiting for the index that it may run at.
+// Read is a read that waits for its read index.
 type Read interface {
-	// Withdrawn reports whether the waiter has left.
+	// Withdrawn reports whether the caller has stopped waiting.
 	Withdrawn() bool
-	// Freshness says what the read may be answered from. It never changes.
+	// Freshness returns which confirmation the read needs. The result never changes.
 	Freshness() Freshness
 }
 
 // Freshness says which confirmation a read needs. With the zero value it is linearizable: only a
 // round of ReadIndex that begins after the read will do.
 type Freshness struct {
-	// Leased: on the leader, its lease will do. The read is linearizable for as long as the clocks
-	// of the members run at the same speed, within what Config.Lease allows for.
+	// Leased accepts the leader's lease in place of a round. The read is linearizable as long as the members' clocks
+	// drift no more than Config.Lease allows for.
 	Leased bool
-	// MaxAge: the newest round of this node will do when it began at most so long ago, so the answer
-	// reflects everything that was acknowledged anywhere before then.
+	// MaxAge accepts this replica's last confirmed round if it started at most this long ago. The answer then
+	// reflects every write that was acknowledged, on any node, before that round started.
 	MaxAge time.Duration
 }
 
-// ReadRound is reads that may run once the state machine has applied Index.
+// ReadRound has reads that may run once the state machine has applied Index.
 type ReadRound struct {
 	Index uint64
 	Reads []Read
-	// Confirmed says that the reads had a round of ReadIndex: Answered is to be called when they are
-	// answered.
+	// Confirmed is set if the reads waited for a round of ReadIndex. The caller then calls Answered when it has
+	// answered them.
 	Confirmed bool
 }
 
-// reads keeps the reads of a replica. One round of ReadIndex is under way at a time and serves
-// every read that waited when it began; what comes later waits for the next round, because a round
-// only proves leadership at its beginning (thesis section 6.4).
+// reads has the reads of a replica. One round of ReadIndex is open at a time, and serves the reads that were waiting
+// when it started. Later reads wait for the next round, because a round only proves leadership as of its start
+// (thesis section 6.4).
 type reads struct {
 	next    uint64 // id of the next round; never used twice (etcd issue 20418)
 	arrived []Read // since the last Ready
 	waiting []Read // for the next round
-	renewal bool   // the lease is worth a round although no read waits for one
+	renewal bool   // start a round to renew the lease, even if no read waits
 
 	// The round under way, when open.
 	open    bool
@@ -61,12 +61,12 @@ type reads struct {
 
 // round is one round of ReadIndex.
 type round struct {
-	id     uint64
-	began  int64  // as mono of Ready
-	leader uint64 // that the round asked
-	term   uint64 // in which it began
-	lasts  bool   // the lease may count from it
-	index  uint64 // what it has confirmed
+	id          uint64
+	began       int64  // on the clock mono of Ready
+	leader      uint64 // the leader that the round asked
+	term        uint64 // in which it began
+	grantsLease bool   // the lease may count from it
+	index       uint64 // the read index, once confirmed
 }
 
 // wanted reports whether a round is to begin once there is a leader to ask.
@@ -78,14 +78,14 @@ func (r *reads) wanted() bool {
 func (r *reads) start(leader, term uint64, mono int64) uint64 {
 	r.open, r.renewal = true, false
 	r.current, r.waiting = r.waiting, nil
-	r.round = round{id: r.next, began: mono, leader: leader, term: term, lasts: true}
+	r.round = round{id: r.next, began: mono, leader: leader, term: term, grantsLease: true}
 	r.ticks = 0
 	r.next++
 	return r.round.id
 }
 
-// tick counts the age of the round. Raft drops rounds silently (no leader, a lost message): one
-// that is too old is asked again under a new id.
+// tick ages the open round. Raft drops rounds silently (no leader, a lost message), so after limit ticks the reads
+// get a new round with a new id.
 func (r *reads) tick(limit int) {
 	if !r.open {
 		return
@@ -96,28 +96,28 @@ func (r *reads) tick(limit int) {
 	}
 }
 
-// lose has the next tick retry the round if it has asked this peer. A retry at once could be lost at once, again and again.
-func (r *reads) lose(peer uint64, limit int) {
+// retryAtNextTick expires the open round if it has asked this peer. An immediate retry could fail immediately, in a
+// loop.
+func (r *reads) retryAtNextTick(peer uint64, limit int) {
 	if r.open && r.round.leader == peer {
 		r.ticks = limit
 	}
 }
 
-// observe retries the round when another leader answers now.
+// observe retries the open round if the leader has changed.
 func (r *reads) observe(leader uint64) {
 	if r.open && r.round.leader != leader {
 		r.retry()
 	}
 }
 
-// retry puts the reads of the round back in front of the waiting.
+// retry abandons the open round, and puts its reads at the head of waiting.
 func (r *reads) retry() {
 	r.waiting = append(r.current, r.waiting...)
 	r.current, r.open = nil, false
 }
 
-// confirm ends the round that a read state of raft answers; answers to other rounds are late ones
-// and mean nothing.
+// confirm closes the open round if state answers it. It ignores late answers to earlier rounds.
 func (r *reads) confirm(state raft.ReadState) (confirmed ReadRound, ok bool) {
 	if len(state.RequestCtx) != 8 || !r.open ||
 		binary.LittleEndian.Uint64(state.RequestCtx) != r.round.id {
@@ -125,7 +125,7 @@ func (r *reads) confirm(state raft.ReadState) (confirmed ReadRound, ok bool) {
 	}
 	r.round.index = state.Index
 	r.confirmed = r.round
-	if r.round.lasts {
+	if r.round.grantsLease {
 		r.lease = r.round
 	}
 	confirmed = ReadRound{Index: state.Index, Reads: r.current, Confirmed: true}
@@ -133,15 +133,15 @@ func (r *reads) confirm(state raft.ReadState) (confirmed ReadRound, ok bool) {
 	return confirmed, true
 }
 
-// recent returns the newest confirmed round when it began at most maxAge ago.
+// recent returns the index of the newest confirmed round, if that round began at most maxAge ago.
 func (r *reads) recent(maxAge time.Duration, mono int64) (index uint64, ok bool) {
 	ok = maxAge > 0 && r.confirmed.index != 0 && mono-r.confirmed.began <= int64(maxAge)
 	return r.confirmed.index, ok
 }
 
-// sortReads hands the reads out that arrived and need no round of their own; the others wait for one.
-// It runs before the next round begins, and mono was read after they arrived: an older time would
-// let a lease answer that has ended when the read began.
+// sortReads hands out the new reads that the lease or a recent round can serve, and queues the others for the next
+// round. It runs before that round starts. mono must be read after the reads arrived: with an older time, a lease
+// could serve a read that started after the lease expired.
 func (r *Replica) sortReads(mono int64, out *Ready) {
 	if len(r.reads.arrived) == 0 {
 		return

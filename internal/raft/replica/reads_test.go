@@ -24,7 +24,7 @@ func TestSingleVoterReadsWhatItHadAcknowledged(t *testing.T) {
 	must(t, s.SetHardState(&pb.HardState{Term: new(uint64(1)), Vote: new(uint64(1)),
 		Commit: new(uint64(1))}))
 	core, err := replica.New(replica.Config{Group: 1, ID: 1, ElectionTicks: 10, HeartbeatTicks: 1,
-		Storage: s, Applied: 1, Begins: true, EntryBytes: 64, InflightBytes: 1 << 20, AppendsAhead: 4,
+		Storage: s, Applied: 1, Bootstrapped: true, EntryBytes: 64, InflightBytes: 1 << 20, AppendsAhead: 4,
 		Logger: &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}})
 	must(t, err)
 	c.cores, c.stores[1] = map[uint64]*replica.Replica{1: core}, s
@@ -56,7 +56,7 @@ func TestSingleVoterTellsLearnersWhatItHadAcknowledged(t *testing.T) {
 	must(t, s.SetHardState(&pb.HardState{Term: new(uint64(1)), Vote: new(uint64(1)),
 		Commit: new(uint64(1))}))
 	c.stores[1] = s
-	c.configure = func(config *replica.Config) { config.Begins = true }
+	c.configure = func(config *replica.Config) { config.Bootstrapped = true }
 	c.restart(1)
 	must(t, c.cores[1].Campaign())
 	asked := &pb.Message{Type: pb.MsgReadIndex.Enum(), From: new(uint64(2)), To: new(uint64(1)),

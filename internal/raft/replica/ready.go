@@ -11,8 +11,9 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// Ready is what a replica wants done. Each field goes to one stage, and each stage works its part
-// off in order; different stages need not wait for each other, except as the fields say.
+// Ready has the effects that the caller must carry out. Each field goes to one stage (network, log writer, apply
+// stage), and each stage handles its work in order. The stages need not wait for each other, except as the fields
+// say.
 type Ready struct {
 	// Messages go to peers at once: nothing in them depends on what this Ready appends.
 	Messages []*pb.Message
@@ -26,67 +27,66 @@ type Ready struct {
 	Forward []Proposal
 	// Lost are commands that ended without being applied here.
 	Lost []Lost
-	// Changes are the changes of the membership that ended without being applied here.
+	// Changes are membership changes that ended without being applied here.
 	Changes []ChangeEnd
-	// Transferred says how a transfer of the leadership ended; nil when none did.
+	// Transferred says how a leadership transfer ended; nil when none did.
 	Transferred *TransferEnd
-	// Changed says that leader, role or term are not what they were: see Status.
+	// Changed is set if the leader, the role or the term has changed; see Status.
 	Changed bool
 }
 
-// Append is what the log must persist, in one atomic step. When Sync is set everything must be
-// durable before any of Responses leaves; else there is nothing but Responses, which leave after
-// those of earlier Appends.
+// Append is what the log must persist, in one atomic step. If Sync is set, all of it must be durable before any of
+// Responses is delivered. Otherwise it has only Responses, which are delivered after those of earlier Appends.
 type Append struct {
 	Entries   []*pb.Entry
-	State     *pb.HardState // nil = unchanged, but perhaps for the commit index
+	State     *pb.HardState // nil = term and vote are unchanged
 	Snapshot  *pb.Snapshot  // nil = none; else it replaces the log, and Entries follow it
 	Sync      bool
 	Responses []*pb.Message // to the replica itself (Ack) and to peers
 }
 
-// Apply is committed entries.
+// Apply is a run of committed entries for the state machine.
 type Apply struct {
 	Entries []*pb.Entry
-	// Batches has the local commands of the entries at the same position; nil when there are none
-	// at all, a nil element when an entry has none.
+	// Batches[i] has the commands that this replica proposed in Entries[i], or nil. The slice is nil if it proposed
+	// none of the entries.
 	Batches []*Batch
 	// Members is the membership after each of the entries that changed it.
 	Members []Membership
 	Done    []*pb.Message // given back through Ack when the entries are applied
-	// Shared is the index up to which no member needs entries of this replica any more: as the leader, those that
-	// every member is known to hold; elsewhere all.
+	// Shared is the index up to which no member needs entries from this replica any more. On the leader it is the
+	// last index that every member is known to have; on other replicas it is the highest possible index.
 	Shared uint64
 }
 
-// Lost is commands that ended without being applied, and why.
+// Lost has commands that ended without being applied here, and the reason.
 type Lost struct {
 	Proposals []Proposal
 	Err       error
-	// Unknown is set when they may have been applied all the same.
+	// Unknown is set when they may be committed and applied nevertheless.
 	Unknown bool
 }
 
-// Ready packs what is queued and hands out what there is to do. clock is the time of new
-// entries, in ns since 1970; mono a clock in ns that never goes back and never stands still, which ages
-// rounds of reads. Both are read after the last call of Read. Nothing is called between HasReady and Ready.
+// Ready proposes the queued commands and returns the effects. clock is the time for new entries, in ns since 1970.
+// mono measures the age of read rounds, in ns; it must never go back or stand still. The caller reads both clocks
+// after its last call of Read, and calls no other method between HasReady and Ready.
 func (r *Replica) Ready(clock, mono int64) Ready {
 	out := &r.out
 	r.stepped = 0
 	r.proposeChange()
 	r.propose(clock, out)
 	r.sortReads(mono, out)
-	if r.roundMoves() {
-		r.rn.ReadIndex(readID(r.reads.start(r.reader(), r.term, mono)))
+	if r.canStartRound() {
+		r.rn.ReadIndex(readID(r.reads.start(r.readLeader(), r.term, mono)))
 	}
 	if r.rn.HasReady() {
 		r.collect(mono, out)
 	}
 	r.answerSelf(out)
 	r.answerCompared(out)
-	r.saveCommit(out)
-	r.endTransfer()
-	if r.applies() {
+	r.piggybackCommit(out)
+	r.checkTransferEnd()
+	if r.canApply() {
 		out.Apply = r.committed[0]
 		r.committed = slices.Delete(r.committed, 0, 1)
 	}
@@ -95,10 +95,10 @@ func (r *Replica) Ready(clock, mono int64) Ready {
 	return done
 }
 
-// applies reports whether Ready would hand out something to be applied; see keepCommit.
-func (r *Replica) applies() bool { return len(r.committed) > 0 && r.members.unkept == 0 }
+// canApply reports whether Ready would hand out something to be applied; see syncCommit.
+func (r *Replica) canApply() bool { return len(r.committed) > 0 && r.members.unsyncedChanges == 0 }
 
-// collect takes raft's Ready apart.
+// collect sorts raft's Ready into out.
 func (r *Replica) collect(mono int64, out *Ready) {
 	r.collecting = true
 	rd := r.rn.Ready()
@@ -106,7 +106,7 @@ func (r *Replica) collect(mono int64, out *Ready) {
 	r.place(rd.Entries, mono)
 	r.observe(rd, out)
 	var late []*pb.Message
-	toPeers := rd.Messages[:0] // raft has given the slice up
+	toPeers := rd.Messages[:0] // raft no longer uses the slice
 	changes := false
 	for _, m := range rd.Messages {
 		switch m.GetTo() {
@@ -117,14 +117,14 @@ func (r *Replica) collect(mono int64, out *Ready) {
 		default:
 			switch m.GetType() {
 			case pb.MsgTimeoutNow:
-				r.forced = m.GetTerm()
+				r.forcedTerm = m.GetTerm()
 			case pb.MsgSnap:
 				m.Context = r.terms.encode()
 			case pb.MsgPreVote:
-				r.hint(m)
+				r.addHint(m)
 			}
-			// What raft passes on for another node (a ReadIndex that went to the wrong one) would be
-			// refused: its sender asks again.
+			// Raft forwards a ReadIndex that reached the wrong node under the original sender's id. The receiver
+			// would refuse that, so drop it; the sender asks again.
 			if m.GetFrom() != r.config.ID {
 				continue
 			}
@@ -146,7 +146,7 @@ func (r *Replica) collect(mono int64, out *Ready) {
 		out.Messages = append(out.Messages, toPeers...)
 	}
 	if changes {
-		r.keepCommit(out)
+		r.syncCommit(out)
 	}
 	for _, state := range rd.ReadStates {
 		if round, ok := r.reads.confirm(state); ok && len(round.Reads) > 0 {
@@ -155,36 +155,38 @@ func (r *Replica) collect(mono int64, out *Ready) {
 	}
 }
 
-// mustBeDurable reports whether a message to a peer leaves only when the log is durable.
+// mustBeDurable reports whether a message to a peer may be sent only when the log is durable.
 //
-//   - The request for a vote does, after the candidate's own term and vote. Raft sends it at once, so the other voters
-//     can elect a candidate whose vote is not on disk. After a power cut it would not remember the term in which it
-//     led, the same voters would elect it again in that term, and two entries would have the same index and term.
-//   - The answer to a poll does, because it says that this member can commit entries (poll.go).
+//   - A vote request waits for the candidate's own term and vote. Raft sends it at once, so the other voters could
+//     elect a candidate whose vote is not on disk. After a power cut that leader would not remember its term, the
+//     same voters would elect it again in that term, and two different entries would have the same index and term.
+//   - The answer to a poll waits because it says that this member can commit entries (poll.go).
 func mustBeDurable(m *pb.Message) bool {
 	return m.GetType() == pb.MsgVote || m.GetType() == pb.MsgHeartbeatResp && pollID(m) != 0
 }
 
-// sendDurably has messages leave when the log is durable.
+// sendDurably adds messages to out that are delivered when everything appended so far is durable.
 func sendDurably(late []*pb.Message, out *Ready) {
 	if len(late) == 0 {
 		return
 	}
 	if out.Append == nil {
-		out.Append = &Append{} // after the one that has what they wait for
+		out.Append = &Append{} // the log handles it after all earlier appends
 	}
 	out.Append.Sync = true
 	out.Append.Responses = append(out.Append.Responses, late...)
 }
 
-// keepCommit has the commit index persisted when a change of the membership is committed, and has the change
-// handed out to be applied only after that. After a crash a replica goes by the last change that its log knows to
-// be committed. A member that a later one has removed may not exist any more, because an operator who sees the
-// change applied switches it off: of two voters of which one was removed, the other one could never lead again.
+// syncCommit persists the commit index when a membership change is committed. Until that is durable, Ready hands out
+// nothing to be applied.
 //
-// The replica answers itself when the commit index is durable, as it does in a poll.
-func (r *Replica) keepCommit(out *Ready) {
-	r.members.unkept++
+// After a crash a replica uses the last configuration that its log knows to be committed. An operator who sees a
+// removal applied may switch the removed member off. If the other of two voters then restarted with the previous
+// configuration, it could never be elected again.
+//
+// The replica learns that the commit index is durable from a heartbeat response to itself, as in a poll.
+func (r *Replica) syncCommit(out *Ready) {
+	r.members.unsyncedChanges++
 	sendDurably([]*pb.Message{{Type: pb.MsgHeartbeatResp.Enum(), From: new(r.config.ID),
 		To: new(r.config.ID)}}, out)
 	if out.Append.State == nil {
@@ -193,9 +195,9 @@ func (r *Replica) keepCommit(out *Ready) {
 	}
 }
 
-// saveCommit has a commit index that moved alone persisted together with the next Append that needs a
-// sync. It is not worth one itself: after a crash the leader tells it again (thesis section 3.8).
-func (r *Replica) saveCommit(out *Ready) {
+// piggybackCommit saves a new commit index with the next Append that needs a sync anyway. The commit index alone is
+// not worth a sync: after a crash the leader sends it again (thesis section 3.8).
+func (r *Replica) piggybackCommit(out *Ready) {
 	a := out.Append
 	switch {
 	case a == nil:
@@ -209,23 +211,23 @@ func (r *Replica) saveCommit(out *Ready) {
 	}
 }
 
-// queueMoves reports whether Ready would do something with the queued commands.
-func (r *Replica) queueMoves() bool {
+// canDrainQueue reports whether Ready would do something with the queued commands.
+func (r *Replica) canDrainQueue() bool {
 	if len(r.queue) == 0 || r.stalled || r.held {
 		return false
 	}
 	status := r.rn.BasicStatus()
 	if status.RaftState == raft.StateLeader {
-		return r.ahead < r.config.AppendsAhead && !r.awaitsAnswers() && status.LeadTransferee == raft.None &&
-			!r.members.crowded
+		return r.unsyncedAppends < r.config.AppendsAhead && !r.awaitsAnswers() && status.LeadTransferee == raft.None &&
+			!r.members.paused
 	}
 	return status.Lead != raft.None
 }
 
-// propose moves the queue: into entries on the leader, to the leader elsewhere. Without a leader
-// the commands stay, to be withdrawn by their waiters or taken by the next leader.
+// propose packs the queued commands into entries on the leader, and forwards them on a follower. Without a leader
+// they stay queued until there is one or their callers withdraw them.
 func (r *Replica) propose(now int64, out *Ready) {
-	if !r.queueMoves() {
+	if !r.canDrainQueue() {
 		return
 	}
 	if r.rn.BasicStatus().RaftState != raft.StateLeader {
@@ -241,8 +243,7 @@ func (r *Replica) propose(now int64, out *Ready) {
 	}
 }
 
-// stepCommands proposes entries. The batches count as fresh before raft sees them, so that Pending
-// finds them when it panics.
+// stepCommands proposes entries. It adds the batches to fresh first, so that Pending finds them if raft panics.
 func (r *Replica) stepCommands(entries []*pb.Entry, packed []*Batch) error {
 	before := len(r.fresh)
 	r.fresh = append(r.fresh, packed...)
@@ -271,13 +272,13 @@ func (r *Replica) pack(now int64, out *Ready) (entries []*pb.Entry, packed []*Ba
 		}
 	}
 	if len(r.queue) == 0 {
-		r.queue = nil // the batches own the slices they were cut from
+		r.queue = nil // the batches own the queue's array now
 	}
 	return entries, packed
 }
 
-// packOne packs as many commands of the queue as fit one entry, at least one, and none that was
-// withdrawn. The batch is nil when nothing is left of them.
+// packOne packs as many queued commands as fit into one entry, and at least one. It skips withdrawn commands, and
+// returns nil if all were withdrawn.
 func (r *Replica) packOne(now int64, out *Ready) (*Batch, []byte) {
 	payload := r.config.Scratch
 	var withdrawn []Proposal
@@ -294,11 +295,11 @@ func (r *Replica) packOne(now int64, out *Ready) (*Batch, []byte) {
 			continue
 		}
 		if kept == 0 {
-			payload.begin(now)
+			payload.startEntry(now)
 		}
 		payload.add(command)
 		size += need
-		if kept < taken { // a pointer that stays where it is costs the collector nothing
+		if kept < taken { // avoid the write barrier when nothing moves
 			queue[kept] = queue[taken]
 		}
 		kept++
@@ -314,8 +315,8 @@ func (r *Replica) packOne(now int64, out *Ready) (*Batch, []byte) {
 	return &Batch{Proposals: queue[:kept:kept]}, payload.finish(kept)
 }
 
-// putBack ends a proposal that raft dropped as a whole. Over the limit on uncommitted bytes its
-// commands wait at the head of the queue; for any other reason they are lost for sure.
+// putBack handles a proposal that raft has refused as a whole. If raft is at its limit of uncommitted bytes, the
+// commands return to the head of the queue. After any other error they fail as not applied.
 func (r *Replica) putBack(packed []*Batch, err error, out *Ready) {
 	var taken []Proposal
 	for _, b := range packed {
@@ -332,17 +333,17 @@ func (r *Replica) putBack(packed []*Batch, err error, out *Ready) {
 	r.stalled = true
 }
 
-// Redirect hands out what Ready would make of the queue of a replica that does not lead, and the leader. It is for a caller
-// that has no room for a Ready.
+// Redirect returns the leader, and the commands that Ready would forward to it or fail. It does nothing on the
+// leader. It is for a caller that cannot take a whole Ready now.
 func (r *Replica) Redirect() (out Ready, leader uint64) {
-	if status := r.rn.BasicStatus(); status.RaftState != raft.StateLeader && r.queueMoves() {
+	if status := r.rn.BasicStatus(); status.RaftState != raft.StateLeader && r.canDrainQueue() {
 		r.forward(&out)
 		leader = status.Lead
 	}
 	return out, leader
 }
 
-// forward hands the queue out for the leader; commands that were forwarded here already fail.
+// forward moves the queued commands to out.Forward. Local commands, which another node has forwarded here, fail.
 func (r *Replica) forward(out *Ready) {
 	var local []Proposal
 	for _, p := range r.queue {
@@ -358,8 +359,8 @@ func (r *Replica) forward(out *Ready) {
 	r.queue = nil
 }
 
-// place binds the batches that were just stepped to the positions raft gave their entries. No
-// event came between the step and this Ready, so the entries at the end are exactly theirs.
+// place records new entries, and gives the fresh batches their index and term. No event comes between proposing and
+// this Ready, so the last entries are exactly those of the fresh batches.
 func (r *Replica) place(entries []*pb.Entry, mono int64) {
 	if len(entries) > 0 {
 		r.last = entries[len(entries)-1].GetIndex()
@@ -373,11 +374,11 @@ func (r *Replica) place(entries []*pb.Entry, mono int64) {
 		b.Index, b.Term = own[i].GetIndex(), own[i].GetTerm()
 		r.placed.add(b)
 		if b.change == nil {
-			r.pace.pack(b.Index, mono)
+			r.pace.onPacked(b.Index, mono)
 		}
 	}
 	r.fresh = nil
-	if len(r.queue) > 0 { // the next proposal is full as well
+	if len(r.queue) > 0 { // more commands wait than one proposal takes: see pace
 		r.pace.newest = 0
 	}
 }
@@ -387,7 +388,7 @@ func (r *Replica) observe(rd raft.Ready, out *Ready) {
 	before := [3]uint64{r.lead, uint64(r.role), r.term}
 	if rd.SoftState != nil {
 		if rd.SoftState.Lead != r.lead {
-			r.held = false // what the last leader could not be given goes to the next one at once
+			r.held = false // try the new leader at once
 		}
 		r.lead, r.role = rd.SoftState.Lead, rd.SoftState.RaftState
 		r.reads.observe(r.lead)
@@ -423,15 +424,15 @@ func (r *Replica) append(m *pb.Message, rd raft.Ready) *Append {
 		r.reads.revoke()
 	}
 	for _, m := range a.Responses {
-		r.hint(m)
+		r.addHint(m)
 	}
-	r.refused = r.refused || slices.ContainsFunc(a.Responses, func(m *pb.Message) bool {
+	r.refusedPreVote = r.refusedPreVote || slices.ContainsFunc(a.Responses, func(m *pb.Message) bool {
 		return m.GetType() == pb.MsgPreVoteResp && m.GetReject()
 	})
-	r.members.noteChanges(a.Entries)
-	r.acks.appends(a.Entries)
+	r.members.trackLastChange(a.Entries)
+	r.acks.handOutAppend(a.Entries)
 	if len(a.Entries) > 0 {
-		r.ahead++
+		r.unsyncedAppends++
 	}
 	return a
 }
@@ -444,14 +445,14 @@ func lastOf(entries []*pb.Entry) uint64 {
 	return entries[len(entries)-1].GetIndex()
 }
 
-// apply hands out committed entries. Changes of membership take effect here, on the owner of the
-// RawNode and before any of the entries is acknowledged as applied; the state machine's stage gets
-// the resulting membership along, so that a snapshot names the one of its own index. It reports whether there
-// is one.
+// apply queues committed entries for the apply stage, and reports whether they change the membership. A change takes
+// effect in raft here, on the goroutine that owns the RawNode and before any of the entries is acknowledged as
+// applied. The apply stage gets the resulting membership with the entries, so that a snapshot records the membership
+// at its own index.
 func (r *Replica) apply(m *pb.Message) (changes bool) {
 	a := &Apply{Entries: m.GetEntries(), Done: m.GetResponses(), Shared: r.shared()}
 	r.committed = append(r.committed, a)
-	r.acks.applies(a.Entries)
+	r.acks.handOutApply(a.Entries)
 	for i, e := range a.Entries {
 		batch, lost := r.placed.resolve(e.GetIndex(), e.GetTerm())
 		r.lose(lost, false, ErrOverwritten)
@@ -469,7 +470,7 @@ func (r *Replica) apply(m *pb.Message) (changes bool) {
 	return len(a.Members) > 0
 }
 
-// shared returns what Apply.Shared is.
+// shared computes Apply.Shared.
 func (r *Replica) shared() uint64 {
 	index := uint64(math.MaxUint64)
 	if r.role == raft.StateLeader {
@@ -480,14 +481,14 @@ func (r *Replica) shared() uint64 {
 	return index
 }
 
-// handOutChange applies a change of the membership; batch is this replica's own request for it, if it
-// is one.
+// handOutChange applies a membership change and records it in a. batch is nil unless this replica proposed the
+// change.
 func (r *Replica) handOutChange(e *pb.Entry, batch *Batch, a *Apply) {
 	var own ConfProposal
 	if batch != nil {
 		own = batch.change
 	}
-	// It stands there before raft applies it, so that PendingChanges finds it when that panics.
+	// Record the change first, so that PendingChanges finds it if raft panics.
 	a.Members = append(a.Members, Membership{Index: e.GetIndex(), Change: own})
 	last := len(a.Members) - 1
 	state, err := r.applyChange(e)
@@ -497,6 +498,6 @@ func (r *Replica) handOutChange(e *pb.Entry, batch *Batch, a *Apply) {
 	}
 	a.Members = a.Members[:last]
 	if own != nil {
-		r.endChange(own, err)
+		r.failChange(own, err)
 	}
 }

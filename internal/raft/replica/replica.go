@@ -13,52 +13,52 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// Errors that the effects carry for commands that were surely not applied.
+// Errors for commands that were certainly not applied.
 var (
 	// ErrNotLeader: a command that must not be forwarded reached a replica that is not the leader.
 	ErrNotLeader = errors.New("replica: not the leader")
-	// ErrOverwritten: another leader's entry was committed at the command's place in the log.
+	// ErrOverwritten: another leader's entry was committed at the command's index.
 	ErrOverwritten = errors.New("replica: overwritten by another leader")
-	// ErrWithdrawn: its waiter left before the command was proposed.
+	// ErrWithdrawn: the caller stopped waiting before the command was proposed.
 	ErrWithdrawn = errors.New("replica: withdrawn")
 )
 
-// Proposal is a command waiting for its place in the log.
+// Proposal is a command that waits to be proposed.
 type Proposal interface {
-	// Command is what to replicate; its bytes are copied.
+	// Command returns the command to replicate. The replica copies its bytes.
 	Command() Command
-	// Take claims the proposal; false when its waiter has withdrawn it, and it is not proposed.
+	// Take claims the proposal. It returns false if the caller has withdrawn it; then it is not proposed.
 	Take() bool
 	// Release undoes Take for a proposal that was not proposed and stays in the queue.
 	Release()
-	// Withdrawn reports whether the waiter has left.
+	// Withdrawn reports whether the caller has stopped waiting.
 	Withdrawn() bool
 	// Local is true when the command must be proposed by this replica or fail with ErrNotLeader.
 	Local() bool
 }
 
-// Config says how a replica begins.
+// Config has the parameters and the initial state of a replica.
 type Config struct {
 	Group, ID      uint64
 	ElectionTicks  int
 	HeartbeatTicks int
 	Storage        raft.Storage
-	Applied        uint64 // index up to which the state machine holds the log
-	Version        uint64 // index of the last change of the membership up to Applied
+	Applied        uint64 // index of the last entry that the state machine has applied
+	Version        uint64 // index of the last membership change at or below Applied
 	EntryBytes     int    // commands are packed into entries of about this size
-	InflightBytes  uint64 // of appends to one peer, and of uncommitted entries
-	AppendsAhead   int    // appends of new entries handed out and not yet durable, at most
-	// Lease is how long the leader may answer reads after the beginning of a round: at most
-	// ElectionTicks-2 times the tick, less what the clocks of the members may differ in speed. 0 =
-	// every read takes a round.
+	InflightBytes  uint64 // limits unacknowledged appends to one peer, and uncommitted entries
+	AppendsAhead   int    // limits appends of new entries that are handed out and not yet durable
+	// Lease is how long after the start of a confirmed round the leader may answer reads without another round. It
+	// must not exceed ElectionTicks-2 ticks, minus an allowance for clock drift between members. 0 = every read needs
+	// a round.
 	Lease time.Duration
-	// Begins is set in the life of a node in which the group has begun there: only then has no
-	// earlier life heard of a leader, and the replica may vote at once.
-	Begins bool
-	// ReadSeed is where the ids of read rounds begin. It must differ between the lives of a
-	// node: an answer to a round of the life before must not confirm a read of this one.
+	// Bootstrapped is set if the group was created on this node in this run. Then no earlier run can have promised a
+	// leader to withhold its vote (lease.go), so the replica may vote at once.
+	Bootstrapped bool
+	// ReadSeed is the id of the first read round. It must differ between runs of a node: a late answer to a round of
+	// the previous run must not confirm a read of this one.
 	ReadSeed uint64
-	// Scratch is shared by the replicas that have one owner; nil = one of its own.
+	// Scratch may be shared by replicas that one goroutine calls; nil = the replica allocates its own.
 	Scratch *Scratch
 	Logger  raft.Logger
 }
@@ -75,25 +75,25 @@ type Replica struct {
 	commit uint64
 	// collecting is set during the call of raft's Ready.
 	collecting bool
-	// unsaved has a commit index that was not handed to the log yet; nil = there is none.
+	// unsaved has a commit index that waits for the next synced append; nil = none. See piggybackCommit.
 	unsaved *pb.HardState
 	// last is the index of the last entry handed to the log.
 	last uint64
 	// terms has the terms of the entries up to last.
 	terms history
-	// ahead counts the appends of new entries that were handed out and not acknowledged.
-	ahead int
+	// unsyncedAppends counts the appends of new entries that were handed out and not acknowledged.
+	unsyncedAppends int
 
 	queue []Proposal // not proposed yet, in order
-	// stalled is set while raft takes no more uncommitted bytes: the queue rests until an append
-	// or an apply is acknowledged.
+	// stalled is set when raft has reached its limit of uncommitted bytes. The queue waits for the next
+	// acknowledgement or tick.
 	stalled bool
-	// held is set while the leader cannot be reached: the queue rests until the next tick, or leader.
+	// held is set when commands could not be sent to the leader. The queue waits for the next tick or a new leader.
 	held   bool
-	fresh  []*Batch // stepped since the last Ready: their positions show in the next one
+	fresh  []*Batch // proposed since the last Ready; the next Ready tells their indexes
 	placed batches  // in the log, not committed yet
-	// cutTicks counts the ticks for which batches have stood after the end of the log.
-	cutTicks int
+	// truncatedTicks counts for how many ticks placed has had batches beyond the end of the log; see failTruncated.
+	truncatedTicks int
 
 	members  members
 	transfer transfer
@@ -103,21 +103,23 @@ type Replica struct {
 	busy     busy
 	pace     pace
 	acks     acks
-	// silence is for how many ticks the replica gives no vote, except to a forced candidate.
-	silence int
-	refused bool // a pre-vote; see TickRemoved
-	// forced is the last term in which this replica, as the leader, has forced an election.
-	forced uint64
-	empty  bool // nothing is durable in the log yet: see empty.go
-	// told is the highest commit index in heartbeats of a term: its leader knows this replica to have the log up to there.
-	told  position
-	fault error
-	// committed is what raft has handed out to be applied, and this replica has not, in order.
+	// noVoteTicks is for how many more ticks the replica withholds its vote, except in a leadership transfer
+	// (lease.go).
+	noVoteTicks    int
+	refusedPreVote bool // since the last TickRemoved
+	// forcedTerm is the last term in which this replica led and sent MsgTimeoutNow. It has no lease in that term.
+	forcedTerm uint64
+	empty      bool // nothing is durable in the log yet: see empty.go
+	// heartbeatCommit is the highest commit index in the heartbeats of one term. The leader of that term counts on
+	// this replica having the log up to there (heartbeat.go).
+	heartbeatCommit position
+	fault           error
+	// committed queues, in order, the entries that raft has handed out to be applied and Ready has not returned yet.
 	committed []*Apply
-	// compared are answers to a leader that leave with the next Ready: see answerCompared.
+	// compared has the responses of compareWithLeader until the next Ready; see answerCompared.
 	compared []*pb.Message
-	// out is the Ready under construction. It is a field so that Pending finds what is in it when
-	// raft panics half way.
+	// out is the Ready under construction. It is a field so that Pending can recover its commands if raft panics
+	// halfway.
 	out Ready
 }
 
@@ -161,9 +163,9 @@ func New(config Config) (*Replica, error) {
 	if err != nil {
 		return nil, fmt.Errorf("replica: group %d: %w", config.Group, err)
 	}
-	silence := config.ElectionTicks
-	if config.Begins {
-		silence = 0
+	noVoteTicks := config.ElectionTicks
+	if config.Bootstrapped {
+		noVoteTicks = 0
 	}
 	if config.Scratch == nil {
 		config.Scratch = new(Scratch)
@@ -175,18 +177,18 @@ func New(config Config) (*Replica, error) {
 	}
 	status := rn.BasicStatus()
 	r := &Replica{
-		silence: silence,
-		config:  config,
-		rn:      rn,
-		role:    status.RaftState,
-		term:    status.GetTerm(),
-		commit:  status.GetCommit(),
-		last:    last,
-		terms:   readHistory(config.Storage, last),
-		acks:    acks{stable: last, handed: position{config.Applied, appliedTerm}, applied: config.Applied},
-		members: members{state: state, version: config.Version, logged: last},
-		reads:   reads{next: config.ReadSeed},
-		empty:   len(state.GetVoters()) == 0,
+		noVoteTicks: noVoteTicks,
+		config:      config,
+		rn:          rn,
+		role:        status.RaftState,
+		term:        status.GetTerm(),
+		commit:      status.GetCommit(),
+		last:        last,
+		terms:       readHistory(config.Storage, last),
+		acks:        acks{stable: last, handed: position{config.Applied, appliedTerm}, applied: config.Applied},
+		members:     members{state: state, version: config.Version, logged: last},
+		reads:       reads{next: config.ReadSeed},
+		empty:       len(state.GetVoters()) == 0,
 	}
 	return r, nil
 }
@@ -194,8 +196,9 @@ func New(config Config) (*Replica, error) {
 // Tick tells the replica that one tick of time has passed.
 func (r *Replica) Tick() { r.tick(!r.empty) }
 
-// TickHung is Tick for a replica whose disk hangs and that does not lead: an election, which it could not
-// win, begins with a tick of raft's. It also serves while an election waits for slow disks. Its forwards and reads go on.
+// TickHung is Tick without a tick for raft, so the replica starts no election. Forwarded commands and reads go on. It
+// is for a replica that does not lead and whose disk hangs, which could not win, and for an election that still waits
+// for slow disks.
 func (r *Replica) TickHung() { r.tick(false) }
 
 func (r *Replica) tick(raft bool) {
@@ -203,13 +206,13 @@ func (r *Replica) tick(raft bool) {
 	if raft {
 		r.rn.Tick()
 	}
-	r.silence = max(0, r.silence-1)
+	r.noVoteTicks = max(0, r.noVoteTicks-1)
 	r.stalled, r.held = false, false
 	r.pace.newest, r.reads.answering = 0, false // answers that take longer are not waited for
 	r.Flush()
 	r.reads.tick(r.config.ElectionTicks)
 	r.tickTransfer()
-	r.giveUpCut()
+	r.failTruncated()
 	r.forgetSilentLeader()
 }
 
@@ -220,31 +223,32 @@ func (r *Replica) tick(raft bool) {
 // Raft also refuses to stand while a committed membership change is not applied here, but restarts its election timer. While it
 // knows a leader, it refuses its vote for an election timeout after each restart. With the shortest timer it would never vote.
 //
-// The promise to the leader (lease.go) has ended by then: silence is 0.
+// The promise to the leader (lease.go) has ended by then: noVoteTicks is 0.
 func (r *Replica) forgetSilentLeader() {
-	if r.silence == 0 && r.rn.BasicStatus().Lead != raft.None {
+	if r.noVoteTicks == 0 && r.rn.BasicStatus().Lead != raft.None {
 		_ = r.rn.ForgetLeader() // a leader ignores it
 	}
 }
 
-// TickRemoved is Tick for a replica that is told to be no member any more. The time for which it refuses its vote passes,
-// because a member that does not know of the removal yet may need that vote. If it still leads, raft counts on until it
-// finds that no majority answers, and gives up a transfer of the leadership: a leader's ticks begin no election.
+// TickRemoved is Tick for a replica that was told that it is no longer a member. noVoteTicks still runs out, because
+// a member that does not know of the removal yet may need this replica's vote. If the replica still leads, raft gets
+// the tick too, so that it can abort a leadership transfer and step down when no majority answers. A leader's ticks
+// start no election.
 //
-// It stands for election only after it has refused its vote to a member with a shorter log, and only while it has not
-// applied its removal. Such a member needs that vote and gets it nowhere. Raft would have both stand for election, and
-// whatever raft allows is safe. The new leader then commits the removal, applies it, and steps down. A replica that has
-// applied its removal helps with a hint instead.
+// The replica campaigns only if it has refused a pre-vote, as it does to a member with a shorter log, and has not
+// applied its removal. That member needs this vote and can never get it. In plain raft both would campaign, so this
+// is safe. If the replica wins, it commits the removal, applies it, and steps down. A replica that has applied its
+// removal sends a hint instead (hint.go).
 func (r *Replica) TickRemoved() {
 	switch {
 	case r.rn.BasicStatus().RaftState == raft.StateLeader:
 		r.rn.Tick()
-	case r.refused && isVoter(r.members.state, r.config.ID):
+	case r.refusedPreVote && isVoter(r.members.state, r.config.ID):
 		_ = r.Campaign()
 	}
-	r.refused = false
-	r.forgetSilentLeader() // raft counts by its own ticks for how long it remembers
-	r.silence = max(0, r.silence-1)
+	r.refusedPreVote = false
+	r.forgetSilentLeader() // raft gets no ticks here, so it would remember the leader for ever
+	r.noVoteTicks = max(0, r.noVoteTicks-1)
 	r.stalled, r.held = false, false
 	r.Flush()
 	r.tickTransfer()
@@ -268,12 +272,14 @@ func (r *Replica) TakeReads(wanted func(Read) bool) (reads []Read) {
 	return reads
 }
 
-// Owes reports whether this replica has proposed commands that are not committed as far as it knows, or has a round of reads
-// under way: what its own state machine has to answer soon.
-func (r *Replica) Owes() bool { return len(r.fresh)+len(r.placed.list)+len(r.reads.current) > 0 }
+// HasUnanswered reports whether this replica's own state machine has to answer something soon: commands that the
+// replica has proposed and does not know to be committed, or the reads of an open round.
+func (r *Replica) HasUnanswered() bool {
+	return len(r.fresh)+len(r.placed.list)+len(r.reads.current) > 0
+}
 
-// sweep parts what waits from what was withdrawn; it asks each element once, for its answer may
-// change at any moment.
+// sweep separates the withdrawn elements from those that still wait. It asks each element only once, because the
+// answer may change at any moment.
 func sweep[T interface{ Withdrawn() bool }](list []T) (waiting, left []T) {
 	return part(list, T.Withdrawn)
 }
@@ -291,12 +297,14 @@ func part[T any](list []T, leaves func(T) bool) (waiting, left []T) {
 	return waiting, left
 }
 
-// steppedMax is how many messages are taken before a Ready, unless they lead to none. The caller stops calling Ready
-// while the disk hangs, which may last for hours, and raft would keep its answer to each message.
+// steppedMax is how many messages Step accepts between two calls of Ready while raft has output pending. The caller
+// stops calling Ready while the disk hangs, which may last for hours, and raft would keep its response to each
+// message.
 const steppedMax = 1 << 14
 
-// Step takes a message of a peer that the transport has authenticated as from. A message that the
-// gate refuses is dropped and the reason returned; the replica is unchanged.
+// Step handles a message from a peer; from is the sender as the transport has authenticated it. If the message is
+// refused (gate.go, compare.go), raft does not see it and Step returns the reason. A refusal that proves lost entries
+// here, or at the leader that sent the message, also sets Status.Fault.
 func (r *Replica) Step(from uint64, m *pb.Message) error {
 	if r.stepped >= steppedMax && r.rn.HasReady() {
 		return nil // to raft the message is lost
@@ -305,18 +313,18 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 	if err := r.admit(from, m); err != nil {
 		return err
 	}
-	m = r.takeTold(m)
-	r.hear(m)
-	r.takeAnswer(m)
-	r.noteRound(m)
-	if r.keepsSilent(m) || r.asksTooEarly(m) {
-		return nil // raft does the same: in the first case when it knows of the leader, in the
-		// second one when there are several voters
+	m = r.limitHeartbeatCommit(m)
+	r.renewPromise(m)
+	r.recordPollAnswer(m)
+	r.recordResponder(m)
+	if r.withholdsVote(m) || r.asksTooEarly(m) {
+		return nil // raft drops these too, but the first only if it knows the leader, and the
+		// second only if there are several voters
 	}
 	if r.tellsOnlyItsTerm(m) {
 		return nil
 	}
-	if taken, err := r.comparesItself(m); taken {
+	if taken, err := r.compareWithLeader(m); taken {
 		return err
 	}
 	if err := r.step(m); err != nil && !errors.Is(err, raft.ErrProposalDropped) &&
@@ -324,24 +332,25 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 		return fmt.Errorf("replica: group %d: step %v of node %d: %w", r.config.Group, m.GetType(),
 			lifeid.Member(from), err)
 	}
-	r.takeHint(m)
+	r.applyHint(m)
 	return nil
 }
 
-// Ack takes back a response that came with an append or an apply, when what it responds to is done.
+// Ack delivers a response from Append.Responses or Apply.Done that is addressed to this replica. Call it when that
+// append is durable or those entries are applied.
 func (r *Replica) Ack(m *pb.Message) {
-	if m.GetType() == pb.MsgHeartbeatResp { // from the replica itself, which raft never asks
+	if m.GetType() == pb.MsgHeartbeatResp { // from syncCommit or answerSelf: raft sends itself no heartbeats
 		if pollID(m) == 0 {
-			r.members.unkept-- // see keepCommit
+			r.members.unsyncedChanges-- // see syncCommit
 		} else {
-			r.takeAnswer(m)
+			r.recordPollAnswer(m)
 		}
 		return
 	}
 	// Responses come from the replica's own Ready. Raft ignores outdated ones, and those of a replica that has left the
 	// group.
 	_ = r.rn.Step(m)
-	r.acks.note(m, r.rn.BasicStatus().GetTerm(), r.terms)
+	r.acks.record(m, r.rn.BasicStatus().GetTerm(), r.terms)
 	r.stalled = false
 	if done := m.GetEntries(); m.GetType() == pb.MsgStorageApplyResp && len(done) > 0 {
 		e := done[len(done)-1]
@@ -352,22 +361,22 @@ func (r *Replica) Ack(m *pb.Message) {
 	}
 }
 
-// Appended says that an append with new entries is durable. It makes room for the next one. mono is as
-// in Ready.
+// Appended reports that an append with new entries is durable, which makes room for the next one. mono is as in
+// Ready.
 func (r *Replica) Appended(mono int64) {
-	r.ahead--
-	r.pace.append(mono)
+	r.unsyncedAppends--
+	r.pace.onDurable(mono)
 }
 
-// Applied says that all entries that Ack has taken back were applied and their commands answered, and when. mono is as
-// in Ready.
-func (r *Replica) Applied(mono int64) { r.pace.answer(r.members.applied.index, mono) }
+// Applied reports that the entries acknowledged through Ack so far were applied, and their commands answered, at time
+// mono (as in Ready).
+func (r *Replica) Applied(mono int64) { r.pace.onAnswered(r.members.applied.index, mono) }
 
-// Answered says that the reads of a confirmed round were answered.
+// Answered reports that the reads of a confirmed round were answered.
 func (r *Replica) Answered() { r.reads.answering = false }
 
-// Propose queues commands and takes the slice; the next Ready packs them, or hands them back to be
-// forwarded.
+// Propose queues commands and takes ownership of the slice. The next Ready packs them into entries, or returns them
+// to be forwarded.
 func (r *Replica) Propose(proposals []Proposal) {
 	if len(r.queue) == 0 {
 		r.queue = proposals
@@ -376,23 +385,23 @@ func (r *Replica) Propose(proposals []Proposal) {
 	r.queue = append(r.queue, proposals...)
 }
 
-// Return takes forwarded commands back that were surely not sent. They keep their place at the head
-// of the queue, so that commands of one origin stay in order, and rest until the next tick.
+// Return puts commands back that were to be forwarded and were certainly not sent. They go to the head of the queue,
+// so that the commands of one client stay in order, and wait for the next tick or a new leader.
 func (r *Replica) Return(unsent []Proposal) {
 	r.queue = append(unsent, r.queue...)
 	r.held = true
 }
 
-// Read queues reads. One round of ReadIndex serves all that wait for one.
+// Read queues reads. One round of ReadIndex serves all reads that wait when it starts.
 func (r *Replica) Read(arrived []Read) { r.reads.arrived = append(r.reads.arrived, arrived...) }
 
-// Unreachable says that messages to a peer were lost.
+// Unreachable reports that messages to a peer were lost.
 func (r *Replica) Unreachable(peer uint64) {
 	r.rn.ReportUnreachable(peer)
-	r.reads.lose(peer, r.config.ElectionTicks)
+	r.reads.retryAtNextTick(peer, r.config.ElectionTicks)
 }
 
-// SnapshotSent says how the transfer of a snapshot to a peer ended. Every MsgSnap among the
+// SnapshotSent reports how the transfer of a snapshot to a peer ended. Every MsgSnap among the
 // effects must be answered by one call, or raft waits for ever (etcd issue 10225).
 func (r *Replica) SnapshotSent(peer uint64, err error) {
 	if err != nil {
@@ -402,29 +411,28 @@ func (r *Replica) SnapshotSent(peer uint64, err error) {
 	r.rn.ReportSnapshot(peer, raft.SnapshotFinish)
 }
 
-// Campaign makes the replica stand for election at once. It is refused while the leader that was
-// heard of last may hold a lease, and by an empty replica.
+// Campaign starts an election at once. It fails if the replica is empty, or while the last leader may hold a lease.
 func (r *Replica) Campaign() error {
 	if r.empty {
 		return errEmpty
 	}
-	if r.silence > 0 {
-		return errSilent
+	if r.noVoteTicks > 0 {
+		return errLeaderHeard
 	}
 	return r.rn.Campaign()
 }
 
-// Waits says what would only wait in a replica now, so that the caller may keep it until something
-// else comes.
+// Waits says which input the replica could not act on now. The caller may keep such input until another event
+// arrives, and save a wake-up.
 type Waits struct {
 	Commands Wait
-	Reads    Wait // those that need a round of their own
-	// Acknowledgements, of appends, of applied entries none of which changes the membership, and of
-	// answered reads, lead to nothing: they only move what the replica remembers.
+	Reads    Wait // for reads that need a new round
+	// These are true if the acknowledgement would only update the replica's bookkeeping: of an append, of applied
+	// entries without a membership change, and of answered reads.
 	Appended, Applied, Answered bool
 }
 
-// Wait is what something waits for.
+// Wait is the event that commands or reads would wait for.
 type Wait uint8
 
 const (
@@ -433,13 +441,13 @@ const (
 	ForAnswers      // an acknowledgement of applied entries, or of answered reads
 )
 
-// Waits returns what would only wait now.
+// Waits returns which input the replica could not act on now.
 func (r *Replica) Waits() Waits {
 	w := Waits{Appended: !r.awaitsAppended(), Applied: !r.awaitsApplied(),
 		Answered: !r.reads.answering || len(r.reads.waiting) == 0}
 	switch {
 	case r.role != raft.StateLeader:
-	case r.ahead >= r.config.AppendsAhead:
+	case r.unsyncedAppends >= r.config.AppendsAhead:
 		w.Commands = ForLog
 	case r.awaitsAnswers():
 		w.Commands = ForAnswers
@@ -455,13 +463,13 @@ func (r *Replica) Waits() Waits {
 
 // HasReady reports whether Ready has anything to hand out.
 func (r *Replica) HasReady() bool {
-	return r.rn.HasReady() || len(r.reads.arrived) > 0 || r.roundMoves() ||
-		r.queueMoves() || r.changeMoves() || len(r.out.Lost) > 0 ||
+	return r.rn.HasReady() || len(r.reads.arrived) > 0 || r.canStartRound() ||
+		r.canDrainQueue() || r.canAdvanceChange() || len(r.out.Lost) > 0 ||
 		len(r.out.Changes) > 0 || r.out.Transferred != nil || len(r.out.Messages) > 0 ||
-		len(r.compared) > 0 || r.applies()
+		len(r.compared) > 0 || r.canApply()
 }
 
-// Status of a replica; cheap.
+// Status is a summary of a replica's state that is cheap to get.
 type Status struct {
 	Role      raft.StateType
 	Term      uint64
@@ -469,9 +477,10 @@ type Status struct {
 	Commit    uint64
 	LastIndex uint64 // handed to the log
 	Queued    int    // commands not proposed yet
-	Version   uint64 // index of the last change of the membership handed out to be applied
+	Version   uint64 // index of the last membership change handed out to be applied
 	Learner   bool   // has no vote
-	// Current: it leads and has applied an entry of its own term, and so whatever was committed before.
+	// Current is set if the replica leads and has applied an entry of its own term, and so all entries committed
+	// earlier.
 	Current bool
 	Empty   bool  // it has no log yet, and neither votes nor campaigns
 	Fault   error // why the replica cannot take part, nil when it can
@@ -485,15 +494,15 @@ func (r *Replica) Status() Status {
 		Learner: isLearner(r.members.state, r.config.ID), Empty: r.empty, Fault: r.fault}
 }
 
-// LooksForChanges is for the storage, when raft asks it for entries. It reports whether raft only looks for membership
-// changes, as it does before an election among the entries that are committed and not applied. All other requests come
-// from a leader, or from Ready, which returns the entries to apply.
+// LooksForChanges tells the storage why raft is asking it for entries. It is true if raft only scans the committed,
+// unapplied entries for membership changes, as it does before an election. Raft's other reads happen on a leader, or
+// in Ready for the entries to apply.
 func (r *Replica) LooksForChanges() bool {
-	return !r.collecting && r.rn.BasicStatus().RaftState != raft.StateLeader // r.Status may lag: it is that of the last Ready
+	return !r.collecting && r.rn.BasicStatus().RaftState != raft.StateLeader // r.role is as of the last Ready
 }
 
-// Reached returns how far a peer's log is known to be the same as the leader's. It reports false when this replica does not
-// lead, or the peer is no member.
+// Reached returns the index up to which a peer's log is known to match the leader's. It reports false if this replica
+// does not lead or the peer is not a member.
 func (r *Replica) Reached(peer uint64) (index uint64, ok bool) {
 	if r.role != raft.StateLeader {
 		return 0, false
@@ -506,10 +515,10 @@ func (r *Replica) Reached(peer uint64) (index uint64, ok bool) {
 	return index, ok
 }
 
-// reader is the leader that a round of ReadIndex can ask now. This replica itself can be asked when
-// an entry of its own term is committed: before, it may not know how far the terms before it were
-// (thesis section 6.4). raft minds that in every group but one of a single voter.
-func (r *Replica) reader() uint64 {
+// readLeader returns the leader that can confirm a round of ReadIndex now, or raft.None. This replica can do so only
+// after an entry of its own term is committed: until then its commit index may lag that of earlier terms (thesis
+// section 6.4). Raft checks this itself, except in a group with a single voter.
+func (r *Replica) readLeader() uint64 {
 	status := r.rn.BasicStatus()
 	if status.Lead == r.config.ID && r.acks.handed.term != status.GetTerm() {
 		return raft.None
@@ -517,23 +526,23 @@ func (r *Replica) reader() uint64 {
 	return status.Lead
 }
 
-// roundMoves reports whether Ready would begin a round of ReadIndex.
-func (r *Replica) roundMoves() bool { return r.reads.wanted() && r.reader() != raft.None }
+// canStartRound reports whether Ready would begin a round of ReadIndex.
+func (r *Replica) canStartRound() bool { return r.reads.wanted() && r.readLeader() != raft.None }
 
-// asksTooEarly reports whether a read of a peer comes before this replica can tell how far the log
-// was committed; see reader. The peer asks again.
+// asksTooEarly reports whether m is a peer's ReadIndex that the only voter cannot answer yet; see readLeader. The
+// peer asks again.
 func (r *Replica) asksTooEarly(m *pb.Message) bool {
 	state := r.members.state
-	return m.GetType() == pb.MsgReadIndex && r.reader() == raft.None &&
+	return m.GetType() == pb.MsgReadIndex && r.readLeader() == raft.None &&
 		len(state.GetVoters()) == 1 && len(state.GetVotersOutgoing()) == 0
 }
 
-// tellsOnlyItsTerm reports whether m is what a peer answers to a message of an earlier term, and that term
-// is no news. To the leader of an earlier term it says to stand down. One that has been elected again since
-// would take its index, 0, for what the peer has, and send a snapshot to a peer that needs none.
+// tellsOnlyItsTerm reports whether m is a peer's response to a message of an earlier term, and names no term newer
+// than this replica's. Such a response is meant to make a deposed leader step down. A leader that has been re-elected
+// since would read its index, 0, as the end of the peer's log, and send a snapshot that the peer does not need.
 func (r *Replica) tellsOnlyItsTerm(m *pb.Message) bool {
 	return m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetIndex() == 0 && m.GetTerm() <= r.term
 }
 
-// readID makes the context of a read round.
+// readID encodes the id of a read round or a poll as the context of a message.
 func readID(id uint64) []byte { return binary.LittleEndian.AppendUint64(nil, id) }

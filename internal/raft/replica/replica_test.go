@@ -111,7 +111,7 @@ func (c *cluster) restart(id uint64) {
 func (c *cluster) begin(id uint64, voters ...uint64) {
 	s := raft.NewMemoryStorage()
 	config := replica.Config{Group: 1, ID: id, ElectionTicks: 10, HeartbeatTicks: 1, Storage: s,
-		EntryBytes: 64, InflightBytes: 1 << 20, AppendsAhead: 4, ReadSeed: id << 32, Begins: true,
+		EntryBytes: 64, InflightBytes: 1 << 20, AppendsAhead: 4, ReadSeed: id << 32, Bootstrapped: true,
 		Lease:  lease,
 		Logger: &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}}
 	if len(voters) > 0 {

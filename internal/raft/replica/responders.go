@@ -7,16 +7,16 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// responders are members whose answers the leader has needed, the last one first.
+// responders are the members whose answers the leader has needed, the most recent first.
 //
-// Raft asks every member, and the quickest majority counts. That is right on an idle machine. On a busy one the late
-// answers take time from other work. So a round that many reads share first goes only to the last responders, as few as
-// make a majority with the leader. If one of them does not answer, the others are asked with the next Flush or tick,
-// and are the responders from then on. Raft still confirms the round only when a majority has answered.
+// Raft asks every member, and the quickest majority counts. That is right on an idle machine, but on a busy one the
+// late answers take time from other work. So a round with many reads first goes only to the most recent responders,
+// as few as make a majority with the leader. If one of them does not answer, the other members are asked at the next
+// Flush or tick, and become the responders. Raft still confirms the round only when a majority has answered.
 type responders []uint64
 
-// note makes a member the first responder.
-func (w *responders) note(id uint64) {
+// moveToFront makes a member the first responder.
+func (w *responders) moveToFront(id uint64) {
 	if len(*w) > 0 && (*w)[0] == id {
 		return
 	}
@@ -24,7 +24,7 @@ func (w *responders) note(id uint64) {
 	*w = slices.Insert(*w, 0, id)
 }
 
-// suffice reports whether a majority of the voters answers without this member.
+// suffice reports whether the leader and the most recent responders make a majority that does not include without.
 func (w responders) suffice(voters []uint64, without uint64) bool {
 	needed := len(voters) / 2
 	for _, id := range w {
@@ -38,19 +38,19 @@ func (w responders) suffice(voters []uint64, without uint64) bool {
 	return needed == 0
 }
 
-// crowdedReads is how many reads make a round one that asks as few members as do.
-const crowdedReads = 8
+// manyReads is the number of reads from which a round asks only the responders.
+const manyReads = 8
 
-// noteRound takes the answer to a round of reads.
-func (r *Replica) noteRound(m *pb.Message) {
+// recordResponder makes the sender of m the first responder, if m answers a read round.
+func (r *Replica) recordResponder(m *pb.Message) {
 	if m.GetType() == pb.MsgHeartbeatResp && len(m.GetContext()) > 0 {
-		r.reads.responders.note(m.GetFrom())
+		r.reads.responders.moveToFront(m.GetFrom())
 	}
 }
 
-// spares reports whether a heartbeat is the question of a round that does without the answer.
-func (r *Replica) spares(m *pb.Message) bool {
-	return r.role == raft.StateLeader && len(r.reads.current) >= crowdedReads && r.reads.ticks == 0 &&
+// roundCanSkip reports whether m is the heartbeat of a read round that does not need this member's answer.
+func (r *Replica) roundCanSkip(m *pb.Message) bool {
+	return r.role == raft.StateLeader && len(r.reads.current) >= manyReads && r.reads.ticks == 0 &&
 		len(m.GetContext()) > 0 && !isJoint(r.members.state) &&
 		r.reads.responders.suffice(r.members.state.GetVoters(), m.GetTo())
 }

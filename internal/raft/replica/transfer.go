@@ -12,10 +12,11 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// Errors of a transfer of the leadership.
+// Errors of a leadership transfer.
 var (
-	// ErrTransferPending: another transfer is under way, or its end was not handed out yet; or a new
-	// leader has not applied an entry of its term, and does not know yet that the target has a vote.
+	// ErrTransferPending: another transfer is in progress, or Ready has not returned its result yet. It is also
+	// returned if the target is not known as a voter and the leader has not applied an entry of its term: an
+	// unapplied change may make the target one.
 	ErrTransferPending = errors.New("replica: a transfer of the leadership is under way")
 	// ErrTransferTarget: the target has no vote, or leads already.
 	ErrTransferTarget = errors.New("replica: the leadership cannot be transferred there")
@@ -23,21 +24,21 @@ var (
 	ErrTransferFailed = errors.New("replica: the leadership was not taken over")
 )
 
-// TransferEnd says how a transfer of the leadership ended: Err is nil when To leads.
+// TransferEnd says how a leadership transfer ended: Err is nil when To leads.
 type TransferEnd struct {
 	To  uint64
 	Err error
 }
 
-// transfer is the one under way; to is 0 when there is none.
+// transfer is the leadership transfer in progress; to is 0 when there is none.
 type transfer struct {
 	to     uint64
 	ticks  int
-	failed uint64 // the member that did not take over last, 0 when the last one did
+	failed uint64 // the target of the previous transfer if that failed, else 0
 }
 
-// Transfer asks a voter to take over the leadership. It refuses at once what cannot be; how it ends
-// comes as Ready.Transferred, within two election timeouts. Commands rest meanwhile.
+// Transfer asks a voter to take over the leadership. It returns an error if the transfer cannot start. Otherwise the
+// result comes in Ready.Transferred within two election timeouts. Commands wait meanwhile.
 func (r *Replica) Transfer(to uint64) error {
 	status := r.rn.BasicStatus()
 	if status.RaftState != raft.StateLeader {
@@ -59,9 +60,9 @@ func (r *Replica) Transfer(to uint64) error {
 	return nil
 }
 
-// HandOver transfers the leadership to the voter that lags least, and returns it; 0 when this replica does not lead or
-// no member can take over now. Of several it is the next one by id, so members that all want to hand over try each
-// other in turn. If a member does not take over, the next attempt goes to the one after it.
+// HandOver starts a transfer to the voter that lags least, and returns that voter. It returns 0 if this replica does
+// not lead or no member can take over now. Among equals it picks the next id after its own, so members that all want
+// to hand over try each other in turn. After a failed transfer it picks the next id after the failed target.
 func (r *Replica) HandOver() (to uint64) { return r.HandOverTo(func(uint64) uint64 { return 1 }) }
 
 // HandOverTo is HandOver to the voter of the highest rank; rank 0 excludes one. The lag decides between equals.
@@ -74,7 +75,7 @@ func (r *Replica) HandOverTo(rank func(id uint64) uint64) (to uint64) {
 		}
 		switch its := rank(id); {
 		case its == 0 || its < top:
-		case its > top || p.Match > best || p.Match == best && id-after < to-after: // after the last comes the first
+		case its > top || p.Match > best || p.Match == best && id-after < to-after: // ids wrap around
 			to, top, best = id, its, p.Match
 		}
 	})
@@ -88,13 +89,13 @@ func (r *Replica) HandOverTo(rank func(id uint64) uint64) (to uint64) {
 func (r *Replica) tickTransfer() {
 	if r.transfer.to != raft.None {
 		r.transfer.ticks++
-		r.endTransfer()
+		r.checkTransferEnd()
 	}
 }
 
-// endTransfer notes the end of the transfer under way: another node leads, raft has given up, or
-// there was no leader for long.
-func (r *Replica) endTransfer() {
+// checkTransferEnd reports the result of the transfer in progress once there is one: another node leads, raft has
+// aborted the transfer, or there is no leader two election timeouts after its start.
+func (r *Replica) checkTransferEnd() {
 	to := r.transfer.to
 	if to == raft.None {
 		return

@@ -26,7 +26,7 @@ var sourceMutants = []sourceMutant{
 	{"lease goes on during a transfer", []mutanttest.Edit{
 		{"internal/raft/replica/transfer.go", "	r.reads.revoke()\n", ""},
 		{"internal/raft/replica/lease.go", " || status.LeadTransferee != raft.None ||\n" +
-			"		r.forced == lease.term ||", " ||"}},
+			"		r.forcedTerm == lease.term ||", " ||"}},
 		under(faultMove).with(shortElections, leased(4, 20), pace(200, 300))},
 	{"lease counted from the confirmation of its round", []mutanttest.Edit{
 		{"internal/raft/replica/reads.go", "	ticks   int // since it began\n",
@@ -38,7 +38,7 @@ var sourceMutants = []sourceMutant{
 		under(faultPause).with(shortElections, cluster(3, 0, 1), lateFrames, fastDisks,
 			leased(8, 1), pace(300, 500))},
 	{"promise to a leader forgotten over a restart", []mutanttest.Edit{
-		{"internal/raft/replica/replica.go", "	silence := config.ElectionTicks\n", "	silence := 0\n"}},
+		{"internal/raft/replica/replica.go", "	noVoteTicks := config.ElectionTicks\n", "	noVoteTicks := 0\n"}},
 		under(faultPartial).with(cluster(3, 0, 4), slowHeartbeats, load(1, 20, 100),
 			pace(500, 500))},
 	{"answer to another round of reads accepted", []mutanttest.Edit{
@@ -53,8 +53,8 @@ var sourceMutants = []sourceMutant{
 		under(faultChange, faultCrashAll).with(shortElections, cluster(1, 2, 4), slowDisks(20, 60),
 			load(8, 80, 20), pace(500, 100))},
 	{"change of members applied before it is committed", []mutanttest.Edit{
-		{"internal/raft/replica/ready.go", "	r.members.noteChanges(a.Entries)\n",
-			"	r.members.noteChanges(a.Entries)\n	for _, e := range a.Entries {\n" +
+		{"internal/raft/replica/ready.go", "	r.members.trackLastChange(a.Entries)\n",
+			"	r.members.trackLastChange(a.Entries)\n	for _, e := range a.Entries {\n" +
 				"		if e.GetType() != pb.EntryNormal {\n			_, _ = r.applyChange(e)\n		}\n	}\n"}},
 		under(faultChange, faultIsolate, faultKill)},
 	{"change of members on any version", []mutanttest.Edit{
@@ -119,7 +119,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/clocks/replicated.go", "max(t.ahead.Load(), now.trusted)", "now.trusted"}},
 		under(faultJump)},
 	{"wall clock of the leader believed however far it is from the others", []mutanttest.Edit{
-		{"internal/raft/clocks/members.go", "	if max(own-earliest, earliest-own) <= far {\n",
+		{"internal/raft/clocks/members.go", "	if max(own-earliest, earliest-own) <= maxSkew {\n",
 			"	if earliest != 0 {\n"}},
 		under(faultJump, faultMove).with(cluster(3, 0, 2), load(2, 20, 50), pace(1000, 300))},
 	{"replicated time waits for the wall clock", []mutanttest.Edit{
@@ -141,15 +141,15 @@ var sourceMutants = []sourceMutant{
 		under(faultUpgrade, faultChange, faultKill).with(atOnce, smallSnapshots,
 			load(2, 20, 50), pace(500, 300))},
 	{"removed node is needed and does not vote", []mutanttest.Edit{
-		{"internal/raft/replica/ready.go", "		r.keepCommit(out)\n", ""},
-		{"internal/raft/replica/replica.go", "raft counts by its own ticks for how long it remembers\n	r.silence = max(0, r.silence-1)\n", "\n"}},
+		{"internal/raft/replica/ready.go", "		r.syncCommit(out)\n", ""},
+		{"internal/raft/replica/replica.go", "raft gets no ticks here, so it would remember the leader for ever\n	r.noVoteTicks = max(0, r.noVoteTicks-1)\n", "\n"}},
 		under(faultChange, faultChange, faultChange, faultKill).with(shortElections,
 			cluster(2, 2, 4), load(1, 20, 2000), pace(1000, 100), bursts(50))},
 	{"votes asked for before the own one is durable", []mutanttest.Edit{
 		{"internal/raft/replica/ready.go", "return m.GetType() == pb.MsgVote || ", "return "}},
 		under(faultKill).with(load(1, 20, 200))},
 	{"hints about the committed membership ignored", []mutanttest.Edit{
-		{"internal/raft/replica/replica.go", "	r.takeHint(m)\n", ""}},
+		{"internal/raft/replica/replica.go", "	r.applyHint(m)\n", ""}},
 		under(faultChange, faultChange, faultChange, faultChange, faultChange, faultPower).with(
 			elections(100, 10), cluster(2, 1, 4), fastDisks, slowDisks(50, 150), patient,
 			load(8, 0, 20), pace(1000, 100), bursts(60))},
@@ -187,7 +187,7 @@ var sourceMutants = []sourceMutant{
 			elections(50, 10), cluster(2, 1, 4), fastDisks, slowDisks(20, 80), patient, snapshotsOfAll,
 			load(8, 0, 20), pace(400, 100), bursts(40))},
 	{"removal told before its commit index is durable", []mutanttest.Edit{
-		{"internal/raft/replica/ready.go", "len(r.committed) > 0 && r.members.unkept == 0", "len(r.committed) > 0"}},
+		{"internal/raft/replica/ready.go", "len(r.committed) > 0 && r.members.unsyncedChanges == 0", "len(r.committed) > 0"}},
 		under(faultChange).with(shortElections, cluster(3, 2, 1), slowDisks(10, 60), load(4, 0, 50),
 			pace(500, 100))},
 	{"entry that cannot be read makes raft panic", []mutanttest.Edit{
