@@ -221,7 +221,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/snapshots.go", "ConfState: at.Members, Time", "ConfState: a.group.conf.Load(), Time"}},
 		under(faultJoint, faultChange, faultKill).with(cluster(3, 4, 1), smallSnapshots, load(4, 0, 20), pace(500, 300))},
 	{"commit index of a heartbeat taken for any log", []mutanttest.Edit{
-		{"internal/raft/replica/told.go", "m.GetCommit() <= r.commit || m.GetTerm() == r.terms.last() {", "m != nil {"}},
+		{"internal/raft/replica/heartbeat.go", "m.GetCommit() <= r.commit || m.GetTerm() == r.terms.last() {", "m != nil {"}},
 		under(faultSetBack).with(shortElections, cluster(3, 0, 2), fastDisks, smallEntries, load(2, 0, 300),
 			pace(1000, 500))},
 
