@@ -49,7 +49,7 @@ func (s *Server) call(ctx context.Context, g *node.Group, r statemachine.Request
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := s.bound(ctx)
+	ctx, cancel := s.withDefaultTimeout(ctx)
 	defer cancel()
 	result, err := s.backend.Execute(ctx, g, a.Command, a.Spec)
 	if err != nil {
@@ -67,8 +67,8 @@ func (s *Server) unshared(g *node.Group, answer []byte) []byte {
 	return bytes.Clone(answer)
 }
 
-// bound gives a context a deadline if it has none.
-func (s *Server) bound(ctx context.Context) (context.Context, context.CancelFunc) {
+// withDefaultTimeout gives a context a deadline if it has none.
+func (s *Server) withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
@@ -99,7 +99,7 @@ func (p pending) Wait(ctx context.Context) ([]byte, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	ctx, cancel := p.server.bound(ctx)
+	ctx, cancel := p.server.withDefaultTimeout(ctx)
 	defer cancel()
 	result, err := p.call.Wait(ctx)
 	if _, lost := errors.AsType[*node.NotLeaderError](err); lost || errors.Is(err, node.ErrOverloaded) {

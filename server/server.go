@@ -98,16 +98,17 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 
 // open looks at the ports first: a port in use is found out before the data directory is touched.
 func (s *Server) open(ctx context.Context) error {
-	self := s.backend.Config.Self()
+	b := s.backend
+	self := b.Config.Self()
 	var err error
-	if s.backend.Guard, err = guard.Open(s.backend.Config.Access.Users, s.backend.Logger, s.backend.Metrics); err != nil {
+	if b.Guard, err = guard.Open(b.Config.Access.Users, b.Logger, b.Metrics); err != nil {
 		return err
 	}
-	if s.backend.TLS, err = guard.OpenTLS(s.backend.Config, s.options.Dialer, s.backend.Logger); err != nil {
+	if b.TLS, err = guard.OpenTLS(b.Config, s.options.Dialer, b.Logger); err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	if s.options.ClientListener == nil {
-		client, err := socket.Listen("client", self.Client, self.ListenClient, s.backend.Logger)
+		client, err := socket.Listen("client", self.Client, self.ListenClient, b.Logger)
 		if err != nil {
 			return err
 		}
@@ -120,7 +121,7 @@ func (s *Server) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.admin = adminport.New(s.backend, admin,
+	s.admin = adminport.New(b, admin,
 		adminport.Options{CheckGroup: s.service.checkGroup, OnDrain: s.balancer.Pause, Level: s.options.Level})
 	s.admin.Start()
 	if err := s.recover(ctx); err != nil {
@@ -130,20 +131,20 @@ func (s *Server) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.clients = clientport.New(s.backend, client, s.connectionsOfPort(socket.OpenFiles()),
-		frames.New(s.backend), redis.New(s.backend))
+	s.clients = clientport.New(b, client, s.connectionsOfPort(socket.OpenFiles()),
+		frames.New(b), redis.New(b))
 	s.clients.Start()
 	if err := s.serveHTTP(self.HTTP); err != nil {
 		return err
 	}
 	if r := s.options.Registry; r != nil {
-		if err := s.backend.Metrics.Register(r, s.backend.NodeCollector(nil)); err != nil {
+		if err := b.Metrics.Register(r, b.NodeCollector(nil)); err != nil {
 			return err
 		}
 	}
 	s.alarms.Start()
 	s.balancer.Start()
-	s.backend.MarkServing()
+	b.MarkServing()
 	return nil
 }
 
@@ -215,7 +216,7 @@ func (s *Server) close() error {
 	defer cancel()
 	s.balancer.Stop()
 	s.backend.Guard.Close()
-	if s.backend.IsOpen() && s.hasOthers() {
+	if s.backend.IsOpen() && s.hasOtherVoters() {
 		s.handOver()
 	}
 	s.backend.Metrics.Unregister()
@@ -250,8 +251,8 @@ func (s *Server) close() error {
 	return err
 }
 
-// hasOthers reports whether any group has a voter to hand over to.
-func (s *Server) hasOthers() bool {
+// hasOtherVoters reports whether any group has a voter to hand over to.
+func (s *Server) hasOtherVoters() bool {
 	for _, g := range s.backend.Node.Groups() {
 		if len(g.Membership().Voters) > 1 {
 			return true

@@ -41,7 +41,7 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
-	b := &backupStream{backend: a.backend, follows: len(wanted.Have) > 0 || wanted.Only, only: wanted.Only,
+	b := &backupStream{backend: a.backend, isIncremental: len(wanted.Have) > 0 || wanted.Only, only: wanted.Only,
 		have: make(map[uint64]admin.Have), done: make(map[uint64]bool)}
 	for _, h := range wanted.Have {
 		b.have[h.Group] = h
@@ -96,12 +96,12 @@ func (w backupWriter) Write(p []byte) (int, error) {
 
 // backupStream sends one backup.
 type backupStream struct {
-	backend *backend.Backend
-	out     *backup.Writer
-	follows bool // the caller has something, and wants what came after it
-	only    bool
-	have    map[uint64]admin.Have
-	done    map[uint64]bool
+	backend       *backend.Backend
+	out           *backup.Writer
+	isIncremental bool // the caller has something, and wants what came after it
+	only          bool
+	have          map[uint64]admin.Have
+	done          map[uint64]bool
 }
 
 // send sends all groups. The first one says which others there are, so it comes last: a group that was removed
@@ -119,7 +119,7 @@ func (b *backupStream) send(ctx context.Context) error {
 				continue
 			}
 			b.done[id] = true
-			if err := b.group(ctx, id); err != nil && !errors.Is(err, node.ErrGroupRemoved) {
+			if err := b.sendGroup(ctx, id); err != nil && !errors.Is(err, node.ErrGroupRemoved) {
 				return fmt.Errorf("group %d: %w", id, err)
 			}
 		}
@@ -130,23 +130,23 @@ func (b *backupStream) send(ctx context.Context) error {
 // groups returns the ids of all groups, in order. For a caller that has the rest those will do which this node knows: to
 // ask the leader would wake the first group every time.
 func (b *backupStream) groups(ctx context.Context) ([]uint64, error) {
-	if b.follows {
+	if b.isIncremental {
 		return b.backend.Node.KnownGroups(), nil
 	}
 	return b.backend.Node.Catalog(ctx)
 }
 
-func (b *backupStream) group(ctx context.Context, id uint64) error {
+func (b *backupStream) sendGroup(ctx context.Context, id uint64) error {
 	have, ok := b.have[id]
 	if !ok && b.only {
 		return nil
 	}
-	g, err := b.find(ctx, id)
+	g, err := b.awaitGroup(ctx, id)
 	if g == nil {
 		return err
 	}
 	if !ok {
-		return b.state(ctx, g)
+		return b.sendState(ctx, g)
 	}
 	if err := g.Ready(); err != nil {
 		return err
@@ -155,12 +155,12 @@ func (b *backupStream) group(ctx context.Context, id uint64) error {
 	if err != nil { // it does not go on there any more
 		return b.out.Begin(backup.Group{ID: id})
 	}
-	return b.log(id, have, log)
+	return b.sendLog(id, have, log)
 }
 
-// find returns a group when it serves here: one that was just created begins a moment after the others know of it. It
+// awaitGroup returns a group when it serves here: one that was just created begins a moment after the others know of it. It
 // returns nil for one that was removed meanwhile.
-func (b *backupStream) find(ctx context.Context, id uint64) (*node.Group, error) {
+func (b *backupStream) awaitGroup(ctx context.Context, id uint64) (*node.Group, error) {
 	ctx, cancel := context.WithTimeout(ctx, backupGroupWait)
 	defer cancel()
 	for {
@@ -183,9 +183,9 @@ func (b *backupStream) find(ctx context.Context, id uint64) (*node.Group, error)
 	}
 }
 
-// log sends the log of a group after what the caller has, unless that is all.
-func (b *backupStream) log(id uint64, have admin.Have, log *node.LogReader) error {
-	index, term := log.Last()
+// sendLog sends the log of a group after what the caller has, unless that is all.
+func (b *backupStream) sendLog(id uint64, have admin.Have, sendLog *node.LogReader) error {
+	index, term := sendLog.Last()
 	if index == have.Index {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (b *backupStream) log(id uint64, have admin.Have, log *node.LogReader) erro
 		Position: backup.Position{Index: index, Term: term}})
 	for err == nil {
 		var entries []node.LogEntry
-		entries, err = log.Read(backupLogBytes)
+		entries, err = sendLog.Read(backupLogBytes)
 		for i := 0; i < len(entries) && err == nil; i++ {
 			err = b.out.Entry(entries[i].Term, entries[i].Data)
 		}
@@ -204,8 +204,8 @@ func (b *backupStream) log(id uint64, have admin.Have, log *node.LogReader) erro
 	return err
 }
 
-// state sends the whole state of a group. While the node writes a snapshot the caller hears that it lives.
-func (b *backupStream) state(ctx context.Context, g *node.Group) error {
+// sendState sends the whole state of a group. While the node writes a snapshot the caller hears that it lives.
+func (b *backupStream) sendState(ctx context.Context, g *node.Group) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type opened struct {
@@ -230,12 +230,12 @@ func (b *backupStream) state(ctx context.Context, g *node.Group) error {
 			if o.err != nil {
 				return errors.Join(unheard, o.err)
 			}
-			return errors.Join(unheard, b.copy(g.ID(), o.SnapshotReader), o.Close())
+			return errors.Join(unheard, b.copySnapshot(g.ID(), o.SnapshotReader), o.Close())
 		}
 	}
 }
 
-func (b *backupStream) copy(id uint64, r *node.SnapshotReader) error {
+func (b *backupStream) copySnapshot(id uint64, r *node.SnapshotReader) error {
 	m := r.Meta()
 	err := b.out.Begin(backup.Group{ID: id, Position: backup.Position{Index: m.Index, Term: m.Term}, Clock: m.Time,
 		Machine: m.Machine, Version: m.Version})

@@ -64,14 +64,14 @@ func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) {
 	c := overview.Of(seen.answers, seen.silent, r.URL.Query().Get("find"))
 	c.Cluster, c.Self, c.Time = a.backend.Config.Cluster.ID, a.backend.Config.Node.ID, time.Now()
 	if a.backend.TLS.OperatorsNeedTLS() {
-		nameCertificates(c.Advice)
+		addCertsFlag(c.Advice)
 	}
 	answerJSON(w, c)
 }
 
-// nameCertificates completes the commands that name a member where the admin ports take TLS only: they do not read the
+// addCertsFlag completes the commands that name a member where the admin ports take TLS only: they do not read the
 // cluster file, which says where the certificates are.
-func nameCertificates(list []overview.Advice) {
+func addCertsFlag(list []overview.Advice) {
 	for i := range list {
 		if strings.Contains(list[i].Command, " --admin ") {
 			list[i].Command += " --certs DIR"
@@ -81,7 +81,7 @@ func nameCertificates(list []overview.Advice) {
 
 // ask asks all members at once, for the sender of a request.
 func (v *clusterView) ask(r *http.Request) []overview.Answer {
-	self := v.port.fullReport(backend.FirstGroup)
+	self := v.port.reportWithHistory(backend.FirstGroup)
 	members := []admin.Member{self.Self}
 	for _, m := range v.members(self) {
 		if m.ID != self.Self.ID && len(members) < viewMembers {
@@ -113,12 +113,12 @@ func (v *clusterView) ask(r *http.Request) []overview.Answer {
 			v.silent[id] = silence{was.first, now}
 		}
 	}
-	return append(answers, unheardOf(answers)...)
+	return append(answers, unknownMembers(answers)...)
 }
 
-// unheardOf has an answer for each member that others name and this node does not know yet. It is not asked: only the
+// unknownMembers has an answer for each member that others name and this node does not know yet. It is not asked: only the
 // membership here says where members are.
-func unheardOf(answers []overview.Answer) (missing []overview.Answer) {
+func unknownMembers(answers []overview.Answer) (missing []overview.Answer) {
 	newest := overview.Newest(answers, backend.FirstGroup)
 	if newest == nil {
 		return nil

@@ -20,11 +20,11 @@ func TestViewOfMembersThatOthersName(t *testing.T) {
 			Status: &admin.Status{Self: admin.Member{ID: id}, Groups: []admin.Group{{Group: backend.FirstGroup, Membership: m}}}}
 	}
 	answers := []overview.Answer{status(1, 3, 1, 2), status(2, 7, 1, 2, 4)}
-	missing := unheardOf(answers)
+	missing := unknownMembers(answers)
 	if len(missing) != 1 || missing[0].Member.ID != 4 || missing[0].Member.Admin != "10.0.0.9:2" || missing[0].Err == nil {
 		t.Errorf("got %+v, want member 4", missing)
 	}
-	if more := unheardOf(append(answers, missing...)); len(more) > 0 {
+	if more := unknownMembers(append(answers, missing...)); len(more) > 0 {
 		t.Errorf("got %+v again", more)
 	}
 }
@@ -32,7 +32,7 @@ func TestViewOfMembersThatOthersName(t *testing.T) {
 func TestCommandsOfThePageNameCertificates(t *testing.T) {
 	t.Parallel()
 	list := []overview.Advice{{Command: "connect member add B --admin C"}, {Command: "connect status --wait"}, {}}
-	nameCertificates(list)
+	addCertsFlag(list)
 	if list[0].Command != "connect member add B --admin C --certs DIR" || list[1].Command != "connect status --wait" ||
 		list[2].Command != "" {
 		t.Errorf("got %+v", list)

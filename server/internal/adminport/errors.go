@@ -40,12 +40,12 @@ var operationErrors = []struct {
 
 // errorOf says in the terms of the admin listener what went wrong.
 func errorOf(err error) *admin.Error {
-	e, _ := explain(err)
+	e, _ := errorAndStatus(err)
 	return e
 }
 
-// explain adds the status of an answer that has nothing else to tell.
-func explain(err error) (*admin.Error, int) {
+// errorAndStatus adds the status of an answer that has nothing else to tell.
+func errorAndStatus(err error) (*admin.Error, int) {
 	if e, ok := errors.AsType[*admin.Error](err); ok {
 		return e, statusOf(e.Kind)
 	}
@@ -77,7 +77,7 @@ func statusOf(kind string) int {
 }
 
 func answerError(w http.ResponseWriter, err error) {
-	e, status := explain(err)
+	e, status := errorAndStatus(err)
 	answerErrorStatus(w, status, e)
 }
 

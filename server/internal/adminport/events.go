@@ -31,7 +31,7 @@ func (a *Port) getEvents(w http.ResponseWriter, r *http.Request) {
 			}
 			err = s.send(eventOf(a.backend.Config.Node.ID, &e))
 		case <-ticker.C:
-			err = s.alive()
+			err = s.keepAlive()
 		case <-r.Context().Done():
 			return
 		}

@@ -24,7 +24,7 @@ func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) {
 		answerError(w, err)
 		return
 	}
-	ctx, cancel := limited(r)
+	ctx, cancel := operationContext(r)
 	defer cancel()
 	a.backend.Logger.Info("new group asked for", "group", wanted.Group, "from", r.RemoteAddr)
 	answerDone(w, a.backend.Node.CreateGroup(ctx, wanted.Group))
@@ -40,7 +40,7 @@ func (a *Port) deleteGroup(w http.ResponseWriter, r *http.Request) {
 		answerError(w, err)
 		return
 	}
-	ctx, cancel := limited(r)
+	ctx, cancel := operationContext(r)
 	defer cancel()
 	a.backend.Logger.Info("removal of a group asked for", "group", id, "from", r.RemoteAddr)
 	answerDone(w, a.backend.Node.RemoveGroup(ctx, id))

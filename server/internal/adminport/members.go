@@ -23,17 +23,17 @@ const changeMembersMax = 64
 // getMembers answers with the members of a group, ?group=N or the first; with ?current=true as its leader
 // knows them now, else as this node does.
 func (a *Port) getMembers(w http.ResponseWriter, r *http.Request) {
-	id, err := groupOf(r)
+	id, err := groupQuery(r)
 	var current bool
 	if err == nil {
-		current, err = isAsked(r, "current")
+		current, err = boolQuery(r, "current")
 	}
 	var g *node.Group
 	if err == nil {
 		g, err = a.findGroup(id)
 	}
 	if err == nil && current {
-		ctx, cancel := limited(r)
+		ctx, cancel := operationContext(r)
 		defer cancel()
 		err = g.CatchUp(ctx)
 	}
@@ -92,7 +92,7 @@ func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 	change node.Change) {
 	ctx, cancel := context.WithCancel(ctx)
 	progress, end := make(chan node.ChangeProgress, 16), make(chan changeEnd, 1)
-	note, forget := a.recorder.begin(g.ID())
+	note, forget := a.recorder.trackChange(g.ID())
 	defer forget()
 	go func() {
 		m, err := g.Change(ctx, change, func(p node.ChangeProgress) {
@@ -120,7 +120,7 @@ func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 			note(line)
 			err = s.send(admin.Line{Progress: line})
 		case <-ticker.C:
-			if err = s.alive(); err == nil && g.Status().Leader == 0 { // nothing is heard until one leads
+			if err = s.keepAlive(); err == nil && g.Status().Leader == 0 { // nothing is heard until one leads
 				last = ""
 				err = s.send(admin.Line{Progress: &admin.Progress{Step: admin.StepNoLeader}})
 			}
@@ -160,7 +160,7 @@ func (a *Port) postTransfer(w http.ResponseWriter, r *http.Request) {
 		answerError(w, err)
 		return
 	}
-	ctx, cancel := limited(r)
+	ctx, cancel := operationContext(r)
 	defer cancel()
 	answerDone(w, g.Transfer(ctx, wanted.To))
 }
@@ -171,7 +171,7 @@ func (a *Port) postDrain(w http.ResponseWriter, r *http.Request) {
 		answerError(w, err)
 		return
 	}
-	ctx, cancel := limited(r)
+	ctx, cancel := operationContext(r)
 	defer cancel()
 	a.options.OnDrain()
 	answerDone(w, a.backend.Node.Drain(ctx))

@@ -44,7 +44,7 @@ func (a *Port) operations() http.Handler {
 	mux.HandleFunc("GET /v1/log", a.getLog)
 	mux.HandleFunc("POST /v1/log", a.postLog)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := admissible(r); err != nil {
+		if err := checkNotFromPage(r); err != nil {
 			answerError(w, err)
 			return
 		}
@@ -57,8 +57,8 @@ func (a *Port) operations() http.Handler {
 	})
 }
 
-// admissible refuses what a web page may have sent.
-func admissible(r *http.Request) error {
+// checkNotFromPage refuses what a web page may have sent.
+func checkNotFromPage(r *http.Request) error {
 	if r.Header.Get("Origin") != "" {
 		return &admin.Error{Kind: admin.KindForbidden, Outcome: admin.NotDone,
 			Message: "a request with an Origin header comes from a web page, and is refused"}
@@ -126,8 +126,8 @@ func invalid(format string, args ...any) error {
 		Message: fmt.Sprintf(format, args...)}
 }
 
-// groupOf reads the query ?group=N, 0 for none.
-func groupOf(r *http.Request) (uint64, error) {
+// groupQuery reads the query ?group=N, 0 for none.
+func groupQuery(r *http.Request) (uint64, error) {
 	given := r.URL.Query().Get("group")
 	if given == "" {
 		return 0, nil
@@ -143,8 +143,8 @@ func parseGroup(given string) (uint64, error) {
 	return id, nil
 }
 
-// isAsked reads a query that is true or false, such as ?catalog=true.
-func isAsked(r *http.Request, name string) (bool, error) {
+// boolQuery reads a query that is true or false, such as ?catalog=true.
+func boolQuery(r *http.Request, name string) (bool, error) {
 	given := r.URL.Query().Get(name)
 	if given == "" {
 		return false, nil
@@ -156,8 +156,8 @@ func isAsked(r *http.Request, name string) (bool, error) {
 	return asked, nil
 }
 
-// limited is the context of a request that should not take long.
-func limited(r *http.Request) (context.Context, context.CancelFunc) {
+// operationContext is the context of a request that should not take long.
+func operationContext(r *http.Request) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(r.Context(), operationTime)
 }
 

@@ -105,7 +105,7 @@ func (a *Port) healthz(w http.ResponseWriter, _ *http.Request) {
 
 // readyz says whether clients are served well here, and why not; ?group=N asks about one group alone.
 func (a *Port) readyz(w http.ResponseWriter, r *http.Request) {
-	only, err := groupOf(r)
+	only, err := groupQuery(r)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return

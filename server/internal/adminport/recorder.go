@@ -64,7 +64,7 @@ func (r *recorder) close() {
 func (r *recorder) run(events <-chan node.Event) {
 	ticker := time.NewTicker(metrics.SamplePeriod)
 	defer ticker.Stop()
-	r.look(time.Now())
+	r.sample(time.Now())
 	for {
 		select {
 		case e, more := <-events:
@@ -72,23 +72,23 @@ func (r *recorder) run(events <-chan node.Event) {
 				events = nil // the node has closed, or has too many subscriptions
 				continue
 			}
-			r.note(&e)
+			r.record(&e)
 		case now := <-ticker.C:
-			r.look(now)
+			r.sample(now)
 		case <-r.stop:
 			return
 		}
 	}
 }
 
-func (r *recorder) look(now time.Time) {
+func (r *recorder) sample(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.figures.Sample(now)
 }
 
-// note keeps an event, or counts it with one like it.
-func (r *recorder) note(e *node.Event) {
+// record keeps an event, or counts it with one like it.
+func (r *recorder) record(e *node.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch e.Kind {
@@ -117,8 +117,8 @@ func (r *recorder) note(e *node.Event) {
 	r.mu.events = list[max(0, len(list)-eventsKept):]
 }
 
-// begin notes a change of members that this node carries out; tell is for its progress, and end for its end.
-func (r *recorder) begin(group uint64) (tell func(*admin.Progress), end func()) {
+// trackChange notes a change of members that this node carries out; tell is for its progress, and end for its end.
+func (r *recorder) trackChange(group uint64) (tell func(*admin.Progress), end func()) {
 	change := &admin.ActiveChange{Group: group, Begun: time.Now(), Progress: admin.Progress{Step: "beginning"}}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,15 +14,15 @@ func TestEventsThatAreAlikeAreOne(t *testing.T) {
 	t.Parallel()
 	r := newRecorder(backend.New(config.Default(), nil, 0, nil))
 	at := time.Now()
-	r.note(&node.Event{Time: at, Kind: node.DiskFull})
+	r.record(&node.Event{Time: at, Kind: node.DiskFull})
 	for i := range 1000 {
-		r.note(&node.Event{Time: at.Add(time.Duration(i) * time.Millisecond), Kind: node.LeaderChanged,
+		r.record(&node.Event{Time: at.Add(time.Duration(i) * time.Millisecond), Kind: node.LeaderChanged,
 			Group: uint64(i + 1), Peer: 2})
 		took := time.Duration(1000-i) * time.Millisecond
-		r.note(&node.Event{Time: at.Add(time.Duration(i) * 20 * time.Millisecond), Kind: node.SlowStage, Took: took,
+		r.record(&node.Event{Time: at.Add(time.Duration(i) * 20 * time.Millisecond), Kind: node.SlowStage, Took: took,
 			Detail: node.StageLog})
 	}
-	r.note(&node.Event{Time: at.Add(time.Minute), Kind: node.LeaderChanged, Group: 1, Peer: 2})
+	r.record(&node.Event{Time: at.Add(time.Minute), Kind: node.LeaderChanged, Group: 1, Peer: 2})
 	events := r.report().Events
 	if len(events) != 4 {
 		t.Fatalf("%d events are kept: %+v", len(events), events)

@@ -15,17 +15,17 @@ import (
 
 // getStatus answers the state of this node; ?group=N leaves out the other groups, and ?recent=true adds the last minutes.
 func (a *Port) getStatus(w http.ResponseWriter, r *http.Request) {
-	only, err := groupOf(r)
+	only, err := groupQuery(r)
 	var recent bool
 	if err == nil {
-		recent, err = isAsked(r, "recent")
+		recent, err = boolQuery(r, "recent")
 	}
 	if err != nil {
 		answerError(w, err)
 		return
 	}
 	if recent {
-		answerJSON(w, a.fullReport(only))
+		answerJSON(w, a.reportWithHistory(only))
 		return
 	}
 	answerJSON(w, a.report(only))
@@ -34,10 +34,10 @@ func (a *Port) getStatus(w http.ResponseWriter, r *http.Request) {
 // getGroups answers the groups that run on this node; with ?catalog=true also which exist in the cluster, as
 // the leader of the first group knows them now.
 func (a *Port) getGroups(w http.ResponseWriter, r *http.Request) {
-	all, err := isAsked(r, "catalog")
+	all, err := boolQuery(r, "catalog")
 	var catalog []uint64
 	if err == nil && all {
-		ctx, cancel := limited(r)
+		ctx, cancel := operationContext(r)
 		defer cancel()
 		catalog, err = a.backend.Node.Catalog(ctx)
 	}
@@ -82,7 +82,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	}
 	for _, g := range a.backend.Node.Groups() {
 		status, notReady := g.Status(), g.Ready()
-		count(&st.Summary, &status, notReady)
+		addToSummary(&st.Summary, &status, notReady)
 		st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrNewDisk)
 		if only != 0 && only != status.Group {
 			continue
@@ -103,8 +103,8 @@ func (a *Port) report(only uint64) *admin.Status {
 	return st
 }
 
-// fullReport is report with what the node remembers, and a little of every group.
-func (a *Port) fullReport(only uint64) *admin.Status {
+// reportWithHistory is report with what the node remembers, and a little of every group.
+func (a *Port) reportWithHistory(only uint64) *admin.Status {
 	st := a.report(only)
 	st.Recent = a.recorder.report()
 	for _, g := range a.backend.Node.Groups() {
@@ -144,8 +144,8 @@ func stateOf(notReady error) string {
 	return admin.StateNotReady
 }
 
-// count leaves out groups that this node has no part in.
-func count(s *admin.Summary, group *node.Status, notReady error) {
+// addToSummary leaves out groups that this node has no part in.
+func addToSummary(s *admin.Summary, group *node.Status, notReady error) {
 	if errors.Is(notReady, node.ErrNotAdded) && !errors.Is(notReady, node.ErrNewDisk) || errors.Is(notReady, node.ErrRemoved) {
 		return
 	}

@@ -48,8 +48,8 @@ func (s *stream) send(v any) error {
 	return s.flush(append(line, '\n'))
 }
 
-// alive writes an empty line.
-func (s *stream) alive() error { return s.flush([]byte{'\n'}) }
+// keepAlive writes an empty line.
+func (s *stream) keepAlive() error { return s.flush([]byte{'\n'}) }
 
 func (s *stream) flush(line []byte) error {
 	if err := s.controller.SetWriteDeadline(time.Now().Add(streamWriteTime)); err != nil {

@@ -19,7 +19,7 @@ import (
 // it is. The leader's node does so at that time, and the others somewhat later if it has not.
 type Clock struct {
 	backend *backend.Backend
-	kick    chan struct{}
+	wake    chan struct{}
 	ctx     context.Context // until stop
 	cancel  context.CancelFunc
 	ended   sync.WaitGroup
@@ -37,7 +37,7 @@ const (
 
 // New makes a clock without alarms.
 func New(b *backend.Backend) *Clock {
-	a := &Clock{backend: b, kick: make(chan struct{}, 1)}
+	a := &Clock{backend: b, wake: make(chan struct{}, 1)}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	a.mu.due = map[uint64]time.Time{}
 	return a
@@ -52,8 +52,8 @@ func (a *Clock) Watch(machines func(group uint64) (statemachine.Machine, error))
 		if err != nil || !ok {
 			return m, err
 		}
-		watched := &watchedMachine{Machine: m, next: w.NextWake, alarms: a, group: group, told: w.NextWake()}
-		a.set(group, watched.told, time.Until(watched.told)) // a new cluster may get no command for long
+		watched := &watchedMachine{Machine: m, next: w.NextWake, alarms: a, group: group, reported: w.NextWake()}
+		a.set(group, watched.reported, time.Until(watched.reported)) // a new cluster may get no command for long
 		return watched, nil
 	}
 }
@@ -61,16 +61,16 @@ func (a *Clock) Watch(machines func(group uint64) (statemachine.Machine, error))
 // watchedMachine is a state machine that may want to be called at a time.
 type watchedMachine struct {
 	statemachine.Machine
-	next   func() time.Time
-	alarms *Clock
-	group  uint64
-	told   time.Time // what next has returned last
+	next     func() time.Time
+	alarms   *Clock
+	group    uint64
+	reported time.Time // what next has returned last
 }
 
 func (m *watchedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
 	answer, err := m.Machine.Apply(meta, command)
-	if next := m.next(); next != m.told || typed.IsTick(command) {
-		m.told = next
+	if next := m.next(); next != m.reported || typed.IsTick(command) {
+		m.reported = next
 		// An old command of the log says nothing about how late it is now, and the clock of this machine may be wrong. A
 		// tick that comes too early does no harm: it tells.
 		after := next.Sub(meta.Time)
@@ -98,8 +98,8 @@ func (m *watchedMachine) Hash() uint64 {
 
 func (m *watchedMachine) Restore(r io.Reader) error {
 	err := m.Machine.Restore(r)
-	m.told = m.next()
-	m.alarms.set(m.group, m.told, time.Until(m.told))
+	m.reported = m.next()
+	m.alarms.set(m.group, m.reported, time.Until(m.reported))
 	return err
 }
 
@@ -118,7 +118,7 @@ func (a *Clock) set(group uint64, next time.Time, after time.Duration) {
 		return
 	}
 	select {
-	case a.kick <- struct{}{}:
+	case a.wake <- struct{}{}:
 	default:
 	}
 }
@@ -145,7 +145,7 @@ func (a *Clock) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		due, wait := a.take()
+		due, wait := a.takeDue()
 		if len(due) > 0 {
 			a.ended.Go(func() { a.tick(ctx, due) }) // a group that does not answer must not delay the others
 			continue
@@ -153,15 +153,15 @@ func (a *Clock) run(ctx context.Context) {
 		timer.Reset(wait)
 		select {
 		case <-timer.C:
-		case <-a.kick:
+		case <-a.wake:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// take returns the groups whose time has come, or for how long there is none.
-func (a *Clock) take() (groups []*node.Group, wait time.Duration) {
+// takeDue returns the groups whose time has come, or for how long there is none.
+func (a *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -169,7 +169,7 @@ func (a *Clock) take() (groups []*node.Group, wait time.Duration) {
 	for id, at := range a.mu.due {
 		g := a.backend.Group(id) // nil = it is about to start, or was removed
 		if g != nil && g.Leader() != a.backend.Config.Node.ID {
-			at = at.Add(a.patience())
+			at = at.Add(a.followerDelay())
 		}
 		if left := at.Sub(now); left > 0 {
 			wait = min(wait, left)
@@ -186,8 +186,8 @@ func (a *Clock) take() (groups []*node.Group, wait time.Duration) {
 	return groups, wait
 }
 
-// patience is how long a follower waits for the leader's tick: an election may be needed before it comes.
-func (a *Clock) patience() time.Duration {
+// followerDelay is how long a follower waits for the leader's tick: an election may be needed before it comes.
+func (a *Clock) followerDelay() time.Duration {
 	raft := &a.backend.Config.Raft
 	return 3 * time.Duration(raft.ElectionTicks) * raft.Tick
 }

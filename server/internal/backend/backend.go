@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -154,27 +153,11 @@ func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {
 	return &metrics.NodeCollector{Node: b.EarlyNode(), Dir: b.Config.Node.Data, Certificates: b.TLS.Keeper, Groups: groups}
 }
 
-// AskAdmin sends a GET request to the admin port of a member. onBehalfOf is the request that this one is made for, or nil.
-func (b *Backend) AskAdmin(ctx context.Context, id uint64, address, path string, onBehalfOf *http.Request) (*http.Response, error) {
-	scheme, transport := b.TLS.ToAdmin(id)
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+address+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	b.Guard.Sign(request, onBehalfOf)
-	return transport.RoundTrip(request)
-}
-
 // CommandBytes is how large a command of words may be. A value of limits.command bytes fits, which is 1 MiB by default, with its
 // key, the name of the command and their lengths.
 func CommandBytes(c *config.Config) int {
 	const besides, most = 4 << 10, 32 << 20
 	return int(min(c.Limits.Command+besides, most))
-}
-
-// NodeMember returns a member of the cluster file as package node knows it.
-func NodeMember(m config.Member) node.Member {
-	return node.Member{ID: m.ID, Address: m.Peer, Client: m.Client, Admin: m.Admin}
 }
 
 // BuildVersion is the version of the module that the program was built from.

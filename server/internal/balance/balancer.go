@@ -19,10 +19,10 @@ const (
 
 // Balancer asks for leaderships that this node should have. What it does not ask for, nobody gives it.
 type Balancer struct {
-	backend *backend.Backend
-	rests   atomic.Int64 // until when it asks for nothing, in unix nanoseconds
-	cancel  context.CancelFunc
-	ended   sync.WaitGroup
+	backend     *backend.Backend
+	pausedUntil atomic.Int64 // until when it asks for nothing, in unix nanoseconds
+	cancel      context.CancelFunc
+	ended       sync.WaitGroup
 }
 
 // NewBalancer makes a balancer for the node of a backend.
@@ -43,7 +43,7 @@ func (b *Balancer) Start() {
 		for {
 			select {
 			case <-ticker.C:
-				b.look(ctx)
+				b.rebalance(ctx)
 			case <-ctx.Done():
 				return
 			}
@@ -58,17 +58,17 @@ func (b *Balancer) Stop() {
 }
 
 // Pause has the node ask for nothing for a while.
-func (b *Balancer) Pause() { b.rests.Store(time.Now().Add(drainedFor).UnixNano()) }
+func (b *Balancer) Pause() { b.pausedUntil.Store(time.Now().Add(drainedFor).UnixNano()) }
 
-// look asks for the leaderships that are this node's by the plan, one after the other, so that only one group at a time has
+// rebalance asks for the leaderships that are this node's by the plan, one after the other, so that only one group at a time has
 // to wait for its new leader.
-func (b *Balancer) look(ctx context.Context) {
+func (b *Balancer) rebalance(ctx context.Context) {
 	taken := 0
 	if b.backend.Node.DiskFull() { // it has just given its leaderships away
 		return
 	}
 	for _, move := range Plan(b.groups(), b.members()) {
-		if taken == balanceMoves || ctx.Err() != nil || time.Now().UnixNano() < b.rests.Load() {
+		if taken == balanceMoves || ctx.Err() != nil || time.Now().UnixNano() < b.pausedUntil.Load() {
 			break
 		}
 		g := b.backend.Node.Group(move.Group)

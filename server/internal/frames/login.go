@@ -11,15 +11,15 @@ import (
 	"github.com/connectraft/connect/server/internal/metrics"
 )
 
-// frameLogin is who the client of a connection of the binary protocol is.
-type frameLogin struct {
+// loginState is who the client of a connection of the binary protocol is.
+type loginState struct {
 	grant    access.Grant
 	attempts int   // with a wrong password
 	failed   error // why the last one was refused; nil = it was not, or there was none
 }
 
 // logIn answers a login. It reports false if the connection has tried too often.
-func (c *frameConn) logIn(f wire.Frame) bool {
+func (c *connection) logIn(f wire.Frame) bool {
 	l := &c.login
 	user, password, ok := wire.ParseLogin(f.Payload)
 	if !ok {
@@ -38,7 +38,7 @@ func (c *frameConn) logIn(f wire.Frame) bool {
 	if errors.Is(l.failed, guard.ErrWrongPassword) {
 		l.attempts++
 	}
-	c.replies <- frameReply{Frame: reply}
+	c.replies <- outgoing{Frame: reply}
 	return l.attempts < clientport.LoginAttempts
 }
 
@@ -49,9 +49,9 @@ func loginStatus(err error) wire.Status {
 	return wire.Refused
 }
 
-// meet returns why a client that has to log in first may not send a request. What it sends after a login that was
+// checkLogin returns why a client that has to log in first may not send a request. What it sends after a login that was
 // refused, without waiting for the answer, is refused for the same reason.
-func (c *frameConn) meet(f *wire.Frame) (wire.Status, string) {
+func (c *connection) checkLogin(f *wire.Frame) (wire.Status, string) {
 	switch failed := c.login.failed; {
 	case c.backend.Guard.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
 		return wire.OK, ""
@@ -63,12 +63,12 @@ func (c *frameConn) meet(f *wire.Frame) (wire.Status, string) {
 }
 
 // permit returns why the client must not use a command, in the form of RESP.
-func (c *frameConn) permit(kind commands.Kind, command string) error {
+func (c *connection) permit(kind commands.Kind, command string) error {
 	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
 }
 
-// limit bounds the frames of a client that has not logged in.
-func (c *frameConn) limit(most int) int {
+// sizeLimit bounds the frames of a client that has not logged in.
+func (c *connection) sizeLimit(most int) int {
 	if c.backend.Guard.Role(&c.login.grant) == access.None {
 		return min(most, clientport.AnonymousBytes)
 	}

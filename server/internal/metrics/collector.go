@@ -45,33 +45,33 @@ func (c NodeCollector) collectGroups(metrics chan<- prometheus.Metric) {
 	groups := c.Node.Groups()
 	sample{metrics: metrics}.gauge("connect_groups", "Groups that run on this node.", float64(len(groups)))
 	apart := len(groups) <= groupSeriesMax || c.Groups != nil
-	var sum []figure
+	var sum []groupMetric
 	for _, g := range groups {
 		if c.Groups != nil && !slices.Contains(c.Groups, g.ID()) {
 			continue
 		}
-		figures := groupFigures(g)
+		figures := groupMetrics(g)
 		switch {
 		case apart:
 			send(figures, strconv.FormatUint(g.ID(), 10), metrics)
 		case sum == nil:
 			sum = figures
 		default:
-			addFigures(sum, figures)
+			addMetrics(sum, figures)
 		}
 	}
 	send(sum, "all", metrics)
 }
 
-// figure is a gauge of one group, or a counter if its name ends with _total; or that of all groups.
-type figure struct {
+// groupMetric is a gauge of one group, or a counter if its name ends with _total; or that of all groups.
+type groupMetric struct {
 	name, help string
 	value      float64
 }
 
-// addFigures adds the figures of a group to the sum of others. Of ages and durations the longest counts: their sum would
+// addMetrics adds the figures of a group to the sum of others. Of ages and durations the longest counts: their sum would
 // tell how many groups there are.
-func addFigures(sum, figures []figure) {
+func addMetrics(sum, figures []groupMetric) {
 	for i, f := range figures {
 		if strings.HasSuffix(f.name, "_seconds") {
 			sum[i].value = max(sum[i].value, f.value)
@@ -81,7 +81,7 @@ func addFigures(sum, figures []figure) {
 	}
 }
 
-func send(figures []figure, group string, metrics chan<- prometheus.Metric) {
+func send(figures []groupMetric, group string, metrics chan<- prometheus.Metric) {
 	label := sample{metrics, "group", group}
 	for _, f := range figures {
 		if strings.HasSuffix(f.name, "_total") {
@@ -92,11 +92,11 @@ func send(figures []figure, group string, metrics chan<- prometheus.Metric) {
 	}
 }
 
-// groupFigures are the same ones in the same order for every group.
-func groupFigures(g *node.Group) []figure {
+// groupMetrics are the same ones in the same order for every group.
+func groupMetrics(g *node.Group) []groupMetric {
 	s, membership := g.Status(), g.Membership()
 	sending, receiving := transferred(g.Transfers())
-	return []figure{
+	return []groupMetric{
 		{"connect_raft_is_leader", "1 on the leader of the group.", zeroOrOne(s.Role == "leader")},
 		{"connect_raft_term", "Raft term.", float64(s.Term)},
 		{"connect_raft_commit_index", "Last committed entry that this node knows of.", float64(s.Commit)},

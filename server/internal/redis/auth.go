@@ -21,7 +21,7 @@ const (
 )
 
 // auth recognizes the user of a connection. It stays as it was when the password is wrong.
-func auth(c *respConn, dst []byte, words [][]byte) []byte {
+func auth(c *connection, dst []byte, words [][]byte) []byte {
 	user, password := defaultUser, words[len(words)-1]
 	switch {
 	case len(words) > 3:
@@ -32,14 +32,14 @@ func auth(c *respConn, dst []byte, words [][]byte) []byte {
 		return resp.AppendError(dst, "ERR AUTH <password> called without any password configured for the default user. "+
 			"Are you sure your configuration is correct?")
 	}
-	if err := c.identify(&c.client, user, string(password)); err != nil {
+	if err := c.logIn(&c.client, user, string(password)); err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
 	return resp.AppendOK(dst)
 }
 
-// identify recognizes the user of a client. A server without users has one, "default", with any password, like Redis.
-func (c *respConn) identify(client *respClient, user, password string) error {
+// logIn recognizes the user of a client. A server without users has one, "default", with any password, like Redis.
+func (c *connection) logIn(client *clientState, user, password string) error {
 	g := c.backend.Guard
 	if g == nil && !is([]byte(user), defaultUser) {
 		return guard.ErrWrongPassword
@@ -58,19 +58,19 @@ func (c *respConn) identify(client *respClient, user, password string) error {
 	return err
 }
 
-// isStranger reports whether the client has to authenticate first.
-func (c *respConn) isStranger() bool {
+// isAnonymous reports whether the client has to authenticate first.
+func (c *connection) isAnonymous() bool {
 	return c.backend.Guard.Role(&c.client.grant) == access.None
 }
 
-// meet answers a command of a stranger. What a service has declared is not for strangers, whatever its name. A
+// answerAnonymous answers a command of a stranger. What a service has declared is not for strangers, whatever its name. A
 // transaction was begun by somebody who was a user then, and ends with that.
-func (c *respConn) meet(words [][]byte) {
+func (c *connection) answerAnonymous(words [][]byte) {
 	c.transaction.end(c)
 	if b := c.builtins.find(words[0]); b != nil {
 		switch b.Name {
 		case "auth", "hello", "quit", "reset":
-			c.other(words)
+			c.answerBuiltin(words)
 			return
 		}
 	}
@@ -79,20 +79,20 @@ func (c *respConn) meet(words [][]byte) {
 }
 
 // permit returns why a command of the service must not be carried out for the client, in the form of RESP.
-func (c *respConn) permit(spec *commands.Spec) error {
-	if c.hasLeft && spec.Kind != commands.Read {
+func (c *connection) permit(spec *commands.Spec) error {
+	if c.leftInStall && spec.Kind != commands.Read {
 		return errLeftInStall
 	}
 	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
 }
 
-// limit has the parser take no more than a stranger has to say, until the client has authenticated.
-func (c *respConn) limit() {
+// limitSize has the parser take no more than a stranger has to say, until the client has authenticated.
+func (c *connection) limitSize() {
 	if c.backend.Guard == nil {
 		return
 	}
 	most := backend.CommandBytes(c.backend.Config)
-	if c.isStranger() {
+	if c.isAnonymous() {
 		most = min(most, clientport.AnonymousBytes)
 	}
 	c.parser.Limit(most)

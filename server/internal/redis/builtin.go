@@ -13,9 +13,9 @@ import (
 type builtin struct {
 	commands.Spec
 	// answer appends the reply. The number of words is right.
-	answer func(c *respConn, dst []byte, words [][]byte) []byte
-	// alone says that the command cannot be a part of a transaction.
-	alone bool
+	answer func(c *connection, dst []byte, words [][]byte) []byte
+	// notInTransaction says that the command cannot be a part of a transaction.
+	notInTransaction bool
 }
 
 // builtinTable has the builtin commands by name.
@@ -29,12 +29,12 @@ func newBuiltinTable() builtinTable {
 		{declare("hello", -1, "[protover [AUTH username password] [SETNAME name]]",
 			"Chooses the version of the protocol."), hello, true},
 		{declare("auth", -2, "[username] password", "Authenticates the connection."), auth, true},
-		{declare("client", -2, "subcommand [argument ...]", "Tells and sets facts of the connection."), client, false},
+		{declare("client", -2, "subcommand [argument ...]", "Tells and sets facts of the connection."), answerClient, false},
 		{declare("reset", 1, "", "Forgets everything that the connection has set."), reset, true},
 		{declare("quit", -1, "", "Closes the connection."), quit, true},
-		{declare("command", -1, "[subcommand [argument ...]]", "Tells which commands there are."), command, false},
-		{declare("config", -2, "GET parameter [parameter ...]", "Tells the configuration."), configure, false},
-		{declare("info", -1, "[section ...]", "Tells about the server."), info, false},
+		{declare("command", -1, "[subcommand [argument ...]]", "Tells which commands there are."), answerCommand, false},
+		{declare("config", -2, "GET parameter [parameter ...]", "Tells the configuration."), answerConfig, false},
+		{declare("info", -1, "[section ...]", "Tells about the server."), answerInfo, false},
 		{declare("multi", 1, "", "Begins a transaction."), multi, true},
 		{declare("exec", 1, "", "Applies the commands of a transaction together."), exec, true},
 		{declare("discard", 1, "", "Ends a transaction without applying it."), discard, true},
@@ -62,13 +62,13 @@ func (t builtinTable) find(name []byte) *builtin {
 	return t[string(commands.AppendLower(buffer[:0], name))]
 }
 
-// other answers what the service did not declare.
-func (c *respConn) other(words [][]byte) {
-	c.release() // before anything is set that the replies go by
+// answerBuiltin answers what the service did not declare.
+func (c *connection) answerBuiltin(words [][]byte) {
+	c.startHeld() // before anything is set that the replies go by
 	b := c.builtins.find(words[0])
 	switch {
 	case b == nil:
-		c.unknown(words)
+		c.refuseUnknown(words)
 	case !b.Accepts(len(words)):
 		c.refuse(commands.WrongArity(b.Name))
 	default:
@@ -77,7 +77,7 @@ func (c *respConn) other(words [][]byte) {
 	}
 }
 
-func (c *respConn) unknown(words [][]byte) {
+func (c *connection) refuseUnknown(words [][]byte) {
 	// A web page can make a browser send a request here whose body holds commands. No client of
 	// ours begins so, hence such a connection is closed before the body is reached.
 	if name := strings.ToLower(string(words[0])); name == "post" || name == "host:" {
@@ -86,7 +86,7 @@ func (c *respConn) unknown(words [][]byte) {
 	c.refuse(commands.Unknown(words[0], words[1:]))
 }
 
-func ping(c *respConn, dst []byte, words [][]byte) []byte {
+func ping(c *connection, dst []byte, words [][]byte) []byte {
 	switch len(words) {
 	case 1:
 		return resp.AppendSimple(dst, "PONG")
@@ -96,15 +96,15 @@ func ping(c *respConn, dst []byte, words [][]byte) []byte {
 	return resp.AppendError(dst, commands.WrongArity("ping"))
 }
 
-func echo(_ *respConn, dst []byte, words [][]byte) []byte { return resp.AppendBulk(dst, words[1]) }
+func echo(_ *connection, dst []byte, words [][]byte) []byte { return resp.AppendBulk(dst, words[1]) }
 
-func quit(c *respConn, dst []byte, _ [][]byte) []byte {
+func quit(c *connection, dst []byte, _ [][]byte) []byte {
 	c.closing = true
 	return resp.AppendOK(dst)
 }
 
 // noCluster answers in the words of Redis, by which clients know that they need not look for the node of a key.
-func noCluster(_ *respConn, dst []byte, _ [][]byte) []byte {
+func noCluster(_ *connection, dst []byte, _ [][]byte) []byte {
 	return resp.AppendError(dst, "ERR This instance has cluster support disabled")
 }
 

@@ -15,8 +15,8 @@ const (
 	cachingNext         // it has said so
 )
 
-// track takes CLIENT TRACKING.
-func (c *respConn) track(dst []byte, args [][]byte) []byte {
+// clientTracking takes CLIENT TRACKING.
+func (c *connection) clientTracking(dst []byte, args [][]byte) []byte {
 	switch {
 	case is(args[0], "off"):
 		c.client.caching = notCaching
@@ -29,8 +29,8 @@ func (c *respConn) track(dst []byte, args [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// cache takes CLIENT CACHING.
-func (c *respConn) cache(dst []byte, answer []byte) []byte {
+// clientCaching takes CLIENT CACHING.
+func (c *connection) clientCaching(dst []byte, answer []byte) []byte {
 	switch {
 	case c.client.caching == notCaching || !is(answer, "yes"):
 		return resp.AppendError(dst, "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
@@ -39,8 +39,8 @@ func (c *respConn) cache(dst []byte, answer []byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// forget tells the client to forget the answer to the command before, if it was about to keep it.
-func (c *respConn) forget() {
+// invalidate tells the client to forget the answer to the command before, if it was about to keep it.
+func (c *connection) invalidate() {
 	if c.client.caching != cachingNext || c.transaction.isOpen {
 		return
 	}

@@ -17,8 +17,8 @@ import (
 // redisVersion is the version of Redis by which clients decide what they can send.
 const redisVersion = "7.2.0"
 
-// respClient is what a connection has set for itself.
-type respClient struct {
+// clientState is what a connection has set for itself.
+type clientState struct {
 	id       int64
 	begun    time.Time
 	version  resp.Version
@@ -31,12 +31,12 @@ type respClient struct {
 	grant    access.Grant
 }
 
-func newRespClient(b *backend.Backend, id int64) respClient {
-	return respClient{id: id, begun: time.Now(), version: resp.V2, group: b.First}
+func newClientState(b *backend.Backend, id int64) clientState {
+	return clientState{id: id, begun: time.Now(), version: resp.V2, group: b.First}
 }
 
-// isNew reports whether the connection is as it was at its beginning, as far as the client can notice.
-func (c *respClient) isNew(b *backend.Backend) bool {
+// isInitial reports whether the connection is as it was at its beginning, as far as the client can notice.
+func (c *clientState) isInitial(b *backend.Backend) bool {
 	return c.version == resp.V2 && c.group == b.First && c.database == 0 && c.name == "" && c.state == "" &&
 		c.caching == notCaching && c.grant.User() == ""
 }
@@ -48,20 +48,20 @@ const (
 // selectGroup chooses the group that the commands after it go to, by its id. 0, which client
 // libraries send, is the first one like 1. What is in flight ends before, so that the commands of a
 // connection take effect in their order whatever group they go to. A service with databases has them instead.
-func selectGroup(c *respConn, dst []byte, words [][]byte) []byte {
-	group, database, err := c.selected(words[1])
+func selectGroup(c *connection, dst []byte, words [][]byte) []byte {
+	group, database, err := c.parseSelect(words[1])
 	if err != "" {
 		return resp.AppendError(dst, err)
 	}
 	if group != c.client.group {
-		c.settle()
+		c.awaitReplies()
 	}
 	c.client.group, c.client.database = group, database
 	return resp.AppendOK(dst)
 }
 
-// selected returns what an argument of SELECT means, or why it means nothing.
-func (c *respConn) selected(index []byte) (group *node.Group, database uint64, problem string) {
+// parseSelect returns what an argument of SELECT means, or why it means nothing.
+func (c *connection) parseSelect(index []byte) (group *node.Group, database uint64, problem string) {
 	id, err := strconv.ParseUint(string(index), 10, 64)
 	if databases := c.backend.Databases; databases > 0 {
 		switch {
@@ -76,14 +76,14 @@ func (c *respConn) selected(index []byte) (group *node.Group, database uint64, p
 		return nil, 0, "ERR invalid DB index: want the id of a group"
 	}
 	if group = c.backend.Group(id); group == nil {
-		c.refused = true
+		c.mayProxy = true
 		return nil, 0, backend.NoGroup(id)
 	}
 	return group, 0, ""
 }
 
 // hello chooses the version of the protocol. Nothing is set if anything is wrong.
-func hello(c *respConn, dst []byte, words [][]byte) []byte {
+func hello(c *connection, dst []byte, words [][]byte) []byte {
 	next, login := c.client, [][]byte(nil)
 	if len(words) > 1 {
 		version, err := strconv.ParseInt(string(words[1]), 10, 64)
@@ -113,7 +113,7 @@ func hello(c *respConn, dst []byte, words [][]byte) []byte {
 		}
 	}
 	if login != nil {
-		if err := c.identify(&next, string(login[0]), string(login[1])); err != nil {
+		if err := c.logIn(&next, string(login[0]), string(login[1])); err != nil {
 			return resp.AppendError(dst, err.Error())
 		}
 	}
@@ -125,7 +125,7 @@ func hello(c *respConn, dst []byte, words [][]byte) []byte {
 }
 
 // appendHello tells about the server. The role is "master" on every node, because every node takes writes.
-func (c *respConn) appendHello(dst []byte) []byte {
+func (c *connection) appendHello(dst []byte) []byte {
 	dst = c.client.version.AppendMap(dst, 7)
 	for _, field := range [...]struct {
 		name  string
@@ -141,10 +141,10 @@ func (c *respConn) appendHello(dst []byte) []byte {
 }
 
 // reset makes the connection as it was at its beginning.
-func reset(c *respConn, dst []byte, _ [][]byte) []byte {
-	c.settle()
+func reset(c *connection, dst []byte, _ [][]byte) []byte {
+	c.awaitReplies()
 	c.transaction.end(c)
-	next := newRespClient(c.backend, c.client.id)
+	next := newClientState(c.backend, c.client.id)
 	next.begun = c.client.begun
 	c.client = next
 	return resp.AppendSimple(dst, "RESET")
@@ -160,8 +160,8 @@ func isClientName(name []byte) bool {
 	return len(name) <= commands.EchoBytes
 }
 
-// client answers the subcommands of CLIENT that concern the connection itself.
-func client(c *respConn, dst []byte, words [][]byte) []byte {
+// answerClient answers the subcommands of CLIENT that concern the connection itself.
+func answerClient(c *connection, dst []byte, words [][]byte) []byte {
 	name := strings.ToLower(string(words[1]))
 	switch args := words[2:]; {
 	case name == "id" && len(args) == 0:
@@ -184,14 +184,14 @@ func client(c *respConn, dst []byte, words [][]byte) []byte {
 	case (name == "no-evict" || name == "no-touch") && len(args) == 1 && (is(args[0], "on") || is(args[0], "off")):
 		return resp.AppendOK(dst) // nothing is ever evicted
 	case name == "tracking" && len(args) > 0:
-		return c.track(dst, args)
+		return c.clientTracking(dst, args)
 	case name == "caching" && len(args) == 1:
-		return c.cache(dst, args[0])
+		return c.clientCaching(dst, args[0])
 	}
 	return unknownSubcommand(dst, words)
 }
 
-func (c *respConn) setInfo(dst []byte, attribute, text []byte) []byte {
+func (c *connection) setInfo(dst []byte, attribute, text []byte) []byte {
 	i := 0
 	switch {
 	case is(attribute, "lib-ver"):
@@ -208,7 +208,7 @@ func (c *respConn) setInfo(dst []byte, attribute, text []byte) []byte {
 }
 
 // clientInfo describes the connection in the form of Redis.
-func (c *respConn) clientInfo() string {
+func (c *connection) clientInfo() string {
 	queued := -1
 	if c.transaction.isOpen {
 		queued = len(c.transaction.parts)

@@ -9,10 +9,10 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// command answers COMMAND: which commands there are, those of the service and those of the server, as redis-cli and
+// answerCommand answers COMMAND: which commands there are, those of the service and those of the server, as redis-cli and
 // client libraries ask for them.
-func command(c *respConn, dst []byte, words [][]byte) []byte {
-	known := c.known()
+func answerCommand(c *connection, dst []byte, words [][]byte) []byte {
+	known := c.allCommands()
 	if len(words) == 1 {
 		return c.appendCommands(dst, known, slices.Sorted(maps.Keys(known)), appendCommandInfo)
 	}
@@ -38,8 +38,8 @@ func command(c *respConn, dst []byte, words [][]byte) []byte {
 	return unknownSubcommand(dst, words)
 }
 
-// known returns all commands that can be sent here.
-func (p *Protocol) known() map[string]*commands.Spec {
+// allCommands returns all commands that can be sent here.
+func (p *Protocol) allCommands() map[string]*commands.Spec {
 	all := make(map[string]*commands.Spec, len(p.builtins)+len(p.backend.Commands))
 	for name, b := range p.builtins {
 		all[name] = &b.Spec
@@ -64,7 +64,7 @@ func withExtension(s *commands.Spec) *commands.Spec {
 	return &both
 }
 
-func (c *respConn) appendCommands(dst []byte, known map[string]*commands.Spec, names []string,
+func (c *connection) appendCommands(dst []byte, known map[string]*commands.Spec, names []string,
 	appendOne func([]byte, resp.Version, *commands.Spec) []byte) []byte {
 	dst = resp.AppendArray(dst, len(names))
 	for _, name := range names {

@@ -19,50 +19,50 @@ const (
 	outBytesKeep  = 64 << 10  // a larger buffer of replies is given back
 )
 
-// respConn serves one RESP connection, on one goroutine. What a client sent without waiting is one
+// connection serves one RESP connection, on one goroutine. What a client sent without waiting is one
 // batch: every command of it is started before the first is waited for, and the replies leave in
 // one write.
-type respConn struct {
+type connection struct {
 	*Protocol
 	port   *clientport.Port
 	conn   net.Conn
 	in     *socket.Buffer
 	parser resp.Parser
 
-	client      respClient
+	client      clientState
 	transaction transaction
 	pipeline    pipeline
 
 	attempts int // to authenticate, with a wrong password
 
-	out     []byte // replies that were not sent yet
-	refused bool   // the last commands or their group were, or none has come yet: a member may take the connection over
-	closing bool   // nothing more is read
-	hasLeft bool   // the client may have given up what it has sent; see respstopped.go
-	isTimed bool   // reading has a deadline
+	out         []byte // replies that were not sent yet
+	mayProxy    bool   // the last commands or their group were, or none has come yet: a member may take the connection over
+	closing     bool   // nothing more is read
+	leftInStall bool   // the client may have given up what it has sent; see respstopped.go
+	hasDeadline bool   // reading has a deadline
 
-	look   *time.Ticker // runs while writes are waited for; nil until the first are
-	isLate bool         // a command of this batch got no answer in time
+	clientCheck *time.Ticker // runs while writes are waited for; nil until the first are
+	isLate      bool         // a command of this batch got no answer in time
 }
 
-func (p *Protocol) newConn(client clientport.Client) *respConn {
-	return &respConn{Protocol: p, port: client.Port, conn: client.Conn, in: client.In, refused: true,
-		client: newRespClient(p.backend, client.ID), pipeline: pipeline{reads: windowReads},
+func (p *Protocol) newConn(client clientport.Client) *connection {
+	return &connection{Protocol: p, port: client.Port, conn: client.Conn, in: client.In, mayProxy: true,
+		client: newClientState(p.backend, client.ID), pipeline: pipeline{reads: windowReads},
 		parser: resp.NewParser(backend.CommandBytes(p.backend.Config))}
 }
 
 // serve answers commands until the client leaves, breaks the protocol, or the server stops.
-func (c *respConn) serve() {
+func (c *connection) serve() {
 	defer c.transaction.end(c)
 	for {
-		if c.refused {
-			c.refused = false
-			if c.handOver() {
+		if c.mayProxy {
+			c.mayProxy = false
+			if c.tryProxy() {
 				return
 			}
 		}
-		c.hasLeft = c.hasLeft || c.port.RecentlyStalled() && !c.isThere()
-		c.batch()
+		c.leftInStall = c.leftInStall || c.port.RecentlyStalled() && !c.isConnected()
+		c.answerBatch()
 		if err := c.flush(); err != nil {
 			return
 		}
@@ -75,7 +75,7 @@ func (c *respConn) serve() {
 			continue
 		}
 		if err == socket.ErrNoMemory {
-			c.end(err)
+			c.closeWithError(err)
 			continue
 		}
 		if err != nil {
@@ -84,14 +84,14 @@ func (c *respConn) serve() {
 	}
 }
 
-// handOver lets a member serve the client if this node cannot, see proxy.go. The member knows nothing of what the
+// tryProxy lets a member serve the client if this node cannot, see proxy.go. The member knows nothing of what the
 // client has set here, so a client that has set something has to connect again.
-func (c *respConn) handOver() bool {
+func (c *connection) tryProxy() bool {
 	member := c.port.DialMember()
 	if member == nil {
 		return false
 	}
-	if c.client.isNew(c.backend) && c.transaction.isNone() {
+	if c.client.isInitial(c.backend) && c.transaction.isUnused() {
 		c.port.Proxy(c.conn, member, c.in, c.conn)
 		return true
 	}
@@ -101,15 +101,15 @@ func (c *respConn) handOver() bool {
 
 // receive waits for more of what the client sends. A large command has the time of a request to arrive:
 // others may wait for the memory that it takes.
-func (c *respConn) receive() error {
+func (c *connection) receive() error {
 	var err error
 	switch isLarge := c.in.IsLarge(); {
 	case isLarge && !c.in.HasDeadline:
-		c.in.HasDeadline, c.isTimed = true, true
+		c.in.HasDeadline, c.hasDeadline = true, true
 		due := time.Now().Add(c.backend.Config.Limits.RequestTimeout)
 		err = c.port.ReadUntil(c.conn, due)
-	case !isLarge && c.isTimed:
-		c.isTimed = false
+	case !isLarge && c.hasDeadline:
+		c.hasDeadline = false
 		err = c.port.ReadUntil(c.conn, time.Time{})
 	}
 	if err != nil {
@@ -118,22 +118,22 @@ func (c *respConn) receive() error {
 	return c.in.Fill(c.conn)
 }
 
-// end makes err the last answer.
-func (c *respConn) end(err error) {
+// closeWithError makes err the last answer.
+func (c *connection) closeWithError(err error) {
 	c.backend.Metrics.ProtocolErrors.Inc()
 	c.closing = true
 	c.reply(resp.AppendError(nil, err.Error()))
 }
 
-// batch answers every whole command that has come.
-func (c *respConn) batch() {
+// answerBatch answers every whole command that has come.
+func (c *connection) answerBatch() {
 	count := int64(0)
 	c.isLate = false
 	for !c.closing {
-		c.limit()
+		c.limitSize()
 		words, size, err := c.parser.Next(c.in.Unused())
 		if _, isFatal := errors.AsType[resp.ProtocolError](err); isFatal {
-			c.end(err)
+			c.closeWithError(err)
 			break
 		}
 		if size == 0 {
@@ -141,26 +141,26 @@ func (c *respConn) batch() {
 		}
 		switch {
 		case err != nil:
-			c.skipped(err)
+			c.refuseSkipped(err)
 		case len(words) > 0:
 			count++
 			keeps := c.client.caching == cachingNext
-			if c.command(words); keeps && !is(words[0], "client") { // as in Redis, CLIENT is not the next command
-				c.forget()
+			if c.dispatch(words); keeps && !is(words[0], "client") { // as in Redis, CLIENT is not the next command
+				c.invalidate()
 			}
 		}
 		c.in.Use(size)
 	}
 	c.backend.Metrics.Processed.Add(count)
 	c.parser.Forget()
-	c.settle()
+	c.awaitReplies()
 }
 
-// skipped answers a command that was not read.
-func (c *respConn) skipped(err error) {
+// refuseSkipped answers a command that was not read.
+func (c *connection) refuseSkipped(err error) {
 	text := err.Error()
 	switch {
-	case c.isStranger():
+	case c.isAnonymous():
 		text = guard.ErrNoAuth.Error()
 	case err == resp.ErrTooLarge:
 		text = c.backend.Failure(node.ErrTooLarge, commands.Write).Text
@@ -169,28 +169,28 @@ func (c *respConn) skipped(err error) {
 	c.refuse(text)
 }
 
-func (c *respConn) refuse(text string) {
+func (c *connection) refuse(text string) {
 	c.backend.Metrics.Refused.Inc()
 	c.reply(resp.AppendError(nil, text))
 }
 
 // reply puts a finished reply in the line. Commands of two bytes have replies of dozens, so the line
 // and what is not sent yet are bounded here too and not by what the client has sent alone.
-func (c *respConn) reply(reply []byte) {
-	c.release()
+func (c *connection) reply(reply []byte) {
+	c.startHeld()
 	if len(c.pipeline.calls) == windowCommands {
-		c.settle()
+		c.awaitReplies()
 	}
 	if len(c.pipeline.calls) == 0 {
 		c.out = append(c.out, reply...)
-		c.flushEarly()
+		c.flushIfFull()
 		return
 	}
-	c.pipeline.calls = append(c.pipeline.calls, respCall{reply: reply})
+	c.pipeline.calls = append(c.pipeline.calls, pendingReply{reply: reply})
 }
 
-// flushEarly bounds the memory of replies; when it fails the next flush fails too.
-func (c *respConn) flushEarly() {
+// flushIfFull bounds the memory of replies; when it fails the next flush fails too.
+func (c *connection) flushIfFull() {
 	if len(c.out) < outBytesFlush {
 		return
 	}
@@ -200,7 +200,7 @@ func (c *respConn) flushEarly() {
 }
 
 // flush sends the replies.
-func (c *respConn) flush() error {
+func (c *connection) flush() error {
 	if len(c.out) == 0 {
 		return nil
 	}

@@ -43,7 +43,7 @@ func TestRepliesToShortCommandsAreBounded(t *testing.T) {
 	for sent := strings.NewReader(strings.Repeat("x\n", count)); in.Fill(sent) == nil; {
 	}
 	c := New(backend.New(config.Default(), table, 0, nil)).newConn(clientport.Client{Conn: conn, In: in})
-	c.batch()
+	c.answerBatch()
 	if err := c.flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestWindowOfReadsFitsTheAnswers(t *testing.T) {
 		{"small again", 1, 1, 100, 2},
 	} {
 		p := &pipeline{reads: test.reads}
-		if p.adapt(test.count, test.bytes); p.reads != test.later {
+		if p.adaptWindow(test.count, test.bytes); p.reads != test.later {
 			t.Errorf("%s: %d reads, want %d", test.name, p.reads, test.later)
 		}
 	}

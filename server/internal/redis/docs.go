@@ -10,7 +10,7 @@ import (
 )
 
 // appendDocs appends the documentation of commands, from which redis-cli shows hints. Without names it is that of all.
-func (c *respConn) appendDocs(dst []byte, known map[string]*commands.Spec, names []string) []byte {
+func (c *connection) appendDocs(dst []byte, known map[string]*commands.Spec, names []string) []byte {
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(known))
 	}

@@ -25,54 +25,54 @@ const (
 
 // held is the commands of a connection that were not started yet, in their order.
 type held struct {
-	parts []queued
+	parts []blockPart
 	reads int
 	bytes int
 }
 
-// take starts a command, or holds it back if it would have to wait for others.
-func (c *respConn) take(part queued) {
+// submit starts a command, or holds it back if it would have to wait for others.
+func (c *connection) submit(part blockPart) {
 	p, kind := &c.pipeline, part.spec.Kind
-	if len(p.held.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !p.holds()) {
+	if len(p.held.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !p.mayHold()) {
 		c.startPart(&part)
 		return
 	}
 	h, size := &p.held, partBytes+len(part.command)
 	most := int(min(heldBytes, c.backend.Config.Limits.Command-partBytes))
 	if kind == commands.Read && !c.canHold(&part) || size > most {
-		c.release()
+		c.startHeld()
 		c.startPart(&part)
 		return
 	}
 	if h.bytes+size > most {
-		c.release()
+		c.startHeld()
 	}
 	if h.parts = append(h.parts, part); kind == commands.Read {
 		h.reads++
 	}
-	if h.bytes += size; len(h.parts) == heldCommands || h.reads == p.reads || h.reads == c.readsOfBlock() {
-		c.release()
+	if h.bytes += size; len(h.parts) == heldCommands || h.reads == p.reads || h.reads == c.blockReadsMax() {
+		c.startHeld()
 	}
 }
 
 // canHold reports whether a read may go into the log, where all members carry it out. The first one of its kind may
 // not, because it is not known yet whether it is quick.
-func (c *respConn) canHold(read *queued) bool {
+func (c *connection) canHold(read *blockPart) bool {
 	return read.spec.IsQuick.Load() && c.backend.CheckKnownInLog(read.spec, read.command) == nil
 }
 
-// readsOfBlock returns how many reads a block may have. Their answers fit into one message also if each is as large as
+// blockReadsMax returns how many reads a block may have. Their answers fit into one message also if each is as large as
 // a command can be: what a client has read before says little of what it reads next.
-func (c *respConn) readsOfBlock() int {
+func (c *connection) blockReadsMax() int {
 	return int(max(1, heldAnswers/c.backend.Config.Limits.Command))
 }
 
-// holds reports whether the answers to the last reads were so small that those of a block are likely to fit into one
+// mayHold reports whether the answers to the last reads were so small that those of a block are likely to fit into one
 // message.
-func (p *pipeline) holds() bool { return p.isMeasured && p.reads >= heldReadsMin }
+func (p *pipeline) mayHold() bool { return p.isAdapted && p.reads >= heldReadsMin }
 
-// release starts what is held: as a block if there are both kinds in it.
-func (c *respConn) release() {
+// startHeld starts what is held: as a block if there are both kinds in it.
+func (c *connection) startHeld() {
 	p := &c.pipeline
 	h := p.held
 	if len(h.parts) == 0 {
@@ -86,25 +86,25 @@ func (c *respConn) release() {
 		return
 	}
 	if p.inBlocks+h.reads > p.reads {
-		c.settle()
+		c.awaitReplies()
 	}
 	all := block.Block{Parts: make([]block.Part, len(h.parts))}
 	for i, part := range h.parts {
 		all.Parts[i] = block.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command}
 	}
 	c.start(all.Append(make([]byte, 0, partBytes+h.bytes)), commands.Write,
-		answerForm{version: c.client.version, block: mixed, parts: h.parts})
+		replyForm{version: c.client.version, block: mixedBlock, parts: h.parts})
 	p.inBlocks += h.reads
 }
 
-func (c *respConn) startPart(part *queued) {
-	c.start(part.command, part.spec.Kind, answerForm{version: c.client.version, spec: part.spec})
+func (c *connection) startPart(part *blockPart) {
+	c.start(part.command, part.spec.Kind, replyForm{version: c.client.version, spec: part.spec})
 }
 
 // answerMixed appends the replies to a block. If it did not get into the log, because the disk is full or the leader has
 // changed, its reads are answered like any others. They must see none of the writes that were sent after them, so these have to
 // have failed too.
-func (c *respConn) answerMixed(ctx context.Context, i int, o outcome) {
+func (c *connection) answerMixed(ctx context.Context, i int, o outcome) {
 	p := &c.pipeline
 	form := &p.calls[i].form
 	if o.err == nil {
@@ -121,12 +121,12 @@ func (c *respConn) answerMixed(ctx context.Context, i int, o outcome) {
 			result, err := c.client.group.Read(ctx, part.command, node.Linearizable)
 			o = outcome{result.Answer, err}
 		}
-		c.answer(&answerForm{version: form.version, spec: part.spec}, part.spec.Kind, o)
+		c.appendReply(&replyForm{version: form.version, spec: part.spec}, part.spec.Kind, o)
 	}
 }
 
 // noneApplied reports whether a call, which ended with o, and all after it are surely not applied.
-func (c *respConn) noneApplied(ctx context.Context, i int, o outcome) bool {
+func (c *connection) noneApplied(ctx context.Context, i int, o outcome) bool {
 	p := &c.pipeline
 	for ; ; o = p.early[i] {
 		if o.err == nil || node.OutcomeOf(o.err) != node.NotApplied {

@@ -24,8 +24,8 @@ type infoField struct {
 	value any
 }
 
-// info answers INFO with all sections, or with those that are named.
-func info(c *respConn, dst []byte, words [][]byte) []byte {
+// answerInfo answers INFO with all sections, or with those that are named.
+func answerInfo(c *connection, dst []byte, words [][]byte) []byte {
 	var names []string
 	for _, word := range words[1:] {
 		names = append(names, strings.ToLower(string(word)))
@@ -48,7 +48,7 @@ func info(c *respConn, dst []byte, words [][]byte) []byte {
 	return c.client.version.AppendVerbatim(dst, b.String())
 }
 
-func (c *respConn) infoSections() []infoSection {
+func (c *connection) infoSections() []infoSection {
 	st, now := c.backend.First.Status(), time.Now()
 	uptime := int64(now.Sub(c.backend.Started).Seconds())
 	memory := []measure.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
@@ -76,8 +76,8 @@ func (c *respConn) infoSections() []infoSection {
 	}
 }
 
-// configure answers CONFIG GET. What Redis can be told with CONFIG SET is in the cluster file here.
-func configure(c *respConn, dst []byte, words [][]byte) []byte {
+// answerConfig answers CONFIG GET. What Redis can be told with CONFIG SET is in the cluster file here.
+func answerConfig(c *connection, dst []byte, words [][]byte) []byte {
 	if !is(words[1], "get") || len(words) < 3 {
 		return resp.AppendError(dst, "ERR only CONFIG GET is supported: the cluster file has the configuration")
 	}
@@ -96,7 +96,7 @@ func configure(c *respConn, dst []byte, words [][]byte) []byte {
 }
 
 // parameters are those of Redis that say something about this server.
-func (c *respConn) parameters() []infoField {
+func (c *connection) parameters() []infoField {
 	return []infoField{
 		{"appendfsync", "always"}, {"appendonly", "yes"}, {"databases", max(c.backend.Databases, 1)},
 		{"maxclients", c.port.Limit}, {"maxmemory", 0}, {"maxmemory-policy", "noeviction"}, {"port", c.port.Number()},

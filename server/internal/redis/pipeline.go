@@ -22,15 +22,15 @@ const (
 // pipeline is the commands of a connection that are in flight. They are all of one kind, so that a read sees the writes
 // that were sent before it and none that were sent after it.
 type pipeline struct {
-	calls   []respCall    // in the order of their replies
-	kind    commands.Kind // of all of calls
-	started time.Time     // when the first of calls was
-	arena   []byte        // its unused capacity takes the next encoded command
+	calls   []pendingReply // in the order of their replies
+	kind    commands.Kind  // of all of calls
+	started time.Time      // when the first of calls was
+	arena   []byte         // its unused capacity takes the next encoded command
 	held    held
 
-	reads      int  // started and not answered, at most windowCommands
-	isMeasured bool // reads is as the answers are, not as it was at first
-	inBlocks   int  // reads among calls, which are writes as a whole
+	reads     int  // started and not answered, at most windowCommands
+	isAdapted bool // reads is as the answers are, not as it was at first
+	inBlocks  int  // reads among calls, which are writes as a whole
 
 	early map[int]outcome // of calls that were waited for before their turn; nil = none was
 }
@@ -41,33 +41,33 @@ type outcome struct {
 	err    error
 }
 
-// respCall is one reply to come: that of a call, or one that is known already.
-type respCall struct {
+// pendingReply is one reply to come: that of a call, or one that is known already.
+type pendingReply struct {
 	call    node.Call
 	payload []byte // of a write
 	reply   []byte
-	form    answerForm
+	form    replyForm
 }
 
-// answerForm says how the answer to a command becomes a reply.
-type answerForm struct {
+// replyForm says how the answer to a command becomes a reply.
+type replyForm struct {
 	version resp.Version
 	spec    *commands.Spec // the answer to a typed command is not RESP yet
 	block   blockForm
-	parts   []queued // of a block
+	parts   []blockPart // of a block
 }
 
 // blockForm says which reply the parts of a block get.
 type blockForm uint8
 
 const (
-	noBlock       blockForm = iota
-	inTransaction           // one, an array
-	mixed                   // one each: they were sent without MULTI
+	noBlock    blockForm = iota
+	execBlock            // one, an array
+	mixedBlock           // one each: they were sent without MULTI
 )
 
 // append appends the reply for an answer.
-func (f *answerForm) append(dst []byte, c *respConn, answer []byte) []byte {
+func (f *replyForm) append(dst []byte, c *connection, answer []byte) []byte {
 	switch {
 	case f.block != noBlock:
 		return c.appendBlock(dst, f, answer)
@@ -77,10 +77,10 @@ func (f *answerForm) append(dst []byte, c *respConn, answer []byte) []byte {
 	return append(dst, answer...)
 }
 
-// command starts one command, or puts its reply in the line when nothing has to be waited for.
-func (c *respConn) command(words [][]byte) {
-	if c.isStranger() {
-		c.meet(words)
+// dispatch starts one command, or puts its reply in the line when nothing has to be waited for.
+func (c *connection) dispatch(words [][]byte) {
+	if c.isAnonymous() {
+		c.answerAnonymous(words)
 		return
 	}
 	if c.transaction.isOpen {
@@ -89,11 +89,11 @@ func (c *respConn) command(words [][]byte) {
 	}
 	spec := c.backend.Commands.Find(words[0], len(words))
 	if spec == nil {
-		c.other(words)
+		c.answerBuiltin(words)
 		return
 	}
 	if spec.Change != nil {
-		c.change(spec, words)
+		c.changeState(spec, words)
 		return
 	}
 	payload, err := c.admit(spec, words)
@@ -101,11 +101,11 @@ func (c *respConn) command(words [][]byte) {
 		c.refuse(err.Error())
 		return
 	}
-	c.take(queued{spec: spec, command: payload})
+	c.submit(blockPart{spec: spec, command: payload})
 }
 
 // admit returns a command in the form of the log, or why it must not get there, in the form of RESP.
-func (c *respConn) admit(spec *commands.Spec, words [][]byte) ([]byte, error) {
+func (c *connection) admit(spec *commands.Spec, words [][]byte) ([]byte, error) {
 	if !spec.Accepts(len(words)) {
 		return nil, errors.New(spec.WrongArity())
 	}
@@ -125,7 +125,7 @@ func (c *respConn) admit(spec *commands.Spec, words [][]byte) ([]byte, error) {
 }
 
 // setting returns what the state machine gets to know of the connection.
-func (c *respConn) setting() wire.Setting {
+func (c *connection) setting() wire.Setting {
 	s := wire.Setting{Database: c.transaction.database(c), Text: c.client.state}
 	if c.client.version == resp.V3 {
 		s.Version = uint8(resp.V3)
@@ -138,7 +138,7 @@ func (c *respConn) setting() wire.Setting {
 
 // encode returns the command in the form of the log. Its memory is not touched again here, because
 // it belongs to the node now.
-func (c *respConn) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
+func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
 	if spec.Declaration != nil {
 		return spec.Declaration.EncodeWords(args)
 	}
@@ -156,15 +156,15 @@ func (c *respConn) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
 }
 
 // start has the group carry out a command, after those in flight if they are of another kind.
-func (c *respConn) start(payload []byte, kind commands.Kind, form answerForm) {
+func (c *connection) start(payload []byte, kind commands.Kind, form replyForm) {
 	p := &c.pipeline
 	if len(p.calls) >= p.window(kind) || (p.kind != kind && len(p.calls) > 0) {
-		c.settle()
+		c.awaitReplies()
 	}
 	if len(p.calls) == 0 {
 		p.kind, p.started = kind, time.Now()
 	}
-	p.calls = append(p.calls, respCall{call: backend.Start(c.client.group, payload, kind), payload: payload, form: form})
+	p.calls = append(p.calls, pendingReply{call: backend.Start(c.client.group, payload, kind), payload: payload, form: form})
 }
 
 // window returns how many commands of a kind may be in flight.
@@ -175,11 +175,11 @@ func (p *pipeline) window(kind commands.Kind) int {
 	return windowCommands
 }
 
-// adapt makes the window of reads fit the answers to the last one. The answers of a window are in
+// adaptWindow makes the window of reads fit the answers to the last one. The answers of a window are in
 // memory together, and a read of a few bytes may have an answer of a MiB: a connection whose answers
 // are large asks for few at a time, and one whose answers are small soon for as many as it likes.
-func (p *pipeline) adapt(count, bytes int) {
-	p.isMeasured = true
+func (p *pipeline) adaptWindow(count, bytes int) {
+	p.isAdapted = true
 	switch {
 	case bytes > windowBytes:
 		p.reads = max(1, min(p.reads, count*windowBytes/bytes))
@@ -188,14 +188,14 @@ func (p *pipeline) adapt(count, bytes int) {
 	}
 }
 
-// settle waits for everything in flight and appends the replies.
-func (c *respConn) settle() {
-	c.release()
+// awaitReplies waits for everything in flight and appends the replies.
+func (c *connection) awaitReplies() {
+	c.startHeld()
 	p := &c.pipeline
 	if len(p.calls) == 0 {
 		return
 	}
-	ctx, end := c.await()
+	ctx, end := c.beginWait()
 	defer end()
 	answers := 0
 	for i := range p.calls {
@@ -205,35 +205,35 @@ func (c *respConn) settle() {
 			continue
 		}
 		o := c.wait(ctx, i)
-		if p.kind == commands.Read || waiting.form.block == mixed {
+		if p.kind == commands.Read || waiting.form.block == mixedBlock {
 			answers += len(o.answer)
 		}
-		if waiting.form.block == mixed {
+		if waiting.form.block == mixedBlock {
 			c.answerMixed(ctx, i, o)
 		} else {
-			c.answer(&waiting.form, p.kind, o)
+			c.appendReply(&waiting.form, p.kind, o)
 		}
-		c.flushEarly()
+		c.flushIfFull()
 	}
 	if p.kind == commands.Read {
-		p.adapt(len(p.calls), answers)
+		p.adaptWindow(len(p.calls), answers)
 	} else if p.inBlocks > 0 {
-		p.adapt(p.inBlocks, answers)
+		p.adaptWindow(p.inBlocks, answers)
 	}
 	p.inBlocks, p.early = 0, nil
 	clear(p.calls)
 	p.calls = p.calls[:0]
 }
 
-// answer counts a command, and appends the reply.
-func (c *respConn) answer(form *answerForm, kind commands.Kind, o outcome) {
+// appendReply counts a command, and appends the reply.
+func (c *connection) appendReply(form *replyForm, kind commands.Kind, o outcome) {
 	took := time.Since(c.pipeline.started)
 	c.backend.Observe(c.client.group, form.spec, kind, o.err, took)
 	if kind == commands.Read {
 		form.spec.IsQuick.Store(took <= slowRead)
 	}
 	if o.err != nil {
-		c.refused = c.refused || errors.Is(o.err, node.ErrRefused)
+		c.mayProxy = c.mayProxy || errors.Is(o.err, node.ErrRefused)
 		c.out = resp.AppendError(c.out, c.backend.Failure(o.err, kind).Text)
 		return
 	}

@@ -17,20 +17,20 @@ import (
 // transaction is what a connection has collected since MULTI, and the keys that it watches. EXEC makes one command of
 // the log of it, see package block.
 type transaction struct {
-	isOpen    bool
-	isRefused bool     // a command was, so EXEC applies nothing
-	parts     []queued // in their order
-	bytes     int64    // of memory for them
-	taken     int64    // of bytes, out of the budget that all connections share
-	chosen    uint64   // the database, by SELECT within the transaction
+	isOpen           bool
+	isRefused        bool        // a command was, so EXEC applies nothing
+	parts            []blockPart // in their order
+	bytes            int64       // of memory for them
+	reserved         int64       // of bytes, out of the budget that all connections share
+	selectedDatabase uint64      // the database, by SELECT within the transaction
 
 	watched int // keys
 	group   *node.Group
 	guard   block.Guard
 }
 
-// queued is a command of a transaction.
-type queued struct {
+// blockPart is a command of a transaction.
+type blockPart struct {
 	spec    *commands.Spec
 	command []byte // in the form of the log
 	builtin *builtin
@@ -41,74 +41,74 @@ type queued struct {
 const watchedMax = 1000
 
 const (
-	execAborted  = "EXECABORT Transaction discarded because of previous errors."
-	otherGroup   = "ERR a transaction has commands and watched keys of one group; not applied"
-	notInside    = "ERR Command not allowed inside a transaction"
-	queuedBytes  = 256 // of memory for a queued command, besides its words
-	answersBytes = "UNKNOWN the answers of the transaction are too large, or take too long; its writes were applied"
-	readPanicked = "ERR the service panicked on this read, see the log of the node"
+	execAborted     = "EXECABORT Transaction discarded because of previous errors."
+	otherGroup      = "ERR a transaction has commands and watched keys of one group; not applied"
+	notInside       = "ERR Command not allowed inside a transaction"
+	queuedBytes     = 256 // of memory for a queued command, besides its words
+	answersTooLarge = "UNKNOWN the answers of the transaction are too large, or take too long; its writes were applied"
+	readPanicked    = "ERR the service panicked on this read, see the log of the node"
 )
 
-func (t *transaction) isNone() bool { return !t.isOpen && t.watched == 0 }
+func (t *transaction) isUnused() bool { return !t.isOpen && t.watched == 0 }
 
 // abort notes that a command was refused. EXEC will apply nothing, so abort releases the memory of the queued commands.
-func (t *transaction) abort(c *respConn) {
-	if t.taken > 0 {
-		c.backend.Memory.Release(t.taken)
+func (t *transaction) abort(c *connection) {
+	if t.reserved > 0 {
+		c.backend.Memory.Release(t.reserved)
 	}
-	t.isRefused, t.parts, t.bytes, t.taken = true, nil, 0, 0
+	t.isRefused, t.parts, t.bytes, t.reserved = true, nil, 0, 0
 }
 
 // database returns that of the next command.
-func (t *transaction) database(c *respConn) uint64 {
+func (t *transaction) database(c *connection) uint64 {
 	if t.isOpen {
-		return t.chosen
+		return t.selectedDatabase
 	}
 	return c.client.database
 }
 
 // end forgets the transaction and the watched keys.
-func (t *transaction) end(c *respConn) {
-	if t.taken > 0 {
-		c.backend.Memory.Release(t.taken)
+func (t *transaction) end(c *connection) {
+	if t.reserved > 0 {
+		c.backend.Memory.Release(t.reserved)
 	}
 	*t = transaction{}
 }
 
-func multi(c *respConn, dst []byte, _ [][]byte) []byte {
-	c.transaction.isOpen, c.transaction.isRefused, c.transaction.chosen = true, false, c.client.database
+func multi(c *connection, dst []byte, _ [][]byte) []byte {
+	c.transaction.isOpen, c.transaction.isRefused, c.transaction.selectedDatabase = true, false, c.client.database
 	return resp.AppendOK(dst)
 }
 
-func exec(_ *respConn, dst []byte, _ [][]byte) []byte {
+func exec(_ *connection, dst []byte, _ [][]byte) []byte {
 	return resp.AppendError(dst, "ERR EXEC without MULTI")
 }
 
-func discard(_ *respConn, dst []byte, _ [][]byte) []byte {
+func discard(_ *connection, dst []byte, _ [][]byte) []byte {
 	return resp.AppendError(dst, "ERR DISCARD without MULTI")
 }
 
-func unwatch(c *respConn, dst []byte, _ [][]byte) []byte {
+func unwatch(c *connection, dst []byte, _ [][]byte) []byte {
 	c.transaction.watched, c.transaction.guard = 0, block.Guard{}
 	return resp.AppendOK(dst)
 }
 
 // queue takes a command that comes between MULTI and the end of the transaction.
-func (c *respConn) queue(words [][]byte) {
+func (c *connection) queue(words [][]byte) {
 	t := &c.transaction
 	b := c.builtins.find(words[0])
-	if b != nil && b.alone {
+	if b != nil && b.notInTransaction {
 		if !b.Accepts(len(words)) {
 			t.abort(c)
 			c.refuse(commands.WrongArity(b.Name))
 			return
 		}
-		c.inTransaction(b, words)
+		c.controlTransaction(b, words)
 		return
 	}
-	part, err := c.queued(b, words)
+	part, err := c.parsePart(b, words)
 	if err == nil {
-		err = t.take(c, &part)
+		err = t.add(c, &part)
 	}
 	if err != nil {
 		t.abort(c)
@@ -118,8 +118,8 @@ func (c *respConn) queue(words [][]byte) {
 	c.reply(resp.AppendSimple(nil, "QUEUED"))
 }
 
-// inTransaction answers the commands that are no part of a transaction.
-func (c *respConn) inTransaction(b *builtin, words [][]byte) {
+// controlTransaction answers the commands that are no part of a transaction.
+func (c *connection) controlTransaction(b *builtin, words [][]byte) {
 	switch b.Name {
 	case "exec":
 		c.exec()
@@ -138,8 +138,8 @@ func (c *respConn) inTransaction(b *builtin, words [][]byte) {
 	}
 }
 
-// queued makes a part of a transaction, or says why the command cannot be one.
-func (c *respConn) queued(b *builtin, words [][]byte) (q queued, err error) {
+// parsePart makes a part of a transaction, or says why the command cannot be one.
+func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err error) {
 	if spec := c.backend.Commands.Find(words[0], len(words)); spec != nil {
 		if spec.Change != nil {
 			return q, errors.New(notInside)
@@ -156,14 +156,14 @@ func (c *respConn) queued(b *builtin, words [][]byte) (q queued, err error) {
 	case !b.Accepts(len(words)):
 		return q, fmt.Errorf("%s", commands.WrongArity(b.Name))
 	case b.Name == "select":
-		group, database, problem := c.selected(words[1])
+		group, database, problem := c.parseSelect(words[1])
 		if problem == "" && group != c.client.group {
 			problem = otherGroup
 		}
 		if problem != "" {
 			return q, fmt.Errorf("%s", problem)
 		}
-		c.transaction.chosen = database
+		c.transaction.selectedDatabase = database
 	}
 	q.builtin = b
 	for _, word := range words {
@@ -172,8 +172,8 @@ func (c *respConn) queued(b *builtin, words [][]byte) (q queued, err error) {
 	return q, nil
 }
 
-// take adds a part, if there is room for it. After a refused command it keeps none.
-func (t *transaction) take(c *respConn, part *queued) error {
+// add adds a part, if there is room for it. After a refused command it keeps none.
+func (t *transaction) add(c *connection, part *blockPart) error {
 	if t.isRefused {
 		return nil
 	}
@@ -182,10 +182,10 @@ func (t *transaction) take(c *respConn, part *queued) error {
 		size += int64(len(word)) + queuedBytes/8
 	}
 	if t.bytes += size; t.bytes > socket.LargeBytes {
-		if !c.backend.Memory.TryAcquire(t.bytes - t.taken) {
+		if !c.backend.Memory.TryAcquire(t.bytes - t.reserved) {
 			return fmt.Errorf("OVERLOADED too many large commands and transactions are waiting; not applied, try again later")
 		}
-		t.taken = t.bytes
+		t.reserved = t.bytes
 	}
 	t.parts = append(t.parts, *part)
 	return nil
@@ -193,8 +193,8 @@ func (t *transaction) take(c *respConn, part *queued) error {
 
 // watch remembers what the keys are like now. It asks as a read does, so that the client sees nothing older in what it
 // reads next.
-func watch(c *respConn, dst []byte, words [][]byte) []byte {
-	c.settle()
+func watch(c *connection, dst []byte, words [][]byte) []byte {
+	c.awaitReplies()
 	t, keys, group := &c.transaction, words[1:], c.client.group
 	if t.watched+len(keys) > watchedMax {
 		return resp.AppendError(dst, fmt.Sprintf("ERR at most %d keys can be watched; not applied", watchedMax))
@@ -240,7 +240,7 @@ func watch(c *respConn, dst []byte, words [][]byte) []byte {
 }
 
 // exec has the group apply the transaction.
-func (c *respConn) exec() {
+func (c *connection) exec() {
 	t := c.transaction
 	defer t.end(c)
 	c.transaction = transaction{}
@@ -269,7 +269,7 @@ func (c *respConn) exec() {
 		c.reply(c.client.version.AppendNullArray(nil))
 		return
 	case len(all.Parts) == 0 && t.guard.IsZero():
-		c.settle() // a builtin command may change what the replies before it need
+		c.awaitReplies() // a builtin command may change what the replies before it need
 		c.reply(c.appendAnswers(resp.AppendArray(nil, len(t.parts)), c.client.version, t.parts, nil))
 		return
 	}
@@ -277,28 +277,28 @@ func (c *respConn) exec() {
 		c.refuse(err.Error())
 		return
 	}
-	c.start(all.Append(nil), commands.Write, answerForm{version: c.client.version, block: inTransaction, parts: t.parts})
+	c.start(all.Append(nil), commands.Write, replyForm{version: c.client.version, block: execBlock, parts: t.parts})
 	if hasOwn {
-		c.settle()
+		c.awaitReplies()
 	}
 }
 
 // appendBlock appends the reply to EXEC, or those to the commands that were held.
-func (c *respConn) appendBlock(dst []byte, f *answerForm, answer []byte) []byte {
+func (c *connection) appendBlock(dst []byte, f *replyForm, answer []byte) []byte {
 	answers, isApplied, err := block.ParseAnswers(answer)
 	switch {
 	case err != nil:
 		return commands.AppendError(dst, err)
 	case !isApplied:
 		return f.version.AppendNullArray(dst)
-	case f.block == inTransaction:
+	case f.block == execBlock:
 		dst = resp.AppendArray(dst, len(f.parts))
 	}
 	return c.appendAnswers(dst, f.version, f.parts, answers)
 }
 
 // appendAnswers appends the answers to the parts of a block, and carries out those that are the server's.
-func (c *respConn) appendAnswers(dst []byte, v resp.Version, parts []queued, answers []block.Answer) []byte {
+func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart, answers []block.Answer) []byte {
 	for _, part := range parts {
 		if part.builtin != nil {
 			dst = part.builtin.answer(c, dst, part.words)
@@ -312,9 +312,9 @@ func (c *respConn) appendAnswers(dst []byte, v resp.Version, parts []queued, ans
 			c.backend.Logger.Error("the service panicked on a read", "command", part.spec.Name, "panic", string(a.Bytes))
 			dst = resp.AppendError(dst, readPanicked)
 		case block.TooLarge:
-			dst = resp.AppendError(dst, answersBytes)
+			dst = resp.AppendError(dst, answersTooLarge)
 		default:
-			form := answerForm{version: v, spec: part.spec}
+			form := replyForm{version: v, spec: part.spec}
 			dst = form.append(dst, c, a.Bytes)
 		}
 		answers = answers[1:]

@@ -14,32 +14,32 @@ import (
 // must not be applied twice. So the server answers before that, and withdraws what has not reached the log when the client
 // leaves.
 
-// lookPeriod is how often the server looks whether a client is still there whose commands it waits for.
-const lookPeriod = 100 * time.Millisecond
+// clientCheckPeriod is how often the server looks whether a client is still there whose commands it waits for.
+const clientCheckPeriod = 100 * time.Millisecond
 
-// await begins to wait for the commands in flight. Those that a client has sent at once share the time that it has: when one
+// beginWait begins to wait for the commands in flight. Those that a client has sent at once share the time that it has: when one
 // of them was late, those after it do not have the same time once more.
-func (c *respConn) await() (ctx context.Context, end func()) {
+func (c *connection) beginWait() (ctx context.Context, end func()) {
 	ctx, cancel := c.timeout.Context(), context.CancelFunc(func() {})
 	if c.isLate {
-		ctx, cancel = context.WithTimeout(context.Background(), lookPeriod)
+		ctx, cancel = context.WithTimeout(context.Background(), clientCheckPeriod)
 	}
 	if c.pipeline.kind == commands.Read {
 		return ctx, cancel // a read goes on when its client leaves: see wait
 	}
-	if c.look == nil {
-		c.look = time.NewTicker(lookPeriod)
+	if c.clientCheck == nil {
+		c.clientCheck = time.NewTicker(clientCheckPeriod)
 	} else {
-		c.look.Reset(lookPeriod)
+		c.clientCheck.Reset(clientCheckPeriod)
 	}
 	return ctx, func() {
-		c.look.Stop()
+		c.clientCheck.Stop()
 		cancel()
 	}
 }
 
 // wait waits for the i-th call in flight.
-func (c *respConn) wait(ctx context.Context, i int) outcome {
+func (c *connection) wait(ctx context.Context, i int) outcome {
 	p := &c.pipeline
 	if early, ok := p.early[i]; ok {
 		return early
@@ -47,10 +47,10 @@ func (c *respConn) wait(ctx context.Context, i int) outcome {
 	waiting, isLast := &p.calls[i], i == len(p.calls)-1
 	var look <-chan time.Time
 	if p.kind != commands.Read { // a read does no harm twice, and a client that has ended its side only may wait for the answer
-		look = c.look.C
+		look = c.clientCheck.C
 	}
-	result, err := waiting.call.WaitWhile(ctx, look, c.isThere)
-	if _, lost := errors.AsType[*node.NotLeaderError](err); lost && isLast && p.kind == commands.Write && c.isThere() {
+	result, err := waiting.call.WaitWhile(ctx, look, c.isConnected)
+	if _, lost := errors.AsType[*node.NotLeaderError](err); lost && isLast && p.kind == commands.Write && c.isConnected() {
 		// The leader changed and the command is surely not applied. Nothing was sent after it on this connection, so trying
 		// it again keeps the order.
 		result, err = c.proposeAgain(ctx, waiting.payload)
@@ -60,7 +60,7 @@ func (c *respConn) wait(ctx context.Context, i int) outcome {
 }
 
 // proposeAgain proposes a command whose client is there, until it leaves.
-func (c *respConn) proposeAgain(ctx context.Context, command []byte) (node.Result, error) {
+func (c *connection) proposeAgain(ctx context.Context, command []byte) (node.Result, error) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	go func() {
@@ -68,8 +68,8 @@ func (c *respConn) proposeAgain(ctx context.Context, command []byte) (node.Resul
 			select {
 			case <-ctx.Done():
 				return
-			case <-c.look.C:
-				if !c.isThere() {
+			case <-c.clientCheck.C:
+				if !c.isConnected() {
 					leave()
 				}
 			}
@@ -78,5 +78,5 @@ func (c *respConn) proposeAgain(ctx context.Context, command []byte) (node.Resul
 	return c.client.group.Propose(ctx, command)
 }
 
-// isThere reports whether the client still sends, as far as the system tells.
-func (c *respConn) isThere() bool { return !socket.PeerClosed(c.conn) }
+// isConnected reports whether the client still sends, as far as the system tells.
+func (c *connection) isConnected() bool { return !socket.PeerClosed(c.conn) }

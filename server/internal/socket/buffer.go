@@ -19,7 +19,7 @@ type Buffer struct {
 	b           []byte
 	start, end  int
 	budget      *semaphore.Weighted
-	taken       int64 // of the budget
+	reserved    int64 // of the budget
 	HasDeadline bool  // the first unused byte belongs to a command whose time to arrive has begun
 }
 
@@ -29,8 +29,8 @@ func NewBuffer(budget *semaphore.Weighted) *Buffer {
 
 // Release gives the memory back; the buffer is not used after it.
 func (in *Buffer) Release() {
-	in.budget.Release(in.taken)
-	in.b, in.taken = nil, 0
+	in.budget.Release(in.reserved)
+	in.b, in.reserved = nil, 0
 }
 
 // Unused returns what is there; it is valid until the next call of fill.
@@ -46,7 +46,7 @@ func (in *Buffer) Use(n int) {
 // call of fill.
 func (in *Buffer) IsLarge() bool {
 	n := in.end - in.start
-	return n > LargeBytes/2 || n > 0 && in.taken > 0
+	return n > LargeBytes/2 || n > 0 && in.reserved > 0
 }
 
 // ErrNoMemory: the budget for large commands is used up at the moment.
@@ -82,11 +82,11 @@ func (in *Buffer) makeRoom() bool {
 	// A full buffer of a client that sends many short commands at a time holds the first bytes of one at its end.
 	if size := 2 * len(in.b); size <= LargeBytes || in.end-in.start > len(in.b)/2 {
 		if size > LargeBytes {
-			more := int64(size) - in.taken
+			more := int64(size) - in.reserved
 			if !in.budget.TryAcquire(more) {
 				return false
 			}
-			in.taken += more
+			in.reserved += more
 		}
 		to = make([]byte, size)
 	}

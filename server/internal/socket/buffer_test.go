@@ -16,8 +16,8 @@ func TestInBufferTakesMemoryAsBytesArrive(t *testing.T) {
 	if got := len(in.Unused()); got != 300_000 {
 		t.Fatalf("%d bytes arrived", got)
 	}
-	if len(in.b) > 2*300_000 || in.taken != int64(len(in.b)) {
-		t.Fatalf("%d bytes taken for 300,000, %d of the budget", len(in.b), in.taken)
+	if len(in.b) > 2*300_000 || in.reserved != int64(len(in.b)) {
+		t.Fatalf("%d bytes taken for 300,000, %d of the budget", len(in.b), in.reserved)
 	}
 	in.Use(300_000)
 	if err := in.Fill(bytes.NewReader([]byte("x"))); err != nil || len(in.b) > LargeBytes {

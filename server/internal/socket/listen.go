@@ -52,7 +52,7 @@ func listenAt(name, address string, logger *slog.Logger, find lookup) (net.Liste
 		return first, nil
 	}
 	l := &namedListener{name: name, host: host, port: port, logger: logger, find: find}
-	l.mu.present = first
+	l.mu.listener = first
 	ctx, cancel := context.WithCancel(context.Background())
 	l.cancel = cancel
 	l.following.Go(func() { l.followName(ctx) })
@@ -69,8 +69,8 @@ type namedListener struct {
 	following        sync.WaitGroup
 	mu               struct {
 		sync.Mutex
-		present net.Listener
-		closed  bool
+		listener net.Listener
+		closed   bool
 	}
 }
 
@@ -82,7 +82,7 @@ const lookupPeriod = 3 * time.Second
 func (l *namedListener) current() net.Listener {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.mu.present
+	return l.mu.listener
 }
 
 // Accept waits for a connection, at whatever address the name has meanwhile.
@@ -145,7 +145,7 @@ func (l *namedListener) move(ctx context.Context) {
 			continue
 		}
 		l.mu.Lock()
-		l.mu.present = next
+		l.mu.listener = next
 		l.mu.Unlock()
 		_ = present.Close()
 		l.logger.Info("the name has another address: listening there", "listener", l.name, "host", l.host,

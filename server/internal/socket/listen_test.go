@@ -36,7 +36,7 @@ func TestAListenerFollowsItsName(t *testing.T) {
 	}
 	l := &namedListener{name: "client", host: "node-1", port: port, find: find, cancel: func() {},
 		logger: slog.New(slog.DiscardHandler)}
-	l.mu.present = first
+	l.mu.listener = first
 	accepted := make(chan net.Addr)
 	go func() {
 		defer close(accepted)

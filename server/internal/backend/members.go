@@ -1,0 +1,25 @@
+package backend
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/node"
+)
+
+// AskAdmin sends a GET request to the admin port of a member. onBehalfOf is the request that this one is made for, or nil.
+func (b *Backend) AskAdmin(ctx context.Context, id uint64, address, path string, onBehalfOf *http.Request) (*http.Response, error) {
+	scheme, transport := b.TLS.ToAdmin(id)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+address+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	b.Guard.Sign(request, onBehalfOf)
+	return transport.RoundTrip(request)
+}
+
+// NodeMember returns a member of the cluster file as package node knows it.
+func NodeMember(m config.Member) node.Member {
+	return node.Member{ID: m.ID, Address: m.Peer, Client: m.Client, Admin: m.Admin}
+}
