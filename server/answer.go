@@ -34,8 +34,8 @@ func appendReply(dst []byte, v resp.Version, answer any) []byte {
 	return dst
 }
 
-// appendAnswer appends the form of an answer in a version of the protocol. The table in the documentation of [RESP] has
-// the forms. ok is false for an answer that has none, and nothing useful is in the result then.
+// appendAnswer appends an answer in a version of RESP, as the table at [RESP] shows. ok is false if the answer has no
+// RESP form; the appended bytes are then useless.
 func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 	switch a := answer.(type) {
 	case nil:
@@ -75,7 +75,7 @@ func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 	return appendOther(dst, v, answer)
 }
 
-// appendList appends a list that has a form of its own.
+// appendList appends a Map, a Set or Pairs.
 func appendList(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 	switch a := answer.(type) {
 	case Map:
@@ -108,7 +108,7 @@ func appendItems[T any](dst []byte, v resp.Version, items []T) (_ []byte, ok boo
 	return dst, true
 }
 
-// noForm is the answer that stands in for one that has no RESP form.
+// noForm is the error that replaces an answer without a RESP form.
 func noForm(answer any) error {
 	return fmt.Errorf("the service answered with a %T, which has no RESP form", answer)
 }

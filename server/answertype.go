@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// answerDepthMax bounds how deep answers may be nested: a pointer may lead back to where it came from.
+// answerDepthMax bounds the nesting of answers, because pointers may form a cycle.
 const answerDepthMax = 1000
 
 // appendOther appends an answer of a type that appendAnswer does not know by name.
@@ -53,7 +53,7 @@ func (w *answerWriter) append(dst []byte, v reflect.Value) []byte {
 	case reflect.String:
 		return resp.AppendBulk(dst, v.String())
 	case reflect.Interface, reflect.Pointer:
-		return w.append(dst, v.Elem()) // of nil it is not valid
+		return w.append(dst, v.Elem()) // the Elem of nil is invalid, and becomes null
 	case reflect.Slice, reflect.Array:
 		return w.list(dst, v)
 	case reflect.Map:
@@ -65,7 +65,7 @@ func (w *answerWriter) append(dst []byte, v reflect.Value) []byte {
 	return dst
 }
 
-// special appends what has a form of its own, whatever its kind.
+// special appends a value whose type decides its form, whatever its kind.
 func (w *answerWriter) special(dst []byte, v reflect.Value) (_ []byte, ok bool) {
 	if !v.CanInterface() || v.Kind() == reflect.Pointer && v.IsNil() || v.Kind() == reflect.Interface {
 		return dst, false
@@ -92,7 +92,7 @@ func (w *answerWriter) special(dst []byte, v reflect.Value) (_ []byte, ok bool) 
 	return dst, false
 }
 
-// floatOf returns the number as it was written, also of 32 bits.
+// floatOf returns a float32 as the shortest decimal that reads back as it, and a float64 as it is.
 func floatOf(v reflect.Value) float64 {
 	if v.Kind() == reflect.Float32 {
 		return value.Shortest(v.Float())
@@ -157,8 +157,8 @@ func (w *answerWriter) fields(dst []byte, v reflect.Value) []byte {
 
 func isEmpty(t reflect.Type) bool { return t.Kind() == reflect.Struct && t.NumField() == 0 }
 
-// answerProblem says which part of a type has no RESP form, "" = none. What an interface holds shows only in an answer.
-// seen has the types that are being looked at.
+// answerProblem names the part of a type that has no RESP form; "" = there is none. The contents of an interface can be
+// checked only in an answer. seen has the enclosing types, to end recursion.
 func answerProblem(t reflect.Type, seen []reflect.Type) string {
 	for _, special := range []reflect.Type{reflect.TypeFor[error](), reflect.TypeFor[encoding.TextMarshaler]()} {
 		if t.Implements(special) {

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// What Redis answers to an argument that is no number. Int, Float and Duration return them.
+// The errors of Int, Float and Duration. The first two have the texts of Redis.
 var (
 	errNotInteger  = errors.New("value is not an integer or out of range")
 	errNotFloat    = errors.New("value is not a valid float")
 	errNotDuration = errors.New("value is not a duration such as 1m30s")
 )
 
-// Lookup returns a copy of argument i, and reports whether there are so many. It is for arguments that may be left out.
+// Lookup returns a copy of argument i, and reports whether it exists. It is for optional arguments.
 func (c Command) Lookup(i int) (arg string, ok bool) {
 	if i < 0 || i >= len(c.words.Args) {
 		return "", false
@@ -22,8 +22,8 @@ func (c Command) Lookup(i int) (arg string, ok bool) {
 	return string(c.words.Args[i]), true
 }
 
-// Int returns argument i as an integer. Like Redis it takes only the one way in which an integer is printed, and no
-// "+1" or "01". An argument that is not there is none.
+// Int returns argument i as an integer. Like Redis it accepts only the canonical form, and not "+1" or "01". A missing
+// argument is an error.
 func (c Command) Int(i int) (int64, error) {
 	text, _ := c.Lookup(i)
 	n, err := strconv.ParseInt(text, 10, 64)
@@ -33,7 +33,7 @@ func (c Command) Int(i int) (int64, error) {
 	return n, nil
 }
 
-// Float returns argument i as a number, which may be infinite. An argument that is not there is none.
+// Float returns argument i as a number, which may be infinite. A missing argument is an error.
 func (c Command) Float(i int) (float64, error) {
 	text, _ := c.Lookup(i)
 	f, err := strconv.ParseFloat(text, 64)
@@ -43,7 +43,7 @@ func (c Command) Float(i int) (float64, error) {
 	return f, nil
 }
 
-// Duration returns argument i, such as 1m30s, as a duration. An argument that is not there is none.
+// Duration returns argument i, such as 1m30s, as a duration. A missing argument is an error.
 func (c Command) Duration(i int) (time.Duration, error) {
 	text, _ := c.Lookup(i)
 	d, err := time.ParseDuration(text)

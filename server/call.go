@@ -14,21 +14,21 @@ import (
 
 var _ statemachine.Starter = (*Server)(nil)
 
-// Call has a command of the first group carried out from the process of the server, without a socket. Usually the
-// command itself calls it:
+// Call runs a command on the first group from the server's own process, without a socket. Usually it is called through
+// the command:
 //
 //	hold, err := seats.Reserve.Call(ctx, s, seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Minute})
 //
-// A command that is made of words, by client.Command, is answered in RESP.
+// A command of words, made by client.Command, is answered in RESP.
 //
-// Any node carries out any command. Of an error that is not the service's own node.OutcomeOf tells whether the command may
-// have been applied, and node.AdviceOf what to do about it. Without a deadline in ctx the call ends after
+// Any node takes any command. For an error that does not come from the service, node.OutcomeOf tells whether the
+// command may have been applied, and node.AdviceOf what to do. Without a deadline in ctx the call ends after
 // limits.request_timeout.
 func (s *Server) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	return s.call(ctx, s.backend.First, request)
 }
 
-// Group returns what calls commands of a group, by its id.
+// Group returns a caller for the commands of the group with that id.
 func (s *Server) Group(id uint64) statemachine.Caller { return groupCaller{s, id} }
 
 type groupCaller struct {
@@ -58,8 +58,8 @@ func (s *Server) call(ctx context.Context, g *node.Group, r statemachine.Request
 	return a.Answer(s.unshared(g, result.Answer)), nil
 }
 
-// unshared returns an answer whose memory holds nothing else, because strings of a typed answer keep it. The answers to
-// commands that the leader got from this node come in one message, and share its memory.
+// unshared copies an answer that shares its memory: the answers to forwarded commands arrive in one message, and the
+// strings of a typed answer would keep all of it alive.
 func (s *Server) unshared(g *node.Group, answer []byte) []byte {
 	if g.Leader() == s.backend.Config.Node.ID {
 		return answer
@@ -113,8 +113,8 @@ func (p pending) Wait(ctx context.Context) ([]byte, error) {
 	return p.Answer(p.server.unshared(p.server.backend.First, result.Answer)), nil
 }
 
-// Node returns the node of the server, for its events, its status and changes of its members. It is the server's: do not
-// close it.
+// Node returns the node of the server, for its events, its status and changes of its members. The server owns it: do
+// not close it.
 func (s *Server) Node() *node.Node { return s.backend.Node }
 
 // Snapshot has this node write the state of the first group to disk now; see node.Group.Snapshot.
@@ -123,12 +123,12 @@ func (s *Server) Snapshot(ctx context.Context) error {
 	return err
 }
 
-// Leading reports whether this node leads the first group. Its term may end at any moment, so use it to choose what does
-// some work and not to protect it: a command of the service can do that.
+// Leading reports whether this node leads the first group. Leadership may end at any moment, so use it to choose which
+// node does some work, and not as a lock. For a lock, use a command of the service.
 func (s *Server) Leading() bool { return s.backend.First.Leader() == s.backend.Config.Node.ID }
 
-// WaitReady returns when the node serves clients well, as /readyz has it, or when ctx ends, with the reason why it does
-// not yet. It fails at once when the node, or the service on it, cannot go on, or is closed.
+// WaitReady waits until the node serves clients, as /readyz reports it. If ctx ends first, the error says why the node
+// is not ready. It fails at once if the node or its service has failed, or the server is closed.
 func (s *Server) WaitReady(ctx context.Context) error {
 	ticker := time.NewTicker(readyPeriod)
 	defer ticker.Stop()
@@ -147,11 +147,11 @@ func (s *Server) WaitReady(ctx context.Context) error {
 	}
 }
 
-// readyPeriod is how often WaitReady looks.
+// readyPeriod is how often WaitReady checks.
 const readyPeriod = 10 * time.Millisecond
 
-// admitRequest is admit for a request of this process. One that a declaration of the service has made was checked by
-// it.
+// admitRequest admits a request of this process. A request that one of the service's own declarations has made needs no
+// second check of its arguments.
 func (s *Server) admitRequest(r statemachine.Request) (a commands.Admitted, err error) {
 	if d := r.Declaration(); d != nil {
 		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {
@@ -169,11 +169,11 @@ func kindOf(r statemachine.Request) commands.Kind {
 	return commands.Write
 }
 
-// refusedError is why a command of this process did not get to the node. An error of the service, such as one that
-// Validate returned, is found in it by errors.Is.
+// refusedError says why a command of this process was not admitted. errors.Is finds an error of the service in it, such
+// as one that Validate returned.
 type refusedError struct{ why *statemachine.Error }
 
-// refuse makes an error for this process out of one in the form of RESP.
+// refuse converts an error in RESP form to a refusedError; nil stays nil.
 func refuse(err error) error {
 	if err == nil {
 		return nil

@@ -37,23 +37,23 @@ func (s CommandSpec) Doc(arguments, summary string) CommandSpec {
 	return s
 }
 
-// Check has the node that a client has reached look at the arguments of the command. What check refuses does not enter
-// the log. It may be called by many goroutines at a time.
+// Check adds a check of the arguments, which runs on the node that the client has reached. A command that fails it does
+// not enter the log. check may be called by many goroutines at a time.
 func (s CommandSpec) Check(check func(Command) error) CommandSpec {
 	s.spec.Check = new(commands.CheckFunc(func(w commands.Words) error { return check(Command{w}) }))
 	return s
 }
 
-// Later marks a command that the first release of the service did not have. Some versions of Connect do not tell which
-// commands their programs know. During an upgrade from one of them the command is refused until every node runs the new
-// program, which it would stop otherwise.
+// Later marks a command that the first release of the service did not have. Some versions of Connect do not report
+// which commands their programs know. During an upgrade from such a version the command is refused until every node
+// runs the new program, because it would stop the service on an old one.
 func (s CommandSpec) Later() CommandSpec {
 	s.spec.IsLater = true
 	return s
 }
 
-// Extends has clients reach the command by the name of an older one, whenever it takes as many words as they send. So a
-// command can do more than before, and the calls of the older one in the log still do what they did.
+// Extends lets clients call the command by the name of an older one, whenever its arity fits the words that they send.
+// So a command can gain arguments, while calls of the older command in the log keep their meaning.
 func (s CommandSpec) Extends(older string) CommandSpec {
 	s.spec.Extends = strings.ToLower(older)
 	return s.Later()

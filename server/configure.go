@@ -13,13 +13,13 @@ import (
 // defaultFile is the cluster file when neither flag nor environment names one.
 const defaultFile = "cluster.toml"
 
-// loadConfig reads the cluster file with what the flags say instead of it; "" says nothing.
+// loadConfig reads the cluster file, and applies the flags and the environment.
 func loadConfig(file string, over config.Overrides) (*config.Config, error) {
 	over.Environ = os.Getenv
 	return config.Load(cmp.Or(file, os.Getenv("CONNECT_CONFIG"), defaultFile), over)
 }
 
-// nodeOptions says in the node's terms what the configuration says.
+// nodeOptions converts the configuration to the options of the node.
 func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.Options {
 	o := node.Options{
 		Machines:         service.machines,
@@ -35,7 +35,7 @@ func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.O
 		CacheBytes:       c.Log.Cache,
 		SnapshotEntries:  c.Snapshot.Entries,
 		SnapshotBytes:    c.Snapshot.Bytes,
-		SnapshotRate:     cmp.Or(c.Snapshot.Rate, -1), // which is no limit there
+		SnapshotRate:     cmp.Or(c.Snapshot.Rate, -1), // -1 = no limit
 		CommandBytes:     backend.CommandBytes(c),
 		EntryBytes:       int(c.Limits.Entry),
 		InflightCommands: c.Limits.InflightCommands,
@@ -45,7 +45,7 @@ func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.O
 	for _, m := range c.Members {
 		member := backend.NodeMember(m)
 		if m.Join && m.ID != c.Node.ID {
-			// The cluster did not begin with it, and the group knows whether it is a member since.
+			// It is no founding member, and only the group knows whether it has joined since.
 			o.Others = append(o.Others, member)
 			continue
 		}

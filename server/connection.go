@@ -5,10 +5,10 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Connection declares a command that sets what the service keeps for a connection, such as a tenant or a user. The node
-// that the client has reached carries it out: change gets the state of the connection, which is empty at first, and
-// returns the next one with the answer. It leaves the state as it is if it returns an error. Later commands of the
-// connection have the state in [Command.Connection], also in [CommandSpec.Check].
+// Connection declares a command that sets the service's state for a connection, such as a tenant or a user. It runs on
+// the node that the client has reached: change gets the state, which is empty at first, and returns the next state and
+// the answer. After an error the state is unchanged. Later commands of the connection find the state in
+// [Command.Connection], also in [CommandSpec.Check].
 //
 // change may be called by many goroutines at a time. The command is for clients of the Redis protocol. Arity counts as
 // for [Write].

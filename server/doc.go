@@ -47,5 +47,5 @@
 // The admin listener serves /healthz (the process runs), /readyz (it serves clients in all groups, or 503
 // and why not), /status (JSON), /metrics (Prometheus) and /debug/pprof, and under /v1/ what the command
 // connect asks for: status, members, transfer, drain, groups and events (docs/admin-api.md).
-// Requests of web pages are refused. Whom else it answers, docs/security.md tells.
+// Requests of web pages are refused. docs/security.md describes passwords and certificates.
 package server

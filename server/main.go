@@ -28,7 +28,7 @@ const (
 //	-id N         the node to be; else $CONNECT_NODE_ID, else the file's
 //	-data DIR     its data directory; else $CONNECT_NODE_DATA, else the file's
 //	-format FORM  text or json, of the log; else $CONNECT_OUTPUT_FORMAT, else the file's
-//	-level LEVEL  debug, info, warn or error, from which on it logs; else $CONNECT_OUTPUT_LEVEL, else the file's
+//	-level LEVEL  the least level logged: debug, info, warn or error; else $CONNECT_OUTPUT_LEVEL, else the file's
 //	-version      prints the version and exits
 //	-replay N     applies the log of a stopped node, in the directory of -data, up to index N, prints
 //	              what the state is then, and exits; with the words of a read after the flags, its answer.
@@ -40,9 +40,9 @@ const (
 // with 0 after a signal, 1 after a failure, and 2, having started nothing, when the flags or the
 // configuration are wrong, with every problem of them on stderr.
 //
-// Neither a reader of stdout or stderr that stands still holds the process up, nor does one that ends end
-// it. The log tells how many lines were dropped meanwhile. On Linux the same is true of what the service
-// prints itself, which is dropped without a word.
+// A reader of stdout or stderr that hangs does not block the process, and one that exits does not end it. The log
+// tells how many lines were dropped meanwhile. On Linux this also holds for what the service prints itself, which
+// is dropped silently.
 func Main(service Service) {
 	log := process.LogOutput()
 	stderr := &process.TimeoutWriter{Writer: log}

@@ -12,27 +12,27 @@ import (
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
-// Options are what a program that embeds a server may want otherwise. The zero value changes nothing.
+// Options are further settings for a program that embeds a server. The zero value has the defaults.
 type Options struct {
-	// Logger takes what the server logs; nil = no log. See [Open].
+	// Logger receives the log of the server; nil = no log. See [Open].
 	Logger *slog.Logger
-	// Level is from where on Logger logs, if operators may change it with connect log level: the program gives it to the
-	// handler of Logger as well. nil = they may not.
+	// Level lets operators change the level of the log with connect log level. Give the same variable to the handler of
+	// Logger. nil = operators cannot change it.
 	Level *slog.LevelVar
-	// Registry gets the metrics of the server until Close, besides /metrics; nil = no other one does.
+	// Registry gets the metrics of the server until Close, in addition to /metrics; nil = only /metrics has them.
 	Registry prometheus.Registerer
 
-	// Listeners to serve at, instead of ones at the addresses of the configuration. The server closes them, also when it
-	// does not open.
+	// Listeners to use instead of the addresses in the configuration. The server closes them, also when it fails to
+	// open.
 	PeerListener, ClientListener, AdminListener, HTTPListener net.Listener
 	// Dialer opens the connections to the peer, client and admin ports of other members; nil = TCP. TLS is spoken over what
 	// it returns.
 	Dialer Dialer
 }
 
-// Dialer opens connections, as a [net.Dialer] does. Together with the listeners of [Options] another one puts a server on another
-// network, such as one in memory for a test on the virtual clock of testing/synctest. It is called from several goroutines, and
-// has to return when ctx ends. Its connections have to support deadlines.
+// Dialer opens connections, as a [net.Dialer] does. With a Dialer and the listeners of [Options], a server can run on
+// another network, such as one in memory for a test on the virtual clock of testing/synctest. DialContext is called
+// from several goroutines, and has to return when ctx ends. Its connections have to support deadlines.
 type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -68,7 +68,7 @@ func checkConfig(cfg *config.Config) error {
 	return checked.Validate()
 }
 
-// ClientAddr returns where clients reach the server: the port, where the configuration says 0.
+// ClientAddr returns the address of the client port, with the real port if the configuration says 0.
 func (s *Server) ClientAddr() net.Addr { return s.clients.Addr() }
 
 // HTTPAddr returns where clients send typed commands as JSON, nil when there is no such listener.
@@ -79,10 +79,11 @@ func (s *Server) HTTPAddr() net.Addr {
 	return s.http.Addr()
 }
 
-// AdminAddr returns where operators reach it.
+// AdminAddr returns the address of the admin port.
 func (s *Server) AdminAddr() net.Addr { return s.admin.Addr() }
 
-// connectionsOfPort returns how many connections each port for clients can take. There may be one for HTTP too.
+// connectionsOfPort returns how many connections each port for clients can take with a limit of so many open files. The
+// client port and the HTTP port share the limit.
 func (s *Server) connectionsOfPort(files int) int {
 	ports := 1
 	if s.backend.Config.Self().HTTP != "" || s.options.HTTPListener != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// replayLog applies the log of a node that does not run, and shows the state, or the answer to a read of it.
+// replayLog applies the log of a stopped node, and prints the state or the answer to a read.
 func replayLog(out, warnings io.Writer, service Service, dir string, group uint64, index string, words []string) error {
 	to, err := strconv.ParseUint(index, 10, 64)
 	if err != nil {
@@ -66,7 +66,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 	return err
 }
 
-// readOf returns the read that words make.
+// readOf checks the read that words on the command line call.
 func (s Service) readOf(words []string) (commands.Admitted, error) {
 	a, err := s.commands.CheckWords(NewCommand(words[0], words[1:]...).words.Append(nil), s.databases)
 	if err == nil && a.Spec.Kind != commands.Read {

@@ -33,7 +33,7 @@ const handOverTime = 2 * time.Second
 
 // Server is a running node of the cluster with its client and admin listeners.
 type Server struct {
-	backend *backend.Backend // the node, and all else that the ports share
+	backend *backend.Backend // the node, and everything else that the ports share
 	service Service
 	options Options
 	endLog  func() // writes the lines that are still queued
@@ -49,20 +49,19 @@ type Server struct {
 	closeErr  error
 }
 
-// Open starts the node that cfg describes and serves the service: it looks whether the ports are free,
-// locks the data directory, recovers what is in it and begins to accept. It returns before the cluster has
-// a leader; /readyz says when it has. On an error nothing is left running. The service is this server's
-// from now on.
+// Open starts the node that cfg describes and serves the service: it checks that the ports are free, locks the data
+// directory, recovers its contents and begins to accept clients. It returns before the cluster has a leader; /readyz
+// says when it has one. On an error nothing is left running. The service must not be used for another server.
 //
-// The admin port answers from the first moment: /healthz that the process runs, and /readyz how far the
-// recovery is. The client port refuses connections until it has ended, so that clients and load balancers
-// go to another node at once.
+// The admin port answers from the first moment: /healthz says that the process runs, and /readyz how far the recovery
+// is. The client port refuses connections until the recovery has ended, so that clients and load balancers go to
+// another node at once.
 //
-// A nil logger logs nothing. A logger whose handler blocks does not hold up the server: the handler is
-// called by a goroutine of its own, in the order of the lines, until Close returns.
+// A nil logger logs nothing. A logger whose handler blocks does not hold up the server: a separate goroutine calls the
+// handler, in the order of the lines, until Close returns.
 //
-// A configuration that the program has put together itself is checked here, like one of a file, but for listen.public:
-// the program says itself where to listen.
+// Open checks cfg as config.Load checks a file, except for listen.public: a program that builds its own configuration
+// decides where to listen.
 func Open(cfg *config.Config, service Service, logger *slog.Logger) (*Server, error) {
 	return open(context.Background(), cfg, service, Options{Logger: logger})
 }
@@ -96,7 +95,8 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	return s, nil
 }
 
-// open looks at the ports first: a port in use is found out before the data directory is touched.
+// open starts the parts of the server in order. It checks the ports first, so that a port in use is found before the
+// data directory is touched.
 func (s *Server) open(ctx context.Context) error {
 	b := s.backend
 	self := b.Config.Self()
@@ -112,7 +112,7 @@ func (s *Server) open(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// A connection would wait for the end of the recovery, and its client with it.
+		// Only a check: if the port stayed open, clients would hang in its backlog until the recovery has ended.
 		if err := client.Close(); err != nil {
 			return err
 		}
@@ -148,7 +148,7 @@ func (s *Server) open(ctx context.Context) error {
 	return nil
 }
 
-// serveHTTP begins to take typed commands over HTTP, if that is wanted.
+// serveHTTP starts the HTTP port for typed commands, if the server has one.
 func (s *Server) serveHTTP(address string) error {
 	if address == "" && s.options.HTTPListener == nil {
 		return nil
@@ -187,7 +187,7 @@ func (s *Server) recover(ctx context.Context) error {
 	s.backend.Metrics.CountEvents(n)
 	s.backend.SetNode(n)
 	s.admin.StartRecording()
-	stop := context.AfterFunc(ctx, func() { _ = n.Close() }) // Close tells the error
+	stop := context.AfterFunc(ctx, func() { _ = n.Close() }) // Server.Close reports the error
 	defer stop()
 	machine, err := options.Machines(backend.FirstGroup)
 	if err != nil {
@@ -197,8 +197,8 @@ func (s *Server) recover(ctx context.Context) error {
 	return err
 }
 
-// Done is closed when the node cannot go on, for example because a sync of its log failed. Err
-// tells why; all that is left to do is Close.
+// Done is closed when the node has failed, for example because a sync of its log failed. Err tells why; the caller then
+// has to call Close.
 func (s *Server) Done() <-chan struct{} { return s.backend.Node.Done() }
 
 // Err returns why the node cannot go on, or nil.
@@ -251,7 +251,7 @@ func (s *Server) close() error {
 	return err
 }
 
-// hasOtherVoters reports whether any group has a voter to hand over to.
+// hasOtherVoters reports whether any group has another voter to hand its leadership to.
 func (s *Server) hasOtherVoters() bool {
 	for _, g := range s.backend.Node.Groups() {
 		if len(g.Membership().Voters) > 1 {
@@ -261,7 +261,7 @@ func (s *Server) hasOtherVoters() bool {
 	return false
 }
 
-// handOver gives the leadership away, so that the others need not notice first that it is gone.
+// handOver transfers this node's leaderships, so that the other members need not wait for an election timeout.
 func (s *Server) handOver() {
 	ctx, cancel := context.WithTimeout(context.Background(), handOverTime)
 	defer cancel()
@@ -270,7 +270,7 @@ func (s *Server) handOver() {
 	}
 }
 
-// Run opens a server and serves until ctx ends, which is no error, or the node cannot go on.
+// Run opens a server and serves until ctx ends, which is no error, or the node fails.
 func Run(ctx context.Context, cfg *config.Config, service Service, logger *slog.Logger) error {
 	return runWith(ctx, cfg, service, Options{Logger: logger})
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Service is what a server serves: state machines and the commands that reach them. It is for one
-// server; another server needs a service with machines of its own.
+// Service is what a server serves: state machines and the commands that reach them. Each server needs a service of its
+// own.
 type Service struct {
 	// machines makes the state machine of a group.
 	machines  func(group uint64) (statemachine.Machine, error)
@@ -122,7 +122,7 @@ func RESPGroups[R any](
 	return Service{machines: machines, commands: table, err: err}
 }
 
-// fits refuses a machine that cannot do what the commands ask of it.
+// fits refuses a machine that is nil, or lacks Query although a command reads.
 func fits[R any](machine statemachine.StateMachine[Command, R], table commands.Table) error {
 	if machine == nil {
 		return errors.New("server: the state machine is nil")
@@ -139,8 +139,8 @@ func fits[R any](machine statemachine.StateMachine[Command, R], table commands.T
 	return nil
 }
 
-// respCodec puts commands into the log in the form of package wire, and answers into RESP, so that
-// the node which a client asked sends them on as they are.
+// respCodec encodes commands for the log as package wire does, and answers in RESP, so that the node that a client
+// asked can send them on unchanged.
 type respCodec[R any] struct{ table commands.Table }
 
 var _ statemachine.Codec[Command, any] = respCodec[any]{}

@@ -9,20 +9,18 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Typed makes a service out of a state and its typed commands. Go programs call it with the commands themselves, in
-// another process through package client and in the same one through [Server]; redis-cli with words, which fill the
-// fields of the arguments in their order; and anything else over HTTP with JSON, where the configuration names an
-// address for it.
+// Typed makes a service out of a state and its typed commands. Go programs call the commands directly, through package
+// client from another process and through [Server] from the same one. redis-cli sends words, which fill the fields of
+// the arguments in order. Other programs send JSON over HTTP, if the configuration has an address for it.
 //
-// newState returns a pointer to a state as a new cluster has it. Each group of the cluster has a state of its own.
+// newState returns a pointer to the initial state. Each group of the cluster has a state of its own.
 func Typed[S any](newState func() S, commands ...statemachine.On[S]) Service {
 	machines := func(uint64) (statemachine.Machine, error) { return statemachine.NewMachine(newState, commands...) }
 	return typedService(machines, commands)
 }
 
-// OnDisk makes a service of typed commands as [Typed] does, whose state is on disk and not in memory: newMachine makes a machine
-// that is [statemachine.Durable], such as bolt.Buckets("held") does. It is called for each group, and touches no file: the node
-// opens the state in its data directory.
+// OnDisk is [Typed] for a state on disk. newMachine makes a [statemachine.Durable] machine, as bolt.Buckets("held")
+// does. It is called for each group and must touch no file: the node opens the state in its data directory.
 func OnDisk[S any](newMachine func(...statemachine.On[S]) (statemachine.Machine, error), commands ...statemachine.On[S]) Service {
 	machines := func(uint64) (statemachine.Machine, error) { return newMachine(commands...) }
 	return typedService(machines, commands)

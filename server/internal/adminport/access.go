@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/server/internal/metrics"
 )
 
-// waitingPasswordsMax bounds the requests whose passwords wait, so that they leave the admin port to probes.
+// waitingPasswordsMax bounds the requests that wait for a password check, so that probes still get through.
 const waitingPasswordsMax = 16
 
 // adminRules says which role a request needs. Probes need no password.

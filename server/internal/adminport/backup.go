@@ -16,19 +16,20 @@ import (
 )
 
 const (
-	backupBytesMax  = 1 << 20         // of the body: what the caller has of each of many groups
+	backupBytesMax  = 1 << 20         // of the request, which lists the caller's position in each group
 	backupWriteTime = time.Minute     // for the caller to take a frame, at whatever rate it reads
-	backupAlive     = 5 * time.Second // between two signs of life while a snapshot is written
+	backupAlive     = 5 * time.Second // between two keep-alive frames while a snapshot is written
 	backupLogBytes  = 256 << 10       // of the log, read at once
 	backupGroupWait = 10 * time.Second
 	backupGroupPoll = 100 * time.Millisecond
 )
 
-// backupLogPath is where a caller asks every second for what came after its backup. That gets no line in the log.
+// backupLogPath is polled every second by a caller that follows the log after its backup. These requests are not
+// logged.
 const backupLogPath = "/v1/backup/log"
 
-// postBackup streams the groups of the cluster as they are on this node. It is no GET, because the node writes
-// snapshots for it: no web page may have it do that.
+// postBackup streams the groups of the cluster as this node has them. It is a POST because the node writes snapshots
+// for it, which a web page must not be able to trigger.
 func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 	var wanted admin.Backup
 	if err := decodeUpTo(w, r, backupBytesMax, &wanted); err != nil {
@@ -64,8 +65,8 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 	_ = b.out.Close()
 }
 
-// incarnations returns those of the members that this node knows. The cluster registers them when all of its first
-// members have met; this node knows its own from the beginning.
+// incarnations returns the incarnations of the members, as far as this node knows them. The cluster registers them once
+// all its first members have met; this node always knows its own.
 func (a *Port) incarnations() map[uint64]uint64 {
 	known := make(map[uint64]uint64)
 	if first := a.backend.Node.Group(backend.FirstGroup); first != nil {
@@ -80,7 +81,7 @@ func (a *Port) incarnations() map[uint64]uint64 {
 	return known
 }
 
-// backupWriter gives the caller time for each write.
+// backupWriter sets a new deadline for each write, and flushes it.
 type backupWriter struct{ *stream }
 
 func (w backupWriter) Write(p []byte) (int, error) {
@@ -98,15 +99,15 @@ func (w backupWriter) Write(p []byte) (int, error) {
 type backupStream struct {
 	backend       *backend.Backend
 	out           *backup.Writer
-	isIncremental bool // the caller has something, and wants what came after it
+	isIncremental bool // the caller has a backup, and wants the log after it
 	only          bool
 	have          map[uint64]admin.Have
 	done          map[uint64]bool
 }
 
-// send sends all groups. The first one says which others there are, so it comes last: a group that was removed
-// meanwhile is in the backup and not in the catalog, which takes it away. One that was created meanwhile is sent after
-// it.
+// send sends all groups. The first group holds the catalog of the others, so it comes last: a group that is removed
+// meanwhile is in the backup but not in the catalog, which removes it again. A second pass sends the groups that were
+// created meanwhile.
 func (b *backupStream) send(ctx context.Context) error {
 	for range 2 {
 		groups, err := b.groups(ctx)
@@ -127,8 +128,8 @@ func (b *backupStream) send(ctx context.Context) error {
 	return nil
 }
 
-// groups returns the ids of all groups, in order. For a caller that has the rest those will do which this node knows: to
-// ask the leader would wake the first group every time.
+// groups returns the ids of all groups, in order. An incremental backup uses those that this node knows, because asking
+// the leader would wake the first group every time.
 func (b *backupStream) groups(ctx context.Context) ([]uint64, error) {
 	if b.isIncremental {
 		return b.backend.Node.KnownGroups(), nil
@@ -152,14 +153,14 @@ func (b *backupStream) sendGroup(ctx context.Context, id uint64) error {
 		return err
 	}
 	log, err := g.OpenLog(have.Index, have.Term)
-	if err != nil { // it does not go on there any more
+	if err != nil { // the log no longer continues from the caller's position
 		return b.out.Begin(backup.Group{ID: id})
 	}
 	return b.sendLog(id, have, log)
 }
 
-// awaitGroup returns a group when it serves here: one that was just created begins a moment after the others know of it. It
-// returns nil for one that was removed meanwhile.
+// awaitGroup waits until a group serves here: a new group starts a moment after it enters the catalog. It returns nil
+// for a group that was removed meanwhile.
 func (b *backupStream) awaitGroup(ctx context.Context, id uint64) (*node.Group, error) {
 	ctx, cancel := context.WithTimeout(ctx, backupGroupWait)
 	defer cancel()
@@ -179,11 +180,11 @@ func (b *backupStream) awaitGroup(ctx context.Context, id uint64) (*node.Group, 
 		if g == nil {
 			return nil, errors.New("it does not run on this member")
 		}
-		return g, nil // which says itself what is wrong
+		return g, nil // using it returns the reason
 	}
 }
 
-// sendLog sends the log of a group after what the caller has, unless that is all.
+// sendLog sends the entries of a group after the caller's position, if there are any.
 func (b *backupStream) sendLog(id uint64, have admin.Have, sendLog *node.LogReader) error {
 	index, term := sendLog.Last()
 	if index == have.Index {
@@ -204,7 +205,7 @@ func (b *backupStream) sendLog(id uint64, have admin.Have, sendLog *node.LogRead
 	return err
 }
 
-// sendState sends the whole state of a group. While the node writes a snapshot the caller hears that it lives.
+// sendState sends the whole state of a group, and keep-alive frames while the node writes the snapshot.
 func (b *backupStream) sendState(ctx context.Context, g *node.Group) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -19,19 +19,19 @@ import (
 	"github.com/connectraft/connect/server/internal/backend"
 )
 
-// clusterView asks the other members for what the page of the admin port shows: a browser may reach this one alone.
-// The addresses come from the membership, or from the cluster file of a node that has none. However many pages are
-// open, the others are asked once in a viewPeriod.
+// clusterView collects the status of all members for the page, because a browser may reach only this node. The
+// addresses come from the membership, or from the cluster file if the node has none. However many pages are open, it
+// asks the members at most once in a viewPeriod.
 type clusterView struct {
 	port   *Port
 	flight singleflight.Group
-	// What follows belongs to the flight.
+	// flight guards the following fields.
 	answers []overview.Answer
 	at      time.Time
 	silent  map[uint64]silence
 }
 
-// silence is when a member was asked in vain.
+// silence has the first and the last of a series of unanswered requests to a member.
 type silence struct{ first, last time.Time }
 
 const (
@@ -39,7 +39,7 @@ const (
 	viewTime     = time.Second // for a member to answer
 	viewBytesMax = 16 << 20    // of an answer; 10,000 groups have 1 MiB
 	viewMembers  = 64
-	// silenceGap is after how long without a question nothing is known of the silence of a member.
+	// silenceGap is the pause between two requests after which a series starts anew.
 	silenceGap = 10 * time.Second
 )
 
@@ -69,8 +69,8 @@ func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) {
 	answerJSON(w, c)
 }
 
-// addCertsFlag completes the commands that name a member where the admin ports take TLS only: they do not read the
-// cluster file, which says where the certificates are.
+// addCertsFlag completes the suggested commands that name a member, for admin ports that take TLS only. Those commands
+// do not read the cluster file, which says where the certificates are.
 func addCertsFlag(list []overview.Advice) {
 	for i := range list {
 		if strings.Contains(list[i].Command, " --admin ") {
@@ -79,7 +79,7 @@ func addCertsFlag(list []overview.Advice) {
 	}
 }
 
-// ask asks all members at once, for the sender of a request.
+// ask asks all members at once, on behalf of the sender of r.
 func (v *clusterView) ask(r *http.Request) []overview.Answer {
 	self := v.port.reportWithHistory(backend.FirstGroup)
 	members := []admin.Member{self.Self}
@@ -116,8 +116,8 @@ func (v *clusterView) ask(r *http.Request) []overview.Answer {
 	return append(answers, unknownMembers(answers)...)
 }
 
-// unknownMembers has an answer for each member that others name and this node does not know yet. It is not asked: only the
-// membership here says where members are.
+// unknownMembers returns a failed answer for each member that other nodes name and this node does not know yet. Such a
+// member is not asked: only this node's own membership is trusted for addresses.
 func unknownMembers(answers []overview.Answer) (missing []overview.Answer) {
 	newest := overview.Newest(answers, backend.FirstGroup)
 	if newest == nil {
@@ -133,7 +133,7 @@ func unknownMembers(answers []overview.Answer) (missing []overview.Answer) {
 	return missing
 }
 
-// members returns those whose addresses this node knows.
+// members returns the members whose addresses this node knows.
 func (v *clusterView) members(self *admin.Status) []admin.Member {
 	if len(self.Groups) > 0 && len(self.Groups[0].Membership.Voters) > 0 {
 		m := &self.Groups[0].Membership
@@ -142,8 +142,8 @@ func (v *clusterView) members(self *admin.Status) []admin.Member {
 	return self.Configured
 }
 
-// silences returns for how long the members without an answer have been silent. One that is gone was so from when its
-// connections broke, and not from when somebody began to look.
+// silences returns how long each unresponsive member has been silent. The time counts from when its connections broke,
+// if that was before the first unanswered request.
 func (v *clusterView) silences() map[uint64]time.Duration {
 	silent := make(map[uint64]time.Duration)
 	for id, s := range v.silent {
@@ -156,7 +156,7 @@ func (v *clusterView) silences() map[uint64]time.Duration {
 	return silent
 }
 
-// askMember asks another node for its status with what it remembers, for the sender of a request.
+// askMember asks another node for its status and history, on behalf of the sender of r.
 func (a *Port) askMember(ctx context.Context, m admin.Member, r *http.Request) (*admin.Status, error) {
 	response, err := a.backend.AskAdmin(ctx, m.ID, m.Admin, "/v1/status?group=1&recent=true", r)
 	switch {
@@ -171,7 +171,7 @@ func (a *Port) askMember(ctx context.Context, m admin.Member, r *http.Request) (
 	body := io.LimitReader(response.Body, viewBytesMax)
 	if response.StatusCode != http.StatusOK {
 		var f admin.Failure
-		text, _ := io.ReadAll(body) // half an answer is none
+		text, _ := io.ReadAll(body) // a partial body fails to parse below
 		switch {
 		case json.Unmarshal(text, &f) == nil && f.Error != nil:
 			return nil, f.Error

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// operationErrors has what operators are told about the errors of the node.
+// operationErrors maps the errors of the node to kinds of the API and HTTP statuses.
 var operationErrors = []struct {
 	err    error
 	kind   string
@@ -38,13 +38,13 @@ var operationErrors = []struct {
 	{context.Canceled, admin.KindStopping, http.StatusServiceUnavailable},
 }
 
-// errorOf says in the terms of the admin listener what went wrong.
+// errorOf converts an error for the API.
 func errorOf(err error) *admin.Error {
 	e, _ := errorAndStatus(err)
 	return e
 }
 
-// errorAndStatus adds the status of an answer that has nothing else to tell.
+// errorAndStatus converts an error for the API, and chooses its HTTP status.
 func errorAndStatus(err error) (*admin.Error, int) {
 	if e, ok := errors.AsType[*admin.Error](err); ok {
 		return e, statusOf(e.Kind)
@@ -92,7 +92,7 @@ func answerErrorStatus(w http.ResponseWriter, status int, e *admin.Error) {
 	_, _ = w.Write(append(body, '\n')) // the caller may be gone
 }
 
-// isDefinite reports whether an error says for sure that what was asked has not been done.
+// isDefinite reports whether an error means that the operation was certainly not done.
 func isDefinite(err error) bool {
 	if errors.Is(err, node.ErrUnknown) {
 		return false
@@ -104,7 +104,7 @@ func isDefinite(err error) bool {
 			return true
 		}
 	}
-	// A change that has begun and is told that one is pending, or that this node was removed, may be
-	// told of itself: its outcome is unknown.
+	// A change that has begun may itself be the pending change, or the one that removed this node, so its outcome is
+	// unknown after those errors.
 	return node.OutcomeOf(err) == node.NotApplied
 }

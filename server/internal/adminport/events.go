@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// eventsBuffered is how many events wait for one that reads slowly; more are dropped and counted.
+// eventsBuffered is how many events wait for a slow reader; more are dropped and counted.
 const eventsBuffered = 1024
 
 // getEvents streams what happens on this node from now on.

@@ -14,7 +14,7 @@ func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) {
 	if err == nil && wanted.Group == 0 {
 		err = invalid("group = 0: want a number of 1 or more")
 	}
-	if err == nil && wanted.Group != backend.FirstGroup { // which is there
+	if err == nil && wanted.Group != backend.FirstGroup { // the first group always exists
 		// A group that no node can start must not get into the catalog.
 		if cannot := a.options.CheckGroup(wanted.Group); cannot != nil {
 			err = invalid("%v", cannot)

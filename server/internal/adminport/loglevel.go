@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/server/internal/process"
 )
 
-// getLog tells from which level on the node logs.
+// getLog answers with the level of the log.
 func (a *Port) getLog(w http.ResponseWriter, _ *http.Request) {
 	if a.options.Level == nil {
 		answerError(w, errNoLevel())
@@ -17,7 +17,7 @@ func (a *Port) getLog(w http.ResponseWriter, _ *http.Request) {
 	answerJSON(w, admin.LogLevel{Level: process.LevelWord(a.options.Level.Level())})
 }
 
-// postLog changes that, until the node ends.
+// postLog changes the level of the log until the process ends.
 func (a *Port) postLog(w http.ResponseWriter, r *http.Request) {
 	var wanted admin.LogLevel
 	if err := decode(w, r, &wanted); err != nil {

@@ -20,8 +20,8 @@ import (
 // changeMembersMax bounds what one change names.
 const changeMembersMax = 64
 
-// getMembers answers with the members of a group, ?group=N or the first; with ?current=true as its leader
-// knows them now, else as this node does.
+// getMembers answers with the members of a group: ?group=N, or the first. With ?current=true it first catches up with
+// the leader.
 func (a *Port) getMembers(w http.ResponseWriter, r *http.Request) {
 	id, err := groupQuery(r)
 	var current bool
@@ -54,7 +54,7 @@ func (a *Port) findGroup(id uint64) (*node.Group, error) {
 		a.backend.Config.Node.ID)}
 }
 
-// postMembers changes the members of a group: lines of progress, then one with the end.
+// postMembers changes the members of a group. It streams lines of progress, and a last line with the result.
 func (a *Port) postMembers(w http.ResponseWriter, r *http.Request) {
 	var wanted admin.ChangeRequest
 	err := decode(w, r, &wanted)
@@ -86,8 +86,8 @@ type changeEnd struct {
 	err        error
 }
 
-// followChange carries a change out while the caller listens. When the caller has left the change
-// is given up, which leaves it where it is.
+// followChange carries out a change and streams its progress. If the caller leaves, the change stops at the step that
+// it has reached.
 func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 	change node.Change) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -111,7 +111,7 @@ func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 		var err error
 		select {
 		case p := <-progress:
-			// The group looks at itself every tick; people and programs need less.
+			// The group reports every tick, which is more than callers need.
 			if p.Phase == last && time.Since(told) < progressPeriod {
 				continue
 			}
@@ -120,7 +120,7 @@ func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 			note(line)
 			err = s.send(admin.Line{Progress: line})
 		case <-ticker.C:
-			if err = s.keepAlive(); err == nil && g.Status().Leader == 0 { // nothing is heard until one leads
+			if err = s.keepAlive(); err == nil && g.Status().Leader == 0 { // no progress is reported without a leader
 				last = ""
 				err = s.send(admin.Line{Progress: &admin.Progress{Step: admin.StepNoLeader}})
 			}
@@ -177,7 +177,7 @@ func (a *Port) postDrain(w http.ResponseWriter, r *http.Request) {
 	answerDone(w, a.backend.Node.Drain(ctx))
 }
 
-// checkChange finds what can be seen to be wrong without asking the group; all of it.
+// checkChange reports all mistakes in a change that show without asking the group.
 func checkChange(c *admin.ChangeRequest) error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -226,8 +226,8 @@ func checkMember(where string, m *admin.Member, bad func(format string, args ...
 	}
 }
 
-// isDialable reports whether an address is host:port of one host; any is for those that may stand
-// for every address of a host.
+// isDialable reports whether an address is host:port of one host. If any is true, it also accepts a wildcard such as
+// 0.0.0.0.
 func isDialable(address string, any bool) bool {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" || len(address) > 300 {

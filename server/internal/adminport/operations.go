@@ -19,13 +19,12 @@ const (
 	operationTime     = 30 * time.Second
 )
 
-// operations are the requests under /v1/: JSON for operators and their programs.
+// operations returns the handler of /v1/: JSON for operators and their programs.
 //
-// A browser on the operator's machine reaches the listener as well, and with it every page that is
-// open there. Nothing changes on GET; what changes something must have the Content-Type of JSON,
-// which no form can send; and a request with an Origin, which pages cannot leave out of such
-// requests, is refused. There is no answer to a preflight request, so a page of elsewhere reads
-// nothing either.
+// A browser on the operator's machine reaches the port too, and so does every page that is open there. Therefore GET
+// changes nothing. A request that changes something needs the Content-Type of JSON, which no form can send, and is
+// refused if it has an Origin, which a page cannot omit. Preflight requests are not answered, so a foreign page cannot
+// read anything either.
 func (a *Port) operations() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", a.getStatus)
@@ -57,7 +56,7 @@ func (a *Port) operations() http.Handler {
 	})
 }
 
-// checkNotFromPage refuses what a web page may have sent.
+// checkNotFromPage refuses a request that a web page may have sent.
 func checkNotFromPage(r *http.Request) error {
 	if r.Header.Get("Origin") != "" {
 		return &admin.Error{Kind: admin.KindForbidden, Outcome: admin.NotDone,
@@ -87,7 +86,7 @@ func answerNoHandler(w http.ResponseWriter, r *http.Request, handler http.Handle
 	answerErrorStatus(w, recorder.status, e)
 }
 
-// statusRecorder takes what the mux answers itself.
+// statusRecorder captures the status and headers of the mux's own answer.
 type statusRecorder struct {
 	header http.Header
 	status int
@@ -156,7 +155,7 @@ func boolQuery(r *http.Request, name string) (bool, error) {
 	return asked, nil
 }
 
-// operationContext is the context of a request that should not take long.
+// operationContext returns the context of a request that should not take long.
 func operationContext(r *http.Request) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(r.Context(), operationTime)
 }
@@ -171,7 +170,7 @@ func answerJSON(w http.ResponseWriter, v any) {
 	_, _ = w.Write(append(body, '\n')) // the caller may be gone
 }
 
-// answerDone answers nil with {"done":true}, and an error as what it is.
+// answerDone answers {"done":true}, or the error.
 func answerDone(w http.ResponseWriter, err error) {
 	if err != nil {
 		answerError(w, err)

@@ -24,7 +24,7 @@ type Port struct {
 	backend  *backend.Backend
 	options  Options
 	recorder *recorder // nil until the node is open
-	// streams has a token for each request that lasts: those must not take all the slots.
+	// streams has a token for each long request, so that these cannot take all connections.
 	streams chan struct{}
 	view    *clusterView
 }
@@ -81,7 +81,7 @@ func (a *Port) Close() {
 	a.HTTPServer.Close()
 }
 
-// whenOpened answers why not while the node is still recovering.
+// whenOpened refuses requests, with the progress of the recovery, until the server is open.
 func (a *Port) whenOpened(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !a.backend.IsOpen() {
@@ -93,8 +93,8 @@ func (a *Port) whenOpened(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// healthz says that the process runs and its node can go on. It does so from the first moment: who ends a
-// process that does not answer would end each recovery that takes long.
+// healthz says that the process runs and its node has not failed. It answers from the first moment: a supervisor that
+// kills unresponsive processes would otherwise kill every long recovery.
 func (a *Port) healthz(w http.ResponseWriter, _ *http.Request) {
 	var err error
 	if n := a.backend.EarlyNode(); n != nil {
@@ -103,7 +103,7 @@ func (a *Port) healthz(w http.ResponseWriter, _ *http.Request) {
 	answerReady(w, err)
 }
 
-// readyz says whether clients are served well here, and why not; ?group=N asks about one group alone.
+// readyz says whether this node serves clients, or why not. ?group=N asks about one group alone.
 func (a *Port) readyz(w http.ResponseWriter, r *http.Request) {
 	only, err := groupQuery(r)
 	if err != nil {
@@ -134,8 +134,8 @@ func (a *Port) getPlainStatus(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write(append(body, '\n'))
 }
 
-// getMetrics answers a scrape. ?group=N, which may be there several times, asks for the figures of these
-// groups, however many there are.
+// getMetrics answers a scrape. ?group=N, which may be repeated, asks for the series of these groups, however many
+// groups there are.
 func (a *Port) getMetrics(w http.ResponseWriter, r *http.Request) {
 	var groups []uint64
 	for _, given := range r.URL.Query()["group"] {

@@ -13,8 +13,7 @@ import (
 	"github.com/connectraft/connect/server/internal/metrics"
 )
 
-// recorder remembers what has happened on the node in the last minutes, for those who look only when something is
-// wrong.
+// recorder keeps the events and rates of the last minutes, for operators who look only after something has gone wrong.
 type recorder struct {
 	backend *backend.Backend
 	stop    chan struct{}
@@ -30,8 +29,8 @@ type recorder struct {
 
 const (
 	eventsKept  = 100
-	alikeWithin = 5 * time.Second // events that follow closely and are alike are one
-	slowWithin  = time.Minute     // likewise of slow stages, which come in numbers on a busy machine
+	alikeWithin = 5 * time.Second // similar events within this time are merged
+	slowWithin  = time.Minute     // the same for slow stages, which are frequent on a busy machine
 	alikeAmong  = 16              // the newest events that are compared
 )
 
@@ -46,7 +45,7 @@ func newRecorder(b *backend.Backend) *recorder {
 	return r
 }
 
-// start begins to listen; the node is open.
+// start subscribes to the events of the node, which is open.
 func (r *recorder) start() {
 	subscription := r.backend.Node.Subscribe(eventsBuffered)
 	r.ended.Go(func() {
@@ -87,7 +86,7 @@ func (r *recorder) sample(now time.Time) {
 	r.mu.figures.Sample(now)
 }
 
-// record keeps an event, or counts it with one like it.
+// record keeps an event, or merges it with a similar recent one.
 func (r *recorder) record(e *node.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,7 +102,7 @@ func (r *recorder) record(e *node.Event) {
 		if k.Kind != latest.Kind || k.Peer != e.Peer || k.Detail != e.Detail {
 			continue
 		}
-		if e.Kind == node.SlowStage && e.Time.Sub(k.Time) < slowWithin { // the last time and the longest one tell most
+		if e.Kind == node.SlowStage && e.Time.Sub(k.Time) < slowWithin { // keep the latest time and the longest duration
 			latest.More, latest.Took = k.More+1, max(k.Took, e.Took)
 			list = slices.Delete(list, i, i+1)
 			break
@@ -117,7 +116,8 @@ func (r *recorder) record(e *node.Event) {
 	r.mu.events = list[max(0, len(list)-eventsKept):]
 }
 
-// trackChange notes a change of members that this node carries out; tell is for its progress, and end for its end.
+// trackChange records a membership change that this node carries out. Call tell with its progress, and end when it has
+// ended.
 func (r *recorder) trackChange(group uint64) (tell func(*admin.Progress), end func()) {
 	change := &admin.ActiveChange{Group: group, Begun: time.Now(), Progress: admin.Progress{Step: "beginning"}}
 	r.mu.Lock()
@@ -136,14 +136,14 @@ func (r *recorder) trackChange(group uint64) (tell func(*admin.Progress), end fu
 	return tell, end
 }
 
-// lostSince returns when the connections to a peer broke, zero if there are some or never were.
+// lostSince returns when the connections to a peer broke; zero if it is connected or never was.
 func (r *recorder) lostSince(peer uint64) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.mu.lost[peer]
 }
 
-// report returns what is remembered, but for the groups.
+// report returns the history. The caller adds the groups.
 func (r *recorder) report() *admin.Recent {
 	r.mu.Lock()
 	defer r.mu.Unlock()

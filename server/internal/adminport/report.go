@@ -103,7 +103,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	return st
 }
 
-// reportWithHistory is report with what the node remembers, and a little of every group.
+// reportWithHistory is report with the recent history and a brief status of every group.
 func (a *Port) reportWithHistory(only uint64) *admin.Status {
 	st := a.report(only)
 	st.Recent = a.recorder.report()
@@ -129,7 +129,7 @@ func (a *Port) self() admin.Member {
 	return adminMember(m)
 }
 
-// stateOf says what kind of reason keeps a node from serving.
+// stateOf classifies the reason why a node does not serve.
 func stateOf(notReady error) string {
 	switch {
 	case notReady == nil:
@@ -144,7 +144,7 @@ func stateOf(notReady error) string {
 	return admin.StateNotReady
 }
 
-// addToSummary leaves out groups that this node has no part in.
+// addToSummary counts a group, unless this node is no member of it.
 func addToSummary(s *admin.Summary, group *node.Status, notReady error) {
 	if errors.Is(notReady, node.ErrNotAdded) && !errors.Is(notReady, node.ErrNewDisk) || errors.Is(notReady, node.ErrRemoved) {
 		return

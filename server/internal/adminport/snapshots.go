@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// postSnapshot has this node write a snapshot of a group, and answers when it is on disk. A large state takes its time, so
-// only the caller ends the wait.
+// postSnapshot writes a snapshot of a group on this node, and answers when it is on disk. A large state takes long, so
+// there is no timeout.
 func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
 	var wanted admin.CutSnapshot
 	err := decode(w, r, &wanted)

@@ -9,19 +9,18 @@ import (
 )
 
 const (
-	streamPeriod    = 5 * time.Second  // an empty line shows that the connection lives
-	progressPeriod  = time.Second      // between two lines about a step that lasts
+	streamPeriod    = 5 * time.Second  // between two empty lines, which keep the connection alive
+	progressPeriod  = time.Second      // between two lines about the same step
 	streamWriteTime = 10 * time.Second // for the caller to take a line
 )
 
-// stream is an answer of JSON lines that may take as long as it wants. It belongs to the goroutine
-// of its request.
+// stream is an answer of JSON lines without a time limit. Only the goroutine of its request uses it.
 type stream struct {
 	w          http.ResponseWriter
 	controller *http.ResponseController
 }
 
-// openStream begins an answer; release must be called at its end. There are only so many streams.
+// openStream begins an answer, unless too many streams are open. Call release at its end.
 func (a *Port) openStream(w http.ResponseWriter) (s *stream, release func(), err error) {
 	return a.openStreamOf(w, "application/x-ndjson")
 }

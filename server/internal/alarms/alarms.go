@@ -15,23 +15,23 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Clock sends a tick to each group whose state machine wants to be called at a time: a command that only tells what time
-// it is. The leader's node does so at that time, and the others somewhat later if it has not.
+// Clock sends a tick to each group whose state machine has asked to be woken. The leader's node sends it on time, and
+// the other nodes somewhat later if the leader has not.
 type Clock struct {
 	backend *backend.Backend
 	wake    chan struct{}
-	ctx     context.Context // until stop
+	ctx     context.Context // ends with Stop
 	cancel  context.CancelFunc
 	ended   sync.WaitGroup
 	mu      struct {
 		sync.Mutex
 		due   map[uint64]time.Time // of each group, by the clock of this machine
-		armed time.Time            // when run looks again by itself
+		armed time.Time            // when the timer of run fires
 	}
 }
 
 const (
-	alarmPause = 100 * time.Millisecond // after a tick that has changed nothing: replicated time was not there yet
+	alarmPause = 100 * time.Millisecond // the least time to an alarm; paces ticks that come before replicated time is due
 	alarmTime  = 5 * time.Second        // for a tick
 )
 
@@ -43,8 +43,8 @@ func New(b *backend.Backend) *Clock {
 	return a
 }
 
-// Watch wraps a constructor of machines, so that each machine tells the alarms when it wants to be called. Use it only for a
-// machine that will run: the constructor already replaces the alarm of the group.
+// Watch wraps a constructor of machines, so that each machine sets its alarm. Use it only for a machine that will run:
+// the constructor already replaces the alarm of the group.
 func (a *Clock) Watch(machines func(group uint64) (statemachine.Machine, error)) func(uint64) (statemachine.Machine, error) {
 	return func(group uint64) (statemachine.Machine, error) {
 		m, err := machines(group)
@@ -58,21 +58,21 @@ func (a *Clock) Watch(machines func(group uint64) (statemachine.Machine, error))
 	}
 }
 
-// watchedMachine is a state machine that may want to be called at a time.
+// watchedMachine is a state machine that sets its alarm after each command and restore.
 type watchedMachine struct {
 	statemachine.Machine
 	next     func() time.Time
 	alarms   *Clock
 	group    uint64
-	reported time.Time // what next has returned last
+	reported time.Time // the last result of next
 }
 
 func (m *watchedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
 	answer, err := m.Machine.Apply(meta, command)
 	if next := m.next(); next != m.reported || typed.IsTick(command) {
 		m.reported = next
-		// An old command of the log says nothing about how late it is now, and the clock of this machine may be wrong. A
-		// tick that comes too early does no harm: it tells.
+		// The time of an old log entry may be long past, and this machine's clock may be wrong, so take the shorter
+		// wait. An early tick is harmless: it brings the replicated time, and the alarm is set again.
 		after := next.Sub(meta.Time)
 		if !typed.IsTick(command) {
 			after = min(after, time.Until(next))
@@ -103,7 +103,7 @@ func (m *watchedMachine) Restore(r io.Reader) error {
 	return err
 }
 
-// set notes that a group wants a tick after some time, or none if next is zero.
+// set sets the alarm of a group to go off after some time, or clears it if next is zero.
 func (a *Clock) set(group uint64, next time.Time, after time.Duration) {
 	at := time.Now().Add(max(after, alarmPause))
 	a.mu.Lock()
@@ -134,7 +134,7 @@ func (a *Clock) IsSet(group uint64) bool {
 // Start begins to send ticks. The node is open.
 func (a *Clock) Start() { a.ended.Go(func() { a.run(a.ctx) }) }
 
-// Stop ends the alarms and waits for them.
+// Stop ends the clock and waits for its ticks.
 func (a *Clock) Stop() {
 	a.cancel()
 	a.ended.Wait()
@@ -160,7 +160,7 @@ func (a *Clock) run(ctx context.Context) {
 	}
 }
 
-// takeDue returns the groups whose time has come, or for how long there is none.
+// takeDue returns the groups whose alarm is due, and the time until the next alarm.
 func (a *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 	now := time.Now()
 	a.mu.Lock()
@@ -192,7 +192,7 @@ func (a *Clock) followerDelay() time.Duration {
 	return 3 * time.Duration(raft.ElectionTicks) * raft.Tick
 }
 
-// tick tells groups the time. What becomes of a tick shows when it is applied.
+// tick proposes a tick to each group. watchedMachine sees the result when the tick is applied.
 func (a *Clock) tick(ctx context.Context, groups []*node.Group) {
 	if !a.backend.IsKnownNow(commands.TickFeature) {
 		return // some member has yet to be upgraded, and a tick would stop its group

@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Admit judges a command that came encoded. What passes can be applied by every node, so one client cannot stop the
-// service with one bad request. Words that are meant for a typed command become one.
+// Admit checks an encoded command. Every member can apply a command that passes, so one bad request cannot stop the
+// service. Words that call a typed command are converted to it. The error is in RESP form.
 func (b *Backend) Admit(payload []byte, kind commands.Kind) (a commands.Admitted, err error) {
 	if typed.Is(payload) {
 		if a, err = b.checkTyped(payload); err != nil {
@@ -30,6 +30,7 @@ func (b *Backend) Admit(payload []byte, kind commands.Kind) (a commands.Admitted
 	return a, err
 }
 
+// checkTyped checks the name and the arguments of a typed command.
 func (b *Backend) checkTyped(payload []byte) (a commands.Admitted, err error) {
 	name, args, err := typed.Split(payload)
 	if err != nil {
@@ -48,7 +49,8 @@ func (b *Backend) checkTyped(payload []byte) (a commands.Admitted, err error) {
 	return commands.Admitted{Command: payload, Spec: spec}, nil
 }
 
-// CheckFeature refuses what the programs of all members have to know, and one does not.
+// CheckFeature returns an error in RESP form if the program of some member lacks a feature. what names the feature in
+// the error.
 func (b *Backend) CheckFeature(feature, what string) error {
 	for _, p := range b.Node.KnownElsewhere(context.Background(), feature) {
 		return fmt.Errorf("UPGRADING the program of node %d does not know %s yet; not applied, start the new one there first",
@@ -57,7 +59,8 @@ func (b *Backend) CheckFeature(feature, what string) error {
 	return nil
 }
 
-// CheckKnown refuses a write that the program of some member could not apply: it would stop the service there.
+// CheckKnown returns an error in RESP form if the program of some member could not apply a command, which would stop
+// the service there. A read is checked only for its settings.
 func (b *Backend) CheckKnown(spec *commands.Spec, command []byte) error {
 	hasSetting, hasText := wire.HasSetting(command)
 	if hasSetting {
@@ -76,11 +79,11 @@ func (b *Backend) CheckKnown(spec *commands.Spec, command []byte) error {
 	return b.CheckKnownInLog(spec, command)
 }
 
-// CheckKnownInLog refuses a command that the program of some member does not know. That concerns a read too if it goes
-// into the log, as a part of a block: then the leader answers it.
+// CheckKnownInLog returns an error in RESP form if the program of some member does not know a command, or one of its
+// arguments. A read needs this check when it enters the log as part of a block.
 func (b *Backend) CheckKnownInLog(spec *commands.Spec, command []byte) error {
 	ctx := context.Background()
-	if spec.Declaration == nil { // even a node that tells nothing knows words
+	if spec.Declaration == nil { // do not wait: even a node that reports no commands knows words
 		ctx = b.noWait
 	}
 	for _, p := range b.Node.KnownElsewhere(ctx, spec.Name) {
@@ -98,8 +101,8 @@ func (b *Backend) CheckKnownInLog(spec *commands.Spec, command []byte) error {
 	return nil
 }
 
-// orUpgrading replaces the error of a typed command that this node does not know, or not with these arguments, if the
-// program of another member does: a client that is newer than this node may try again when it was upgraded.
+// orUpgrading replaces the error for a typed command that this node does not know, or not with these arguments, if the
+// program of another member knows it. The client is then newer than this node, and may try again after the upgrade.
 func (b *Backend) orUpgrading(command []byte, err error) error {
 	name, args, malformed := typed.Split(command)
 	spec := b.Commands[string(name)]

@@ -77,7 +77,7 @@ func New(cfg *config.Config, table commands.Table, databases int, logger *slog.L
 	return b
 }
 
-// Group returns a group by what clients call it: 0 is the first one. It is nil for a group that
+// Group returns a group by the id that clients use, where 0 also means the first group. It returns nil for a group that
 // does not run on this node.
 func (b *Backend) Group(id uint64) *node.Group {
 	if id == 0 || id == FirstGroup {
@@ -86,13 +86,12 @@ func (b *Backend) Group(id uint64) *node.Group {
 	return b.Node.Group(id)
 }
 
-// NoGroup is what a client is told whose group Group does not find.
+// NoGroup returns the error, in RESP form, for a group that does not run on this node.
 func NoGroup(id uint64) string {
 	return fmt.Sprintf("NOGROUP group %d does not run on this node; not applied", id)
 }
 
-// Start gives a command to the log or a query to the state machine. The payload's memory
-// passes on.
+// Start proposes a write or starts a linearizable read, and does not wait. The node takes ownership of payload.
 func Start(g *node.Group, payload []byte, kind commands.Kind) node.Call {
 	if kind == commands.Write {
 		return g.Go(payload)
@@ -100,6 +99,8 @@ func Start(g *node.Group, payload []byte, kind commands.Kind) node.Call {
 	return g.GoRead(payload, node.Linearizable)
 }
 
+// Ask proposes a write or reads linearizably, and waits for the answer. Unlike Start it waits for room, and repeats a
+// write that a change of leader has lost.
 func Ask(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
 	if kind == commands.Read {
 		return g.Read(ctx, command, node.Linearizable)
@@ -107,7 +108,7 @@ func Ask(ctx context.Context, g *node.Group, command []byte, kind commands.Kind)
 	return g.Propose(ctx, command)
 }
 
-// Execute has a group carry out a command that may enter the log.
+// Execute is Ask and Observe for an admitted command.
 func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
 	begun := time.Now()
 	r, err = Ask(ctx, g, command, spec.Kind)
@@ -115,8 +116,8 @@ func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, sp
 	return r, err
 }
 
-// Observe counts one command of a group, and logs a write that took long if this node does not lead the group. spec is nil for a
-// transaction.
+// Observe counts a finished command. It logs a slow write if another node leads the group; the leader logs its own
+// through Observer. spec is nil for a block.
 func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
 	b.Metrics.Observe(spec, kind, err, took)
 	if kind != commands.Write || !b.slow.IsSlow(took) {
@@ -139,8 +140,8 @@ func (b *Backend) LeaderHint(g *node.Group) string {
 	return b.ClientAddress(leader)
 }
 
-// ClientAddress returns the client address of a node, or "" for an unknown one. What the group
-// says of its members counts, and the configuration for what it does not say.
+// ClientAddress returns the client address of a member, or "" for an unknown one. The membership of the first group
+// takes precedence over the configuration.
 func (b *Backend) ClientAddress(id uint64) string {
 	if m, ok := b.First.Member(id); ok && m.Client != "" {
 		return m.Client
@@ -148,13 +149,13 @@ func (b *Backend) ClientAddress(id uint64) string {
 	return b.members[id].Client
 }
 
-// NodeCollector returns the metrics of the node, which is open, with those of some groups; nil = of all.
+// NodeCollector returns a collector for the node, whose log has to be open. groups selects groups; nil = all.
 func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {
 	return &metrics.NodeCollector{Node: b.EarlyNode(), Dir: b.Config.Node.Data, Certificates: b.TLS.Keeper, Groups: groups}
 }
 
-// CommandBytes is how large a command of words may be. A value of limits.command bytes fits, which is 1 MiB by default, with its
-// key, the name of the command and their lengths.
+// CommandBytes is how large a command of words may be: a value of limits.command bytes, plus room for its key, the name
+// of the command and their lengths.
 func CommandBytes(c *config.Config) int {
 	const besides, most = 4 << 10, 32 << 20
 	return int(min(c.Limits.Command+besides, most))

@@ -9,14 +9,13 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Failure is what a client is told when its command got no answer of the service. The table in
-// doc.go lists all of them for users.
+// Failure tells a client why its command got no answer from the service. docs/errors.md lists the failures for users.
 type Failure struct {
 	Status wire.Status
-	Text   string // of a RESP error; its first word names the kind
+	Text   string // in RESP form: the first word is the code
 }
 
-// certainFailures has the failures that are certain: nothing was applied.
+// certainFailures has the errors after which the command is certainly not applied.
 var certainFailures = [...]struct {
 	err error
 	Failure
@@ -57,7 +56,7 @@ func notMember() Failure {
 
 // failureOf translates an error of the node. address gives the client address of a node.
 func failureOf(err error, kind commands.Kind, address func(id uint64) string) Failure {
-	isUnknown := errors.Is(err, node.ErrUnknown) // stays so, whatever else the error tells
+	isUnknown := errors.Is(err, node.ErrUnknown) // takes precedence over any error that it wraps
 	for _, f := range certainFailures {
 		if !isUnknown && errors.Is(err, f.err) {
 			return f.Failure
@@ -77,7 +76,7 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 		fmt.Sprintf("UNKNOWN outcome unknown, it may have been applied or may yet be: %v", err)}
 }
 
-// Failure says what a client is told about err.
+// Failure translates an error of the node for a client.
 func (b *Backend) Failure(err error, kind commands.Kind) Failure {
 	return failureOf(err, kind, b.ClientAddress)
 }

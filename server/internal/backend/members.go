@@ -9,7 +9,9 @@ import (
 )
 
 // AskAdmin sends a GET request to the admin port of a member. onBehalfOf is the request that this one is made for, or nil.
-func (b *Backend) AskAdmin(ctx context.Context, id uint64, address, path string, onBehalfOf *http.Request) (*http.Response, error) {
+func (b *Backend) AskAdmin(ctx context.Context, id uint64, address, path string,
+	onBehalfOf *http.Request,
+) (*http.Response, error) {
 	scheme, transport := b.TLS.ToAdmin(id)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+address+path, nil)
 	if err != nil {

@@ -34,8 +34,8 @@ func (b *Backend) MarkStopping() { b.phase.CompareAndSwap(serving, stopping) }
 // IsOpen reports whether the server has finished opening. It stays true when the server stops.
 func (b *Backend) IsOpen() bool { return b.phase.Load() != starting }
 
-// Ready returns nil when clients are served well on this node, else why they are not. With only other than
-// 0 that is about one group alone.
+// Ready returns nil if this node serves clients, and otherwise the reason. If only is not 0, it checks that group
+// alone.
 func (b *Backend) Ready(only uint64) error {
 	if !b.IsOpen() {
 		return b.Recovery()
@@ -62,7 +62,7 @@ func (b *Backend) Ready(only uint64) error {
 	return b.checkOtherGroups()
 }
 
-// Recovery says how far a node is that has not opened yet.
+// Recovery describes the progress of a server that has not finished opening.
 func (b *Backend) Recovery() error {
 	n := b.EarlyNode()
 	if n == nil {
@@ -76,8 +76,9 @@ func (b *Backend) Recovery() error {
 	return errors.New("starting")
 }
 
-// checkOtherGroups looks for groups besides the first that this very node does not serve, and names one. Groups that
-// it has no part in do not count, nor those without a leader: one group without a majority would make every node unready.
+// checkOtherGroups returns an error that names a group, other than the first, which this node should serve and does
+// not. It ignores groups that the node is no member of, and groups without a leader: one group without a majority would
+// make every node unready.
 func (b *Backend) checkOtherGroups() (first error) {
 	unstarted := b.Node.Unstarted()
 	count := len(unstarted)
@@ -87,7 +88,7 @@ func (b *Backend) checkOtherGroups() (first error) {
 	}
 	for _, g := range b.Node.Groups() {
 		err := g.Ready()
-		if g == b.First || err == nil || isNotThisNodes(err) {
+		if g == b.First || err == nil || isExternal(err) {
 			continue
 		}
 		if count++; first == nil {
@@ -100,13 +101,13 @@ func (b *Backend) checkOtherGroups() (first error) {
 	return first
 }
 
-// notStarted is why a group that the cluster has does not serve on a node that could not start it.
+// notStarted is the error for a group of the cluster that this node could not start.
 func notStarted(group uint64, err error) error {
 	return fmt.Errorf("group %d could not be started: %w", group, err)
 }
 
-// isNotThisNodes reports whether a group does not serve for a reason that is not this node's.
-func isNotThisNodes(err error) bool {
+// isExternal reports whether the reason why a group does not serve lies outside of this node.
+func isExternal(err error) bool {
 	if errors.Is(err, node.ErrNewDisk) { // which may be ErrRefused too
 		return false
 	}

@@ -1,9 +1,9 @@
-// Package balance decides which member of a cluster should lead which group.
+// Package balance spreads the leaderships of the groups over the members of a cluster.
 //
-// Each member makes the plan for itself from what it knows, and carries out only what concerns it: it asks for the
-// leaderships that it should have, and never gives one away. So a member that is not ready, or is being drained, is given
-// nothing, without anybody having to know. Members that know the same make the same plan; where they do not, a leadership
-// moves once too often, and the next plan is made from what has come of it.
+// Each member makes its own [Plan] from what it knows, and its [Balancer] carries out only its own part: it requests
+// the leaderships that it should have, and never gives one away. So a member that is not ready, or is being drained,
+// gets none, and the others need not know why. Members with the same knowledge make the same plan. Where the plans
+// differ, a leadership moves once too often, and the next plan starts from the result.
 package balance
 
 import (
@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// Rank says how gladly a member leads.
+// Rank is the priority of a member as a leader.
 type Rank int
 
 // The ranks. A member leads only groups in which no reachable voter has a higher one.
@@ -28,7 +28,7 @@ type Group struct {
 	Voters []uint64
 }
 
-// Members says how gladly each member leads, and whether it can be reached now.
+// Members has the rank of each member, and says whether it is reachable now.
 type Members struct {
 	Rank map[uint64]Rank // of those that are not Normal
 	Up   func(id uint64) bool

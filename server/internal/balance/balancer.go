@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	Period       = 10 * time.Second // between two looks
-	balanceMoves = 200              // after one look
+	Period       = 10 * time.Second // between two plans
+	balanceMoves = 200              // at most, for one plan
 	balanceTime  = 3 * time.Second  // for one leadership
 	drainedFor   = 15 * time.Minute // a drained node asks for no leadership
 )
 
-// Balancer asks for leaderships that this node should have. What it does not ask for, nobody gives it.
+// Balancer requests the leaderships that this node should have. Leadership moves only on request.
 type Balancer struct {
 	backend     *backend.Backend
-	pausedUntil atomic.Int64 // until when it asks for nothing, in unix nanoseconds
+	pausedUntil atomic.Int64 // in unix nanoseconds
 	cancel      context.CancelFunc
 	ended       sync.WaitGroup
 }
@@ -57,11 +57,11 @@ func (b *Balancer) Stop() {
 	b.ended.Wait()
 }
 
-// Pause has the node ask for nothing for a while.
+// Pause stops the requests for a while, after an operator has drained the node.
 func (b *Balancer) Pause() { b.pausedUntil.Store(time.Now().Add(drainedFor).UnixNano()) }
 
-// rebalance asks for the leaderships that are this node's by the plan, one after the other, so that only one group at a time has
-// to wait for its new leader.
+// rebalance requests the leaderships that the plan gives this node. It moves one at a time, so that only one group
+// waits for its new leader.
 func (b *Balancer) rebalance(ctx context.Context) {
 	taken := 0
 	if b.backend.Node.DiskFull() { // it has just given its leaderships away
@@ -78,7 +78,7 @@ func (b *Balancer) rebalance(ctx context.Context) {
 		limited, cancel := context.WithTimeout(ctx, balanceTime)
 		err := g.Transfer(limited, move.To)
 		cancel()
-		if err != nil { // the next look finds out whether it is still wanted
+		if err != nil { // the next plan shows whether the move is still wanted
 			b.backend.Logger.Debug("leadership not taken over", "group", move.Group, "from", move.From, "error", err)
 			break
 		}

@@ -16,10 +16,12 @@ const AnonymousBytes = 16 << 10
 // LoginAttempts is after how many wrong passwords a connection is closed.
 const LoginAttempts = 5
 
-// shortTimeoutDefault is less than the time after which the usual libraries give up. The shortest is that of go-redis, 3 s.
+// shortTimeoutDefault is less than the time after which the usual Redis libraries give up. The shortest is that of
+// go-redis, 3 s.
 const shortTimeoutDefault = 2500 * time.Millisecond
 
-// ShortTimeout is after which time a client of the Redis protocol gets an answer.
+// ShortTimeout is the time for a login, and for any command of a Redis client. It is limits.request_timeout unless that
+// has its default, which is too long for Redis libraries.
 func ShortTimeout(limits *config.Limits) time.Duration {
 	if limits.RequestTimeout == config.Default().Limits.RequestTimeout {
 		return shortTimeoutDefault

@@ -14,12 +14,12 @@ import (
 	"github.com/connectraft/connect/server/internal/backend"
 )
 
-// memberSearch finds a member for the clients of a node that is a proxy. However many of them come at once, the other
-// nodes are asked once in a searchPeriod.
+// memberSearch finds a member for the clients of a proxy. However many clients arrive, it asks the other nodes at most
+// once in a searchPeriod.
 type memberSearch struct {
 	flight singleflight.Group
-	found  config.Member // by the last search; of the flight
-	at     time.Time     // likewise
+	found  config.Member // by the last search; guarded by flight
+	at     time.Time     // when that ended; guarded by flight
 }
 
 const (
@@ -66,10 +66,10 @@ func findMember(ctx context.Context, b *backend.Backend) config.Member {
 	return config.Member{}
 }
 
-// isMemberWithData asks a node whether it runs as a member of the cluster that this node was a member of: that
-// cluster knows this node with another data directory, and dials it. incarnation is that of the node that has dialled
-// under the member's id. Any address in the configuration may be that of another cluster with the same id, so the node
-// that answers must have this incarnation, and confirm its client address.
+// isMemberWithData asks a node whether it is a running member of the cluster that this node belonged to: that cluster
+// knows this node with another data directory, and dials it. incarnation is that of the node that has dialled under the
+// member's id. An address in the configuration may belong to another cluster with the same id, so the node that answers
+// must have this incarnation and confirm its client address.
 func isMemberWithData(ctx context.Context, b *backend.Backend, m config.Member, incarnation uint64) bool {
 	response, err := b.AskAdmin(ctx, m.ID, admin.Dialable(m.Admin, m.Peer), "/v1/status?group=1", nil)
 	if err != nil {

@@ -32,7 +32,7 @@ type Client struct {
 	ID   int64          // counts the connections of the port, from 1
 }
 
-// Port accepts clients and has one goroutine serve each.
+// Port accepts clients and serves each on a goroutine of its own.
 type Port struct {
 	backend       *backend.Backend
 	binary, redis Protocol
@@ -40,8 +40,8 @@ type Port struct {
 	Limit         int
 	served        sync.WaitGroup // the accepting goroutine and one for each connection
 
-	stop  chan struct{}   // closed by drain
-	ended context.Context // until close
+	stop  chan struct{}   // closed by Drain
+	ended context.Context // ends with Close
 	end   context.CancelFunc
 
 	// See proxy.go. proxied has a token for each client that a member serves.
@@ -53,7 +53,7 @@ type Port struct {
 	mu struct {
 		sync.Mutex
 		connections map[net.Conn]struct{}
-		accepted    int64 // over the life of the server; numbers the connections
+		accepted    int64 // since the start; numbers the connections
 		stopping    bool  // no connection is added any more
 	}
 }
@@ -85,8 +85,8 @@ const (
 	acceptPauseMax = time.Second
 )
 
-// accept runs until the listener is closed. Other errors pass by themselves, such as too many open
-// files: they make it pause, longer each time.
+// accept runs until the listener is closed. Other errors, such as too many open files, are temporary: it pauses, longer
+// each time.
 func (p *Port) accept() {
 	pause := acceptPauseMin
 	for {
@@ -112,7 +112,7 @@ func (p *Port) accept() {
 	}
 }
 
-// add takes a connection in, unless there are too many or the server stops.
+// add registers a connection, unless there are too many or the server is stopping.
 func (p *Port) add(conn net.Conn) (id int64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -132,7 +132,7 @@ func (p *Port) remove(conn net.Conn) {
 	p.backend.Metrics.Connections.Dec()
 }
 
-// Connections returns how many connections are open, and how many there were.
+// Connections returns how many connections are open, and how many were accepted in all.
 func (p *Port) Connections() (open int, accepted int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -142,7 +142,7 @@ func (p *Port) Connections() (open int, accepted int64) {
 // Addr returns the address of the listener.
 func (p *Port) Addr() net.Addr { return p.listener.Addr() }
 
-// Number returns that of the listener, 0 if it has none.
+// Number returns the TCP port of the listener, 0 if it has none.
 func (p *Port) Number() int {
 	if a, ok := p.listener.Addr().(*net.TCPAddr); ok {
 		return a.Port
@@ -150,8 +150,8 @@ func (p *Port) Number() int {
 	return 0
 }
 
-// turnAway says why in the words of Redis. The socket's buffer is empty, so the write does not
-// wait; whether it arrives does not matter.
+// turnAway refuses a connection with the error text of Redis. The socket's buffer is empty, so the write does not
+// block; the text may get lost.
 func (p *Port) turnAway(conn net.Conn) {
 	p.backend.Metrics.TurnedAway.Inc()
 	if c := p.backend.TLS.Clients; c == guard.TLSOff || c == guard.TLSOptional {
@@ -160,7 +160,7 @@ func (p *Port) turnAway(conn net.Conn) {
 	_ = conn.Close()
 }
 
-// serve finds out which protocol the client speaks and speaks it.
+// serve finds out which protocol a client speaks, and hands the connection to it.
 func (p *Port) serve(tcp net.Conn, id int64) {
 	defer p.remove(tcp)
 	defer func() { _ = tcp.Close() }()

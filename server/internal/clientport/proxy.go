@@ -13,21 +13,23 @@ import (
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
-// A member that has lost its log has nothing to serve until the first group has admitted its new one. The others have
-// everything, so meanwhile it is a proxy: it connects its clients to one of them.
+// A member that has lost its log cannot serve until the first group has admitted its new log. Meanwhile it is a proxy:
+// it connects its clients to another member.
 //
-// No connection goes in a circle. A proxy only connects to nodes that take part in the first group. Such a node can only
-// become a proxy by losing its own log, and the restart that this takes ends its connections.
+// Connections cannot form a cycle. A proxy connects only to nodes that take part in the first group. Such a node
+// becomes a proxy only by losing its log, which takes a restart, and the restart ends its connections.
 //
-// A node that has a whole log and is refused is no proxy. The others may belong to another cluster of the same name, and
-// its clients must not write there. For the same reason a proxy only connects to members that dial it: an empty node
-// that merely has a member's id, and a member's address in its file, is not the machine that the cluster means.
+// A node that has a complete log and is refused is no proxy: the other nodes may belong to another cluster of the same
+// name, and its clients must not write there. For the same reason a proxy connects only to members that dial it. An
+// empty node that merely has a member's id, and a member's address in its file, is not the machine that the cluster
+// means.
 
 // memberTime is how long a member has to answer, and to accept a connection.
 const memberTime = time.Second
 
-// DialMember returns a connection to a member that can serve a client of this node, for proxy. It is nil unless
-// this node is refused and has no log that counts, and when no member runs: then the client is answered here.
+// DialMember returns a connection to a member that can serve a client of this node; pass it to Proxy or CancelProxy. It
+// returns nil, and the client is served here, unless this node is refused and has lost its log. It also returns nil if
+// no member is reached, or too many clients are proxied.
 func (p *Port) DialMember() net.Conn {
 	group := p.backend.First
 	if err := group.Ready(); !errors.Is(err, node.ErrRefused) || !errors.Is(err, node.ErrNewDisk) && group.Status().LastIndex > 0 {
@@ -51,24 +53,24 @@ func (p *Port) DialMember() net.Conn {
 	return nil
 }
 
-// CancelProxy ends a connection that proxy does not get.
+// CancelProxy closes a connection from DialMember that is not passed to Proxy.
 func (p *Port) CancelProxy(member net.Conn) {
 	_ = member.Close()
 	<-p.proxied
 }
 
-// Proxy copies between a client and a member until both have ended: first what the buffer holds, then what comes
-// from requests, which reads from the client. A side that has sent everything can still receive.
+// Proxy copies between a client and a member until both have ended. It sends the member first the contents of in, then
+// what requests reads from the client. A side that has finished sending can still receive.
 func (p *Port) Proxy(client, member net.Conn, in *socket.Buffer, requests io.Reader) {
 	defer func() { <-p.proxied }()
 	defer func() { _ = member.Close() }()
 	defer context.AfterFunc(p.ended, func() { _ = member.Close() })()
-	// The member reads no more while it works on a request, which may take the time of one.
+	// The member may stop reading while it works on a request, for up to the request timeout.
 	due := func() time.Time { return time.Now().Add(2 * p.backend.Config.Limits.RequestTimeout) }
 	_ = p.ReadUntil(client, time.Time{})
 	out := socket.NewBuffer(p.backend.Memory)
 	defer out.Release()
-	var asked atomic.Bool // the client sends no more, so the member has to go on answering, or end
+	var asked atomic.Bool // the client has finished sending, so the member's answers get a deadline
 	var answering sync.WaitGroup
 	answering.Go(func() {
 		relay(client, member, out, func() {
@@ -77,7 +79,7 @@ func (p *Port) Proxy(client, member net.Conn, in *socket.Buffer, requests io.Rea
 				_ = member.SetReadDeadline(due())
 			}
 		})
-		_ = p.ReadUntil(client, time.Now().Add(lingerTime)) // as in respConn.linger
+		_ = p.ReadUntil(client, time.Now().Add(lingerTime)) // as in Linger
 	})
 	relay(member, requests, in, func() { _ = member.SetWriteDeadline(due()) })
 	asked.Store(true)
@@ -85,8 +87,8 @@ func (p *Port) Proxy(client, member net.Conn, in *socket.Buffer, requests io.Rea
 	answering.Wait()
 }
 
-// relay writes to dst what the buffer holds and what comes from src, until one of them ends. before is called before
-// each write.
+// relay writes the contents of in and then all of src to dst, until either side ends. It calls before ahead of each
+// write.
 func relay(dst net.Conn, src io.Reader, in *socket.Buffer, before func()) {
 	for err := error(nil); err == nil; err = in.Fill(src) {
 		before()

@@ -5,21 +5,22 @@ import (
 	"time"
 )
 
-// A process may stand still for a while: it is stopped, its machine is suspended, or others take all of the processor. What
-// clients send meanwhile waits in their connections. When it is read at last they may have given it up, closed the connection,
-// and sent it to another node. So for some time afterwards writes of a client that has left are not carried out. A read does no
-// harm, and a client that has ended its side only may wait for the answer.
+// A process may stall: it is stopped, its machine is suspended, or it gets no processor time. Meanwhile the commands of
+// clients wait in their sockets. By the time they are read, a client may have given up, closed the connection and sent
+// its command to another node. So for some time after a stall, package redis refuses the writes of a client that has
+// closed its side. It still answers reads: they are harmless, and a client that has half-closed may want the answer.
 
 const (
 	beatPeriod     = 100 * time.Millisecond
-	stallMin       = 500 * time.Millisecond // without a beat
-	stallAftermath = 10 * time.Second       // for which the server looks whether clients are there
+	stallMin       = 500 * time.Millisecond // without a beat is a stall
+	stallAftermath = 10 * time.Second       // for which a stall counts as recent
 )
 
-// stallDetector notices that the process stood still. It goes by the clock that moves on while a machine is suspended.
+// stallDetector notices that the process stalled. It uses the wall clock, which keeps running while the machine is
+// suspended.
 type stallDetector struct {
-	last  atomic.Int64 // in unix nanoseconds
-	until atomic.Int64 // clients may have left
+	last  atomic.Int64 // the last beat, in unix nanoseconds
+	until atomic.Int64 // the end of the aftermath, in unix nanoseconds
 }
 
 func (b *stallDetector) run(stop <-chan struct{}) {
@@ -46,7 +47,7 @@ func (b *stallDetector) missed(now time.Time) bool {
 	return last != 0 && now.UnixNano()-last > int64(stallMin)
 }
 
-// recentlyStalled reports whether the process stood still a short while ago. It may run before the next beat does.
+// recentlyStalled also notices a stall that has just ended, before the next beat has run.
 func (b *stallDetector) recentlyStalled(now time.Time) bool {
 	return now.UnixNano() < b.until.Load() || b.missed(now)
 }

@@ -25,7 +25,7 @@ func (p *Port) Drain(ctx context.Context) {
 		_ = conn.SetReadDeadline(time.Now())
 	}
 	done := make(chan struct{})
-	go func() { // ends when close has ended the last connection
+	go func() { // ends at the latest when Close has ended the last connection
 		p.served.Wait()
 		close(done)
 	}()
@@ -35,7 +35,7 @@ func (p *Port) Drain(ctx context.Context) {
 	}
 }
 
-// Close ends the connections that are left and waits for their goroutines; drain was called.
+// Close ends the remaining connections and waits for their goroutines. Call Drain first.
 func (p *Port) Close() {
 	p.end()
 	for _, conn := range p.openConnections() {
@@ -53,7 +53,7 @@ func (p *Port) openConnections() []net.Conn {
 // Stopping is closed when Drain is called.
 func (p *Port) Stopping() <-chan struct{} { return p.stop }
 
-// IsStopping reports whether drain was called.
+// IsStopping reports whether Drain was called.
 func (p *Port) IsStopping() bool {
 	select {
 	case <-p.stop:
@@ -63,15 +63,16 @@ func (p *Port) IsStopping() bool {
 	}
 }
 
-// LastDeadline returns when a server that stops now ends reading requests.
+// LastDeadline returns the read deadline for the requests that are in transit when the server stops.
 func (p *Port) LastDeadline() time.Time {
 	return time.Now().Add(socket.LastRequestsTime)
 }
 
-// ReadUntil sets the read deadline of a client; zero = none. Once the server is stopping, only lastRequests and serve read on.
+// ReadUntil sets the read deadline of a client; zero = none. Once the server is stopping the deadline is now, and only
+// a caller that sets LastDeadline reads on.
 func (p *Port) ReadUntil(conn net.Conn, deadline time.Time) error {
 	err := conn.SetReadDeadline(deadline)
-	if p.IsStopping() { // the deadline of drain may have been set before this one
+	if p.IsStopping() { // do not undo the deadline that Drain has set
 		err = conn.SetReadDeadline(time.Now())
 	}
 	return err

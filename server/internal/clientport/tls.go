@@ -15,14 +15,14 @@ import (
 // handshakeTime is how long a client may take for the handshake of TLS.
 const handshakeTime = 10 * time.Second
 
-// handshake returns what a client is served on: the connection itself, or TLS over it. It runs on the goroutine of the
-// connection. What goes wrong is told to the client, as far as it can be.
+// handshake returns the connection to serve a client on: conn itself, or TLS over it. It runs on the goroutine of the
+// connection, and tells the client about a failure if it can.
 func (p *Port) handshake(conn net.Conn) (net.Conn, error) {
 	s := p.backend.TLS
 	if s.Clients == guard.TLSOff {
 		return conn, nil
 	}
-	if s.Clients != guard.TLSOptional { // else the client may be silent, as without TLS
+	if s.Clients != guard.TLSOptional { // with optional TLS a client may stay silent, as without TLS
 		if err := p.ReadUntil(conn, time.Now().Add(handshakeTime)); err != nil {
 			return nil, err
 		}
@@ -36,7 +36,7 @@ func (p *Port) handshake(conn net.Conn) (net.Conn, error) {
 		if s.Clients == guard.TLSOptional {
 			return begun, nil
 		}
-		_, _ = conn.Write([]byte("-ERR this port speaks TLS only\r\n")) // nothing was written before, so it does not wait
+		_, _ = conn.Write([]byte("-ERR this port speaks TLS only\r\n")) // the first write does not block
 		p.Linger(conn)
 		return nil, errNoTLS
 	}

@@ -1,6 +1,7 @@
 package commands
 
-// What the nodes tell each other about the kinds of commands that their programs know. No command has such a name.
+// Features are kinds of log entries that older programs cannot apply. Nodes report them to each other along with their
+// commands, under names that no command can have.
 const (
 	TickFeature    = ""
 	SettingFeature = " setting" // words with a setting of package wire
@@ -8,11 +9,12 @@ const (
 	BlockFeature   = " block"   // those of package block
 )
 
-// laterForm stands for the words of a command that is marked as later.
+// laterForm is the form of a command of words that is marked as later.
 const laterForm = "words"
 
-// Forms is what the other nodes are told about the commands of the service: the shape of the arguments of each that is
-// typed, and nothing more of one that gets words. A later one has a form, since nodes that tell nothing do not know it.
+// Forms returns what this node reports to the others about its commands: the shape of the arguments for a typed
+// command, and "" for a command of words. A later command has a form too, so that a node that reports nothing counts as
+// not knowing it.
 func (t Table) Forms() map[string]string {
 	forms := map[string]string{TickFeature: "1", SettingFeature: "1", TextFeature: "1", BlockFeature: "1"}
 	for name, spec := range t {

@@ -14,14 +14,15 @@ import (
 // NoDatabase is the error for a database that the service does not have.
 const NoDatabase = "ERR DB index is out of range"
 
-// The two texts are those of Redis, which client libraries know. EchoBytes bounds what of a
-// client's own words comes back to it.
+// EchoBytes bounds how much of a client's own words an error repeats.
 const EchoBytes = 128
 
+// WrongArity returns the error text of Redis, which client libraries know.
 func WrongArity(name string) string {
 	return "ERR wrong number of arguments for '" + name + "' command"
 }
 
+// WrongArity adds the usage of a typed command to the error text of Redis.
 func (s *Spec) WrongArity() string {
 	if s.Declaration == nil {
 		return WrongArity(s.Name)
@@ -29,6 +30,7 @@ func (s *Spec) WrongArity() string {
 	return WrongArity(s.Name) + ", want: " + s.Declaration.Usage()
 }
 
+// Unknown returns the error text of Redis for an unknown command.
 func Unknown(name []byte, args [][]byte) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "ERR unknown command '%s', with args beginning with: ",
@@ -46,8 +48,8 @@ func AppendError(dst []byte, err error) []byte {
 	return resp.AppendError(dst, ErrorText(err))
 }
 
-// ErrorText returns an error with its kind in front. One that does not tell it, by its code or by a first word in
-// capitals, as Redis names them, gets the general one: ERR.
+// ErrorText returns an error of the service in RESP form. The code is that of a statemachine.Error, or the first word
+// of the text if that is in capitals, or else ERR.
 func ErrorText(err error) string {
 	text := err.Error()
 	if e, ok := errors.AsType[*statemachine.Error](err); ok {
@@ -60,7 +62,7 @@ func ErrorText(err error) string {
 	return text
 }
 
-// RefusalText is the RESP form of an error that kept a command from entering the log.
+// RefusalText returns an error in the arguments of a typed command in RESP form.
 func RefusalText(err error) string {
 	if e, ok := errors.AsType[*statemachine.Error](err); ok {
 		return e.Code() + " " + err.Error()

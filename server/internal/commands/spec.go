@@ -71,7 +71,7 @@ type KeyPositions struct{ First, Last, Step int }
 // Doc is what COMMAND DOCS shows of a command.
 type Doc struct{ Syntax, Summary string }
 
-// typedSpec declares a typed command for those who send words.
+// typedSpec describes a typed command, with the arity that it has when it is called with words.
 func typedSpec(d *typed.Declaration) *Spec {
 	spec := &Spec{Name: d.Name, Declaration: d, Kind: Write, IsQuick: new(atomic.Bool)}
 	if d.IsRead {
@@ -86,7 +86,7 @@ func typedSpec(d *typed.Declaration) *Spec {
 	return spec
 }
 
-// forWords returns what a client calls with so many words.
+// forWords returns the command that a call with so many words reaches: s, or its extension.
 func (s *Spec) forWords(words int) *Spec {
 	if s.Extension != nil && s.Extension.Accepts(words) {
 		return s.Extension
@@ -94,7 +94,7 @@ func (s *Spec) forWords(words int) *Spec {
 	return s
 }
 
-// Accepts reports whether the arity takes a command of so many words.
+// Accepts reports whether the arity allows a call with so many words.
 func (s *Spec) Accepts(words int) bool {
 	if s.Declaration != nil && words-1 > s.maxArgs {
 		return false

@@ -71,8 +71,8 @@ func (t Table) extend(spec *Spec) error {
 	return nil
 }
 
-// Find returns what a client calls by that name, in any case, with so many words, or nil. It allocates only when the
-// client writes the name in upper case and it is longer than names usually are.
+// Find returns the command that a client calls by that name, in any case, with so many words, or nil. It allocates only
+// for a name of more than 32 bytes that is not found as it is.
 func (t Table) Find(name []byte, words int) *Spec {
 	spec := t[string(name)]
 	if spec == nil {
@@ -85,6 +85,7 @@ func (t Table) Find(name []byte, words int) *Spec {
 	return spec.forWords(words)
 }
 
+// AppendLower appends a name with its ASCII letters in lower case.
 func AppendLower(dst, name []byte) []byte {
 	for _, b := range name {
 		if 'A' <= b && b <= 'Z' {
@@ -95,7 +96,7 @@ func AppendLower(dst, name []byte) []byte {
 	return dst
 }
 
-// Parse decodes a command that is declared, with an arity that it accepts.
+// Parse decodes a command of words, and checks that it is declared and has the right arity.
 func (t Table) Parse(src []byte) (Words, *Spec, error) {
 	setting, name, args, err := wire.ParseCommand(src)
 	if err != nil {
@@ -111,9 +112,9 @@ func (t Table) Parse(src []byte) (Words, *Spec, error) {
 	return Words{Name: spec.Name, Args: args, Setting: setting}, spec, nil
 }
 
-// Admitted is a command that may enter the log, or a read that may reach the state machine.
+// Admitted is a checked command: a write that may enter the log, or a read that may reach the state machine.
 type Admitted struct {
-	Command []byte // in the form of the log
+	Command []byte // encoded for the log
 	Spec    *Spec
 	asWords bool // it came as words, so its sender wants the answer in RESP
 }

@@ -24,12 +24,12 @@ import (
 )
 
 const (
-	queuesMax         = 16       // lines of requests of which groups have their own; see connection
+	queuesMax         = 16       // per connection; groups that come later share theirs
 	queueLength       = 1024     // requests of one queue that are started and not answered
-	sessionChangesMax = 128      // that are opened or closed at a time
+	sessionChangesMax = 128      // sessions that are being opened or closed at a time
 	repliesMax        = 64       // replies that wait for the writer
 	writeBytes        = 64 << 10 // replies are collected up to this size into one write
-	skipBytesMax      = 64 << 20 // a frame beyond the limit is refused up to this size; a larger one is no frame
+	skipBytesMax      = 64 << 20 // an oversized frame is skipped up to this size; a larger one is a protocol error
 )
 
 // Protocol serves the binary protocol for one server.
@@ -43,50 +43,50 @@ func New(b *backend.Backend) *Protocol { return &Protocol{b} }
 // Serve answers a client until it leaves, breaks the protocol, or the server stops.
 func (p *Protocol) Serve(client clientport.Client) { newConnection(p.backend, client).serve() }
 
-// connection serves one connection of the binary protocol. Its own goroutine reads requests and
-// starts them. They stand in lines, by group and by what they wait for, and one goroutine for each
-// line that is in use waits for its requests in the order in which they were started: a slow read
-// does not hold up the replies to writes, nor one group those of another. One goroutine writes.
-// When a line is full the reader stops reading, which is how a client is slowed down.
+// connection serves one client. Its own goroutine reads requests, starts them, and puts them in queues by group and
+// kind. One goroutine for each queue waits for the answers in the order of the requests, so a slow read does not delay
+// the replies to writes, nor one group those of another. One goroutine writes all replies.
+//
+// When a queue is full the reader stops reading, which slows the client down.
 type connection struct {
 	backend    *backend.Backend
 	port       *clientport.Port
 	conn       net.Conn
 	in         *bufio.Reader
-	queues     map[queueKey]chan *pendingCall // the reader's; of callPool
+	queues     map[queueKey]chan *pendingCall // used by the reader only; the calls come from callPool
 	waiters    sync.WaitGroup                 // one for each queue
 	replies    chan outgoing
-	unanswered atomic.Int64 // requests in the lines
+	unanswered atomic.Int64 // requests in the queues
 	readBudget readBudget
-	mayProxy   atomic.Bool // as in respConn
-	member     net.Conn    // takes the connection over; nil = none does
+	mayProxy   atomic.Bool // check before the next request whether another member has to serve the client
+	member     net.Conn    // that takes the connection over; nil = none
 	login      loginState
 	// hasLastDeadline: the server is stopping, and lastRequestsReader has set the last read deadline.
 	hasLastDeadline bool
 }
 
-// outgoing is a reply on its way, with the room that it gives back once it is written.
+// outgoing is a reply that waits for the writer. The writer releases its share of the read budget.
 type outgoing struct {
 	wire.Frame
 	reserved int64
 }
 
-// pendingCall is one request on its way.
+// pendingCall is a request that waits for its answer.
 type pendingCall struct {
 	commands.Admitted // of a command of the service
 	id                uint64
 	group             *node.Group
 	kind              commands.Kind
-	call              node.Call   // of a command of the service, which was started
-	session           *wire.Frame // opens or closes a session, when its turn comes; nil = it is a command
+	call              node.Call   // of a command
+	session           *wire.Frame // a request to open or close a session; nil = a command
 	started           time.Time
-	reserved          int64 // of a read, for its answer
+	reserved          int64 // of the read budget
 }
 
-// callPool has the memory of calls that have ended. A line is long, and most have few calls: they are not a part of it.
+// callPool recycles calls. The queues hold pointers, because a queue is long and usually almost empty.
 var callPool = sync.Pool{New: func() any { return new(pendingCall) }}
 
-// newConnection makes a connection of which the bytes first were read already.
+// newConnection makes a connection that first reads the bytes that the port has read already.
 func newConnection(b *backend.Backend, client clientport.Client) *connection {
 	c := &connection{
 		backend: b,
@@ -137,7 +137,7 @@ func (c *connection) readRequests() error {
 		if c.mayProxy.Load() {
 			c.mayProxy.Store(false)
 			if c.member = c.port.DialMember(); c.member != nil {
-				if c.login.grant.User() != "" { // the member does not know: the client has to connect again
+				if c.login.grant.User() != "" { // the member does not know the login, so the client has to reconnect
 					c.port.CancelProxy(c.member)
 					c.member = nil
 				}
@@ -167,8 +167,8 @@ func (c *connection) readRequests() error {
 	}
 }
 
-// readFrame reads the next request. A large one has the time of a request to arrive, because others may
-// wait for the memory that it takes.
+// readFrame reads the next request. A large frame has to arrive within the request timeout, because it holds memory
+// that other clients need.
 func (c *connection) readFrame(limit int) (wire.Frame, error) {
 	header, err := c.in.Peek(wire.LengthBytes)
 	if err != nil {
@@ -189,7 +189,7 @@ func (c *connection) readFrame(limit int) (wire.Frame, error) {
 	return f, c.readUntil(time.Time{})
 }
 
-// startRequest starts one request, or says why not.
+// startRequest checks a request, starts it and queues it. It returns wire.OK, or the status and text of a refusal.
 func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 	if status, text := c.checkLogin(&f); status != wire.OK {
 		return status, text
@@ -221,7 +221,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 		if err := c.permit(commands.Write, "session"); err != nil {
 			return wire.Refused, err.Error()
 		}
-		session := f // of its own, so that a command's frame stays where it is
+		session := f // a copy, so that f does not escape to the heap for commands
 		kind, call.session = queueSessions, &session
 	case wire.Read:
 		if isLocalRead(f) && group.StandsStill() {
@@ -263,7 +263,7 @@ func needsLeader(f wire.Frame) bool {
 	return f.Kind != wire.Read || f.Level != wire.AtLeast && f.Level != wire.Stale
 }
 
-// start gives a command to the log or a query to the state machine.
+// start proposes a write or starts a read, and does not wait. On a follower the node forwards the write to the leader.
 func start(g *node.Group, f wire.Frame) node.Call {
 	switch {
 	case f.Kind == wire.Read:
@@ -274,21 +274,21 @@ func start(g *node.Group, f wire.Frame) node.Call {
 	return g.Go(f.Payload)
 }
 
-// queueKey names a line: one kind of requests of a group.
+// queueKey names the queue for one kind of requests to a group.
 type queueKey struct {
-	group uint64 // 0 = all that have no queue of their own
+	group uint64 // 0 = all groups without a queue of their own
 	kind  int
 }
 
 const (
 	queueWrites     = 0
 	queueSessions   = 1
-	queueLocalReads = 2 // reads of what this node has already
-	queueReads      = 3 // other reads, and the level
+	queueLocalReads = 2 // reads that this node can answer at once
+	queueReads      = 3 // other reads; the read level is added
 )
 
-// queue returns the line of a kind of requests of a group. The first one takes it into use. When there are
-// many lines, the groups that come later share theirs.
+// queue returns the queue for a kind of requests to a group, and starts its goroutine on first use. Beyond queuesMax,
+// new groups share their queues.
 func (c *connection) queue(group uint64, kind int) chan<- *pendingCall {
 	key := queueKey{max(group, 1), kind}
 	queue := c.queues[key]
@@ -308,8 +308,8 @@ func (c *connection) queue(group uint64, kind int) chan<- *pendingCall {
 	return queue
 }
 
-// awaitAnswers answers the calls of one line in the order in which they were started. Calls that were
-// started at about the same time share a context, because one costs as much as the rest of a call.
+// awaitAnswers waits for the calls of one queue in order, and passes the replies to the writer. Calls that started at
+// about the same time share a context, because a context costs as much as the rest of a call.
 func (c *connection) awaitAnswers(calls <-chan *pendingCall) {
 	timeout := c.backend.Config.Limits.RequestTimeout
 	ctx, cancel := context.WithCancel(context.Background())
@@ -334,6 +334,7 @@ func (c *connection) awaitAnswers(calls <-chan *pendingCall) {
 	cancel()
 }
 
+// reply makes the frame for the outcome of a call.
 func (c *connection) reply(call pendingCall, result node.Result, err error) wire.Frame {
 	f := wire.Frame{ID: call.id, Kind: wire.Reply, Index: result.Index, Payload: result.Answer,
 		Leader: c.backend.LeaderHint(call.group)}
@@ -349,8 +350,8 @@ func (c *connection) reply(call pendingCall, result node.Result, err error) wire
 	return f
 }
 
-// writeReplies sends replies, all that wait with one write. After an error it only takes them, so that
-// no caller waits for it, and the reader finds the connection closed.
+// writeReplies sends the replies, all that are waiting in one write. After an error it closes the connection, which
+// stops the reader, and discards further replies so that their senders do not block.
 func (c *connection) writeReplies() {
 	var out []byte
 	var failed bool
@@ -379,8 +380,7 @@ func (c *connection) writeReplies() {
 	}
 }
 
-// protocolFault returns err if it is the fault of what the client sent, and nil for a connection
-// that just ended.
+// protocolFault returns err if the client broke the protocol, and nil if the connection just ended.
 func protocolFault(err error) error {
 	_, isSize := errors.AsType[*wire.SizeError](err)
 	for _, fault := range []error{wire.ErrPreamble, wire.ErrChecksum, wire.ErrFrame} {

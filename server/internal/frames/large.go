@@ -2,15 +2,15 @@ package frames
 
 import "github.com/connectraft/connect/internal/protocol/wire"
 
-// Kinds of frames that were read and not kept: they are larger than the limit, or than the memory that there
-// is at the moment. No frame that is read has them.
+// These kinds mark a frame that was skipped, because it exceeds the limit or the memory that is free. No frame on the
+// wire has them.
 const (
 	frameTooLarge wire.Kind = 0
 	frameNoMemory wire.Kind = 255
 )
 
-// readLarge takes memory for a frame out of the budget that all connections share, until the frame is
-// there. One that cannot be taken is skipped: it concerns none of the other requests of the connection.
+// readLarge reads a frame with memory from the budget of all clients, which it holds until the frame has arrived. A
+// frame that does not fit is skipped, and the other requests of the connection go on.
 func (c *connection) readLarge(length int64, limit int) (f wire.Frame, err error) {
 	memory := c.backend.Memory
 	switch {

@@ -8,12 +8,12 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// isLocalRead reports whether a read asks for the state of this very node, and no other one can answer for it.
+// isLocalRead reports whether a read is answered from the state of this node without asking the leader.
 func isLocalRead(f wire.Frame) bool {
 	return f.Level == wire.AtLeast || f.Level == wire.Stale && f.Bound == 0
 }
 
-// readLevel says a level of the protocol in the node's terms.
+// readLevel converts a read level of the protocol to that of the node.
 func readLevel(level wire.Level, bound uint64) node.ReadLevel {
 	switch level {
 	case wire.Lease:

@@ -11,14 +11,14 @@ import (
 	"github.com/connectraft/connect/server/internal/metrics"
 )
 
-// loginState is who the client of a connection of the binary protocol is.
+// loginState says who the client is.
 type loginState struct {
 	grant    access.Grant
 	attempts int   // with a wrong password
-	failed   error // why the last one was refused; nil = it was not, or there was none
+	failed   error // why the last login was refused; nil = it succeeded, or there was none
 }
 
-// logIn answers a login. It reports false if the connection has tried too often.
+// logIn answers a login. It reports false after too many wrong passwords.
 func (c *connection) logIn(f wire.Frame) bool {
 	l := &c.login
 	user, password, ok := wire.ParseLogin(f.Payload)
@@ -49,8 +49,8 @@ func loginStatus(err error) wire.Status {
 	return wire.Refused
 }
 
-// checkLogin returns why a client that has to log in first may not send a request. What it sends after a login that was
-// refused, without waiting for the answer, is refused for the same reason.
+// checkLogin refuses a request if the client has to log in first. Requests that follow a refused login get the error of
+// that login: clients send them without waiting for its reply.
 func (c *connection) checkLogin(f *wire.Frame) (wire.Status, string) {
 	switch failed := c.login.failed; {
 	case c.backend.Guard.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
@@ -62,12 +62,12 @@ func (c *connection) checkLogin(f *wire.Frame) (wire.Status, string) {
 	return wire.Refused, guard.ErrNoAuth.Error()
 }
 
-// permit returns why the client must not use a command, in the form of RESP.
+// permit returns an error in RESP form if the client's role does not allow a command.
 func (c *connection) permit(kind commands.Kind, command string) error {
 	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
 }
 
-// sizeLimit bounds the frames of a client that has not logged in.
+// sizeLimit returns how large the next frame may be: less than most until the client has logged in.
 func (c *connection) sizeLimit(most int) int {
 	if c.backend.Guard.Role(&c.login.grant) == access.None {
 		return min(most, clientport.AnonymousBytes)

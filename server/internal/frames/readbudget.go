@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// readBudget bounds the answers to reads that one connection has in memory: a read of a few bytes may
-// have an answer of a MiB, and the client may take none. How large an answer will be is not known, so a
-// read takes as much room as the answers before it suggest. Only one goroutine takes room.
+// readBudget bounds the memory for the answers to the reads of one connection: a read of a few bytes may have an answer
+// of a MiB, and the client may not read it. The size of an answer is not known in advance, so a read reserves as much
+// as the previous answers suggest. Only one goroutine reserves.
 //
-// A read may also wait for an index or a leader. It must not hold up the other requests, which may be what it
-// waits for.
+// A read may block on an index or a leader. Its reservation is then waived, because the read may be waiting for a
+// request that comes after it.
 type readBudget struct {
 	used     atomic.Int64
-	waived   int64         // of used, by reads that wait for something else
-	answered atomic.Int64  // of used, by reads whose answers wait for the client
+	waived   int64         // part of used: reads that are blocked
+	answered atomic.Int64  // part of used: answers that wait for the client
 	expected atomic.Int64  // size of the next answer
-	freed    chan struct{} // holds a token when size was given back
+	freed    chan struct{} // holds a token after a release
 }
 
 const (
@@ -24,7 +24,7 @@ const (
 	firstReads  = 16      // that fit before the size of any answer is known
 )
 
-// answerBytesMin lets a full line of reads with small answers be under way.
+// answerBytesMin is the least that a read reserves. A full queue of such reads fits the budget.
 const answerBytesMin = budgetBytes / queueLength
 
 func (r *readBudget) init() {
@@ -32,11 +32,10 @@ func (r *readBudget) init() {
 	r.expected.Store(budgetBytes / firstReads)
 }
 
-// blockedAfter is how long nothing becomes of the reads in the room before they are taken to wait for
-// something else.
+// blockedAfter is how long reserve waits without progress before it treats the reads in flight as blocked.
 const blockedAfter = 20 * time.Millisecond
 
-// reserve waits for the room of one read. One always fits.
+// reserve waits until the budget allows one more read, and returns its share. A single read always fits.
 func (r *readBudget) reserve() (size int64) {
 	for {
 		size = r.expected.Load()
@@ -56,7 +55,7 @@ func (r *readBudget) reserve() (size int64) {
 	}
 }
 
-// release gives back the room of reads whose answers are written.
+// release returns the share of reads whose answers are written.
 func (r *readBudget) release(size int64) {
 	if size == 0 {
 		return
@@ -69,8 +68,8 @@ func (r *readBudget) release(size int64) {
 	}
 }
 
-// recordAnswer notes the size of an answer, to a read with so much room. After a large one the next ones count as
-// less only by and by.
+// recordAnswer records the size of the answer to a read that has reserved size. After a large answer the estimate falls
+// by half with each smaller one.
 func (r *readBudget) recordAnswer(bytes int, size int64) {
 	r.answered.Add(size)
 	r.expected.Store(min(max(int64(bytes), r.expected.Load()/2, answerBytesMin), budgetBytes))

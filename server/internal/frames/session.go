@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// changeSessions opens and closes sessions, many at a time: each waits for the log.
+// changeSessions opens and closes sessions, many at a time, because each change waits for the log.
 func (c *connection) changeSessions(calls <-chan *pendingCall) {
 	timeout, slots := c.backend.Config.Limits.RequestTimeout, make(chan struct{}, sessionChangesMax)
 	for call := range calls {

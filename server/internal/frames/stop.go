@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// lastRequestsReader reads from the connection. When the server stops, it reads on for socket.LastRequestsTime, and for as long as answers are
-// owed, so that requests in transit are refused. Without an answer, the client could not tell whether they were applied.
+// lastRequestsReader reads from the connection. When the server stops, it reads on for socket.LastRequestsTime, and for
+// as long as requests are unanswered, so that requests in transit are refused. Without a reply, the client could not
+// tell whether they were applied.
 type lastRequestsReader struct{ *connection }
 
 func (r lastRequestsReader) Read(b []byte) (int, error) {
@@ -22,7 +23,7 @@ func (r lastRequestsReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// ReadUntil sets the read deadline of the client; zero = none. It leaves the last deadline, which lastRequestsReader has set, alone.
+// readUntil sets the read deadline; zero = none. It keeps a last deadline that lastRequestsReader has set.
 func (c *connection) readUntil(deadline time.Time) error {
 	if c.hasLastDeadline {
 		return nil

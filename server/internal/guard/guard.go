@@ -18,11 +18,10 @@ import (
 	"github.com/connectraft/connect/server/internal/metrics"
 )
 
-// guard has clients and operators do what their roles allow. It is nil if the configuration has no [access]: then
-// everybody may do everything. Nodes trust each other, so a command that another node forwards was judged there.
+// Guard lets clients and operators do what their roles allow. A nil Guard, of a configuration without [access], allows
+// everything. Nodes trust each other: a forwarded command was checked by the node that received it.
 //
-// Each port has a way of its own to show a name and a password, or a token, and turns it into a Grant here. The
-// name in a client certificate could become one in the same way.
+// Each port has its own way to present a name and a password, or a token, and turns it into a Grant here.
 type Guard struct {
 	users   *access.Users
 	logger  *slog.Logger
@@ -32,23 +31,23 @@ type Guard struct {
 	cancel context.CancelFunc
 	ended  sync.WaitGroup
 
-	logged   atomic.Int64 // when the last refusal was, in unix nanoseconds
+	logged   atomic.Int64 // when the last refusal was logged, in unix nanoseconds
 	unlogged atomic.Int64 // refusals since then
 }
 
-// What clients are told, in any protocol. The words are those of Redis where it has some.
+// The errors for clients of any protocol. The texts are those of Redis where Redis has one.
 const (
 	ErrNoAuth        = accessError("NOAUTH Authentication required.")
 	ErrWrongPassword = accessError("WRONGPASS invalid username-password pair or user is disabled.")
 	ErrBusy          = accessError("OVERLOADED too many clients authenticate at the same time; try again later")
 )
 
-// accessError is an error in the form of RESP.
+// accessError is an error in RESP form.
 type accessError string
 
 func (e accessError) Error() string { return string(e) }
 
-// openGuard reads the file of users, if there is one, and follows its changes until the guard stops.
+// Open reads the file of users and follows its changes until Close. It returns nil if file is "".
 func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) {
 	if file == "" {
 		return nil, nil
@@ -67,6 +66,7 @@ func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) 
 	return g, nil
 }
 
+// Close stops following the file of users.
 func (g *Guard) Close() {
 	if g != nil {
 		g.cancel()
@@ -74,7 +74,7 @@ func (g *Guard) Close() {
 	}
 }
 
-// Role returns what a client may do that has shown a grant.
+// Role returns the current role of a client with that grant.
 func (g *Guard) Role(shown *access.Grant) access.Role {
 	if g == nil {
 		return access.Admin
@@ -82,7 +82,7 @@ func (g *Guard) Role(shown *access.Grant) access.Role {
 	return g.users.Role(shown)
 }
 
-// Password recognizes a user, or returns ErrWrongPassword or ErrBusy.
+// Password checks a password. It fails with ErrWrongPassword or ErrBusy.
 func (g *Guard) Password(ctx context.Context, port string, from net.Addr, name, text string) (access.Grant, error) {
 	grant, err := g.users.Password(ctx, from.String(), name, text)
 	switch {
@@ -96,7 +96,7 @@ func (g *Guard) Password(ctx context.Context, port string, from net.Addr, name, 
 	return grant, nil
 }
 
-// Permit returns why a client must not use a command.
+// Permit returns an error in RESP form if an authenticated client's role does not allow a command.
 func (g *Guard) Permit(port string, from net.Addr, shown *access.Grant, kind commands.Kind, command string) error {
 	if kind == commands.Read || g.Role(shown) >= access.Write {
 		return nil
@@ -105,8 +105,8 @@ func (g *Guard) Permit(port string, from net.Addr, shown *access.Grant, kind com
 	return fmt.Errorf("NOPERM User %s has no permissions to run the '%s' command", shown.User(), command)
 }
 
-// Deny counts a refusal, and logs one in a second. A name is logged only if a user has it: people type passwords in
-// its place.
+// Deny counts a refusal, and logs at most one a second. Pass user only if that user exists: people type passwords in
+// place of names.
 func (g *Guard) Deny(port string, from net.Addr, user string, why metrics.Denial) {
 	g.metrics.CountDenied(port, why)
 	now, last := time.Now().UnixNano(), g.logged.Load()

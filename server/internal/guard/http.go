@@ -16,14 +16,14 @@ type httpAddr string
 func (httpAddr) Network() string  { return "tcp" }
 func (a httpAddr) String() string { return string(a) }
 
-// Rules is what a port of HTTP has to say to the guard.
+// Rules tell the guard how to protect an HTTP port.
 type Rules struct {
 	Port string
-	// Needs returns the role that a request needs; None is for everybody.
+	// Needs returns the role that a request needs; None = it needs no password.
 	Needs func(r *http.Request) access.Role
-	// Refuse answers a request in the form of the port. text begins with a code.
+	// Refuse answers a request in the format of the port. text begins with a code.
 	Refuse func(w http.ResponseWriter, r *http.Request, status int, text string)
-	// Waiting has a token for each request whose password is being checked, or waits for that; nil = any number may.
+	// Waiting has a token for each request that waits for its password check; nil = no limit.
 	Waiting chan struct{}
 	// Unlogged is a path whose requests need the role admin and are too frequent to log; "" = none.
 	Unlogged string
@@ -32,7 +32,7 @@ type Rules struct {
 // passwordTime is how long a request waits for its password to be checked.
 const passwordTime = 2500 * time.Millisecond
 
-// HTTP has requests show who sends them.
+// HTTP authenticates requests and checks their roles before next gets them.
 func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 	if g == nil {
 		return next
@@ -51,7 +51,7 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 			} else {
 				w.Header().Set("WWW-Authenticate", `Basic realm="Connect", charset="UTF-8"`)
 			}
-			w.Header().Set("Connection", "close") // whoever guesses has to connect again
+			w.Header().Set("Connection", "close") // each guess costs a new connection
 			a.Refuse(w, r, status, err.Error())
 			return
 		}
@@ -67,7 +67,7 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 	})
 }
 
-// identify recognizes the user of a request, or returns what its sender is told.
+// identify authenticates a request. The error is meant for its sender.
 func (g *Guard) identify(a *Rules, r *http.Request) (grant access.Grant, err error) {
 	port, from := a.Port, httpAddr(r.RemoteAddr)
 	if name, password, ok := r.BasicAuth(); ok {
@@ -99,8 +99,8 @@ func (g *Guard) identify(a *Rules, r *http.Request) (grant access.Grant, err err
 	return grant, nil
 }
 
-// Sign has a request to another node show who sends it: this node if it has a token, else the sender of the request
-// that it is made for, nil if there is none. Users are the same on all nodes.
+// Sign adds credentials to a request for another node: this node's token if it has one, or else those of the request
+// of, which may be nil. Users are the same on all nodes.
 func (g *Guard) Sign(request, of *http.Request) {
 	switch {
 	case g == nil:

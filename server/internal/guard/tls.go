@@ -14,22 +14,22 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// TLS is what a server does with TLS. That of a server without TLS has no keeper.
+// TLS has the certificates of a server, and what each port demands of those who connect.
 type TLS struct {
 	config.TLS // as they are for this node
 	cluster    string
-	Keeper     *certs.Keeper
-	dialer     dial.Dialer // to other members
+	Keeper     *certs.Keeper // nil = no TLS
+	dialer     dial.Dialer   // to other members
 }
 
-// What [tls] asks of those who connect; the fourth word is tls.
+// What [tls] may demand on a port. The fourth value, "tls", demands TLS without a certificate.
 const (
 	TLSOff      = "off"
 	TLSOptional = "optional"
 	TLSMutual   = "mutual"
 )
 
-// OpenTLS reads the certificates, if there are any, and says in the log what is open to everyone.
+// OpenTLS reads the certificates, if there are any, and logs a warning about ports that anyone can use.
 func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, error) {
 	s := &TLS{TLS: c.TLS.Of(c.Node.ID), cluster: c.Cluster.ID, dialer: dial.Or(dialer)}
 	if !s.Enabled() {
@@ -56,7 +56,7 @@ func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, e
 	return s, nil
 }
 
-// exposure says what anyone can do who reaches the ports of a node without TLS.
+// exposure describes the risk of public ports without TLS.
 func exposure(c *config.Config) string {
 	if c.Access.Users != "" {
 		return "whoever reaches the peer port can pretend to be a node and so change everything, and passwords can be read " +
@@ -66,20 +66,21 @@ func exposure(c *config.Config) string {
 		"to be one; see docs/security.md"
 }
 
+// Close stops following the certificate files.
 func (s *TLS) Close() {
 	if s.Keeper != nil {
 		s.Keeper.Close()
 	}
 }
 
-// Configure has the node speak TLS with the others.
+// Configure makes the node speak TLS with its peers.
 func (s *TLS) Configure(o *node.Options) {
 	if s.Keeper != nil {
 		o.PeerTLS, o.PeerTLSOptional = s.Keeper.Config, s.Peers == TLSOptional
 	}
 }
 
-// toNode is for connections to the listeners of another node.
+// toNode returns the configuration for a connection to a port of another node.
 func (s *TLS) toNode(id uint64) *tls.Config {
 	c := s.Keeper.Config().Clone()
 	roots := c.RootCAs

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/security/certs"
 )
 
-// Listener returns a listener for HTTP that asks for TLS as a key of [tls] says.
+// Listener wraps the listener of an HTTP port so that it speaks TLS as demand, a value of [tls], says.
 func (s *TLS) Listener(l net.Listener, demand string) net.Listener {
 	if demand == TLSOff {
 		return l
@@ -66,8 +66,8 @@ type optionalConn struct {
 	net.Conn
 	config *tls.Config
 	once   sync.Once
-	over   net.Conn // to read and to write; of once
-	err    error    // likewise
+	over   net.Conn // Conn or TLS over it; set by once
+	err    error    // set by once
 }
 
 func (c *optionalConn) detect() {

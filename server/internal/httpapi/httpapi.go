@@ -33,8 +33,7 @@ const groupHeader = "Connect-Group"
 // api has the handlers.
 type api struct{ backend *backend.Backend }
 
-// New serves typed commands over HTTP: POST /NAME with the arguments as JSON, and for commands that only read
-// also GET /NAME?FIELD=VALUE.
+// New makes the server of the HTTP port, which takes at most so many connections.
 func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer {
 	a := &api{b}
 	mux := http.NewServeMux()
@@ -81,7 +80,7 @@ func screen(security *guard.TLS, next http.Handler) http.Handler {
 	})
 }
 
-// handler carries out one command.
+// handler returns the handler of one command.
 func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		command, err := a.readCommand(w, r, spec)
@@ -129,11 +128,11 @@ func (a *api) refuse(w http.ResponseWriter, status int, text string) {
 	answerFailure(w, status, e.Code(), e.Error(), nil)
 }
 
-// readCommand returns the command that a request asks for in the form of the log. It refuses arguments where it does not look for
-// them: without them a read would answer another question.
+// readCommand returns the command of a request, encoded for the log. It refuses arguments in the wrong place: ignoring
+// them would make a read answer another question.
 func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands.Spec) ([]byte, error) {
 	if r.Method != http.MethodPost { // GET or HEAD
-		if n, _ := r.Body.Read(make([]byte, 1)); n > 0 { // one of unknown size may be empty
+		if n, _ := r.Body.Read(make([]byte, 1)); n > 0 { // a body of unknown size may be empty
 			return nil, errors.New("want the arguments in the query of the URL; a body needs POST")
 		}
 		fields, err := url.ParseQuery(r.URL.RawQuery)
@@ -155,8 +154,8 @@ func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands
 	return spec.Declaration.EncodeJSON(body)
 }
 
-// readBody reads a body whose size is -1 if it is not known. While a large one arrives it takes memory out of the budget that
-// all clients share.
+// readBody reads a body; size is -1 if it is not known. A large body holds memory from the budget of all clients while
+// it arrives.
 func (a *api) readBody(body io.Reader, size int64) (begun []byte, err error) {
 	if size < 0 {
 		begun, err = io.ReadAll(io.LimitReader(body, socket.LargeBytes))
@@ -175,8 +174,8 @@ func (a *api) readBody(body io.Reader, size int64) (begun []byte, err error) {
 	return append(begun, rest...), err
 }
 
-// answerClusterError says whether the command may have been applied by the status too: 503 = no, 504 = perhaps, and 400 =
-// no, and it never will be.
+// answerClusterError answers an error of the node. The status tells whether the command was applied: 503 = no, 504 =
+// perhaps, 400 = no, and it never will be.
 func (a *api) answerClusterError(w http.ResponseWriter, err error, kind commands.Kind) {
 	f, status := a.backend.Failure(err, kind), http.StatusServiceUnavailable
 	switch f.Status {
@@ -204,7 +203,7 @@ func answerTree(w http.ResponseWriter, status int, tree any) {
 	_, _ = w.Write(append(value.AppendJSON(nil, tree), '\n'))
 }
 
-// commandRules is that of a typed command.
+// commandRules says which role a typed command needs.
 func commandRules(kind commands.Kind) guard.Rules {
 	needed := access.Read
 	if kind == commands.Write {

@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// groupSeriesMax is up to how many groups each has figures of its own in /metrics. Beyond that the figures are
-// put together, because each group takes some 40 lines of every scrape, with their comments.
+// groupSeriesMax is up to how many groups each has its own series in /metrics. More groups are summed, because each
+// takes some 40 lines of every scrape, with their comments.
 const groupSeriesMax = 100
 
 // NodeCollector reads what raft, the log and the transport count at the moment of a scrape.
@@ -63,13 +63,14 @@ func (c NodeCollector) collectGroups(metrics chan<- prometheus.Metric) {
 	send(sum, "all", metrics)
 }
 
-// groupMetric is a gauge of one group, or a counter if its name ends with _total; or that of all groups.
+// groupMetric is a value of one group, or the sum over all. It is a counter if its name ends with _total, and otherwise
+// a gauge.
 type groupMetric struct {
 	name, help string
 	value      float64
 }
 
-// addMetrics adds the figures of a group to the sum of others. Of ages and durations the longest counts: their sum would
+// addMetrics adds the values of a group to a sum. For ages and durations it keeps the maximum: their sum would only
 // tell how many groups there are.
 func addMetrics(sum, figures []groupMetric) {
 	for i, f := range figures {
@@ -92,7 +93,7 @@ func send(figures []groupMetric, group string, metrics chan<- prometheus.Metric)
 	}
 }
 
-// groupMetrics are the same ones in the same order for every group.
+// groupMetrics returns the same metrics in the same order for every group.
 func groupMetrics(g *node.Group) []groupMetric {
 	s, membership := g.Status(), g.Membership()
 	sending, receiving := transferred(g.Transfers())
@@ -133,7 +134,7 @@ func groupMetrics(g *node.Group) []groupMetric {
 	}
 }
 
-// progress is how many bytes of all have moved.
+// progress is how many bytes of snapshot transfers are done, and how many there are in all.
 type progress struct{ done, all float64 }
 
 func transferred(transfers []node.SnapshotTransfer) (sending, receiving progress) {

@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// commandTimes has how long each command of the service takes. Its series are those of the commands that the service declares
-// and that were sent at least once, whatever else clients send.
+// commandTimes measures each command of the service. Only declared commands that were sent at least once have a series,
+// whatever else clients send.
 type commandTimes struct {
 	all *prometheus.HistogramVec
 	of  map[string]*atomic.Pointer[prometheus.Observer] // nil until the command was sent; the map itself never changes

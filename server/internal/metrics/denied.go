@@ -1,12 +1,13 @@
 package metrics
 
-// Denial says why somebody was refused; metrics have it.
+// Denial is the reason for a refusal, as a label.
 type Denial string
 
+// The reasons.
 const (
-	DeniedAnonymous Denial = "unauthenticated" // nothing was shown
+	DeniedAnonymous Denial = "unauthenticated" // no credentials
 	DeniedWrong     Denial = "wrong_secret"
-	DeniedBusy      Denial = "busy" // the password was not looked at
+	DeniedBusy      Denial = "busy" // the password was not checked
 	DeniedRole      Denial = "role"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// DiskOf asks for the room on the file system of a directory.
+// DiskOf returns the size and the free space of the file system of a directory; -1 = unknown.
 func DiskOf(dir string) admin.Disk {
 	d := admin.Disk{Directory: dir, FreeBytes: -1, TotalBytes: -1}
 	var s syscall.Statfs_t

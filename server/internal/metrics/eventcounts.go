@@ -11,7 +11,7 @@ import (
 // eventsBuffered is how many events may wait to be counted; more are counted as missed.
 const eventsBuffered = 1024
 
-// eventCounts counts what happens on the node, and has the figures that only events tell.
+// eventCounts counts the events of the node, and measures the pauses that only events report.
 type eventCounts struct {
 	byKind *prometheus.CounterVec
 	missed prometheus.Counter
@@ -19,7 +19,7 @@ type eventCounts struct {
 	ended  sync.WaitGroup
 }
 
-// eventKinds are counted from 0 on, because an alert about the increase of a counter does not see its first value.
+// eventKinds returns the kinds whose counters start at 0: an alert on the increase of a counter misses its first value.
 func eventKinds() []node.EventKind {
 	return []node.EventKind{
 		node.LeaderChanged, node.MembershipChanged, node.SnapshotCut, node.SnapshotPutOff, node.SnapshotSent,

@@ -16,7 +16,7 @@ const (
 	minuteSamples = int(time.Minute / SamplePeriod)
 )
 
-// History remembers rates and latencies of the last minutes. It belongs to its caller.
+// History keeps the rates and latencies of the last minutes. It is not safe for concurrent use.
 type History struct {
 	source prometheus.Gatherer
 	syncs  func() (count uint64, took time.Duration) // of the log
@@ -24,7 +24,7 @@ type History struct {
 	points []point
 }
 
-// counters is what the counters say at one moment.
+// counters is a sample of the counters.
 type counters struct {
 	at        time.Time
 	counts    map[string]float64
@@ -39,22 +39,22 @@ type histogram struct {
 	counts []uint64
 }
 
-// point is what the counters say about one period.
+// point has the rates and latencies of one period.
 type point struct {
 	writes, reads, failed, writeP50, writeP99, readP50, readP99, sync float64
 }
 
-// unknown stands for a figure that there is none of.
+// unknown stands for a missing value.
 const unknown = -1
 
-// NewHistory reads the metrics of the server and those of the log.
+// NewHistory makes a history of these metrics and of the syncs of the log.
 func (m *Metrics) NewHistory(syncs func() (uint64, time.Duration)) *History {
 	own := prometheus.NewRegistry()
 	own.MustRegister(m.own...)
 	return &History{source: own, syncs: syncs}
 }
 
-// Sample looks at the counters, a period after it did so last.
+// Sample reads the counters. Call it once in each SamplePeriod.
 func (f *History) Sample(now time.Time) {
 	s := f.read(now)
 	if len(f.last) > 0 {
@@ -89,7 +89,7 @@ func (f *History) read(now time.Time) counters {
 					h.bounds = append(h.bounds, b.GetUpperBound())
 					h.counts = append(h.counts, b.GetCumulativeCount())
 				}
-				if n := len(h.bounds); n > 0 { // what took longer than the last bound counts as just that
+				if n := len(h.bounds); n > 0 { // values beyond the last bound count as that bound
 					h.bounds = append(h.bounds, h.bounds[n-1])
 					h.counts = append(h.counts, m.GetHistogram().GetSampleCount())
 				}
@@ -124,7 +124,7 @@ func (s *counters) since(before *counters) point {
 	return p
 }
 
-// quantile estimates within what time a part of the events took that were counted after an earlier moment.
+// quantile estimates a quantile of the values that were counted since before.
 func (h histogram) quantile(before histogram, part float64) float64 {
 	count := func(i int) float64 {
 		if i < 0 {
@@ -151,7 +151,7 @@ func (h histogram) quantile(before histogram, part float64) float64 {
 	return rounded(lower + (h.bounds[i]-lower)*(wanted-count(i-1))/(count(i)-count(i-1)))
 }
 
-// rounded leaves three digits: the answer to a page has hundreds of figures.
+// rounded keeps three digits, because the page fetches hundreds of values.
 func rounded(v float64) float64 {
 	short, err := strconv.ParseFloat(strconv.FormatFloat(v, 'g', 3, 64), 64)
 	if err != nil || math.IsNaN(short) {
@@ -182,7 +182,7 @@ func (f *History) Figures() admin.Figures {
 	}
 }
 
-// stageOrder has the stages of a write, in the order of its way.
+// stageOrder has the stages of a write in their order.
 var stageOrder = [...]string{"queue", "log", "replicate", "apply", "answer"}
 
 // Stages returns how long writes took over the last minute.

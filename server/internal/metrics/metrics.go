@@ -16,15 +16,15 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// metrics are the counters of one server, in a registry of its own. What raft and the log count is
-// read from the node when somebody asks; see NodeCollector.
+// Metrics are the counters of one server, in a registry of its own. The counters of raft and the log are read from the
+// node during a scrape; see NodeCollector.
 type Metrics struct {
 	registry *prometheus.Registry
-	own      []prometheus.Collector // those of them that are not about the process
+	own      []prometheus.Collector // the collectors in it that are not about the process
 
-	program prometheus.Registerer // of the program; nil = it has none
+	program prometheus.Registerer // the registry of the program; nil = it has none
 	node    *closableCollector
-	added   []prometheus.Collector // to it
+	added   []prometheus.Collector // to program
 
 	// By kind of command and outcome. They are looked up once, here, and not for each command.
 	outcomes [2][3]prometheus.Counter
@@ -38,10 +38,11 @@ type Metrics struct {
 	ProtocolErrors prometheus.Counter // connections that were closed for what came over them
 	Connections    prometheus.Gauge
 	TurnedAway     prometheus.Counter     // connections beyond the limit
-	denied         *prometheus.CounterVec // by port and reason; see guard
+	denied         *prometheus.CounterVec // by port and reason
 	Processed      atomic.Int64           // commands of RESP connections, for INFO
 }
 
+// New makes the metrics of a server with these commands.
 func New(table commands.Table) *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry(), byName: newCommandTimes(table)}
 	outcomes := prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -92,7 +93,7 @@ func outcomeLabels() [3]string {
 	return [3]string{node.Applied: "applied", node.NotApplied: "not_applied", node.Unknown: "unknown"}
 }
 
-// Register gives the metrics of a server to the registry of its program, which has those of the process already.
+// Register adds the metrics to the registry of the program, which has those of the process already.
 func (m *Metrics) Register(r prometheus.Registerer, node *NodeCollector) error {
 	m.program, m.node = r, &closableCollector{of: node}
 	for _, c := range append([]prometheus.Collector{m.node}, m.own...) {
@@ -104,7 +105,7 @@ func (m *Metrics) Register(r prometheus.Registerer, node *NodeCollector) error {
 	return nil
 }
 
-// Unregister takes the metrics out of the registry of the program, if they are in one.
+// Unregister undoes Register, if it was called.
 func (m *Metrics) Unregister() {
 	if m.program == nil {
 		return
@@ -126,8 +127,8 @@ func (m *Metrics) Handler(ofNode *NodeCollector) http.Handler {
 	return promhttp.HandlerFor(sources, promhttp.HandlerOpts{})
 }
 
-// closableCollector has nothing any more once the server is closed. A registry does not give back a collector that does
-// not say beforehand what it has.
+// closableCollector collects nothing once the server is closed. A registry cannot unregister a collector whose Describe
+// is empty.
 type closableCollector struct {
 	of       *NodeCollector
 	isClosed atomic.Bool
@@ -145,7 +146,7 @@ func counter(name, help string) prometheus.Counter {
 	return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 }
 
-// Observe counts one command of the service. spec is nil for a transaction.
+// Observe counts one command of the service. spec is nil for a block.
 func (m *Metrics) Observe(spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
 	m.outcomes[kind][node.OutcomeOf(err)].Inc()
 	m.seconds[kind].Observe(took.Seconds())

@@ -8,14 +8,14 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// SlowWrites logs writes that take long: one in a second, with the number of those in between. Nothing of what clients send is
-// logged.
+// SlowWrites logs slow writes: at most one a second, with the number of those that it skipped. It logs nothing that
+// clients have sent.
 type SlowWrites struct {
 	logger  *slog.Logger
 	limit   time.Duration // 0 = none is logged
 	begun   time.Time     // the wall clock may be set back, so time counts from here
 	last    atomic.Int64  // when a line was logged last; 0 = never
-	skipped atomic.Int64  // slow writes since
+	skipped atomic.Int64  // slow writes since then
 }
 
 const slowWritePeriod = time.Second
@@ -25,7 +25,7 @@ func NewSlowWrites(logger *slog.Logger, limit time.Duration) *SlowWrites {
 	return &SlowWrites{logger: logger, limit: limit, begun: time.Now()}
 }
 
-// logLed takes a write that this node has led, and says at which stage it was slow.
+// logLed logs a write that this node led, with the time of each stage, if it was slow.
 func (s *SlowWrites) logLed(t *node.WriteTimes) {
 	if took := t.Total(); s.shouldLog(took) {
 		s.logger.Warn("slow write", "group", t.Group, "index", t.Index, "took", took, "queue", t.Queue, "log", t.Log,
@@ -33,7 +33,8 @@ func (s *SlowWrites) logLed(t *node.WriteTimes) {
 	}
 }
 
-// LogForwarded takes a write that this node has passed on. Its stages are in the log of the leader, unless there was none for a while.
+// LogForwarded logs a write that this node forwarded, if it was slow. The leader logs its stages, unless the time was
+// spent waiting for a leader.
 func (s *SlowWrites) LogForwarded(group, leader uint64, took time.Duration, err error) {
 	if s.shouldLog(took) {
 		s.logger.Warn("slow write", "group", group, "leader", leader, "took", took, "outcome", outcomeLabels()[node.OutcomeOf(err)],
@@ -41,6 +42,7 @@ func (s *SlowWrites) LogForwarded(group, leader uint64, took time.Duration, err 
 	}
 }
 
+// IsSlow reports whether a write that took so long is slow.
 func (s *SlowWrites) IsSlow(took time.Duration) bool { return s.limit > 0 && took >= s.limit }
 
 // shouldLog reports whether a write is slow, and may be logged now.

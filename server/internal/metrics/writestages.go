@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// writeStages has how long writes take at each stage, over all groups: the series must not grow with their number.
+// writeStages measures each stage of a write, over all groups: the series must not grow with the number of groups.
 type writeStages struct {
 	all                                    *prometheus.HistogramVec
 	queue, log, replicate, apply, answered prometheus.Observer
@@ -25,7 +25,7 @@ func newWriteStages() writeStages {
 	return writeStages{all, of("queue"), of("log"), of("replicate"), of("apply"), of("answer")}
 }
 
-// writeObserver is told by the node how long writes take.
+// writeObserver receives the times of writes from the node.
 type writeObserver struct {
 	*writeStages
 	slow *SlowWrites
@@ -47,5 +47,5 @@ func (s *writeStages) count(t *node.WriteTimes) {
 	s.apply.Observe(t.Apply.Seconds())
 }
 
-// Answered is called for some of the commands of its clients.
+// Answered is called for a sample of the commands of this node's clients.
 func (s *writeStages) Answered(took time.Duration) { s.answered.Observe(took.Seconds()) }

@@ -1,4 +1,4 @@
-// Package page has the page of the admin port: one document that asks the node that served it, and nobody else.
+// Package page has the page of the admin port: one document that talks only to the node that served it.
 package page
 
 import (

@@ -15,7 +15,7 @@ import (
 const (
 	garbageMin    = 96 << 20
 	garbageMax    = 192 << 20
-	garbagePeriod = time.Second // between two looks at the heap
+	garbagePeriod = time.Second // between two adjustments
 )
 
 // BoundGarbage adapts the garbage collector to the heap until ctx ends, unless the environment sets GOGC.

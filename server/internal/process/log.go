@@ -10,7 +10,8 @@ import (
 	"github.com/connectraft/connect/config"
 )
 
-// NewLogHandler writes a log as the configuration wants it, from a level on that may change.
+// NewLogHandler returns a handler with the configured format, and sets level to the configured level. Later changes of
+// level take effect.
 func NewLogHandler(w io.Writer, o config.Output, level *slog.LevelVar) slog.Handler {
 	if l, ok := ParseLevel(o.Level); ok { // else it is the default
 		level.Set(l)
@@ -23,7 +24,7 @@ func NewLogHandler(w io.Writer, o config.Output, level *slog.LevelVar) slog.Hand
 	return slog.NewTextHandler(w, options)
 }
 
-// addressAsText keeps JSON from taking the address of a socket apart.
+// addressAsText makes JSON show a socket address as one string.
 func addressAsText(_ []string, a slog.Attr) slog.Attr {
 	if address, ok := a.Value.Any().(net.Addr); ok {
 		a.Value = slog.StringValue(address.String())
@@ -31,7 +32,7 @@ func addressAsText(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// ParseLevel takes the words of the configuration alone, and not all that slog takes.
+// ParseLevel accepts only the names that the configuration allows, which are fewer than slog accepts.
 func ParseLevel(word string) (level slog.Level, ok bool) {
 	levels := []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError}
 	i := slices.IndexFunc(levels, func(l slog.Level) bool { return LevelWord(l) == word })
@@ -41,4 +42,5 @@ func ParseLevel(word string) (level slog.Level, ok bool) {
 	return levels[i], true
 }
 
+// LevelWord returns the name of a level in the configuration.
 func LevelWord(l slog.Level) string { return strings.ToLower(l.String()) }

@@ -6,15 +6,13 @@ import (
 	"time"
 )
 
-// What a program prints must not hold it up: the reader of its stdout or stderr may stand still for hours.
-// The log has a queue (package logqueue). For what is printed otherwise, by the service, by the runtime when
-// it panics, or by libraries, see unblockOutput.
+// Printing must not block the program: the reader of its stdout or stderr may hang for hours. The log has a queue
+// (package logqueue). unblockOutput covers what the service, libraries and a panicking runtime print.
 
-// outputTime is how long a message that the program ends with waits for its reader.
+// outputTime is how long the last message of a program waits for its reader.
 const outputTime = 2 * time.Second
 
-// TimeoutWriter writes for at most outputTime, and gives up what was not read by then. It is for one
-// goroutine.
+// TimeoutWriter gives up on a write after outputTime, and on all later ones. It is for one goroutine.
 type TimeoutWriter struct {
 	io.Writer
 	gaveUp bool
@@ -46,8 +44,7 @@ func (w *TimeoutWriter) Write(p []byte) (int, error) {
 	}
 }
 
-// LogOutput returns what the log is written to, and sees to it that nothing that is printed otherwise waits
-// for a reader.
+// LogOutput makes stdout and stderr non-blocking, and returns a blocking writer to stderr for the log.
 func LogOutput() io.Writer {
 	unblockOutput()
 	return stderrThatWaits()

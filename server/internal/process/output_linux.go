@@ -7,9 +7,8 @@ import (
 	"syscall"
 )
 
-// unblockOutput lets writes to stdout and stderr drop what a pipe, a terminal or a socket has no room for,
-// instead of waiting. Else a service that prints in Apply would stand still, and a program that panics
-// would not end, for as long as the reader hangs.
+// unblockOutput makes writes to stdout and stderr drop what a pipe, a terminal or a socket has no room for. Otherwise a
+// hanging reader would block a service that prints in Apply, and keep a panicking program from ending.
 func unblockOutput() {
 	signal.Ignore(syscall.SIGTTOU) // "stty tostop" would stop a node in the background at its next line
 	for _, fd := range []int{syscall.Stdout, syscall.Stderr} {
@@ -17,9 +16,8 @@ func unblockOutput() {
 	}
 }
 
-// unblock makes one descriptor non-blocking. Other processes may have the same pipe or terminal, and must
-// not notice: so it is opened anew. A socket, which is what systemd gives each service, cannot be. A file
-// needs nothing.
+// unblock makes one descriptor non-blocking. It reopens a pipe or terminal, because other processes may share it and
+// must not be affected. A socket, which systemd gives each service, cannot be reopened. A file needs nothing.
 func unblock(fd int) {
 	var s syscall.Stat_t
 	if err := syscall.Fstat(fd, &s); err != nil {
@@ -46,7 +44,7 @@ func unblock(fd int) {
 
 const (
 	setPipeSize = 1031    // F_SETPIPE_SZ
-	pipeBytes   = 1 << 20 // takes the stacks of a panic at once; what any user may ask for
+	pipeBytes   = 1 << 20 // holds the stacks of a panic; the most that any user may ask for
 )
 
 func fcntl(fd, command, argument int) (int, error) {
@@ -57,8 +55,7 @@ func fcntl(fd, command, argument int) (int, error) {
 	return int(r), nil
 }
 
-// stderrThatWaits returns a file for what stderr is whose writes wait for room, as those to os.Stderr do no
-// more.
+// stderrThatWaits returns a file for stderr whose writes wait for room, which those to os.Stderr no longer do.
 func stderrThatWaits() *os.File {
 	fd, err := fcntl(syscall.Stderr, syscall.F_DUPFD_CLOEXEC, 3)
 	if err != nil {

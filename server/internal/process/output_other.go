@@ -4,7 +4,7 @@ package process
 
 import "os"
 
-// unblockOutput does nothing: here a pipe cannot be opened anew, and other processes may have the same.
+// unblockOutput does nothing: this system cannot reopen a pipe, and other processes may share it.
 func unblockOutput() {}
 
 func stderrThatWaits() *os.File { return os.Stderr }

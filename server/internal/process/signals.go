@@ -17,11 +17,11 @@ import (
 // terminal, a service manager or a log reader causes ends the node by accident:
 //
 //   - SIGHUP, from a terminal that closes or a "reload" that there is nothing for, does nothing.
-//   - SIGPIPE, from whoever reads stdout or stderr and ends, does nothing.
+//   - SIGPIPE, when the reader of stdout or stderr has ended, does nothing.
 //   - SIGTERM and SIGINT often come twice, from the terminal and from a parent that passes them on, or
 //     from an impatient script. Only one that comes later than twiceTime ends the process at once.
 //   - SIGQUIT ends the process with the stacks of all goroutines, as in every Go program, and does not
-//     wait for ever until somebody reads them.
+//     wait for ever for a reader.
 //
 // It is called once, before anything is started, and watches until the process ends.
 func UntilStopped(stderr io.Writer) context.Context {
@@ -35,7 +35,7 @@ func UntilStopped(stderr io.Writer) context.Context {
 				signal.Reset(s) // the next one does not need this goroutine
 				_, _ = fmt.Fprintln(stderr, "SIGQUIT: quit")
 				_ = pprof.Lookup("goroutine").WriteTo(stderr, 2)
-				os.Exit(2) // the code of Go's own answer to the signal
+				os.Exit(2) // as Go's own handler of the signal does
 			case os.Interrupt, syscall.SIGTERM:
 				if ctx.Err() == nil {
 					cancel(fmt.Errorf("%v signal received", s))
@@ -47,5 +47,5 @@ func UntilStopped(stderr io.Writer) context.Context {
 	return ctx
 }
 
-// twiceTime is how far apart two signals to end may be and count as one.
+// twiceTime is the time within which two signals to stop count as one.
 const twiceTime = time.Second

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// defaultUser is the one that AUTH means when it names none.
+	// defaultUser is the user of an AUTH that names none.
 	defaultUser = "default"
 
 	helloNoAuth = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH " +
 		"<user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
 )
 
-// auth recognizes the user of a connection. It stays as it was when the password is wrong.
+// auth answers AUTH. A wrong password leaves the user of the connection unchanged.
 func auth(c *connection, dst []byte, words [][]byte) []byte {
 	user, password := defaultUser, words[len(words)-1]
 	switch {
@@ -38,7 +38,8 @@ func auth(c *connection, dst []byte, words [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// logIn recognizes the user of a client. A server without users has one, "default", with any password, like Redis.
+// logIn checks a password and gives client its grant. A server without users accepts "default" with any password, like
+// Redis.
 func (c *connection) logIn(client *clientState, user, password string) error {
 	g := c.backend.Guard
 	if g == nil && !is([]byte(user), defaultUser) {
@@ -63,8 +64,8 @@ func (c *connection) isAnonymous() bool {
 	return c.backend.Guard.Role(&c.client.grant) == access.None
 }
 
-// answerAnonymous answers a command of a stranger. What a service has declared is not for strangers, whatever its name. A
-// transaction was begun by somebody who was a user then, and ends with that.
+// answerAnonymous answers a client that has not authenticated. Commands of the service are refused, whatever their
+// names. An open transaction ends: the user who began it has lost access.
 func (c *connection) answerAnonymous(words [][]byte) {
 	c.transaction.end(c)
 	if b := c.builtins.find(words[0]); b != nil {
@@ -78,7 +79,7 @@ func (c *connection) answerAnonymous(words [][]byte) {
 	c.refuse(guard.ErrNoAuth.Error())
 }
 
-// permit returns why a command of the service must not be carried out for the client, in the form of RESP.
+// permit returns an error in RESP form if a command of the service must not run for this client.
 func (c *connection) permit(spec *commands.Spec) error {
 	if c.leftInStall && spec.Kind != commands.Read {
 		return errLeftInStall
@@ -86,7 +87,7 @@ func (c *connection) permit(spec *commands.Spec) error {
 	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
 }
 
-// limitSize has the parser take no more than a stranger has to say, until the client has authenticated.
+// limitSize keeps commands small until the client has authenticated.
 func (c *connection) limitSize() {
 	if c.backend.Guard == nil {
 		return

@@ -8,11 +8,10 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// builtin is a command that every server answers itself, whatever its service. A command of the service with the same
-// name takes its place.
+// builtin is a command that every server answers itself. A command of the service with the same name overrides it.
 type builtin struct {
 	commands.Spec
-	// answer appends the reply. The number of words is right.
+	// answer appends the reply. The arity is already checked.
 	answer func(c *connection, dst []byte, words [][]byte) []byte
 	// notInTransaction says that the command cannot be a part of a transaction.
 	notInTransaction bool
@@ -62,9 +61,9 @@ func (t builtinTable) find(name []byte) *builtin {
 	return t[string(commands.AppendLower(buffer[:0], name))]
 }
 
-// answerBuiltin answers what the service did not declare.
+// answerBuiltin answers a command that the service has not declared.
 func (c *connection) answerBuiltin(words [][]byte) {
-	c.startHeld() // before anything is set that the replies go by
+	c.startHeld() // first: the builtin may change a setting that the held commands depend on
 	b := c.builtins.find(words[0])
 	switch {
 	case b == nil:
@@ -78,8 +77,8 @@ func (c *connection) answerBuiltin(words [][]byte) {
 }
 
 func (c *connection) refuseUnknown(words [][]byte) {
-	// A web page can make a browser send a request here whose body holds commands. No client of
-	// ours begins so, hence such a connection is closed before the body is reached.
+	// A web page can make a browser send an HTTP request here with commands in its body. No Redis client begins like
+	// that, so close the connection before the body is reached.
 	if name := strings.ToLower(string(words[0])); name == "post" || name == "host:" {
 		c.closing = true
 	}
@@ -103,12 +102,12 @@ func quit(c *connection, dst []byte, _ [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// noCluster answers in the words of Redis, by which clients know that they need not look for the node of a key.
+// noCluster answers with the text of Redis that tells clients not to look for the node of a key.
 func noCluster(_ *connection, dst []byte, _ [][]byte) []byte {
 	return resp.AppendError(dst, "ERR This instance has cluster support disabled")
 }
 
-// unknownSubcommand says that a command is not there in this form.
+// unknownSubcommand refuses a subcommand that does not exist, or has the wrong arguments.
 func unknownSubcommand(dst []byte, words [][]byte) []byte {
 	return resp.AppendError(dst, fmt.Sprintf("ERR unknown subcommand '%.*s'", commands.EchoBytes, words[1]))
 }

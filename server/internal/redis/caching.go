@@ -4,18 +4,18 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 )
 
-// caching is how far a client keeps answers itself. Redis tells such a client when a key has changed; this server does
-// not know. Instead it tells the client directly after each answer that it would keep to forget everything, as Redis
-// does when it has lost track. So such clients work, and keep nothing.
+// caching is the state of client-side caching. Redis tells a caching client when a key changes, but this server does
+// not track keys. Instead it follows each reply that the client would cache with an invalidation of everything, as
+// Redis does when it has lost track. So such clients work, and cache nothing.
 type caching uint8
 
 const (
 	notCaching  caching = iota
-	mayCache            // it says before each command whose answer it keeps
-	cachingNext         // it has said so
+	mayCache            // the client announces each command whose reply it will cache
+	cachingNext         // the client has announced the next command
 )
 
-// clientTracking takes CLIENT TRACKING.
+// clientTracking answers CLIENT TRACKING.
 func (c *connection) clientTracking(dst []byte, args [][]byte) []byte {
 	switch {
 	case is(args[0], "off"):
@@ -29,7 +29,7 @@ func (c *connection) clientTracking(dst []byte, args [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// clientCaching takes CLIENT CACHING.
+// clientCaching answers CLIENT CACHING.
 func (c *connection) clientCaching(dst []byte, answer []byte) []byte {
 	switch {
 	case c.client.caching == notCaching || !is(answer, "yes"):
@@ -39,7 +39,7 @@ func (c *connection) clientCaching(dst []byte, answer []byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// invalidate tells the client to forget the answer to the command before, if it was about to keep it.
+// invalidate tells the client to drop the previous reply, if it was about to cache it.
 func (c *connection) invalidate() {
 	if c.client.caching != cachingNext || c.transaction.isOpen {
 		return

@@ -17,7 +17,7 @@ import (
 // redisVersion is the version of Redis by which clients decide what they can send.
 const redisVersion = "7.2.0"
 
-// clientState is what a connection has set for itself.
+// clientState has the settings of a connection.
 type clientState struct {
 	id       int64
 	begun    time.Time
@@ -27,7 +27,7 @@ type clientState struct {
 	name     string
 	library  [2]string // its name and its version
 	caching  caching
-	state    string // see Connection
+	state    string // see server.Connection
 	grant    access.Grant
 }
 
@@ -35,7 +35,7 @@ func newClientState(b *backend.Backend, id int64) clientState {
 	return clientState{id: id, begun: time.Now(), version: resp.V2, group: b.First}
 }
 
-// isInitial reports whether the connection is as it was at its beginning, as far as the client can notice.
+// isInitial reports whether the client has changed no setting that it would miss on a new connection.
 func (c *clientState) isInitial(b *backend.Backend) bool {
 	return c.version == resp.V2 && c.group == b.First && c.database == 0 && c.name == "" && c.state == "" &&
 		c.caching == notCaching && c.grant.User() == ""
@@ -45,9 +45,9 @@ const (
 	badName = "ERR Client names cannot contain spaces, newlines or special characters."
 )
 
-// selectGroup chooses the group that the commands after it go to, by its id. 0, which client
-// libraries send, is the first one like 1. What is in flight ends before, so that the commands of a
-// connection take effect in their order whatever group they go to. A service with databases has them instead.
+// selectGroup answers SELECT, which chooses the group of the following commands, or their database if the service has
+// databases. Both 0, which client libraries send, and 1 mean the first group. The calls in flight finish first, so that
+// the commands of a connection take effect in order across groups.
 func selectGroup(c *connection, dst []byte, words [][]byte) []byte {
 	group, database, err := c.parseSelect(words[1])
 	if err != "" {
@@ -60,7 +60,7 @@ func selectGroup(c *connection, dst []byte, words [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// parseSelect returns what an argument of SELECT means, or why it means nothing.
+// parseSelect returns the group and database that an argument of SELECT names, or an error in RESP form.
 func (c *connection) parseSelect(index []byte) (group *node.Group, database uint64, problem string) {
 	id, err := strconv.ParseUint(string(index), 10, 64)
 	if databases := c.backend.Databases; databases > 0 {
@@ -82,7 +82,7 @@ func (c *connection) parseSelect(index []byte) (group *node.Group, database uint
 	return group, 0, ""
 }
 
-// hello chooses the version of the protocol. Nothing is set if anything is wrong.
+// hello answers HELLO, which chooses the version of the protocol. After an error no setting has changed.
 func hello(c *connection, dst []byte, words [][]byte) []byte {
 	next, login := c.client, [][]byte(nil)
 	if len(words) > 1 {
@@ -140,7 +140,7 @@ func (c *connection) appendHello(dst []byte) []byte {
 	return dst
 }
 
-// reset makes the connection as it was at its beginning.
+// reset answers RESET, which restores the initial settings.
 func reset(c *connection, dst []byte, _ [][]byte) []byte {
 	c.awaitReplies()
 	c.transaction.end(c)

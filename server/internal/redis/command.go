@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// answerCommand answers COMMAND: which commands there are, those of the service and those of the server, as redis-cli and
-// client libraries ask for them.
+// answerCommand answers COMMAND, with which redis-cli and client libraries list the commands of the service and the
+// builtin ones.
 func answerCommand(c *connection, dst []byte, words [][]byte) []byte {
 	known := c.allCommands()
 	if len(words) == 1 {
@@ -38,7 +38,7 @@ func answerCommand(c *connection, dst []byte, words [][]byte) []byte {
 	return unknownSubcommand(dst, words)
 }
 
-// allCommands returns all commands that can be sent here.
+// allCommands returns the commands that clients can call, by name.
 func (p *Protocol) allCommands() map[string]*commands.Spec {
 	all := make(map[string]*commands.Spec, len(p.builtins)+len(p.backend.Commands))
 	for name, b := range p.builtins {
@@ -52,7 +52,7 @@ func (p *Protocol) allCommands() map[string]*commands.Spec {
 	return all
 }
 
-// withExtension returns a command as clients call it: with what extends it.
+// withExtension returns a command as clients see it: merged with the command that extends it.
 func withExtension(s *commands.Spec) *commands.Spec {
 	if s.Extension == nil {
 		return s

@@ -15,13 +15,12 @@ import (
 )
 
 const (
-	outBytesFlush = 256 << 10 // replies are sent before the end of a batch when there are so many
-	outBytesKeep  = 64 << 10  // a larger buffer of replies is given back
+	outBytesFlush = 256 << 10 // replies of this size are sent before the end of their batch
+	outBytesKeep  = 64 << 10  // a larger buffer is dropped after a flush
 )
 
-// connection serves one RESP connection, on one goroutine. What a client sent without waiting is one
-// batch: every command of it is started before the first is waited for, and the replies leave in
-// one write.
+// connection serves one client on one goroutine. The commands that the client has pipelined are one batch: they are
+// started before the first answer is awaited, and their replies leave in one write.
 type connection struct {
 	*Protocol
 	port   *clientport.Port
@@ -36,12 +35,12 @@ type connection struct {
 	attempts int // to authenticate, with a wrong password
 
 	out         []byte // replies that were not sent yet
-	mayProxy    bool   // the last commands or their group were, or none has come yet: a member may take the connection over
+	mayProxy    bool   // check before the next batch whether another member has to serve the client
 	closing     bool   // nothing more is read
-	leftInStall bool   // the client may have given up what it has sent; see respstopped.go
+	leftInStall bool   // the client closed its side while the process stalled; see clientport/stall.go
 	hasDeadline bool   // reading has a deadline
 
-	clientCheck *time.Ticker // runs while writes are waited for; nil until the first are
+	clientCheck *time.Ticker // ticks while writes are awaited; nil until the first write
 	isLate      bool         // a command of this batch got no answer in time
 }
 
@@ -84,8 +83,9 @@ func (c *connection) serve() {
 	}
 }
 
-// tryProxy lets a member serve the client if this node cannot, see proxy.go. The member knows nothing of what the
-// client has set here, so a client that has set something has to connect again.
+// tryProxy lets another member serve the client if this node cannot (see clientport/proxy.go), and reports whether the
+// connection is finished. The member does not know the client's settings, so a client that has changed any is
+// disconnected.
 func (c *connection) tryProxy() bool {
 	member := c.port.DialMember()
 	if member == nil {
@@ -99,8 +99,8 @@ func (c *connection) tryProxy() bool {
 	return true
 }
 
-// receive waits for more of what the client sends. A large command has the time of a request to arrive:
-// others may wait for the memory that it takes.
+// receive waits for more input. A large command has to arrive within the request timeout, because it holds memory that
+// other clients need.
 func (c *connection) receive() error {
 	var err error
 	switch isLarge := c.in.IsLarge(); {
@@ -118,14 +118,14 @@ func (c *connection) receive() error {
 	return c.in.Fill(c.conn)
 }
 
-// closeWithError makes err the last answer.
+// closeWithError makes err the last reply.
 func (c *connection) closeWithError(err error) {
 	c.backend.Metrics.ProtocolErrors.Inc()
 	c.closing = true
 	c.reply(resp.AppendError(nil, err.Error()))
 }
 
-// answerBatch answers every whole command that has come.
+// answerBatch answers every complete command in the buffer.
 func (c *connection) answerBatch() {
 	count := int64(0)
 	c.isLate = false
@@ -156,7 +156,7 @@ func (c *connection) answerBatch() {
 	c.awaitReplies()
 }
 
-// refuseSkipped answers a command that was not read.
+// refuseSkipped answers a command that the parser has skipped.
 func (c *connection) refuseSkipped(err error) {
 	text := err.Error()
 	switch {
@@ -174,8 +174,8 @@ func (c *connection) refuse(text string) {
 	c.reply(resp.AppendError(nil, text))
 }
 
-// reply puts a finished reply in the line. Commands of two bytes have replies of dozens, so the line
-// and what is not sent yet are bounded here too and not by what the client has sent alone.
+// reply queues a finished reply after the calls in flight. It also bounds the queue and the unsent bytes, because a
+// command of two bytes may have a reply of dozens.
 func (c *connection) reply(reply []byte) {
 	c.startHeld()
 	if len(c.pipeline.calls) == windowCommands {
@@ -189,7 +189,7 @@ func (c *connection) reply(reply []byte) {
 	c.pipeline.calls = append(c.pipeline.calls, pendingReply{reply: reply})
 }
 
-// flushIfFull bounds the memory of replies; when it fails the next flush fails too.
+// flushIfFull bounds the memory of replies. If the write fails, the next flush fails too.
 func (c *connection) flushIfFull() {
 	if len(c.out) < outBytesFlush {
 		return

@@ -44,7 +44,7 @@ func appendDoc(dst []byte, v resp.Version, s *commands.Spec) []byte {
 	return dst
 }
 
-// splitSyntax cuts "key value [EX seconds]" at the spaces outside of brackets.
+// splitSyntax splits "key value [EX seconds]" at the spaces outside of brackets.
 func splitSyntax(syntax string) (arguments []string) {
 	depth := 0
 	return strings.FieldsFunc(syntax, func(r rune) bool {

@@ -9,28 +9,29 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// A client may read and write in turn without waiting for the answers. A read sees the writes that were sent before it and
-// none that were sent after it, so one kind would have to wait for the other each time. Instead the commands after the first
-// change of kind are held while more of what the client has sent is there, and then go into the log as one block. Nothing
-// comes between them, and each read is answered at its place. All members carry it out there, so this is for quick reads.
+// A client may pipeline reads and writes in turn. A read has to see the writes that were sent before it and none that
+// were sent after it, so each change of kind would wait for the calls in flight. Instead, the commands after the first
+// change of kind are held back while more input is buffered, and then enter the log as one block. Nothing is applied
+// between its parts, and each read is answered at its position. Every member executes the reads of a block, so only
+// quick reads are held.
 
 const (
-	slowRead     = 20 * time.Millisecond // with all reads that were sent at once
+	slowRead     = 20 * time.Millisecond // a read is quick if it and those pipelined with it take no longer
 	heldCommands = 128
 	heldBytes    = 64 << 10
-	partBytes    = 16 // at most, of a block for each command besides its own
+	partBytes    = 16 // the most that a block adds to each command
 	heldAnswers  = 40 << 20
-	heldReadsMin = 4 // a block of fewer reads is not worth its way through the log
+	heldReadsMin = 4 // a block with fewer reads is not worth a log entry
 )
 
-// held is the commands of a connection that were not started yet, in their order.
+// held has the commands of a connection that are not started yet, in their order.
 type held struct {
 	parts []blockPart
 	reads int
 	bytes int
 }
 
-// submit starts a command, or holds it back if it would have to wait for others.
+// submit starts a command, or holds it back if it would have to wait for the calls in flight.
 func (c *connection) submit(part blockPart) {
 	p, kind := &c.pipeline, part.spec.Kind
 	if len(p.held.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !p.mayHold()) {
@@ -55,23 +56,22 @@ func (c *connection) submit(part blockPart) {
 	}
 }
 
-// canHold reports whether a read may go into the log, where all members carry it out. The first one of its kind may
-// not, because it is not known yet whether it is quick.
+// canHold reports whether a read may enter the log, where all members execute it. The first call of a command may not,
+// because it is not known yet to be quick.
 func (c *connection) canHold(read *blockPart) bool {
 	return read.spec.IsQuick.Load() && c.backend.CheckKnownInLog(read.spec, read.command) == nil
 }
 
-// blockReadsMax returns how many reads a block may have. Their answers fit into one message also if each is as large as
-// a command can be: what a client has read before says little of what it reads next.
+// blockReadsMax returns how many reads a block may have. Their answers have to fit one message even if each is as large
+// as limits.command: earlier answers say little about the next ones.
 func (c *connection) blockReadsMax() int {
 	return int(max(1, heldAnswers/c.backend.Config.Limits.Command))
 }
 
-// mayHold reports whether the answers to the last reads were so small that those of a block are likely to fit into one
-// message.
+// mayHold reports whether the last answers were so small that those of a block are likely to fit one message.
 func (p *pipeline) mayHold() bool { return p.isAdapted && p.reads >= heldReadsMin }
 
-// startHeld starts what is held: as a block if there are both kinds in it.
+// startHeld starts the held commands: as one block if there are both reads and writes.
 func (c *connection) startHeld() {
 	p := &c.pipeline
 	h := p.held
@@ -101,9 +101,9 @@ func (c *connection) startPart(part *blockPart) {
 	c.start(part.command, part.spec.Kind, replyForm{version: c.client.version, spec: part.spec})
 }
 
-// answerMixed appends the replies to a block. If it did not get into the log, because the disk is full or the leader has
-// changed, its reads are answered like any others. They must see none of the writes that were sent after them, so these have to
-// have failed too.
+// answerMixed appends the replies to a mixed block. If the block did not enter the log, because the disk is full or the
+// leader changed, its reads are answered as ordinary reads. They must not see writes that were sent after them, so that
+// happens only if all later calls have failed too.
 func (c *connection) answerMixed(ctx context.Context, i int, o outcome) {
 	p := &c.pipeline
 	form := &p.calls[i].form
@@ -125,7 +125,7 @@ func (c *connection) answerMixed(ctx context.Context, i int, o outcome) {
 	}
 }
 
-// noneApplied reports whether a call, which ended with o, and all after it are surely not applied.
+// noneApplied reports whether call i, which ended with o, and all later calls are certainly not applied.
 func (c *connection) noneApplied(ctx context.Context, i int, o outcome) bool {
 	p := &c.pipeline
 	for ; ; o = p.early[i] {

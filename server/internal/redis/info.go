@@ -70,13 +70,14 @@ func (c *connection) infoSections() []infoSection {
 		{"Replication", []infoField{{"role", "master"}, {"connected_slaves", 0}}},
 		{"Cluster", []infoField{{"cluster_enabled", 0}}},
 		{"Raft", []infoField{
-			{"cluster", c.backend.Config.Cluster.ID}, {"node", c.backend.Config.Node.ID}, {"raft_role", st.Role}, {"raft_leader", st.Leader},
+			{"cluster", c.backend.Config.Cluster.ID}, {"node", c.backend.Config.Node.ID},
+			{"raft_role", st.Role}, {"raft_leader", st.Leader},
 			{"raft_leader_address", c.backend.ClientAddress(st.Leader)}, {"raft_term", st.Term}, {"raft_commit_index", st.Commit},
 			{"raft_applied_index", st.Applied}}},
 	}
 }
 
-// answerConfig answers CONFIG GET. What Redis can be told with CONFIG SET is in the cluster file here.
+// answerConfig answers CONFIG GET. There is no CONFIG SET: the cluster file has the configuration.
 func answerConfig(c *connection, dst []byte, words [][]byte) []byte {
 	if !is(words[1], "get") || len(words) < 3 {
 		return resp.AppendError(dst, "ERR only CONFIG GET is supported: the cluster file has the configuration")
@@ -95,7 +96,7 @@ func answerConfig(c *connection, dst []byte, words [][]byte) []byte {
 	return dst
 }
 
-// parameters are those of Redis that say something about this server.
+// parameters returns the parameters of Redis that mean something for this server.
 func (c *connection) parameters() []infoField {
 	return []infoField{
 		{"appendfsync", "always"}, {"appendonly", "yes"}, {"databases", max(c.backend.Databases, 1)},

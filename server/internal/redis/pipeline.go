@@ -13,35 +13,35 @@ import (
 
 const (
 	windowCommands = 1024    // started and not answered, per connection
-	windowReads    = 16      // the same for reads at first; see adapt
-	windowBytes    = 1 << 20 // of the answers to one window of reads, as far as that can be known
-	arenaBytesMin  = 256     // commands are encoded into pieces of memory, each of twice the size of the one before,
+	windowReads    = 16      // the initial limit for reads; see adaptWindow
+	windowBytes    = 1 << 20 // the aim for the answers to one window of reads
+	arenaBytesMin  = 256     // commands are encoded into arenas, each twice as large as the previous one,
 	arenaBytes     = 4 << 10 // up to this: a connection that sends little keeps little
 )
 
-// pipeline is the commands of a connection that are in flight. They are all of one kind, so that a read sees the writes
-// that were sent before it and none that were sent after it.
+// pipeline has the commands of a connection that are in flight. They are all of one kind, so that a read sees the
+// writes that were sent before it and none that were sent after it.
 type pipeline struct {
 	calls   []pendingReply // in the order of their replies
-	kind    commands.Kind  // of all of calls
-	started time.Time      // when the first of calls was
+	kind    commands.Kind  // of all calls
+	started time.Time      // when the first call was started
 	arena   []byte         // its unused capacity takes the next encoded command
 	held    held
 
-	reads     int  // started and not answered, at most windowCommands
-	isAdapted bool // reads is as the answers are, not as it was at first
-	inBlocks  int  // reads among calls, which are writes as a whole
+	reads     int  // how many reads may be in flight, at most windowCommands
+	isAdapted bool // reads was adapted to real answers
+	inBlocks  int  // reads inside the blocks among calls; a block counts as a write
 
-	early map[int]outcome // of calls that were waited for before their turn; nil = none was
+	early map[int]outcome // outcomes that were awaited out of order, by index in calls
 }
 
-// outcome is what became of a call.
+// outcome is the result of a call.
 type outcome struct {
 	answer []byte
 	err    error
 }
 
-// pendingReply is one reply to come: that of a call, or one that is known already.
+// pendingReply is a reply that waits for its turn: that of a call, or one that is finished already.
 type pendingReply struct {
 	call    node.Call
 	payload []byte // of a write
@@ -52,18 +52,18 @@ type pendingReply struct {
 // replyForm says how the answer to a command becomes a reply.
 type replyForm struct {
 	version resp.Version
-	spec    *commands.Spec // the answer to a typed command is not RESP yet
+	spec    *commands.Spec // nil for a block
 	block   blockForm
 	parts   []blockPart // of a block
 }
 
-// blockForm says which reply the parts of a block get.
+// blockForm says how the parts of a block are replied to.
 type blockForm uint8
 
 const (
 	noBlock    blockForm = iota
-	execBlock            // one, an array
-	mixedBlock           // one each: they were sent without MULTI
+	execBlock            // one reply, an array
+	mixedBlock           // one reply for each part: they were sent without MULTI
 )
 
 // append appends the reply for an answer.
@@ -77,7 +77,7 @@ func (f *replyForm) append(dst []byte, c *connection, answer []byte) []byte {
 	return append(dst, answer...)
 }
 
-// dispatch starts one command, or puts its reply in the line when nothing has to be waited for.
+// dispatch starts one command, or queues its reply if there is nothing to wait for.
 func (c *connection) dispatch(words [][]byte) {
 	if c.isAnonymous() {
 		c.answerAnonymous(words)
@@ -104,7 +104,7 @@ func (c *connection) dispatch(words [][]byte) {
 	c.submit(blockPart{spec: spec, command: payload})
 }
 
-// admit returns a command in the form of the log, or why it must not get there, in the form of RESP.
+// admit checks a command and returns it encoded for the log. The error is in RESP form.
 func (c *connection) admit(spec *commands.Spec, words [][]byte) ([]byte, error) {
 	if !spec.Accepts(len(words)) {
 		return nil, errors.New(spec.WrongArity())
@@ -124,7 +124,7 @@ func (c *connection) admit(spec *commands.Spec, words [][]byte) ([]byte, error) 
 	return payload, c.backend.CheckKnown(spec, payload)
 }
 
-// setting returns what the state machine gets to know of the connection.
+// setting returns the settings of the connection that go to the state machine with each command.
 func (c *connection) setting() wire.Setting {
 	s := wire.Setting{Database: c.transaction.database(c), Text: c.client.state}
 	if c.client.version == resp.V3 {
@@ -136,8 +136,7 @@ func (c *connection) setting() wire.Setting {
 	return s
 }
 
-// encode returns the command in the form of the log. Its memory is not touched again here, because
-// it belongs to the node now.
+// encode returns a command encoded for the log. The result belongs to the node and is never written again.
 func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
 	if spec.Declaration != nil {
 		return spec.Declaration.EncodeWords(args)
@@ -145,7 +144,7 @@ func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) 
 	p, setting := &c.pipeline, c.setting()
 	size := wire.CommandBytes(spec.Name, args) + len(setting.Text)
 	if size > arenaBytes {
-		return wire.AppendCommandWith(make([]byte, 0, size), setting, spec.Name, args), nil // nothing here holds it later
+		return wire.AppendCommandWith(make([]byte, 0, size), setting, spec.Name, args), nil // too large for an arena
 	}
 	if cap(p.arena)-len(p.arena) < size {
 		p.arena = make([]byte, 0, max(size, min(arenaBytes, max(arenaBytesMin, 2*cap(p.arena)))))
@@ -155,7 +154,8 @@ func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) 
 	return p.arena[start:len(p.arena):len(p.arena)], nil
 }
 
-// start has the group carry out a command, after those in flight if they are of another kind.
+// start starts a command on the group. It first waits for the calls in flight if they are of the other kind, or fill
+// the window.
 func (c *connection) start(payload []byte, kind commands.Kind, form replyForm) {
 	p := &c.pipeline
 	if len(p.calls) >= p.window(kind) || (p.kind != kind && len(p.calls) > 0) {
@@ -175,9 +175,9 @@ func (p *pipeline) window(kind commands.Kind) int {
 	return windowCommands
 }
 
-// adaptWindow makes the window of reads fit the answers to the last one. The answers of a window are in
-// memory together, and a read of a few bytes may have an answer of a MiB: a connection whose answers
-// are large asks for few at a time, and one whose answers are small soon for as many as it likes.
+// adaptWindow fits the window of reads to the answers of the last window. The answers of a window are in memory
+// together, and a read of a few bytes may have an answer of a MiB. So the window shrinks for large answers, and doubles
+// for small ones.
 func (p *pipeline) adaptWindow(count, bytes int) {
 	p.isAdapted = true
 	switch {
@@ -188,7 +188,7 @@ func (p *pipeline) adaptWindow(count, bytes int) {
 	}
 }
 
-// awaitReplies waits for everything in flight and appends the replies.
+// awaitReplies waits for all calls in flight and appends their replies.
 func (c *connection) awaitReplies() {
 	c.startHeld()
 	p := &c.pipeline
@@ -225,7 +225,7 @@ func (c *connection) awaitReplies() {
 	p.calls = p.calls[:0]
 }
 
-// appendReply counts a command, and appends the reply.
+// appendReply counts a command and appends its reply.
 func (c *connection) appendReply(form *replyForm, kind commands.Kind, o outcome) {
 	took := time.Since(c.pipeline.started)
 	c.backend.Observe(c.client.group, form.spec, kind, o.err, took)

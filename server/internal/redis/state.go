@@ -6,10 +6,10 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// stateBytesMax is the largest state of a connection: it goes with each of its commands.
+// stateBytesMax bounds the state of a connection, which goes into the log with each of its commands.
 const stateBytesMax = 1 << 10
 
-// changeState carries out a command that was declared with Connection.
+// changeState runs a command that was declared with server.Connection.
 func (c *connection) changeState(spec *commands.Spec, words [][]byte) {
 	if !spec.Accepts(len(words)) {
 		c.refuse(spec.WrongArity())

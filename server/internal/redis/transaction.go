@@ -14,30 +14,30 @@ import (
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
-// transaction is what a connection has collected since MULTI, and the keys that it watches. EXEC makes one command of
-// the log of it, see package block.
+// transaction has the commands that a connection has queued since MULTI, and the keys that it watches. EXEC turns them
+// into one command of the log; see package block.
 type transaction struct {
 	isOpen           bool
-	isRefused        bool        // a command was, so EXEC applies nothing
+	isRefused        bool        // a command was refused, so EXEC applies nothing
 	parts            []blockPart // in their order
-	bytes            int64       // of memory for them
-	reserved         int64       // of bytes, out of the budget that all connections share
-	selectedDatabase uint64      // the database, by SELECT within the transaction
+	bytes            int64       // memory of the parts
+	reserved         int64       // the share of bytes that comes from the budget of all clients
+	selectedDatabase uint64      // follows SELECT inside the transaction
 
 	watched int // keys
 	group   *node.Group
 	guard   block.Guard
 }
 
-// blockPart is a command of a transaction.
+// blockPart is a command of a transaction, or one that is held back.
 type blockPart struct {
 	spec    *commands.Spec
-	command []byte // in the form of the log
+	command []byte // encoded for the log
 	builtin *builtin
 	words   [][]byte // of builtin
 }
 
-// watchedMax bounds the keys that are compared while nothing else is applied.
+// watchedMax bounds the keys of a transaction: nothing else is applied while they are compared.
 const watchedMax = 1000
 
 const (
@@ -59,7 +59,7 @@ func (t *transaction) abort(c *connection) {
 	t.isRefused, t.parts, t.bytes, t.reserved = true, nil, 0, 0
 }
 
-// database returns that of the next command.
+// database returns the database of the next command.
 func (t *transaction) database(c *connection) uint64 {
 	if t.isOpen {
 		return t.selectedDatabase
@@ -93,7 +93,7 @@ func unwatch(c *connection, dst []byte, _ [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// queue takes a command that comes between MULTI and the end of the transaction.
+// queue handles a command between MULTI and the end of the transaction.
 func (c *connection) queue(words [][]byte) {
 	t := &c.transaction
 	b := c.builtins.find(words[0])
@@ -118,7 +118,7 @@ func (c *connection) queue(words [][]byte) {
 	c.reply(resp.AppendSimple(nil, "QUEUED"))
 }
 
-// controlTransaction answers the commands that are no part of a transaction.
+// controlTransaction answers a builtin command that cannot be queued, such as EXEC.
 func (c *connection) controlTransaction(b *builtin, words [][]byte) {
 	switch b.Name {
 	case "exec":
@@ -172,7 +172,7 @@ func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err err
 	return q, nil
 }
 
-// add adds a part, if there is room for it. After a refused command it keeps none.
+// add adds a part if there is memory for it. After a refused command it keeps nothing.
 func (t *transaction) add(c *connection, part *blockPart) error {
 	if t.isRefused {
 		return nil
@@ -191,8 +191,7 @@ func (t *transaction) add(c *connection, part *blockPart) error {
 	return nil
 }
 
-// watch remembers what the keys are like now. It asks as a read does, so that the client sees nothing older in what it
-// reads next.
+// watch records the current versions of keys. It reads them linearizably, so the client's next reads see nothing older.
 func watch(c *connection, dst []byte, words [][]byte) []byte {
 	c.awaitReplies()
 	t, keys, group := &c.transaction, words[1:], c.client.group
@@ -212,7 +211,7 @@ func watch(c *connection, dst []byte, words [][]byte) []byte {
 	for _, key := range keys {
 		size += len(key)
 	}
-	if size > backend.CommandBytes(c.backend.Config) { // and so would the transaction be
+	if size > backend.CommandBytes(c.backend.Config) { // the transaction would be too large as well
 		return resp.AppendError(dst, c.backend.Failure(node.ErrTooLarge, commands.Write).Text)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
@@ -227,7 +226,7 @@ func watch(c *connection, dst []byte, words [][]byte) []byte {
 	}
 	t.watched, t.group = t.watched+len(keys), group
 	if versions == nil || c.client.database > 0 || c.client.state != "" {
-		// The service tells nothing of single keys, or not of those that this client means.
+		// The service has no versions of keys, or none for this client's database or state: watch the whole group.
 		if t.guard.After == 0 {
 			t.guard.After = result.Index
 		}
@@ -265,7 +264,7 @@ func (c *connection) exec() {
 		c.refuse(otherGroup)
 		return
 	case t.guard.After != 0 && c.client.group.Status().Applied > t.guard.After:
-		// It is too late, and one more command in the log would make the transactions of others late too.
+		// The transaction would fail, and its log entry would make those of other clients fail too.
 		c.reply(c.client.version.AppendNullArray(nil))
 		return
 	case len(all.Parts) == 0 && t.guard.IsZero():
@@ -297,7 +296,7 @@ func (c *connection) appendBlock(dst []byte, f *replyForm, answer []byte) []byte
 	return c.appendAnswers(dst, f.version, f.parts, answers)
 }
 
-// appendAnswers appends the answers to the parts of a block, and carries out those that are the server's.
+// appendAnswers appends the answers to the parts of a block, and executes the builtin commands among them.
 func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart, answers []block.Answer) []byte {
 	for _, part := range parts {
 		if part.builtin != nil {

@@ -10,15 +10,16 @@ import (
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
-// Client libraries give a command up after some seconds, close the connection and send the command again on another one. It
-// must not be applied twice. So the server answers before that, and withdraws what has not reached the log when the client
-// leaves.
+// Client libraries give up on a command after some seconds, close the connection and send the command again on another
+// one. It must not be applied twice. So the server replies before that (clientport.ShortTimeout), and when a client
+// leaves, the server withdraws its writes that have not reached the log.
 
-// clientCheckPeriod is how often the server looks whether a client is still there whose commands it waits for.
+// clientCheckPeriod is how often the server checks that a client is still connected while it waits for the client's
+// writes.
 const clientCheckPeriod = 100 * time.Millisecond
 
-// beginWait begins to wait for the commands in flight. Those that a client has sent at once share the time that it has: when one
-// of them was late, those after it do not have the same time once more.
+// beginWait returns the context in which the calls in flight are awaited. The commands of a batch share one timeout:
+// after one of them was late, the others get only a moment.
 func (c *connection) beginWait() (ctx context.Context, end func()) {
 	ctx, cancel := c.timeout.Context(), context.CancelFunc(func() {})
 	if c.isLate {
@@ -46,7 +47,7 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 	}
 	waiting, isLast := &p.calls[i], i == len(p.calls)-1
 	var look <-chan time.Time
-	if p.kind != commands.Read { // a read does no harm twice, and a client that has ended its side only may wait for the answer
+	if p.kind != commands.Read { // a repeated read is harmless, and a client that has half-closed may still want the answer
 		look = c.clientCheck.C
 	}
 	result, err := waiting.call.WaitWhile(ctx, look, c.isConnected)
@@ -55,11 +56,11 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 		// it again keeps the order.
 		result, err = c.proposeAgain(ctx, waiting.payload)
 	}
-	c.isLate = c.isLate || err != nil && ctx.Err() != nil // the client may have taken its time for the answers before
+	c.isLate = c.isLate || err != nil && ctx.Err() != nil // ctx may also have ended while a slow client read the earlier replies
 	return outcome{result.Answer, err}
 }
 
-// proposeAgain proposes a command whose client is there, until it leaves.
+// proposeAgain proposes a command again, and gives up when the client leaves.
 func (c *connection) proposeAgain(ctx context.Context, command []byte) (node.Result, error) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
@@ -78,5 +79,5 @@ func (c *connection) proposeAgain(ctx context.Context, command []byte) (node.Res
 	return c.client.group.Propose(ctx, command)
 }
 
-// isConnected reports whether the client still sends, as far as the system tells.
+// isConnected reports whether the client's side is still open, as far as the operating system tells.
 func (c *connection) isConnected() bool { return !socket.PeerClosed(c.conn) }

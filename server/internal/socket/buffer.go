@@ -8,52 +8,52 @@ import (
 )
 
 const (
-	firstBytes = 512      // what an idle connection has that has sent little
-	LargeBytes = 64 << 10 // a buffer that had to grow beyond this is given back when it is empty
+	firstBytes = 512      // the size at first
+	LargeBytes = 64 << 10 // input beyond this size counts against the budget; such a buffer shrinks when it is empty
 )
 
-// Buffer holds what a client has sent and the server has not used yet. It grows when it is full, so its size
-// is at most twice what the client really sent for one command, whatever it announced. What it
-// grows beyond LargeBytes comes out of a budget that all connections share.
+// Buffer holds the input of a client that the server has not used yet. It grows only when it is full, so it is at most
+// twice as large as what the client really sent for one command, whatever size the client announced. A buffer beyond
+// LargeBytes takes its memory from a budget that all connections share.
 type Buffer struct {
 	b           []byte
 	start, end  int
 	budget      *semaphore.Weighted
 	reserved    int64 // of the budget
-	HasDeadline bool  // the first unused byte belongs to a command whose time to arrive has begun
+	HasDeadline bool  // the caller has set a deadline for the command at the front; Use clears it
 }
 
+// NewBuffer makes a small, empty buffer.
 func NewBuffer(budget *semaphore.Weighted) *Buffer {
 	return &Buffer{b: make([]byte, firstBytes), budget: budget}
 }
 
-// Release gives the memory back; the buffer is not used after it.
+// Release returns the memory to the budget. The buffer must not be used afterwards.
 func (in *Buffer) Release() {
 	in.budget.Release(in.reserved)
 	in.b, in.reserved = nil, 0
 }
 
-// Unused returns what is there; it is valid until the next call of fill.
+// Unused returns the buffered bytes. They are valid until the next call of Fill.
 func (in *Buffer) Unused() []byte { return in.b[in.start:in.end] }
 
-// Use marks the first n bytes of unused as used.
+// Use drops the first n bytes of Unused.
 func (in *Buffer) Use(n int) {
 	in.start += n
 	in.HasDeadline = false
 }
 
-// IsLarge reports whether a command has begun that takes memory out of the budget, or may with the next
-// call of fill.
+// IsLarge reports whether the buffer holds the start of a command that takes memory from the budget, or may with the
+// next Fill.
 func (in *Buffer) IsLarge() bool {
 	n := in.end - in.start
 	return n > LargeBytes/2 || n > 0 && in.reserved > 0
 }
 
-// ErrNoMemory: the budget for large commands is used up at the moment.
+// ErrNoMemory means that the budget for large commands is used up at the moment.
 var ErrNoMemory = errors.New("OVERLOADED too many large commands are arriving; not applied, try again later")
 
-// Fill reads once from r; it waits until at least one byte is there. After ErrNoMemory nothing was
-// read.
+// Fill reads once from r, and waits for at least one byte. After ErrNoMemory nothing was read.
 func (in *Buffer) Fill(r io.Reader) error {
 	if !in.makeRoom() {
 		return ErrNoMemory
@@ -79,7 +79,8 @@ func (in *Buffer) makeRoom() bool {
 		return true
 	}
 	to := in.b
-	// A full buffer of a client that sends many short commands at a time holds the first bytes of one at its end.
+	// Beyond LargeBytes, grow only for a large command: a pipeline of short commands also fills the buffer, and leaves
+	// just the start of one at its end.
 	if size := 2 * len(in.b); size <= LargeBytes || in.end-in.start > len(in.b)/2 {
 		if size > LargeBytes {
 			more := int64(size) - in.reserved

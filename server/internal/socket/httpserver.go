@@ -11,23 +11,23 @@ import (
 	"time"
 )
 
-// HTTPServer is a listener for HTTP whose clients cannot use up the node: their connections, their requests and the
-// time for each are bounded.
+// HTTPServer is an HTTP server whose clients cannot exhaust the node: it bounds their connections, their requests and
+// the time for each.
 type HTTPServer struct {
 	name     string
 	listener net.Listener
 	logger   *slog.Logger
 	http     *http.Server
 	served   sync.WaitGroup
-	bodyTime time.Duration // in which the body of a request arrives
+	bodyTime time.Duration // for the body of a request to arrive
 	limit    int64         // connections
 	open     atomic.Int64  // of them
-	idle     struct {      // those that carry no request now
+	idle     struct {      // connections that carry no request now
 		sync.Mutex
 		conns map[net.Conn]struct{}
 	}
 
-	// slots has a token for each request under way; close takes all of them.
+	// slots has a token for each request under way; Close takes all of them.
 	slots  chan struct{}
 	cancel context.CancelFunc // ends the contexts of all requests
 }
@@ -39,6 +39,8 @@ const (
 	httpCloseTime   = 250 * time.Millisecond // for answers under way when the server closes
 )
 
+// NewHTTPServer makes a server for at most so many connections. name appears in the log. bodyTime bounds reading the
+// body of a request, and writeTime the whole answer.
 func NewHTTPServer(name string, l net.Listener, handler http.Handler, logger *slog.Logger, connections int,
 	bodyTime, writeTime time.Duration,
 ) *HTTPServer {
@@ -60,9 +62,8 @@ func NewHTTPServer(name string, l net.Listener, handler http.Handler, logger *sl
 	return h
 }
 
-// bounded lets close wait for requests, and gives the body of one a time to arrive. A read timeout
-// of the whole server would also end what takes long to answer, such as a profile: the server of
-// net/http keeps reading while a request is answered.
+// bounded lets Close wait for requests, and gives each body a time to arrive. A read timeout for the whole server would
+// also end slow answers, such as a profile, because net/http keeps reading during an answer.
 func (h *HTTPServer) bounded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -79,8 +80,8 @@ func (h *HTTPServer) bounded(next http.Handler) http.Handler {
 	})
 }
 
-// track follows the life of a connection. Beyond the limit a quiet one makes room: else clients that keep
-// connections open would take the port from the probe on which the life of the process depends.
+// track follows the state of a connection. Beyond the limit it closes an idle connection: otherwise clients that keep
+// connections open would lock out the liveness probe.
 func (h *HTTPServer) track(conn net.Conn, state http.ConnState) {
 	h.idle.Lock()
 	defer h.idle.Unlock()
@@ -100,11 +101,11 @@ func (h *HTTPServer) track(conn net.Conn, state http.ConnState) {
 	}
 }
 
-// makeRoomLocked closes a quiet connection, or the new one if there is none.
+// makeRoomLocked closes an idle connection, or the new one if none is idle.
 func (h *HTTPServer) makeRoomLocked(latest net.Conn) {
 	for conn := range h.idle.conns {
 		delete(h.idle.conns, conn)
-		_ = Underlying(conn).Close() // at once, without a farewell of TLS
+		_ = Underlying(conn).Close() // at once, without the close alert of TLS
 		return
 	}
 	_ = Underlying(latest).Close()
@@ -139,8 +140,8 @@ func (h *HTTPServer) closeIdle() {
 	}
 }
 
-// Close ends the listener. It waits a moment for answers under way and not longer, because a
-// connection that never carried a request counts as one of them; what lasts ends with its context.
+// Close ends the server. It waits only a moment for answers under way, because Shutdown counts a connection that never
+// carried a request as one of them. Long requests end with their context.
 func (h *HTTPServer) Close() {
 	h.cancel()
 	ctx, cancel := context.WithTimeout(context.Background(), httpCloseTime)

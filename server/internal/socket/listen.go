@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// listen listens at an address, or at another one if the configuration names it.
+// Listen listens at address, or at instead if that is not "". name is the port's name in errors and in the log.
 func Listen(name, address, instead string, logger *slog.Logger) (net.Listener, error) {
 	l, err := listenAt(name, cmp.Or(instead, address), logger, net.DefaultResolver.LookupNetIP)
 	switch {
@@ -59,8 +59,8 @@ func listenAt(name, address string, logger *slog.Logger, find lookup) (net.Liste
 	return l, nil
 }
 
-// namedListener listens at the address of a host name, and moves when the name does: with DHCP, or in
-// a container that was connected anew, the address of a running machine changes.
+// namedListener listens at the address of a host name, and moves when that address changes, as it does with DHCP or in
+// a container that is reconnected.
 type namedListener struct {
 	name, host, port string
 	logger           *slog.Logger
@@ -96,7 +96,7 @@ func (l *namedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Addr is the present address.
+// Addr returns the current address.
 func (l *namedListener) Addr() net.Addr { return l.current().Addr() }
 
 // Close ends the listener and waits until no lookup of its name is left.
@@ -126,8 +126,8 @@ func (l *namedListener) followName(ctx context.Context) {
 	}
 }
 
-// move listens at the address of the name if that is another one, and one of this machine. It stays where
-// it is while the name cannot be looked up.
+// move listens at the new address of the name, if it has changed and belongs to this machine. The listener stays where
+// it is while the lookup fails.
 func (l *namedListener) move(ctx context.Context) {
 	found, err := l.find(ctx, "ip", l.host)
 	if err != nil || len(found) == 0 {

@@ -4,8 +4,7 @@ package socket
 // operators: a log that cannot open its next file stops the node.
 const filesReserved = 512
 
-// ConnectionsFor returns how many of the wanted client connections a process that may have so many
-// files open can take; 0 files mean that there is no limit.
+// ConnectionsFor returns how many of the wanted client connections fit a limit of open files; files = 0 means no limit.
 func ConnectionsFor(wanted, files int) int {
 	if files == 0 {
 		return wanted

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PeerClosed reports whether the other side has closed a connection, also if there is something to read before its end.
+// PeerClosed reports whether the other side has closed a connection, even if unread input comes before the end.
 func PeerClosed(conn net.Conn) (left bool) {
 	c, ok := Underlying(conn).(syscall.Conn)
 	if !ok {

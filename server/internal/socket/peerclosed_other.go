@@ -4,5 +4,5 @@ package socket
 
 import "net"
 
-// PeerClosed is not known here.
+// PeerClosed reports false: this system does not tell.
 func PeerClosed(net.Conn) bool { return false }

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unsent returns how many bytes the system holds for the other side of a connection, 0 = it does not tell.
+// Unsent returns how many written bytes the kernel still holds for the other side; 0 if it does not tell.
 func Unsent(conn net.Conn) (bytes int) {
 	c, ok := Underlying(conn).(syscall.Conn)
 	if !ok {

@@ -4,5 +4,5 @@ package socket
 
 import "net"
 
-// Unsent returns how many bytes the system holds for the other side of a connection, 0 = it does not tell.
+// Unsent returns 0: this system does not tell.
 func Unsent(net.Conn) int { return 0 }

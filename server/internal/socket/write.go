@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Write writes b to a client, however slowly it reads. It gives up when the client has taken nothing for one to two
-// periods.
+// Write writes b to a client, however slowly the client reads. It gives up when the client has read nothing for one to
+// two periods.
 func Write(conn net.Conn, b []byte, period time.Duration) error {
-	waiting := -1 // in the system's memory when the last period ended
+	waiting := -1 // bytes that the kernel held when the last period ended
 	for {
 		if err := conn.SetWriteDeadline(time.Now().Add(period)); err != nil {
 			return err
@@ -19,7 +19,7 @@ func Write(conn net.Conn, b []byte, period time.Duration) error {
 		if b = b[n:]; len(b) == 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
 		}
-		// The system may have room for more only when the client has read a MiB of what is waiting there.
+		// The kernel may accept more only after the client has read a MiB, so also check whether its queue has shrunk.
 		before := waiting
 		if waiting = Unsent(conn); n == 0 && before >= 0 && waiting >= before {
 			return err
@@ -27,8 +27,7 @@ func Write(conn net.Conn, b []byte, period time.Duration) error {
 	}
 }
 
-// patientConn is a connection that is written to for as long as its client takes something. TLS cannot go on after a
-// write that has timed out.
+// patientConn is a connection that writes with [Write].
 type patientConn struct {
 	net.Conn
 	period time.Duration
@@ -43,7 +42,7 @@ func (c *patientConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Underlying returns the TCP connection under what else a connection is.
+// Underlying returns the TCP connection under TLS and other wrappers.
 func Underlying(conn net.Conn) net.Conn {
 	for {
 		over, ok := conn.(interface{ NetConn() net.Conn })
