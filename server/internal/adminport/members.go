@@ -98,7 +98,7 @@ func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 		m, err := g.Change(ctx, change, func(p node.ChangeProgress) {
 			select {
 			case progress <- p:
-			default: // the caller reads too slowly; the next line tells more
+			default: // the caller reads too slowly; a later line has the newer progress
 			}
 		})
 		end <- changeEnd{m, err}

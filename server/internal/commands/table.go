@@ -57,7 +57,7 @@ func (t Table) AreTyped() bool {
 	return true
 }
 
-// extend ties a command to the older one that it extends.
+// extend links a command to the older command that it extends.
 func (t Table) extend(spec *Spec) error {
 	if spec.Extends == "" {
 		return nil

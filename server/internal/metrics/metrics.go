@@ -35,7 +35,7 @@ type Metrics struct {
 
 	Builtin        prometheus.Counter // commands that need neither log nor state
 	Refused        prometheus.Counter // unknown commands, wrong numbers of arguments
-	ProtocolErrors prometheus.Counter // connections that were closed for what came over them
+	ProtocolErrors prometheus.Counter // connections that were closed after a protocol error
 	Connections    prometheus.Gauge
 	TurnedAway     prometheus.Counter     // connections beyond the limit
 	denied         *prometheus.CounterVec // by port and reason

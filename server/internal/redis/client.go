@@ -124,7 +124,7 @@ func hello(c *connection, dst []byte, words [][]byte) []byte {
 	return c.appendHello(dst)
 }
 
-// appendHello tells about the server. The role is "master" on every node, because every node takes writes.
+// appendHello describes the server. The role is "master" on every node, because every node takes writes.
 func (c *connection) appendHello(dst []byte) []byte {
 	dst = c.client.version.AppendMap(dst, 7)
 	for _, field := range [...]struct {
