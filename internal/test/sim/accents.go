@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// accent is what only some runs have, each with a rate of its own, because it would make the others less varied.
+// accent is a scenario that only a fixed share of the runs gets, because having it in all runs would
+// make them less varied.
 type accent struct {
 	percent int // of the runs
 	faults  []faultKind
@@ -31,15 +32,16 @@ var accents = []accent{
 	{5, []faultKind{faultFlip, faultChange, faultChange, faultKill}, func(p *plan, _ *rand.Rand) {
 		p.config.snapshotEntries, p.config.transferMax = 10, 5*time.Second
 	}},
-	// Faults that end soon: the group must go on from what is half done.
+	// Faults that end early: the group must finish what is half done.
 	{5, []faultKind{faultChange, faultKill}, func(p *plan, r *rand.Rand) {
 		p.length = min(p.length, time.Duration(2+r.IntN(4))*time.Second)
 	}},
-	// State machines that cannot be frozen, and take from half an election timeout to three to write a snapshot.
+	// State machines that cannot be frozen, and take from half an election timeout to three timeouts to
+	// write a snapshot.
 	{10, nil, func(p *plan, r *rand.Rand) {
 		p.config.standstill = choose[time.Duration](r, 1, 2, 6) * p.config.electionTime() / 2
 	}},
-	// Disks that are set back.
+	// Disks that are rolled back to an older copy.
 	{10, []faultKind{faultSetBack, faultSetBack, faultMove}, func(p *plan, _ *rand.Rand) {
 		p.config.replicas = max(3, p.config.replicas)
 	}},
@@ -47,15 +49,15 @@ var accents = []accent{
 	{10, []faultKind{faultJoint, faultJoint, faultChange}, func(p *plan, _ *rand.Rand) {
 		p.config.replicas, p.config.spares = max(3, p.config.replicas), 4
 	}},
-	// Members that come back in a new life, and are disturbed at each step.
+	// Members that rejoin with a new life, and suffer a fault at some step of that.
 	{20, []faultKind{faultLate, faultDoor}, func(p *plan, r *rand.Rand) {
 		p.config.replicas = max(3, p.config.replicas)
-		if r.IntN(3) > 0 { // else few get in before the faults end
+		if r.IntN(3) > 0 { // otherwise few rejoin before the faults end
 			shortElections(p)
 			p.gap, p.lasts = max(p.gap, time.Second), min(p.lasts, time.Second)
 		}
 	}},
-	// A majority that starts before its disks are there.
+	// A majority that starts before its disks are mounted.
 	{5, []faultKind{faultMajority}, func(p *plan, _ *rand.Rand) { p.config.spares = 0 }},
 	// First members that lose their directories while the cluster begins.
 	{5, []faultKind{faultEarly}, func(*plan, *rand.Rand) {}},
@@ -63,7 +65,8 @@ var accents = []accent{
 
 func (p *plan) manyVoters(r *rand.Rand) { p.config.replicas = 5 + r.IntN(3) }
 
-// accentuate draws accents, and returns the kinds of faults with theirs: as many as there are others.
+// accentuate draws the accents of a run and adds their kinds of faults to kinds. Each accent adds as
+// many as were drawn before, so its faults are as likely as all of those together.
 func (p *plan) accentuate(r *rand.Rand, kinds []faultKind) []faultKind {
 	drawn := len(kinds)
 	for _, a := range accents {

@@ -46,8 +46,8 @@ type inSession struct {
 	uncertain                bool // a submission may have been applied
 }
 
-// verdict is the error of a command that the client gives up.
-func (p *inSession) verdict(err error) error {
+// finalError returns the error for a command that the client gives up.
+func (p *inSession) finalError(err error) error {
 	if !p.uncertain || errors.Is(err, drive.ErrUnknown) {
 		return err
 	}

@@ -21,10 +21,10 @@ type op struct {
 	payload         []byte
 	system          bool // opens a session
 	session         *session
-	place           inSession
-	tries, awaits   int // how often the command was sent, and which of these is waited for
+	inSession       inSession
+	tries, awaits   int // how often the command was sent, and which try the client waits for
 	began, endedAt  int64
-	floor           uint64 // what had been acknowledged when it began
+	floor           uint64 // the highest index that any client had been told when it began
 	atLeast         uint64 // index that a stale read must reflect
 	ended           bool
 	outcome         drive.Outcome
@@ -34,12 +34,12 @@ type op struct {
 	call            *call
 	process         *process
 
-	// Of the committed log: where a command stands and what it answers; 0 = not there.
+	// The command's index in the committed log, and the reference machine's answer; 0 = not committed.
 	index     uint64
 	reference []byte
 }
 
-// client sends one operation after another, to a node that it stays with while that answers.
+// client sends one operation after another. It mostly stays with one node while that node answers.
 type client struct {
 	w        *world
 	id       int
@@ -48,7 +48,7 @@ type client struct {
 	stopped  bool
 }
 
-// readAge is how old the answer to a read with an age may be.
+// readAge is the MaxAge of the reads that accept a stale answer.
 const readAge = 700 * time.Millisecond
 
 // session is what a client knows of its session of a group.
@@ -80,7 +80,7 @@ func (c *client) next() {
 	c.w.oracle.send(one, c.ended)
 }
 
-// someHost draws a host, as a rule one that is a member of some group.
+// someHost draws a host, usually a member of some group.
 func (w *world) someHost(r *rand.Rand) uint64 {
 	if w.plan.config.spares > 0 && r.IntN(10) > 0 {
 		members := drive.AllIDs(w.oracle.groups[r.IntN(len(w.oracle.groups))].now().state)
@@ -89,14 +89,15 @@ func (w *world) someHost(r *rand.Rand) uint64 {
 	return w.hosts[r.IntN(len(w.hosts))].id
 }
 
-// join makes an operation one of a session, or has it open one. What is acknowledged may lag behind.
+// join makes an operation part of a session, or turns it into the opening of one. The acknowledged
+// sequence trails by lag.
 func (one *op) join(s *session, lag uint64) {
 	one.session = s
 	if s.id == 0 {
 		one.system, one.payload = true, apply.OpenSession()
 		return
 	}
-	one.place = inSession{session: s.id, sequence: s.acked + 1, acked: s.acked - min(lag, s.acked)}
+	one.inSession = inSession{session: s.id, sequence: s.acked + 1, acked: s.acked - min(lag, s.acked)}
 }
 
 func (c *client) ended(o *op) {
@@ -105,8 +106,9 @@ func (c *client) ended(o *op) {
 	}
 	pause := c.w.rng.client.Int64N(int64(2*c.w.plan.config.think) + 1)
 	if o.err != nil || c.w.healed {
-		// Once healed, so that there is room for those whose answers are awaited: calls that find none
-		// are refused here, where Propose and Read of node wait in the order of their arrival.
+		// After healing, clients slow down to leave room for the operations that the liveness checks
+		// wait for. Here a call that finds no room is refused, whereas node's Propose and Read would
+		// queue it.
 		pause += int64(100 * time.Millisecond)
 	}
 	c.w.after(time.Duration(pause), c.next)
@@ -120,8 +122,8 @@ func (o *oracle) begin(host, group uint64, read, stale bool, deadline time.Durat
 	o.send(one, then)
 }
 
-// watcher reads under the lease on its own host, more often than clients do: what a lease lets
-// through shows only for as long as two nodes take themselves for the leader.
+// watcher does lease reads on its own host, more often than clients do, because a wrong lease shows only
+// during the moment in which two nodes both believe that they lead.
 type watcher struct {
 	w    *world
 	host uint64
@@ -191,7 +193,7 @@ func (o *oracle) send(one *op, then func(*op)) {
 		c.Level.Freshness = replica.Freshness{}
 	}
 	c.Retry = o.w.rng.client.IntN(2) == 0
-	if s := one.place; s.session != 0 && !o.w.is(ignoreSessions) {
+	if s := one.inSession; s.session != 0 && !o.w.is(ignoreSessions) {
 		c.Session, c.Retry = &drive.SessionCall{ID: s.session, Sequence: s.sequence, Acked: s.acked}, true
 	}
 	one.call = c
@@ -207,14 +209,14 @@ func (o *oracle) send(one *op, then func(*op)) {
 	})
 }
 
-// isAt reports whether a try is waited for.
+// isAt reports whether the client still waits for this try.
 func (one *op) isAt(try int) bool { return !one.ended && one.awaits == try }
 
 // errDeadline is why a client waits no longer.
 var errDeadline = errors.New("deadline")
 
-// expire ends a try of an operation whose deadline has come. A node that does not answer at all
-// leaves its client without knowing anything.
+// expire ends a try whose deadline has passed. If the node is paused and does not answer at all, the
+// outcome is unknown.
 func (o *oracle) expire(one *op, then func(*op)) {
 	if o.w.host(one.host).pausedUntil > o.w.now {
 		call := one.call
@@ -229,13 +231,13 @@ func (o *oracle) expire(one *op, then func(*op)) {
 	o.end(one, drive.Result{}, err, then)
 }
 
-// end is the end of an operation for its client; what comes later has no receiver.
+// end completes an operation for its client; later answers are ignored.
 func (o *oracle) end(one *op, result drive.Result, err error, then func(*op)) {
-	if err != nil && one.place.session != 0 {
-		if o.again(one, err, then) {
+	if err != nil && one.inSession.session != 0 {
+		if o.retry(one, err, then) {
 			return
 		}
-		err = one.place.verdict(err)
+		err = one.inSession.finalError(err)
 	}
 	one.settle(result, err)
 	one.ended, one.endedAt, one.result, one.err = true, o.w.now, result, err
@@ -259,10 +261,10 @@ func (o *oracle) end(one *op, result drive.Result, err error, then func(*op)) {
 // triesMax is how often a client sends a command of a session before it gives the session up.
 const triesMax = 30
 
-// again sends a command of a session to another node, and reports whether it does.
-func (o *oracle) again(one *op, err error, then func(*op)) bool {
+// retry resends a command of a session to a random node, and reports whether it did.
+func (o *oracle) retry(one *op, err error, then func(*op)) bool {
 	if outcomeOf(err) == drive.Unknown {
-		one.place.uncertain = true
+		one.inSession.uncertain = true
 	}
 	if errors.Is(err, apply.ErrSessionExpired) || one.tries == triesMax {
 		return false
@@ -290,13 +292,13 @@ func (one *op) settle(result drive.Result, err error) {
 		*s = session{id: id}
 	case one.system:
 	case err == nil:
-		s.acked = one.place.sequence
+		s.acked = one.inSession.sequence
 	default:
 		*s = session{} // given up: another one is opened
 	}
 }
 
-// processDied ends what clients had asked of a process.
+// processDied ends the operations that were open on a process, with an unknown outcome.
 func (o *oracle) processDied(p *process) {
 	for _, one := range append([]*op(nil), o.open...) {
 		if one.process == p {
@@ -305,13 +307,13 @@ func (o *oracle) processDied(p *process) {
 	}
 }
 
-// lull has the clients do nothing for a while, so that groups come to rest; or only read, so that a
-// node that is cut off misses nothing, and may be elected.
+// lull makes the clients pause for a while, so that groups quiesce. Or they only read, so that a
+// partitioned node misses no entry and can be elected.
 func (w *world) lull() {
-	if !w.plan.config.rests && !w.plan.config.leases || w.healed {
+	if !w.plan.config.quiesces && !w.plan.config.leases || w.healed {
 		return
 	}
-	w.readsGoOn = !w.plan.config.rests || w.plan.config.leases && w.rng.client.IntN(2) == 0
+	w.readsGoOn = !w.plan.config.quiesces || w.plan.config.leases && w.rng.client.IntN(2) == 0
 	timeout := w.plan.config.electionTime()
 	w.quietUntil = w.now + int64(w.between(2*timeout, 6*timeout))
 	w.after(w.between(4*timeout, 12*timeout), w.lull)

@@ -5,25 +5,26 @@ import (
 	"time"
 )
 
-// clock is the virtual time and what is to happen in it. Events of one instant happen in the order
-// in which they were scheduled.
+// clock is the virtual time and the queue of future events. Events of one instant happen in the order in
+// which they were scheduled.
 type clock struct {
 	now    int64 // ns since the simulation began
 	seq    uint32
-	heap   []due // of four children each
+	heap   []due // a 4-ary min-heap
 	tasks  []task
-	free   []uint32 // tasks that are done
+	free   []uint32 // unused indexes in tasks
 	events uint64   // that have happened
 }
 
-// due says when a task is to be done. It has no pointers, since it is moved often.
+// due says when a task runs. It has no pointers, because the heap moves it often.
 type due struct {
 	at   int64
 	seq  uint32
 	task uint32
 }
 
-// task is what an event does, on the schedule of a process if it is one's own.
+// task is what an event does. If of is set, the task waits while that process is paused, and is dropped
+// if it dies.
 type task struct {
 	of *process
 	do func()
@@ -59,8 +60,8 @@ func (c *clock) put(at int64, t task) {
 	c.heap[i] = d
 }
 
-// step lets the next event happen; false when there is none until the deadline, and the time is the
-// deadline.
+// step runs the next event. If there is none up to the deadline, it advances the time to the deadline
+// and returns false.
 func (c *clock) step(deadline int64) bool {
 	if len(c.heap) == 0 || c.heap[0].at > deadline {
 		c.now = max(c.now, deadline)
@@ -80,14 +81,14 @@ func (c *clock) step(deadline int64) bool {
 	return true
 }
 
-// hasten has done now, in their order, what a process was to do at another moment.
-func (c *clock) hasten(p *process, at int64) {
+// runNow moves the tasks that a process has scheduled for time at to the present, keeping their order.
+func (c *clock) runNow(p *process, at int64) {
 	for i := range c.heap {
 		if d := &c.heap[i]; d.at == at && c.tasks[d.task].of == p {
 			d.at = c.now
 		}
 	}
-	slices.SortFunc(c.heap, func(a, b due) int { // what is sorted is a heap
+	slices.SortFunc(c.heap, func(a, b due) int { // a sorted slice is a heap
 		if a.before(b) {
 			return -1
 		}

@@ -10,13 +10,13 @@ type config struct {
 	replicas, groups int
 	spares           int     // hosts that no group begins with
 	refuses          bool    // connections of members that were removed are refused
-	rests            bool    // idle groups rest, and clients are idle at times
+	quiesces         bool    // idle groups quiesce, and clients are idle at times
 	rollout          rollout // of a release with other formats
-	laggard          uint64  // host that gets it when the faults are over; some ids have no host
+	laggard          uint64  // host that is upgraded only after the faults; may be an id without a host
 	registers        bool    // the leader registers the incarnations of the first members
 	durable          bool    // the state machines keep their state on disk
-	fewWrong         bool    // only a minority has wall clocks that are set
-	busy             bool    // one group that writes counts as many
+	fewWrong         bool    // only a minority's wall clocks may jump
+	busy             bool    // a node counts as busy as soon as one group writes
 
 	tick, replaceAfter            time.Duration
 	electionTicks, heartbeatTicks int
@@ -35,7 +35,7 @@ type config struct {
 	diskMin, diskMax      time.Duration
 	applyMin, applyMax    time.Duration
 	transferMax           time.Duration // of a snapshot to another node
-	standstill            time.Duration // for which nothing is applied while a snapshot is written; 0 = that is often frozen
+	standstill            time.Duration // for which nothing is applied while a snapshot is written; 0 = no time, and the state is often frozen
 
 	clients, keys, valueBytes   int
 	readPercent                 int
@@ -85,15 +85,15 @@ func drawConfig(r *rand.Rand) config {
 	c.leases = r.IntN(2) == 0
 	switch load := r.IntN(4); {
 	case c.leases && load < 2:
-		// A lease is wrong for a moment at most, so that many must ask.
+		// A lease is wrong only for a moment, so many clients must read.
 		c.clients, c.readPercent, c.think = 8, 50, time.Millisecond
 	case c.leases && load == 2:
-		// A member that is cut off is elected only while it lacks nothing, so that few must write.
+		// A partitioned member can be elected only while it lacks no entry, so few clients must write.
 		c.clients, c.readPercent, c.think = 4, 80, 200*time.Millisecond
 	}
 	c.spares = choose(r, 0, 1, 2, 4)
-	c.rests = r.IntN(2) == 0
-	c.refuses = r.IntN(2) == 0 && c.groups == 1 // a node does not know of groups that it has no part in
+	c.quiesces = r.IntN(2) == 0
+	c.refuses = r.IntN(2) == 0 && c.groups == 1 // a node does not know of groups that it is not a member of
 	c.registers = r.IntN(2) == 0
 	c.rollout = choose(r, readFirst, writeAtOnce, writeAtOnce)
 	c.laggard = uint64(r.IntN(2 * c.replicas))

@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// The configurations of a group, told once more beside raft: what a change in the log makes of the
-// members (thesis chapter 4), and what a majority of them is.
+// An independent model of raft's configurations: how a change in the log alters the members (thesis
+// chapter 4), and what a majority of them is.
 
 // configuration is the members from an index of the log on.
 type configuration struct {
@@ -22,8 +22,8 @@ type configuration struct {
 	membership *apply.Membership // nil for a configuration that is not committed
 }
 
-// changed returns what an entry makes of a configuration, or an error when every replica must refuse
-// it.
+// changed applies a change entry to a configuration. It returns an error if every replica must refuse
+// the change.
 func changed(now *pb.ConfState, data []byte) (*pb.ConfState, error) {
 	var c pb.ConfChangeV2
 	if err := proto.Unmarshal(data, &c); err != nil {
@@ -105,7 +105,8 @@ func isSameSet(a, b []uint64) bool {
 	return slices.Equal(a, b) || slices.Equal(union(a, nil), union(b, nil))
 }
 
-// majority reports whether those that has says yes to are a majority of each half.
+// majority reports whether has is true for a majority of the voters, in both halves of a joint
+// configuration.
 func majority(s *pb.ConfState, has func(id uint64) bool) bool {
 	for _, half := range [][]uint64{s.GetVoters(), s.GetVotersOutgoing()} {
 		n := 0
@@ -121,9 +122,9 @@ func majority(s *pb.ConfState, has func(id uint64) bool) bool {
 	return len(s.GetVoters()) > 0
 }
 
-// after is the configuration after an entry that makes it: next, or the same one when the entry is
-// refused.
-func (c *configuration) behind(index uint64, next *pb.ConfState, data []byte) configuration {
+// after returns the configuration after the change entry at index: next, or the same members if the
+// entry is refused and next is nil.
+func (c *configuration) after(index uint64, next *pb.ConfState, data []byte) configuration {
 	d := &apply.Membership{Version: index, Members: c.membership.Members, State: c.state}
 	if next == nil {
 		return configuration{index, c.state, d}
@@ -167,9 +168,12 @@ func (o *groupOracle) configAt(index uint64) *configuration {
 	return &o.configs[0]
 }
 
-// possible are the configurations that some member may go by: the newest committed one, those before
-// it until every member is sure to know better after any crash, those that may be next, because some
-// log has the change to them, and those after a change that is still to be proposed.
+// possible returns the configurations that some member may be using:
+//
+//   - the newest committed one;
+//   - earlier ones that a member may still fall back to after a crash;
+//   - the next ones, whose change is in some log;
+//   - those after a change that was requested and is not proposed yet.
 func (o *groupOracle) possible() (list []*pb.ConfState) {
 	var known []configuration
 	for i := len(o.configs) - 1; i >= 0; i-- {
@@ -197,9 +201,9 @@ func (o *groupOracle) possible() (list []*pb.ConfState) {
 	return list
 }
 
-// awaited adds the configurations after changes that have been asked for and not ended. A leader waits
-// with one until the members answer its poll, and has it in no log before: those that have answered may
-// be the ones that are broken the next moment.
+// awaited adds the configurations that would follow from changes that were requested and have not ended.
+// A leader polls the members before it proposes a change, so until then the change is in no log, and the
+// members that have answered may break a moment later.
 func (o *groupOracle) awaited(known []configuration) []configuration {
 	for _, c := range o.asked {
 		if c.ended || c.index != 0 || c.at.p.isSilent() {
@@ -217,11 +221,12 @@ func (o *groupOracle) awaited(known []configuration) []configuration {
 	return known
 }
 
-// unknownIndex is that of a configuration that no log has: no change is decided on that version.
+// unknownIndex is the index of a configuration that is in no log, so no change is based on that version.
 const unknownIndex = ^uint64(0)
 
-// isSettled reports whether every voter knows on disk that a configuration is committed. A change
-// counts from its application on, so a member that does not know goes by an older one after a crash.
+// isSettled reports whether every voter has stored that a configuration is committed. A change takes
+// effect when it is applied, so a member that has not stored this falls back to an older configuration
+// after a crash.
 func (o *groupOracle) isSettled(c *configuration) bool {
 	for _, id := range c.state.GetVoters() {
 		h := o.w.host(id)
@@ -233,14 +238,14 @@ func (o *groupOracle) isSettled(c *configuration) bool {
 	return true
 }
 
-// pending adds the configuration that the uncommitted end of a log has.
+// pending adds the configurations from the uncommitted end of a log.
 func (o *groupOracle) pending(known []configuration, v *logView) []configuration {
 	if v == nil {
 		return known
 	}
 	for index := max(o.last(), v.base) + 1; index <= v.last(); index++ {
 		id, _ := v.at(index)
-		p, ok := o.data[place{index, id.term}]
+		p, ok := o.data[indexTerm{index, id.term}]
 		if !ok || p.kind == pb.EntryNormal {
 			continue
 		}
@@ -251,7 +256,8 @@ func (o *groupOracle) pending(known []configuration, v *logView) []configuration
 	return known
 }
 
-// holds reports whether every configuration that may be in force has a majority of these, in their present lives.
+// holds reports whether, in every configuration that may be in force, has is true for a majority of the
+// voters in their present lives.
 func (w *world) holds(has func(h *host, group uint64) bool) bool {
 	for _, o := range w.oracle.groups {
 		for _, s := range o.possible() {

@@ -17,17 +17,17 @@ type request struct {
 	then func(*view)
 }
 
-// view is what a replica tells of its group.
+// view is what a replica reports about its group.
 type view struct {
 	now       *apply.Membership
 	leader    uint64
 	leads     bool
-	connected []uint64 // members to which a leader is
-	near      []uint64 // and that are close behind it
+	connected []uint64 // if it leads: the members that it is connected to
+	near      []uint64 // those of them that have nearly caught up
 }
 
-// ask has the replica of a peer, or of this process, serve a request. then is called once: with nil when there is no answer in time,
-// the connection breaks, or the replica does not take part.
+// ask sends a request to a replica on a peer or on this process. then is called once, with nil if there
+// is no answer in time, the connection breaks, or the replica is not running.
 func (p *process) ask(to, id uint64, patience time.Duration, serve func(g *group, answer func(*view)), then func(*view)) {
 	r, from := &request{to, then}, p.id
 	p.asks = append(p.asks, r)
@@ -69,13 +69,14 @@ func (p *process) endAsks(peer uint64) {
 	}
 }
 
-// soon is how long a process waits for what any peer can tell.
-func (p *process) soon() time.Duration { return 5 * p.w.plan.config.tick }
+// peerTimeout is how long a process waits for an answer that any peer can give.
+func (p *process) peerTimeout() time.Duration { return 5 * p.w.plan.config.tick }
 
-// patience is how long it waits for a leader.
-func (p *process) patience() time.Duration { return 5 * p.w.plan.config.electionTime() }
+// leaderTimeout is how long a process waits for an answer from a leader.
+func (p *process) leaderTimeout() time.Duration { return 5 * p.w.plan.config.electionTime() }
 
-// look tells what the replica knows of the members, and how far they are if it leads (node/memberstep.go).
+// look answers with the replica's view of the members, and with their progress if it leads
+// (node/memberstep.go).
 func (g *group) look(answer func(*view)) {
 	g.drive.Do(func(core *replica.Replica) {
 		s := core.Status()

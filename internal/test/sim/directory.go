@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// directory is a data directory with the log of one life, and what the invariants know of it.
+// directory is a data directory with the log of one life, and what the invariants know about it.
 type directory struct {
 	life, incarnation uint64
 
@@ -21,27 +21,29 @@ type directory struct {
 	states map[uint64]*savedState // by group, as of their last commits
 	ended  bool                   // it keeps the log of an earlier life
 
-	misread  bool   // its disk has misread, so groups may stop
+	misread  bool   // its disk has returned wrong data, so groups may stop
 	spoiled  bool   // a bit of its disk was flipped once
-	emptied  bool   // its log was set back to its beginning, and the states show that
-	returned bool   // it was away, and the cluster may have gone on without it
+	emptied  bool   // its log was reset to empty, while the states still name this life
+	returned bool   // it was unmounted for a while, and the cluster may have gone on without it
 	weak     []bool // by group: it may lack what it has acknowledged
-	bare     []bool // by group: it has lost the snapshots that the log goes on after
-	// heardUntil is until when a second machine runs with the directory while it is away. That one only keeps its connections.
+	bare     []bool // by group: it has lost the snapshots that precede its log
+	// heardUntil is until when a second machine runs with the directory while it is unmounted here. That
+	// machine only keeps its connections open.
 	heardUntil int64
 
-	// After the disk was set back: see setBack.
-	versions  []uint64 // of the members at that time, until the host may start again
-	forgotten []place  // by group: the last entry and the term that it may have forgotten
-	awaited   []place  // by group: the entry of a leader that stands for all that
+	// After the disk was rolled back: see setBack.
+	versions  []uint64    // of the memberships at that time; nil once the host may start again
+	forgotten []indexTerm // by group: the last entry and the term that it may have forgotten
+	awaited   []indexTerm // by group: a leader's entry that covers everything forgotten
 
-	// promised is what the log has promised for each group: what a synced append returned for.
+	// promised is, for each group, what the log has confirmed as durable by returning from a synced
+	// append.
 	promised map[uint64]*logView
-	// owed is what it had promised before it was damaged, until the group begins again.
+	// owed is what the log had promised before it was damaged. It is kept until the group starts again.
 	owed map[uint64]*debt
 	// inFlight is the append that was under way when the process died.
 	inFlight []drive.Ready
-	mending  []uint64 // groups whose holes were being filled, and may be though that failed
+	mending  []uint64 // groups whose holes were being filled; they may be filled even if that failed
 }
 
 // newDirectory makes an empty directory, in which a life will make its log.
@@ -49,9 +51,9 @@ func (h *host) newDirectory(life uint64) *directory {
 	w, n := h.w, h.w.plan.config.groups+1
 	d := &directory{life: life, incarnation: w.rng.identity.Uint64() | 1, disk: vfs.NewMem(), snaps: newSnapStore(),
 		states: map[uint64]*savedState{}, promised: map[uint64]*logView{}, owed: map[uint64]*debt{},
-		weak: make([]bool, n), bare: make([]bool, n), forgotten: make([]place, n), awaited: make([]place, n)}
+		weak: make([]bool, n), bare: make([]bool, n), forgotten: make([]indexTerm, n), awaited: make([]indexTerm, n)}
 	d.files = &recorder{FS: d.disk, lies: w.is(skipSync), dirLies: w.is(skipDirSync)}
-	d.weaken() // until its log is open, or its groups have begun
+	d.weaken() // until its log is open, or its groups have started
 	return d
 }
 
@@ -69,7 +71,8 @@ func (h *host) mount(d *directory) {
 	}
 }
 
-// weaken says that the log may lack what it has acknowledged, until its groups have begun whole.
+// weaken records that the log may lack entries that it has acknowledged, until its groups have started
+// with a complete log.
 func (d *directory) weaken() {
 	for i := range d.weak {
 		d.weak[i] = i > 0
@@ -86,13 +89,15 @@ func (d *directory) hasPromised() bool {
 		}
 	}
 	return len(d.owed) > 0 || len(d.inFlight) > 0 || d.spoiled || d.misread ||
-		slices.ContainsFunc(d.forgotten, func(at place) bool { return at != place{} })
+		slices.ContainsFunc(d.forgotten, func(at indexTerm) bool { return at != indexTerm{} })
 }
 
-// hasLost reports whether what a life of the host has promised may not be in the present directory.
+// hasLost reports whether the present directory may lack something that this life of the host has
+// promised.
 func (h *host) hasLost(life uint64) bool { return h.life != life || slices.Contains(h.former, life) }
 
-// isInDoubt reports whether the cluster may refuse the present life or go on with another one, although its log is whole.
+// isInDoubt reports whether the cluster may refuse the present life, or go on with another one, although
+// its log is intact.
 func (h *host) isInDoubt() bool {
 	if m, _ := h.w.oracle.groups[0].now().membership.Member(h.life); m.Incarnation != 0 && m.Incarnation != h.incarnation {
 		return true
@@ -134,7 +139,7 @@ func (p *process) openStorage() (*wal.Log, error) {
 		Rand: randReader{p.w.rng.identity}, Identity: wal.Identity{ClusterID: h.cluster(), NodeID: h.id}})
 }
 
-// openLog opens the log of the directory, and holds it against what it has promised.
+// openLog opens the log of the directory, and checks it against what it has promised.
 func (p *process) openLog(existing bool) (*wal.Log, error) {
 	h, c := p.h, &p.w.plan.config
 	log, err := wal.Open(wal.Options{

@@ -11,31 +11,33 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// door has the life of a process take its member's place in each group (node/door.go). Package drive decides on the steps.
+// door lets the life of a process rejoin each group in its member's place (node/door.go). Package drive
+// decides on the steps.
 type door struct {
 	rules     *drive.Door
 	rounds    int
-	renewed   bool             // the life has begun in this process
+	renewed   bool             // the life began in this process
 	seeks     map[seek]int64   // when each was heard last
-	suspected int64            // since when the cluster seems to have another life in the place of this one; 0 = it does not
-	heard     map[uint64]int64 // by other life: the tick at which a leader told that it is connected to it
+	suspected int64            // since when the cluster seems to have replaced this life; 0 = it does not
+	heard     map[uint64]int64 // by other life: the last tick at which a leader reported a connection to it
 }
 
-// seek is a peer that dials this host for another life.
+// seek is a peer that dials this host and expects another life.
 type seek struct{ peer, life uint64 }
 
 // These are as in package node.
 const (
-	absentRounds  = 10
-	seekTime      = 10 * time.Second
-	doubtTimeouts = 2
+	absentRounds          = 10
+	seekTime              = 10 * time.Second
+	contradictionTimeouts = 2
 )
 
 func newDoor(n *drive.Node) door {
 	return door{rules: drive.NewDoor(n), seeks: map[seek]int64{}, heard: map[uint64]int64{}}
 }
 
-// doorRound renews a life that is over, or knocks at the groups. The next round comes when all have answered.
+// doorRound renews a life that is over, or asks each group that lacks this life for the next step. The
+// next round is scheduled when all groups have answered.
 func (p *process) doorRound() {
 	if e := p.node.Ending(); e != nil {
 		p.renew(e)
@@ -45,7 +47,7 @@ func (p *process) doorRound() {
 	open := 1
 	done := func() {
 		if open--; open == 0 {
-			p.rest(p.doorRound)
+			p.doorPause(p.doorRound)
 		}
 	}
 	for _, g := range p.groups {
@@ -58,7 +60,8 @@ func (p *process) doorRound() {
 	done()
 }
 
-// findLeader knocks at the leader, for which a group that has not taken this life in asks a peer.
+// findLeader knocks at the leader. If this replica does not know the leader, it asks a random peer
+// first.
 func (g *group) findLeader(done func()) {
 	p := g.p
 	switch leader, peers := g.drive.Leader.Load(), p.Peers(); {
@@ -67,7 +70,7 @@ func (g *group) findLeader(done func()) {
 	case len(peers) == 0:
 		done()
 	default:
-		p.ask(peers[g.w.rng.process.IntN(len(peers))], g.id, p.soon(), (*group).look, func(v *view) {
+		p.ask(peers[g.w.rng.process.IntN(len(peers))], g.id, p.peerTimeout(), (*group).look, func(v *view) {
 			if v == nil || v.leader == 0 {
 				done()
 				return
@@ -77,10 +80,10 @@ func (g *group) findLeader(done func()) {
 	}
 }
 
-// knock looks at a leader, and asks it for the next step if there is one.
+// knock fetches a leader's view, and asks it for the next step of rejoining if there is one.
 func (g *group) knock(leader uint64, done func()) {
 	p, self := g.p, g.p.id
-	p.ask(leader, g.id, p.patience(), (*group).look, func(v *view) {
+	p.ask(leader, g.id, p.leaderTimeout(), (*group).look, func(v *view) {
 		if v == nil || !v.leads {
 			done()
 			return
@@ -97,7 +100,7 @@ func (g *group) knock(leader uint64, done func()) {
 		if steps[0].GetType() == pb.ConfChangeAddLearnerNode {
 			members = append(members, apply.Member{ID: self, Incarnation: p.incarnation})
 		}
-		p.ask(leader, g.id, p.patience(), func(at *group, answer func(*view)) {
+		p.ask(leader, g.id, p.leaderTimeout(), func(at *group, answer func(*view)) {
 			c := g.w.newChange(g.w.oracle.group(g.id), steps, v.now.Version, members...)
 			c.knocker, c.answer = self, func() { answer(nil) }
 			c.submit(at)
@@ -106,7 +109,7 @@ func (g *group) knock(leader uint64, done func()) {
 	})
 }
 
-// hasSeek reports whether a peer has dialled since a moment with a seek that fits.
+// hasSeek reports whether a matching seek was heard after since, and within seekTime.
 func (p *process) hasSeek(since int64, fits func(seek) bool) bool {
 	for s, at := range p.door.seeks {
 		if at > since && p.w.now-at <= int64(seekTime) && fits(s) {
@@ -116,7 +119,8 @@ func (p *process) hasSeek(since int64, fits func(seek) bool) bool {
 	return false
 }
 
-// isSought reports whether one of these members looks for a life at this host, or the lowest group has taken this life in.
+// isSought reports whether one of the members dials this host for that life, or the lowest group has
+// already added this process's life.
 func (p *process) isSought(members *pb.ConfState, life uint64) bool {
 	if g := p.registry.lowest; g != nil && drive.IsMember(g.membership.State, p.id) {
 		return true
@@ -126,7 +130,8 @@ func (p *process) isSought(members *pb.ConfState, life uint64) bool {
 
 var errSuccessor = errors.New("sim: the cluster has gone on with another directory")
 
-// findSuccessor ends this life when the cluster has put another one in its place, and goes on to look for that at this host.
+// findSuccessor ends this life when the cluster has replaced it with another one and keeps dialling this
+// host for that one.
 func (p *process) findSuccessor() {
 	replaces := func(s seek) bool {
 		if g := p.registry.lowest; g != nil && g.drive.Leader.Load() == 0 && p.registry.refusals[s.peer] != admitted {
@@ -146,7 +151,7 @@ func (p *process) findSuccessor() {
 		d.suspected = 0
 	case d.suspected == 0:
 		d.suspected = p.w.now
-	case p.hasSeek(d.suspected+int64(doubtTimeouts*p.w.plan.config.electionTime()), replaces):
+	case p.hasSeek(d.suspected+int64(contradictionTimeouts*p.w.plan.config.electionTime()), replaces):
 		p.checkEnds(errSuccessor)
 		p.h.weaken()
 		p.w.stats.reached.add(endedBySuccessor, true)

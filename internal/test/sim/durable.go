@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// In some runs the machines keep their state on disk. It is there as of a commit, and survives every crash; a store of its own
-// has crash tests of its own.
+// In some runs the state machines keep their state on disk. The state of the last commit survives every
+// crash; a real store has its own crash tests.
 
 // savedState is what was committed last.
 type savedState struct {
@@ -21,29 +21,30 @@ type savedState struct {
 	rotten  bool   // it cannot be used
 }
 
-// isDurable reports whether machines keep their state on disk. Not drawn, so that a seed has the same faults with it and without.
+// isDurable reports whether the state machines keep their state on disk. This uses no random number, so
+// a seed has the same faults either way.
 func (w *world) isDurable() bool {
 	return w.plan.config.durable && w.plan.subject == nil && w.mutant == noMutant
 }
 
-// lastingMachine is a machine with its state on the disk of its host.
-type lastingMachine struct {
+// durableMachine is a machine with its state on the disk of its host.
+type durableMachine struct {
 	*machine
 	g *group
 }
 
 var (
-	_ statemachine.Durable = (*lastingMachine)(nil)
+	_ statemachine.Durable = (*durableMachine)(nil)
 	_ drive.StateStore     = (*stateStore)(nil)
 )
 
-func (m *lastingMachine) saved() *savedState { return m.g.p.h.states[m.g.id] }
+func (m *durableMachine) saved() *savedState { return m.g.p.h.states[m.g.id] }
 
-func (m *lastingMachine) clone() machine {
+func (m *durableMachine) clone() machine {
 	return machine{cells: maps.Clone(m.cells), history: m.history, applied: m.applied, sum: m.sum}
 }
 
-func (m *lastingMachine) Open(string) (records []statemachine.Record, err error) {
+func (m *durableMachine) Open(string) (records []statemachine.Record, err error) {
 	*m.machine = *newMachine(nil)
 	saved := m.saved()
 	if saved == nil {
@@ -52,14 +53,14 @@ func (m *lastingMachine) Open(string) (records []statemachine.Record, err error)
 	if saved.rotten {
 		return nil, fmt.Errorf("sim: %w", statemachine.ErrDamaged)
 	}
-	*m.machine = (&lastingMachine{machine: &saved.machine}).clone()
+	*m.machine = (&durableMachine{machine: &saved.machine}).clone()
 	for key, value := range saved.records {
 		records = append(records, statemachine.Record{Key: []byte(key), Value: value})
 	}
 	return records, nil
 }
 
-func (m *lastingMachine) Commit(changed []statemachine.Record) error {
+func (m *durableMachine) Commit(changed []statemachine.Record) error {
 	records := map[string][]byte{}
 	if saved := m.saved(); saved != nil {
 		records = maps.Clone(saved.records)
@@ -75,8 +76,8 @@ func (m *lastingMachine) Commit(changed []statemachine.Record) error {
 	return nil
 }
 
-// Restore leaves the old state until the next commit, or none.
-func (m *lastingMachine) Restore(r io.Reader) error {
+// Restore either keeps the old state on disk until the next commit, or deletes it.
+func (m *durableMachine) Restore(r io.Reader) error {
 	if m.g.w.rng.process.IntN(2) == 0 {
 		delete(m.g.p.h.states, m.g.id)
 	} else if saved := m.saved(); saved != nil {
@@ -86,7 +87,7 @@ func (m *lastingMachine) Restore(r io.Reader) error {
 }
 
 // View answers from the last commit, and before the first one from an empty state.
-func (m *lastingMachine) View() func([]byte) ([]byte, error) {
+func (m *durableMachine) View() func([]byte) ([]byte, error) {
 	saved := m.saved()
 	if saved == nil {
 		return newMachine(nil).Query
@@ -95,9 +96,9 @@ func (m *lastingMachine) View() func([]byte) ([]byte, error) {
 }
 
 // Quick is true at times, and then Query answers from what is applied.
-func (m *lastingMachine) Quick([]byte) bool { return m.g.w.rng.process.IntN(2) == 0 }
+func (m *durableMachine) Quick([]byte) bool { return m.g.w.rng.process.IntN(2) == 0 }
 
-func (m *lastingMachine) Close() error { return nil }
+func (m *durableMachine) Close() error { return nil }
 
 // stateStore is node/state.go without files.
 type stateStore struct{ g *group }
@@ -124,5 +125,5 @@ func (s *stateStore) Commit() error {
 	return s.g.stage.Commit()
 }
 
-// Query runs a read beside everything else, and perhaps after other commits.
+// Query runs a read concurrently, so perhaps after later commits.
 func (g *group) Query(read func()) { g.p.after(g.w.between(0, g.w.plan.config.applyMax), read) }

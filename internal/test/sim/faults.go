@@ -7,26 +7,26 @@ import (
 	"time"
 )
 
-// plan is everything about a run that does not follow from its course.
+// plan is everything about a run that is decided before it starts.
 type plan struct {
-	subject *Subject // a state machine that is tested beside the one here; nil = there is none
+	subject *Subject // a user's state machine that is tested along with the built-in one; nil = none
 	config  config
 	length  time.Duration // of the safety phase
-	// A fault comes 0 to 2 gap after the one before, and lasts for 0 to 2 lasts.
+	// The time between two faults is 0 to 2*gap, and a fault lasts 0 to 2*lasts.
 	gap, lasts time.Duration
-	// If soon is not 0, faults come in the order of their kinds, each so soon after the one before
-	// (0 to 2 soon), and gap stands between the last kind and the first.
+	// If soon is not 0, faults come in bursts: one of each kind in order, 0 to 2*soon apart. gap then
+	// separates the bursts.
 	soon   time.Duration
 	faults []fault
 }
 
-// fault is one entry of the list that a failure report shortens.
+// fault is one entry of a plan's list of faults, which a failure report minimizes.
 type fault struct {
 	at     time.Duration
 	kind   faultKind
 	node   uint64 // 0 = as the kind says
 	lasts  time.Duration
-	number uint64 // what else the kind needs
+	number uint64 // seeds the random details of the fault
 }
 
 func (f fault) String() string {
@@ -43,7 +43,7 @@ const (
 	faultPower                      // a power cut of one machine
 	faultCrashSome                  // of several at once
 	faultCrashAll                   // of all at once
-	faultOutage                     // a node is away so long that its log is no longer there
+	faultOutage                     // a node is down so long that the others have truncated the entries it needs
 	faultRecovery                   // a power cut, and another one while the node starts
 	faultAgain                      // a power cut, and deaths within the first appends after it
 	faultPause                      // nothing runs, and the monotonic clock may stand still too
@@ -66,13 +66,13 @@ const (
 	faultChange                     // the operator asks for a change of the members
 	faultMove                       // the operator asks for a transfer of a leadership
 	faultUpgrade                    // a node starts again with the next release
-	faultWander                     // a node changes sides of a split, and its disk is slow
-	faultSetBack                    // the disk of a node is set back to an older copy
+	faultWander                     // a node keeps changing sides of a partition, and its disk is slow
+	faultSetBack                    // the disk of a node is rolled back to an older copy
 	faultJoint                      // something happens while a change of members is half done
-	faultLate                       // a directory is away, and comes back at some step of the next life
-	faultDoor                       // a directory is lost, and the next life or a leader dies at some step of it
+	faultLate                       // a directory is unmounted, and returns at some step of the next life's rejoining
+	faultDoor                       // a directory is lost, and the next life or a leader dies at some step of rejoining
 	faultEarly                      // first members lose their directories while the cluster begins
-	faultMajority                   // the directories of a majority are away for a while
+	faultMajority                   // the directories of a majority are unmounted for a while
 	faultKinds
 )
 
@@ -84,13 +84,13 @@ func (k faultKind) String() string {
 		"joint", "late disk", "door", "early", "late majority"}[k]
 }
 
-// drawPlan draws a plan. Each run has some kinds of faults and not the others, and its own pace. If
-// kinds are given it has these, and three nodes, where each counts most.
+// drawPlan draws a plan. Each run has a random subset of the kinds of faults, and its own pace. If kinds
+// are given, the run has only those, and three nodes, so that each fault matters most.
 func drawPlan(seed uint64, length time.Duration, only ...faultKind) plan {
 	return drawPlanWith(seed, length, nil, only)
 }
 
-// drawPlanWith is drawPlan with functions that change what was drawn before the faults are.
+// drawPlanWith is drawPlan with functions that change the plan before the faults are drawn.
 func drawPlanWith(seed uint64, length time.Duration, set []func(*plan), only []faultKind) plan {
 	r := newSources(seed).plan
 	p := plan{config: drawConfig(r), length: length}
@@ -98,7 +98,7 @@ func drawPlanWith(seed uint64, length time.Duration, set []func(*plan), only []f
 		p.config.replicas = 3
 	}
 	var kinds []faultKind
-	for k := range faultWander { // this and those after it have rates of their own
+	for k := range faultWander { // this kind and the later ones come only with accents
 		if r.IntN(100) < 40 {
 			kinds = append(kinds, k)
 		}
@@ -124,7 +124,7 @@ func drawPlanWith(seed uint64, length time.Duration, set []func(*plan), only []f
 		kinds = p.accentuate(newSources(seed).accent, kinds)
 	}
 	// Not drawn, so that a seed has the same faults with it and without.
-	p.config.fewWrong = p.config.spares == 0 && p.config.rests != p.config.registers
+	p.config.fewWrong = p.config.spares == 0 && p.config.quiesces != p.config.registers
 	p.config.durable = p.config.durable || set == nil && seed%3 == 0
 	p.config.busy = p.config.busy || set == nil && seed%4 < 2
 	p.drawFaults(r, kinds)
@@ -154,7 +154,8 @@ func (p *plan) drawFaults(r *rand.Rand, kinds []faultKind) {
 	}
 }
 
-// early draws a time until the first election, as a rule one at which the first members still ask each other.
+// early draws a time before the first election, usually one at which the initial members still ask each
+// other.
 func (p *plan) early(r *rand.Rand) time.Duration {
 	return time.Duration(r.Int64N(int64(choose(r, 100*time.Millisecond, 3*p.config.electionTime()))))
 }
@@ -178,7 +179,7 @@ func (w *world) inject(f fault) {
 	case faultSetBack:
 		w.injectSetBack(f, h, r)
 	case faultJoint:
-		w.disturb(f, r)
+		w.disturbChange(f, r)
 	case faultLate:
 		h.unmount(f, r)
 	case faultMajority:
@@ -186,7 +187,7 @@ func (w *world) inject(f fault) {
 	case faultEarly:
 		h.loseEarly(f, r)
 	case faultDoor:
-		h.waylay(f, r)
+		h.disturbRejoin(f, r)
 	case faultUpgrade:
 		h.injectUpgrade(f.lasts, r)
 	case faultStop:
@@ -221,7 +222,7 @@ func (w *world) injectCrash(f fault, h *host, r *rand.Rand) {
 	for _, h := range hosts {
 		h.crash(f.kind != faultKill && (f.kind != faultCrashSome || r.IntN(2) == 0))
 		away := time.Duration(r.Int64N(int64(100 * time.Millisecond)))
-		if f.kind != faultKill || r.IntN(2) == 0 { // else something starts it again at once
+		if f.kind != faultKill || r.IntN(2) == 0 { // otherwise a supervisor restarts it at once
 			away += f.lasts
 		}
 		h.start(away)
@@ -238,7 +239,7 @@ func (w *world) injectCrash(f fault, h *host, r *rand.Rand) {
 	case faultWipe:
 		h.wipe(r)
 	case faultForeign:
-		h.swap()
+		h.swapDisk()
 	}
 }
 
@@ -247,7 +248,7 @@ func (w *world) injectClock(f fault, h *host, r *rand.Rand) {
 	case faultPause:
 		h.pause(f.lasts, r.IntN(2) == 0)
 	case faultRate:
-		w.hastened = true
+		w.wrongRate = true
 		rate := []float64{0.5, 0.8, 0.99, 1.01, 1.25, 2}[r.IntN(6)]
 		if w.plan.config.leases {
 			rate = min(max(rate, 0.96), 1.04)

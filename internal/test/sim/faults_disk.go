@@ -17,7 +17,7 @@ func (w *world) injectDisk(f fault, h *host, r *rand.Rand) {
 	switch f.kind {
 	case faultRead:
 		if !h.mayWeaken() {
-			return // the log takes what it cannot read when it is opened for damage
+			return // a log that fails a read while it opens takes that for damage
 		}
 		h.weaken()
 		do := choose(r, vfs.Effect{Err: vfs.ErrIO},
@@ -50,7 +50,7 @@ func (w *world) injectDisk(f fault, h *host, r *rand.Rand) {
 	}
 }
 
-// giveRoom ends that the host's disk is full, also of its own one while it has that of another.
+// giveRoom ends a full disk, also on the host's own disk while it has a foreign one.
 func (h *host) giveRoom() {
 	h.disk.SetLimit(0)
 	if h.foreign {
@@ -58,9 +58,9 @@ func (h *host) giveRoom() {
 	}
 }
 
-// swap gives a node that is down the disk of a node of another cluster. It must refuse it, and
+// swapDisk gives a stopped node the disk of a node of another cluster. The node must refuse it, and then
 // gets its own back.
-func (h *host) swap() {
+func (h *host) swapDisk() {
 	if h.proc != nil || h.foreign {
 		return
 	}
@@ -83,14 +83,14 @@ func (h *host) swap() {
 	h.note("foreign disk")
 }
 
-// putBack ends swap.
+// putBack undoes swapDisk.
 func (h *host) putBack() {
 	h.disk, h.own, h.foreign = h.own, nil, false
 	h.files.FS = h.disk
 	h.note("own disk")
 }
 
-// cluster is the cluster that the node believes to be of.
+// cluster is the id of the cluster that the node believes it belongs to.
 func (h *host) cluster() string {
 	if h.foreign && h.w.is(anyCluster) {
 		return "other"
@@ -130,8 +130,8 @@ func (h *host) flip(r *rand.Rand) {
 	h.disk.Kill()
 }
 
-// cutShort takes the end of the file that was written last from the log of a node that is down, and perhaps a
-// superblock, which might tell how much that was.
+// cutShort truncates the last written file of a stopped node's log, and may remove a superblock, which
+// could reveal how much is missing.
 func (h *host) cutShort(r *rand.Rand) {
 	n := len(h.files.writes)
 	if n == 0 || !h.files.exists(h.files.writes[n-1].name) {
@@ -161,7 +161,7 @@ func (h *host) cutShort(r *rand.Rand) {
 	h.disk.Kill()
 }
 
-// rot damages the newest snapshot of each group, or all of them: then the log has nothing to go on after,
+// rot damages the newest snapshot of each group, or all its snapshots: then nothing precedes the log,
 // and a peer must help.
 func (h *host) rot(r *rand.Rand) {
 	for id := uint64(1); id <= uint64(h.w.plan.config.groups); id++ {

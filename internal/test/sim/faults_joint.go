@@ -7,13 +7,13 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// disturb has several members change at once, and something happen while that is half done: the time between the two
-// entries of such a change is so short that faults which come by chance miss it.
-func (w *world) disturb(f fault, r *rand.Rand) {
+// disturbChange changes several members at once, and causes a fault while the change is half done. The
+// time between the two entries of such a change is so short that random faults miss it.
+func (w *world) disturbChange(f fault, r *rand.Rand) {
 	o := w.oracle.groups[r.IntN(len(w.oracle.groups))]
 	view := o.now()
 	steps := w.decide(o, view.state, r)
-	for tries := 0; len(steps) < 2 && tries < 20; tries++ { // one member changes at a stroke
+	for tries := 0; len(steps) < 2 && tries < 20; tries++ { // a change of one member takes a single entry
 		steps = w.decide(o, view.state, r)
 	}
 	if len(steps) < 2 || !w.ask(o, steps, view.index, r) {
@@ -36,7 +36,8 @@ func (w *world) disturb(f fault, r *rand.Rand) {
 	watch()
 }
 
-// strike has the leader of a group whose members change die, lose its connections, or move the leadership.
+// strike hits the leader of a group whose members are changing: it dies, is partitioned, or transfers
+// the leadership.
 func (w *world) strike(f fault, g *group, r *rand.Rand) {
 	h := g.p.h
 	g.note("struck within a change")
@@ -47,7 +48,7 @@ func (w *world) strike(f fault, g *group, r *rand.Rand) {
 	case 1:
 		w.cutPower()
 	case 2:
-		w.after(f.lasts, w.cutOff(func(id uint64) bool { return id == h.id }))
+		w.after(f.lasts, w.partition(func(id uint64) bool { return id == h.id }))
 	default:
 		if len(voters) > 0 {
 			g.askTransfer(voters[r.IntN(len(voters))])

@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// lasting is what is wrong for good with a minority while a quorum is whole. The others must go on
-// without it, whoever it led.
+// lasting is a permanent fault of a minority while a quorum is healthy. The quorum must go on without
+// the minority, even if the leader was in it.
 type lasting int
 
 const (
@@ -33,7 +33,7 @@ func (l lasting) String() string {
 // forever is longer than any run.
 const forever = time.Hour
 
-// breakRest breaks everybody but the core for good.
+// breakRest gives every host outside the core a permanent fault.
 func (w *world) breakRest(core []*host) {
 	for i := range w.net.cut {
 		clear(w.net.cut[i])
@@ -53,7 +53,7 @@ func (w *world) breakRest(core []*host) {
 			h.stalledUntil = w.now + int64(forever)
 		case lastingFull:
 			h.disk.SetLimit(h.disk.Used())
-		case lastingHang: // see applier.turn
+		case lastingHang: // see group.applyAll
 		default:
 			for _, other := range w.hosts {
 				if h.broken != lastingDeaf {
@@ -67,8 +67,8 @@ func (w *world) breakRest(core []*host) {
 	}
 }
 
-// mend ends what breakRest has done to the host, but for its connections. A process of which something
-// never returns has to be ended.
+// mend undoes what breakRest has done to the host, except to its connections. A process that hangs has
+// to be killed.
 func (h *host) mend() {
 	if h.broken == lastingStall || h.broken == lastingHang {
 		h.crash(false)
@@ -76,9 +76,9 @@ func (h *host) mend() {
 	h.broken = whole
 }
 
-// removeRest returns a condition: no group has a member outside of the core. The operator asks for that
-// until it is so, but where it would leave too few disks that have kept their promises. A leader that is to
-// leave hands over first.
+// removeRest returns a condition: no group has a member outside the core. The operator requests the
+// removals until that holds, except where too few intact disks would remain. A leader that is to be
+// removed transfers its leadership first.
 func (w *world) removeRest(core []*host) func() string {
 	stays := func(id uint64) bool { return slices.Contains(core, w.host(id)) }
 	return func() (why string) {

@@ -61,8 +61,8 @@ func (w *world) injectLinks(f fault, r *rand.Rand) {
 	})
 }
 
-// restartBridge has, sometimes, the two be a leader and another node, and one restart that reaches
-// both, when the other one has asked it for its vote for a while.
+// restartBridge sometimes makes the two nodes that cannot reach each other a leader and a follower.
+// After the follower has asked for votes for a while, it restarts a third node, which reaches both.
 func (w *world) restartBridge(f *fault, pair uint64, r *rand.Rand) {
 	g := w.someGroup(uint64(1+r.IntN(len(w.oracle.groups))), r)
 	if g == nil || r.IntN(2) == 0 {

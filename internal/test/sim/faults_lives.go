@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// doorStep is how far a new life has come in a group. The time between two steps is so short that faults which come by chance miss
-// it, so they lie in ambush.
+// doorStep is how far a new life has come in rejoining a group. The time between two steps is so short
+// that random faults miss it, so an ambush waits for the step.
 type doorStep int
 
 const (
@@ -34,7 +34,7 @@ func askedFor(steps []*pb.ConfChangeSingle) doorStep {
 // ambush is a fault that waits for a step of a host's next life.
 type ambush struct {
 	step   doorStep
-	groups int // that make the step before
+	groups int // that pass the step unharmed first
 	strike func(group uint64)
 }
 
@@ -61,12 +61,14 @@ func (h *host) reach(step doorStep, group uint64) {
 	})
 }
 
-// mayLose reports whether the directory of the host may go: nothing depends on it, or a quorum is whole without it.
+// mayLose reports whether the host's directory may be lost: nothing depends on it, or a quorum is intact
+// without it.
 func (h *host) mayLose() bool {
 	return !h.foreign && !h.lost && (!h.hasPromised() || h.mayWeaken())
 }
 
-// wipe empties the directory of a node that is down. Or only its log is gone, or is set back to the moment at which it was made.
+// wipe empties the directory of a stopped node. In some cases only the log is deleted, or reset to the
+// state in which it was created.
 func (h *host) wipe(r *rand.Rand) {
 	if h.proc != nil || !h.mayLose() {
 		return
@@ -105,7 +107,7 @@ func (h *host) makeLog(d *directory) {
 	h.w.stats.reached.add(logEmptied, true)
 }
 
-// exchange is mount for a fault.
+// exchange mounts another directory as part of a fault, and counts the situations that this reaches.
 func (h *host) exchange(d *directory) {
 	w := h.w
 	w.stats.reached.add(lostWhileFounding, h.isFirst() && w.oracle.elections == 0)
@@ -126,8 +128,8 @@ func (h *host) restartEmpty(r *rand.Rand, after time.Duration) bool {
 	return true
 }
 
-// loseEarly has a node lose its directory while the cluster begins. Or another one misses the first election, and then is the only
-// one that the node reaches with its empty directory.
+// loseEarly has a node lose its directory while the cluster starts. In one variant another node misses
+// the first election, and is then the only peer that the emptied node can reach.
 func (h *host) loseEarly(f fault, r *rand.Rand) {
 	w, timeout := h.w, h.w.plan.config.electionTime()
 	laggard := w.hosts[r.IntN(w.plan.config.replicas)]
@@ -139,16 +141,17 @@ func (h *host) loseEarly(f fault, r *rand.Rand) {
 		h.restartEmpty(r, w.plan.early(r))
 		return
 	}
-	undo := w.cutOff(func(id uint64) bool { return id == laggard.id })
+	undo := w.partition(func(id uint64) bool { return id == laggard.id })
 	w.after(w.between(2*timeout, 4*timeout), func() {
 		if undo(); !w.healed {
-			w.after(timeout+f.lasts, w.cutOff(func(id uint64) bool { return id == laggard.id || id == h.id }))
+			w.after(timeout+f.lasts, w.partition(func(id uint64) bool { return id == laggard.id || id == h.id }))
 			h.restartEmpty(r, 0)
 		}
 	})
 }
 
-// loseWhenBound has a node lose its directory as soon as one group counts on its log. The others may have had no election yet.
+// loseWhenBound has a node lose its directory as soon as one group counts on its log. The other groups
+// may have had no election yet.
 func (h *host) loseWhenBound(r *rand.Rand) {
 	switch {
 	case h.w.healed || !h.founds():
@@ -159,8 +162,8 @@ func (h *host) loseWhenBound(r *rand.Rand) {
 	}
 }
 
-// waylay has a node lose its directory, and something die while its next life comes in.
-func (h *host) waylay(f fault, r *rand.Rand) {
+// disturbRejoin has a node lose its directory, and kills it or a leader while its next life rejoins.
+func (h *host) disturbRejoin(f fault, r *rand.Rand) {
 	w := h.w
 	if o := w.oracle.groups[0]; !o.used[h.id] && !h.lost { // it loses its directory while the operator adds it
 		w.ask(o, []*pb.ConfChangeSingle{single(pb.ConfChangeAddLearnerNode, h.life)}, o.now().index, r)
@@ -190,8 +193,8 @@ func (h *host) waylay(f fault, r *rand.Rand) {
 	})
 }
 
-// unmount has a node start with an empty directory. Its own comes back at some step of the next life, or after a while. Until then
-// a second machine may run with it.
+// unmount restarts a node with an empty directory. Its own directory returns at some step of the next
+// life's rejoining, or after a while. Until then a second machine may run with it.
 func (h *host) unmount(f fault, r *rand.Rand) {
 	if h.away != nil || !h.isSound() || !h.mayLose() {
 		return
@@ -218,14 +221,16 @@ func (h *host) unmount(f fault, r *rand.Rand) {
 	})
 }
 
-// remount gives a node the directory that was away. The one that it had meanwhile is lost.
+// remount gives a node back the directory that was unmounted. The directory that it had meanwhile is
+// lost.
 func (h *host) remount() {
 	d := h.away
 	if h.w.remount != nil {
 		return
 	}
 	h.away = nil
-	// If a new cluster has begun with another log of the first life, this one is an older copy that no node can tell from it.
+	// If a new cluster has started with another log of the first life, this log is an older copy that no
+	// node can tell from that one.
 	if d == nil || !h.mayLose() || d.life == h.id && h.founder != d {
 		return
 	}
@@ -243,7 +248,7 @@ func (h *host) remount() {
 	reached.add(backInSome, out && in)
 }
 
-// giveBack starts a node again with a directory that was away.
+// giveBack restarts a node with a directory that was unmounted.
 func (h *host) giveBack(d *directory) {
 	h.crash(true)
 	if h.foreign {
@@ -255,15 +260,17 @@ func (h *host) giveBack(d *directory) {
 	h.start(h.w.between(0, 100*time.Millisecond))
 }
 
-// unmountMajority has so many nodes start with empty directories that no group can go on, and gives all of them theirs back after a
-// while. Nothing may have changed by then. One node stays that knows of the cluster.
+// unmountMajority restarts so many nodes with empty directories that no group can go on, and gives all
+// of them their directories back after a while. The cluster must not have changed by then. One node that
+// knows of the cluster keeps its directory.
 func (w *world) unmountMajority(f fault, r *rand.Rand) {
 	stays := w.hosts[r.IntN(len(w.hosts))]
 	if w.remount != nil || w.plan.config.spares > 0 || !stays.isSound() || stays.view(1).state.Term <= 1 {
 		return
 	}
-	// A first member that waits with an empty log may have heard that node while it was empty too. Then it would have heard of no disk
-	// at all, and could not tell this cluster from a new one.
+	// An initial member that waits with an empty log may have heard from that node while its log was
+	// empty too. It would then have heard of no history at all, and could not tell this cluster from a
+	// new one.
 	if slices.ContainsFunc(w.hosts, func(h *host) bool { return h.proc != nil && h.founds() && len(h.proc.node.Wal().Groups()) == 0 }) {
 		return
 	}

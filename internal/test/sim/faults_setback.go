@@ -14,13 +14,13 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// A disk is set back to an older copy: a machine is rolled back to a snapshot, or firmware has lost writes that it had
-// confirmed. The copy is whole, so the node cannot see that it has forgotten entries, votes and terms. Only the others
-// can tell.
+// A disk is set back to an older copy: a machine is rolled back to a snapshot, or firmware has lost
+// writes that it had confirmed. The copy is consistent, so the node cannot see that it has forgotten
+// entries, votes and terms. Only the others can tell.
 //
-// No log survives that whatever the others do (docs/incidents.md): a majority with such a member in it may lack what was
-// committed. So the member starts again only when each majority has another member with all that it may have acknowledged.
-// From then on nothing may go wrong, whatever else fails.
+// Raft cannot survive that in general (docs/incidents.md): a majority that includes such a member may
+// lack committed entries. So the member starts again only when each majority has another member with
+// everything that it may have acknowledged. From then on nothing may go wrong, whatever else fails.
 
 // backup is a copy of what a host has on its disk.
 type backup struct {
@@ -28,17 +28,17 @@ type backup struct {
 	snaps    *snapStore
 	states   map[uint64]*savedState
 	promised map[uint64]*logView
-	versions []uint64 // of the members, by group from 0
+	versions []uint64 // of the memberships, by group from 0
 	of       *directory
 }
 
-// injectSetBack copies a disk, and sets it back to the copy after a while. Half of the copies are those of a leader that is cut
-// off: they have entries that are never committed.
+// injectSetBack copies a disk, and sets it back to the copy after a while. Half of the copies are of a
+// partitioned leader, so they have entries that are never committed.
 func (w *world) injectSetBack(f fault, h *host, r *rand.Rand) {
 	alone, logOnly, delay := r.IntN(2) == 0, r.IntN(3) == 0, time.Duration(0)
 	if g := w.someGroup(uint64(1+r.IntN(len(w.oracle.groups))), r); alone && g != nil {
 		h, delay = g.p.h, w.plan.config.electionTime()*3/4 // then it still leads
-		w.after(delay+w.plan.config.electionTime(), w.cutOff(func(id uint64) bool { return id == h.id }))
+		w.after(delay+w.plan.config.electionTime(), w.partition(func(id uint64) bool { return id == h.id }))
 	}
 	w.after(delay, func() {
 		if w.healed || h.proc == nil || !h.isSound() {
@@ -61,7 +61,7 @@ func (h *host) isSound() bool {
 	return !h.foreign && !h.lost && !h.isInDoubt() && !h.misread && !h.isWeak() && !slices.Contains(h.bare, true)
 }
 
-// versions are those of the members that are committed, by group from 0.
+// versions returns the versions of the committed memberships, by group from 0.
 func (w *world) versions() (list []uint64) {
 	for _, o := range w.oracle.groups {
 		list = append(list, o.now().index)
@@ -85,8 +85,8 @@ func (h *host) backUp() *backup {
 	return b
 }
 
-// setBack gives a host that is down an older disk. With logOnly its snapshots and the states of its state machines, which
-// are in other files, are as they were.
+// setBack gives a stopped host an older disk. With logOnly its snapshots and the states of its state
+// machines, which are in other files, stay current.
 func (h *host) setBack(b *backup, logOnly bool) {
 	h.note("set back", boolWord(logOnly))
 	h.w.stats.setBack++
@@ -95,7 +95,7 @@ func (h *host) setBack(b *backup, logOnly bool) {
 	clear(h.owed)
 	clear(h.awaited)
 	for id, v := range h.promised {
-		h.forgotten[id] = place{v.last(), v.state.Term}
+		h.forgotten[id] = indexTerm{v.last(), v.state.Term}
 	}
 	h.disk, h.promised, h.inFlight, h.mending = b.disk, maps.Clone(b.promised), nil, nil
 	h.files.FS, h.files.writes = h.disk, nil
@@ -126,8 +126,9 @@ func (h *host) staysAway() bool {
 	return false
 }
 
-// needs says why a group may still need what a host has forgotten: not when each majority has another member with everything
-// that the host may have acknowledged, and no candidate may count on its vote.
+// needs says why a group may still need what a host has forgotten. It returns "" when each majority has
+// another member with everything that the host may have acknowledged, and no candidate can count on its
+// vote.
 func (o *groupOracle) needs(h *host) string {
 	var leader *group
 	for _, other := range o.w.hosts {
@@ -156,7 +157,7 @@ func (o *groupOracle) needs(h *host) string {
 		if newest, _ := leader.handed.termAt(last); newest != term {
 			return "the leader has no entry"
 		}
-		*at = place{last, term}
+		*at = indexTerm{last, term}
 	}
 	for _, c := range o.possible() {
 		if majority(c, func(id uint64) bool {
@@ -171,7 +172,7 @@ func (o *groupOracle) needs(h *host) string {
 
 // catchesUp reports whether a group may still lack what it had acknowledged before the disk was set back.
 func (h *host) catchesUp() bool {
-	return slices.ContainsFunc(h.awaited, func(at place) bool { return at != place{} })
+	return slices.ContainsFunc(h.awaited, func(at indexTerm) bool { return at != indexTerm{} })
 }
 
 // noticesSetBack reports whether a group stops because others know what its host has forgotten.
@@ -184,13 +185,13 @@ func (h *host) noticesSetBack(err error) bool {
 // lacks reports whether a group may lack entries that it had acknowledged before its disk was set back.
 func (h *host) lacks(group uint64) bool {
 	at := h.awaited[group]
-	if at == (place{}) {
+	if at == (indexTerm{}) {
 		return false
 	}
 	if v := h.promised[group]; v == nil || !v.holds(at.index, at.term) {
 		return true
 	}
-	h.awaited[group] = place{}
+	h.awaited[group] = indexTerm{}
 	h.w.stats.caughtUp++
 	return false
 }

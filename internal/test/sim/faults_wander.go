@@ -8,9 +8,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// wander cuts a leader off with fewer than half of the voters. One of these then changes sides again and again, and its
-// disk is slow each time: there are several elections within one of its appends. What it had from the old leader is
-// replaced while that still asks for its vote, and the old leader comes back several terms after.
+// wander partitions a leader off with fewer than half of the voters. One of those, the wanderer, then
+// changes sides again and again, and its disk is slow each time, so several elections happen during one
+// of its appends. Its entries from the old leader are overwritten while that leader still asks for its
+// vote, and the old leader returns several terms later.
 func (w *world) wander(f fault, r *rand.Rand) {
 	id := uint64(1 + r.IntN(len(w.oracle.groups)))
 	leader := w.someGroup(id, r)
@@ -37,7 +38,7 @@ func (w *world) wander(f fault, r *rand.Rand) {
 		if w.healed || w.now >= until {
 			return
 		}
-		undo = w.cutOff(func(h uint64) bool { return slices.Contains(small, h) || h == wanderer && !away })
+		undo = w.partition(func(h uint64) bool { return slices.Contains(small, h) || h == wanderer && !away })
 		away = !away
 		if g := w.someGroup(id, r); r.IntN(2) == 0 && g != nil && g.leads() {
 			g.askTransfer(others[len(others)-1]) // one more term
@@ -53,8 +54,8 @@ func (w *world) wander(f fault, r *rand.Rand) {
 	cross()
 }
 
-// cutOff separates the hosts of one side from all others, until undo is called.
-func (w *world) cutOff(side func(id uint64) bool) (undo func()) {
+// partition separates the hosts of one side from all others, until undo is called.
+func (w *world) partition(side func(id uint64) bool) (undo func()) {
 	var hit []*int
 	for _, a := range w.hosts {
 		for _, b := range w.hosts {

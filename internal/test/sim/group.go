@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// group is what stands around a group of package drive. Everything that the group wants done passes here, so this is
-// where the invariants look, and where mutants change something.
+// group is the environment of a group of package drive. Every effect of the group passes through here,
+// so this is where the invariants check it, and where mutants interfere.
 type group struct {
 	p     *process
 	w     *world
@@ -23,27 +23,27 @@ type group struct {
 	inbox     drive.Inbox
 	scheduled bool
 	inflight  int
-	steps     uint64 // of the repair that were scheduled: only the last one counts
+	steps     uint64 // counts the scheduled steps of the startup; only the last one runs
 
-	machine *machine
-	stage   *apply.Stage // around the machine
-	tasks   []drive.Task // for the apply stage
-	memory  []drive.Task // of tasks as of the last turn
-	turns   func()       // applyAll
-	due     bool         // it is scheduled
-	stands  *standing    // the apply stage while it writes a snapshot that takes a while, else nil
+	machine   *machine
+	stage     *apply.Stage // around the machine
+	tasks     []drive.Task // for the apply stage
+	memory    []drive.Task // the slice of the last batch of tasks, for reuse
+	turns     func()       // applyAll
+	due       bool         // it is scheduled
+	coroutine *coroutine   // the apply stage as a coroutine, while it may be writing a slow snapshot; else nil
 
 	// What the invariants know.
-	term, commit uint64            // as of their last look
+	term, commit uint64            // as of the last check
 	inForce      []*pb.ConfState   // configurations since then
-	members      uint64            // the entry at which they looked at the members last
+	members      uint64            // the index at which the members were last checked
 	handed       *logView          // the log as the core has handed it out
 	readBefore   uint64            // index of the last round of reads, for a mutant
 	heard        int64             // promises.heard as of the last turn
-	mayVote      []uint64          // by member: the highest term in which it was asked for a vote that was free
+	mayVote      []uint64          // by member: the highest term in which it asked for a vote that this replica was free to give
 	coming       uint64            // the highest term of messages since the last turn
-	membership   *apply.Membership // as of the last look at removed members
-	told         *apply.Membership // the newest one without this life that a peer has told
+	membership   *apply.Membership // as of the last FollowMembers
+	told         *apply.Membership // the newest membership without this life that a peer has reported
 	wasQuiesced  bool
 	transfer     *transfer // that the operator asked for, nil = none is under way
 }
@@ -62,7 +62,7 @@ func newGroup(p *process, id uint64) *group {
 	}
 	shared.Snapshots.Store = &groupSnapshots{g}
 	if g.stage = apply.New(g.mutateMachine()); p.w.isDurable() {
-		g.stage = apply.New(&lastingMachine{g.machine, g})
+		g.stage = apply.New(&durableMachine{g.machine, g})
 		shared.State = &stateStore{g}
 	}
 	shared.Applier = drive.NewApplier(shared, &watchedStage{Stage: g.stage, g: g})
@@ -79,8 +79,9 @@ func (g *group) start() error {
 	return err
 }
 
-// repairAfter has the group go on with its repair.
-func (g *group) repairAfter(d time.Duration) {
+// stepStartupAfter schedules the next step of the group's startup, in which it asks its peers or repairs
+// its log.
+func (g *group) stepStartupAfter(d time.Duration) {
 	g.steps++
 	step := g.steps
 	g.p.after(d, func() {
@@ -91,16 +92,16 @@ func (g *group) repairAfter(d time.Duration) {
 		case err != nil:
 			g.drive.Fail(err)
 		case !done:
-			g.repairAfter(g.p.tickPeriod())
+			g.stepStartupAfter(g.p.tickPeriod())
 		}
 		g.check()
 	})
 }
 
-// Answered has the repair go on at once.
+// Answered runs the next step of the startup at once.
 func (g *group) Answered() {
 	if !g.drive.Begun.Load() {
-		g.repairAfter(0)
+		g.stepStartupAfter(0)
 	}
 }
 
@@ -129,7 +130,7 @@ func (g *group) Post(m drive.Mail) bool {
 	return taken
 }
 
-// Expect tells the inbox what would only wait.
+// Expect tells the inbox which messages need not wake the group.
 func (g *group) Expect(w replica.Waits) {
 	if g.inbox.Expect(w) {
 		g.p.schedule(g)
@@ -160,7 +161,7 @@ func (g *group) Apply(t drive.Task) bool {
 }
 
 func (g *group) applySoon() {
-	if !g.due && g.stands == nil {
+	if !g.due && g.coroutine == nil {
 		g.due = true
 		g.drive.Applier.Begin()
 		c := &g.w.plan.config
@@ -172,14 +173,14 @@ func (g *group) applyAll() {
 	switch {
 	case g.p.h.broken == lastingHang: // and no other turn comes
 	case g.w.plan.config.standstill == 0:
-		g.workOff()
+		g.drain()
 	default:
-		g.stand()
+		g.startCoroutine()
 	}
 }
 
-// workOff does what waits for the apply stage.
-func (g *group) workOff() {
+// drain runs the tasks that wait for the apply stage.
+func (g *group) drain() {
 	g.due = false
 	tasks := g.tasks
 	g.tasks, g.memory = g.memory[:0], nil
@@ -194,7 +195,7 @@ func (g *group) workOff() {
 	g.check()
 }
 
-// Beside runs what writes snapshots, which takes a while.
+// Beside runs work, which writes a snapshot, after a delay.
 func (g *group) Beside(work func()) {
 	g.p.after(g.w.between(time.Millisecond, 50*time.Millisecond), work)
 }
@@ -230,7 +231,7 @@ func (g *group) Emit(e drive.Event) {
 	}
 }
 
-// persist looks at what the core wants persisted and puts it into the Ready channel.
+// persist checks what the core wants persisted and puts it into the Ready channel.
 func (g *group) persist(r drive.Ready) {
 	if r.Append != nil {
 		g.writeNext(r.Append.Entries)
@@ -240,7 +241,7 @@ func (g *group) persist(r drive.Ready) {
 	g.p.writer.put(r)
 }
 
-// core returns the core of a group that takes part, else nil.
+// core returns the core of a running group, else nil.
 func (g *group) core() *replica.Replica {
 	if g.drive.Failure() != nil || g.p.dead {
 		return nil

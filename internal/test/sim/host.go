@@ -26,10 +26,10 @@ type host struct {
 	jumped           int64
 	missed           int64 // by the monotonic clock, while the machine was suspended
 	suspended        bool
-	stoodAt          int64 // what the monotonic clock shows meanwhile
+	stoodAt          int64 // what the monotonic clock shows while suspended
 
-	pausedUntil  int64    // nothing happens on this host before
-	stalledUntil int64    // its disk answers nothing before
+	pausedUntil  int64    // nothing happens on this host before this time
+	stalledUntil int64    // its disk answers nothing before this time
 	broken       lasting  // for good
 	permanent    bool     // broken for good: it does not start again by itself
 	starts       int64    // when a start is due; -1 = none is
@@ -43,11 +43,11 @@ type host struct {
 	foreign      bool       // the disk is that of another cluster's node
 	lost         bool       // it never starts again
 
-	away     *directory // that was taken out and may come back; nil = there is none
-	former   []uint64   // the lives of which a log was lost, taken out or put aside
-	founder  *directory // that has begun a group under the member's number last
-	ambush   *ambush    // nil = the next life comes in undisturbed
-	followed [][]int64  // by group and member: when a replica here had that member for its leader last
+	away     *directory // the directory that was unmounted and may return; nil = none
+	former   []uint64   // the lives whose log was lost, unmounted or put aside
+	founder  *directory // the directory that last started a group under the member's own id
+	ambush   *ambush    // nil = the next life rejoins undisturbed
+	followed [][]int64  // by group and member: when a replica here last followed that member
 }
 
 func newHost(w *world, id uint64) *host {
@@ -60,8 +60,8 @@ func newHost(w *world, id uint64) *host {
 	return h
 }
 
-// mayWeaken reports whether a quorum is whole in every group without this host: beyond that no node
-// promises anything.
+// mayWeaken reports whether every group has an intact quorum without this host. Beyond that the product
+// guarantees nothing.
 func (h *host) mayWeaken() bool {
 	return h.w.holds(func(other *host, group uint64) bool {
 		return other != h && other.counts(group)
@@ -86,7 +86,7 @@ func (h *host) local() int64 {
 // mono is local without the jumps, and without the time for which the machine was suspended.
 func (h *host) mono() int64 { return h.local() - h.jumped - h.missed }
 
-// epoch is when runs begin, as right clocks show it.
+// epoch is the start of every run, as a correct wall clock shows it.
 const epoch = int64(50 * 365 * 24 * time.Hour)
 
 // readClocks is machineClocks of node/clock.go.
@@ -104,7 +104,7 @@ func (h *host) pause(d time.Duration, suspended bool) {
 	h.w.at(h.pausedUntil, h.wake)
 }
 
-// wake ends what pause does to the clock.
+// wake adjusts the monotonic clock at the end of a pause.
 func (h *host) wake() {
 	if h.suspended && h.pausedUntil <= h.w.now {
 		h.missed += h.mono() - h.stoodAt // the rate may have changed meanwhile
@@ -147,7 +147,7 @@ func (h *host) boot() {
 	h.boots++
 	h.note("start", h.boots, h.life)
 	for _, remove := range h.misreads {
-		remove() // a log that reads its newest bytes wrong takes them for torn, as it must
+		remove() // a log that misreads its newest bytes must take them for a torn write
 	}
 	h.misreads = nil
 	p := newProcess(h)
@@ -173,14 +173,14 @@ func (h *host) boot() {
 
 // death is the end of a process within one of its first appends.
 type death struct {
-	appends int  // before that one
-	several bool // it is of several groups, so that one of its frames may be torn and another one whole
+	appends int  // that succeed first
+	several bool // only appends of several groups count, so that one frame may be torn and another whole
 	away    time.Duration
 	power   bool
 }
 
-// dieAgain has each of the next processes die within one of its first appends: what tears then comes
-// after what recovery has left.
+// dieAgain has each of the next processes die within one of its first appends, so that a torn write
+// follows what recovery has left.
 func (h *host) dieAgain(r *rand.Rand, times int) {
 	for range times {
 		h.deaths = append(h.deaths, death{appends: r.IntN(choose(r, 1, 4, 16)),
@@ -207,11 +207,12 @@ func (h *host) dies(a *writer) bool {
 	return true
 }
 
-// errDied is what every operation of the disk returns from the moment on at which the process
-// dies. The process gets no further; what it still tries reaches nothing.
+// errDied is what every operation of the disk returns once the process has died. So whatever the code
+// still tries has no effect.
 var errDied = errors.New("sim: the process has died")
 
-// dying runs work with the disk set to end at the operation crashStart, and reports whether it did.
+// dying runs work, lets the process die at disk operation number crashStart, and reports whether it
+// died.
 func (h *host) dying(work func()) (died bool) {
 	if h.crashStart > 0 {
 		remove := h.disk.Inject(vfs.Fault{Nth: h.crashStart, Times: -1, Ops: changing,
@@ -223,13 +224,12 @@ func (h *host) dying(work func()) (died bool) {
 	return died
 }
 
-// changing is every operation that matters to a crash.
+// changing is the set of operations that change the disk, which are those that matter to a crash.
 const changing = vfs.OpWrite | vfs.OpTruncate | vfs.OpPreallocate | vfs.OpCreate | vfs.OpRemove |
 	vfs.OpRename | vfs.OpAnySync
 
-// crash ends the process: by kill, which leaves everything that was written, or with the machine,
-// which leaves what a disk may hold then. An append under way is not begun, begun, or ended and
-// not answered.
+// crash ends the process. A kill leaves everything that was written; a power cut leaves only what a real
+// disk might keep. An append under way may be not started, partly done, or done and not answered.
 func (h *host) crash(power bool) {
 	p := h.proc
 	if p == nil {
@@ -244,7 +244,7 @@ func (h *host) crash(power bool) {
 	h.lose(power)
 }
 
-// stop ends the process in order (Node.Close). With crashStart set the machine loses power
+// stop shuts the process down cleanly (Node.Close). With crashStart set the machine loses power
 // meanwhile.
 func (h *host) stop() {
 	p := h.proc

@@ -6,11 +6,11 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// What clients see is linearizable (thesis sections 3.6.3, 6.3 and 6.4), by the indexes that
-// answers carry: an operation that began when another had returned stands after it in the log,
-// and the committed log, applied in order, gives exactly the answers that clients got.
+// What clients see is linearizable (thesis sections 3.6.3, 6.3 and 6.4). This is checked with the
+// indexes that answers carry: an operation that began after another had returned comes after it in the
+// log, and the committed log, applied in order, gives exactly the answers that clients got.
 
-// checkAnswer looks at the end of an operation.
+// checkAnswer checks an operation that has ended.
 func (o *oracle) checkAnswer(op *op) {
 	g := o.group(op.group)
 	switch {

@@ -1,9 +1,9 @@
 package sim
 
-// State Machine Safety (thesis figure 3.2) and commitment (section 3.6.2): what one replica holds
-// for committed every other does too, it never changes, and a quorum has it on disk.
+// State Machine Safety (thesis figure 3.2) and commitment (section 3.6.2): an entry that one replica
+// considers committed is the same on all replicas, never changes, and is on the disks of a quorum.
 
-// checkCommit holds what became committed on a replica against what is known to be.
+// checkCommit checks the entries that a replica has just committed against the known committed log.
 func (g *group) checkCommit(from, to uint64) {
 	o := g.w.oracle.group(g.id)
 	for index := from + 1; index <= to; index++ {
@@ -37,11 +37,11 @@ func (g *group) checkCommit(from, to uint64) {
 	}
 }
 
-// checkQuorum counts the disks that have promised to keep an entry. A disk that may have lost what
-// it promised counts: no member relies on it any more when it takes part again.
+// checkQuorum counts the disks that have promised to keep an entry. A disk that may have lost its
+// promises counts too: no member relies on them once it rejoins.
 //
-// The leader shows first that an entry is committed, and counts the members that were in force since
-// the last look at it.
+// The leader is the first to show that an entry is committed. It may have counted by any configuration
+// that was in force since its last check.
 func (o *groupOracle) checkQuorum(index, term uint64, g *group) {
 	kept := func(id uint64) bool {
 		h := o.w.host(id)

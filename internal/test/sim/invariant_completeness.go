@@ -5,7 +5,7 @@ import "go.etcd.io/raft/v3"
 // Leader Completeness (thesis figure 3.2 and section 3.6): a leader has every entry that was
 // committed in earlier terms. By Log Matching the last of them stands for all.
 
-// checkComplete looks at a replica that has just become leader.
+// checkComplete checks a replica that has just become leader.
 func (g *group) checkComplete(term uint64) {
 	o := g.w.oracle.group(g.id)
 	last := o.last()
@@ -20,7 +20,7 @@ func (g *group) checkComplete(term uint64) {
 	}
 }
 
-// checkLeaders looks at the leaders there are when an entry turns out to be committed.
+// checkLeaders checks all current leaders when an entry turns out to be committed.
 func (o *groupOracle) checkLeaders(index, term uint64) {
 	for _, h := range o.w.hosts {
 		if h.proc == nil || !h.proc.opened {

@@ -11,12 +11,12 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Durability (thesis sections 3.3 and 11.7.3; docs of package wal): what a synced append returned
-// for is there after any crash, term, vote and commit never go back, what was overwritten stays
+// Durability (thesis sections 3.3 and 11.7.3; docs of package wal): whatever a synced append has
+// confirmed is there after any crash, term, vote and commit never go back, overwritten entries stay
 // gone, and damage is never silent.
 
-// promiseBatch notes what a synced append has returned for: what raft asked for, not what was
-// written.
+// promiseBatch records what a synced append has confirmed. It goes by what raft asked for, not by what
+// was written.
 func (h *host) promiseBatch(batch []drive.Ready) {
 	for _, r := range batch {
 		if r.Append == nil || !r.Append.Sync {
@@ -39,7 +39,7 @@ func (h *host) promiseBatch(batch []drive.Ready) {
 					entries[0].GetIndex(), v.last())
 			}
 		}
-		if h.awaited[r.Driver.ID] != (place{}) && !h.lacks(r.Driver.ID) {
+		if h.awaited[r.Driver.ID] != (indexTerm{}) && !h.lacks(r.Driver.ID) {
 			h.weak[r.Driver.ID] = h.misread || r.Driver.Wal().Damage() != nil
 		}
 	}
@@ -75,14 +75,14 @@ func (h *host) compacted(group, index uint64) {
 	}
 }
 
-// mended notes that a hole is filled, and looks at everything.
+// mended records that a hole is filled, and checks the whole log.
 func (h *host) mended(group uint64, log *wal.Group) {
 	v := viewOf(h, log)
 	h.w.oracle.group(group).checkMatching(v, 0, h.id)
 	h.promised[group] = v
 }
 
-// checkRecovered holds a log that was opened again against what was promised.
+// checkRecovered checks a reopened log against what it had promised.
 func (h *host) checkRecovered(log *wal.Log) {
 	if log.Identity().Incarnation != h.incarnation {
 		h.w.violated("durability", "node %d has another incarnation after a restart", h.id)
@@ -101,7 +101,7 @@ func (h *host) checkRecovered(log *wal.Log) {
 		}
 		h.promised[id] = found
 		if g.Damage() == nil && found.last() == 0 && h.owed[id] == nil && !h.founds() {
-			h.weak[id] = h.lacks(id) // it may not begin for long, and has nothing to lose
+			h.weak[id] = h.lacks(id) // the group may not start for a long time, and has nothing to lose
 		}
 	}
 	h.inFlight, h.mending = nil, nil
@@ -118,11 +118,11 @@ func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.Dam
 	}
 	if h.spoiled && h.weak[group] && found.last() == 0 && found.state == (wal.State{}) {
 		h.owe(group, promised)
-		return // nothing is left that names the group: it asks the others, as a new one does
+		return // nothing is left that names the group: it asks its peers, as a new group does
 	}
 	if h.misread {
-		// What nothing later in the log confirms cannot be told from a torn write (docs of package
-		// wal): misread while the log is opened, it is taken for one. The node counts as weak.
+		// Data that no later write confirms cannot be told from a torn write (docs of package wal), so a
+		// misread while the log opens is taken for one. The node counts as weak.
 		return
 	}
 	was, is := promised.state, found.state
@@ -141,8 +141,8 @@ func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.Dam
 		if ok && got == want {
 			continue
 		}
-		// An append that was under way overwrote the rest. Its entry may be of an earlier term: a leader replaces what was
-		// never committed by what it has.
+		// An append that was under way overwrote the rest. Its entry may be of an earlier term: a leader
+		// replaces uncommitted entries with its own.
 		if ok && (replaced || got == attempted[index]) {
 			return
 		}
@@ -152,10 +152,10 @@ func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.Dam
 	h.checkExtra(group, promised, found)
 }
 
-// checkExtra holds what a log has beyond its promise against the append that was under way.
+// checkExtra checks that the entries beyond a log's promise come from the append that was under way.
 func (h *host) checkExtra(group uint64, promised, found *logView) {
 	if slices.Contains(h.mending, group) {
-		return // what stands after a hole is there again when that is filled
+		return // the entries after a hole are back once the hole is filled
 	}
 	attempted, replaced := h.attempted(group)
 	if replaced {
@@ -185,7 +185,7 @@ func (h *host) attempted(group uint64) (entries map[uint64]entryID, replaced boo
 	return entries, replaced
 }
 
-// checkOpenError says which reasons a process may have not to start.
+// checkOpenError checks that a process fails to start only for an allowed reason.
 func (h *host) checkOpenError(err error) {
 	h.w.trace.say("n%d cannot open: %v", h.id, err)
 	if errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, wal.ErrDiskFull) ||
@@ -216,7 +216,7 @@ func (h *host) checkOpenError(err error) {
 	h.w.violated("recovery", "node %d cannot open its log: %v", h.id, err)
 }
 
-// checkStopped says which reasons a group may have to stop.
+// checkStopped checks that a group stops only for an allowed reason.
 func (g *group) checkStopped(err error) {
 	unreadable := g.p.h.misread && strings.Contains(err.Error(), "is to be applied and cannot be read")
 	isShort := strings.Contains(err.Error(), replica.ErrLogLost.Error())

@@ -5,9 +5,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Election Safety (thesis figure 3.2): at most one leader in a term. A process that leads in a term in
-// which an earlier one on the same disk has led is another leader: it has forgotten its vote, and may
-// put other entries at the same places.
+// Election Safety (thesis figure 3.2): at most one leader in a term. If a process leads in a term in
+// which an earlier process on the same disk has led, it counts as a second leader: it has forgotten its
+// vote, and may write different entries at the same indexes.
 
 type leaders map[uint64]leadership // by term
 
@@ -40,13 +40,13 @@ func (g *group) noteLeader(term uint64) bool {
 	return false
 }
 
-// checkLed looks at what only a leader sends. A leadership that begins and ends between two Readys
-// shows in nothing else, but others follow it.
+// checkLeaderMessages checks the messages that only a leader sends. A leadership that begins and ends
+// between two Readys shows nowhere else, but other replicas follow it.
 //
-// Such a leader is not held against the committed log: what is of an older term may have been committed
-// by the leader of a newer one since. Its electors may be those of any configuration since the last look,
-// as its core may know a newer one by now.
-func (g *group) checkLed(messages []*pb.Message) {
+// Such a leader is not checked against the committed log, because the leader of a newer term may have
+// committed entries of older terms since. Its voters may be those of any configuration since the last
+// check, as its core may know a newer one by now.
+func (g *group) checkLeaderMessages(messages []*pb.Message) {
 	s := g.drive.Core().Status()
 	for _, m := range messages {
 		switch m.GetType() {
@@ -55,7 +55,7 @@ func (g *group) checkLed(messages []*pb.Message) {
 			continue
 		}
 		if s.Role == raft.StateLeader && s.Term == m.GetTerm() {
-			continue // check looks at it
+			continue // group.check covers this case
 		}
 		if g.noteLeader(m.GetTerm()) {
 			g.checkElected(m.GetTerm(), append(g.inForce, g.drive.Core().Members())...)
@@ -63,10 +63,10 @@ func (g *group) checkLed(messages []*pb.Message) {
 	}
 }
 
-// checkAsks: a candidate asks for votes when its own term and vote are on its disk. Else it could be
-// elected, lead, forget that with a power cut, and be elected again in the same term by members that have
-// voted for it.
-func (g *group) checkAsks(messages []*pb.Message) {
+// checkVoteRequests checks that a candidate asks for votes only when its own term and vote are on its
+// disk. Otherwise it could be elected, lead, forget that in a power cut, and be elected again in the
+// same term by the members that voted for it.
+func (g *group) checkVoteRequests(messages []*pb.Message) {
 	for _, m := range messages {
 		if m.GetType() != pb.MsgVote {
 			continue

@@ -11,12 +11,14 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// A replica keeps every promise, or it never speaks again (package drive, life.go). A log is put aside only when the others go on
-// without it. The next life takes its member's part and no other, as a learner first, and only when the lives before it are silent.
+// A replica keeps every promise, or it never sends again (package drive, life.go). A log is put aside
+// only when the others go on without it. The next life takes exactly its member's role, first as a
+// learner, and only when the earlier lives are silent.
 
-// checkSpeaks looks at the messages of a replica: no id speaks with two logs. A log is bound to its id when it leads, or acknowledges
-// as a voter. No group counts on what a learner has, or on a vote in an election that nobody has won.
-func (g *group) checkSpeaks(messages []*pb.Message) {
+// checkOneLog checks the messages of a replica: no id ever sends with two different logs. A log is bound
+// to its id when it leads, or acknowledges as a voter. No group counts on a learner's log, or on a vote
+// in an election without a winner.
+func (g *group) checkOneLog(messages []*pb.Message) {
 	o, h := g.w.oracle.group(g.id), g.p.h
 	bound := o.bound[h.life]
 	if bound == h.directory {
@@ -37,10 +39,10 @@ func (g *group) checkSpeaks(messages []*pb.Message) {
 // debt is what a log had promised before it was damaged.
 type debt struct {
 	state wal.State
-	last  place // zero if an append that was under way may have overwritten it
+	last  indexTerm // zero if an append that was under way may have overwritten it
 }
 
-// owe notes what a damaged log has to have again before its group begins.
+// owe records what a damaged log must have again before its group starts.
 func (h *host) owe(group uint64, promised *logView) {
 	if h.owed[group] != nil {
 		return
@@ -48,12 +50,13 @@ func (h *host) owe(group uint64, promised *logView) {
 	d := &debt{state: promised.state}
 	if entries, replaced := h.attempted(group); len(entries) == 0 && !replaced {
 		term, _ := promised.termAt(promised.last())
-		d.last = place{promised.last(), term}
+		d.last = indexTerm{promised.last(), term}
 	}
 	h.owed[group] = d
 }
 
-// checkWhole looks at a group that begins: a life goes on after damage only with all that it has promised.
+// checkWhole checks a group that starts: after damage, a life goes on only with everything that it has
+// promised.
 func (g *group) checkWhole() {
 	h := g.p.h
 	if h.emptied {
@@ -76,7 +79,7 @@ func (g *group) checkWhole() {
 	}
 }
 
-// checkEnds looks at a life that ends: it is not one that a group can count on as a voter.
+// checkEnds checks a life that ends: no group may be able to count on it as a voter.
 func (p *process) checkEnds(cause error) {
 	h := p.h
 	for _, o := range p.w.oracle.groups {
@@ -86,8 +89,8 @@ func (p *process) checkEnds(cause error) {
 	}
 }
 
-// checkPutAside looks at a log that is put aside: in each group that it has something of, a majority without this member has
-// followed a leader since the life was over.
+// checkPutAside checks a log that is put aside: in each group of which it has entries, a majority
+// without this member has followed a leader since the life ended.
 func (p *process) checkPutAside(since int64) {
 	h := p.h
 	for _, o := range p.w.oracle.groups {
@@ -106,7 +109,8 @@ func (p *process) checkPutAside(since int64) {
 	}
 }
 
-// checkKnock looks at what the door makes of a leader's answer: it asks for nothing until the other lives have been silent for long.
+// checkKnock checks the door's reaction to a leader's view: it requests nothing until the member's other
+// lives have been silent for replaceAfter.
 func (g *group) checkKnock(v *view, steps []*pb.ConfChangeSingle) {
 	p, c := g.p, &g.w.plan.config
 	now := p.node.Peers.Ticks()
@@ -121,7 +125,7 @@ func (g *group) checkKnock(v *view, steps []*pb.ConfChangeSingle) {
 	}
 }
 
-// part is what a life, or a member, is in a group when the change under way is complete.
+// part is the role of a life, or a member, in a group once the change under way is complete.
 type part int
 
 const (
@@ -140,7 +144,7 @@ func partOf(s *pb.ConfState, life uint64) part {
 	return outside
 }
 
-// partIn returns the best part of the host's lives, and how many of them vote.
+// partIn returns the highest role among the host's lives, and how many of them vote.
 func (h *host) partIn(s *pb.ConfState) (best part, votes int) {
 	for _, id := range h.livesIn(s) {
 		best = max(best, partOf(s, id))
@@ -149,8 +153,8 @@ func (h *host) partIn(s *pb.ConfState) (best part, votes int) {
 	return best, votes
 }
 
-// noteDoorStep looks at a change that is committed, nil for one that leaves a joint configuration. The door changes nothing about
-// members, only about their lives.
+// noteDoorStep checks a committed change; c is nil for the entry that leaves a joint configuration. The
+// door never changes a member's role, only which of its lives has the role.
 func (o *groupOracle) noteDoorStep(c *change, next *pb.ConfState) {
 	now, reached := o.now().state, &o.w.stats.reached
 	if c == nil {
@@ -186,7 +190,8 @@ func (o *groupOracle) noteDoorStep(c *change, next *pb.ConfState) {
 	}
 }
 
-// incomplete names a member that is not in a group with the life that its host runs, and with no other.
+// incomplete describes a member that is not in a group with exactly the life that its host runs, "" if
+// there is none.
 func (w *world) incomplete() string {
 	for _, o := range w.oracle.groups {
 		s := o.now().state
@@ -204,13 +209,14 @@ func (w *world) incomplete() string {
 	return ""
 }
 
-// doorPatience is how long a member may take to be back. A life may have to find out first that the cluster has gone on without it.
+// doorPatience is how long a member may take to rejoin. A life may first have to find out that the
+// cluster has gone on without it.
 func (w *world) doorPatience() time.Duration {
 	return 2*(w.patience()+w.plan.config.replaceAfter) + w.copyTime()
 }
 
-// copyTime is how long a newcomer may wait for its snapshot. State machines that stand still while they write one take turns, and
-// the leader comes last.
+// copyTime is how long a newcomer may wait for its snapshot. State machines that pause to write a
+// snapshot take turns, and the leader goes last.
 func (w *world) copyTime() time.Duration {
 	return time.Duration(len(w.hosts)) * w.plan.config.standstill
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Membership (thesis chapter 4): a change takes effect in the order of the log and alike on all, one
-// after the other; a request for one on a version gets it after that version or not at all.
+// Membership (thesis chapter 4): changes take effect one at a time, in the order of the log, and in the
+// same way on all replicas. A change that was requested for a version is applied directly after that
+// version or not at all.
 
 // commitChange notes a committed change and returns the configuration after it, nil when every
 // replica must refuse it.
@@ -43,7 +44,7 @@ func (o *groupOracle) checkChange(c *change, index uint64, effective bool) {
 	}
 }
 
-// checkMembership holds the members after a change, as a replica applies it, against the log.
+// checkMembership checks the members that a replica gets from applying a change against the log.
 func (g *group) checkMembership(index uint64, members *pb.ConfState) {
 	known := g.w.oracle.group(g.id).configAt(index)
 	if known.index != index || !isSame(known.state, members) {
@@ -52,7 +53,7 @@ func (g *group) checkMembership(index uint64, members *pb.ConfState) {
 	}
 }
 
-// checkMembers holds the members that a core counts against the log.
+// checkMembers checks the members that a core counts against the log.
 func (g *group) checkMembers(core *replica.Replica) {
 	if g.drive.Snapshots.Restoring() || g.resetting() {
 		return // the core has the members of a snapshot that is not applied yet
@@ -60,7 +61,7 @@ func (g *group) checkMembers(core *replica.Replica) {
 	o := g.w.oracle.group(g.id)
 	index := g.applied()
 	if v := core.Status().Version; v <= o.last() {
-		index = max(index, v) // the core counts by a change before it is handed out to be applied
+		index = max(index, v) // the core uses a change before it hands it out to be applied
 	}
 	if index == 0 || index > o.last() || index == g.members {
 		return
@@ -72,7 +73,7 @@ func (g *group) checkMembers(core *replica.Replica) {
 	}
 }
 
-// checkMembersKnown holds the membership of an apply stage against the log.
+// checkMembersKnown checks the membership of an apply stage against the log.
 func (g *group) checkMembersKnown(d *apply.Membership, index uint64) {
 	if want := g.w.oracle.group(g.id).configAt(index); !sameMembership(d, want.membership) {
 		g.w.violated("membership", "node %d, group %d has the membership %+v at entry %d, the log gives %+v",
@@ -80,8 +81,8 @@ func (g *group) checkMembersKnown(d *apply.Membership, index uint64) {
 	}
 }
 
-// checkOneChange looks at changes that a leader puts into its log: one at a time (thesis section
-// 4.1; raft counts up to the application of the one before).
+// checkOneChange checks that a leader has only one change at a time in its log (thesis section 4.1; raft
+// waits even longer, until the previous change is applied).
 func (g *group) checkOneChange(entries []*pb.Entry, status raft.StateType, term, commit uint64) {
 	for _, e := range entries {
 		if e.GetType() == pb.EntryNormal || status != raft.StateLeader || e.GetTerm() != term {
@@ -96,8 +97,8 @@ func (g *group) checkOneChange(entries []*pb.Entry, status raft.StateType, term,
 	}
 }
 
-// checkElected looks at a replica that has just become leader: a majority of each half of its
-// members, which are one of these, has voted for it, on disk (thesis section 3.4).
+// checkElected checks a replica that has just become leader: in one of the given configurations, a
+// majority of each half has stored a vote for it (thesis section 3.4).
 func (g *group) checkElected(term uint64, members ...*pb.ConfState) {
 	self := g.p.id
 	voted := func(id uint64) bool {
@@ -111,7 +112,7 @@ func (g *group) checkElected(term uint64, members ...*pb.ConfState) {
 	}
 }
 
-// checkFollows: whoever is followed in a term is the leader of that term.
+// checkFollows checks that the node that a replica follows in a term is the leader of that term.
 func (g *group) checkFollows(leader, term uint64) {
 	if leader == raft.None {
 		return

@@ -20,7 +20,7 @@ func (g *group) check() {
 	if quiesced := g.drive.Quiesced.Load(); quiesced != g.wasQuiesced {
 		g.wasQuiesced = quiesced
 		g.note("quiesced", boolWord(quiesced))
-		g.w.stats.rests += int(boolWord(quiesced))
+		g.w.stats.quiesces += int(boolWord(quiesced))
 	}
 	s := core.Status()
 	if s.Term < g.term || s.Commit < g.commit {
@@ -61,7 +61,7 @@ func (g *group) checkOrder(s replica.Status) {
 	}
 }
 
-// resetting says that a snapshot of the leader is on its way through the log.
+// resetting reports whether a snapshot from the leader is waiting for the log writer.
 func (g *group) resetting() bool {
 	for _, list := range [][]drive.Ready{g.p.writer.queue, g.p.writer.batch} {
 		for _, r := range list {

@@ -8,20 +8,20 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// The promise that leases stand on (internal/raft/replica, lease.go): a member that has heard of a leader votes for
-// no other one for an election timeout of its own clock, over restarts too, unless that leader has forced the
-// election.
+// The promise that leases depend on (internal/raft/replica, lease.go): a member that has heard from a
+// leader votes for no other candidate for an election timeout of its own clock, across restarts too,
+// unless that leader has forced the election.
 
 // promises is what a host owes to the leader of a group.
 type promises struct {
-	heard int64 // when a message of it was taken, as the host's clock goes; 0 = never
+	heard int64 // when the leader's last message was accepted, by the host's clock; 0 = never
 }
 
-// notePromises looks at messages before the core does. One that comes after another of a higher term may find that the
-// core ignores it.
+// notePromises records messages before the core sees them. The core may ignore a message that follows
+// one of a higher term.
 func (g *group) notePromises(messages []*pb.Message) {
 	h, term := g.p.h, uint64(0)
-	if core := g.core(); core != nil { // else it may begin with them
+	if core := g.core(); core != nil { // otherwise it may start with these messages
 		term = core.Status().Term
 	}
 	for _, m := range messages {
@@ -43,7 +43,8 @@ func (g *group) notePromises(messages []*pb.Message) {
 	}
 }
 
-// notHeard takes back what came before a turn without a core: the group has not begun, and took no message.
+// notHeard undoes the record of messages after a turn without a core: the group has not started, and
+// accepted none.
 func (g *group) notHeard() {
 	p := &g.p.h.promises[g.id]
 	if g.drive.Core() == nil {
@@ -52,7 +53,8 @@ func (g *group) notHeard() {
 	g.heard = p.heard
 }
 
-// checkPromise holds the votes among messages that leave against what the core was asked.
+// checkPromise checks that each outgoing vote answers a request that came while the replica was free to
+// vote.
 func (g *group) checkPromise(messages []*pb.Message) {
 	for _, m := range messages {
 		switch m.GetType() {

@@ -6,12 +6,13 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// A majority of the members goes on while state machines that cannot be frozen write their snapshots: no more of them do so at a
-// time than the quorum can spare, and always one may. What is cut because it could not be put off any longer does not count, nor
-// a member that no leader has heard for a while, or that does not know the leader, as one with a full disk may not: it is away
-// anyway, and another one gets its permit.
+// A majority of the members keeps applying while state machines that cannot be frozen write their
+// snapshots: no more of them pause at a time than the quorum can spare, but one always may. A snapshot
+// that could not be put off any longer does not count. Nor does a member that no leader has heard from
+// for a while, or that does not know the leader, as can happen with a full disk: that member is
+// unavailable anyway, and another gets its permit.
 
-// standstills is when a leader has heard last of each member whose state machine writes a snapshot.
+// standstills records, for each member that is paused for a snapshot, when a leader last heard from it.
 type standstills map[uint64]int64
 
 // noteStandstill notes that the state machine of this member writes a snapshot, until ended is called.
@@ -30,8 +31,8 @@ func (g *group) noteStandstill() (ended func()) {
 	}
 }
 
-// hearStandstill notes that this member leads, and has heard another one that knows it. If that was away for long, another member may have
-// its permit by now.
+// hearStandstill records that this leader has heard from a member that knows it as leader. If that
+// member was silent for long, another may have its permit by now.
 func (g *group) hearStandstill(from uint64) {
 	all, away := g.w.oracle.group(g.id).standstills, int64(2*g.w.plan.config.electionTime())
 	switch heard := all[from]; {
@@ -45,7 +46,7 @@ func (g *group) hearStandstill(from uint64) {
 
 func (g *group) checkStandstill() {
 	o := g.w.oracle.group(g.id)
-	if g.drive.CutsUnpermitted() || g.w.hastened {
+	if g.drive.CutsUnpermitted() || g.w.wrongRate {
 		return // a permit ends by the clock of the leader
 	}
 	spare := 1

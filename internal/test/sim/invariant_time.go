@@ -7,25 +7,25 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Replicated time (package clocks). It never goes back, whatever the clocks of the hosts do. As long as those
-// that are wrong are a minority it is not ahead of the real time, and once all are right again it advances
-// at least as fast, from wherever it is.
+// Replicated time (package clocks) never goes back, whatever the clocks of the hosts do. While the wrong
+// clocks are a minority it is not ahead of the real time. Once all clocks are right again it advances at
+// least as fast as the real time, from wherever it is.
 
 const (
-	// aheadMax is how far replicated time may be ahead while a minority is wrong: right clocks differ by up to
-	// a second in a run, and one that is a second from the median is believed.
+	// aheadMax is how far replicated time may be ahead while a minority is wrong: correct clocks differ
+	// by up to a second in a run, and a clock within a second of the median is believed.
 	aheadMax = int64(2*time.Second + 100*time.Millisecond)
-	// lagMax is what a change of the leader may cost.
+	// lagMax is how much replicated time may lose in a change of leader.
 	lagMax = 200 * time.Millisecond
 )
 
-// mayJump reports whether the wall clock of the host may be set. In some runs only a minority's is.
+// mayJump reports whether the wall clock of the host may jump. In some runs only a minority's may.
 func (h *host) mayJump() bool {
 	c := &h.w.plan.config
 	return !c.fewWrong || h.id <= uint64(c.replicas-1)/2
 }
 
-// checkTime looks at the time of a command that was just committed.
+// checkTime checks the time of a command that was just committed.
 func (o *groupOracle) checkTime(meta statemachine.Meta) {
 	if meta.Time.Before(o.time) {
 		o.w.violated("time", "group %d: entry %d is of %v, one before it of %v", o.id, meta.Index,
@@ -34,14 +34,14 @@ func (o *groupOracle) checkTime(meta statemachine.Meta) {
 	o.time = meta.Time
 	c := &o.w.plan.config
 	o.w.outvoted = o.w.outvoted || o.w.mostMayJump()
-	if ahead := meta.Time.UnixNano() - epoch - o.w.now; c.fewWrong && !o.w.hastened && !o.w.outvoted && ahead > aheadMax {
+	if ahead := meta.Time.UnixNano() - epoch - o.w.now; c.fewWrong && !o.w.wrongRate && !o.w.outvoted && ahead > aheadMax {
 		o.w.violated("time", "group %d: entry %d is %v ahead of its time, by the clocks of a minority", o.id,
 			meta.Index, time.Duration(ahead))
 	}
 }
 
-// mostMayJump reports whether some node knows of no majority of clocks that stay right: others may have been removed, or not have
-// been heard of since it was wiped.
+// mostMayJump reports whether some node knows no majority of correct clocks: other members may have been
+// removed, or the node may not have heard of them since it was wiped.
 func (w *world) mostMayJump() bool {
 	return slices.ContainsFunc(w.hosts, func(h *host) bool {
 		if h.proc == nil || !h.mayJump() {
@@ -76,7 +76,7 @@ func (w *world) awaitTime() {
 	}
 }
 
-// sampled is the replicated time that a command has met.
+// sampled is the replicated time at which a command was applied.
 type sampled struct {
 	began, ended int64
 	time         time.Time
@@ -87,7 +87,7 @@ func (w *world) sample() []sampled {
 	samples := make([]sampled, len(w.oracle.groups))
 	for i, o := range w.oracle.groups {
 		s := &samples[i]
-		w.late("command", w.wait(w.hosts, func() string {
+		w.failIfUnmet("command", w.wait(w.hosts, func() string {
 			if s.ended != 0 {
 				return ""
 			}

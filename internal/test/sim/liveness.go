@@ -13,9 +13,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// liveness is the phase without new faults. First a quorum is healed and the rest stays broken:
-// within ten election timeouts every group has a leader again and serves on every node of the
-// quorum. Then all are healed, and become equal.
+// liveness is the phase without new faults. First a quorum, the core, is healed while the rest stays
+// broken: within ten election timeouts every group must have a leader again and serve on every node of
+// the core. Then all hosts are healed, and must converge.
 func (w *world) liveness() {
 	w.healed = true
 	w.trace.say("liveness")
@@ -28,7 +28,7 @@ func (w *world) liveness() {
 	if core != nil {
 		w.awaitProgress(core)
 		if w.rng.check.IntN(3) == 0 {
-			w.late("removal", w.wait(core, w.removeRest(core)))
+			w.failIfUnmet("removal", w.wait(core, w.removeRest(core)))
 		}
 	}
 	w.heal(w.hosts)
@@ -51,22 +51,22 @@ func (w *world) awaitConvergence() {
 	if why != "" {
 		w.violated("completeness", "%v after healing: %s", w.doorPatience(), why)
 	}
-	w.late("convergence", w.wait(w.hosts, func() string {
+	w.failIfUnmet("convergence", w.wait(w.hosts, func() string {
 		w.removeLost()
 		return cmp.Or(w.incomplete(), w.idle(), w.equal())
 	}))
 }
 
 func (w *world) stopClients() {
-	for _, c := range w.people {
+	for _, c := range w.clients {
 		c.stopped = true
 	}
 }
 
-// awaitProgress waits until every node of the core serves. Where one small entry takes the time of
-// several round trips, the clients may keep so many commands waiting that a node's own one is always
-// after more than can be done before its deadline, with a leader that all follow. That is load and no
-// group that stands still: then the clients stop, and there is as much time again, and that of a copy.
+// awaitProgress waits until every node of the core serves. If one small entry takes several round trips,
+// the clients may keep so many commands queued that the probe command always misses its deadline,
+// although all nodes follow one leader. That is overload, not a stuck group: the clients then stop, and
+// the nodes get the same time again, plus copyTime.
 func (w *world) awaitProgress(core []*host) {
 	serves := w.serves(core)
 	why := w.wait(core, serves)
@@ -75,11 +75,11 @@ func (w *world) awaitProgress(core []*host) {
 		w.stopClients()
 		why = w.waitFor(w.patience()+w.copyTime(), core, serves)
 	}
-	w.late("progress", why)
+	w.failIfUnmet("progress", why)
 }
 
-// pickCore chooses a quorum, in every group and whatever change may be under way, of nodes whose
-// disks have kept their promises.
+// pickCore chooses nodes with intact disks that form a quorum in every group, whatever change may be
+// under way.
 func (w *world) pickCore() []*host {
 	var core []*host
 	for _, i := range w.rng.check.Perm(len(w.hosts)) {
@@ -95,7 +95,7 @@ func (w *world) pickCore() []*host {
 	return nil
 }
 
-// heal ends what is wrong with nodes, but for their connections.
+// heal ends the faults of hosts, except those of their connections.
 func (w *world) heal(hosts []*host) {
 	w.net.quiet = true
 	for _, h := range hosts {
@@ -107,7 +107,7 @@ func (w *world) heal(hosts []*host) {
 		h.correct()
 		h.permanent = false
 		h.disarmAll()
-		if h.proc != nil && h.proc.crippled() {
+		if h.proc != nil && h.proc.hasFailedGroup() {
 			h.crash(false) // a group that stopped because of its disk stays so until a restart
 		}
 		h.finishUpgrade()
@@ -115,18 +115,18 @@ func (w *world) heal(hosts []*host) {
 	}
 }
 
-// resume ends a pause before its time, and has done at once what the process was held up in: what comes
-// later must not overtake it.
+// resume ends a pause early, and runs the process's delayed tasks at once, so that later events cannot
+// overtake them.
 func (h *host) resume() {
 	if h.pausedUntil > h.w.now && h.proc != nil {
-		h.w.hasten(h.proc, h.pausedUntil)
+		h.w.runNow(h.proc, h.pausedUntil)
 	}
 	h.pausedUntil = min(h.pausedUntil, h.w.now)
 	h.wake()
 }
 
-// crippled says that a group of the process has stopped.
-func (p *process) crippled() bool {
+// hasFailedGroup reports whether a group of the process has stopped.
+func (p *process) hasFailedGroup() bool {
 	return slices.ContainsFunc(p.groups, func(g *group) bool { return g.drive.Failure() != nil })
 }
 
@@ -138,8 +138,8 @@ func (h *host) disarmAll() {
 	h.disarm = nil
 }
 
-// late fails when why is not empty.
-func (w *world) late(what, why string) {
+// failIfUnmet reports a violation when why is not empty.
+func (w *world) failIfUnmet(what, why string) {
 	if why != "" {
 		w.violated(what, "%v after healing: %s", w.patience(), why)
 	}
@@ -148,8 +148,8 @@ func (w *world) late(what, why string) {
 // patience is ten election timeouts, at their longest.
 func (w *world) patience() time.Duration { return 10 * 2 * w.plan.config.electionTime() }
 
-// wait runs until done is content, for ten election timeouts after everybody has started, and returns
-// what is still amiss.
+// wait runs the simulation until done returns "", for at most ten election timeouts plus the time to
+// start the hosts. It returns what is still unmet.
 func (w *world) wait(hosts []*host, done func() string) (why string) {
 	return w.waitFor(w.patience(), hosts, done)
 }
@@ -264,7 +264,7 @@ func (w *world) sameSnapshots(got, want *apply.Stage) bool {
 // subjectOrders is how often a subject is written to see whether it always writes the same. A map with two keys has two orders.
 const subjectOrders = 40
 
-// idle says what is not finished.
+// idle describes something that is not finished, "" if all is idle.
 func (w *world) idle() string {
 	if n := len(w.oracle.open); n > 0 {
 		return idString(uint64(n)) + " operations are open, the first is " +
@@ -300,7 +300,7 @@ func (w *world) idle() string {
 	return ""
 }
 
-// equal says where nodes differ.
+// equal describes a difference between nodes, "" if there is none.
 func (w *world) equal() string {
 	if why := w.leaderless(w.hosts); why != "" {
 		return why

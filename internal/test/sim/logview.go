@@ -9,15 +9,15 @@ import (
 // logView is a log as the simulation knows it: where it begins, and the identity of each entry.
 type logView struct {
 	state   wal.State
-	base    uint64 // index in front of the first entry
+	base    uint64 // the index before the first entry
 	baseID  entryID
 	entries []entryID
 }
 
-// entryID identifies an entry: Log Matching says that the term does, and the rest proves it.
+// entryID identifies an entry. By Log Matching the term is enough; the other fields verify that.
 type entryID struct {
 	term, hash uint64
-	changes    bool // the members
+	changes    bool // it is a membership change
 }
 
 func idOf(e *pb.Entry) entryID {
@@ -35,7 +35,7 @@ func (v *logView) at(index uint64) (id entryID, ok bool) {
 	return v.entries[index-v.base-1], true
 }
 
-// termAt is the term at index, also of the place in front of the first entry.
+// termAt returns the term at index, which may also be base.
 func (v *logView) termAt(index uint64) (term uint64, ok bool) {
 	if index == v.base {
 		return v.baseID.term, true
@@ -44,7 +44,7 @@ func (v *logView) termAt(index uint64) (term uint64, ok bool) {
 	return id.term, ok
 }
 
-// holds reports whether the log, or the snapshot in front of it, has the entry.
+// holds reports whether the log, or the snapshot before it, has the entry.
 func (v *logView) holds(index, term uint64) bool {
 	if index <= v.base {
 		return true
@@ -81,7 +81,7 @@ func (v *logView) compact(index uint64) {
 	v.base = index
 }
 
-// viewOf reads a group's log, beside the product and so without the faults of reads.
+// viewOf reads a group's log for the invariants, with injected read faults switched off.
 func viewOf(h *host, g *wal.Group) *logView {
 	if h.misread {
 		h.disarmAll()

@@ -26,7 +26,7 @@ func encodeCommand(id uint64, kind, key byte, value []byte) []byte {
 
 func commandID(command []byte) uint64 { return binary.LittleEndian.Uint64(command) }
 
-// cell is the value of a key. What a command answers, and a query, is the cell it leaves or finds.
+// cell is the value of a key. A command answers with the cell after it, a query with the current cell.
 type cell struct {
 	version uint64 // commands that changed it
 	value   []byte
@@ -39,9 +39,9 @@ func (c cell) encode() []byte {
 
 func (c cell) hash(key byte) uint64 { return mix(mix(uint64(key), c.version), hashBytes(c.value)) }
 
-// machine is an order-sensitive state machine: its state tells every order of commands, every time
-// and every repetition apart. Its hash is computed from the state alone, so a restored machine
-// proves what it has restored.
+// machine is an order-sensitive state machine: its state differs for every order of commands, every time
+// and every repetition. Its hash is computed from the state alone, so the hash of a restored machine
+// verifies the restore.
 type machine struct {
 	cells   map[byte]cell
 	history uint64 // hash of all commands in their order, with index and time
@@ -106,7 +106,8 @@ func (m *machine) Snapshot(w io.Writer) error {
 	return err
 }
 
-// Freeze copies the state, every other time: at other times it is written while nothing is applied.
+// Freeze copies the state only half of the time. Otherwise the snapshot is written while nothing is
+// applied.
 func (m *machine) Freeze() func(io.Writer) error {
 	if m.applied%2 == 0 || m.subject != nil || m.slow {
 		return nil

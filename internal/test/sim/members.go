@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// What the transport and the operator's requests of package node do about members: connections of those that were removed
-// are refused, and nodes tell each other the members.
+// This file models how the transport and the control requests of package node handle members:
+// connections of removed members are refused, and nodes tell each other the membership.
 
 // first is the membership that every group begins with.
 func (w *world) first() *pb.ConfState {
@@ -22,7 +22,7 @@ func (w *world) first() *pb.ConfState {
 	return state
 }
 
-// voters is what the nodes take for that.
+// voters returns the initial voters that the nodes are configured with. A mutant makes them wrong.
 func (w *world) voters() []uint64 {
 	voters := w.first().GetVoters()
 	if w.is(smallQuorum) && len(voters)%2 == 0 {
@@ -34,7 +34,7 @@ func (w *world) voters() []uint64 {
 // isFirst reports whether every group begins with the host. The others wait to be added.
 func (h *host) isFirst() bool { return h.id <= uint64(h.w.plan.config.replicas) }
 
-// founds reports whether the groups begin with the life that the host's directory is of.
+// founds reports whether the life in the host's directory is an initial voter.
 func (h *host) founds() bool { return h.isFirst() && h.life == h.id }
 
 // livesIn returns the lives of the host that a configuration has.
@@ -48,7 +48,7 @@ func (h *host) hasPeers() bool {
 		slices.ContainsFunc(h.snaps.all, func(s *snapshot) bool { return len(drive.AllIDs(s.ConfState)) > 1 })
 }
 
-// namesOthers: the options of each host name all of them.
+// namesOthers reports whether the host's options name other nodes. Each host's options name all hosts.
 func (h *host) namesOthers() bool { return len(h.w.hosts) > 1 }
 
 // FollowMembers has the transport follow the members, and tells those that have left.
@@ -66,8 +66,8 @@ func (g *group) FollowMembers(d *apply.Membership, _ bool) {
 	}
 }
 
-// memberLeft tells a life that it has left the group. When it is in no group any more its connections are refused after
-// a while: for good if it was replaced, else whenever the node may refuse them.
+// memberLeft tells a life that it has left the group. Once it is in no group, its connections are
+// refused after a while: for good if it was replaced, otherwise only while MayRefuse allows it.
 func (g *group) memberLeft(id uint64, d *apply.Membership) {
 	g.tellMembers(id, d)
 	p, r := g.p, &g.p.registry
@@ -104,12 +104,13 @@ func (g *group) tellMembers(to uint64, d *apply.Membership) {
 	})
 }
 
-// tend is a round of the membership loop (node/membershiploop.go), every half election timeout.
-func (p *process) tend() {
+// membershipRound is a round of the membership loop (node/membershiploop.go), every half election
+// timeout.
+func (p *process) membershipRound() {
 	p.dial()
 	p.registerIncarnations()
 	p.askWhetherRemoved()
-	p.after(p.w.plan.config.electionTime()/2, p.tend)
+	p.after(p.w.plan.config.electionTime()/2, p.membershipRound)
 }
 
 // askWhetherRemoved asks on behalf of groups that have had no leader for long.

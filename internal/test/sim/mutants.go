@@ -13,8 +13,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// mutant is a fault that the simulation puts on purpose between package drive and what is around it: the log, the network,
-// the state machine, the options. Faults of package drive itself are source mutants.
+// mutant is a bug that the simulation injects between package drive and its environment: the log, the
+// network, the state machine, the options. Bugs in package drive itself are source mutants.
 type mutant int
 
 const (
@@ -50,7 +50,7 @@ func (m mutant) String() string {
 		"restore skipped", "apply twice", "local time in the state machine",
 		"snapshot lacks a part",
 		"end of a snapshot transfer not reported",
-		"skip the membership sync", "answer of an earlier read round accepted", "quorum too small",
+		"skip the directory sync", "answer of an earlier read round accepted", "quorum too small",
 		"replicated time missing in snapshots",
 		"unknown told as not applied",
 		"log of another cluster accepted", "sessions ignored", "sessions missing in snapshots",
@@ -135,7 +135,7 @@ func (g *group) mutateReads(rounds []replica.ReadRound) {
 	}
 }
 
-// runs is the shape of the runs that are to catch a mutant.
+// runs returns the shape of the runs that are meant to catch a mutant.
 func (m mutant) runs() shape {
 	switch m {
 	case forgetTruncation:

@@ -19,12 +19,12 @@ import (
 // of the runs it is worse than TCP and drops, repeats and reorders raft messages one by one.
 type network struct {
 	w     *world
-	cut   [][]int      // from, to, as members: how many faults let nothing pass
-	clog  [][]int64    // from, to: nothing arrives before
+	cut   [][]int      // from, to, as members: how many faults block the link
+	clog  [][]int64    // from, to: nothing arrives before this time
 	last  [][][2]int64 // from, to, lane: when the newest frame of a stream arrives
-	quiet bool         // no loss by chance
+	quiet bool         // no random losses or delays
 
-	frames []*frame // that are free
+	frames []*frame // free list
 }
 
 const (
@@ -44,7 +44,7 @@ func newNetwork(w *world, hosts int) *network {
 	return n
 }
 
-// disconnect takes the connections of a life whose process has died, or goes on as another one.
+// disconnect breaks the connections of a life whose process has died, or continues as another life.
 func (n *network) disconnect(id uint64) {
 	for _, h := range n.w.hosts {
 		if p := h.proc; p != nil && !lifeid.Same(h.id, id) {
@@ -56,11 +56,11 @@ func (n *network) disconnect(id uint64) {
 // SendRaft is Transport.SendRaft, and shows the messages to the invariants.
 func (p *process) SendRaft(to, id uint64, messages []*pb.Message) {
 	g := p.group(id)
-	g.checkAsks(messages)
-	g.checkSpeaks(messages)
+	g.checkVoteRequests(messages)
+	g.checkOneLog(messages)
 	if !p.writer.delivers {
 		g.checkPromise(messages)
-		g.checkLed(messages)
+		g.checkLeaderMessages(messages)
 		for _, m := range messages {
 			if m.GetType() == pb.MsgApp {
 				g.writeNext(m.GetEntries())
@@ -89,7 +89,7 @@ func (p *process) request(to, group uint64, kind transport.Kind, payload []byte,
 	return nil
 }
 
-// hear takes a frame, as the handler of package node does.
+// hear handles a frame, as the handler of package node does.
 func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) {
 	var err error
 	switch kind {
@@ -159,7 +159,7 @@ func laneOf(m *pb.Message) int {
 	return laneUrgent
 }
 
-// onLane returns those of the messages that take a lane, in their order.
+// onLane returns the messages that use a lane, in their order.
 func onLane(lane int, messages []*pb.Message) (some []*pb.Message) {
 	count := 0
 	for _, m := range messages {
@@ -203,7 +203,7 @@ func (n *network) sendFrame(from *process, to, group uint64, lane int, messages 
 	}
 }
 
-// frame is raft messages of a group on their way. Its memory is used again when it was delivered.
+// frame is raft messages of a group in transit. It is reused after delivery.
 type frame struct {
 	n                 *network
 	target            *process
@@ -265,7 +265,7 @@ func (n *network) carry(from *process, to uint64, lane int, deliver func(*proces
 	}
 	n.w.at(arrival, func() {
 		if n.reaches(sender, to, target) {
-			target.take(deliver)
+			target.receive(deliver)
 		}
 	})
 }
@@ -279,7 +279,7 @@ func (n *network) route(from *process, to uint64, lane int, loose bool) (*proces
 	if !lost && !n.quiet && n.w.rng.network.IntN(1000) < c.losses {
 		lost = true
 		if loose {
-			return nil, 0 // without anybody learning of it
+			return nil, 0 // and neither side is told
 		}
 	}
 	if lost {
@@ -330,7 +330,7 @@ func (n *network) sendSnapshot(from *process, to, group uint64, m *pb.Message, b
 	copied.ConfState = proto.CloneOf(body.ConfState)
 	most := n.w.plan.config.transferMax
 	if n.quiet {
-		most = min(most, 200*time.Millisecond) // what has to end in time is not the network
+		most = min(most, 200*time.Millisecond) // the network must not use up the time limit of the liveness checks
 	}
 	took := n.w.between(5*time.Millisecond, most)
 	var arrive func()

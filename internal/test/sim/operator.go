@@ -16,12 +16,11 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// The operator changes the members of groups while everything else goes on, one step at a time, as
-// node/change.go would and in ways that it would not: with versions that are outdated, on nodes that do
-// not lead, several at once. It never makes a configuration that cannot bear the disks that have lost
-// what they had promised.
+// The operator changes the members of groups while everything else goes on, one step at a time. It does
+// so as node/change.go would, and also in ways that it would not: with outdated versions, on nodes that
+// do not lead, several at once. It never creates a configuration without a majority of intact disks.
 
-// change is one change on its way.
+// change is one requested membership change.
 type change struct {
 	w       *world
 	id      uint64
@@ -30,7 +29,8 @@ type change struct {
 	conf    *pb.ConfChangeV2
 	data    []byte
 	at      *group // that was asked
-	// A change that a node has asked for by itself has an answer, and knocker is the life whose door has.
+	// answer is set for a change that a node has requested by itself. If its door did, knocker is that
+	// node's life.
 	answer  func()
 	knocker uint64
 
@@ -45,7 +45,7 @@ var _ drive.ConfCall = (*change)(nil)
 func (c *change) ConfChange() *pb.ConfChangeV2 { return c.conf }
 func (c *change) Version() uint64              { return c.version }
 
-// End is the word of the replica that was asked: the change is applied there, or it is not.
+// End is the answer of the replica that was asked: the change is applied there, or it is not.
 func (c *change) End(err error, isUnknown bool) {
 	c.finish()
 	if err == nil && !isUnknown {
@@ -60,14 +60,14 @@ func (c *change) End(err error, isUnknown bool) {
 			c.group.id, err, c.index)
 	}
 	if c.at.drive.Failure() != nil && errors.Is(err, drive.ErrGroupFailed) {
-		c.w.goOn(c)
+		c.w.followUp(c)
 		return
 	}
 	for _, known := range []error{replica.ErrConflict, replica.ErrChangePending, replica.ErrNoQuorum,
 		replica.ErrInvalidChange, replica.ErrNotLeader, replica.ErrTransferFirst,
 		replica.ErrOverwritten, drive.ErrRemoved} {
 		if isUnknown || errors.Is(err, known) {
-			c.w.goOn(c)
+			c.w.followUp(c)
 			return
 		}
 	}
@@ -84,11 +84,11 @@ func (c *change) applied() {
 	if c.answer == nil {
 		c.w.deleteRemoved(c)
 	}
-	c.w.goOn(c)
+	c.w.followUp(c)
 }
 
-// goOn has the operator do something more after a change has ended, as a rule when it was refused.
-func (w *world) goOn(c *change) {
+// followUp has the operator, in two cases of three, request another change after one has ended.
+func (w *world) followUp(c *change) {
 	if c.answer != nil {
 		c.answer()
 		return
@@ -111,8 +111,8 @@ func (c *change) finish() {
 	c.ended = true
 }
 
-// tagBase is from where on the ids of members are tags of changes. No member has them, so they never get
-// into a membership.
+// tagBase is the first of the fake member ids that tag changes. No member has such an id, so a tag never
+// gets into a membership.
 const tagBase = 1 << 40
 
 // tagOf returns the change that has made an entry, nil for those that raft makes to leave a joint
@@ -126,7 +126,7 @@ func (o *groupOracle) tagOf(data []byte) *change {
 	return nil
 }
 
-// operate has one change made, or asked for.
+// operate requests one to three changes.
 func (w *world) operate(r *rand.Rand) {
 	for range choose(r, 1, 1, 1, 2, 3) {
 		w.changeGroup(w.oracle.groups[r.IntN(len(w.oracle.groups))], r)
@@ -176,14 +176,14 @@ func (w *world) decide(o *groupOracle, s *pb.ConfState, r *rand.Rand) (steps []*
 	}
 	voters, learners := s.GetVoters(), s.GetLearners()
 	switch n := r.IntN(20); {
-	case n < 6: // somebody comes
+	case n < 6: // a new member comes
 		add(pb.ConfChangeAddLearnerNode, fresh)
 		if n < 2 {
 			add(pb.ConfChangeAddLearnerNode, fresh)
 		}
 	case n < 10: // a learner gets a vote
 		add(pb.ConfChangeAddNode, learners)
-	case n < 13: // and takes the place of a voter
+	case n < 13: // a learner replaces a voter
 		add(pb.ConfChangeAddNode, learners)
 		add(pb.ConfChangeRemoveNode, voters)
 	case n < 15:
@@ -192,7 +192,7 @@ func (w *world) decide(o *groupOracle, s *pb.ConfState, r *rand.Rand) (steps []*
 		add(pb.ConfChangeRemoveNode, learners)
 	case n < 17:
 		add(pb.ConfChangeUpdateNode, drive.AllIDs(s))
-	case n < 18: // without learning before
+	case n < 18: // a new voter that was no learner first
 		add(pb.ConfChangeAddNode, fresh)
 	default: // anything
 		for range 1 + r.IntN(4) {
@@ -247,7 +247,7 @@ func (w *world) ask(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64
 		c.encode()
 	}
 	at := w.someGroup(o.id, r)
-	if at == nil || !w.bearable(c) {
+	if at == nil || !w.keepsQuorum(c) {
 		return false
 	}
 	for _, m := range members {
@@ -272,8 +272,9 @@ func (o *groupOracle) incarnationOf(life uint64) uint64 {
 	return 0
 }
 
-// bearable reports whether a majority of whole disks is left behind the change, whatever it meets.
-func (w *world) bearable(c *change) bool {
+// keepsQuorum reports whether a majority of intact disks remains after the change, whichever
+// configuration it is applied to.
+func (w *world) keepsQuorum(c *change) bool {
 	careless := w.rng.operator.IntN(2) == 0
 	for _, s := range c.group.possible() {
 		next, err := changed(s, c.data)
@@ -287,7 +288,8 @@ func (w *world) bearable(c *change) bool {
 	return true
 }
 
-// isMute reports whether a life answers no poll before a change until the group can count on it: it is gone, or has no log yet.
+// isMute reports whether a life cannot answer the poll before a change until the group can count on it:
+// it is gone, or has no log yet.
 func (w *world) isMute(life, group uint64) bool {
 	h := w.host(life)
 	if h.life != life {
@@ -296,12 +298,12 @@ func (w *world) isMute(life, group uint64) bool {
 	return !h.lost && !h.hasLost(life) && !h.isWeak() && h.view(group).last() == 0
 }
 
-// isBroken reports whether no member may count on what the host has promised to a group. What ends its life in one group does so
-// in all.
+// isBroken reports whether no member may count on what the host has promised to a group. Damage that
+// ends its life in one group ends it in all.
 func (h *host) isBroken(group uint64) bool { return h.lost || h.isWeak() || h.bare[group] }
 
-// counts reports whether a group can count on the present life of the host: its log is whole, and has something. One that has
-// joined votes for no member before it has got a snapshot.
+// counts reports whether a group can count on the present life of the host: its log is intact and not
+// empty. A member that has joined casts no vote before it has received a snapshot.
 func (h *host) counts(group uint64) bool {
 	v := h.promised[group]
 	return !h.isBroken(group) && v != nil && v.last() > 0 && !h.isInDoubt()
@@ -313,7 +315,7 @@ func (w *world) counts(life, group uint64) bool {
 	return h.life == life && h.counts(group)
 }
 
-// someGroup is the group that the operator asks: the leader as a rule.
+// someGroup returns the replica that the operator asks, usually the leader.
 func (w *world) someGroup(id uint64, r *rand.Rand) *group {
 	var all []*group
 	var leader *group
@@ -339,7 +341,7 @@ func (w *world) someGroup(id uint64, r *rand.Rand) *group {
 	return all[r.IntN(len(all))]
 }
 
-// move has a leader transfer its leadership to somebody, whoever that is. Sometimes the leader loses its
+// move has a leader transfer its leadership to a random member. Sometimes the leader loses its
 // connections meanwhile.
 func (w *world) move(f fault, r *rand.Rand) {
 	id := uint64(1 + r.IntN(len(w.oracle.groups)))
@@ -366,7 +368,7 @@ type transfer struct {
 	to    uint64
 	term  uint64 // in which it began
 	ticks int    // since then
-	// changing: the members changed then.
+	// changing says that the members were changing at that time.
 	changing bool
 }
 
@@ -383,7 +385,7 @@ func (g *group) askTransfer(to uint64) {
 	})
 }
 
-// endTransfer looks at the end of a transfer. A leader may refuse one.
+// endTransfer checks the end of a transfer. A leader may refuse one.
 func (g *group) endTransfer(t *transfer, err error) {
 	g.note("transferred", t.to, boolWord(err == nil))
 	to := t.to
@@ -398,7 +400,8 @@ func (g *group) endTransfer(t *transfer, err error) {
 	}
 }
 
-// checkTakenOver: a node that is said to have taken over has led since the transfer began. Another one may lead by now.
+// checkTakenOver checks that a node that is said to have taken over has led since the transfer began.
+// Another node may lead by now.
 func (g *group) checkTakenOver(to, since uint64) {
 	leaders, s := g.w.oracle.group(g.id).leaders, g.drive.Core().Status()
 	for term := since + 1; term <= s.Term; term++ {
@@ -410,9 +413,9 @@ func (g *group) checkTakenOver(to, since uint64) {
 		g.p.h.id, g.id, to, s.Leader)
 }
 
-// tickTransfer holds a transfer against its limit of two election timeouts. How it ended comes with the next Ready, which
-// the event loop does not take while there is no room in the Ready channel. Those ticks count, so a core that has not ended
-// it by the first one after them is late.
+// tickTransfer checks a transfer against its limit of two election timeouts. The result comes with the
+// next Ready, which the event loop does not collect while the Ready channel is full. Ticks still count
+// during that time, so the core must have ended the transfer by the first tick after it.
 func (g *group) tickTransfer() {
 	t := g.transfer
 	if t == nil || g.core() == nil {

@@ -25,17 +25,17 @@ type oracle struct {
 // firstIndex is the first entry of a log: a group begins after an imaginary snapshot at 1.
 const firstIndex = 2
 
-// groupOracle is the reference of one group: the committed log, applied by itself.
+// groupOracle is the reference for one group: the committed log, applied to a machine of its own.
 type groupOracle struct {
 	w             *world
 	id            uint64
 	leaders       leaders
-	places        map[place]matched
-	data          map[place]payload
+	seen          map[indexTerm]matched
+	data          map[indexTerm]payload
 	committed     []entryID             // from firstIndex on
 	configs       []configuration       // committed ones, in their order
 	asked         []*change             // by the operator, or by a node itself
-	used          map[uint64]bool       // hosts that were members, or asked to be
+	used          map[uint64]bool       // hosts that were members, or were requested as members
 	bound         map[uint64]*directory // by life: the log on which the group has counted
 	quorumChecked uint64
 	machine       *machine
@@ -44,7 +44,7 @@ type groupOracle struct {
 	cells         map[byte][]past // every cell a key ever had
 	time          time.Time       // of the last command
 	floor         uint64          // the highest index that a client has been told
-	floors        []floor         // what it was from when on
+	floors        []floor         // the history of floor
 	standstills   standstills
 }
 
@@ -59,7 +59,7 @@ type floor struct {
 	index uint64
 }
 
-// told raises the floor: a client knows of an index.
+// told raises the floor to an index that a client has been told.
 func (o *groupOracle) told(index uint64) {
 	if index > o.floor {
 		o.floor = index
@@ -88,7 +88,7 @@ func newOracle(w *world, groups int) *oracle {
 	o := &oracle{w: w}
 	for id := range groups {
 		g := &groupOracle{w: w, id: uint64(id + 1), leaders: leaders{},
-			places: map[place]matched{}, data: map[place]payload{}, machine: newMachine(w.plan.subject),
+			seen: map[indexTerm]matched{}, data: map[indexTerm]payload{}, machine: newMachine(w.plan.subject),
 			cells: map[byte][]past{}, used: map[uint64]bool{}, standstills: standstills{}, bound: map[uint64]*directory{}}
 		g.stage = apply.New(reference{g.machine, g})
 		g.stage.Begin(apply.Position{Index: firstIndex - 1, Term: 1, Members: w.first()}, nil)
@@ -101,8 +101,8 @@ func newOracle(w *world, groups int) *oracle {
 	return o
 }
 
-// reference is the machine of an oracle: it notes what is applied. Which of the commands in the log
-// are, sessions decide; a test of internal/raft/apply holds those against a model.
+// reference is the machine of an oracle: it records what is applied. The session logic decides which
+// commands in the log are applied; a test of internal/raft/apply checks that against a model.
 type reference struct {
 	*machine
 	o *groupOracle
@@ -125,10 +125,10 @@ func (o *oracle) group(id uint64) *groupOracle { return o.groups[id-1] }
 func (o *groupOracle) last() uint64            { return firstIndex - 1 + uint64(len(o.committed)) }
 func (o *groupOracle) at(index uint64) entryID { return o.committed[index-firstIndex] }
 
-// learn keeps what entries carry until one of their place is committed.
+// learn keeps the payloads of entries, for when one of them is committed.
 func (o *groupOracle) learn(entries []*pb.Entry) {
 	for _, e := range entries {
-		at := place{e.GetIndex(), e.GetTerm()}
+		at := indexTerm{e.GetIndex(), e.GetTerm()}
 		if _, ok := o.data[at]; !ok {
 			o.data[at] = payload{e.GetType(), e.GetData()}
 		}
@@ -138,7 +138,7 @@ func (o *groupOracle) learn(entries []*pb.Entry) {
 // commit adds the next committed entry and applies it to the reference.
 func (o *groupOracle) commit(index uint64, id entryID) {
 	o.committed = append(o.committed, id)
-	p := o.data[place{index, id.term}]
+	p := o.data[indexTerm{index, id.term}]
 	e := &pb.Entry{Type: &p.kind, Index: &index, Term: &id.term, Data: p.data}
 	var members *pb.ConfState
 	if p.kind != pb.EntryNormal {
@@ -148,7 +148,7 @@ func (o *groupOracle) commit(index uint64, id entryID) {
 		o.w.violated("state machine safety", "group %d: %v", o.id, err)
 	}
 	if p.kind != pb.EntryNormal {
-		o.configs = append(o.configs, o.now().behind(index, members, p.data))
+		o.configs = append(o.configs, o.now().after(index, members, p.data))
 	}
 	o.states = append(o.states, o.machine.hash())
 }
@@ -170,8 +170,8 @@ func (o *groupOracle) cellAt(key byte, index uint64) []byte {
 	return list[low-1].cell
 }
 
-// committedCommand notes where a client's command stands in the log: at most at one place, and
-// nowhere if its client was told so.
+// committedCommand records the index of a client's command. A command is in the log at most once, and
+// not at all if its client was told "not applied".
 func (o *oracle) committedCommand(g *groupOracle, index uint64, command, answer []byte) {
 	id := commandID(command)
 	if id == 0 || id > uint64(len(o.ops)) {
@@ -194,7 +194,7 @@ func (o *oracle) committedCommand(g *groupOracle, index uint64, command, answer 
 	op.index, op.reference = index, answer
 }
 
-// applied holds the state of a replica against the reference: equal states at equal indexes (thesis
+// applied checks the state of a replica against the reference: equal states at equal indexes (thesis
 // figure 3.2, State Machine Safety).
 func (o *oracle) applied(g *group, index uint64) {
 	r := o.group(g.id)
@@ -208,7 +208,7 @@ func (o *oracle) applied(g *group, index uint64) {
 	}
 }
 
-// restored holds a restored snapshot against the replay of the log up to its index (thesis section
+// restored checks a restored snapshot against the replay of the log up to its index (thesis section
 // 5.1).
 func (o *oracle) restored(g *group, index uint64) {
 	r := o.group(g.id)

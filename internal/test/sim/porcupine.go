@@ -13,10 +13,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// A second opinion on the clients' history, by a checker that knows nothing of indexes: each key by
-// itself, where an answer tells the version and the value that a command left or a query found.
+// A second check of the clients' history, by a checker that knows nothing of indexes. It checks each key
+// by itself; an answer holds the version and the value that a command produced or a query found.
 
-// porcupineOps bounds the operations on a key about which is asked; the cost grows with the square.
+// porcupineOps bounds the operations on a key that is checked; the cost is quadratic.
 const porcupineOps = 5000
 
 // called is what a client asked for: a command with the value it adds, or a read.
@@ -35,7 +35,7 @@ func keyModel() porcupine.Model {
 			if in.read {
 				return out == now, now
 			}
-			next := leave(now, in)
+			next := cellAfter(now, in)
 			return out == next, next
 		},
 		Equal: func(a, b any) bool { return a.(string) == b.(string) },
@@ -45,8 +45,8 @@ func keyModel() porcupine.Model {
 	}
 }
 
-// leave is the cell that a command leaves; machine.Apply, told once more.
-func leave(state string, in called) string {
+// cellAfter returns the cell after a command. It is an independent model of machine.Apply.
+func cellAfter(state string, in called) string {
 	version, value := binary.LittleEndian.Uint64([]byte(state)), state[8:]
 	if in.kind == kindPut || len(value)+len(in.value) > valueBytesMax {
 		value = ""
@@ -54,18 +54,19 @@ func leave(state string, in called) string {
 	return string(binary.LittleEndian.AppendUint64(nil, version+1)) + value + in.value
 }
 
-// toExplain reports whether an operation is one that porcupine explains: linearizable, and of a client.
-func (one *op) toExplain() bool {
+// isCheckable reports whether porcupine checks an operation: it must be linearizable, and not a
+// watcher's.
+func (one *op) isCheckable() bool {
 	return !one.stale && one.fresh.MaxAge == 0 && !one.watching
 }
 
-// checkHistory asks porcupine about every key. A command whose fate its client did not learn counts
-// from its beginning on if the log has it, and not at all otherwise.
+// checkHistory has porcupine check every key. A command with an unknown outcome may take effect at any
+// time after its call if the log has it, and is left out otherwise.
 func (o *oracle) checkHistory() {
 	for _, g := range o.groups {
 		histories := map[byte][]porcupine.Operation{}
 		for _, one := range o.ops {
-			if one.group != g.id || one.system || !one.ended || !one.toExplain() {
+			if one.group != g.id || one.system || !one.ended || !one.isCheckable() {
 				continue
 			}
 			if h, ok := one.history(); ok {
@@ -99,8 +100,8 @@ func (one *op) history() (porcupine.Operation, bool) {
 		h.Output = string(one.result.Answer)
 		return h, true
 	}
-	// The log says what a command answered whose client has not heard it; without that a few of
-	// them give more orders than can be looked at.
+	// Take the answer that the client never heard from the log. Without it, a few such commands allow
+	// more orders than porcupine can search.
 	h.Return, h.Output = math.MaxInt64, string(one.reference)
 	return h, one.index != 0
 }

@@ -19,13 +19,14 @@ import (
 
 const walDir = "data/wal"
 
-// process is a node from its start to its end. It runs package drive as package node does, with virtual time in the place of
-// goroutines.
+// process is one run of a node, from its start to its end. It runs package drive as package node does,
+// with events in virtual time instead of goroutines.
 type process struct {
 	h    *host
 	w    *world
 	boot uint64 // which of the host's processes it is
-	// id and incarnation are those of the life that peers know it as. Its log may still be that of the life before.
+	// id and incarnation are those of the life that peers know this process as. Its log may still be
+	// that of the previous life.
 	id, incarnation uint64
 	dead            bool
 	// heardUntil is when the last frame that it has sent arrives.
@@ -41,10 +42,10 @@ type process struct {
 	groups   []*group // by id, from 1
 
 	runnable []*group
-	ran      []*group // the memory of runnable as of the last pass
+	ran      []*group // the slice of the last pass, for reuse
 	pass     func()   // of the event loop
 	passing  bool     // one is scheduled
-	asked    int64    // when lookForRoom asked last
+	asked    int64    // when lookForRoom last asked
 
 	registry registry
 	door     door
@@ -52,7 +53,7 @@ type process struct {
 
 	asks  []*request // that wait for an answer
 	lost  []uint64   // peers of which the process is about to learn that a connection broke
-	peers []uint64   // the memory of Peers
+	peers []uint64   // the result of Peers, for reuse
 }
 
 var (
@@ -88,9 +89,9 @@ func (p *process) options() drive.Options {
 	return o
 }
 
-// joinTimeouts is for how long a new cluster waits for a host that is to join and does not run: not at all, so that runs
-// begin, but for ever once one may be a member. That a cluster stands still for so long, while those it began with lose
-// everything, is beyond what node promises.
+// joinTimeouts is how long a new cluster waits for a joining host that does not run: not at all, so that
+// runs get started, but for ever once such a host may be a member. Package node promises nothing if
+// those members stay down past its real timeout while the initial members lose everything.
 func (w *world) joinTimeouts() int {
 	for _, o := range w.oracle.groups {
 		if len(o.used) > w.plan.config.replicas && len(o.configs) > 1 {
@@ -123,12 +124,12 @@ func (p *process) perform(do func()) {
 	}
 }
 
-// take is perform for a frame.
-func (p *process) take(deliver func(*process)) {
+// receive is perform for the delivery of a frame.
+func (p *process) receive(deliver func(*process)) {
 	switch {
 	case p.dead:
 	case p.h.pausedUntil > p.w.now:
-		p.w.at(p.h.pausedUntil, func() { p.take(deliver) })
+		p.w.at(p.h.pausedUntil, func() { p.receive(deliver) })
 	default:
 		deliver(p)
 	}
@@ -166,18 +167,18 @@ func (p *process) open() bool {
 	return true
 }
 
-// run lets a process that has opened its log take part.
+// run starts the timers and loops of a process that has opened its log.
 func (p *process) run() {
 	if p.failed != nil {
 		p.exit()
 		return
 	}
 	p.after(p.tickPeriod(), p.tick)
-	p.after(0, p.tend)
+	p.after(0, p.membershipRound)
 	p.after(0, p.doorRound)
 	for _, g := range p.groups {
 		if g.drive.Startup.Load() != nil {
-			g.repairAfter(0)
+			g.stepStartupAfter(0)
 		}
 	}
 }
@@ -233,7 +234,7 @@ func (p *process) passOnce() {
 // Persist puts a Ready into the Ready channel.
 func (p *process) Persist(r drive.Ready) { p.group(r.Driver.ID).persist(r) }
 
-// FlushAfter has the cores send after a while what they hold back.
+// FlushAfter has the cores send their held-back messages after d.
 func (p *process) FlushAfter(d time.Duration) {
 	p.after(d, func() {
 		p.loop.Flush()
@@ -257,14 +258,14 @@ func (p *process) peerLost(peer uint64) {
 	}
 }
 
-// Fail ends the process, which has no log any more: every group falls silent first.
+// Fail ends the process after its log has failed. Every group stops sending first.
 func (p *process) Fail(err error) {
 	if p.failed != nil {
 		return
 	}
 	p.failed = err
 	p.node.Failed.Store(true)
-	if errors.Is(err, replica.ErrLogLost) || p.h.catchesUp() { // the life may be over now, whether it gets to its exit or not
+	if errors.Is(err, replica.ErrLogLost) || p.h.catchesUp() { // the life may be over now, even if the process crashes before it exits
 		p.h.weaken()
 	}
 	p.w.stats.reached.add(endedSpeaking, endsLife(err))
@@ -292,7 +293,7 @@ func (p *process) OnLog(work func() error) error {
 	return p.failWithLog(work())
 }
 
-// failWithLog ends the process with its log.
+// failWithLog ends the process if its log has failed.
 func (p *process) failWithLog(err error) error {
 	if p.wal.Err() != nil {
 		p.Fail(err)
@@ -326,7 +327,7 @@ func (p *process) Members() []uint64 {
 	return slices.DeleteFunc(slices.Clone(p.registry.lives), func(id uint64) bool { return lifeid.Same(id, p.id) })
 }
 
-// Yield lets nothing run: clients come by themselves.
+// Yield does nothing: clients are scheduled by their own events.
 func (p *process) Yield() {}
 
 // Each calls visit for every group.
@@ -336,7 +337,7 @@ func (p *process) Each(visit func(*drive.Group)) {
 	}
 }
 
-// exit ends a process that cannot go on; something starts it again.
+// exit ends a process that cannot go on; a supervisor restarts it.
 func (p *process) exit() {
 	p.h.note("exit")
 	p.die()
@@ -344,17 +345,17 @@ func (p *process) exit() {
 	p.h.start(p.w.between(100*time.Millisecond, 2*time.Second))
 }
 
-// die ends everything the process does. Clients at it see their connection break.
+// die stops everything that the process does. Its clients see their connections break.
 func (p *process) die() {
 	p.dead = true
 	p.h.proc = nil
-	p.stopStanding()
+	p.stopCoroutines()
 	p.w.net.disconnect(p.id)
 	p.w.oracle.processDied(p)
 }
 
-// close is the end of Node.Close: what waits in the Ready channel is written, then the commit indexes that were not
-// worth a write. Nothing is answered any more.
+// close is the last part of Node.Close: it writes what waits in the Ready channel, then the commit
+// indexes that were not worth a write of their own. Nothing is answered any more.
 func (p *process) close() {
 	p.writer.drain()
 	if err := p.wal.Close(); err != nil {
@@ -386,8 +387,8 @@ func (p *process) interrupt() {
 	}
 }
 
-// lookForRoom stands for the timer of the log that asks a full disk for room once in a second: a log without goroutines
-// has none, and an append that carries nothing asks in its place.
+// lookForRoom replaces the log's timer that probes a full disk once a second. A log without goroutines
+// has no timer, so an empty append does the probing.
 func (p *process) lookForRoom() {
 	if p.wal.Full() && p.w.now-p.asked >= int64(time.Second) {
 		p.asked = p.w.now

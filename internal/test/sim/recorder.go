@@ -17,7 +17,7 @@ type recorder struct {
 	wrote   bool   // since the last of them
 	writes  []segmentWrite
 
-	lies, dirLies bool // syncs do nothing; those of memberships
+	lies, dirLies bool // mutants: syncs of files, or of directories, do nothing
 }
 
 func (r *recorder) SyncDir(dir string) error {
@@ -43,7 +43,7 @@ func (r *recorder) appended() {
 
 const writesKept = 256
 
-// forget drops what is known about files that are others now.
+// forget drops the records of files that were removed or renamed.
 func (r *recorder) forget(names ...string) {
 	r.writes = slices.DeleteFunc(r.writes, func(w segmentWrite) bool {
 		return slices.Contains(names, w.name)
@@ -92,12 +92,13 @@ func (f *recordedFile) WriteAt(p []byte, off int64) (int, error) {
 
 const (
 	sectorBytes = 512
-	// sectorsMax bounds how many sectors of a write a crash tells apart; a longer one is one piece.
+	// sectorsMax is the most sectors that a write is split into; a longer write goes to the disk in one
+	// piece.
 	sectorsMax = 32
 )
 
-// WriteVectorAt gives each sector to the disk as a write of its own: the death of the process leaves
-// those up to one of them, a power cut any of them.
+// WriteVectorAt writes each sector separately, so that a kill leaves a prefix of the sectors, and a
+// power cut any subset.
 func (f *recordedFile) WriteVectorAt(parts [][]byte, off int64) (n int, err error) {
 	all := slices.Concat(parts...)
 	defer func() { f.note(all[:n], off) }()
@@ -125,8 +126,8 @@ func (f *recordedFile) note(p []byte, off int64) {
 	f.r.writes = append(f.r.writes, segmentWrite{f.name, off, off + int64(n), f.r.appends})
 }
 
-// confirmed returns a place that was written at least two appends back and not since, in a file
-// that is still there: what the log has of it is acknowledged, and later frames say so.
+// confirmed returns an offset that was written at least two appends ago and not since, in a file that
+// still exists. The data there is acknowledged, and later frames prove that.
 func (r *recorder) confirmed(pick func(n int) int) (name string, at int64, ok bool) {
 	for range 20 {
 		if len(r.writes) == 0 {
@@ -134,7 +135,7 @@ func (r *recorder) confirmed(pick func(n int) int) (name string, at int64, ok bo
 		}
 		i := pick(len(r.writes))
 		if pick(2) == 0 {
-			i = max(i, len(r.writes)-8) // what lies furthest after is of little use
+			i = max(i, len(r.writes)-8) // prefer recent writes: old ones matter little
 		}
 		w := r.writes[i]
 		if w.append+3 > r.appends || w.to == w.from || !r.exists(w.name) {

@@ -12,20 +12,21 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// registry is whom a process dials and whom it refuses (node/registry.go, node/identity.go). A node that is dialled learns of the
-// caller and dials back, so any two processes are connected unless one of them refuses the other.
+// registry says which peers a process dials and which it refuses (node/registry.go, node/identity.go). A
+// node that is dialled learns of the caller and dials back, so any two processes are connected unless
+// one of them refuses the other.
 type registry struct {
-	lowest       *group   // that has its members; nil = none has
+	lowest       *group   // the lowest group that knows its members; nil = none does
 	lives        []uint64 // in all groups, in order
 	incarnations []uint64 // by member: what the lowest group has registered of its first life
 	replaced     []bool   // by member: the groups have a later life of it, and not the first one
 	removed      []uint64 // lives that have left all groups
 
-	refusals    map[uint64]refusal // of this process, by peer
+	refusals    map[uint64]refusal // why peers refuse this process, by peer
 	registering bool               // a change that registers incarnations is under way
 }
 
-// refusal is why a process does not take another one.
+// refusal is why a process refuses another one.
 type refusal int
 
 const (
@@ -92,8 +93,8 @@ func (p *process) isConnected(life uint64) bool {
 	return q == p || q != nil && p.talksTo(q) && p.canDial(q.h)
 }
 
-// dial makes the handshakes that fail: this process hears that it is refused, and a peer hears that another life of its member is
-// looked for at its address.
+// dial models the handshakes that fail: this process learns that it is refused, and a peer learns that
+// this process expects another life of its member at that address.
 func (p *process) dial() {
 	for _, h := range p.w.hosts {
 		q := h.proc
@@ -113,7 +114,7 @@ func (p *process) dial() {
 	}
 }
 
-// refusedBy takes the word of a peer that refuses this process.
+// refusedBy handles a peer's refusal of this process.
 func (p *process) refusedBy(peer uint64, why refusal) {
 	if p.registry.refusals[peer] != why {
 		p.h.note("refused", peer, uint64(why))
@@ -127,7 +128,8 @@ func (p *process) refusedBy(peer uint64, why refusal) {
 	}
 }
 
-// Refusal says whether a peer refuses this process for its directory. Each host is the machine that the others mean.
+// Refusal says whether a peer refuses this process because of its directory. dials is always true,
+// because no host has a wrong address.
 func (p *process) Refusal() (why string, dials bool) {
 	if len(p.registry.refusals) > 0 && slices.Contains(slices.Collect(maps.Values(p.registry.refusals)), otherDisk) {
 		return "the cluster knows another directory", true
@@ -135,8 +137,8 @@ func (p *process) Refusal() (why string, dials bool) {
 	return "", false
 }
 
-// registerIncarnations has the leader of the lowest group register those of the members that take its entries. In some runs it never
-// gets to that.
+// registerIncarnations has the leader of the lowest group register the incarnations of the members that
+// it replicates to. In some runs this never happens.
 func (p *process) registerIncarnations() {
 	r := &p.registry
 	g := r.lowest

@@ -42,7 +42,7 @@ func (w *world) deleteRemoved(c *change) {
 		})
 		w.after(20*time.Millisecond, try)
 	}
-	w.after(0, try) // not within a node that loses power
+	w.after(0, try) // not from inside the event of a node that may lose power
 }
 
 // cutPower has all machines lose power at once.

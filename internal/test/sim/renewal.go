@@ -13,12 +13,13 @@ import (
 type renewal struct {
 	p      *process
 	began  int64
-	groups []uint64 // of which the directory may have something
-	next   int      // of these, to be asked about
-	known  bool     // the cluster has known the log that ends
+	groups []uint64 // of which the directory may have data
+	next   int      // index in groups of the next one to ask about
+	known  bool     // the cluster had registered the log that ends
 }
 
-// renew has peers know the process as the next life, and asks them whether they go on without the one that is over.
+// renew switches the process to the id of its next life, and asks the peers whether they go on without
+// the life that has ended.
 func (p *process) renew(e *drive.Ending) {
 	p.h.note("life over", e.Next)
 	p.w.trace.say("n%d: %v", p.h.id, e.Cause)
@@ -48,7 +49,7 @@ func (r *renewal) ask() {
 	open := len(peers)
 	var now *apply.Membership
 	for _, peer := range peers {
-		p.ask(peer, r.groups[r.next], p.soon(), (*group).look, func(v *view) {
+		p.ask(peer, r.groups[r.next], p.peerTimeout(), (*group).look, func(v *view) {
 			if v != nil {
 				told[peer] = drive.PeerReport{Version: v.now.Version, Leader: v.leader, Members: v.now.State}
 				if now == nil || v.now.Version > now.Version {
@@ -68,7 +69,7 @@ func (r *renewal) ask() {
 func (r *renewal) decide(told map[uint64]drive.PeerReport, now *apply.Membership) {
 	p := r.p
 	if goesOn, _ := p.node.GoesOnWithout(told); !goesOn {
-		p.rest(r.ask)
+		p.doorPause(r.ask)
 		return
 	}
 	if r.next++; r.next == 1 && now != nil {
@@ -106,16 +107,17 @@ func (r *renewal) beginLog() {
 	p.wal, p.lostLog, p.door.renewed = log, false, true
 	p.node.BeginLife(log)
 	for _, g := range p.groups {
-		g.repairAfter(0)
+		g.stepStartupAfter(0)
 	}
-	p.rest(p.doorRound)
+	p.doorPause(p.doorRound)
 }
 
-// endsLife reports whether an error tells that the log is marked, so that the next process goes on with another life.
+// endsLife reports whether an error says that the log is marked as ended, so that the next process goes
+// on with a new life.
 func endsLife(err error) bool { return strings.Contains(err.Error(), "it begins a new log") }
 
-// rest has the door go on after half an election timeout.
-func (p *process) rest(then func()) {
+// doorPause continues the door's work after half an election timeout.
+func (p *process) doorPause(then func()) {
 	p.after(p.w.plan.config.electionTime()/2, func() {
 		if p.failed == nil {
 			then()

@@ -2,10 +2,10 @@ package sim
 
 import "time"
 
-// shape is what the runs that are to catch a mutant have in the place of what their seeds draw: the
-// faults without which it does no harm, and a cluster in which it soon does some. Everything else is
-// drawn, and the invariants are the same. One seed in twenty or more should catch it, so that it is still
-// caught when something shifts the draws.
+// shape overrides what a seed draws, for the runs that are meant to catch a mutant: it sets the faults
+// that the mutant needs to do harm, and a cluster in which it soon does. Everything else is drawn, and
+// the invariants are the same. At least one seed in twenty should catch the mutant, so that it is still
+// caught when a change shifts the draws.
 type shape struct {
 	faults []faultKind   // each as often as the others; nil = drawn
 	set    []func(*plan) // in order, before the faults are drawn
@@ -35,7 +35,8 @@ func cluster(replicas, spares, groups int) func(*plan) {
 	}
 }
 
-// lives has a cluster of so many members and groups in which a new life comes in soon, and little else happens.
+// lives sets a cluster of that many members and groups in which a new life rejoins quickly, and little
+// else happens.
 func lives(replicas, groups int) func(*plan) {
 	return func(p *plan) {
 		for _, set := range []func(*plan){cluster(replicas, 0, groups), shortElections, fastDisks, load(1, 0, 200), pace(2000, 500)} {
@@ -77,10 +78,10 @@ func elections(tick time.Duration, ticks int) func(*plan) {
 
 func shortElections(p *plan) { elections(50, 5)(p) }
 
-// smallSnapshots has logs be cut off soon.
+// smallSnapshots has snapshots taken, and logs truncated, often.
 func smallSnapshots(p *plan) { p.config.snapshotEntries = 10 }
 
-// slowDisks has a sync take so many milliseconds, and take all along that waits.
+// slowDisks has a sync take least to most milliseconds, and each write take all waiting Readys.
 func slowDisks(least, most time.Duration) func(*plan) {
 	return func(p *plan) {
 		c := &p.config
@@ -102,14 +103,14 @@ func lateFrames(p *plan) {
 // lossy has many frames get lost.
 func lossy(p *plan) { p.config.losses = 200 }
 
-// patient has clients wait for long for many small entries on their way.
+// patient gives clients long deadlines, with many small entries in flight.
 func patient(p *plan) {
 	c := &p.config
 	c.entryBytes, c.inflightBytes, c.inflightCommands, c.losses = 32, 4096, 64, 0
 	c.deadlineMin, c.deadlineSpread = 3*time.Second, time.Second
 }
 
-// slowHeartbeats leaves as much time between two of them as an election timeout bears.
+// slowHeartbeats leaves as much time between two heartbeats as the election timeout allows.
 func slowHeartbeats(p *plan) { p.config.electionTicks, p.config.heartbeatTicks = 5, 2 }
 
 func smallSegments(p *plan) { p.config.segmentBytes = 4 << 10 }
@@ -117,26 +118,26 @@ func smallSegments(p *plan) { p.config.segmentBytes = 4 << 10 }
 // atOnce has the next release write what the present one cannot read.
 func atOnce(p *plan) { p.config.rollout = writeAtOnce }
 
-// smallEntries has commands be an entry each, and several be on their way.
+// smallEntries gives each command an entry of its own, with several in flight.
 func smallEntries(p *plan) {
 	c := &p.config
 	c.entryBytes, c.inflightBytes, c.inflightCommands = 32, 4096, 64
 }
 
-// snapshotsOfAll has a snapshot cut after each entry, so that a restart finds nothing to apply.
+// snapshotsOfAll has a snapshot taken after each entry, so that a restart finds nothing to apply.
 func snapshotsOfAll(p *plan) { p.config.snapshotEntries = 1 }
 
 // longTransfers has snapshots take long on their way to another node.
 func longTransfers(p *plan) { p.config.transferMax = 5 * time.Second }
 
-// busy has nodes on which one group that writes counts as many.
+// busy makes a node count as busy as soon as one group writes.
 func busy(p *plan) { p.config.busy = true }
 
 func noCache(p *plan) { p.config.cacheBytes = 0 }
 
 // quiet has groups that quiesce, because clients are idle for long.
 func quiet(p *plan) {
-	p.config.rests = true
+	p.config.quiesces = true
 	load(1, 50, 2*time.Second)(p)
 }
 

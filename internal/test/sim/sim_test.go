@@ -101,7 +101,7 @@ func TestSeeds(t *testing.T) {
 		total.refetched += r.stats.refetched
 		total.reopened += r.stats.reopened
 		total.changes += r.stats.changes
-		total.rests += r.stats.rests
+		total.quiesces += r.stats.quiesces
 		total.transfers += r.stats.transfers
 		total.standstills += r.stats.standstills
 		total.unpermitted += r.stats.unpermitted
@@ -117,7 +117,7 @@ func TestSeeds(t *testing.T) {
 		"%d changes of members, %d transfers, %d rests, %d standstills, %d of them not permitted, %d disks set back, %d groups caught up, faults %v",
 		*flags.seeds, virtual.Seconds(), took, virtual.Seconds()/took, events, elections, committed,
 		hash, total.damages, total.mended, total.refetched, total.reopened, total.outcomes,
-		total.repeats, total.passedReads, total.changes, total.transfers, total.rests, total.standstills, total.unpermitted, total.setBack,
+		total.repeats, total.passedReads, total.changes, total.transfers, total.quiesces, total.standstills, total.unpermitted, total.setBack,
 		total.caughtUp,
 		total.faults)
 	t.Logf("reached: %v", total.reached)

@@ -9,8 +9,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// situation is a coincidence that faults of consensus have come from elsewhere, and that no single fault makes happen.
-// TestSeeds tells how often runs get there. One that many seeds never reach proves nothing about it.
+// situation is a coincidence that has caused consensus bugs in other systems, and that no single fault
+// produces. TestSeeds reports how often runs reach each one. The simulation proves nothing about a
+// situation that its seeds never reach.
 type situation int
 
 const (
@@ -19,7 +20,7 @@ const (
 	transferInChange                      // a leadership is to move while the members change
 	transferredInChange                   // and does
 	snapshotInChange                      // a member gets a snapshot while the members change
-	snapshotBehind                        // a snapshot tells older members than a log already has
+	snapshotBehind                        // a snapshot has an older membership than the committed log
 	setBackNoticed                        // a node learns from others that its disk was set back
 	lifeEnded                             // a log is put aside
 	endedSpeaking                         // a life ends after a group has begun, so that the process fails
@@ -28,20 +29,20 @@ const (
 	logUnreadable                         // a log is gone or unreadable
 	logEmptied                            // a log is empty again under its id, and the states are not
 	refusedFirstLife                      // a first life is refused for its incarnation, or as replaced
-	lifeForgotten                         // a later life that has stored nothing is given up at the next start
+	lifeForgotten                         // a later life that has stored nothing is discarded at the next start
 	inherited                             // a later life begins with the snapshot or state of the one before
 	heldBack                              // a life waits because the leader is connected to another one
 	learnerAdded                          // by the door
 	voterReplaced                         // by the door
 	learnerCleared                        // the door removes a life that has died as a learner
 	lostWhileFounding                     // a first member loses its directory before the first election
-	lostSeveral                           // a directory is lost while another member is not whole
+	lostSeveral                           // a directory is lost while another member is still rejoining
 	majorityAway                          // the directories of a majority are away
 	backBefore                            // a directory comes back before the joint step that replaces its life
 	backDuring                            // within it
 	backAfter                             // after it, in all groups
 	backInSome                            // after it in some groups only
-	newcomerDied                          // a life dies at the door
+	newcomerDied                          // a life dies while it rejoins
 	struckAskedToAdd                      // a leader dies that was asked to add a life as a learner
 	struckAdded                           // that has done so
 	struckAskedToReplace                  // that was asked for the joint step
@@ -80,8 +81,8 @@ func (r reached) String() string {
 	return strings.Join(list, ", ")
 }
 
-// isChanging reports whether the members change: a configuration is half done, or a change has its place in the log of
-// the leader and is not committed.
+// isChanging reports whether the members are changing: the configuration is joint, or the leader's log
+// has an uncommitted change.
 func (o *groupOracle) isChanging(core *replica.Replica) bool {
 	return isHalfDone(o.now().state) || isHalfDone(core.Members()) || !core.MembersSettled()
 }

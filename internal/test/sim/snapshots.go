@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// snapStore stands in for package snap: durable snapshots in memory. A snapshot is there whole or
-// not at all, and survives every crash; bbolt needs a real file and has crash tests of its own.
+// snapStore stands in for package snap: durable snapshots in memory. A snapshot is there whole or not at
+// all, and survives every crash. The real store needs real files, and has its own crash tests.
 type snapStore struct{ all []*snapshot }
 
 type snapshot struct {
@@ -145,7 +145,7 @@ func (g *group) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 	}
 }
 
-// receive takes the snapshot of a peer as node/snapshots.go does, when its body has come.
+// receive accepts a peer's snapshot once its body has arrived, as node/snapshots.go does.
 func (g *group) receive(from uint64, m *pb.Message, body *snapshot) error {
 	meta := m.GetSnapshot().GetMetadata()
 	if body.Index != meta.GetIndex() || body.Term != meta.GetTerm() || body.Group != g.id {

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 )
 
-// watchedStage is an apply stage each of whose steps is held against the oracle.
+// watchedStage is an apply stage whose every step is checked against the oracle.
 type watchedStage struct {
 	*apply.Stage
 	g *group

@@ -8,58 +8,58 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// In some runs the state machine cannot be frozen, and takes a while to write a snapshot. The apply stage is a coroutine then,
-// which rests within the snapshot while virtual time goes on.
+// In some runs the state machine cannot be frozen, and takes a while to write a snapshot. The apply
+// stage is then a coroutine, which is suspended inside Snapshot while virtual time goes on.
 
-// standing is an apply stage that may rest.
-type standing struct {
-	next func() (time.Duration, bool)
-	stop func()
-	rest func(time.Duration) bool
+// coroutine is an apply stage that can be suspended.
+type coroutine struct {
+	next    func() (time.Duration, bool)
+	stop    func()
+	suspend func(time.Duration) bool
 }
 
-// stand works off what waits for the apply stage, as a coroutine.
-func (g *group) stand() {
-	s := &standing{}
+// startCoroutine runs the tasks that wait for the apply stage in a coroutine.
+func (g *group) startCoroutine() {
+	s := &coroutine{}
 	s.next, s.stop = iter.Pull(func(rest func(time.Duration) bool) {
-		s.rest = rest
-		g.workOff()
+		s.suspend = rest
+		g.drain()
 	})
-	g.stands = s
-	g.goOn()
+	g.coroutine = s
+	g.resume()
 }
 
-// goOn lets the apply stage work until it rests again.
-func (g *group) goOn() {
+// resume runs the apply stage until it is suspended again or has finished.
+func (g *group) resume() {
 	if g.p.h.broken == lastingHang {
 		return
 	}
-	if d, rests := g.stands.next(); rests {
-		g.p.after(d, g.goOn)
+	if d, rests := g.coroutine.next(); rests {
+		g.p.after(d, g.resume)
 		return
 	}
-	g.stands = nil
+	g.coroutine = nil
 	if len(g.tasks) > 0 {
 		g.applySoon()
 	}
 }
 
-// stopStanding ends the apply stage of a process that has died.
-func (p *process) stopStanding() {
+// stopCoroutines ends the apply stages of a process that has died.
+func (p *process) stopCoroutines() {
 	for _, g := range p.groups {
-		if g.stands != nil {
-			g.stands.stop()
-			g.stands = nil
+		if g.coroutine != nil {
+			g.coroutine.stop()
+			g.coroutine = nil
 		}
 	}
 }
 
 // Snapshot writes a snapshot, during which nothing is applied.
 func (s *watchedStage) Snapshot(w io.Writer) error {
-	if s.g.stands != nil {
+	if s.g.coroutine != nil {
 		s.g.checkStandstill()
 		ended := s.g.noteStandstill()
-		goesOn := s.g.stands.rest(s.g.w.plan.config.standstill)
+		goesOn := s.g.coroutine.suspend(s.g.w.plan.config.standstill)
 		ended()
 		if !goesOn {
 			return drive.ErrClosed

@@ -12,16 +12,17 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Subject is a state machine of somebody else that goes through a simulation. Every command of a simulated client also carries
-// one for it.
+// Subject is a user's state machine that goes through a simulation. Every command of a simulated client
+// also carries a command for it.
 type Subject struct {
 	// New makes the machine in its initial state.
 	New func() (statemachine.Machine, error)
-	// Draw returns a random command. One with an error is left out.
+	// Draw returns a random command. If it returns an error, the command is left out.
 	Draw func(*rand.Rand) (statemachine.Request, error)
 }
 
-// Run runs a cluster from a seed, with faults for so long, and returns what has gone wrong.
+// Run runs a cluster from a seed, with faults for the given length of virtual time, and returns the
+// first violation.
 func Run(t *testing.T, seed uint64, length time.Duration, subject Subject) error {
 	if _, err := subject.New(); err != nil {
 		return err
@@ -47,7 +48,7 @@ func (s *Subject) machine() *tested {
 	}
 	m, err := s.New()
 	if err != nil {
-		panic(err) // Run has made one
+		panic(err) // Run has already called New without an error
 	}
 	return &tested{Subject: s, machine: m}
 }

@@ -11,11 +11,11 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Two versions side by side. There is one format of entries and of snapshots so far, so the later ones
-// are made here: twins of encoders that a later release may have. What the present release makes of
-// them is its own doing, and must be a refusal that names them.
+// Two versions side by side. So far there is only one format of entries and of snapshots, so this file
+// invents the encoders that a later release might have. The present release reads their output with its
+// real code, and must refuse it with an error that names the format.
 
-// release is what a host runs. It is another one only after a restart.
+// release is the version that a host runs. It changes only at a restart.
 type release int
 
 const (
@@ -38,8 +38,8 @@ const (
 	presentSnapshot, nextSnapshot = 1, 2
 )
 
-// toNextEntry gives the payload of an entry the next format, in which the clock is big endian: who
-// takes it for the present one finds as many commands as there are, and another time.
+// toNextEntry converts the payload of an entry to the next format, in which the clock is big endian. A
+// reader that mistakes it for the present format finds the right commands, but a wrong time.
 func toNextEntry(data []byte) []byte { return reformat(data, presentEntry, nextEntry) }
 
 func toPresentEntry(e *pb.Entry) *pb.Entry {
@@ -72,8 +72,8 @@ func toPresentSnapshot(body []byte) []byte {
 	return slices.Concat([]byte{presentSnapshot}, body[5:])
 }
 
-// writeNext has a leader of the release that writes the next format write it. Only the leader of
-// a term makes entries of that term, and what raft sends is what it appends.
+// writeNext converts a leader's new entries to the next format, if its release writes that. Only the
+// leader of a term creates entries of that term, and raft sends the same entries that it appends.
 func (g *group) writeNext(entries []*pb.Entry) {
 	core := g.drive.Core()
 	if g.p.h.release < writesNext || core == nil {
@@ -113,8 +113,8 @@ func (h *host) writeBody(body []byte) []byte {
 	return toNextSnapshot(body)
 }
 
-// refusesNext reports whether an error is the one that is due: the present release has met what the
-// next one has written, and says so.
+// refusesNext reports whether an error is the expected refusal: the present release has met data of the
+// next one, and says so.
 func (h *host) refusesNext(err error) bool {
 	if h.w.plan.config.rollout != writeAtOnce || h.release != present {
 		return false

@@ -22,14 +22,14 @@ type world struct {
 	hosts      []*host // by id, from 1
 	net        *network
 	oracle     *oracle
-	people     []*client
+	clients    []*client
 	changes    []*change // by id, from 1
-	quietUntil int64     // clients do nothing before
-	readsGoOn  bool      // but read
+	quietUntil int64     // clients pause until this time
+	readsGoOn  bool      // during that pause they still read
 	healed     bool      // the faults are over
-	hastened   bool      // a clock has run at another rate
-	outvoted   bool      // most members had clocks that may be set
-	remount    func()    // ends that the directories of a majority are away; nil = they are not
+	wrongRate  bool      // a clock has run at a wrong rate
+	outvoted   bool      // at some time most members had clocks that may jump
+	remount    func()    // gives a majority its directories back; nil = they are not unmounted
 	stats      stats
 	found      *violation
 }
@@ -41,16 +41,16 @@ type stats struct {
 	damages     int
 	mended      int
 	changes     int // of members, that the node asked has seen applied
-	rests       int
+	quiesces    int
 	passedReads int    // frames of reads that went to a leader while their node wrote a snapshot
 	transfers   int    // of leaderships, that succeeded
 	standstills int    // snapshots during which nothing was applied, and that took a while
-	unpermitted int    // of these
+	unpermitted int    // those of them without a permit
 	judged      int    // operations that porcupine has seen
-	reopened    int    // states on disk that a group has begun with, or could have
+	reopened    int    // states on disk that a starting group has found
 	refetched   int    // snapshots, by groups that needed one to begin
 	setBack     int    // disks to an older copy
-	caughtUp    int    // groups that have all again that they had acknowledged before
+	caughtUp    int    // groups that have regained everything they had acknowledged before a set back
 	refused     [2]int // entries and snapshots of the next release, by the present one
 	reached     reached
 }
@@ -66,7 +66,7 @@ type result struct {
 	violation *violation
 }
 
-// violation says which invariant does not hold, and how that shows.
+// violation says which invariant does not hold, and how.
 type violation struct {
 	invariant, detail string
 	at                time.Duration
@@ -114,7 +114,7 @@ func simulate(t *testing.T, seed uint64, p plan, m mutant, out io.Writer) (r res
 		for _, h := range w.hosts {
 			if p := h.proc; p != nil {
 				p.dead = true
-				p.stopStanding()
+				p.stopCoroutines()
 			}
 		}
 		r.hash, r.now, r.events, r.stats = w.trace.hash, time.Duration(w.now), w.events, w.stats
@@ -150,7 +150,7 @@ func (w *world) safety() {
 		for range w.plan.config.groups * (i % 2) { // every other client has sessions
 			c.sessions = append(c.sessions, &session{})
 		}
-		w.people = append(w.people, c)
+		w.clients = append(w.clients, c)
 		w.after(w.between(0, time.Second), c.next)
 	}
 	if w.plan.config.leases {

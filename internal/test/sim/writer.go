@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// writer is the goroutine of the log writer. A write takes virtual time; the log is changed at its end, when wal.Append
-// would return.
+// writer simulates the goroutine of the log writer. A write takes virtual time; the log is changed at
+// its end, when wal.Append would return.
 type writer struct {
 	p         *process
 	drive     *drive.Writer
@@ -23,12 +23,12 @@ type writer struct {
 	begun     int64    // when the write under way began; -1 = none is
 	waiting   bool     // for room on the disk
 	scheduled bool
-	delivers  bool // responses leave
+	delivers  bool // the responses of a batch are being sent
 
 	runs, ends func() // run and end
 }
 
-// saveDelay is that of node/appender.go.
+// saveDelay is the constant of the same name in node/appender.go.
 const saveDelay = 10 * time.Millisecond
 
 func newWriter(p *process) *writer {
@@ -78,7 +78,7 @@ func (a *writer) run() {
 		return
 	}
 	a.collect()
-	a.early()
+	a.respondEarly()
 	if len(a.updates) == 0 {
 		a.deliver()
 		return
@@ -199,8 +199,8 @@ func (a *writer) maintain() {
 	}
 }
 
-// early is where broken variants answer before the log is durable.
-func (a *writer) early() {
+// respondEarly is where mutants send responses before the log is durable.
+func (a *writer) respondEarly() {
 	if !a.p.w.is(respondBeforeSync) && !a.p.w.is(countBeforeSync) {
 		return
 	}
