@@ -175,15 +175,15 @@ func TestCounterSurvives(t *testing.T) {
 	path, _, client := writeConfig(t)
 	n := 0
 	ends := []os.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL, os.Interrupt}
-	for life, signal := range ends {
+	for run, signal := range ends {
 		cmd, stderr := start(t, path, client)
 		if got, want := ask(t, client, "get"), fmt.Sprint(":", n); got != want {
-			t.Errorf("life %d: get answers %s, want %s", life, got, want)
+			t.Errorf("run %d: get answers %s, want %s", run, got, want)
 		}
 		for range 20 {
 			n++
 			if got, want := ask(t, client, "incr"), fmt.Sprint(":", n); got != want {
-				t.Errorf("life %d: incr answers %s, want %s", life, got, want)
+				t.Errorf("run %d: incr answers %s, want %s", run, got, want)
 			}
 		}
 		if err := cmd.Process.Signal(signal); err != nil {
@@ -191,7 +191,7 @@ func TestCounterSurvives(t *testing.T) {
 		}
 		code := exitCode(t, cmd.Wait())
 		if signal != syscall.SIGKILL && code != 0 {
-			t.Errorf("life %d: exit code %d after %v: %s", life, code, signal, stderr)
+			t.Errorf("run %d: exit code %d after %v: %s", run, code, signal, stderr)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// State is who holds which seat.
+// State maps each seat to its hold.
 type State struct{ statemachine.Map[string, Hold] }
 
 // Hold is a seat that somebody holds.
@@ -17,7 +17,7 @@ type Hold struct {
 	Until time.Time
 }
 
-// New returns the state of an empty house.
+// New returns the state in which all seats are free.
 func New() *State { return new(State) }
 
 // ReserveArgs ask for a seat.
@@ -26,7 +26,7 @@ type ReserveArgs struct {
 	For       time.Duration
 }
 
-// Validate runs on the node that the command reaches. What it refuses never enters the log.
+// Validate runs on the node that receives the command. A command that fails it never enters the log.
 func (a ReserveArgs) Validate() error {
 	if a.Seat == "" || a.Who == "" || a.For <= 0 {
 		return errors.New("want a seat, a name and a time to hold it")

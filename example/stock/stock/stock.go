@@ -20,7 +20,7 @@ type Change struct {
 	Count int64
 }
 
-// Validate runs on the node that the command reaches. What it refuses never enters the log.
+// Validate runs on the node that receives the command. A command that fails it never enters the log.
 func (c Change) Validate() error {
 	if c.Item == "" || len(c.Item) > bbolt.MaxKeySize {
 		return errors.New("want the name of an item")
