@@ -295,8 +295,8 @@ func TestDamageIsToldToSubscribers(t *testing.T) {
 	})
 }
 
-// TestNewLogIsToldToSubscribers takes the end from the log of a node that is down.
-func TestFencesAreToldToSubscribers(t *testing.T) {
+// The log of a stopped node loses its end. Subscribers are told of the new log.
+func TestNewLogIsToldToSubscribers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, smallSegments)
 		c.ready()

@@ -22,7 +22,7 @@ import (
 //	 7  raft's lease: internal/raft/replica, and TestNodeThatIsAloneDoesNotClaimToBeRecent
 //	12  a received snapshot removed while it waits: TestMistake12SnapshotRemovedWhileItWaits
 //	13  a peer that blocks the loop: TestHungPeerCostsItsQueueAndNothingElse of transport
-//	15  an old id with an empty disk: TestWipedNodeIsRefusedAndReplaced
+//	15  an old id with an empty disk: TestWipedNodeIsReplacedUnderAnotherId
 
 // Mistake 1: respond only after stable storage is updated (thesis, figure 3.1): while the log
 // writer stands still a follower acknowledges nothing, and applies nothing that is not on its own

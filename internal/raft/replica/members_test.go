@@ -29,7 +29,7 @@ func (c *change) ConfChange() *pb.ConfChangeV2 {
 	return &pb.ConfChangeV2{Changes: changes}
 }
 
-// ends returns the ends of a change: its membership on the node, or its refusal.
+// end returns how a change ended on a node, with a membership or a refusal, and how often it ended.
 func (c *cluster) end(id uint64, of *change) (members *pb.ConfState, ends int, err error) {
 	for _, m := range c.members[id] {
 		if m.Change == replica.ConfProposal(of) {
