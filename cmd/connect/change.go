@@ -81,6 +81,11 @@ func (g *groupChange) attempt(ctx context.Context) (*admin.Membership, error) {
 		g.unknown, g.avoid = g.unknown || unknownOutcome(err), address
 		return nil, err
 	}
+	// A request leaves out the nodes that are not in the group. By the members that were seen, it may have left out too many.
+	isUnsent := func(id uint64) bool { return !slices.Contains(request.IDs(), id) }
+	if rest, err := g.request(after); err == nil && slices.ContainsFunc(rest.IDs(), isUnsent) {
+		return nil, errOutdated
+	}
 	return after, nil
 }
 

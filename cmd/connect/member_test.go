@@ -301,6 +301,27 @@ func TestDoneByOutdatedMembersIsNotDone(t *testing.T) {
 	}
 }
 
+// The members that the command sees lack one of the two learners that it is to promote. The answer to its request has both.
+func TestMemberThatWasNotSeenIsChangedToo(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, 3, 1, 2)
+	four, five := f.add(t, 4, admin.StateServing), f.add(t, 5, admin.StateServing)
+	f.set(func() {
+		f.groups[1].Learners = []admin.Member{four.self, five.self}
+		f.groups[2].Learners = []admin.Member{four.self}
+		f.refuse = func(what string) *admin.Error {
+			if m := f.groups[2]; strings.HasPrefix(what, "group 2 ") && !isIn(m, 5) {
+				m.Learners = append(m.Learners, five.self)
+			}
+			return nil
+		}
+	})
+	expect(t, 0, "member", "promote", "4", "5", "--admin="+f.address(1))
+	if voters := f.voters(2); voters != "[1 2 3 4 5]" {
+		t.Errorf("the voters of group 2 are %s", voters)
+	}
+}
+
 // A node that left the first group before the others still has the groups that were removed since, and
 // the command does not wait for their answers.
 func TestRemovedGroupsAreNotWaitedFor(t *testing.T) {

@@ -1,5 +1,7 @@
 package admin
 
+import "slices"
+
 // Member is one node of a cluster with its three listeners, each host:port.
 type Member struct {
 	ID          uint64 `json:"id"`
@@ -57,6 +59,15 @@ type ChangeRequest struct {
 // Empty reports whether the change asks for nothing.
 func (c *ChangeRequest) Empty() bool {
 	return len(c.Add)+len(c.Learn)+len(c.Promote)+len(c.Remove)+len(c.Readdress) == 0
+}
+
+// IDs returns the members that the request names.
+func (c *ChangeRequest) IDs() []uint64 {
+	ids := slices.Concat(c.Promote, c.Remove)
+	for _, m := range slices.Concat(c.Add, c.Learn, c.Readdress) {
+		ids = append(ids, m.ID)
+	}
+	return ids
 }
 
 // Line is one line of the answer to POST /v1/members. Exactly one field is set; in the last line it is Membership or
