@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
@@ -124,7 +125,9 @@ func (s *membershipLoop) register() {
 // replicating returns the members that take the entries of this leader.
 func (g *Group) replicating() map[uint64]bool {
 	members := map[uint64]bool{}
-	a, _ := g.look(g.node.ctx, nil)
+	ctx, cancel := context.WithTimeout(g.node.ctx, g.node.control.patience())
+	defer cancel()
+	a, _ := g.look(ctx, nil)
 	for _, m := range a.Members {
 		members[m.ID] = m.Replicating
 	}
