@@ -84,23 +84,6 @@ func TestMembersThatAreLateForAGroupKeepTheirLogs(t *testing.T) {
 	})
 }
 
-// A program has stopped using a group, which is still in the logs.
-func TestGroupThatNobodyRunsHoldsNoNewLogUp(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, smallSegments)
-		c.startOther(2, 1, 2, 3)
-		c.serves(2, 1, 2, 3)
-		c.restart()
-		c.ready()
-		c.fillSegments()
-		c.agree()
-		c.stop(3)
-		c.loseEndOfLog(3)
-		c.start(3)
-		c.needs(3, 0)
-	})
-}
-
 // The snapshot that a new life begins with has an address that the leader has left since.
 func TestNewLifeFindsMembersThatMovedSinceItsSnapshot(t *testing.T) {
 	virtual(t, func(t *testing.T) {
@@ -449,11 +432,7 @@ func TestOnlyCopyOfAGroupIsNotPutAside(t *testing.T) {
 		c := newTestCluster(t, 3, smallSegments)
 		c.startOther(2, 1, 2, 3)
 		c.serves(2, 1, 2, 3)
-		g := c.nodes[3].Group(2)
-		changeMembers(t, g, node.Change{Remove: []uint64{1, 2}})
-		if _, err := g.Snapshot(background(t)); err != nil {
-			t.Fatal(err)
-		}
+		changeMembers(t, c.nodes[3].Group(2), node.Change{Remove: []uint64{1, 2}})
 		c.restart()
 		c.ready()
 		c.fillSegments()
@@ -464,5 +443,9 @@ func TestOnlyCopyOfAGroupIsNotPutAside(t *testing.T) {
 		time.Sleep(5 * replaceAfter)
 		c.wantEnded(3)
 		c.says(3, "a majority of group 2")
+		c.says(3, "start the node with an empty data directory")
+		c.wipe(3)
+		c.start(3)
+		c.needs(3, 0)
 	})
 }

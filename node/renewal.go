@@ -10,8 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/wal"
@@ -100,16 +98,17 @@ func (n *Node) groupsWithData() (ids []uint64, ok bool) {
 	return slices.Compact(ids), true
 }
 
-// askWhetherGoesOn asks the peers whether a group runs without this node, or is no longer used anywhere. now is the newest reported
-// membership.
+// askWhetherGoesOn asks the peers whether a group runs without this node, or was removed. now is the newest reported membership.
+//
+// A group that no peer runs holds the renewal up too. This node may be its only voter, and a log that has lost its end cannot tell.
 func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
-	told, unused := map[uint64]drive.PeerReport{}, map[uint64]bool{}
+	told, isUnused := map[uint64]drive.PeerReport{}, false
 	for _, peer := range n.transport.Peers() {
 		a, err := n.control.askSoon(group, peer, controlRequest{Ask: askLook})
 		if a.GroupRemoved {
 			return nil, true
 		}
-		unused[peer] = errors.Is(err, drive.ErrNotHere)
+		isUnused = isUnused || errors.Is(err, drive.ErrNotHere)
 		if err != nil || a.Now == nil {
 			continue
 		}
@@ -119,26 +118,19 @@ func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
 		}
 	}
 	goesOn, silent := n.drive.GoesOnWithout(told)
-	// A majority of voters that do not run the group still has its log.
-	if goesOn || now == nil && n.Group(group) == nil && drive.IsMajority(n.storedMembers(group), func(id uint64) bool { return unused[id] }) {
+	if goesOn {
 		return now, true
 	}
 	who := "no member answers"
 	if now != nil {
 		n.dialMembers(now)
 		who = "no answer, or no other leader than this member, at " + listed(silent)
+	} else if isUnused {
+		who = "no member that answers runs it: to give up this node's copy of it, start the node with an empty data directory"
 	}
 	n.setRenewalWait(fmt.Sprintf("nothing is changed until a majority of group %d goes on without this node (%s); if no majority "+
 		"comes back, see: connect recover", group, who))
 	return now, false
-}
-
-// storedMembers returns the members of a group that does not run, as far as the disk tells.
-func (n *Node) storedMembers(group uint64) *pb.ConfState {
-	if snapshots := n.snaps.List(group); len(snapshots) > 0 {
-		return snapshots[0].ConfState
-	}
-	return n.wal().Group(group).Mark().ConfState
 }
 
 func (n *Node) setRenewalWait(what string) {
