@@ -148,6 +148,14 @@ var sourceMutants = []sourceMutant{
 	{"votes asked for before the own one is durable", []mutanttest.Edit{
 		{"internal/raft/replica/ready.go", "return m.GetType() == pb.MsgVote || ", "return "}},
 		under(faultKill).with(load(1, 20, 200))},
+	{"vote granted before it is durable", sendEarly("MsgVoteResp"),
+		under(faultPower).with(shortElections, cluster(3, 0, 1), slowDisks(10, 60), load(2, 0, 50), pace(500, 100))},
+	{"entries acknowledged before they are durable", sendEarly("MsgAppResp"),
+		under(faultPower).with(shortElections, cluster(3, 0, 1), slowDisks(10, 60), load(2, 0, 50), pace(500, 100))},
+	{"comparison with a leader answered before the log is durable", []mutanttest.Edit{
+		{"internal/raft/replica/compare.go", "	sendDurably(r.compared, out)", "	out.Messages = append(out.Messages, r.compared...)"}},
+		under(faultMove, faultStall, faultMove, faultPower).with(shortElections, cluster(5, 0, 4), fastDisks, smallEntries,
+			lateFrames, load(8, 0, 25), pace(500, 600), bursts(100))},
 	{"hints about the committed membership ignored", []mutanttest.Edit{
 		{"internal/raft/replica/replica.go", "	r.applyHint(m)\n", ""}},
 		under(faultChange, faultChange, faultChange, faultChange, faultChange, faultPower).with(
@@ -300,6 +308,14 @@ var sourceMutants = []sourceMutant{
 	{"empty replica answers the poll before a change", []mutanttest.Edit{
 		{"internal/raft/replica/empty.go", "if pollID(m) != 0 {", "if false {"}},
 		under(faultChange, faultChange, faultKill).with(lives(3, 1), cluster(2, 4, 1), longTransfers, pace(500, 100), bursts(200))},
+}
+
+// sendEarly sends the responses of one type at once, without waiting for their append to be durable.
+func sendEarly(kind string) []mutanttest.Edit {
+	return []mutanttest.Edit{{"internal/raft/replica/ready.go", "	for _, m := range a.Responses {\n		r.addHint(m)\n	}\n",
+		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.addHint(m)\n" +
+			"		if m.GetType() == pb." + kind + " {\n			r.out.Messages = append(r.out.Messages, m)\n" +
+			"		} else {\n			late = append(late, m)\n		}\n	}\n	a.Responses = late\n"}}
 }
 
 // TestSourceMutantsFit looks for the text that each mutant replaces, without building anything.
