@@ -29,7 +29,7 @@ type programs struct {
 // announcement holds the commands that a node announced in one run. The node may restart with an older
 // program, which announces nothing.
 type announcement struct {
-	life     uint64            // identifies the run; see Peers.Life
+	life     uint64            // identifies the run; see Peers.Run
 	commands map[string]string // as in Options.Commands
 }
 
@@ -67,7 +67,7 @@ func (p *programs) announce(peer uint64) {
 // hear records a peer's announcement.
 func (p *programs) hear(peer uint64, commands map[string]string) {
 	p.mu.Lock()
-	life, _ := p.node.drive.Peers.Life(peer)
+	life, _ := p.node.drive.Peers.Run(peer)
 	p.mu.announced[peer] = announcement{life, commands}
 	isLast, tellers := true, lifeid.Members(slices.Collect(maps.Keys(p.mu.announced)))
 	for _, m := range p.node.options.Members {
@@ -83,7 +83,7 @@ func (p *programs) hear(peer uint64, commands map[string]string) {
 // isObsolete reports whether a peer has restarted since an announcement, and has had time to send a new
 // one.
 func (p *programs) isObsolete(peer uint64, t announcement) bool {
-	life, ticks := p.node.drive.Peers.Life(peer)
+	life, ticks := p.node.drive.Peers.Run(peer)
 	return t.life != life && ticks >= int64(p.node.options.ElectionTicks)
 }
 

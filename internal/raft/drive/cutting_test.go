@@ -216,7 +216,7 @@ func TestLeaderKeepsToShortCuts(t *testing.T) {
 	for _, short := range []bool{true, false} {
 		c := newCutter(t)
 		c.lead()
-		c.Node.Peers.hear(2, 1)
+		c.Node.Peers.recordBeat(2, 1)
 		c.HearCut(2, CutNote{Kind: cutEnds, Term: c.core.Status().Term, Since: 1})
 		c.work()
 		lasts := c.Node.shortStandstill()

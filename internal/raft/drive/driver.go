@@ -91,7 +91,7 @@ func (d *Driver) Turn(in *Input) {
 		event(d.core)
 	}
 	d.collect()
-	d.heed(in.notes)
+	d.handleNotes(in.notes)
 }
 
 // acknowledge tells the core what was stored, applied and answered.

@@ -7,12 +7,12 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Leaderless reports whether the group has no leader and does not count on one. It counts on one, and this node still serves,
-// when the leadership was just handed over or the leader has just died: calls wait for the next leader. An election takes a
-// few round trips if a majority of the voters is alive, so a node that is cut off from them, or has had no leader for an
-// election timeout, does not count on it.
+// Leaderless reports whether the group has no leader and does not expect one soon. Right after a transfer or the
+// leader's death it does expect one, so the node still serves and calls wait: an election takes a few round trips if
+// a majority of the voters is alive. It expects none if this node has not caught up, does not hear a majority, or has
+// had no leader for an election timeout.
 func (g *Group) Leaderless() bool {
-	if g.Leader.Load() != raft.None { // looked at once: the next leader may come while the rest is
+	if g.Leader.Load() != raft.None { // read only once: a new leader may appear during the checks below
 		return false
 	}
 	return !g.CaughtUp.Load() || g.Node.Peers.Ticks()-g.LeaderSince.Load() >= int64(g.Node.ElectionTicks) ||
@@ -38,13 +38,14 @@ func (g *Group) hearsMajority(members *pb.ConfState) bool {
 // answers, each after the sync that is under way.
 const electionSyncs = 4
 
-// awaitsVotes reports whether raft's election timer stands still, because the election of this term may still wait for slow disks.
-// Raft would begin the next election after one to two election timeouts, and so on for ever, each before the votes are durable.
-// The timer never stands while a majority syncs within a quarter of an election timeout. Nor does it stand once the term has had a
-// leader: that election is over, and a leader that falls silent must be replaced without delay.
+// awaitsVotes reports whether to hold raft's election timer, because this term's election may still be waiting for
+// slow disks. Otherwise raft would start a new election every one to two election timeouts, each before the votes of
+// the previous one are durable. The timer is never held while a majority syncs within a quarter of an election
+// timeout. Nor is it held once the term has had a leader: that election is over, and a leader that falls silent must
+// be replaced without delay.
 //
-// To raft this is a slow clock, and its safety depends on no clock. Promises to a leader (lease.go of package replica) are counted
-// apart from raft's timer, and the timer stands only while there is no leader.
+// To raft this is a slow clock, and its safety depends on no clock. The promise to a leader (lease.go of package
+// replica) is counted separately from raft's timer, and the timer is held only while there is no leader.
 func (d *Driver) awaitsVotes() bool {
 	if d.Leader.Load() != raft.None || d.decided == d.Term.Load() {
 		return false

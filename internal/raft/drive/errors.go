@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// The errors that end commands, reads and changes of the membership. Package node tells users what they mean.
+// The errors that end commands, reads and changes of the membership. Package node documents them for users.
 var (
 	ErrNoLeader       = errors.New("node: no leader")
 	ErrBehind         = errors.New("node: the index is not applied here")
@@ -31,7 +31,7 @@ var (
 	ErrNewDisk        = errors.New("node: new disk")
 )
 
-// Errors of requests between nodes that users do not see: the request is made again.
+// Errors of requests between nodes that users do not see, because the node repeats the request.
 var (
 	ErrNotLeader     = errors.New("node: not the leader")
 	ErrTransferFirst = errors.New("node: the leader must hand over first")
@@ -40,14 +40,14 @@ var (
 	ErrNotHere       = errors.New("node: the group does not run there")
 )
 
-// OnlyVoterError says why a node does not start whose log is damaged when no other node can repair it, and where its
-// operator reads what is left to do.
+// OnlyVoterError explains why a node does not start: its log is damaged, and no other node can repair it. It names
+// the page that tells the operator what to do.
 func OnlyVoterError(damage error) error {
 	return fmt.Errorf("this node is the only voter, so no other one can tell what is missing; see "+
 		"\"What to do about damage\" in docs/incidents.md: %w", damage)
 }
 
-// NotLeaderError says that a node that was asked as the leader is not. Not applied.
+// NotLeaderError says that a request for the leader reached another node. The request was not applied.
 type NotLeaderError struct {
 	Leader uint64 // the node to ask, 0 = not known
 }
@@ -69,7 +69,7 @@ const (
 	Unknown
 )
 
-// Ask is where a command that ended with an error has a chance. The numbers are those of node.Ask.
+// Ask says to which node a failed command can be sent again. The numbers are those of node.Ask.
 type Ask int
 
 // Where to ask.
@@ -83,21 +83,21 @@ const (
 // Fate is what an error means for the command that it ends.
 type Fate struct {
 	Outcome   Outcome
-	RetrySafe bool // the same bytes can be sent again, and are not applied twice for it
+	RetrySafe bool // the same bytes can be sent again, without being applied twice
 	Ask       Ask
 }
 
-// The outcomes that a reply to a forwarded command names beside the errors of the table.
+// Codes in a reply to a forwarded command. errorTable has the others.
 const (
 	replyApplied   = 0
-	replyNotLeader = 1 // surely not applied: the node that has forwarded it asks its own leader again
+	replyNotLeader = 1 // certainly not applied: the forwarding node sends it again to the leader that it knows
 	replyUnknown   = 2
 )
 
-// verdicts is everything that is known about an error: its number in a reply to forwarded commands, its name in
-// an answer to a control request, and what it means for a command. Numbers and names are part of the peer
-// protocol; an error without one travels as unknown. An error of several classes is taken for the first one.
-var verdicts = []struct {
+// errorTable has, for each error, its code in a reply to a forwarded command, its name in the answer to a control
+// request, and what it means for a command. Codes and names are part of the peer protocol; an error without one
+// travels as unknown. If an error matches several rows, the first one counts.
+var errorTable = []struct {
 	err   error
 	reply byte
 	name  string
@@ -136,13 +136,13 @@ var verdicts = []struct {
 	{ErrNotHere, 0, "no group", Fate{Unknown, false, AskNobody}},
 }
 
-// FateOf says what the error of a command means for it, and which node leads when the error tells. nil is
-// applied; an error that is not known is unknown.
+// FateOf returns what an error means for its command, and the leader if the error names one. nil means Applied; an
+// error that is not in the table means Unknown.
 func FateOf(err error) (f Fate, leader uint64) {
 	if err == nil {
 		return Fate{Outcome: Applied}, 0
 	}
-	for _, v := range verdicts {
+	for _, v := range errorTable {
 		if errors.Is(err, v.err) {
 			return v.Fate, 0
 		}
@@ -159,7 +159,7 @@ func FateOf(err error) (f Fate, leader uint64) {
 
 // ErrorName returns the name of an error in an answer to a control request.
 func ErrorName(err error) string {
-	for _, v := range verdicts {
+	for _, v := range errorTable {
 		if v.name != "" && errors.Is(err, v.err) {
 			return v.name
 		}
@@ -169,7 +169,7 @@ func ErrorName(err error) string {
 
 // NamedError returns the error of a name, ErrUnknown for a name that is not known.
 func NamedError(name string) error {
-	for _, v := range verdicts {
+	for _, v := range errorTable {
 		if v.name == name && name != "" {
 			return v.err
 		}
@@ -177,7 +177,7 @@ func NamedError(name string) error {
 	return ErrUnknown
 }
 
-// replyOf returns the number of an error in a reply to forwarded commands.
+// replyOf returns the code of an error in a reply to forwarded commands.
 func replyOf(err error) byte {
 	if err == nil {
 		return replyApplied
@@ -185,7 +185,7 @@ func replyOf(err error) byte {
 	if _, ok := errors.AsType[*NotLeaderError](err); ok {
 		return replyNotLeader
 	}
-	for _, v := range verdicts {
+	for _, v := range errorTable {
 		if v.reply != 0 && errors.Is(err, v.err) {
 			return v.reply
 		}
@@ -193,9 +193,9 @@ func replyOf(err error) byte {
 	return replyUnknown
 }
 
-// repliedError returns the class of error that a number stands for, nil when it is not known.
+// repliedError returns the error that a reply code stands for, nil when it is not known.
 func repliedError(reply byte) error {
-	for _, v := range verdicts {
+	for _, v := range errorTable {
 		if v.reply == reply && reply > replyNotLeader {
 			return v.err
 		}
@@ -203,8 +203,8 @@ func repliedError(reply byte) error {
 	return nil
 }
 
-// leaderless reports whether a reply means that the node that was asked cannot lead now, and that nothing was
-// applied: another one can be asked.
+// leaderless reports whether a reply means that the node cannot lead now and has applied nothing, so another node can
+// be asked.
 func leaderless(reply byte) bool {
 	if reply == replyNotLeader {
 		return true
@@ -216,14 +216,14 @@ func leaderless(reply byte) bool {
 	return false
 }
 
-// UnknownFor wraps why the fate of a command is not known.
+// UnknownFor returns an ErrUnknown with the reason why the outcome is not known.
 func UnknownFor(why string) error { return fmt.Errorf("%w: %s", ErrUnknown, why) }
 
-// FromCore gives the errors of the core the names that callers know.
+// FromCore wraps an error of package replica in the matching error of this package.
 func FromCore(err error) error {
 	for _, pair := range [...][2]error{
 		{replica.ErrConflict, ErrConflict}, {replica.ErrChangePending, ErrChangePending},
-		{replica.ErrNewVoters, ErrNewVoters}, // before ErrNoQuorum, which it is too
+		{replica.ErrNewVoters, ErrNewVoters}, // first: such an error also matches ErrNoQuorum
 		{replica.ErrNoQuorum, ErrNoQuorum}, {replica.ErrInvalidChange, ErrInvalidChange},
 		{replica.ErrTransferFirst, ErrTransferFirst}, {replica.ErrNotLeader, ErrNotLeader},
 		{replica.ErrOverwritten, ErrNotLeader}, {replica.ErrTransferPending, ErrChangePending},

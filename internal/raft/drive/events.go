@@ -2,7 +2,7 @@ package drive
 
 import "time"
 
-// The events that this package reports; package node says what they mean.
+// The events that this package reports; package node documents them.
 const (
 	LeaderChanged    = "leader_changed"
 	SnapshotCut      = "snapshot_cut"
@@ -19,7 +19,7 @@ const (
 	DiskReturned     = "disk_returned"
 )
 
-// Event is something that has happened. Fields that a kind does not name are zero.
+// Event is something that has happened. Fields that its kind does not use are zero.
 type Event struct {
 	Kind              string
 	Peer, Term, Index uint64

@@ -21,7 +21,7 @@ func TestReplyOfANodeThatIsNoMember(t *testing.T) {
 
 // Each error keeps its class on the way back to the node that has forwarded a command.
 func TestRepliesKeepTheClassOfAnError(t *testing.T) {
-	for _, v := range verdicts {
+	for _, v := range errorTable {
 		if v.reply <= replyNotLeader {
 			continue
 		}
@@ -49,7 +49,7 @@ func TestForwardedCommandHasTheTimeOfASync(t *testing.T) {
 	_, e := forwardOne(f, d)
 	for range 99 { // five election timeouts for the sync under way, and as many for that of the command
 		d.Node.Peers.now.Add(1)
-		d.Node.Peers.hear(2, 1)
+		d.Node.Peers.recordBeat(2, 1)
 		d.Node.endForwards()
 	}
 	if e.n != 0 {
@@ -57,7 +57,7 @@ func TestForwardedCommandHasTheTimeOfASync(t *testing.T) {
 	}
 	for range 3 {
 		d.Node.Peers.now.Add(1)
-		d.Node.Peers.hear(2, 1)
+		d.Node.Peers.recordBeat(2, 1)
 		d.Node.endForwards()
 	}
 	if e.n != 1 || !errors.Is(e.call.Err, ErrUnknown) {
@@ -69,7 +69,7 @@ func TestForwardedCommandHasTheTimeOfASync(t *testing.T) {
 func TestForwardedCommandOfASilentLeader(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	d.Leader.Store(2)
-	d.Node.Peers.hear(2, 1)
+	d.Node.Peers.recordBeat(2, 1)
 	_, e := forwardOne(f, d)
 	for range 2*d.Node.ElectionTicks - 1 {
 		d.Node.Peers.now.Add(1)

@@ -166,7 +166,7 @@ func TestWhoNeverSaysThatNothingHasHappened(t *testing.T) {
 	if asks, err := d.Start(); asks || err != nil {
 		t.Fatalf("a later life asks: %t, %v", asks, err)
 	}
-	d.settled.Store(true)
+	d.confIsLatest.Store(true)
 	for name, a := range map[string]*asker{"has heard of an election": knows, "is over": over, "is refused": refused,
 		"has a hole": startAsking(newDamaged(t, 4)), "is a later life": {fake: f}} {
 		if sent := a.asked(2); slices.Contains(sent, KindTerm) {

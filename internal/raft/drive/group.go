@@ -22,18 +22,18 @@ type Group struct {
 	Node      *Node
 	Log       *slog.Logger
 	Shell     Shell
-	First     []uint64 // the members that the group begins with; without this node it waits to be added
-	Created   bool     // the log of the first group says who begins with it
+	First     []uint64 // the group's first members; a node that is not among them waits to be added
+	Created   bool     // the group was created at run time, so First comes from the first group's log
 	Applier   *Applier
 	Snapshots Snapshots
 	State     StateStore                    // nil = the machine has its state in memory
-	committed atomic.Pointer[snap.Manifest] // what the state on disk was committed with when it was opened; nil = there is none
+	committed atomic.Pointer[snap.Manifest] // describes the state on disk as it was opened; nil = there is none
 	Startup   atomic.Pointer[Startup]       // nil for a group that has begun without one
 	wal       atomic.Pointer[wal.Group]
 	door      atomic.Pointer[doorStatus] // nil until the door has looked at the leader
 	latecomer atomic.Bool                // the group has begun without this node, although First names it
 	View
-	Life
+	Lifecycle
 	time       clocks.Replicated
 	standstill standstill
 }
@@ -41,90 +41,90 @@ type Group struct {
 // Wal returns the group's part of the node's log.
 func (g *Group) Wal() *wal.Group { return g.wal.Load() }
 
-// View is what the event loop of a group lets others see.
+// View is the state of a group that its event loop publishes for the other stages.
 type View struct {
 	Role, Leader, Term, Commit atomic.Uint64
-	LeaderSince                atomic.Int64 // the tick at which Leader became what it is
+	LeaderSince                atomic.Int64 // the tick at which Leader last changed
 	Quiesced                   atomic.Bool
 	// Settled is the commit index while acknowledgements at or below it have no further effect; else 0.
 	Settled atomic.Uint64
-	// compactable is up to where the log may be truncated: see Replica.AppliedUpTo.
+	// compactable is the index up to which the log may be truncated: see Replica.AppliedUpTo.
 	compactable atomic.Uint64
 	// conf is the newest configuration that is known to be committed.
 	conf atomic.Pointer[pb.ConfState]
-	// settled says that the log has no change that conf lacks, committed or not.
-	settled atomic.Bool
+	// confIsLatest is set if conf reflects every membership change in the log, committed or not.
+	confIsLatest atomic.Bool
 	// readsGoTo is the leader that takes the reads of this node while it writes a snapshot; 0 = none. A leader shows that it
 	// knows such frames by answering a notice about a snapshot.
 	readsGoTo atomic.Uint64
 }
 
-// Life is how far a group has come, from its beginning to its end.
-type Life struct {
-	New          atomic.Bool  // the log is empty, and the group waits to hear what that means
-	Begun        atomic.Bool  // core and state machine are there
+// Lifecycle says how far a group has started on this node, and whether it has stopped.
+type Lifecycle struct {
+	New          atomic.Bool  // the log is empty, and the group asks its peers whether the cluster is new
+	Begun        atomic.Bool  // the core and the state machine are running
 	begunAt      atomic.Int64 // the tick at which Begun was set
-	CaughtUp     atomic.Bool  // this life of the node has served a linearizable read
-	GroupRemoved atomic.Bool  // the group is no more
+	CaughtUp     atomic.Bool  // the group has served a linearizable read since it started here
+	GroupRemoved atomic.Bool  // the group was removed from the cluster
 	failed       atomic.Pointer[string]
-	// removal says how it is known that this node is no member any more; nil when it is not.
-	removal atomic.Pointer[Removal]
-	lone    int // rounds without a leader: see MissesLeader, whose caller has it
+	// removal is a peer's evidence that this node was removed from the group; nil = none.
+	removal          atomic.Pointer[Removal]
+	leaderlessRounds int // consecutive rounds without a leader; only MissesLeader uses it
 }
 
-// Shell is what stands around a group on its node. No call waits, but for those of Storage.
+// Shell is what a group needs from the program that runs it: package node, or the simulation. No call blocks.
 type Shell interface {
-	// Post puts something into the inbox of the group, and has its event loop make a turn if that calls for one. It
-	// reports false when the group takes nothing any more.
+	// Post puts mail into the group's inbox, and schedules a turn of the event loop if the mail needs one. It reports
+	// false if the group has stopped.
 	Post(Mail) bool
-	// Expect tells the inbox what the core would only let wait.
+	// Expect tells the inbox which input the core could not act on now, so that it needs no turn.
 	Expect(replica.Waits)
-	// Turn takes everything out of the inbox and makes a turn with it. The event loop calls it.
+	// Turn empties the inbox and runs a turn with its contents. The event loop calls it.
 	Turn()
-	// Close takes everything out of the inbox; nothing comes in any more.
+	// Close closes the inbox and returns its contents.
 	Close() Input
 	// Apply gives a task to the apply stage.
 	Apply(Task) bool
 	// SendSnapshot streams the snapshot that m names to a peer, and calls ended at the end.
 	SendSnapshot(to uint64, m *pb.Message, ended func(error))
-	// Admit takes room for a call when there is some and no other one waits for it; Release gives it back.
+	// Admit reserves room for a call. It fails if there is none or other calls wait for room. Release frees the room.
 	Admit(*Call) error
 	Release(*Call)
 	// TellCut sends a notice to another member, whose Driver.HearCut takes it. Earlier releases ignore it.
 	TellCut(to uint64, note CutNote)
-	// FollowMembers follows the membership of the apply stage, which is another one now. same says that the members
-	// are those of before, but for their incarnations.
+	// FollowMembers is called when the apply stage has a new membership. same is true if only the incarnations of
+	// members have changed.
 	FollowMembers(d *apply.Membership, same bool)
-	// Started is called when the group begins; first says that it never did before.
+	// Started is called when the group starts; first is true if it has never run on this node.
 	Started(first bool)
-	// Answered says that a peer has answered the Startup of the group.
+	// Answered is called when a peer has answered the Startup of the group.
 	Answered()
 	// CaughtUp is called once, when the group has served its first linearizable read.
 	CaughtUp()
-	// Beside runs what reads or writes snapshots beside all stages.
+	// Beside runs work that reads or writes snapshots in the background.
 	Beside(func())
-	// Query runs a read of a state on disk beside all stages, soon and not too many at a time.
+	// Query runs a read of a state on disk in the background, with a limit on how many run at once.
 	Query(func())
-	// Stopped is called once when the group takes nothing any more.
+	// Stopped is called once, when the group stops.
 	Stopped()
-	// Emit tells what has happened.
+	// Emit reports an event of the group.
 	Emit(Event)
 }
 
-// MembersSettled reports whether the log has no change of the members that this node does not know to be committed.
-func (v *View) MembersSettled() bool { return v.settled.Load() }
+// MembersSettled reports whether this node knows every membership change in its log to be committed.
+func (v *View) MembersSettled() bool { return v.confIsLatest.Load() }
 
 // Failure returns why the group has stopped on this node, nil when it has not.
-func (l *Life) Failure() *string { return l.failed.Load() }
+func (l *Lifecycle) Failure() *string { return l.failed.Load() }
 
 // Leads reports whether this node leads the group, as far as it knows.
 func (g *Group) Leads() bool {
 	return g.failed.Load() == nil && raft.StateType(g.Role.Load()) == raft.StateLeader
 }
 
-// Check says why a call cannot be taken, but for want of room in the admission. A leader takes no commands when its
-// log has no room for the next segment: the rest of the present one is for what was admitted before, for votes, and
-// for truncation. A follower forwards them.
+// Check returns why a call cannot be accepted; only the limits of Admit are not checked. A leader accepts no commands
+// while its log has no room for the next segment: the rest of the current one is reserved for commands that were
+// admitted before, for votes, and for truncation. A follower in that state still forwards commands.
 func (g *Group) Check(c *Call, command bool) error {
 	if command && g.Leads() && g.Node.Disk.Refuses() {
 		return ErrDiskFull
@@ -174,7 +174,7 @@ func (g *Group) Read(c *Call) {
 	}
 }
 
-// retry has calls proposed again at the next tick.
+// retry queues calls to be proposed again at the next tick.
 func (g *Group) retry(calls []replica.Proposal) {
 	if len(calls) == 0 {
 		return
@@ -184,7 +184,7 @@ func (g *Group) retry(calls []replica.Proposal) {
 	}
 }
 
-// Do has the event loop call do with the core of the group.
+// Do runs do with the group's core, on the event loop. It reports false if the group has stopped.
 func (g *Group) Do(do func(*replica.Replica)) bool {
 	return g.Shell.Post(Mail{Kind: MailDo, Do: do})
 }
@@ -195,7 +195,7 @@ func finishAll(proposals []replica.Proposal, err error) {
 	}
 }
 
-// finishRead ends a read that is not the node's own first one.
+// finishRead fails a read. It ignores the node's own first read, which has no caller.
 func finishRead(r replica.Read, err error) {
 	if c, ok := r.(*Call); ok {
 		c.Finish(Result{}, err)
@@ -207,7 +207,7 @@ func (g *Group) stopped() bool {
 	return g.failed.Load() != nil || g.Node.Closing.Load() || g.GroupRemoved.Load()
 }
 
-// StopError is why a group that has stopped takes nothing.
+// StopError returns the error for calls to a group that has stopped.
 func (g *Group) StopError() error {
 	if g.Node.Closing.Load() {
 		return ErrClosed
@@ -218,8 +218,8 @@ func (g *Group) StopError() error {
 	return fmt.Errorf("%w: %s", ErrGroupFailed, *g.failed.Load())
 }
 
-// Fail stops the group on this node: it takes no more messages, ticks or commands, so that another node leads it. The
-// other groups go on.
+// Fail stops the group on this node. It handles no more messages, ticks or commands, so another node takes over the
+// leadership. The other groups keep running.
 func (g *Group) Fail(err error) {
 	reason, leads := err.Error(), g.Leads()
 	if !g.stop(reason) {
@@ -232,7 +232,7 @@ func (g *Group) Fail(err error) {
 	g.Shell.Emit(Event{Kind: GroupFailed, Detail: reason})
 }
 
-// Halt has a group that was removed take nothing any more.
+// Halt stops a group that was removed from the cluster.
 func (g *Group) Halt() {
 	g.GroupRemoved.Store(true)
 	g.stop("the group was removed")
@@ -249,7 +249,7 @@ func (g *Group) stop(reason string) (first bool) {
 	return true
 }
 
-// panicked stops the group after a panic, which is the fault of this group alone.
+// panicked stops the group after a panic. The other groups keep running.
 func (g *Group) panicked(where string, v any) {
 	if e, ok := v.(error); ok && errors.Is(e, errUnreadable) {
 		g.Fail(e)

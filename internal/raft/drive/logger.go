@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
-// raftLogger gives raft's messages to slog. What raft calls information is a line per message of an election, so it goes
-// out as debug; changes of state have lines of their own.
+// raftLogger passes raft's log lines to slog. Raft's info level has a line for each message of an election, so it
+// becomes debug; this package logs changes of state itself.
 type raftLogger struct{ log *slog.Logger }
 
 var _ raft.Logger = raftLogger{}

@@ -69,7 +69,7 @@ func TestNewLeaderOfAFollowerWithoutRoomLags(t *testing.T) {
 	c.follow()
 	c.loop.unread.Store(c.loop.quota)
 	c.Node.Peers.now.Add(1)
-	c.Node.Peers.hear(3, 1)
+	c.Node.Peers.recordBeat(3, 1)
 	command := c.commandForNewLeader()
 	c.Node.Peers.now.Add(int64(c.Node.ElectionTicks))
 	c.Node.endForwards()

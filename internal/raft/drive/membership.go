@@ -69,13 +69,13 @@ func IsMajority(c *pb.ConfState, has func(id uint64) bool) bool {
 func (d *Driver) publishMembers(core *replica.Replica) {
 	settled := core.MembersSettled()
 	if !settled {
-		d.settled.Store(false)
+		d.confIsLatest.Store(false)
 	}
 	if conf := core.Members(); conf != d.conf.Load() {
 		d.conf.Store(conf)
 	}
-	if settled && !d.settled.Load() {
-		d.settled.Store(true)
+	if settled && !d.confIsLatest.Load() {
+		d.confIsLatest.Store(true)
 	}
 }
 
@@ -252,13 +252,13 @@ const loneRounds = 4
 func (g *Group) MissesLeader(mayAsk bool) (others []uint64) {
 	removal := g.removal.Load()
 	if g.Leader.Load() != 0 && !g.RemovalUnconfirmed() || !g.Begun.Load() || removal != nil && removal.By == 0 {
-		g.lone = 0
+		g.leaderlessRounds = 0
 		return nil
 	}
-	if g.lone++; g.lone < loneRounds || !mayAsk {
+	if g.leaderlessRounds++; g.leaderlessRounds < loneRounds || !mayAsk {
 		return nil
 	}
-	g.lone = 0
+	g.leaderlessRounds = 0
 	return slices.DeleteFunc(AllIDs(g.Applier.Membership().State), func(id uint64) bool { return id == g.Node.ID() })
 }
 

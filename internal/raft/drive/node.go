@@ -13,64 +13,65 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Options are those of package node that count here.
+// Options are the options of package node that this package needs.
 type Options struct {
 	Tick            time.Duration
 	ElectionTicks   int
 	HeartbeatTicks  int
 	Lease           time.Duration // how long a leader may answer reads after the beginning of a round
-	SyncTimeout     time.Duration // a sync that takes longer hangs
+	SyncTimeout     time.Duration // a sync that takes longer counts as hung
 	ReplaceAfter    time.Duration // see Door; negative = never
 	CommandBytes    int
 	EntryBytes      int
 	InflightBytes   int64
-	BusyGroups      int // so many groups of an event loop that write at once are many: see replica.Busy
+	BusyGroups      int // an event loop is busy when this many of its groups write at once; see Replica.Busy
 	SnapshotEntries uint64
 	SnapshotBytes   int64
 	AdminAddress    string // of this node, as other machines reach it; "" = not known
 	NamesOthers     bool   // the options name other nodes than this one
-	// Joining is nodes that no cluster begins with, and that may know of one: see founding.go. JoinTimeouts is for how many
-	// election timeouts a new cluster waits for those that cannot be reached.
+	// Joining has the nodes that are not first members, and so may know of an existing cluster (founding.go).
+	// JoinTimeouts is for how many election timeouts a new cluster waits for those of them that are unreachable.
 	Joining      []uint64
 	JoinTimeouts int
 }
 
-// ElectionTimeout is the shortest time after which a follower takes its leader for dead.
+// ElectionTimeout is the shortest time after which a follower considers its leader dead.
 func (o *Options) ElectionTimeout() time.Duration { return time.Duration(o.ElectionTicks) * o.Tick }
 
-// Network carries frames to the other nodes. No call waits. An error says that the frame was surely not sent.
+// Network carries frames to the other nodes. No call blocks. An error means that the frame was certainly not sent.
 type Network interface {
 	SendRaft(to, group uint64, messages []*pb.Message)
 	Send(to, group uint64, kind transport.Kind, payload []byte) error
 	SendUrgent(to, group uint64, kind transport.Kind, payload []byte) error
-	Peers() []uint64 // that may be connected
+	Peers() []uint64 // the nodes that may be connected
 }
 
-// Process is what a node runs in.
+// Process is what this package needs from the program that runs the node: package node, or the simulation.
 type Process interface {
 	// Fail stops the node after its log has failed: nothing is acknowledged any more.
 	Fail(err error)
-	// Upkeep has the log writer do work on the log between two writes, Later does so after the next tick.
+	// Upkeep queues work for the log writer, which runs it between two writes. Later queues it after the next tick.
 	Upkeep(work func())
 	Later(work func())
-	// OnLog and Append have the log writer do work, or append an update, and return when that is done. They are for a
-	// group that begins.
+	// OnLog runs work on the log writer, and Append appends an update. Both block until that is done. They are for a
+	// group that is starting.
 	OnLog(work func() error) error
 	Append(wal.Update) error
-	// Read runs what reads the log for a peer beside the caller, or does nothing when too much is read already.
+	// Read runs work, which reads the log for a peer, in the background. It drops work if too many such reads are
+	// running; the peer asks again.
 	Read(work func())
 	// Random returns a random number.
 	Random() uint64
-	// Emit tells what has happened to the node as a whole.
+	// Emit reports an event of the node as a whole.
 	Emit(Event)
-	// Refusal says why another node refuses this one for its data directory, "" when none does, and whether that node also
-	// dials this one as its member.
+	// Refusal returns why a peer refuses this node's data directory, or "" if none does. dials is true if that peer
+	// also dials this node as a member.
 	Refusal() (why string, dials bool)
-	// Follow makes the groups that run those of the catalog.
+	// Follow starts and stops groups so that the running ones match the catalog.
 	Follow(*apply.Catalog)
 	// Members returns the other nodes that are members of a group here, connected or not.
 	Members() []uint64
-	// Yield lets other goroutines run that are about to ask for something.
+	// Yield lets other goroutines run, so that callers can submit their next commands.
 	Yield()
 	// Each calls visit for every group that runs.
 	Each(visit func(*Group))
@@ -88,20 +89,20 @@ type Node struct {
 	Forwards Forwards
 	Closing  atomic.Bool
 	Failed   atomic.Bool
-	// Namesake is why no group serves: the node is in another cluster than its options describe. nil = no such thing is known.
+	// Namesake is set if the node is in another cluster than its options describe. It has the reason why no group serves.
 	Namesake atomic.Pointer[string]
 	life     atomic.Pointer[life] // see BeginLife
 }
 
-// OnTick runs once for each tick of the clock, on the first event loop. full says that the log has no room for its next
-// segment, syncing for how long the sync under way has taken, 0 = none is.
+// OnTick runs once per tick, on the first event loop. full is true if the log has no room for its next segment.
+// syncing is how long the current sync has taken so far, 0 if there is none.
 func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.watchDisk(full, syncing)
 	n.beatPeers()
 	n.endForwards()
 }
 
-// Hear takes a frame about groups that quiesce or wake, or a beat.
+// Hear handles a quiesce frame, a wake frame or a beat; see quiesce.go.
 func (n *Node) Hear(from uint64, kind transport.Kind, payload []byte, group func(uint64) *Group) error {
 	if kind == KindBeat {
 		return n.hearBeat(from, payload)

@@ -13,28 +13,28 @@ import (
 // Peers knows which of the other nodes are alive. Every node sends a beat to each peer with every tick of its first
 // event loop. A peer that has not been heard for an election timeout is silent.
 type Peers struct {
-	life  uint64                           // tells this life of the node from every other
-	now   atomic.Int64                     // the ticks of this life
+	run   uint64                           // a random number that identifies this run of the node
+	now   atomic.Int64                     // ticks since this run started
 	known atomic.Pointer[map[uint64]*peer] // replaced as a whole when a peer is heard for the first time
 }
 
 type peer struct {
-	life  atomic.Uint64
-	begun atomic.Int64 // when the life was heard first, as Peers.now
-	heard atomic.Int64 // as Peers.now
+	run   atomic.Uint64
+	begun atomic.Int64 // when this run of the peer was first heard, as Peers.now
+	heard atomic.Int64 // when the peer was last heard, as Peers.now
 	alive atomic.Bool
-	// slowest is Disk.slowest of the peer; 0 if its release does not tell.
+	// slowest is Disk.slowest of the peer; 0 if its release does not send it.
 	slowest atomic.Int64
 }
 
-// NewPeers makes the peers of a life of a node, which has drawn the number life for itself.
-func NewPeers(life uint64) *Peers {
-	p := &Peers{life: life}
+// NewPeers returns the Peers of one run of a node. run must differ from that of the node's other runs.
+func NewPeers(run uint64) *Peers {
+	p := &Peers{run: run}
 	p.known.Store(&map[uint64]*peer{})
 	return p
 }
 
-// Ticks returns the ticks of this life.
+// Ticks returns the number of ticks since this run started.
 func (p *Peers) Ticks() int64 { return p.now.Load() }
 
 // Alive reports whether a peer was heard within the last election timeout.
@@ -43,17 +43,17 @@ func (p *Peers) Alive(id uint64) bool {
 	return known != nil && known.alive.Load()
 }
 
-// Life returns the number of the life in which a peer was heard last, and how many ticks ago that was heard first. Both are
-// 0 of one that never was heard.
-func (p *Peers) Life(id uint64) (life uint64, ticks int64) {
+// Run returns the run that a peer's last beat named, and how many ticks ago that run was first heard. Both are 0 for
+// a peer that was never heard.
+func (p *Peers) Run(id uint64) (run uint64, ticks int64) {
 	known := (*p.known.Load())[id]
 	if known == nil {
 		return 0, 0
 	}
-	return known.life.Load(), p.now.Load() - known.begun.Load()
+	return known.run.Load(), p.now.Load() - known.begun.Load()
 }
 
-// silence returns for how many ticks a peer has not been heard; 0 of one that never was.
+// silence returns for how many ticks a peer has not been heard; 0 for a peer that was never heard.
 func (p *Peers) silence(id uint64) int64 {
 	known := (*p.known.Load())[id]
 	if known == nil {
@@ -68,21 +68,21 @@ func (p *Peers) syncsWithin(id uint64, limit time.Duration) bool {
 	return known != nil && known.alive.Load() && known.slowest.Load() <= int64(limit)
 }
 
-// hear notes a beat, and reports whether the peer was silent, or is in another life.
-func (p *Peers) hear(id, life uint64) (news bool) {
+// recordBeat records a beat, and reports whether the peer was silent or has restarted.
+func (p *Peers) recordBeat(id, run uint64) (news bool) {
 	for {
 		known := p.known.Load()
 		if one := (*known)[id]; one != nil {
 			one.heard.Store(p.now.Load())
-			if one.life.Load() != life {
-				one.begun.Store(p.now.Load()) // before life, which else would seem to have lasted
+			if one.run.Load() != run {
+				one.begun.Store(p.now.Load()) // first, or a reader could see the new run with the old one's age
 			}
-			before, was := one.life.Swap(life), one.alive.Swap(true)
-			return !was || before != life
+			before, was := one.run.Swap(run), one.alive.Swap(true)
+			return !was || before != run
 		}
 		// Other goroutines must not see the peer before it counts as heard: it would seem to be silent since tick 0.
 		one := &peer{}
-		one.life.Store(life)
+		one.run.Store(run)
 		one.begun.Store(p.now.Load())
 		one.heard.Store(p.now.Load())
 		one.alive.Store(true)
@@ -94,8 +94,8 @@ func (p *Peers) hear(id, life uint64) (news bool) {
 	}
 }
 
-// lose returns the peers that have fallen silent: they were not heard for so many ticks.
-func (p *Peers) lose(limit int64) (silent []uint64) {
+// markSilent marks the live peers as silent that were not heard for limit ticks, and returns them.
+func (p *Peers) markSilent(limit int64) (silent []uint64) {
 	now := p.now.Load()
 	for id, known := range *p.known.Load() {
 		if now-known.heard.Load() >= limit && known.alive.CompareAndSwap(true, false) {
@@ -106,10 +106,10 @@ func (p *Peers) lose(limit int64) (silent []uint64) {
 	return silent
 }
 
-// Lags reports whether a peer has missed several beats in a row. It may only be slow, so commands for it wait: if
-// it has died or was cut off, they can still go to the next leader.
+// Lags reports whether a peer has missed several beats in a row. Commands for such a peer wait. It may only be slow;
+// but if it is dead or partitioned, unsent commands can still go to the next leader.
 func (n *Node) Lags(peer uint64) bool {
-	// As many ticks as are more than the jitter of two clocks and a network.
+	// The limit must exceed the jitter of two tickers and the network.
 	return n.Peers.silence(peer) >= max(3, int64(n.ElectionTicks)/3)
 }
 
@@ -121,16 +121,16 @@ func (n *Node) beatPeers() {
 	}
 	n.Beat(n.Network.Peers()...)
 	n.compareClocks()
-	for _, peer := range n.Peers.lose(int64(n.ElectionTicks)) {
+	for _, peer := range n.Peers.markSilent(int64(n.ElectionTicks)) {
 		n.Log.Debug("peer silent", "peer", peer)
 		n.wakeFor(peer)
 	}
 }
 
-// Beat tells peers that this node is alive, what its wall clock shows, and how slow its disk is. A peer that does not hear
-// it takes this node for silent, which is what it is then.
+// Beat tells peers that this node is alive, what its wall clock shows, and how slow its disk is. Errors are ignored:
+// a peer that gets no beats marks this node silent, which is correct.
 func (n *Node) Beat(peers ...uint64) {
-	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.life)
+	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.run)
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Disk.slowest.Load()))
 	for _, peer := range peers {
@@ -138,11 +138,11 @@ func (n *Node) Beat(peers ...uint64) {
 	}
 }
 
-// hearBeat takes a beat. A peer that was silent may need what the leaders here have; one in another life leads
-// nothing of what it led.
+// hearBeat handles a beat. It wakes groups if the peer was silent, because it may lack entries of the groups led
+// here, or if it has restarted, because it no longer leads its groups.
 func (n *Node) hearBeat(from uint64, payload []byte) error {
 	d := codec.NewReader(payload)
-	life, clock, slowest := d.U64(), int64(0), int64(0)
+	run, clock, slowest := d.U64(), int64(0), int64(0)
 	if d.Failed() {
 		return ErrFrame
 	}
@@ -153,7 +153,7 @@ func (n *Node) hearBeat(from uint64, payload []byte) error {
 		slowest = int64(d.U64())
 	}
 	n.Clock.Hear(from, clock)
-	news := n.Peers.hear(from, life)
+	news := n.Peers.recordBeat(from, run)
 	(*n.Peers.known.Load())[from].slowest.Store(slowest)
 	if news {
 		n.wakeFor(from)
@@ -166,8 +166,8 @@ func (n *Node) wakeFor(peer uint64) {
 	n.wake(func(g *Group) bool { return g.Leads() || g.Leader.Load() == peer }, peer)
 }
 
-// compareClocks compares the clocks of all members. What a member that is down has told still counts: without it those that
-// are wrong might be the majority of the others.
+// compareClocks compares this node's wall clock with those of all members. The last sample of a member that is down
+// still counts: without it, wrong clocks could be the majority of the rest.
 func (n *Node) compareClocks() {
 	verdict, news := n.Clock.Tick(n.Process.Members(), n.ElectionTicks)
 	switch {

@@ -21,7 +21,7 @@ func TestPeerHeardForTheFirstTimeIsNotSilent(t *testing.T) {
 			}
 		})
 		<-begun
-		p.hear(2, 7)
+		p.recordBeat(2, 7)
 		looks.Wait()
 		if silent != 0 {
 			t.Fatalf("the peer seems to have been silent for %d ticks", silent)

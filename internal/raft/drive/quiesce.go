@@ -12,61 +12,64 @@ import (
 )
 
 // Most groups of a node are idle at any moment. An idle group quiesces: it gets no ticks, so it costs no processor
-// time and no message. A leader's heartbeats tell its followers that its node is alive; instead, all groups of a node
-// tell it together, with one small beat for each peer and tick (see Peers).
+// time and sends no messages. Its followers then get no heartbeats. They know that the leader's node is alive from
+// its beats: one small frame per peer and tick, for all groups together (see Peers).
 //
-// Quiescing. A leader that has had nothing to do for an election timeout, and whose living followers have the same
-// log, all of it committed and applied, tells them to quiesce, and quiesces. A follower that is in the very state that
-// the leader names quiesces too; any other one answers that the group must wake. These frames travel on the lane of
-// the heartbeats, in order with them, those of many groups in one frame.
+// Quiescing. A leader quiesces when it has been idle for an election timeout and its live followers have the same
+// log, all of it committed and applied. It sends them a quiesce frame. A follower in exactly the state that the frame
+// names quiesces too; any other follower answers with a wake frame. These frames use the same lane as heartbeats and
+// stay in order with them. One frame serves many groups.
 //
 //	quiesce: { uvarint group │ uvarint term │ uvarint index } × groups
 //	wake:    { uvarint group } × groups
-//	beat:    u64 life of the sender │ i64 its wall clock, ns since 1970 │ i64 its slowest recent sync, ns
+//	beat:    u64 run of the sender │ i64 its wall clock, ns since 1970 │ i64 its slowest recent sync, ns
 //	         (older nodes neither send nor read the last field, or the last two)
 //
-// Waking. Whatever concerns the group wakes it on the node that learns of it: a command, a read, a message of raft
-// (but a late answer to a heartbeat), a wake frame, the loss of a connection to or from the leader's node, and the
-// leader's node being silent for an election timeout; on the leader the same of any other node, another node coming to
-// life, and a disk that hangs or is full. A follower that wakes for a reason of its own wakes the leader, and a leader
-// that wakes sends a heartbeat with its next tick, which wakes the followers. A leader whose group fails on its node
-// wakes the followers.
+// Waking. A group wakes on a node when
+//   - it gets a command, a read, a wake frame, or a raft message other than a late heartbeat response;
+//   - on a follower, a connection to or from the leader's node is lost, or that node is silent for an election
+//     timeout;
+//   - on the leader, the same happens with any other node, another node comes up, or the disk hangs or is full.
 //
-// Nothing of the safety of raft depends on ticks: a replica without ticks is one whose clock is slow. What does depend
-// on them is this:
+// A follower that wakes for a reason of its own wakes the leader. A leader that wakes sends a heartbeat at its next
+// tick, which wakes the followers. A leader whose group fails on its node wakes them too.
 //
-//   - A linearizable read needs a round of heartbeats. A leader that was cut off while it was quiesced gets no
-//     answers, whatever it believes, and its first election timeout with ticks deposes it.
-//   - A lease of the leader rests on its followers refusing their votes for so many ticks (see lease.go of package
-//     replica), and ends by a clock that does not stop. Followers without ticks refuse for longer, not for less. One
-//     that has heard nothing of the leader's node makes up for the ticks of that silence but for four: n ticks take at
-//     least n-2 times the tick, and the ticks before quiescing, during it and after it are three such runs, where the
-//     lease allows for one.
-//   - CheckQuorum of a leader that wakes looks at what it heard before it quiesced, once: Replica.Quiesce makes sure that
-//     this was a majority. A second look finds only what has answered since.
+// Raft's safety does not depend on ticks: a replica without ticks is a replica with a slow clock. Three things do
+// involve ticks:
 //
-// Losing any of these messages only costs time. Without the quiesce frame a follower goes on ticking and asks for
-// votes after an election timeout, which wakes the leader; a learner, which asks for none, wakes it then. Without a
-// wake frame the same happens. Of a leader that has died the node's beats end; of a process that was replaced they
-// tell another life; and a follower that wakes by mistake does as a follower does that has lost a heartbeat.
+//   - A linearizable read needs a round of heartbeats. A leader that was partitioned while it was quiesced gets no
+//     responses, so it answers no such read, and it steps down when it has ticks again and its quorum check fails.
+//   - The leader's lease relies on the followers withholding their votes for ElectionTicks ticks (lease.go of package
+//     replica), and expires by a clock that does not stop. Followers without ticks withhold their votes for longer,
+//     not for less. A follower that wakes after the leader's node was silent runs the ticks of that silence, minus
+//     four. The reason for four: a series of n ticks takes at least n-2 tick intervals, and the lease allows for one
+//     series. Here there are three: before, during and after the quiescence.
+//   - The first quorum check of a leader that wakes counts the members that it heard before it quiesced;
+//     Replica.Quiesce makes sure that they were a majority. The second check counts only members that have answered
+//     since.
+//
+// Losing any of these frames only costs time. A follower that misses a quiesce frame keeps ticking and asks for votes
+// after an election timeout, which wakes the leader; a learner, which asks for no votes, sends a wake frame then. A
+// lost wake frame has the same effect. If the leader's node dies, its beats stop; if it restarts, they name another
+// run. A follower that wakes by mistake behaves like a follower that has missed a heartbeat.
 
-// Note is what a group hears about quiescing.
+// Note asks a group to quiesce or to wake.
 type Note struct {
-	From        uint64 // the node that says so
+	From        uint64 // the node that asks
 	Term, Index uint64 // of the state to quiesce in; 0 = wake
 }
 
-// notes is what an event loop has to tell one other node.
+// notes has the quiesce frame and the wake frame that an event loop is building for one peer.
 type notes struct {
 	peer          uint64
 	quiesce, wake []byte
-	groups        []*Driver // that quiesce names
+	groups        []*Driver // the groups in the quiesce frame
 }
 
 // groupsInFrame is the most groups that one frame names.
 const groupsInFrame = 4096
 
-// wake wakes many groups. It may be called from any goroutine.
+// wake wakes the groups for which which is true. It may be called from any goroutine.
 func (n *Node) wake(which func(*Group) bool, from uint64) {
 	n.Process.Each(func(g *Group) {
 		if which(g) {
@@ -75,12 +78,12 @@ func (n *Node) wake(which func(*Group) bool, from uint64) {
 	})
 }
 
-// Wake ends the quiescence of a group, for a reason that the node from knows.
+// Wake ends the quiescence of a group. from is the node that caused it; if that is the leader, it gets no wake frame.
 func (g *Group) Wake(from uint64) {
 	g.Shell.Post(Mail{Kind: MailQuiesce, Note: Note{From: from}})
 }
 
-// hearNotes takes a frame about groups that quiesce or wake.
+// hearNotes posts the notes of a quiesce frame or a wake frame to their groups.
 func hearNotes(from uint64, kind transport.Kind, payload []byte, group func(uint64) *Group) error {
 	d := codec.NewReader(payload)
 	for len(d.Rest()) > 0 {
@@ -102,11 +105,11 @@ func hearNotes(from uint64, kind transport.Kind, payload []byte, group func(uint
 const (
 	concernNone = iota // leaves a quiesced group as it is
 	concernWake        // wakes it
-	concernBusy        // ends its idleness too
+	concernBusy        // wakes it, and restarts the count of idle ticks
 )
 
-// concern returns to which degree the input concerns a group, and whether any of it is the group's own or comes from
-// another node than its leader, so that the leader does not know.
+// concern returns the degree to which the input concerns a group. own is true if some of the input did not come from
+// the leader, which therefore does not know about it.
 func (in *Input) concern(leader uint64) (degree int, own bool) {
 	switch {
 	case len(in.calls)+len(in.retries)+len(in.events) > 0:
@@ -153,12 +156,12 @@ func (d *Driver) wakeIfConcerned(in *Input) {
 		d.loop.tellWake(leader, d.ID)
 	}
 	if leader != raft.None && !d.Node.Disk.Hangs.Load() {
-		d.makeUp(d.Node.Peers.silence(leader))
+		d.runMissedTicks(d.Node.Peers.silence(leader))
 	}
 }
 
-// makeUp gives the core the ticks for which the leader's node was silent while the group was quiesced.
-func (d *Driver) makeUp(silent int64) {
+// runMissedTicks gives the core the ticks for which the leader's node was silent during the quiescence, minus four (see above).
+func (d *Driver) runMissedTicks(silent int64) {
 	if d.NodeRemoved() {
 		return // a removed node stands for no election
 	}
@@ -167,8 +170,8 @@ func (d *Driver) makeUp(silent int64) {
 	}
 }
 
-// heed runs at the end of a turn: the group quiesces with its leader, or wakes it.
-func (d *Driver) heed(list []Note) {
+// handleNotes runs at the end of a turn. If the leader has asked, the group quiesces, or else wakes the leader.
+func (d *Driver) handleNotes(list []Note) {
 	for _, note := range list {
 		if note.Term == 0 {
 			continue
@@ -182,9 +185,9 @@ func (d *Driver) heed(list []Note) {
 	}
 }
 
-// tryQuiesce runs in a tick. When a leader's group has been idle for an election timeout, and then after each further
-// one, it quiesces if it can. One tick more lies between two tries, because a leader forgets once in an election
-// timeout which followers it has heard.
+// tryQuiesce runs in each tick. An idle leader tries to quiesce every ElectionTicks+1 ticks. Raft forgets every
+// ElectionTicks ticks which followers it has heard, and the extra tick keeps the attempts from always coming right
+// after that.
 func (d *Driver) tryQuiesce() {
 	timeout := d.Node.ElectionTicks
 	if d.idle++; d.idle%(timeout+1) != 0 || !d.Leads() {
@@ -209,7 +212,7 @@ func (d *Driver) quiesce() {
 	d.Quiesced.Store(true)
 }
 
-// notesFor returns what is to be told to a peer.
+// notesFor returns the frames under construction for a peer.
 func (l *Loop) notesFor(peer uint64) *notes {
 	i := slices.IndexFunc(l.notes, func(n notes) bool { return n.peer == peer })
 	if i < 0 {
@@ -245,8 +248,8 @@ func (l *Loop) sendNotes() {
 	l.notes = l.notes[:0]
 }
 
-// send sends what there is for a peer. Groups of which it surely does not learn wake again. A wake frame that is lost
-// is lost with the connection, whose end wakes the groups too.
+// send sends the frames for one peer. If the quiesce frame certainly was not sent, its groups wake again. A wake
+// frame is only lost with its connection, and losing the connection wakes the groups too.
 func (l *Loop) send(to *notes) {
 	if len(to.quiesce) > 0 && l.node.Network.SendUrgent(to.peer, 0, KindQuiesce, to.quiesce) != nil {
 		for _, d := range to.groups {
@@ -259,7 +262,8 @@ func (l *Loop) send(to *notes) {
 	*to = notes{peer: to.peer}
 }
 
-// wakeFollowers tells every other node that this one does not lead a group any more, whose core may not be asked.
+// wakeFollowers sends a wake frame to every peer, for a group that this node led until it failed. It cannot ask the
+// failed core for the members.
 func (g *Group) wakeFollowers() {
 	payload := binary.AppendUvarint(nil, g.ID)
 	for _, peer := range g.Node.Network.Peers() {

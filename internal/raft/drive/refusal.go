@@ -10,11 +10,12 @@ import (
 // over by then.
 const lostTimeouts = 2
 
-// MayRefuse returns a function that reports whether this node may now refuse the connections of a peer that it has seen leave.
+// MayRefuse returns a function that reports whether this node may now refuse the connections of a peer whose removal it has seen.
 //
-// The peer may have been added again in entries that this node lacks, and may be the only one that can win an election or send
-// those entries. So a refusal holds only while this node hears from leaders, and never against one of them. Safety does not
-// depend on it: raft counts the votes and acknowledgements of members only, and a restart after a snapshot forgets it too.
+// The peer may have been added again in entries that this node lacks, and may be the only node that can win an
+// election or send those entries. So this node refuses only while its groups have leaders, and never refuses one of
+// those leaders. Safety does not depend on refusals: raft counts only the votes and acknowledgements of members, and
+// a node that restarts from a snapshot forgets the removal anyway.
 func (n *Node) MayRefuse() func(peer uint64) bool {
 	var leaders []uint64
 	isLost, hasLeader := false, false

@@ -65,7 +65,7 @@ func TestTermIsNotOlderThanTheMembers(t *testing.T) {
 	d.Node.Network = answers
 	d.Term.Store(1)
 	d.conf.Store(&pb.ConfState{Voters: []uint64{1}})
-	d.settled.Store(true)
+	d.confIsLatest.Store(true)
 	d.New.Store(false)
 	d.Begun.Store(true)
 	var loop sync.WaitGroup
