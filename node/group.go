@@ -52,7 +52,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64)
 	g := &Group{id: id, node: n, worker: w, log: n.log.With("group", id), startupWake: make(chan struct{}, 1)}
 	g.snapshots.group = g
 	g.timer.observation, g.timer.group = &n.observation, id
-	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, Shell: groupShell{g}, First: first}
+	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, Env: groupEnvironment{g}, First: first}
 	shared.Snapshots.Store = &g.snapshots
 	checked := g.checked(machine)
 	stage := apply.New(checked)
@@ -141,7 +141,7 @@ func (g *Group) admit(c *drive.Call, command bool) error {
 	if err := g.drive.Check(c, command); err != nil {
 		return err
 	}
-	return groupShell{g}.Admit(c)
+	return groupEnvironment{g}.Admit(c)
 }
 
 // awaitAdmission takes room for a call when its turn comes.

@@ -66,7 +66,7 @@ func (s *snapshots) Load(index uint64) (drive.SnapshotReader, error) {
 }
 
 // Beside runs slow work on snapshot files on a goroutine of its own.
-func (s groupShell) Beside(work func()) {
+func (s groupEnvironment) Beside(work func()) {
 	s.snapshots.work.Add(1)
 	s.node.background.Go(func() {
 		defer s.snapshots.work.Done()
@@ -75,7 +75,7 @@ func (s groupShell) Beside(work func()) {
 }
 
 // SendSnapshot sends the snapshot that m names to a peer, on a goroutine of its own.
-func (s groupShell) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
+func (s groupEnvironment) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 	work := func() { ended(s.snapshots.send(to, m)) }
 	if m.GetTerm() != 0 { // from the leader
 		s.node.background.Go(work)

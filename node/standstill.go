@@ -6,7 +6,7 @@ import (
 
 // TellCut sends a peer a notice about a standstill: a snapshot during which a member applies nothing. Notices may be lost, and
 // earlier releases ignore them.
-func (s groupShell) TellCut(to uint64, note drive.CutNote) {
+func (s groupEnvironment) TellCut(to uint64, note drive.CutNote) {
 	if err := s.node.control.notify(to, s.id, controlRequest{Ask: askCut, Cut: &note}); err != nil {
 		s.log.Debug("notice of a snapshot not sent", "to", to, "err", err)
 	}

@@ -26,7 +26,7 @@ type worker struct {
 	spare []*Group // the slice runnable is swapped with
 }
 
-var _ drive.LoopShell = (*worker)(nil)
+var _ drive.LoopEnvironment = (*worker)(nil)
 
 // workersMax is the most event loops that a node has. They share the log writer and the transport, so further loops would only
 // wait for those.
@@ -72,7 +72,7 @@ func (w *worker) Kick() { signal(w.wake) }
 // Persist puts a Ready into the Ready channel, which has room for it.
 func (w *worker) Persist(r drive.Ready) {
 	if r.Append != nil && r.Driver.Leads() {
-		r.Driver.Shell.(groupShell).timer.pack(r.Append.Entries)
+		r.Driver.Env.(groupEnvironment).timer.pack(r.Append.Entries)
 	}
 	w.node.ready <- r
 }

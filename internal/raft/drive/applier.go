@@ -161,7 +161,7 @@ func (a *Applier) perform(t *Task) error {
 		g.Do(func(r *replica.Replica) { r.Restored(version) })
 	}
 	if len(t.acks) > 0 || t.appends > 0 {
-		g.Shell.Post(Mail{Kind: MailStored, Messages: t.acks, Appends: t.appends})
+		g.Env.Post(Mail{Kind: MailStored, Messages: t.acks, Appends: t.appends})
 	}
 	if t.restore != nil {
 		g.Snapshots.restoring.Add(-1) // only now, so that later acknowledgements follow that of the snapshot
@@ -202,9 +202,9 @@ func (a *Applier) apply(task *replica.Apply, came clocks.Moment) error {
 	now := g.Node.Clock.Now()
 	g.time.Observe(a.stage.Position().Clock, came) // not now: the entries may have waited in the queue
 	if changes {                                   // raft may propose the next membership change
-		g.Shell.Post(Mail{Kind: MailStored, Messages: task.Done})
+		g.Env.Post(Mail{Kind: MailStored, Messages: task.Done})
 	} else {
-		g.Shell.Post(Mail{Kind: MailApplied, Messages: task.Done, Elapsed: now.Elapsed})
+		g.Env.Post(Mail{Kind: MailApplied, Messages: task.Done, Elapsed: now.Elapsed})
 	}
 	return nil
 }
@@ -346,7 +346,7 @@ func (a *Applier) restore(s *pb.Snapshot) error {
 	}
 	took := time.Duration(clock.Now().Mono - begun)
 	a.group.Log.Info("snapshot restored", "index", index, "took", took)
-	a.group.Shell.Emit(Event{Kind: SnapshotRestored, Index: index, Took: took})
+	a.group.Env.Emit(Event{Kind: SnapshotRestored, Index: index, Took: took})
 	if err := a.adoptSnapshot(index); err != nil {
 		return err
 	}
@@ -467,7 +467,7 @@ func (a *Applier) read(t *Task) error {
 	}
 	if confirmed {
 		a.group.Node.Process.Yield() // lets the callers send their next reads, which then share a round
-		a.group.Shell.Post(Mail{Kind: MailAnswered})
+		a.group.Env.Post(Mail{Kind: MailAnswered})
 	}
 	return nil
 }

@@ -132,7 +132,7 @@ func (c *Call) Finish(r Result, err error) {
 		}
 		err = c.Session.verdict(err)
 	}
-	c.Group.Shell.Release(c)
+	c.Group.Env.Release(c)
 	c.end(r, err)
 }
 

@@ -144,7 +144,7 @@ func (a *Applier) serveBeside(call *Call, index uint64) error {
 		}
 	}
 	view, index := a.stage.View(), a.commits.index.Load()
-	a.group.Shell.Query(func() {
+	a.group.Env.Query(func() {
 		answer, err := a.query(view, call.Payload)
 		if err = a.endQuery(call, index, answer, err); err != nil {
 			a.group.Fail(err)
@@ -219,14 +219,14 @@ func (d *Driver) tendState() {
 	isOver := func(since int64, limit time.Duration) bool { return time.Duration(now-since)*d.Node.Tick >= limit }
 	if first := c.first.Load(); first != 0 && (isOver(first, commitTime) || isOver(c.last.Load(), commitIdleTime)) &&
 		c.asked.CompareAndSwap(false, true) {
-		d.Shell.Apply(Task{commit: true})
+		d.Env.Apply(Task{commit: true})
 	}
 	s := &d.Snapshots
 	// A member that repairs itself asks one after the other, and comes back for what was taken for it.
 	round := askAgainTicks * len(AllIDs(d.conf.Load()))
 	if s.newest.Load() != nil && len(d.pins) == 0 && now-s.used.Load() > int64(max(dropTimeouts*d.Node.ElectionTicks, 2*round)) {
 		s.used.Store(now) // once
-		d.Shell.Apply(Task{drop: true})
+		d.Env.Apply(Task{drop: true})
 	}
 }
 
@@ -240,7 +240,7 @@ func (a *Applier) dropSnapshot() {
 	}
 	s.newest.Store(nil)
 	a.trimTo(a.commits.tail)
-	g.Shell.Beside(func() {
+	g.Env.Beside(func() {
 		if err := s.Store.RemoveBefore(index + 1); err != nil {
 			g.Log.Warn("snapshot not removed", "index", index, "err", err)
 		}

@@ -180,7 +180,7 @@ func (s readingStage) Entry(e *pb.Entry, members *pb.ConfState, done func(int, [
 func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 	const last = 40
 	d, s := newCounted(t, []uint64{1, 2, 3}, last)
-	f := d.Shell.(*fake)
+	f := d.Env.(*fake)
 	d = f.start(d.Node, 1, 2, 3)
 	d.Node.SnapshotEntries = 5
 	s.Stage = d.Applier.stage

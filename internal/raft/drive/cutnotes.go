@@ -42,7 +42,7 @@ func (d *Driver) takeCutNote(from uint64, n CutNote) {
 	}
 	c.others[from] = n.Since
 	if n.Lasts != 0 && !s.measured.Load() && s.lasts.Swap(n.Lasts) == 0 && s.phase.Load() == cutWanted {
-		d.Shell.Apply(Task{snapshot: true}) // it may need no permit
+		d.Env.Apply(Task{snapshot: true}) // it may need no permit
 	}
 	switch n.Kind {
 	case cutAsks:
@@ -107,7 +107,7 @@ func (d *Driver) permits() *permits {
 
 func (d *Driver) tellCut(to uint64, kind string, asked int64) {
 	s := &d.standstill
-	d.Shell.TellCut(to, CutNote{Kind: kind, Term: d.core.Status().Term, Asked: asked, Since: s.newest.Load(),
+	d.Env.TellCut(to, CutNote{Kind: kind, Term: d.core.Status().Term, Asked: asked, Since: s.newest.Load(),
 		Lasts: s.lasts.Load()})
 }
 

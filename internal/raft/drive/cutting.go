@@ -88,7 +88,7 @@ func (d *Driver) tickCut() {
 		}
 		s.phase.Store(cutNone)
 		d.endCut()
-		d.Shell.Apply(Task{}) // the next one may be due already
+		d.Env.Apply(Task{}) // the next one may be due already
 	}
 }
 
@@ -135,7 +135,7 @@ func (d *Driver) seekPermit(now int64) {
 	}
 	if !c.reported && now-c.wanted >= int64(d.Node.ElectionTicks) && d.standstill.phase.Load() == cutWanted {
 		c.reported = true
-		d.Shell.Emit(Event{Kind: SnapshotPutOff, Index: d.Applier.Applied(), Detail: d.whyPutOff(now)})
+		d.Env.Emit(Event{Kind: SnapshotPutOff, Index: d.Applier.Applied(), Detail: d.whyPutOff(now)})
 	}
 }
 
@@ -149,7 +149,7 @@ func (d *Driver) dropPermit() {
 func (d *Driver) beginCut() {
 	s := &d.standstill
 	if s.phase.CompareAndSwap(cutDraining, cutPermitted) || s.phase.CompareAndSwap(cutWanted, cutPermitted) {
-		d.Shell.Apply(Task{snapshot: true})
+		d.Env.Apply(Task{snapshot: true})
 	}
 }
 
@@ -190,9 +190,9 @@ func (d *Driver) standsStill() bool {
 	return d.standstill.phase.Load() >= cutDraining
 }
 
-// standsBack reports whether this node leaves an election to the others because its state machine writes a snapshot. It does
+// skipsElection reports whether this node leaves an election to the others because its state machine writes a snapshot. It does
 // so for an election timeout after it has lost its leader.
-func (d *Driver) standsBack() bool {
+func (d *Driver) skipsElection() bool {
 	return d.standsStill() && !d.Leads() && (d.Leader.Load() != raft.None ||
 		d.Node.Peers.Ticks()-d.LeaderSince.Load() < int64(d.Node.ElectionTicks))
 }

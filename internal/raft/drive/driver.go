@@ -66,7 +66,7 @@ func (d *Driver) Turn(in *Input) {
 	}
 	if d.core == nil {
 		if r := d.Startup.Load(); r != nil && len(in.messages) > 0 && !r.contacted.Swap(true) {
-			d.Shell.Answered()
+			d.Env.Answered()
 		}
 		return // a group that has not begun has admitted nothing, and messages are sent again
 	}
@@ -147,7 +147,7 @@ func (d *Driver) drop(r received, err error) {
 // still, because an election needs a tick to begin.
 func (d *Driver) tick(diskHung bool) {
 	if d.waits != (replica.Waits{}) || d.Settled.Load() != 0 {
-		d.Shell.Turn() // nothing is deferred for longer than a tick
+		d.Env.Turn() // nothing is deferred for longer than a tick
 	}
 	if d.core == nil || d.Failure() != nil {
 		return
@@ -163,7 +163,7 @@ func (d *Driver) tick(diskHung bool) {
 	switch {
 	case d.NodeRemoved() && !d.onlyRefused():
 		d.core.TickRemoved()
-	case diskHung && !leads || d.standsBack() || d.awaitsVotes():
+	case diskHung && !leads || d.skipsElection() || d.awaitsVotes():
 		d.core.TickHung()
 	default:
 		d.core.Tick()
@@ -257,7 +257,7 @@ func (d *Driver) starve() {
 func (d *Driver) expect(w replica.Waits) {
 	if d.waits != w {
 		d.waits = w
-		d.Shell.Expect(w)
+		d.Env.Expect(w)
 	}
 }
 
@@ -281,7 +281,7 @@ func (d *Driver) carry(rd *replica.Ready, now clocks.Moment) {
 		d.endTransfer(rd.Transferred)
 	}
 	if rd.Apply != nil || len(rd.Reads) > 0 {
-		d.Shell.Apply(Task{apply: rd.Apply, came: now, Reads: rd.Reads})
+		d.Env.Apply(Task{apply: rd.Apply, came: now, Reads: rd.Reads})
 	}
 	// The log writer is woken last: then it runs first, and the callers that wait for the disk wait the longest.
 	if rd.Append != nil {
@@ -342,7 +342,7 @@ func (d *Driver) observeLeader(s *replica.Status) {
 	}
 	if before != s.Leader || s.Leader == d.Node.ID() {
 		d.Log.Info("leader changed", "leader", s.Leader, "term", s.Term, "role", RoleName(s.Role))
-		d.Shell.Emit(Event{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
+		d.Env.Emit(Event{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
 	}
 	if s.Leader != raft.None {
 		d.removal.Store(nil) // another node counts this one as a member

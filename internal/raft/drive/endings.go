@@ -82,7 +82,7 @@ func (d *Driver) tell(event func(*replica.Replica)) {
 
 // Close ends all remaining calls, after the node has closed and its event loops have ended.
 func (d *Driver) Close() {
-	in := d.Shell.Close()
+	in := d.Env.Close()
 	d.refuse(&in)
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// fake is a process and a group's shell in which nothing happens by itself.
+// fake is a process and a group's Environment in which nothing happens by itself.
 type fake struct {
 	t      *testing.T
 	disk   *vfs.Mem
@@ -51,10 +51,10 @@ type told struct {
 }
 
 var (
-	_ Process   = (*fake)(nil)
-	_ Shell     = (*fake)(nil)
-	_ LoopShell = (*fake)(nil)
-	_ Network   = (*fake)(nil)
+	_ Process         = (*fake)(nil)
+	_ Environment     = (*fake)(nil)
+	_ LoopEnvironment = (*fake)(nil)
+	_ Network         = (*fake)(nil)
 )
 
 // newFake makes a driver of group 1 on node 1, with a log in memory.
@@ -84,7 +84,7 @@ func logOptions(disk vfs.FS, id uint64) wal.Options {
 
 // start makes a driver of group 1, as each start of the node does.
 func (f *fake) start(n *Node, first ...uint64) *Driver {
-	g := &Group{ID: 1, Node: n, Log: n.Log, Shell: f, First: first}
+	g := &Group{ID: 1, Node: n, Log: n.Log, Env: f, First: first}
 	g.wal.Store(n.Wal().Group(1))
 	g.Snapshots.Store = noSnapshots{}
 	g.Applier = NewApplier(g, apply.New(silent{}))

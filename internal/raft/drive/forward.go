@@ -232,7 +232,7 @@ func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, pa
 			proposals = append(proposals, c)
 		}
 	}
-	if len(proposals) > 0 && !g.Shell.Post(Mail{Kind: MailCommands, Calls: proposals}) {
+	if len(proposals) > 0 && !g.Env.Post(Mail{Kind: MailCommands, Calls: proposals}) {
 		finishAll(proposals, g.StopError())
 	}
 	return nil
@@ -246,7 +246,7 @@ func (f *frame) takes(g *Group, c *Call) bool {
 	}
 	err := g.Check(c, f.kind != KindQuery)
 	if err == nil {
-		err = g.Shell.Admit(c)
+		err = g.Env.Admit(c)
 	}
 	if err != nil {
 		c.Refuse(err)

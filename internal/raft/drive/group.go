@@ -21,7 +21,7 @@ type Group struct {
 	ID        uint64
 	Node      *Node
 	Log       *slog.Logger
-	Shell     Shell
+	Env       Environment
 	First     []uint64 // the group's first members; a node that is not among them waits to be added
 	Created   bool     // the group was created at run time, so First comes from the first group's log
 	Applier   *Applier
@@ -72,8 +72,8 @@ type Lifecycle struct {
 	leaderlessRounds int // consecutive rounds without a leader; only MissesLeader uses it
 }
 
-// Shell is what a group needs from the program that runs it: package node, or the simulation. No call blocks.
-type Shell interface {
+// Environment is what a group needs from the program that runs it: package node, or the simulation. No call blocks.
+type Environment interface {
 	// Post puts mail into the group's inbox, and schedules a turn of the event loop if the mail needs one. It reports
 	// false if the group has stopped.
 	Post(Mail) bool
@@ -156,7 +156,7 @@ func (g *Group) Check(c *Call, command bool) error {
 
 // Propose queues an admitted command for the log.
 func (g *Group) Propose(c *Call) {
-	if !g.Shell.Post(Mail{Kind: MailCommand, Call: c}) {
+	if !g.Env.Post(Mail{Kind: MailCommand, Call: c}) {
 		c.Finish(Result{}, g.StopError())
 	}
 }
@@ -165,9 +165,9 @@ func (g *Group) Propose(c *Call) {
 func (g *Group) Read(c *Call) {
 	var taken bool
 	if c.Level.Local {
-		taken = g.Shell.Apply(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
+		taken = g.Env.Apply(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
 	} else {
-		taken = g.Shell.Post(Mail{Kind: MailRead, Call: c})
+		taken = g.Env.Post(Mail{Kind: MailRead, Call: c})
 	}
 	if !taken {
 		c.Finish(Result{}, g.StopError())
@@ -179,14 +179,14 @@ func (g *Group) retry(calls []replica.Proposal) {
 	if len(calls) == 0 {
 		return
 	}
-	if !g.Shell.Post(Mail{Kind: MailRetry, Calls: calls}) {
+	if !g.Env.Post(Mail{Kind: MailRetry, Calls: calls}) {
 		finishAll(calls, g.StopError())
 	}
 }
 
 // Do runs do with the group's core, on the event loop. It reports false if the group has stopped.
 func (g *Group) Do(do func(*replica.Replica)) bool {
-	return g.Shell.Post(Mail{Kind: MailDo, Do: do})
+	return g.Env.Post(Mail{Kind: MailDo, Do: do})
 }
 
 func finishAll(proposals []replica.Proposal, err error) {
@@ -229,23 +229,23 @@ func (g *Group) Fail(err error) {
 		g.wakeFollowers()
 	}
 	g.Log.Error("group stopped on this node", "err", err)
-	g.Shell.Emit(Event{Kind: GroupFailed, Detail: reason})
+	g.Env.Emit(Event{Kind: GroupFailed, Detail: reason})
 }
 
 // Halt stops a group that was removed from the cluster.
 func (g *Group) Halt() {
 	g.GroupRemoved.Store(true)
 	g.stop("the group was removed")
-	g.Shell.Post(Mail{Kind: MailTurn})
+	g.Env.Post(Mail{Kind: MailTurn})
 }
 
 func (g *Group) stop(reason string) (first bool) {
 	if !g.failed.CompareAndSwap(nil, &reason) {
 		return false
 	}
-	g.Shell.Stopped()
-	g.Shell.Apply(Task{stop: true})
-	g.Shell.Post(Mail{Kind: MailTurn})
+	g.Env.Stopped()
+	g.Env.Apply(Task{stop: true})
+	g.Env.Post(Mail{Kind: MailTurn})
 	return true
 }
 

@@ -10,8 +10,8 @@ import (
 // Loop is an event loop without its goroutine: what it knows of the groups whose cores it calls. A pass is calls of
 // Tick, Flush and Driver.Turn, and one of Finish at the end.
 type Loop struct {
-	node  *Node
-	shell LoopShell
+	node *Node
+	env  LoopEnvironment
 
 	awake   []*Driver // get ticks; each knows its place
 	starved []*Driver // had no room in the Ready channel
@@ -27,8 +27,8 @@ type Loop struct {
 	waits  atomic.Bool // a group waits for room
 }
 
-// LoopShell is what an event loop runs in.
-type LoopShell interface {
+// LoopEnvironment is what an event loop runs in.
+type LoopEnvironment interface {
 	// Persist puts a Ready into the Ready channel.
 	Persist(Ready)
 	// FlushAfter has Flush called after a while.
@@ -38,8 +38,8 @@ type LoopShell interface {
 }
 
 // NewLoop makes an event loop that may have so many Readys in the Ready channel.
-func NewLoop(n *Node, quota int, shell LoopShell) *Loop {
-	return &Loop{node: n, shell: shell, quota: int64(quota)}
+func NewLoop(n *Node, quota int, env LoopEnvironment) *Loop {
+	return &Loop{node: n, env: env, quota: int64(quota)}
 }
 
 // Tick ticks the groups that are awake. A group may leave the list in its tick, and the last one takes its place, so
@@ -98,14 +98,14 @@ func (l *Loop) room() bool {
 func (l *Loop) taken() {
 	l.unread.Add(-1)
 	if l.waits.Load() && l.waits.CompareAndSwap(true, false) {
-		l.shell.Kick()
+		l.env.Kick()
 	}
 }
 
 // put puts a Ready into the channel, for which there is room.
 func (l *Loop) put(r Ready) {
 	l.unread.Add(1)
-	l.shell.Persist(r)
+	l.env.Persist(r)
 }
 
 // Unread returns how many Readys the log writer has not taken yet.
@@ -131,7 +131,7 @@ func (l *Loop) hold(d *Driver) {
 		if l.busy {
 			delay = busyDelay
 		}
-		l.shell.FlushAfter(delay)
+		l.env.FlushAfter(delay)
 	}
 }
 

@@ -142,7 +142,7 @@ func (a *Applier) follow(d *apply.Membership, same bool) {
 	toCome := lifeid.IsLater(self) && !slices.Contains(d.Removed, self) // this later life has yet to be added
 	a.removalApplied.Store(len(d.State.GetVoters()) > 0 && !isMember && !toCome)
 	a.learner.Store(slices.Contains(d.State.GetLearners(), g.Node.ID()))
-	g.Shell.FollowMembers(d, same)
+	g.Env.FollowMembers(d, same)
 	if isMember {
 		g.removal.Store(nil)
 	}
@@ -303,6 +303,6 @@ func (g *Group) absenceForPeers() error {
 func (g *Group) catchUp() {
 	if !g.CaughtUp.Swap(true) {
 		g.Log.Info("caught up", "applied", g.Applier.Applied())
-		g.Shell.CaughtUp()
+		g.Env.CaughtUp()
 	}
 }

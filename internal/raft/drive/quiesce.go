@@ -80,7 +80,7 @@ func (n *Node) wake(which func(*Group) bool, from uint64) {
 
 // Wake ends the quiescence of a group. from is the node that caused it; if that is the leader, it gets no wake frame.
 func (g *Group) Wake(from uint64) {
-	g.Shell.Post(Mail{Kind: MailQuiesce, Note: Note{From: from}})
+	g.Env.Post(Mail{Kind: MailQuiesce, Note: Note{From: from}})
 }
 
 // hearNotes posts the notes of a quiesce frame or a wake frame to their groups.
@@ -95,7 +95,7 @@ func hearNotes(from uint64, kind transport.Kind, payload []byte, group func(uint
 			return ErrFrame
 		}
 		if g := group(id); g != nil {
-			g.Shell.Post(Mail{Kind: MailQuiesce, Note: note})
+			g.Env.Post(Mail{Kind: MailQuiesce, Note: note})
 		}
 	}
 	return nil

@@ -100,6 +100,6 @@ func (a *Applier) sweep() {
 // never reached: its room is needed.
 func (a *Applier) sweepSoon() {
 	if a.parked.count.Load() > 0 && a.parked.due.CompareAndSwap(false, true) {
-		a.group.Shell.Apply(Task{sweep: true})
+		a.group.Env.Apply(Task{sweep: true})
 	}
 }

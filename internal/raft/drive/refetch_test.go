@@ -39,7 +39,7 @@ type openSnapshot struct {
 func (s openSnapshot) Meta() snap.Meta { return s.meta }
 func (openSnapshot) Close() error      { return nil }
 
-// server is a shell that records the snapshot message that its group sends.
+// server is an Environment that records the snapshot message that its group sends.
 type server struct {
 	*fake
 	message *pb.Message
@@ -59,13 +59,13 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 		t.Fatal(err)
 	}
 	other, peer := newFake(t, 1, 2, 3, 4, 5)
-	shell := &server{fake: other}
-	peer.Shell = shell
+	env := &server{fake: other}
+	peer.Env = env
 	peer.Begun.Store(true)
 	peer.Term.Store(7)
 	peer.Applier.applied.Store(10)
 	peer.Snapshots.newest.Store(&snap.Manifest{Meta: meta})
-	if err := peer.serveSnapshot(1, binary.LittleEndian.AppendUint64(nil, 8)); err != nil || shell.message == nil {
+	if err := peer.serveSnapshot(1, binary.LittleEndian.AppendUint64(nil, 8)); err != nil || env.message == nil {
 		t.Fatalf("no snapshot is sent: %v", err)
 	}
 
@@ -86,7 +86,7 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 		t.Fatalf("the group does not wait for a snapshot: %t, %v", done, err)
 	}
 	store.body = body.Bytes()
-	r.StoredSnapshot(2, shell.message, nil)
+	r.StoredSnapshot(2, env.message, nil)
 	if done, err := r.Step(); !done || err != nil {
 		t.Fatalf("the group does not begin: %v", err)
 	}

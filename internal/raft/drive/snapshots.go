@@ -129,15 +129,15 @@ func (a *Applier) maybeSnapshot(asked bool) {
 		return
 	}
 	a.snapshotting, a.commits.snapshot = true, a.Applied()
-	g.Shell.Beside(func() {
+	g.Env.Beside(func() {
 		if write != nil {
 			if err := g.writeFrozen(write, w); err != nil {
-				g.Shell.Apply(Task{taken: &takenSnapshot{err: errors.Join(err, w.Abort())}})
+				g.Env.Apply(Task{taken: &takenSnapshot{err: errors.Join(err, w.Abort())}})
 				return
 			}
 		}
 		m, err := w.Commit()
-		g.Shell.Apply(Task{taken: &takenSnapshot{m, time.Duration(g.Node.Clock.Now().Mono - begun), stood, err}})
+		g.Env.Apply(Task{taken: &takenSnapshot{m, time.Duration(g.Node.Clock.Now().Mono - begun), stood, err}})
 	})
 }
 
@@ -185,7 +185,7 @@ func (a *Applier) finishSnapshot(c *takenSnapshot) {
 	a.group.Log.Info("snapshot taken", "index", m.Index, "bytes", m.Size, "took", c.took,
 		"stood_still", c.stood)
 	a.group.standstill.took.Store(int64(c.took))
-	a.group.Shell.Emit(Event{Kind: SnapshotCut, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: c.took,
+	a.group.Env.Emit(Event{Kind: SnapshotCut, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: c.took,
 		Stood: c.stood})
 }
 
@@ -266,7 +266,7 @@ type snapshotWaiter struct {
 // WantSnapshot has the group take a snapshot now, unless the newest one is usable and contains all applied entries. end is
 // called once, with the index of the snapshot when that is on disk. A snapshot that a leader sends meanwhile also counts.
 func (g *Group) WantSnapshot(end func(index uint64, err error)) {
-	if !g.Shell.Apply(Task{waiter: end}) {
+	if !g.Env.Apply(Task{waiter: end}) {
 		end(0, g.StopError())
 	}
 }
@@ -297,7 +297,7 @@ func (a *Applier) failSnapshot(err error) {
 	a.snapshotFailures++
 	if !errors.Is(err, ErrClosed) {
 		a.group.Log.Error("snapshot not taken", "err", err)
-		a.group.Shell.Emit(Event{Kind: SnapshotFailed, Detail: "not taken: " + err.Error()})
+		a.group.Env.Emit(Event{Kind: SnapshotFailed, Detail: "not taken: " + err.Error()})
 	}
 	a.answerWaiters(fmt.Errorf("node: group %d: snapshot not taken: %w", a.group.ID, err))
 }
@@ -308,7 +308,7 @@ func (g *Group) GiveUpLog() {
 	if g.Begun.Load() {
 		g.Snapshots.unreadable.Store(true)
 		if g.State != nil {
-			g.Shell.Apply(Task{commit: true}) // a commit serves in place of a snapshot
+			g.Env.Apply(Task{commit: true}) // a commit serves in place of a snapshot
 			return
 		}
 		g.Snapshots.stale.Store(true)

@@ -28,13 +28,13 @@ func (d *Driver) Start() (asks bool, err error) {
 	}
 	alone, damage := d.alone(), d.Wal().Damage()
 	if damage != nil && n.Ending() != nil { // else the Startup reports it
-		d.Shell.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
+		d.Env.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
 	}
 	// A hole may be all that the log lacks.
 	if lostEnd && (damage == nil || d.committed.Load().Index > damage.Floor) {
 		err := fmt.Errorf("the log ends at index %d and lacks index %d, which the state on disk has: the log has lost its end",
 			d.Wal().LastIndex(), d.committed.Load().Index)
-		d.Shell.Emit(Event{Kind: DamageFound, Index: d.committed.Load().Index, Detail: err.Error()})
+		d.Env.Emit(Event{Kind: DamageFound, Index: d.committed.Load().Index, Detail: err.Error()})
 		if !alone || n.NamesOthers { // the other groups may lack something too
 			err = n.EndLife(d.ID, err)
 		}
@@ -68,7 +68,7 @@ func (d *Driver) startCore() error {
 		return errLifeOver
 	}
 	if covered := d.Wal().Covered(); covered != nil { // whose repair is done, but the disk may damage more
-		d.Shell.Emit(Event{Kind: DamageFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
+		d.Env.Emit(Event{Kind: DamageFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
 	}
 	begins := d.IsNew() && !d.beginsEmpty()
 	if err := d.bootstrap(); err != nil {
@@ -88,10 +88,10 @@ func (d *Driver) startCore() error {
 	d.compactable.Store(applied)
 	d.Log.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
 		"last", d.Wal().LastIndex())
-	d.Shell.Emit(Event{Kind: GroupStarted, Term: state.Term, Index: applied})
+	d.Env.Emit(Event{Kind: GroupStarted, Term: state.Term, Index: applied})
 	d.publishMembers(core)
-	d.Shell.Started(begins)
-	d.Shell.Post(Mail{Kind: MailStart, Core: core})
+	d.Env.Started(begins)
+	d.Env.Post(Mail{Kind: MailStart, Core: core})
 	d.markBegun()
 	return nil
 }
@@ -225,7 +225,7 @@ func (g *Group) recoverState() error {
 			return err
 		}
 		g.Log.Error("snapshot of no use, trying an older one", "index", m.Index, "err", err)
-		g.Shell.Emit(Event{Kind: DamageFound, Index: m.Index, Detail: err.Error()})
+		g.Env.Emit(Event{Kind: DamageFound, Index: m.Index, Detail: err.Error()})
 		failures = append(failures, err)
 		if err := g.discardState(); err != nil {
 			return err

@@ -49,7 +49,7 @@ func NewStartup(d *Driver) *Startup {
 // askAgainTicks is after how many ticks a peer that did not answer is asked again.
 const askAgainTicks = 10
 
-// Step does all that is possible without a further answer. The caller repeats it after each tick and after Shell.Answered, until it
+// Step does all that is possible without a further answer. The caller repeats it after each tick and after Environment.Answered, until it
 // reports that the group has started or returns an error.
 //
 // A full disk is no error: the group starts when there is room.

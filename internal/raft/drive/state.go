@@ -41,7 +41,7 @@ func (g *Group) openState() (lostEnd bool, err error) {
 	found, err := g.openGuarded()
 	if errors.Is(err, statemachine.ErrDamaged) {
 		g.Log.Error("the state on disk is damaged, another one takes its place", "err", err)
-		g.Shell.Emit(Event{Kind: DamageFound, Detail: err.Error()})
+		g.Env.Emit(Event{Kind: DamageFound, Detail: err.Error()})
 		g.Applier.commits.failure, err = err, g.State.Replace()
 	}
 	if err != nil {
@@ -86,7 +86,7 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	a.publish()
 	a.observeCatalog()
 	a.beginCommits(m.Index)
-	g.Shell.Beside(func() { // what it was restored from
+	g.Env.Beside(func() { // what it was restored from
 		if err := g.Snapshots.Store.RemoveBefore(m.Index + 1); err != nil {
 			g.Log.Warn("old snapshots not removed", "before", m.Index+1, "err", err)
 		}

@@ -73,7 +73,7 @@ func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 				"entry from the other members: %w", next, errUnreadable, err)
 		}
 		g.Log.Error("entry cannot be read: a snapshot takes its place", "index", next, "err", err)
-		g.Shell.Emit(Event{Kind: DamageFound, Index: next, Detail: err.Error()})
+		g.Env.Emit(Event{Kind: DamageFound, Index: next, Detail: err.Error()})
 		g.GiveUpLog()
 		return nil, raft.ErrCompacted
 	}

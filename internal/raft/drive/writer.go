@@ -133,13 +133,13 @@ func (g *Group) deliver(done *replica.Append) {
 	appends := uint8(min(len(done.Entries), 1))
 	if !g.Snapshots.Restoring() {
 		if len(own) > 0 || appends > 0 {
-			g.Shell.Post(Mail{Kind: MailAppended, Messages: own, Appends: appends})
+			g.Env.Post(Mail{Kind: MailAppended, Messages: own, Appends: appends})
 		}
 		return
 	}
 	// The response to a snapshot tells raft that the state machine holds it, so it follows the restore, and what comes
 	// later follows it.
-	g.Shell.Apply(Task{restore: done.Snapshot, acks: own, appends: appends})
+	g.Env.Apply(Task{restore: done.Snapshot, acks: own, appends: appends})
 }
 
 // answer sends responses to peers and returns those to the core. Raft puts these one after the other, so that they are

@@ -48,7 +48,7 @@ type group struct {
 	transfer     *transfer // that the operator asked for, nil = none is under way
 }
 
-var _ drive.Shell = (*group)(nil)
+var _ drive.Environment = (*group)(nil)
 
 func newGroup(p *process, id uint64) *group {
 	g := &group{p: p, w: p.w, id: id, handed: &logView{}, machine: newMachine(p.w.plan.subject),
@@ -56,7 +56,7 @@ func newGroup(p *process, id uint64) *group {
 	g.machine.slow = p.w.plan.config.standstill != 0
 	g.turns = g.applyAll
 	g.heard = p.h.promises[id].heard
-	shared := &drive.Group{ID: id, Node: p.node, Log: p.w.logger(p.h.id, id), Shell: g}
+	shared := &drive.Group{ID: id, Node: p.node, Log: p.w.logger(p.h.id, id), Env: g}
 	if p.h.isFirst() {
 		shared.First = p.w.voters()
 	}

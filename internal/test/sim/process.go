@@ -57,8 +57,8 @@ type process struct {
 }
 
 var (
-	_ drive.Process   = (*process)(nil)
-	_ drive.LoopShell = (*process)(nil)
+	_ drive.Process         = (*process)(nil)
+	_ drive.LoopEnvironment = (*process)(nil)
 )
 
 func newProcess(h *host) *process {

@@ -12,14 +12,14 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// groupShell is what package drive sees of a Group.
-type groupShell struct{ *Group }
+// groupEnvironment is what package drive sees of a Group.
+type groupEnvironment struct{ *Group }
 
-var _ drive.Shell = groupShell{}
+var _ drive.Environment = groupEnvironment{}
 
-func (s groupShell) Post(m drive.Mail) bool { return s.post(m) }
+func (s groupEnvironment) Post(m drive.Mail) bool { return s.post(m) }
 
-func (s groupShell) Expect(w replica.Waits) {
+func (s groupEnvironment) Expect(w replica.Waits) {
 	s.inbox.Lock()
 	due := s.inbox.Expect(w)
 	s.inbox.Unlock()
@@ -28,21 +28,21 @@ func (s groupShell) Expect(w replica.Waits) {
 	}
 }
 
-func (s groupShell) Turn() { s.turn() }
+func (s groupEnvironment) Turn() { s.turn() }
 
-func (s groupShell) Close() drive.Input {
+func (s groupEnvironment) Close() drive.Input {
 	s.inbox.Lock()
 	defer s.inbox.Unlock()
 	return s.inbox.Close()
 }
 
-func (s groupShell) Apply(t drive.Task) bool {
+func (s groupEnvironment) Apply(t drive.Task) bool {
 	s.timer.commit(s.drive.Commit.Load())
 	return s.tasks.put(t)
 }
 
 // Admit reserves room for a call, if there is room and no other call is waiting for it.
-func (s groupShell) Admit(c *drive.Call) error {
+func (s groupEnvironment) Admit(c *drive.Call) error {
 	a := s.admissionOf(c)
 	if a.enter(len(c.Payload)) {
 		return nil
@@ -50,18 +50,18 @@ func (s groupShell) Admit(c *drive.Call) error {
 	return &noRoomError{s.id, a.group.commands(), a.node.commands()}
 }
 
-func (s groupShell) Release(c *drive.Call) { s.admissionOf(c).leave(len(c.Payload)) }
+func (s groupEnvironment) Release(c *drive.Call) { s.admissionOf(c).leave(len(c.Payload)) }
 
-func (s groupShell) admissionOf(c *drive.Call) *admission {
+func (s groupEnvironment) admissionOf(c *drive.Call) *admission {
 	if c.Forwarded() {
 		return &s.forwarded
 	}
 	return &s.admission
 }
 
-func (s groupShell) FollowMembers(d *apply.Membership, same bool) { s.followMembers(d, same) }
+func (s groupEnvironment) FollowMembers(d *apply.Membership, same bool) { s.followMembers(d, same) }
 
-func (s groupShell) Started(first bool) {
+func (s groupEnvironment) Started(first bool) {
 	if first && !s.drive.Created {
 		s.drive.Startup.CompareAndSwap(nil, drive.NewStartup(s.drive)) // collects the answers for checkForeignCluster
 		s.founded.Store(new(time.Now()))
@@ -69,19 +69,19 @@ func (s groupShell) Started(first bool) {
 	s.tasks.begin()
 }
 
-func (s groupShell) Answered() { signal(s.startupWake) }
+func (s groupEnvironment) Answered() { signal(s.startupWake) }
 
-func (s groupShell) CaughtUp() {
+func (s groupEnvironment) CaughtUp() {
 	if s.id == apply.FirstGroup {
 		s.node.reconciler.kick()
 	}
 }
 
-func (s groupShell) Query(read func()) { s.queries.do(read) }
+func (s groupEnvironment) Query(read func()) { s.queries.do(read) }
 
-func (s groupShell) Stopped() { s.admission.end() }
+func (s groupEnvironment) Stopped() { s.admission.end() }
 
-func (s groupShell) Emit(e drive.Event) { s.emit(eventOf(e)) }
+func (s groupEnvironment) Emit(e drive.Event) { s.emit(eventOf(e)) }
 
 // process is what package drive sees of a Node.
 type process struct{ *Node }
