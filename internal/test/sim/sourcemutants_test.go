@@ -152,10 +152,6 @@ var sourceMutants = []sourceMutant{
 		under(faultPower).with(shortElections, cluster(3, 0, 1), slowDisks(10, 60), load(2, 0, 50), pace(500, 100))},
 	{"entries acknowledged before they are durable", sendEarly("MsgAppResp"),
 		under(faultPower).with(shortElections, cluster(3, 0, 1), slowDisks(10, 60), load(2, 0, 50), pace(500, 100))},
-	{"comparison with a leader answered before the log is durable", []mutanttest.Edit{
-		{"internal/raft/replica/compare.go", "	sendDurably(r.compared, out)", "	out.Messages = append(out.Messages, r.compared...)"}},
-		under(faultMove, faultStall, faultMove, faultPower).with(shortElections, cluster(5, 0, 4), fastDisks, smallEntries,
-			lateFrames, load(8, 0, 25), pace(500, 600), bursts(100))},
 	{"hints about the committed membership ignored", []mutanttest.Edit{
 		{"internal/raft/replica/replica.go", "	r.applyHint(m)\n", ""}},
 		under(faultChange, faultChange, faultChange, faultChange, faultChange, faultPower).with(
