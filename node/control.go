@@ -40,7 +40,7 @@ const (
 	askMoved    = "moved"    // a notice: the members' addresses as of Version
 	askKnows    = "knows"    // a notice: which commands the program of the sender knows; its group is 0
 	askSum      = "sum"      // a notice: what the sender's state machine has answered in a block up to Version
-	askCut      = "cut"      // a notice: who writes a snapshot, and who may; see drive.CutNote
+	askPermit   = "cut"      // a notice: who writes a snapshot, and who may; see drive.PermitNote
 )
 
 type controlRequest struct {
@@ -55,7 +55,7 @@ type controlRequest struct {
 
 	Commands map[string]string `json:"commands,omitempty"` // see Options.Commands
 	Sum      uint64            `json:"sum,omitempty"`      // see checksum.go
-	Cut      *drive.CutNote    `json:"cut,omitempty"`
+	Permit   *drive.PermitNote `json:"cut,omitempty"`
 }
 
 // memberStep is one part of a change of the configuration: what an id becomes.
@@ -215,8 +215,8 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 		if g != nil && r.Ask == askSum {
 			g.compare(from, r.Version, r.Sum)
 		}
-		if g != nil && r.Ask == askCut && r.Cut != nil {
-			g.drive.HearCut(from, *r.Cut)
+		if g != nil && r.Ask == askPermit && r.Permit != nil {
+			g.drive.HearPermitNote(from, *r.Permit)
 		}
 		if g != nil && r.Ask == askRemoved && r.Now != nil {
 			g.hearMembers(from, r.Now)

@@ -4,14 +4,14 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// TellCut sends a peer a notice about a standstill: a snapshot during which a member applies nothing. Notices may be lost, and
+// SendPermitNote sends a peer a notice about a standstill: a snapshot during which a member applies nothing. Notices may be lost, and
 // earlier releases ignore them.
-func (s groupEnvironment) TellCut(to uint64, note drive.CutNote) {
-	if err := s.node.control.notify(to, s.id, controlRequest{Ask: askCut, Cut: &note}); err != nil {
+func (s groupEnvironment) SendPermitNote(to uint64, note drive.PermitNote) {
+	if err := s.node.control.notify(to, s.id, controlRequest{Ask: askPermit, Permit: &note}); err != nil {
 		s.log.Debug("notice of a snapshot not sent", "to", to, "err", err)
 	}
 }
 
-// StandsStill reports whether the state machine of this node is writing a snapshot and applies nothing. The node answers no
+// StandstillFor reports whether the state machine of this node is writing a snapshot and applies nothing. The node answers no
 // reads from its own state meanwhile, so reads at [AtLeast], and at [Stale] for any age, are quicker on another node.
-func (g *Group) StandsStill() bool { return g.drive.StandsStill() != 0 }
+func (g *Group) StandsStill() bool { return g.drive.StandstillFor() != 0 }

@@ -6,18 +6,18 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// What the members tell each other, in CutNote.Kind.
+// What the members tell each other, in PermitNote.Kind.
 const (
-	cutAsks    = "ask"    // the sender wants a permit; a member that does not lead tells what it knows
-	cutHolds   = "hold"   // the sender uses its permit, or goes on without one
-	cutEnds    = "end"    // the sender has written its snapshot and caught up, or does not need to
-	cutPermits = "permit" // the leader answers that the receiver has a permit
-	cutWaits   = "wait"   // any other answer
-	cutFirst   = "first"  // the receiver is to write one before the leader, which does not know how long that takes
+	permitRequest = "ask"    // the sender wants a permit; a member that does not lead tells what it knows
+	permitRenew   = "hold"   // the sender uses its permit, or goes on without one
+	permitRelease = "end"    // the sender has written its snapshot and caught up, or does not need to
+	permitGrant   = "permit" // the leader answers that the receiver has a permit
+	permitWait    = "wait"   // any other answer
+	permitGoFirst = "first"  // the receiver is to write one before the leader, which does not know how long that takes
 )
 
-// CutNote is a notice about the snapshots during which a member applies nothing. It may be lost.
-type CutNote struct {
+// PermitNote is a notice about the snapshots during which a member applies nothing. It may be lost.
+type PermitNote struct {
 	Kind  string `json:"kind"`
 	Term  uint64 `json:"term"`
 	Asked int64  `json:"asked,omitempty"` // when the question was sent, by the clock of its sender; the answer repeats it
@@ -25,60 +25,60 @@ type CutNote struct {
 	Lasts int64  `json:"lasts,omitempty"` // how long such a standstill takes, in ns, as far as the sender knows
 }
 
-// HearCut takes a notice of another member.
-func (d *Driver) HearCut(from uint64, n CutNote) {
-	d.Do(func(*replica.Replica) { d.takeCutNote(from, n) })
+// HearPermitNote takes a notice of another member.
+func (d *Driver) HearPermitNote(from uint64, n PermitNote) {
+	d.Do(func(*replica.Replica) { d.handlePermitNote(from, n) })
 }
 
-func (d *Driver) takeCutNote(from uint64, n CutNote) {
+func (d *Driver) handlePermitNote(from uint64, n PermitNote) {
 	if d.core == nil || d.Failure() != nil {
 		return
 	}
-	c, s := &d.cutting, &d.standstill
+	c, s := &d.permit, &d.standstill
 	now, timeout, status := d.Node.Peers.Ticks(), int64(d.Node.ElectionTicks), d.core.Status()
 	p := d.permits()
-	if c.others == nil {
-		c.others = map[uint64]uint64{}
+	if c.newestOf == nil {
+		c.newestOf = map[uint64]uint64{}
 	}
-	c.others[from] = n.Since
-	if n.Lasts != 0 && !s.measured.Load() && s.lasts.Swap(n.Lasts) == 0 && s.phase.Load() == cutWanted {
+	c.newestOf[from] = n.Since
+	if n.Lasts != 0 && !s.measured.Load() && s.duration.Swap(n.Lasts) == 0 && s.phase.Load() == phaseDue {
 		d.Env.Apply(Task{snapshot: true}) // it may need no permit
 	}
 	switch n.Kind {
-	case cutAsks:
-		answer := cutWaits
+	case permitRequest:
+		answer := permitWait
 		// A member that does not know this leader cannot use a permit, and must not keep the others waiting.
-		if d.Leads() && n.Term == status.Term && !d.standsStill() && p.request(from, n.Since, now, timeout, d.spare()) {
-			answer = cutPermits
+		if d.Leads() && n.Term == status.Term && !d.inStandstill() && p.request(from, n.Since, now, timeout, d.permitsMax()) {
+			answer = permitGrant
 		}
-		d.tellCut(from, answer, n.Asked)
-	case cutHolds:
+		d.sendPermitNote(from, answer, n.Asked)
+	case permitRenew:
 		if d.Leads() {
 			p.extend(from, now, timeout)
-			d.tellCut(from, cutWaits, n.Asked)
+			d.sendPermitNote(from, permitWait, n.Asked)
 		}
-	case cutEnds:
+	case permitRelease:
 		p.end(from)
-	case cutFirst:
+	case permitGoFirst:
 		d.WantSnapshot(func(uint64, error) {})
-	case cutPermits, cutWaits:
+	case permitGrant, permitWait:
 		if from != status.Leader || n.Term != status.Term {
 			return
 		}
-		c.answered = now
+		c.answeredAt = now
 		d.readsGoTo.Store(from)
 		// The leader counts the permit from a later moment on than this node, and for twice as long.
 		fresh := d.Node.Clock.Now().Elapsed-n.Asked < int64(d.Node.ElectionTimeout()/2)
-		if n.Kind == cutPermits && fresh && s.phase.CompareAndSwap(cutWanted, cutDraining) {
-			c.held = max(1, now)
-			d.tellHold()
+		if n.Kind == permitGrant && fresh && s.phase.CompareAndSwap(phaseDue, phaseDraining) {
+			c.grantedAt = max(1, now)
+			d.renewPermit()
 		}
 	}
 }
 
-// spare returns how many members may apply nothing at a time: as many as a majority can do without, less those that are
+// permitsMax returns how many members may apply nothing at a time: as many as a majority can do without, less those that are
 // silent, but always one, because the others answer meanwhile.
-func (d *Driver) spare() int {
+func (d *Driver) permitsMax() int {
 	least := len(AllIDs(d.core.Members()))
 	for _, voters := range [][]uint64{d.core.Members().GetVoters(), d.core.Members().GetVotersOutgoing()} {
 		if len(voters) == 0 {
@@ -96,33 +96,33 @@ func (d *Driver) spare() int {
 }
 
 // permits returns the permits of the present leadership.
-func (d *Driver) permits() *permits {
-	p, timeout := d.cutting.permits.of(d.LeaderSince.Load()), int64(d.Node.ElectionTicks)
-	p.stuck = stuckTimeouts * timeout
-	if lasts := d.standstill.lasts.Load(); lasts != 0 {
-		p.stuck = max(hungTimeouts*timeout, stuckFactor*lasts/int64(d.Node.Tick))
+func (d *Driver) permits() *permitTable {
+	p, timeout := d.permit.table.of(d.LeaderSince.Load()), int64(d.Node.ElectionTicks)
+	p.stuckAfter = stuckTimeouts * timeout
+	if lasts := d.standstill.duration.Load(); lasts != 0 {
+		p.stuckAfter = max(hungTimeouts*timeout, stuckFactor*lasts/int64(d.Node.Tick))
 	}
 	return p
 }
 
-func (d *Driver) tellCut(to uint64, kind string, asked int64) {
+func (d *Driver) sendPermitNote(to uint64, kind string, asked int64) {
 	s := &d.standstill
-	d.Env.TellCut(to, CutNote{Kind: kind, Term: d.core.Status().Term, Asked: asked, Since: s.newest.Load(),
-		Lasts: s.lasts.Load()})
+	d.Env.SendPermitNote(to, PermitNote{Kind: kind, Term: d.core.Status().Term, Asked: asked, Since: s.newest.Load(),
+		Lasts: s.duration.Load()})
 }
 
-func (d *Driver) tellOthers(kind string) {
+func (d *Driver) broadcastPermitNote(kind string) {
 	for _, id := range AllIDs(d.core.Members()) {
 		if id != d.Node.ID() {
-			d.tellCut(id, kind, d.Node.Clock.Now().Elapsed)
+			d.sendPermitNote(id, kind, d.Node.Clock.Now().Elapsed)
 		}
 	}
 }
 
-// tellHold extends the permit of this node.
-func (d *Driver) tellHold() {
-	d.cutting.told = true
+// renewPermit extends the permit of this node.
+func (d *Driver) renewPermit() {
+	d.permit.announced = true
 	if leader := d.Leader.Load(); leader != raft.None && leader != d.Node.ID() {
-		d.tellCut(leader, cutHolds, d.Node.Clock.Now().Elapsed)
+		d.sendPermitNote(leader, permitRenew, d.Node.Clock.Now().Elapsed)
 	}
 }

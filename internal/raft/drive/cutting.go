@@ -35,148 +35,148 @@ const (
 // catchUpTimeouts is for how many election timeouts a member keeps its permit to catch up: its disk may hang.
 const catchUpTimeouts = 10
 
-// cutting is what the event loop of a group knows of the next snapshot during which this node applies nothing, and of those of
+// permitState is what the event loop of a group knows of the next snapshot during which this node applies nothing, and of those of
 // the other members. Times are ticks.
-type cutting struct {
-	wanted   int64             // since when it is; 0 = it is not
-	held     int64             // since when there is a permit for it; 0 = there is none
-	answered int64             // when it was last known that another member comes first
-	handed   int64             // when the leadership was to be handed over last
-	told     bool              // others know of it, and must hear of its end
-	reported bool              // that it is put off
-	asked    bool              // another member, to write one first
-	upTo     uint64            // what has to be applied for the standstill to be over; 0 = not known yet
-	written  int64             // since when upTo is known
-	others   map[uint64]uint64 // by member that has told: its last one
-	permits  permits
+type permitState struct {
+	dueAt         int64             // since when it is; 0 = it is not
+	grantedAt     int64             // since when there is a permit for it; 0 = there is none
+	answeredAt    int64             // when it was last known that another member comes first
+	transferredAt int64             // when the leadership was to be handed over last
+	announced     bool              // others know of it, and must hear of its end
+	delayReported bool              // that it is put off
+	sentGoFirst   bool              // another member, to write one first
+	catchUpTo     uint64            // what has to be applied for the standstill to be over; 0 = not known yet
+	writtenAt     int64             // since when catchUpTo is known
+	newestOf      map[uint64]uint64 // by member that has told: its last one
+	table         permitTable
 }
 
-// tickCut runs in each tick of the group.
-func (d *Driver) tickCut() {
-	c, s, now := &d.cutting, &d.standstill, d.Node.Peers.Ticks()
+// tickStandstill runs in each tick of the group.
+func (d *Driver) tickStandstill() {
+	c, s, now := &d.permit, &d.standstill, d.Node.Peers.Ticks()
 	switch s.phase.Load() {
-	case cutNone:
-		d.endCut()
-	case cutWanted, cutDraining:
-		if d.canLeadOn() {
+	case phaseIdle:
+		d.releasePermit()
+	case phaseDue, phaseDraining:
+		if d.canKeepLeading() {
 			d.dropPermit()
-			c.wanted = 0
+			c.dueAt = 0
 			return
 		}
-		if c.wanted == 0 {
-			c.wanted, c.answered = max(1, now), 0
+		if c.dueAt == 0 {
+			c.dueAt, c.answeredAt = max(1, now), 0
 		}
 		d.seekPermit(now)
-	case cutPermitted, cutWriting:
-		d.tellHold()
+	case phaseStarting, phaseWriting:
+		d.renewPermit()
 		d.passWaiting()
 		switch {
-		case s.phase.Load() == cutPermitted:
+		case s.phase.Load() == phaseStarting:
 			if d.State != nil {
 				d.requestSnapshot() // again: a full disk may have kept the stage from the commit before it
 			}
-		case d.Leads() && d.StandsStill() != 0: // 0 = it is over sooner than another member leads
-			d.makeWay(now)
+		case d.Leads() && d.StandstillFor() != 0: // 0 = it is over sooner than another member leads
+			d.transferForSnapshot(now)
 		}
-	case cutCatchingUp:
-		if c.upTo == 0 {
-			c.upTo, c.written = d.Commit.Load(), now
+	case phaseCatchingUp:
+		if c.catchUpTo == 0 {
+			c.catchUpTo, c.writtenAt = d.Commit.Load(), now
 		}
-		if d.Applier.Applied() < c.upTo && now-c.written < catchUpTimeouts*int64(d.Node.ElectionTicks) {
-			d.tellHold()
+		if d.Applier.Applied() < c.catchUpTo && now-c.writtenAt < catchUpTimeouts*int64(d.Node.ElectionTicks) {
+			d.renewPermit()
 			return
 		}
-		s.phase.Store(cutNone)
-		d.endCut()
+		s.phase.Store(phaseIdle)
+		d.releasePermit()
 		d.Env.Apply(Task{}) // the next one may be due already
 	}
 }
 
-// endCut tells the others that this node applies entries again.
-func (d *Driver) endCut() {
-	c := &d.cutting
-	if c.wanted == 0 && !c.told {
+// releasePermit tells the others that this node applies entries again.
+func (d *Driver) releasePermit() {
+	c := &d.permit
+	if c.dueAt == 0 && !c.announced {
 		return
 	}
-	if c.told {
-		d.tellOthers(cutEnds)
+	if c.announced {
+		d.broadcastPermitNote(permitRelease)
 	}
-	*c = cutting{others: c.others, permits: c.permits}
+	*c = permitState{newestOf: c.newestOf, table: c.table}
 }
 
 // seekPermit has a snapshot that is due cut when its time has come.
 func (d *Driver) seekPermit(now int64) {
-	c := &d.cutting
+	c := &d.permit
 	leader := d.Leader.Load()
 	switch {
 	case d.NodeRemoved() || leader == d.Node.ID() && d.isOnlyVoter(): // no other member could go on meanwhile
-		d.standstill.forced.Store(true)
-		d.beginCut()
+		d.standstill.unpermitted.Store(true)
+		d.startStandstill()
 	case d.isOverdue(now):
 		d.Log.Warn("a snapshot cannot be put off any longer: nothing is applied here while it is written",
-			"for", time.Duration(now-c.wanted)*d.Node.Tick)
-		d.standstill.forced.Store(true)
-		d.beginCut()
+			"for", time.Duration(now-c.dueAt)*d.Node.Tick)
+		d.standstill.unpermitted.Store(true)
+		d.startStandstill()
 	case leader == d.Node.ID():
 		d.dropPermit()
-		d.makeWay(now)
-	case c.held != 0 && now-c.answered >= int64(d.Node.ElectionTicks)/2:
+		d.transferForSnapshot(now)
+	case c.grantedAt != 0 && now-c.answeredAt >= int64(d.Node.ElectionTicks)/2:
 		d.dropPermit() // the leader may have given it to another member
-		d.tellOthers(cutEnds)
-	case c.held != 0:
-		d.tellHold()
+		d.broadcastPermitNote(permitRelease)
+	case c.grantedAt != 0:
+		d.renewPermit()
 		d.passWaiting()
 		// What it has to answer itself would wait for the snapshot.
-		if !d.core.HasUnanswered() && d.Applier.parked.count.Load() == 0 || now-c.held >= int64(d.Node.ElectionTicks) {
-			d.beginCut()
+		if !d.core.HasUnanswered() && d.Applier.parked.count.Load() == 0 || now-c.grantedAt >= int64(d.Node.ElectionTicks) {
+			d.startStandstill()
 		}
 	case leader != raft.None:
-		d.tellCut(leader, cutAsks, d.Node.Clock.Now().Elapsed)
+		d.sendPermitNote(leader, permitRequest, d.Node.Clock.Now().Elapsed)
 	}
-	if !c.reported && now-c.wanted >= int64(d.Node.ElectionTicks) && d.standstill.phase.Load() == cutWanted {
-		c.reported = true
+	if !c.delayReported && now-c.dueAt >= int64(d.Node.ElectionTicks) && d.standstill.phase.Load() == phaseDue {
+		c.delayReported = true
 		d.Env.Emit(Event{Kind: SnapshotPutOff, Index: d.Applier.Applied(), Detail: d.whyPutOff(now)})
 	}
 }
 
 // dropPermit has the group seek another permit.
 func (d *Driver) dropPermit() {
-	d.cutting.held = 0
-	d.standstill.phase.CompareAndSwap(cutDraining, cutWanted)
+	d.permit.grantedAt = 0
+	d.standstill.phase.CompareAndSwap(phaseDraining, phaseDue)
 }
 
-// beginCut has the apply stage write the snapshot.
-func (d *Driver) beginCut() {
+// startStandstill has the apply stage write the snapshot.
+func (d *Driver) startStandstill() {
 	s := &d.standstill
-	if s.phase.CompareAndSwap(cutDraining, cutPermitted) || s.phase.CompareAndSwap(cutWanted, cutPermitted) {
+	if s.phase.CompareAndSwap(phaseDraining, phaseStarting) || s.phase.CompareAndSwap(phaseDue, phaseStarting) {
 		d.Env.Apply(Task{snapshot: true})
 	}
 }
 
 // isOverdue reports whether a snapshot is cut without a permit.
 func (d *Driver) isOverdue(now int64) bool {
-	c, s, timeout := &d.cutting, &d.standstill, int64(d.Node.ElectionTicks)
+	c, s, timeout := &d.permit, &d.standstill, int64(d.Node.ElectionTicks)
 	switch {
-	case c.held != 0 && !d.Leads():
+	case c.grantedAt != 0 && !d.Leads():
 		return false
-	case c.answered != 0 && now-c.answered < timeout:
+	case c.answeredAt != 0 && now-c.answeredAt < timeout:
 		return s.budgets.Load() >= budgetsInTurn
 	}
 	// A peer without a log, or an operator, cannot wait until more was applied: that may take for ever.
-	waited := now - c.wanted
-	return s.budgets.Load() >= budgetsAlone && waited >= timeout || s.called.Load() && waited >= 2*timeout
+	waited := now - c.dueAt
+	return s.budgets.Load() >= budgetsAlone && waited >= timeout || s.requested.Load() && waited >= 2*timeout
 }
 
-// canLeadOn reports whether this node leads, and its snapshot is due and not urgent.
-func (d *Driver) canLeadOn() bool {
+// canKeepLeading reports whether this node leads, and its snapshot is due and not urgent.
+func (d *Driver) canKeepLeading() bool {
 	s := &d.standstill
-	return d.Leads() && !s.called.Load() && s.budgets.Load() < budgetsLeading && !d.isOnlyVoter()
+	return d.Leads() && !s.requested.Load() && s.budgets.Load() < budgetsLeading && !d.isOnlyVoter()
 }
 
 func (d *Driver) isOnlyVoter() bool { return len(OtherVoters(d.core.Members(), d.Node.ID())) == 0 }
 
 func (d *Driver) whyPutOff(now int64) string {
-	switch answered := d.cutting.answered; {
+	switch answered := d.permit.answeredAt; {
 	case answered != 0 && now-answered < int64(d.Node.ElectionTicks):
 		return "other members write theirs first"
 	case d.Leads():
@@ -185,23 +185,23 @@ func (d *Driver) whyPutOff(now int64) string {
 	return "no leader answers"
 }
 
-// standsStill reports whether the state machine of this node writes a snapshot, or will do so in a moment.
-func (d *Driver) standsStill() bool {
-	return d.standstill.phase.Load() >= cutDraining
+// inStandstill reports whether the state machine of this node writes a snapshot, or will do so in a moment.
+func (d *Driver) inStandstill() bool {
+	return d.standstill.phase.Load() >= phaseDraining
 }
 
 // skipsElection reports whether this node leaves an election to the others because its state machine writes a snapshot. It does
 // so for an election timeout after it has lost its leader.
 func (d *Driver) skipsElection() bool {
-	return d.standsStill() && !d.Leads() && (d.Leader.Load() != raft.None ||
+	return d.inStandstill() && !d.Leads() && (d.Leader.Load() != raft.None ||
 		d.Node.Peers.Ticks()-d.LeaderSince.Load() < int64(d.Node.ElectionTicks))
 }
 
-// hasCut reports whether the group has something to do for a snapshot, and must not quiesce.
-func (d *Driver) hasCut() bool {
-	c, timeout := &d.cutting, int64(d.Node.ElectionTicks)
-	waits := c.wanted != 0 && d.Node.Peers.Ticks()-max(c.wanted, c.answered) < 2*timeout+2
-	isNew := c.wanted == 0 && d.standstill.phase.Load() == cutWanted && !d.canLeadOn() // the next tick deals with it
-	removes := d.State != nil && d.Snapshots.newest.Load() != nil                      // the one that was written for a peer
-	return d.standsStill() || waits || isNew || removes
+// hasStandstillWork reports whether the group has something to do for a snapshot, and must not quiesce.
+func (d *Driver) hasStandstillWork() bool {
+	c, timeout := &d.permit, int64(d.Node.ElectionTicks)
+	waits := c.dueAt != 0 && d.Node.Peers.Ticks()-max(c.dueAt, c.answeredAt) < 2*timeout+2
+	isNew := c.dueAt == 0 && d.standstill.phase.Load() == phaseDue && !d.canKeepLeading() // the next tick deals with it
+	removes := d.State != nil && d.Snapshots.newest.Load() != nil                         // the one that was written for a peer
+	return d.inStandstill() || waits || isNew || removes
 }

@@ -38,7 +38,7 @@ type Driver struct {
 	backoffs  transferBackoffs
 	transfers []transferWait // of the leadership
 	pins      pins           // snapshots that peers are being brought up to
-	cutting   cutting
+	permit    permitState
 }
 
 // NewDriver makes the driver of a group that belongs to an event loop.
@@ -174,7 +174,7 @@ func (d *Driver) tick(diskHung bool) {
 	if d.Node.Peers.Ticks()%int64(d.Node.ElectionTicks) == 0 {
 		d.Applier.sweepSoon() // nobody tells that a node has given up the reads that it has forwarded
 	}
-	d.tickCut()
+	d.tickStandstill()
 	d.tickPins()
 	d.tendState()
 	if calls := d.retries; len(calls) > 0 {

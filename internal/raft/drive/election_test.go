@@ -57,7 +57,7 @@ func TestElectionHasTheTimeOfSlowDisks(t *testing.T) {
 		"the only voter is slow": {[3]time.Duration{0, 30, down}, 119, 130},
 		"no voter is there":      {[3]time.Duration{30, down, down}, 10, 20},
 	} {
-		c := newCutter(t)
+		c := newTestMember(t)
 		c.follow()
 		c.hear(2, &pb.Message{Type: pb.MsgTimeoutNow.Enum(), Term: new(c.Term.Load())})
 		if c.core.Status().Role != raft.StateCandidate {
@@ -82,7 +82,7 @@ func TestElectionHasTheTimeOfSlowDisks(t *testing.T) {
 
 // Slow disks do not put off the first election after a leader falls silent, however young its term is.
 func TestSlowDisksDoNotDelayTheNextElection(t *testing.T) {
-	c := newCutter(t)
+	c := newTestMember(t)
 	c.follow()
 	slow := int64(30 * c.Node.Tick)
 	c.Node.Disk.slowest.Store(slow)

@@ -47,7 +47,7 @@ type fake struct {
 
 type told struct {
 	to uint64
-	CutNote
+	PermitNote
 }
 
 var (
@@ -116,7 +116,7 @@ func (f *fake) Apply(t Task) bool                             { f.tasks = append
 func (f *fake) SendSnapshot(uint64, *pb.Message, func(error)) {}
 func (f *fake) Admit(*Call) error                             { return nil }
 func (f *fake) Release(*Call)                                 {}
-func (f *fake) TellCut(to uint64, n CutNote)                  { f.notes = append(f.notes, told{to, n}) }
+func (f *fake) SendPermitNote(to uint64, n PermitNote)        { f.notes = append(f.notes, told{to, n}) }
 func (f *fake) FollowMembers(*apply.Membership, bool)         {}
 func (f *fake) Started(bool)                                  {}
 func (f *fake) Answered()                                     {}

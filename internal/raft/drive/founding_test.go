@@ -225,7 +225,7 @@ func votesFor(t *testing.T, candidate uint64, first []uint64, told map[uint64]Pe
 	a.wait(100)
 	f.Post(Mail{Kind: MailMessages, From: candidate, Messages: []*pb.Message{{Type: pb.MsgVote.Enum(), From: &candidate,
 		To: new(uint64(1)), Term: new(uint64(2)), Index: new(uint64(1)), LogTerm: new(uint64(1))}}})
-	c := &cutter{fake: f, Driver: d}
+	c := &testMember{fake: f, Driver: d}
 	c.work()
 	c.persist()
 	return slices.Contains(member.votes, candidate)

@@ -90,8 +90,8 @@ type Environment interface {
 	// Admit reserves room for a call. It fails if there is none or other calls wait for room. Release frees the room.
 	Admit(*Call) error
 	Release(*Call)
-	// TellCut sends a notice to another member, whose Driver.HearCut takes it. Earlier releases ignore it.
-	TellCut(to uint64, note CutNote)
+	// SendPermitNote sends a note to Driver.HearPermitNote of another member. The first release ignores it.
+	SendPermitNote(to uint64, note PermitNote)
 	// FollowMembers is called when the apply stage has a new membership. same is true if only the incarnations of
 	// members have changed.
 	FollowMembers(d *apply.Membership, same bool)

@@ -88,7 +88,7 @@ func (d *Driver) handOverToBetterDisk() (to uint64) {
 // may hang too.
 func (d *Driver) declines(m *pb.Message) bool {
 	return m.GetType() == pb.MsgTimeoutNow &&
-		(d.standsStill() || d.Applier.busyFor() > int64(busyTimeouts*d.Node.ElectionTicks/2))
+		(d.inStandstill() || d.Applier.busyFor() > int64(busyTimeouts*d.Node.ElectionTicks/2))
 }
 
 // transferWait is a caller that waits for the end of a leadership transfer.

@@ -76,7 +76,7 @@ func TestLeaderHandsOverToBetterDisksOnly(t *testing.T) {
 		"one other is well":            {[3]int{hung, hung, fast}, 3, 50},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCutter(t)
+			c := newTestMember(t)
 			c.lead()
 			status := c.core.Status()
 			c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})

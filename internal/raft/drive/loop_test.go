@@ -27,7 +27,7 @@ func TestLoopHoldsMessagesLongerWhileManyGroupsWrite(t *testing.T) {
 // TestCommandsOfAFollowerWithoutRoom has the log writer take nothing, because the disk hangs or is full. The leader gets the
 // commands of this member all the same.
 func TestCommandsOfAFollowerWithoutRoom(t *testing.T) {
-	c := newCutter(t)
+	c := newTestMember(t)
 	c.follow()
 	c.loop.unread.Store(c.loop.quota)
 	c.sent = nil
@@ -39,7 +39,7 @@ func TestCommandsOfAFollowerWithoutRoom(t *testing.T) {
 }
 
 // commandForNewLeader has node 3 lead the next term, and returns a command that this member passes on to it.
-func (c *cutter) commandForNewLeader() *ended {
+func (c *testMember) commandForNewLeader() *ended {
 	c.Post(Mail{Kind: MailMessages, From: 3, Messages: []*pb.Message{{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(3)),
 		To: new(uint64(1)), Term: new(uint64(6)), Commit: new(uint64(1))}}})
 	c.work()
@@ -51,7 +51,7 @@ func (c *cutter) commandForNewLeader() *ended {
 
 // TestNewLeaderOfAFollowerWithoutRoom has the leader change while the disk hangs. The new one has as much time to reply as any other.
 func TestNewLeaderOfAFollowerWithoutRoom(t *testing.T) {
-	c := newCutter(t)
+	c := newTestMember(t)
 	c.follow()
 	c.loop.unread.Store(c.loop.quota)
 	c.Node.Peers.now.Add(c.Node.patience())
@@ -65,7 +65,7 @@ func TestNewLeaderOfAFollowerWithoutRoom(t *testing.T) {
 // TestNewLeaderOfAFollowerWithoutRoomLags has the leader that was elected while the disk hangs miss a few beats. The command is
 // with the one that leads, so it does not end sooner than it would if this member could publish the leader.
 func TestNewLeaderOfAFollowerWithoutRoomLags(t *testing.T) {
-	c := newCutter(t)
+	c := newTestMember(t)
 	c.follow()
 	c.loop.unread.Store(c.loop.quota)
 	c.Node.Peers.now.Add(1)

@@ -21,7 +21,7 @@ import (
 // that stay. What another node has sent here goes no further.
 func (d *Driver) passReads(reads []replica.Read) (rest []replica.Read) {
 	leader := d.Leader.Load()
-	if !d.standsStill() || leader == raft.None || leader == d.Node.ID() || d.readsGoTo.Load() != leader {
+	if !d.inStandstill() || leader == raft.None || leader == d.Node.ID() || d.readsGoTo.Load() != leader {
 		return reads
 	}
 	var calls []*Call

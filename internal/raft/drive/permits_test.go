@@ -5,8 +5,8 @@ import "testing"
 // TestPermits has members of a leadership that has begun at tick 100 ask for permits; the election timeout is 10 ticks.
 func TestPermits(t *testing.T) {
 	const timeout = 10
-	begin := func() *permits { return (&permits{}).of(100) }
-	ask := func(t *testing.T, p *permits, from, since uint64, now int64, spare int, want bool) {
+	begin := func() *permitTable { return (&permitTable{}).of(100) }
+	ask := func(t *testing.T, p *permitTable, from, since uint64, now int64, spare int, want bool) {
 		t.Helper()
 		if got := p.request(from, since, now, timeout, spare); got != want {
 			t.Errorf("member %d, whose last snapshot reaches %d, asks at %d with %d to spare: permitted %v, want %v", from,
@@ -77,7 +77,7 @@ func TestPermits(t *testing.T) {
 	})
 	t.Run("a state machine that hangs is not waited for", func(t *testing.T) {
 		p := begin()
-		p.stuck = 50
+		p.stuckAfter = 50
 		ask(t, p, 2, 0, 110, 1, true)
 		for now := int64(111); now < 170; now++ {
 			p.extend(2, now, timeout)

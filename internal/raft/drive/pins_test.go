@@ -141,7 +141,7 @@ func (s *sender) SendSnapshot(_ uint64, _ *pb.Message, ended func(error)) {
 }
 
 // hear delivers a raft message from a peer.
-func (c *cutter) hear(from uint64, m *pb.Message) {
+func (c *testMember) hear(from uint64, m *pb.Message) {
 	m.From, m.To = &from, new(uint64(1))
 	c.Post(Mail{Kind: MailMessages, From: from, Messages: []*pb.Message{m}})
 	c.work()
@@ -149,7 +149,7 @@ func (c *cutter) hear(from uint64, m *pb.Message) {
 }
 
 // leadWithout makes this node the leader while node 3 has an empty log and needs a snapshot.
-func (c *cutter) leadWithout() {
+func (c *testMember) leadWithout() {
 	c.lead()
 	status := c.core.Status()
 	c.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Group: 1, Index: c.Applier.Applied(), Term: status.Term,
@@ -160,7 +160,7 @@ func (c *cutter) leadWithout() {
 
 // TestTransfersThatFailArePaced has a peer refuse each snapshot at once, as one with a full disk does.
 func TestTransfersThatFailArePaced(t *testing.T) {
-	c := newCutter(t)
+	c := newTestMember(t)
 	s := &sender{fake: c.fake}
 	c.Group.Env = s
 	c.leadWithout()
@@ -182,7 +182,7 @@ func TestTransfersThatFailArePaced(t *testing.T) {
 // TestEndOfAnEarlierTransferDoesNotCount has a node lead again while a snapshot transfer of its earlier term still runs. The
 // result of that transfer must not count for the current one.
 func TestEndOfAnEarlierTransferDoesNotCount(t *testing.T) {
-	c := newCutter(t)
+	c := newTestMember(t)
 	s := &sender{fake: c.fake}
 	c.Group.Env = s
 	c.leadWithout()
@@ -214,7 +214,7 @@ func TestEndOfAnEarlierTransferDoesNotCount(t *testing.T) {
 
 // Two transfers break because their files cannot be read. No peer is sent either of them again.
 func TestTwoDamagedSnapshotsAreNotSentAgain(t *testing.T) {
-	c := newCutter(t)
+	c := newTestMember(t)
 	s := &sender{fake: c.fake}
 	c.Group.Env = s
 	c.lead()
@@ -235,7 +235,7 @@ func TestTwoDamagedSnapshotsAreNotSentAgain(t *testing.T) {
 // A peer acknowledges entries after its snapshot and dies before the leader's next tick. The acknowledgement does not show that
 // it is back, so its pin expires.
 func TestPinOfAPeerThatDiesAfterAnAcknowledgementExpires(t *testing.T) {
-	c := newCutter(t)
+	c := newTestMember(t)
 	s := &sender{fake: c.fake}
 	c.Group.Env, c.peers = s, []uint64{2, 3}
 	c.lead()

@@ -176,7 +176,7 @@ func (d *Driver) handleNotes(list []Note) {
 		if note.Term == 0 {
 			continue
 		}
-		if d.Failure() == nil && len(d.retries) == 0 && !d.hasCut() && d.Node.Peers.Alive(note.From) &&
+		if d.Failure() == nil && len(d.retries) == 0 && !d.hasStandstillWork() && d.Node.Peers.Alive(note.From) &&
 			d.core.QuiescesWith(note.From, note.Term, note.Index) {
 			d.quiesce()
 		} else {
@@ -193,7 +193,7 @@ func (d *Driver) tryQuiesce() {
 	if d.idle++; d.idle%(timeout+1) != 0 || !d.Leads() {
 		return
 	}
-	if len(d.retries) > 0 || d.Node.Disk.Hangs.Load() || d.Node.Disk.Refuses() || len(d.pins) > 0 || d.hasCut() {
+	if len(d.retries) > 0 || d.Node.Disk.Hangs.Load() || d.Node.Disk.Refuses() || len(d.pins) > 0 || d.hasStandstillWork() {
 		return
 	}
 	rest, ok := d.core.Quiesce(d.Node.Peers.Alive)

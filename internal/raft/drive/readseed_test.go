@@ -35,7 +35,7 @@ func TestRoundsOfTwoRunsDiffer(t *testing.T) {
 		if err := d.startCore(); err != nil {
 			t.Fatal(err)
 		}
-		c := &cutter{f, d, &memSnapshots{}}
+		c := &testMember{f, d, &memSnapshots{}}
 		c.work()
 		c.follow()
 		if len(l.asked) != 1 {

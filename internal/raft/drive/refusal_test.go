@@ -26,9 +26,9 @@ func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
 		"this node has left one":    {[]state{{leader: 2}, {isLeft: true}}, 100, true},
 		"this node has left it all": {[]state{{isLeft: true}}, 100, false},
 	} {
-		var first *cutter
+		var first *testMember
 		for _, s := range test.groups {
-			c := newCutter(t)
+			c := newTestMember(t)
 			c.Leader.Store(s.leader)
 			c.Applier.removalApplied.Store(s.isLeft)
 			if first == nil {

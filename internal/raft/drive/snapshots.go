@@ -101,13 +101,13 @@ func (a *Applier) maybeSnapshot(asked bool) {
 	due := g.State == nil && (a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes)
 	called := a.neededForPeers || len(a.snapshotWaiters) > 0
 	if !due && !called {
-		g.standstill.needNone()
+		g.standstill.cancel()
 		return
 	}
 	begun := g.Node.Clock.Now().Mono
 	write := a.stage.Freeze()
 	if write != nil {
-		g.standstill.needNone() // a machine that could not be frozen before may have a permit
+		g.standstill.cancel() // a machine that could not be frozen before may have a permit
 	} else if !a.mayStandStill(called) {
 		return
 	}

@@ -81,7 +81,7 @@ func (c countedShy) Snapshot(w io.Writer) error {
 // A peer needs a snapshot, and the state machine panics whenever it is to write one. Raft asks again with each heartbeat.
 func TestSnapshotsThatFailArePaced(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
-	c, times := &cutter{f, d, &memSnapshots{}}, 0
+	c, times := &testMember{f, d, &memSnapshots{}}, 0
 	d.Snapshots.Store = c.store
 	d.Applier = NewApplier(f.group, apply.New(countedShy{times: &times}))
 	if err := d.startCore(); err != nil {

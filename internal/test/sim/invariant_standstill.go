@@ -18,8 +18,8 @@ type standstills map[uint64]int64
 // noteStandstill notes that the state machine of this member writes a snapshot, until ended is called.
 func (g *group) noteStandstill() (ended func()) {
 	g.w.stats.standstills++
-	g.w.trace.say("n%d g%d stands still, permitted %v", g.p.h.id, g.id, !g.drive.CutsUnpermitted())
-	if g.drive.CutsUnpermitted() {
+	g.w.trace.say("n%d g%d stands still, permitted %v", g.p.h.id, g.id, !g.drive.WritesWithoutPermit())
+	if g.drive.WritesWithoutPermit() {
 		g.w.stats.unpermitted++
 		return func() {}
 	}
@@ -46,7 +46,7 @@ func (g *group) hearStandstill(from uint64) {
 
 func (g *group) checkStandstill() {
 	o := g.w.oracle.group(g.id)
-	if g.drive.CutsUnpermitted() || g.w.wrongRate {
+	if g.drive.WritesWithoutPermit() || g.w.wrongRate {
 		return // a permit ends by the clock of the leader
 	}
 	spare := 1

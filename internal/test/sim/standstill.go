@@ -68,8 +68,8 @@ func (s *watchedStage) Snapshot(w io.Writer) error {
 	return s.Stage.Snapshot(w)
 }
 
-// TellCut sends a notice about a snapshot during which a member applies nothing.
-func (g *group) TellCut(to uint64, note drive.CutNote) {
+// SendPermitNote sends a notice about a snapshot during which a member applies nothing.
+func (g *group) SendPermitNote(to uint64, note drive.PermitNote) {
 	id, from := g.id, g.p.id
 	g.w.net.carry(g.p, to, laneUrgent, func(q *process) {
 		other := q.group(id)
@@ -77,6 +77,6 @@ func (g *group) TellCut(to uint64, note drive.CutNote) {
 		if other.leads() && note.Term == other.drive.Term.Load() {
 			other.hearStandstill(from)
 		}
-		other.drive.HearCut(from, note)
+		other.drive.HearPermitNote(from, note)
 	})
 }

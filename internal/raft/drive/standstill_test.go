@@ -9,18 +9,18 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// cutter is a member of three whose state machine cannot be frozen.
-type cutter struct {
+// testMember is a member of three whose state machine cannot be frozen.
+type testMember struct {
 	*fake
 	*Driver
 	store *memSnapshots
 }
 
-func newCutter(t *testing.T) *cutter {
+func newTestMember(t *testing.T) *testMember {
 	t.Helper()
 	f, d := newFake(t, 1, 2, 3)
 	d.Node.SnapshotEntries = 10
-	c := &cutter{f, d, &memSnapshots{}}
+	c := &testMember{f, d, &memSnapshots{}}
 	d.Snapshots.Store = c.store
 	if err := d.startCore(); err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func newCutter(t *testing.T) *cutter {
 }
 
 // work makes the turns and the tasks that are due.
-func (c *cutter) work() {
+func (c *testMember) work() {
 	for range 3 {
 		in := c.inbox.Take()
 		c.Driver.Turn(&in)
@@ -43,7 +43,7 @@ func (c *cutter) work() {
 }
 
 // tick lets so many ticks pass.
-func (c *cutter) tick(n int) {
+func (c *testMember) tick(n int) {
 	for range n {
 		c.Node.Peers.now.Add(1)
 		c.Driver.tick(false)
@@ -51,7 +51,7 @@ func (c *cutter) tick(n int) {
 	}
 }
 
-func (c *cutter) apply(entries int) {
+func (c *testMember) apply(entries int) {
 	for range entries {
 		index := c.Applier.Applied() + 1
 		c.Applier.Do(Task{apply: &replica.Apply{Entries: []*pb.Entry{{Index: &index, Term: new(uint64(1))}}}})
@@ -60,34 +60,34 @@ func (c *cutter) apply(entries int) {
 }
 
 // follow makes the member follow node 2.
-func (c *cutter) follow() {
+func (c *testMember) follow() {
 	heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: new(uint64(5)),
 		Commit: new(uint64(1))}
 	c.Post(Mail{Kind: MailMessages, From: 2, Messages: []*pb.Message{heartbeat}})
 	c.work()
 }
 
-func (c *cutter) asks() bool {
+func (c *testMember) asks() bool {
 	notes := c.notes
 	c.notes = nil
-	return slices.ContainsFunc(notes, func(n told) bool { return n.to == 2 && n.Kind == cutAsks })
+	return slices.ContainsFunc(notes, func(n told) bool { return n.to == 2 && n.Kind == permitRequest })
 }
 
-// A leader of an earlier release answers nothing, so the snapshot is cut when the budget of the log was used up twice.
-func TestCutWithoutAnswer(t *testing.T) {
-	c := newCutter(t)
+// A leader of an earlier release answers nothing, so the snapshot is written when the budget of the log was used up twice.
+func TestStandstillWithoutAnswer(t *testing.T) {
+	c := newTestMember(t)
 	c.follow()
 	c.apply(10)
 	c.tick(2)
 	if !c.asks() || len(c.store.list) != 0 {
-		t.Fatalf("the member asks nobody, or has cut %d snapshots", len(c.store.list))
+		t.Fatalf("the member asks nobody, or has written %d snapshots", len(c.store.list))
 	}
 	for range 3 {
 		c.follow()
 		c.tick(9)
 	}
 	if len(c.store.list) != 0 {
-		t.Error("a snapshot was cut while the log has room")
+		t.Error("a snapshot was written while the log has room")
 	}
 	if !slices.Contains(c.told(), SnapshotPutOff) {
 		t.Error("no event says that the snapshot is put off")
@@ -96,84 +96,84 @@ func TestCutWithoutAnswer(t *testing.T) {
 	c.follow()
 	c.tick(1)
 	if len(c.store.list) != 1 {
-		t.Errorf("%d snapshots were cut, want 1", len(c.store.list))
+		t.Errorf("%d snapshots were written, want 1", len(c.store.list))
 	}
 }
 
-// A member that the leader has wait goes on for longer, and cuts when it is permitted.
-func TestCutWithPermit(t *testing.T) {
-	c := newCutter(t)
+// A member that the leader has wait goes on for longer, and writes when it is permitted.
+func TestStandstillWithPermit(t *testing.T) {
+	c := newTestMember(t)
 	c.follow()
 	c.apply(10 * (budgetsInTurn - 1))
 	for range 30 {
 		c.follow()
-		c.HearCut(2, CutNote{Kind: cutWaits, Term: 5})
+		c.HearPermitNote(2, PermitNote{Kind: permitWait, Term: 5})
 		c.tick(1)
 	}
 	if len(c.store.list) != 0 {
-		t.Error("a snapshot was cut out of turn")
+		t.Error("a snapshot was written out of turn")
 	}
-	c.HearCut(3, CutNote{Kind: cutPermits, Term: 5})
+	c.HearPermitNote(3, PermitNote{Kind: permitGrant, Term: 5})
 	c.tick(1)
 	if len(c.store.list) != 0 {
-		t.Error("a snapshot was cut with the permit of a node that does not lead")
+		t.Error("a snapshot was written with the permit of a node that does not lead")
 	}
 	// The first read of its life has no answer: the member waits for it, but not for ever.
 	for ticks := 0; len(c.store.list) == 0 && ticks < 2*c.Node.ElectionTicks; ticks++ {
 		c.follow()
-		c.HearCut(2, CutNote{Kind: cutPermits, Term: 5})
+		c.HearPermitNote(2, PermitNote{Kind: permitGrant, Term: 5})
 		c.tick(1)
 	}
 	if len(c.store.list) != 1 {
-		t.Fatalf("%d snapshots were cut, want 1", len(c.store.list))
+		t.Fatalf("%d snapshots were written, want 1", len(c.store.list))
 	}
 	c.notes = nil
 	c.tick(1)
-	if !slices.ContainsFunc(c.notes, func(n told) bool { return n.to == 2 && n.Kind == cutEnds && n.Since != 0 }) {
+	if !slices.ContainsFunc(c.notes, func(n told) bool { return n.to == 2 && n.Kind == permitRelease && n.Since != 0 }) {
 		t.Errorf("the member has told %v, and not that its turn is over", c.notes)
 	}
 }
 
 // Where nothing stands still for long, nobody is asked.
-func TestShortCutNeedsNoPermit(t *testing.T) {
-	c := newCutter(t)
+func TestShortStandstillNeedsNoPermit(t *testing.T) {
+	c := newTestMember(t)
 	c.follow()
-	c.standstill.lasts.Store(int64(c.Node.shortStandstill()) - 1)
+	c.standstill.duration.Store(int64(c.Node.shortStandstill()) - 1)
 	c.apply(10)
 	if len(c.store.list) != 1 || c.asks() {
-		t.Errorf("%d snapshots were cut, want 1 at once", len(c.store.list))
+		t.Errorf("%d snapshots were written, want 1 at once", len(c.store.list))
 	}
 }
 
 // While the state machine writes, the member takes no leadership.
-func TestCutterDeclinesLeadership(t *testing.T) {
-	c := newCutter(t)
+func TestNoLeadershipDuringAStandstill(t *testing.T) {
+	c := newTestMember(t)
 	handed := &pb.Message{Type: pb.MsgTimeoutNow.Enum()}
 	if c.declines(handed) {
 		t.Error("the member declines although it writes nothing")
 	}
-	c.standstill.phase.Store(cutWriting)
-	if !c.declines(handed) || !c.hasCut() {
+	c.standstill.phase.Store(phaseWriting)
+	if !c.declines(handed) || !c.hasStandstillWork() {
 		t.Error("the member takes a leadership, or rests, while it writes a snapshot")
 	}
 }
 
 // A snapshot is wanted, and the leader has the group quiesce before the next tick. Without ticks nobody would ask for the permit.
-func TestWantedCutKeepsTheGroupAwake(t *testing.T) {
-	c := newCutter(t)
+func TestDueSnapshotKeepsTheGroupAwake(t *testing.T) {
+	c := newTestMember(t)
 	c.follow()
 	c.WantSnapshot(func(uint64, error) {})
 	c.work()
-	if phase := c.standstill.phase.Load(); phase != cutWanted || c.cutting.wanted != 0 {
-		t.Fatalf("phase %d, wanted since tick %d: the test shows nothing", phase, c.cutting.wanted)
+	if phase := c.standstill.phase.Load(); phase != phaseDue || c.permit.dueAt != 0 {
+		t.Fatalf("phase %d, wanted since tick %d: the test shows nothing", phase, c.permit.dueAt)
 	}
-	if !c.hasCut() {
+	if !c.hasStandstillWork() {
 		t.Error("the group may quiesce")
 	}
 }
 
 // persist makes durable what waits for the log writer.
-func (c *cutter) persist() {
+func (c *testMember) persist() {
 	c.t.Helper()
 	for len(c.readys) > 0 {
 		w, first := NewWriter(c.Node), c.readys[0]
@@ -190,7 +190,7 @@ func (c *cutter) persist() {
 }
 
 // lead has the member elected by node 2, which also has everything that it has.
-func (c *cutter) lead() {
+func (c *testMember) lead() {
 	c.t.Helper()
 	answer := func(kind pb.MessageType, term, index uint64) {
 		m := &pb.Message{Type: kind.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: &term, Index: &index}
@@ -212,30 +212,30 @@ func (c *cutter) lead() {
 }
 
 // A leader hands over while it writes a snapshot that takes long. A short one is over before another member leads.
-func TestLeaderKeepsToShortCuts(t *testing.T) {
+func TestLeaderStaysForAShortStandstill(t *testing.T) {
 	for _, short := range []bool{true, false} {
-		c := newCutter(t)
+		c := newTestMember(t)
 		c.lead()
 		c.Node.Peers.recordBeat(2, 1)
-		c.HearCut(2, CutNote{Kind: cutEnds, Term: c.core.Status().Term, Since: 1})
+		c.HearPermitNote(2, PermitNote{Kind: permitRelease, Term: c.core.Status().Term, Since: 1})
 		c.work()
 		lasts := c.Node.shortStandstill()
 		if short {
 			lasts--
 		}
-		c.standstill.lasts.Store(int64(lasts))
-		c.standstill.phase.Store(cutWriting)
+		c.standstill.duration.Store(int64(lasts))
+		c.standstill.phase.Store(phaseWriting)
 		c.Applier.Begin()
-		c.Driver.tickCut()
-		if handed := c.cutting.handed != 0; handed == short {
+		c.Driver.tickStandstill()
+		if handed := c.permit.transferredAt != 0; handed == short {
 			t.Errorf("the snapshot is short: %t; the leadership is handed over: %t", short, handed)
 		}
 	}
 }
 
 // A disk without room puts a snapshot of a state on disk off. The permit for it must not last for ever.
-func TestPermittedCutIsTriedAgain(t *testing.T) {
-	c := newCutter(t)
+func TestPermittedSnapshotIsTriedAgain(t *testing.T) {
+	c := newTestMember(t)
 	c.grow(100)
 	c.State = aheadStage{c.Applier.stage, 1}
 	c.follow()
@@ -246,10 +246,10 @@ func TestPermittedCutIsTriedAgain(t *testing.T) {
 	for range 2 * c.Node.ElectionTicks {
 		c.follow()
 		c.apply(1)
-		c.HearCut(2, CutNote{Kind: cutPermits, Term: 5})
+		c.HearPermitNote(2, PermitNote{Kind: permitGrant, Term: 5})
 		c.tick(1)
 	}
-	if phase := c.standstill.phase.Load(); phase != cutPermitted || len(c.store.list) != 0 {
+	if phase := c.standstill.phase.Load(); phase != phaseStarting || len(c.store.list) != 0 {
 		t.Fatalf("phase %d, %d snapshots: want a permit that is not used", phase, len(c.store.list))
 	}
 	c.Node.Disk.full.Store(false)
@@ -257,23 +257,23 @@ func TestPermittedCutIsTriedAgain(t *testing.T) {
 		c.follow()
 		c.tick(1)
 	}
-	if phase := c.standstill.phase.Load(); phase != cutNone {
+	if phase := c.standstill.phase.Load(); phase != phaseIdle {
 		t.Errorf("phase %d: the member keeps its permit, and takes no leadership", phase)
 	}
 }
 
 // A member that still follows, or is, an older leader asks in vain: it would not take the permit, and others would wait for it.
 func TestPermitsAreForMembersThatKnowTheLeader(t *testing.T) {
-	c := newCutter(t)
+	c := newTestMember(t)
 	c.lead()
 	c.Node.Peers.now.Add(int64(2 * c.Node.ElectionTicks)) // holders would have told by now
 	term := c.core.Status().Term
 	for _, ask := range []struct {
 		term uint64
 		want string
-	}{{term - 1, cutWaits}, {term, cutPermits}} {
+	}{{term - 1, permitWait}, {term, permitGrant}} {
 		c.notes = nil
-		c.HearCut(2, CutNote{Kind: cutAsks, Term: ask.term})
+		c.HearPermitNote(2, PermitNote{Kind: permitRequest, Term: ask.term})
 		c.work()
 		if len(c.notes) != 1 || c.notes[0].Kind != ask.want {
 			t.Errorf("the answer to a question of term %d in term %d is %+v, want %s", ask.term, term, c.notes, ask.want)
