@@ -26,9 +26,17 @@ func (m *slow) Snapshot(w io.Writer) error {
 }
 
 // While each member writes a snapshot, during which it applies nothing, the clients of all of them together go on to
-// get answers, and a majority is ready.
+// get answers, and a majority is ready. With the shorter pause the next snapshot is due before one member has written its own, so
+// it would not be enough that the members write at different entries.
 func TestSnapshotsStopNoService(t *testing.T) {
 	t.Parallel()
+	for _, pause := range []time.Duration{100 * time.Millisecond, 40 * time.Millisecond} {
+		t.Run(pause.String(), func(t *testing.T) { snapshotsStopNoService(t, pause) })
+	}
+}
+
+// snapshotsStopNoService has each client pause between its commands.
+func snapshotsStopNoService(t *testing.T, pause time.Duration) {
 	nettest.Virtual(t, func(t *testing.T) {
 		const electionTimeout = time.Second // the default
 		configs := threeConfigs(t)
@@ -48,7 +56,7 @@ func TestSnapshotsStopNoService(t *testing.T) {
 		// repeat calls f until the work stops, so seldom that the log does not outgrow the snapshots.
 		repeat := func(f func()) {
 			work.Go(func() {
-				for ; ctx.Err() == nil && !t.Failed(); time.Sleep(100 * time.Millisecond) {
+				for ; ctx.Err() == nil && !t.Failed(); time.Sleep(pause) {
 					f()
 				}
 			})

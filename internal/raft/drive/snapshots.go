@@ -86,7 +86,7 @@ func (s *Snapshots) index() uint64 {
 // maybeSnapshot takes a snapshot when enough was applied since the last one, or when a peer or a caller needs one. A state
 // machine that can be frozen writes its state beside the apply stage. Any other state machine writes it in the apply stage,
 // because the state must not change meanwhile, and only the sync of the file runs beside it. The members of a group do that
-// one after the other: see cutting.go.
+// one after the other: see standstill.go.
 func (a *Applier) maybeSnapshot(asked bool) {
 	g, o := a.group, &a.group.Node.Options
 	if asked {
