@@ -10,7 +10,8 @@ import (
 // snapshots: no more of them pause at a time than the quorum can spare, but one always may. A snapshot
 // that could not be put off any longer does not count. Nor does a member that no leader has heard from
 // for a while, or that does not know the leader, as can happen with a full disk: that member is
-// unavailable anyway, and another gets its permit.
+// unavailable anyway, and another gets its permit. The same holds for a member whose state machine
+// hangs for good.
 
 // standstills records, for each member that is paused for a snapshot, when a leader last heard from it.
 type standstills map[uint64]int64
@@ -56,7 +57,7 @@ func (g *group) checkStandstill() {
 	others, recent := 0, int64(g.w.plan.config.electionTime())/3
 	members := g.drive.Applier.Membership().State
 	for id, heard := range o.standstills {
-		if id != g.p.id && drive.IsMember(members, id) && g.w.now-heard < recent {
+		if id != g.p.id && drive.IsMember(members, id) && g.w.now-heard < recent && g.w.host(id).broken != lastingHang {
 			others++
 		}
 	}
