@@ -34,7 +34,7 @@ func (a *appender) run() {
 				a.finish()
 				return
 			}
-			if a.node.drive.Failed.Load() { // for what the node knows of its log: see loseEnd in package drive
+			if a.node.drive.Failed.Load() { // the log may be marked as out of date: see EndLife in package drive
 				a.writer.Drop(r)
 				continue
 			}

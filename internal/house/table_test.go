@@ -197,7 +197,7 @@ func edges() []edge {
 		{"node", "internal/raft/drive", "the node gives the driver goroutines, a disk and sockets"},
 		{"node", "internal/typed", "the text of an error is no part of what replicas compare"},
 		{"node", "wal", "the node opens the log"},
-		{"node", "snap", "the node cuts and loads snapshots"},
+		{"node", "snap", "the node writes and loads snapshots"},
 		{"node", "transport", "the node sends and receives raft messages"},
 		{"node", "internal/raft/replica", "the node carries the effects of the cores"},
 		{"node", "internal/raft/apply", "the node drives the apply stages"},

@@ -32,7 +32,7 @@ var flags = settings{
 	brief:   flag.Bool("sim.brief", false, "name violations only, do not look for what they need"),
 	mutant:  flag.String("sim.mutant", "", "run as for this source mutant, but without it"),
 	mutants: flag.Bool("sim.mutants", false, "build a simulation for each source mutant, and expect it to be caught"),
-	traces:  flag.String("sim.traces", "", "membership for traces; default is that for temporary files"),
+	traces:  flag.String("sim.traces", "", "directory for traces; default is that for temporary files"),
 }
 
 // only is the kinds of faults that are asked for; nil means no wish.
