@@ -28,7 +28,7 @@ func (a *admission) enter(n int) bool {
 }
 
 // wait admits a command of n bytes as soon as there is room and all that came before have it. It
-// ends with the cause of ctx, or with errGateEnded.
+// ends with the cause of ctx, or with errAdmissionClosed.
 func (a *admission) wait(ctx context.Context, n int) error {
 	if err := a.group.wait(ctx, n); err != nil {
 		return err
@@ -47,14 +47,14 @@ func (a *admission) leave(n int) {
 	a.group.leave(n)
 }
 
-// end refuses all calls that wait for the group, wherever that is, and those that come later.
-func (a *admission) end() {
-	a.group.end()
+// close refuses all calls that wait for the group, wherever that is, and those that come later.
+func (a *admission) close() {
+	a.group.close()
 	a.node.dismiss(&a.group)
 }
 
-// errGateEnded: waiting does not help any more. The group has stopped or the node closes.
-var errGateEnded = errors.New("node: admission has ended")
+// errAdmissionClosed: waiting does not help any more. The group has stopped or the node closes.
+var errAdmissionClosed = errors.New("node: admission has ended")
 
 // budget is one bound, in commands and in bytes. One command always fits an empty budget.
 //
@@ -70,7 +70,7 @@ type budget struct {
 		sync.Mutex
 		queue list.List // of *waiter
 	}
-	ended atomic.Bool // changes with the mutex held
+	closed atomic.Bool // changes with the mutex held
 }
 
 // waiter is one call that waits for room.
@@ -102,15 +102,15 @@ func (g *budget) enter(n int) bool {
 	if g.waiting.Load() != 0 {
 		return false
 	}
-	if g.take(n) {
+	if g.count(n) {
 		return true
 	}
 	g.leave(n) // as any other end: somebody may have queued up because of this attempt
 	return false
 }
 
-// take counts a command in and reports whether it fits.
-func (g *budget) take(n int) bool {
+// count counts a command in and reports whether it fits.
+func (g *budget) count(n int) bool {
 	used := g.used.Add(cost(n))
 	commands, bytes := used>>budgetBytesBits, used&(1<<budgetBytesBits-1)
 	return commands <= g.commandsMax && (bytes <= g.bytesMax || commands == 1)
@@ -131,7 +131,7 @@ func (g *budget) leave(n int) {
 func (g *budget) grantLocked() {
 	for first := g.mu.queue.Front(); first != nil; first = g.mu.queue.Front() {
 		w := first.Value.(*waiter)
-		if !g.take(w.bytes) {
+		if !g.count(w.bytes) {
 			g.used.Add(-cost(w.bytes))
 			return
 		}
@@ -155,9 +155,9 @@ func (g *budget) waitFor(ctx context.Context, n int, of *budget) error {
 	}
 	w := &waiter{bytes: n, of: of, admitted: make(chan bool, 1)}
 	g.mu.Lock()
-	if g.ended.Load() || of != nil && of.ended.Load() {
+	if g.closed.Load() || of != nil && of.closed.Load() {
 		g.mu.Unlock()
-		return errGateEnded
+		return errAdmissionClosed
 	}
 	g.waiting.Add(1)
 	place := g.mu.queue.PushBack(w)
@@ -166,7 +166,7 @@ func (g *budget) waitFor(ctx context.Context, n int, of *budget) error {
 	select {
 	case admitted := <-w.admitted:
 		if !admitted {
-			return errGateEnded
+			return errAdmissionClosed
 		}
 		return nil
 	case <-ctx.Done():
@@ -191,11 +191,11 @@ func (g *budget) abandon(w *waiter, place *list.Element) {
 	}
 }
 
-// end refuses all calls that wait, and those that come later.
-func (g *budget) end() {
+// close refuses all calls that wait, and those that come later.
+func (g *budget) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.ended.Store(true)
+	g.closed.Store(true)
 	for first := g.mu.queue.Front(); first != nil; first = g.mu.queue.Front() {
 		g.removeLocked(first)
 		first.Value.(*waiter).admitted <- false

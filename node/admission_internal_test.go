@@ -147,18 +147,18 @@ func TestGateEnds(t *testing.T) {
 		var ended atomic.Int64
 		for range 5 {
 			go func() {
-				if err := g.wait(t.Context(), 1); err == errGateEnded {
+				if err := g.wait(t.Context(), 1); err == errAdmissionClosed {
 					ended.Add(1)
 				}
 			}()
 		}
 		synctest.Wait()
-		g.end()
+		g.close()
 		synctest.Wait()
 		if n := ended.Load(); n != 5 {
 			t.Errorf("%d of 5 were sent away", n)
 		}
-		if err := g.wait(t.Context(), 1); err != errGateEnded {
+		if err := g.wait(t.Context(), 1); err != errAdmissionClosed {
 			t.Errorf("a late comer got %v", err)
 		}
 		g.leave(1)

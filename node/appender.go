@@ -16,17 +16,17 @@ type appender struct {
 	// upkeep is work on the log that is not an append: truncation. It is bounded by the groups,
 	// which have at most one each.
 	upkeep *queue[func()]
-	ended  chan struct{}
+	exited chan struct{}
 }
 
 func newAppender(n *Node) *appender {
 	return &appender{node: n, writer: drive.NewWriter(n.drive), upkeep: newQueue[func()](),
-		ended: make(chan struct{})}
+		exited: make(chan struct{})}
 }
 
 // run ends when the Ready channel is closed.
 func (a *appender) run() {
-	defer close(a.ended)
+	defer close(a.exited)
 	for {
 		select {
 		case r, ok := <-a.node.ready:

@@ -49,7 +49,7 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 			go n.appender.run()
 			defer func() {
 				close(n.ready)
-				<-n.appender.ended
+				<-n.appender.exited
 				if err := log.Close(); err != nil {
 					t.Error(err)
 				}
@@ -115,7 +115,7 @@ func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	n.ready <- drive.Ready{Driver: d, Last: func() { close(ended) }}
 	<-ended
 	close(n.ready)
-	<-n.appender.ended
+	<-n.appender.exited
 	if state := log.Group(1).State(); state != (wal.State{}) {
 		t.Errorf("the log has %+v", state)
 	}

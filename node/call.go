@@ -19,54 +19,54 @@ type Result struct {
 
 // Call is one command or read on its way. [Call.Wait] must be called exactly once.
 type Call struct {
-	call *call
-	life uint32 // of call, when it began to serve this one
+	call *pooledCall
+	use  uint32 // of call, when it began to serve this one
 }
 
-// call is the memory of a Call. When that has ended it serves another one.
-type call struct {
+// pooledCall is the memory of a Call. When that has ended it serves another one.
+type pooledCall struct {
 	drive.Call
-	life atomic.Uint32 // how many calls it has served
+	uses atomic.Uint32 // how many calls it has served
 	node *Node
 	done chan struct{} // holds one token when the call is finished
 
 	answer answerTimer
 }
 
-func newCall(g *Group, payload []byte) *call {
+func newCall(g *Group, payload []byte) *pooledCall {
 	done, _ := g.node.signals.Get().(chan struct{})
 	if done == nil {
 		done = make(chan struct{}, 1)
 	}
-	c, _ := g.node.calls.Get().(*call)
+	c, _ := g.node.calls.Get().(*pooledCall)
 	if c == nil {
-		c = new(call)
+		c = new(pooledCall)
 	}
 	c.begin(g, payload, done)
 	return c
 }
 
-func (c *call) begin(g *Group, payload []byte, done chan struct{}) {
+func (c *pooledCall) begin(g *Group, payload []byte, done chan struct{}) {
 	c.Group, c.Payload, c.Waiter = g.drive.Group, payload, c
 	c.node, c.done = g.node, done
 }
 
 // newSystemCall makes a call of a command that is not for the state machine. Such commands may be
 // tried again after any outcome.
-func newSystemCall(g *Group, command []byte) *call {
+func newSystemCall(g *Group, command []byte) *pooledCall {
 	c := newCall(g, command)
 	c.System, c.Retry = true, true
 	return c
 }
 
-// Ended is called by the stage that ends the call.
-func (c *call) Ended(*drive.Call) {
-	c.over()
+// Notify is called by the stage that ends the call.
+func (c *pooledCall) Notify(*drive.Call) {
+	c.noteFinished()
 	c.done <- struct{}{}
 }
 
 // handle is what the caller of the group gets.
-func (c *call) handle() Call { return Call{call: c, life: c.life.Load()} }
+func (c *pooledCall) handle() Call { return Call{call: c, use: c.uses.Load()} }
 
 // Wait returns the outcome of the call. When ctx ends first the error tells which: a call that was
 // not given to the log yet is withdrawn (NotApplied), any other is Unknown. A second Wait panics.
@@ -75,7 +75,7 @@ func (c Call) Wait(ctx context.Context) (Result, error) { return c.WaitWhile(ctx
 // WaitWhile is [Call.Wait] on behalf of somebody who may leave without a word. Whenever look delivers, isWanted is asked. If
 // it reports false, a call that was not given to the log yet is withdrawn; any other goes on.
 func (c Call) WaitWhile(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
-	if !c.call.life.CompareAndSwap(c.life, c.life+1) {
+	if !c.call.uses.CompareAndSwap(c.use, c.use+1) {
 		panic("node: Call.Wait was called before")
 	}
 	return c.call.wait(ctx, look, isWanted)
@@ -83,24 +83,24 @@ func (c Call) WaitWhile(ctx context.Context, look <-chan time.Time, isWanted fun
 
 var errLeft = errors.New("its caller left")
 
-func (c *call) wait(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
+func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
 	c.awaited()
 	late := ctx.Done()
 	if late == nil && look == nil {
 		<-c.done
-		return c.ended()
+		return c.takeOutcome()
 	}
 	select {
 	case <-c.done:
-		return c.ended()
+		return c.takeOutcome()
 	default:
 	}
 	for {
 		select {
 		case <-c.done:
-			return c.ended()
+			return c.takeOutcome()
 		case <-late:
-			return Result{}, c.Leave(context.Cause(ctx))
+			return Result{}, c.Abandon(context.Cause(ctx))
 		case <-look:
 			if isWanted() {
 				continue
@@ -112,9 +112,9 @@ func (c *call) wait(ctx context.Context, look <-chan time.Time, isWanted func() 
 	}
 }
 
-// ended returns the outcome of a call that has ended, and lets its memory serve another one: the stage that ends a
+// takeOutcome returns the outcome of a call that has ended, and lets its memory serve another one: the stage that ends a
 // call holds it no more. One whose caller has left is still on its way.
-func (c *call) ended() (Result, error) {
+func (c *pooledCall) takeOutcome() (Result, error) {
 	result, err, n := Result(c.Result), error(nil), c.node
 	if c.Err != nil {
 		err = public(c.Err)

@@ -79,7 +79,7 @@ func (s groupEnvironment) CaughtUp() {
 
 func (s groupEnvironment) Query(read func()) { s.queries.do(read) }
 
-func (s groupEnvironment) Stopped() { s.admission.end() }
+func (s groupEnvironment) Stopped() { s.admission.close() }
 
 func (s groupEnvironment) Emit(e drive.Event) { s.emit(eventOf(e)) }
 

@@ -106,7 +106,7 @@ func (g *Group) leader() uint64 { return g.drive.Leader.Load() }
 // ends with a [NotLeaderError] here, while Propose tries it again.
 func (g *Group) Go(command []byte) Call { return g.start(newCall(g, command)).handle() }
 
-func (g *Group) start(c *call) *call {
+func (g *Group) start(c *pooledCall) *pooledCall {
 	c.sample()
 	if err := g.admit(&c.Call, true); err != nil {
 		c.Refuse(err)
@@ -126,7 +126,7 @@ func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 }
 
 // run waits for room, queues a command for the log and waits for its end.
-func (g *Group) run(ctx context.Context, c *call) (Result, error) {
+func (g *Group) run(ctx context.Context, c *pooledCall) (Result, error) {
 	c.sample()
 	if err := g.awaitAdmission(ctx, c, true); err != nil {
 		c.Refuse(err)
@@ -145,14 +145,14 @@ func (g *Group) admit(c *drive.Call, command bool) error {
 }
 
 // awaitAdmission takes room for a call when its turn comes.
-func (g *Group) awaitAdmission(ctx context.Context, c *call, command bool) error {
+func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, command bool) error {
 	if err := g.drive.Check(&c.Call, command); err != nil {
 		return err
 	}
 	switch err := g.admission.wait(ctx, len(c.Payload)); err {
 	case nil:
 		return nil
-	case errGateEnded:
+	case errAdmissionClosed:
 		return g.drive.StopError()
 	default:
 		return fmt.Errorf("%w: no room before %w", ErrOverloaded, err)

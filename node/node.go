@@ -259,7 +259,7 @@ func (n *Node) await(result <-chan error) error {
 	select {
 	case err := <-result:
 		return err
-	case <-n.appender.ended:
+	case <-n.appender.exited:
 		return ErrClosed
 	case <-n.done:
 		return n.err
@@ -326,19 +326,19 @@ func (n *Node) close() error {
 	n.claims.Unlock()
 	close(n.stopping)
 	n.cancel()
-	n.inflight.end()
+	n.inflight.close()
 	for _, g := range n.Groups() {
-		g.admission.end()
+		g.admission.close()
 	}
 	err := n.transport.Close()
 	<-n.reconciler.ended
 	n.starting.Wait()
 	for _, w := range n.workers {
 		close(w.stop)
-		<-w.ended
+		<-w.exited
 	}
 	close(n.ready)
-	<-n.appender.ended
+	<-n.appender.exited
 	for _, g := range n.Groups() {
 		g.closeApply()
 	}

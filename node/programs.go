@@ -29,7 +29,7 @@ type programs struct {
 // announcement holds the commands that a node announced in one run. The node may restart with an older
 // program, which announces nothing.
 type announcement struct {
-	life     uint64            // identifies the run; see Peers.Run
+	run      uint64            // identifies the run; see Peers.Run
 	commands map[string]string // as in Options.Commands
 }
 
@@ -67,8 +67,8 @@ func (p *programs) announce(peer uint64) {
 // hear records a peer's announcement.
 func (p *programs) hear(peer uint64, commands map[string]string) {
 	p.mu.Lock()
-	life, _ := p.node.drive.Peers.Run(peer)
-	p.mu.announced[peer] = announcement{life, commands}
+	run, _ := p.node.drive.Peers.Run(peer)
+	p.mu.announced[peer] = announcement{run, commands}
 	isLast, tellers := true, lifeid.Members(slices.Collect(maps.Keys(p.mu.announced)))
 	for _, m := range p.node.options.Members {
 		isLast = isLast && (slices.Contains(tellers, m.ID) || m.ID == p.node.options.ID)
@@ -83,8 +83,8 @@ func (p *programs) hear(peer uint64, commands map[string]string) {
 // isObsolete reports whether a peer has restarted since an announcement, and has had time to send a new
 // one.
 func (p *programs) isObsolete(peer uint64, t announcement) bool {
-	life, ticks := p.node.drive.Peers.Run(peer)
-	return t.life != life && ticks >= int64(p.node.options.ElectionTicks)
+	run, ticks := p.node.drive.Peers.Run(peer)
+	return t.run != run && ticks >= int64(p.node.options.ElectionTicks)
 }
 
 // update recomputes which commands the members know in different forms. The membership loop calls it

@@ -64,7 +64,7 @@ func (g *Group) Read(ctx context.Context, query []byte, level ReadLevel) (Result
 	return g.runRead(ctx, newRead(g, query, level))
 }
 
-func (g *Group) runRead(ctx context.Context, c *call) (Result, error) {
+func (g *Group) runRead(ctx context.Context, c *pooledCall) (Result, error) {
 	if err := g.awaitAdmission(ctx, c, false); err != nil {
 		return Result{}, err
 	}
@@ -82,7 +82,7 @@ func (g *Group) CatchUp(ctx context.Context) error {
 	return err
 }
 
-func newRead(g *Group, query []byte, level ReadLevel) *call {
+func newRead(g *Group, query []byte, level ReadLevel) *pooledCall {
 	c := newCall(g, query)
 	c.Level = level.level
 	return c

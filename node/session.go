@@ -25,11 +25,11 @@ type Session struct {
 	id    uint64
 	room  chan struct{} // holds a token when the window may have room
 
-	mu     sync.Mutex // guards the rest
-	next   uint64     // the sequence of the next command
-	acked  uint64     // the commands up to here have ended
-	ended  [apply.SessionWindow]bool
-	closed bool
+	mu       sync.Mutex // guards the rest
+	next     uint64     // the sequence of the next command
+	acked    uint64     // the commands up to here have ended
+	finished [apply.SessionWindow]bool
+	closed   bool
 }
 
 // OpenSession opens a session of the group. It asks again while the outcome is not known, until ctx
@@ -125,7 +125,7 @@ func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call 
 }
 
 // call makes the call of the next command, as soon as the window has room for it.
-func (s *Session) call(ctx context.Context, command []byte) (*call, error) {
+func (s *Session) call(ctx context.Context, command []byte) (*pooledCall, error) {
 	for {
 		s.mu.Lock()
 		if s.closed {
@@ -160,12 +160,12 @@ type sessionOwner struct{ *Session }
 // Finished notes the end of a command: no caller will ask for its answer again.
 func (s sessionOwner) Finished(sequence uint64) {
 	s.mu.Lock()
-	s.ended[sequence%apply.SessionWindow] = true
+	s.finished[sequence%apply.SessionWindow] = true
 	before := s.acked
-	for place := &s.ended[(s.acked+1)%apply.SessionWindow]; *place; {
+	for place := &s.finished[(s.acked+1)%apply.SessionWindow]; *place; {
 		*place = false
 		s.acked++
-		place = &s.ended[(s.acked+1)%apply.SessionWindow]
+		place = &s.finished[(s.acked+1)%apply.SessionWindow]
 	}
 	moved := s.acked != before
 	s.mu.Unlock()
@@ -181,12 +181,12 @@ func (s sessionOwner) Acknowledged() uint64 {
 	return s.acked
 }
 
-func newSessionCall(g *Group, command []byte, session drive.SessionCall) *call {
+func newSessionCall(g *Group, command []byte, session drive.SessionCall) *pooledCall {
 	c := &struct {
-		call
+		pooledCall
 		session drive.SessionCall
 	}{session: session}
 	c.begin(g, command, make(chan struct{}, 1))
 	c.Retry, c.Session = true, &c.session
-	return &c.call
+	return &c.pooledCall
 }

@@ -11,13 +11,13 @@ import (
 // worker runs an event loop. Only it calls the cores of its groups. It never touches a disk or user code, and waits only for
 // its next event.
 type worker struct {
-	node  *Node
-	loop  *drive.Loop
-	first bool // the first worker also does the work of a tick that concerns the whole node
-	wake  chan struct{}
-	flush *time.Timer
-	stop  chan struct{}
-	ended chan struct{}
+	node   *Node
+	loop   *drive.Loop
+	first  bool // the first worker also does the work of a tick that concerns the whole node
+	wake   chan struct{}
+	flush  *time.Timer
+	stop   chan struct{}
+	exited chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -44,7 +44,7 @@ func newWorkers(n *Node) []*worker {
 	workers := make([]*worker, max(1, min(processors/2, workersMax)))
 	for i := range workers {
 		w := &worker{node: n, first: i == 0, wake: make(chan struct{}, 1), stop: make(chan struct{}),
-			ended: make(chan struct{}), flush: time.NewTimer(time.Hour)}
+			exited: make(chan struct{}), flush: time.NewTimer(time.Hour)}
 		w.flush.Stop()
 		w.loop = drive.NewLoop(n.drive, cap(n.ready)/len(workers), w)
 		workers[i] = w
@@ -80,7 +80,7 @@ func (w *worker) Persist(r drive.Ready) {
 // FlushAfter has the cores send their deferred messages after d.
 func (w *worker) FlushAfter(d time.Duration) { w.flush.Reset(d) }
 
-func (w *worker) take() []*Group {
+func (w *worker) takeRunnable() []*Group {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	groups := w.mu.runnable
@@ -91,7 +91,7 @@ func (w *worker) take() []*Group {
 // run is the event loop. A ticker holds at most one tick, so no burst of ticks follows a pause. Raft would mistake a burst for
 // a long silence of the leader.
 func (w *worker) run() {
-	defer close(w.ended)
+	defer close(w.exited)
 	ticker := time.NewTicker(w.node.options.Tick)
 	defer ticker.Stop()
 	for {
@@ -116,7 +116,7 @@ func (w *worker) run() {
 			}
 			w.loop.Tick()
 		}
-		runnable := w.take()
+		runnable := w.takeRunnable()
 		for _, g := range runnable {
 			g.turn()
 		}

@@ -215,7 +215,7 @@ type answerTimer struct {
 }
 
 // sample chooses the commands whose answer is timed.
-func (c *call) sample() {
+func (c *pooledCall) sample() {
 	c.answer.commands++
 	count := uint64(c.answer.commands)
 	if s := c.Session; s != nil { // calls of a session are not reused, so commands is always 1
@@ -225,21 +225,21 @@ func (c *call) sample() {
 }
 
 // awaited notes that the caller begins to wait, which may be after the end of the call.
-func (c *call) awaited() {
+func (c *pooledCall) awaited() {
 	if c.answer.isTimed {
 		c.answer.awaited = c.node.observation.now()
 	}
 }
 
-// over notes that the call has ended.
-func (c *call) over() {
+// noteFinished notes that the call has ended.
+func (c *pooledCall) noteFinished() {
 	if c.answer.isTimed {
 		c.answer.ended = c.node.observation.now()
 	}
 }
 
 // answered tells the observer how long the caller went on waiting after the call had ended.
-func (c *call) answered() {
+func (c *pooledCall) answered() {
 	if a := &c.answer; a.isTimed && c.Err == nil {
 		c.node.observation.Answered(time.Duration(c.node.observation.now() - max(a.awaited, a.ended)))
 	}

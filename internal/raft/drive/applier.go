@@ -416,7 +416,7 @@ func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 		a.group.catchUp()
 		return nil
 	}
-	if !call.Take() {
+	if !call.Claim() {
 		call.Finish(Result{}, ErrNoLeader)
 		return nil
 	}

@@ -24,7 +24,7 @@ type Level struct {
 
 // Waiter is told the end of a call that was made on this node.
 type Waiter interface {
-	Ended(*Call)
+	Notify(*Call)
 }
 
 // Call is one command or one read on its way through the stages. The stage that has it may change it; its caller
@@ -50,7 +50,7 @@ type Call struct {
 
 const (
 	callQueued uint32 = iota
-	callTaken
+	callClaimed
 	callAbandoned
 )
 
@@ -67,13 +67,13 @@ func (c *Call) Command() replica.Command {
 	return replica.Command{System: c.System, Data: c.Payload}
 }
 
-// Take claims the call for the log. It reports false when the caller has left, and the call must not be proposed
+// Claim claims the call for the log. It reports false when the caller has left, and the call must not be proposed
 // any more.
-func (c *Call) Take() bool { return c.state.CompareAndSwap(callQueued, callTaken) }
+func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClaimed) }
 
-// Release puts a call back that was taken but surely not proposed, so that it can be tried again. It stays
+// Unclaim puts a call back that was taken but surely not proposed, so that it can be tried again. It stays
 // abandoned when its caller has left.
-func (c *Call) Release() { c.state.CompareAndSwap(callTaken, callQueued) }
+func (c *Call) Unclaim() { c.state.CompareAndSwap(callClaimed, callQueued) }
 
 // Withdrawn reports whether the caller has left. A node that has forwarded the call does not say that it has.
 func (c *Call) Withdrawn() bool {
@@ -89,14 +89,14 @@ func (c *Call) Freshness() replica.Freshness { return c.Level.Freshness }
 // Forwarded reports whether the call came from another node.
 func (c *Call) Forwarded() bool { return c.frame != nil }
 
-// Leave is for a caller that does not wait any longer, and returns what it has to know: a call that was not given
+// Abandon is for a caller that does not wait any longer, and returns what it has to know: a call that was not given
 // to the log yet is withdrawn, any other may be applied.
-func (c *Call) Leave(cause error) error {
+func (c *Call) Abandon(cause error) error {
 	for {
 		if err := c.Withdraw(cause); err != nil {
 			return err
 		}
-		if c.state.CompareAndSwap(callTaken, callAbandoned) {
+		if c.state.CompareAndSwap(callClaimed, callAbandoned) {
 			return UnknownFor(cause.Error())
 		}
 	}
@@ -109,11 +109,11 @@ func (c *Call) Withdraw(cause error) error {
 		return nil
 	}
 	c.Group.Applier.sweepSoon()
-	return c.Session.verdict(c.notBegun(cause))
+	return c.Session.finalError(c.withdrawnError(cause))
 }
 
-// notBegun is the error of a call that was withdrawn.
-func (c *Call) notBegun(cause error) error {
+// withdrawnError is the error of a call that was withdrawn.
+func (c *Call) withdrawnError(cause error) error {
 	if applied := c.Group.Applier.Applied(); applied < c.Level.Index {
 		return fmt.Errorf("%w: %d of %d before %w", ErrBehind, applied, c.Level.Index, cause)
 	}
@@ -127,28 +127,28 @@ func (c *Call) notBegun(cause error) error {
 // finishes later.
 func (c *Call) Finish(r Result, err error) {
 	if err != nil && c.Session != nil {
-		if c.repeats(err) {
+		if c.resubmit(err) {
 			return
 		}
-		err = c.Session.verdict(err)
+		err = c.Session.finalError(err)
 	}
 	c.Group.Env.Release(c)
-	c.end(r, err)
+	c.setOutcome(r, err)
 }
 
 // Refuse ends a call that was not admitted.
-func (c *Call) Refuse(err error) { c.end(Result{}, err) }
+func (c *Call) Refuse(err error) { c.setOutcome(Result{}, err) }
 
-func (c *Call) end(r Result, err error) {
+func (c *Call) setOutcome(r Result, err error) {
 	c.Result, c.Err = r, err
 	if s := c.Session; s != nil && s.Owner != nil {
 		s.Owner.Finished(s.Sequence)
 	}
 	if c.frame != nil {
-		c.frame.ended()
+		c.frame.replyIfLast()
 		return
 	}
-	c.Waiter.Ended(c)
+	c.Waiter.Notify(c)
 }
 
 // SessionCall is what a command says about its session.
@@ -166,8 +166,8 @@ type SessionOwner interface {
 	Acknowledged() uint64
 }
 
-// verdict is the error of a command that ends with err after all that was tried.
-func (s *SessionCall) verdict(err error) error {
+// finalError is the error of a command that ends with err after all that was tried.
+func (s *SessionCall) finalError(err error) error {
 	if s != nil && s.Owner != nil && errors.Is(err, apply.ErrSequenceTooOld) {
 		// The owner has not acknowledged it, so somebody else has: another session has the same id.
 		err = fmt.Errorf("%w: %w", apply.ErrSessionExpired, err)
@@ -178,9 +178,9 @@ func (s *SessionCall) verdict(err error) error {
 	return fmt.Errorf("%w: an earlier submission may have been applied: %w", ErrUnknown, err)
 }
 
-// repeats sends a command of a session again that has ended with err, and reports whether it does. The table of
+// resubmit sends a command of a session again that has ended with err, and reports whether it does. The table of
 // sessions has it applied once, so a command whose fate is not known is simply sent again.
-func (c *Call) repeats(err error) bool {
+func (c *Call) resubmit(err error) bool {
 	if c.frame != nil || c.Group.stopped() {
 		return false // the node that has forwarded it repeats it; a group that has stopped cannot
 	}
@@ -200,7 +200,7 @@ func (c *Call) repeats(err error) bool {
 	default:
 		return false
 	}
-	if !c.state.CompareAndSwap(callTaken, callQueued) {
+	if !c.state.CompareAndSwap(callClaimed, callQueued) {
 		return false // the caller has left
 	}
 	if soon {

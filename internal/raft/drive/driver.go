@@ -24,7 +24,7 @@ type Driver struct {
 	probing bool               // the first read of this life is under way
 	waits   replica.Waits      // what the inbox was told
 	dropped error              // why a message was dropped last
-	ended   func()             // to be called when all before it is in the log: see leave
+	onLeft  func()             // to be called when all before it is in the log: see leave
 
 	// Its places in the lists of the loop.
 	place          int // among those that get ticks, from 1; 0 = gets none
@@ -61,7 +61,7 @@ func (d *Driver) Turn(in *Input) {
 	if d.Failure() != nil {
 		d.expect(replica.Waits{})
 		d.refuse(in)
-		d.leave(in.ended)
+		d.leave(in.onLeft)
 		return
 	}
 	if d.core == nil {
@@ -84,13 +84,13 @@ func (d *Driver) Turn(in *Input) {
 	d.acknowledge(in)
 	for _, r := range in.messages {
 		if !d.declines(r.m) {
-			d.drop(r, d.core.Step(r.from, r.m))
+			d.handleStepError(r, d.core.Step(r.from, r.m))
 		}
 	}
 	for _, event := range in.events {
 		event(d.core)
 	}
-	d.collect()
+	d.drainEffects()
 	d.handleNotes(in.notes)
 }
 
@@ -123,8 +123,8 @@ func (d *Driver) recover() {
 	}
 }
 
-// drop notes a message that the core has refused, once for each kind of refusal in a row.
-func (d *Driver) drop(r received, err error) {
+// handleStepError notes a message that the core has refused, once for each kind of refusal in a row.
+func (d *Driver) handleStepError(r received, err error) {
 	if err == nil {
 		return
 	}
@@ -188,7 +188,7 @@ func (d *Driver) tick(diskHung bool) {
 	for _, r := range reads {
 		finishRead(r, ErrNoLeader)
 	}
-	d.collect()
+	d.drainEffects()
 	d.tryQuiesce()
 }
 
@@ -199,13 +199,13 @@ func (d *Driver) flush() {
 	}
 	defer d.recover()
 	d.core.Flush()
-	d.collect()
+	d.drainEffects()
 }
 
 // resume goes on when the Ready channel has room again.
 func (d *Driver) resume() {
 	d.starved = false
-	if d.ended != nil {
+	if d.onLeft != nil {
 		d.leave(nil)
 		return
 	}
@@ -213,11 +213,11 @@ func (d *Driver) resume() {
 		return // the group has left meanwhile
 	}
 	defer d.recover()
-	d.collect()
+	d.drainEffects()
 }
 
-// collect hands the core's effects to the stages for as long as there are any and the Ready channel has room.
-func (d *Driver) collect() {
+// drainEffects hands the core's effects to the stages for as long as there are any and the Ready channel has room.
+func (d *Driver) drainEffects() {
 	d.core.Busy(d.loop.busy)
 	for d.core.HasReady() && d.Failure() == nil {
 		if !d.loop.room() {
@@ -229,7 +229,7 @@ func (d *Driver) collect() {
 		clock := d.time.Next(now)
 		rd := d.core.Ready(clock, now.Elapsed)
 		d.noteTime(rd.Append, clock, now)
-		d.carry(&rd, now)
+		d.dispatch(&rd, now)
 	}
 	if d.core.Holding() {
 		d.loop.hold(d)
@@ -242,7 +242,7 @@ func (d *Driver) collect() {
 // as long as the disk hangs or is full.
 func (d *Driver) redirect() {
 	rd, leader := d.core.Redirect()
-	d.passOn(&rd, leader)
+	d.failOrForward(&rd, leader)
 }
 
 // starve has resume called when the Ready channel has room again.
@@ -271,8 +271,8 @@ func (d *Driver) noteTime(a *replica.Append, clock int64, at clocks.Moment) {
 	}
 }
 
-// carry gives each part of a Ready to its stage.
-func (d *Driver) carry(rd *replica.Ready, now clocks.Moment) {
+// dispatch gives each part of a Ready to its stage.
+func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 	d.observe(rd.Changed) // first: a peer that asks for the term must not hear an older one
 	d.publishMembers(d.core)
 	d.send(rd.Messages)
@@ -287,11 +287,11 @@ func (d *Driver) carry(rd *replica.Ready, now clocks.Moment) {
 	if rd.Append != nil {
 		d.loop.put(Ready{Driver: d, Append: rd.Append})
 	}
-	d.passOn(rd, d.core.Status().Leader)
+	d.failOrForward(rd, d.core.Status().Leader)
 }
 
-// passOn ends the commands that are lost, and gives the leader those that are for it.
-func (d *Driver) passOn(rd *replica.Ready, leader uint64) {
+// failOrForward ends the commands that are lost, and gives the leader those that are for it.
+func (d *Driver) failOrForward(rd *replica.Ready, leader uint64) {
 	for _, lost := range rd.Lost {
 		d.finishLost(lost)
 	}
@@ -334,7 +334,7 @@ func (d *Driver) observeLeader(s *replica.Status) {
 		d.LeaderSince.Store(d.Node.Peers.Ticks()) // first: it must not seem older than the leader is
 		d.Leader.Store(s.Leader)
 		if s.Leader != raft.None {
-			d.Node.endForwards()
+			d.Node.expireForwards()
 		}
 	}
 	if s.Leader == raft.None && before != raft.None && before != d.Node.ID() {
@@ -361,10 +361,10 @@ func RoleName(s raft.StateType) string {
 }
 
 // send gives messages to the network.
-func (d *Driver) send(messages []*pb.Message) { d.sendRuns(messages, d.sendSnapshot) }
+func (d *Driver) send(messages []*pb.Message) { d.sendByPeer(messages, d.sendSnapshot) }
 
-// sendRuns gives messages to the network, those of one peer together, and each snapshot to its own function.
-func (g *Group) sendRuns(messages []*pb.Message, snapshot func(to uint64, m *pb.Message)) {
+// sendByPeer gives messages to the network, those of one peer together, and each snapshot to its own function.
+func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *pb.Message)) {
 	for i := 0; i < len(messages); {
 		to, end := messages[i].GetTo(), i+1
 		if messages[i].GetType() == pb.MsgSnap {

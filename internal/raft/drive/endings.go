@@ -18,7 +18,7 @@ func (d *Driver) finishLost(lost replica.Lost) {
 		case lost.Err == replica.ErrWithdrawn:
 			c.Finish(Result{}, ErrNoLeader)
 		case lost.Err == replica.ErrOverwritten && c.Retry:
-			c.Release()
+			c.Unclaim()
 			d.retries = append(d.retries, c)
 		case lost.Err == replica.ErrOverwritten || lost.Err == replica.ErrNotLeader:
 			c.Finish(Result{}, &NotLeaderError{Leader: d.Leader.Load()})
@@ -90,9 +90,9 @@ func (d *Driver) Close() {
 // that the group has put into the Ready channel. If that channel is full, a later turn continues.
 func (d *Driver) leave(ended func()) {
 	if ended != nil {
-		d.ended = ended
+		d.onLeft = ended
 	}
-	if d.ended == nil {
+	if d.onLeft == nil {
 		return
 	}
 	if !d.loop.room() {
@@ -102,6 +102,6 @@ func (d *Driver) leave(ended func()) {
 	d.Close()
 	d.loop.dropAwake(d)
 	d.core = nil
-	d.loop.put(Ready{Driver: d, Last: d.ended})
-	d.ended = nil
+	d.loop.put(Ready{Driver: d, Last: d.onLeft})
+	d.onLeft = nil
 }

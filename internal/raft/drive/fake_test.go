@@ -203,4 +203,4 @@ type ended struct {
 	n    int
 }
 
-func (e *ended) Ended(c *Call) { e.call, e.n = c, e.n+1 }
+func (e *ended) Notify(c *Call) { e.call, e.n = c, e.n+1 }

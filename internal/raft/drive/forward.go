@@ -55,7 +55,7 @@ func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 	}
 	unsent := make([]replica.Proposal, 0, len(calls))
 	for _, c := range calls {
-		c.Release()
+		c.Unclaim()
 		unsent = append(unsent, c)
 	}
 	d.core.Return(unsent)
@@ -65,7 +65,7 @@ func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 func (g *Group) sendCalls(to uint64, kind transport.Kind, all []*Call) (unsent []*Call) {
 	calls := all[:0]
 	for _, c := range all {
-		if !c.Take() {
+		if !c.Claim() {
 			c.Finish(Result{}, ErrNoLeader)
 			continue
 		}
@@ -113,21 +113,21 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 
 // LoseForwards ends what was forwarded to a peer whose connection broke: it may or may not have arrived.
 func (n *Node) LoseForwards(peer uint64) {
-	n.endForwardsThat(func(f Forward) bool { return f.to == peer }, "the connection to the leader broke")
+	n.failForwards(func(f Forward) bool { return f.to == peer }, "the connection to the leader broke")
 }
 
 // CloseForwards ends everything that was forwarded.
 func (n *Node) CloseForwards() {
-	n.endForwardsThat(func(Forward) bool { return true }, "this node is closing")
+	n.failForwards(func(Forward) bool { return true }, "this node is closing")
 }
 
-// endForwards ends what was forwarded to a node that will not reply soon: one that was replaced as the leader and
+// expireForwards ends what was forwarded to a node that will not reply soon: one that was replaced as the leader and
 // lags, or has had time to reply since; one that is silent for so long that it would have been replaced if a majority
 // could; and one that cannot send its reply. A leader that hands over replies to what it has taken. The commands may
 // have been applied, and a node that goes on may yet propose them.
-func (n *Node) endForwards() {
+func (n *Node) expireForwards() {
 	now, timeout, patience := n.Peers.Ticks(), int64(n.ElectionTicks), n.patience()
-	n.endForwardsThat(func(f Forward) bool {
+	n.failForwards(func(f Forward) bool {
 		if now-f.since > 2*patience {
 			return true
 		}
@@ -145,7 +145,7 @@ func (n *Node) endForwards() {
 // its state machine. The log may have a sync under way when a command comes, and then one for the command.
 func (n *Node) patience() int64 { return max(5*int64(n.ElectionTicks), int64(n.SyncTimeout/n.Tick)) }
 
-func (n *Node) endForwardsThat(end func(Forward) bool, why string) {
+func (n *Node) failForwards(end func(Forward) bool, why string) {
 	for _, f := range n.Forwards.TakeAll(end) {
 		if f.kind == KindQuery {
 			f.group.askAgain(f.calls)
@@ -181,7 +181,7 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 		case f.kind == KindQuery && elsewhere:
 			reads = append(reads, c)
 		case c.Retry && elsewhere:
-			c.Release()
+			c.Unclaim()
 			again = append(again, c)
 		case leaderless(reply):
 			c.Finish(Result{}, &NotLeaderError{Leader: f.group.Leader.Load()})
@@ -204,17 +204,17 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 
 // frame is calls that another node has forwarded. It collects their ends and then replies.
 type frame struct {
-	node  *Node
-	kind  transport.Kind
-	group uint64
-	from  uint64
-	id    uint64
-	since int64 // when it came, as Peers.Ticks
-	calls []*Call
-	left  atomic.Int64
+	node       *Node
+	kind       transport.Kind
+	group      uint64
+	from       uint64
+	id         uint64
+	since      int64 // when it came, as Peers.Ticks
+	calls      []*Call
+	unfinished atomic.Int64
 }
 
-// isGivenUp reports whether the node that has sent the frame surely does not wait for the reply any more: see endForwards.
+// isGivenUp reports whether the node that has sent the frame surely does not wait for the reply any more: see expireForwards.
 func (f *frame) isGivenUp() bool { return f.node.Peers.Ticks()-f.since > 2*f.node.patience() }
 
 // HearForward takes a frame of commands from a peer; g is nil when the group does not run here.
@@ -228,7 +228,7 @@ func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, pa
 	}
 	proposals := make([]replica.Proposal, 0, len(answer.calls))
 	for _, c := range answer.calls {
-		if answer.takes(g, c) {
+		if answer.admit(g, c) {
 			proposals = append(proposals, c)
 		}
 	}
@@ -238,8 +238,8 @@ func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, pa
 	return nil
 }
 
-// takes admits a call of the frame, or refuses it. Only a leader takes reads, and no node takes a [KindPass].
-func (f *frame) takes(g *Group, c *Call) bool {
+// admit admits a call of the frame, or refuses it. Only a leader takes reads, and no node takes a [KindPass].
+func (f *frame) admit(g *Group, c *Call) bool {
 	if g == nil || f.kind == KindPass || f.kind == KindQuery && !g.Leads() {
 		c.Refuse(&NotLeaderError{})
 		return false
@@ -275,7 +275,7 @@ func (n *Node) readFrame(g *Group, group, from uint64, kind transport.Kind, payl
 		}
 		f.calls = append(f.calls, c)
 	}
-	f.left.Store(int64(count))
+	f.unfinished.Store(int64(count))
 	return f, nil
 }
 
@@ -287,12 +287,12 @@ func (c *Call) readCommand(d *codec.Reader) {
 	}
 }
 
-// ended counts the end of one call; the last one sends the reply.
-func (f *frame) ended() {
-	if f.left.Add(-1) > 0 {
+// replyIfLast counts the end of one call; the last one sends the reply.
+func (f *frame) replyIfLast() {
+	if f.unfinished.Add(-1) > 0 {
 		return
 	}
-	payload := f.encode(endOf)
+	payload := f.encode(encodeOutcome)
 	err := f.node.Network.Send(f.from, f.group, KindReply, payload)
 	if err == nil {
 		return
@@ -302,7 +302,7 @@ func (f *frame) ended() {
 	f.node.Log.Warn("reply not sent", "to", f.from, "group", f.group, "bytes", len(payload), "err", err)
 	room := replyBytesMax
 	payload = f.encode(func(c *Call) (byte, []byte) {
-		reply, body := endOf(c)
+		reply, body := encodeOutcome(c)
 		if len(body) > room {
 			return replyUnknown, []byte(err.Error())
 		}
@@ -315,8 +315,8 @@ func (f *frame) ended() {
 // replyBytesMax is how many bytes of answers surely fit a frame.
 const replyBytesMax = 32 << 20
 
-// endOf is how the end of a call is told.
-func endOf(c *Call) (reply byte, body []byte) {
+// encodeOutcome is how the end of a call is told.
+func encodeOutcome(c *Call) (reply byte, body []byte) {
 	if c.Err != nil {
 		return replyOf(c.Err), []byte(c.Err.Error())
 	}

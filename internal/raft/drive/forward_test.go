@@ -50,7 +50,7 @@ func TestForwardedCommandHasTheTimeOfASync(t *testing.T) {
 	for range 99 { // five election timeouts for the sync under way, and as many for that of the command
 		d.Node.Peers.now.Add(1)
 		d.Node.Peers.recordBeat(2, 1)
-		d.Node.endForwards()
+		d.Node.expireForwards()
 	}
 	if e.n != 0 {
 		t.Fatal("a command was given up while the log of the leader had time")
@@ -58,7 +58,7 @@ func TestForwardedCommandHasTheTimeOfASync(t *testing.T) {
 	for range 3 {
 		d.Node.Peers.now.Add(1)
 		d.Node.Peers.recordBeat(2, 1)
-		d.Node.endForwards()
+		d.Node.expireForwards()
 	}
 	if e.n != 1 || !errors.Is(e.call.Err, ErrUnknown) {
 		t.Error("a command waits for ever")
@@ -73,13 +73,13 @@ func TestForwardedCommandOfASilentLeader(t *testing.T) {
 	_, e := forwardOne(f, d)
 	for range 2*d.Node.ElectionTicks - 1 {
 		d.Node.Peers.now.Add(1)
-		d.Node.endForwards()
+		d.Node.expireForwards()
 	}
 	if e.n != 0 {
 		t.Fatal("a command was given up too early")
 	}
 	d.Node.Peers.now.Add(1)
-	d.Node.endForwards()
+	d.Node.expireForwards()
 	if e.n != 1 {
 		t.Error("a command waits for a silent leader")
 	}

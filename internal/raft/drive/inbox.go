@@ -25,7 +25,7 @@ const (
 	MailDo                       // Do
 	MailStart                    // Core, with which the group begins
 	MailTurn                     // nothing: there is something else to look at
-	MailEnd                      // Ended is called when all before it is in the log
+	MailLeave                    // Ended is called when all before it is in the log
 )
 
 // Mail is something that the event loop of a group is told.
@@ -40,7 +40,7 @@ type Mail struct {
 	Note     Note
 	Do       func(*replica.Replica)
 	Core     *replica.Replica
-	Ended    func()
+	OnLeft   func()
 }
 
 // Inbox collects what the next turn of a group begins with. Many stages put something in, so package node guards it.
@@ -69,7 +69,7 @@ type Input struct {
 	notes    []Note
 	events   []func(*replica.Replica)
 	start    *replica.Replica
-	ended    func()
+	onLeft   func()
 
 	// What is in here, by what it calls for; see due.
 	urgent, durable, answered bool
@@ -117,14 +117,14 @@ func (in *Inbox) Add(m *Mail, settled uint64) (taken, due bool) {
 	case MailAnswered:
 		to.answered = true
 	default:
-		to.add(m)
+		to.addUrgent(m)
 		to.urgent = true
 	}
 	return true, in.due()
 }
 
-// add takes a mail of the kinds that always call for a turn.
-func (to *Input) add(m *Mail) {
+// addUrgent takes a mail of the kinds that always call for a turn.
+func (to *Input) addUrgent(m *Mail) {
 	switch m.Kind {
 	case MailCommands:
 		to.calls = append(to.calls, m.Calls...)
@@ -141,8 +141,8 @@ func (to *Input) add(m *Mail) {
 		to.events = append(to.events, m.Do)
 	case MailStart:
 		to.start = m.Core
-	case MailEnd:
-		to.ended = m.Ended
+	case MailLeave:
+		to.onLeft = m.OnLeft
 	}
 }
 

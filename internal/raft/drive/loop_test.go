@@ -56,7 +56,7 @@ func TestNewLeaderOfAFollowerWithoutRoom(t *testing.T) {
 	c.loop.unread.Store(c.loop.quota)
 	c.Node.Peers.now.Add(c.Node.patience())
 	command := c.commandForNewLeader()
-	c.Node.endForwards()
+	c.Node.expireForwards()
 	if command.n != 0 || !slices.Contains(c.sent, KindForward) {
 		t.Errorf("%v were sent, and the command ends %d times before the new leader can reply", c.sent, command.n)
 	}
@@ -72,12 +72,12 @@ func TestNewLeaderOfAFollowerWithoutRoomLags(t *testing.T) {
 	c.Node.Peers.recordBeat(3, 1)
 	command := c.commandForNewLeader()
 	c.Node.Peers.now.Add(int64(c.Node.ElectionTicks))
-	c.Node.endForwards()
+	c.Node.expireForwards()
 	if command.n != 0 || !slices.Contains(c.sent, KindForward) {
 		t.Errorf("%v were sent, and the command ends %d times while the new leader lags", c.sent, command.n)
 	}
 	c.Node.Peers.now.Add(int64(c.Node.ElectionTicks))
-	c.Node.endForwards()
+	c.Node.expireForwards()
 	if command.n != 1 {
 		t.Errorf("the command ends %d times when the new leader is silent, want 1", command.n)
 	}

@@ -99,7 +99,7 @@ type Node struct {
 func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.watchDisk(full, syncing)
 	n.beatPeers()
-	n.endForwards()
+	n.expireForwards()
 }
 
 // Hear handles a quiesce frame, a wake frame or a beat; see quiesce.go.

@@ -26,14 +26,14 @@ func (d *Driver) passReads(reads []replica.Read) (rest []replica.Read) {
 	}
 	var calls []*Call
 	for _, r := range reads {
-		if isPassed(r) {
+		if canPass(r) {
 			calls = append(calls, r.(*Call))
 		} else {
 			rest = append(rest, r)
 		}
 	}
 	for _, c := range d.sendCalls(leader, KindQuery, calls) { // surely not sent
-		c.Release()
+		c.Unclaim()
 		rest = append(rest, c)
 	}
 	return rest
@@ -41,13 +41,13 @@ func (d *Driver) passReads(reads []replica.Read) (rest []replica.Read) {
 
 // passWaiting is passReads for those that wait in the core.
 func (d *Driver) passWaiting() {
-	reads := d.core.TakeReads(isPassed)
+	reads := d.core.TakeReads(canPass)
 	if len(reads) > 0 {
 		d.core.Read(d.passReads(reads))
 	}
 }
 
-func isPassed(r replica.Read) bool {
+func canPass(r replica.Read) bool {
 	c, ok := r.(*Call)
 	return ok && !c.Forwarded() && !c.System
 }
@@ -55,7 +55,7 @@ func isPassed(r replica.Read) bool {
 // askAgain queues reads again that the leader has not answered.
 func (g *Group) askAgain(calls []*Call) {
 	for _, c := range calls {
-		c.Release()
+		c.Unclaim()
 		g.Read(c)
 	}
 }
@@ -67,7 +67,7 @@ func (n *Node) HearQuery(g *Group, group, from uint64, payload []byte) error {
 		return err
 	}
 	for _, c := range answer.calls {
-		if answer.takes(g, c) {
+		if answer.admit(g, c) {
 			g.Read(c)
 		}
 	}

@@ -129,7 +129,7 @@ func (g *Group) deliver(done *replica.Append) {
 		// Before the leader gets the response: it may ask at once whether the state machine has the snapshot too.
 		g.Snapshots.restoring.Add(1)
 	}
-	own := g.answer(done.Responses)
+	own := g.sendResponses(done.Responses)
 	appends := uint8(min(len(done.Entries), 1))
 	if !g.Snapshots.Restoring() {
 		if len(own) > 0 || appends > 0 {
@@ -142,9 +142,9 @@ func (g *Group) deliver(done *replica.Append) {
 	g.Env.Apply(Task{restore: done.Snapshot, acks: own, appends: appends})
 }
 
-// answer sends responses to peers and returns those to the core. Raft puts these one after the other, so that they are
+// sendResponses sends responses to peers and returns those to the core. Raft puts these one after the other, so that they are
 // a part of the slice.
-func (g *Group) answer(responses []*pb.Message) (own []*pb.Message) {
+func (g *Group) sendResponses(responses []*pb.Message) (own []*pb.Message) {
 	for len(responses) > 0 {
 		mine, n := responses[0].GetTo() == g.Node.ID(), 1
 		for n < len(responses) && (responses[n].GetTo() == g.Node.ID()) == mine {
@@ -153,7 +153,7 @@ func (g *Group) answer(responses []*pb.Message) (own []*pb.Message) {
 		part := responses[:n:n]
 		switch {
 		case !mine:
-			g.sendRuns(part, nil) // no response is a snapshot
+			g.sendByPeer(part, nil) // no response is a snapshot
 		case own == nil:
 			own = part
 		default:

@@ -15,8 +15,8 @@ import (
 type benchProposal struct{ data []byte }
 
 func (p *benchProposal) Command() replica.Command { return replica.Command{Data: p.data} }
-func (p *benchProposal) Take() bool               { return true }
-func (p *benchProposal) Release()                 {}
+func (p *benchProposal) Claim() bool              { return true }
+func (p *benchProposal) Unclaim()                 {}
 func (p *benchProposal) Withdrawn() bool          { return false }
 func (p *benchProposal) Local() bool              { return false }
 

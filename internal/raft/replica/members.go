@@ -146,7 +146,7 @@ func (r *Replica) proposeChange() {
 	if err == nil {
 		err = r.stepChange(c)
 		if errors.Is(err, raft.ErrProposalDropped) {
-			r.stalled, r.members.paused = true, true // no room for uncommitted bytes
+			r.uncommittedFull, r.members.paused = true, true // no room for uncommitted bytes
 			return
 		}
 	}
@@ -188,7 +188,7 @@ func (r *Replica) refuseChange(c ConfProposal) error {
 			m.version, v)
 	}
 	if m.applied.term != status.GetTerm() || m.applied.index < m.logged || isJoint(m.state) ||
-		status.LeadTransferee != raft.None || r.stalled || m.paused && m.applied.index < r.last {
+		status.LeadTransferee != raft.None || r.uncommittedFull || m.paused && m.applied.index < r.last {
 		return ErrChangePending
 	}
 	if err := checkChange(c.ConfChange()); err != nil {

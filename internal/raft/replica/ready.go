@@ -213,7 +213,7 @@ func (r *Replica) piggybackCommit(out *Ready) {
 
 // canDrainQueue reports whether Ready would do something with the queued commands.
 func (r *Replica) canDrainQueue() bool {
-	if len(r.queue) == 0 || r.stalled || r.held {
+	if len(r.queue) == 0 || r.uncommittedFull || r.forwardFailed {
 		return false
 	}
 	status := r.rn.BasicStatus()
@@ -290,7 +290,7 @@ func (r *Replica) packOne(now int64, out *Ready) (*Batch, []byte) {
 		if kept > 0 && size+need > limit {
 			break
 		}
-		if !queue[taken].Take() {
+		if !queue[taken].Claim() {
 			withdrawn = append(withdrawn, queue[taken])
 			continue
 		}
@@ -327,10 +327,10 @@ func (r *Replica) putBack(packed []*Batch, err error, out *Ready) {
 		return
 	}
 	for _, p := range taken {
-		p.Release()
+		p.Unclaim()
 	}
 	r.queue = append(taken, r.queue...)
-	r.stalled = true
+	r.uncommittedFull = true
 }
 
 // Redirect returns the leader, and the commands that Ready would forward to it or fail. It does nothing on the
@@ -388,7 +388,7 @@ func (r *Replica) observe(rd raft.Ready, out *Ready) {
 	before := [3]uint64{r.lead, uint64(r.role), r.term}
 	if rd.SoftState != nil {
 		if rd.SoftState.Lead != r.lead {
-			r.held = false // try the new leader at once
+			r.forwardFailed = false // try the new leader at once
 		}
 		r.lead, r.role = rd.SoftState.Lead, rd.SoftState.RaftState
 		r.reads.observe(r.lead)

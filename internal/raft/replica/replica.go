@@ -27,10 +27,10 @@ var (
 type Proposal interface {
 	// Command returns the command to replicate. The replica copies its bytes.
 	Command() Command
-	// Take claims the proposal. It returns false if the caller has withdrawn it; then it is not proposed.
-	Take() bool
-	// Release undoes Take for a proposal that was not proposed and stays in the queue.
-	Release()
+	// Claim claims the proposal. It returns false if the caller has withdrawn it; then it is not proposed.
+	Claim() bool
+	// Unclaim undoes Take for a proposal that was not proposed and stays in the queue.
+	Unclaim()
 	// Withdrawn reports whether the caller has stopped waiting.
 	Withdrawn() bool
 	// Local is true when the command must be proposed by this replica or fail with ErrNotLeader.
@@ -85,13 +85,13 @@ type Replica struct {
 	unsyncedAppends int
 
 	queue []Proposal // not proposed yet, in order
-	// stalled is set when raft has reached its limit of uncommitted bytes. The queue waits for the next
+	// uncommittedFull is set when raft has reached its limit of uncommitted bytes. The queue waits for the next
 	// acknowledgement or tick.
-	stalled bool
-	// held is set when commands could not be sent to the leader. The queue waits for the next tick or a new leader.
-	held   bool
-	fresh  []*Batch // proposed since the last Ready; the next Ready tells their indexes
-	placed batches  // in the log, not committed yet
+	uncommittedFull bool
+	// forwardFailed is set when commands could not be sent to the leader. The queue waits for the next tick or a new leader.
+	forwardFailed bool
+	fresh         []*Batch // proposed since the last Ready; the next Ready tells their indexes
+	placed        batches  // in the log, not committed yet
 	// truncatedTicks counts for how many ticks placed has had batches beyond the end of the log; see failTruncated.
 	truncatedTicks int
 
@@ -207,7 +207,7 @@ func (r *Replica) tick(raft bool) {
 		r.rn.Tick()
 	}
 	r.noVoteTicks = max(0, r.noVoteTicks-1)
-	r.stalled, r.held = false, false
+	r.uncommittedFull, r.forwardFailed = false, false
 	r.pace.newest, r.reads.answering = 0, false // answers that take longer are not waited for
 	r.Flush()
 	r.reads.tick(r.config.ElectionTicks)
@@ -249,7 +249,7 @@ func (r *Replica) TickRemoved() {
 	r.refusedPreVote = false
 	r.forgetSilentLeader() // raft gets no ticks here, so it would remember the leader for ever
 	r.noVoteTicks = max(0, r.noVoteTicks-1)
-	r.stalled, r.held = false, false
+	r.uncommittedFull, r.forwardFailed = false, false
 	r.Flush()
 	r.tickTransfer()
 }
@@ -351,7 +351,7 @@ func (r *Replica) Ack(m *pb.Message) {
 	// group.
 	_ = r.rn.Step(m)
 	r.acks.record(m, r.rn.BasicStatus().GetTerm(), r.terms)
-	r.stalled = false
+	r.uncommittedFull = false
 	if done := m.GetEntries(); m.GetType() == pb.MsgStorageApplyResp && len(done) > 0 {
 		e := done[len(done)-1]
 		r.members.applied = position{e.GetIndex(), e.GetTerm()}
@@ -389,7 +389,7 @@ func (r *Replica) Propose(proposals []Proposal) {
 // so that the commands of one client stay in order, and wait for the next tick or a new leader.
 func (r *Replica) Return(unsent []Proposal) {
 	r.queue = append(unsent, r.queue...)
-	r.held = true
+	r.forwardFailed = true
 }
 
 // Read queues reads. One round of ReadIndex serves all reads that wait when it starts.

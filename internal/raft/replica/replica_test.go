@@ -23,8 +23,8 @@ type command struct {
 }
 
 func (c *command) Command() replica.Command { return replica.Command{Data: []byte(c.data)} }
-func (c *command) Take() bool               { c.took = !c.withdrawn; return c.took }
-func (c *command) Release()                 { c.took = false }
+func (c *command) Claim() bool              { c.took = !c.withdrawn; return c.took }
+func (c *command) Unclaim()                 { c.took = false }
 func (c *command) Withdrawn() bool          { return c.withdrawn }
 func (c *command) Local() bool              { return c.local }
 

@@ -15,8 +15,8 @@ type call struct {
 	done  func(drive.Result, error)
 }
 
-// Ended tells the client.
-func (c *call) Ended(*drive.Call) {
+// Notify tells the client.
+func (c *call) Notify(*drive.Call) {
 	if c.ended {
 		c.g.w.violated("outcome", "a call of group %d on node %d ended twice, now with %v", c.g.id, c.g.p.h.id, c.Err)
 	}

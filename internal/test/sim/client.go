@@ -220,11 +220,11 @@ var errDeadline = errors.New("deadline")
 func (o *oracle) expire(one *op, then func(*op)) {
 	if o.w.host(one.host).pausedUntil > o.w.now {
 		call := one.call
-		one.process.after(0, func() { _ = call.Leave(errDeadline) })
+		one.process.after(0, func() { _ = call.Abandon(errDeadline) })
 		o.end(one, drive.Result{}, drive.UnknownFor("no answer"), then)
 		return
 	}
-	err := one.call.Leave(errDeadline)
+	err := one.call.Abandon(errDeadline)
 	if o.w.is(unknownAsNotApplied) {
 		err = drive.ErrNoLeader
 	}

@@ -163,7 +163,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/group.go", "	if c.Level.Local {\n", "	if true {\n"}}, shape{}},
 	{"unknown commands tried again", []mutanttest.Edit{
 		{"internal/raft/drive/forward.go", "			c.Finish(Result{}, UnknownFor(why))\n",
-			"			c.Release()\n			f.group.retry([]replica.Proposal{c})\n"}},
+			"			c.Unclaim()\n			f.group.retry([]replica.Proposal{c})\n"}},
 		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
 		{"internal/raft/drive/snapshots.go", "	a.snapshotting, a.commits.snapshot = true, a.Applied()\n",
