@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -33,30 +34,83 @@ type pooledCall struct {
 	answer answerTimer
 }
 
-func newCall(g *Group, payload []byte) *pooledCall {
-	done, _ := g.node.signals.Get().(chan struct{})
-	if done == nil {
-		done = make(chan struct{}, 1)
+// Go queues a command for the log and returns at once. The command's memory passes to the node.
+// What cannot be admitted is finished at once, with the reason.
+//
+// Calls keep their order: one that is applied is applied after all that were made before it by the
+// same goroutine and are applied. That is why a call that fails for sure because the leader changed
+// ends with a [NotLeaderError] here, while Propose tries it again.
+func (g *Group) Go(command []byte) Call { return g.start(newCall(g, command)).handle() }
+
+func (g *Group) start(c *pooledCall) *pooledCall {
+	c.sample()
+	if err := g.admit(&c.Call, true); err != nil {
+		c.Refuse(err)
+		return c
 	}
-	c, _ := g.node.calls.Get().(*pooledCall)
-	if c == nil {
-		c = new(pooledCall)
-	}
-	c.begin(g, payload, done)
+	g.drive.Propose(&c.Call)
 	return c
 }
 
-func (c *pooledCall) begin(g *Group, payload []byte, done chan struct{}) {
-	c.Group, c.Payload, c.Waiter = g.drive.Group, payload, c
-	c.node, c.done = g.node, done
-}
-
-// newSystemCall makes a call of a command that is not for the state machine. Such commands may be
-// tried again after any outcome.
-func newSystemCall(g *Group, command []byte) *pooledCall {
+// Propose replicates a command and returns the state machine's answer. The command's memory passes
+// to the node. While there is no room it waits, after those that came before. A command that a change
+// of leader has surely lost is tried again until ctx ends. [AdviceOf] tells what an error means.
+func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 	c := newCall(g, command)
-	c.System, c.Retry = true, true
-	return c
+	c.Retry = true
+	return g.run(ctx, c)
+}
+
+// run waits for room, queues a command for the log and waits for its end.
+func (g *Group) run(ctx context.Context, c *pooledCall) (Result, error) {
+	c.sample()
+	if err := g.awaitAdmission(ctx, c, true); err != nil {
+		c.Refuse(err)
+		return Result{}, err
+	}
+	g.drive.Propose(&c.Call)
+	return c.wait(ctx, nil, nil)
+}
+
+// admit takes room for a call at once, or says why not.
+func (g *Group) admit(c *drive.Call, command bool) error {
+	if err := g.drive.Check(c, command); err != nil {
+		return err
+	}
+	return groupEnvironment{g}.Admit(c)
+}
+
+// awaitAdmission takes room for a call when its turn comes.
+func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, command bool) error {
+	if err := g.drive.Check(&c.Call, command); err != nil {
+		return err
+	}
+	switch err := g.admission.wait(ctx, len(c.Payload)); err {
+	case nil:
+		return nil
+	case errAdmissionClosed:
+		return g.drive.StopError()
+	default:
+		return fmt.Errorf("%w: no room before %w", ErrOverloaded, err)
+	}
+}
+
+// Admit reserves room for a call, if there is room and no other call is waiting for it.
+func (s groupEnvironment) Admit(c *drive.Call) error {
+	a := s.admissionOf(c)
+	if a.enter(len(c.Payload)) {
+		return nil
+	}
+	return &noRoomError{s.id, a.group.commands(), a.node.commands()}
+}
+
+func (s groupEnvironment) Release(c *drive.Call) { s.admissionOf(c).leave(len(c.Payload)) }
+
+func (s groupEnvironment) admissionOf(c *drive.Call) *admission {
+	if c.Forwarded() {
+		return &s.forwarded
+	}
+	return &s.admission
 }
 
 // Notify is called by the stage that ends the call.
@@ -64,9 +118,6 @@ func (c *pooledCall) Notify(*drive.Call) {
 	c.noteFinished()
 	c.done <- struct{}{}
 }
-
-// handle is what the caller of the group gets.
-func (c *pooledCall) handle() Call { return Call{call: c, use: c.uses.Load()} }
 
 // Wait returns the outcome of the call. When ctx ends first the error tells which: a call that was
 // not given to the log yet is withdrawn (NotApplied), any other is Unknown. A second Wait panics.
@@ -128,3 +179,32 @@ func (c *pooledCall) takeOutcome() (Result, error) {
 	}
 	return result, err
 }
+
+func newCall(g *Group, payload []byte) *pooledCall {
+	done, _ := g.node.signals.Get().(chan struct{})
+	if done == nil {
+		done = make(chan struct{}, 1)
+	}
+	c, _ := g.node.calls.Get().(*pooledCall)
+	if c == nil {
+		c = new(pooledCall)
+	}
+	c.begin(g, payload, done)
+	return c
+}
+
+func (c *pooledCall) begin(g *Group, payload []byte, done chan struct{}) {
+	c.Group, c.Payload, c.Waiter = g.drive.Group, payload, c
+	c.node, c.done = g.node, done
+}
+
+// newSystemCall makes a call of a command that is not for the state machine. Such commands may be
+// tried again after any outcome.
+func newSystemCall(g *Group, command []byte) *pooledCall {
+	c := newCall(g, command)
+	c.System, c.Retry = true, true
+	return c
+}
+
+// handle is what the caller of the group gets.
+func (c *pooledCall) handle() Call { return Call{call: c, use: c.uses.Load()} }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -16,48 +15,6 @@ import (
 type groupEnvironment struct{ *Group }
 
 var _ drive.Environment = groupEnvironment{}
-
-func (s groupEnvironment) Post(m drive.Mail) bool { return s.post(m) }
-
-func (s groupEnvironment) Expect(w replica.Waits) {
-	s.inbox.Lock()
-	due := s.inbox.Expect(w)
-	s.inbox.Unlock()
-	if due {
-		s.worker.schedule(s.Group)
-	}
-}
-
-func (s groupEnvironment) Turn() { s.turn() }
-
-func (s groupEnvironment) Close() drive.Input {
-	s.inbox.Lock()
-	defer s.inbox.Unlock()
-	return s.inbox.Close()
-}
-
-func (s groupEnvironment) Apply(t drive.Task) bool {
-	s.timer.commit(s.drive.Commit.Load())
-	return s.tasks.put(t)
-}
-
-// Admit reserves room for a call, if there is room and no other call is waiting for it.
-func (s groupEnvironment) Admit(c *drive.Call) error {
-	a := s.admissionOf(c)
-	if a.enter(len(c.Payload)) {
-		return nil
-	}
-	return &noRoomError{s.id, a.group.commands(), a.node.commands()}
-}
-
-func (s groupEnvironment) Release(c *drive.Call) { s.admissionOf(c).leave(len(c.Payload)) }
-
-func (s groupEnvironment) admissionOf(c *drive.Call) *admission {
-	if c.Forwarded() {
-		return &s.forwarded
-	}
-	return &s.admission
-}
 
 func (s groupEnvironment) FollowMembers(d *apply.Membership, same bool) { s.followMembers(d, same) }
 

@@ -1,11 +1,14 @@
 package node
 
 import (
+	"errors"
 	"runtime"
 	"sync"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/wal"
 )
 
 // worker runs an event loop. Only it calls the cores of its groups. It never touches a disk or user code, and waits only for
@@ -55,6 +58,23 @@ func newWorkers(n *Node) []*worker {
 // workerOf returns the event loop of a group.
 func (n *Node) workerOf(group uint64) *worker { return n.workers[group%uint64(len(n.workers))] }
 
+func (s groupEnvironment) Post(m drive.Mail) bool { return s.post(m) }
+
+// post puts something into the inbox, and has the event loop make a turn if that calls for one.
+func (g *Group) post(m drive.Mail) bool {
+	settled := g.drive.Settled.Load()
+	g.inbox.Lock()
+	taken, due := g.inbox.Add(&m, settled)
+	if g.inbox.since == 0 {
+		g.inbox.since = g.timer.came(&m)
+	}
+	g.inbox.Unlock()
+	if due {
+		g.worker.schedule(g)
+	}
+	return taken
+}
+
 // schedule makes the loop run a turn of g soon.
 func (w *worker) schedule(g *Group) {
 	if !g.scheduled.CompareAndSwap(false, true) {
@@ -68,25 +88,6 @@ func (w *worker) schedule(g *Group) {
 
 // Kick wakes the loop for another pass.
 func (w *worker) Kick() { signal(w.wake) }
-
-// Persist puts a Ready into the Ready channel, which has room for it.
-func (w *worker) Persist(r drive.Ready) {
-	if r.Append != nil && r.Driver.Leads() {
-		r.Driver.Env.(groupEnvironment).timer.pack(r.Append.Entries)
-	}
-	w.node.ready <- r
-}
-
-// FlushAfter has the cores send their deferred messages after d.
-func (w *worker) FlushAfter(d time.Duration) { w.flush.Reset(d) }
-
-func (w *worker) takeRunnable() []*Group {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	groups := w.mu.runnable
-	w.mu.runnable, w.spare = w.spare[:0], groups
-	return groups
-}
 
 // run is the event loop. A ticker holds at most one tick, so no burst of ticks follows a pause. Raft would mistake a burst for
 // a long silence of the leader.
@@ -127,6 +128,181 @@ func (w *worker) run() {
 	}
 }
 
+func (w *worker) takeRunnable() []*Group {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	groups := w.mu.runnable
+	w.mu.runnable, w.spare = w.spare[:0], groups
+	return groups
+}
+
+// turn runs on the worker.
+func (g *Group) turn() {
+	g.scheduled.Store(false)
+	g.inbox.Lock()
+	in, since := g.inbox.Take(), g.inbox.since
+	g.inbox.since = 0
+	g.inbox.Unlock()
+	g.timer.wait(since, g.drive.Core())
+	g.drive.Turn(&in)
+	g.timer.wait(0, g.drive.Core())
+	g.inbox.Lock()
+	g.inbox.Reuse(&in)
+	g.inbox.Unlock()
+}
+
+func (s groupEnvironment) Turn() { s.turn() }
+
+func (s groupEnvironment) Expect(w replica.Waits) {
+	s.inbox.Lock()
+	due := s.inbox.Expect(w)
+	s.inbox.Unlock()
+	if due {
+		s.worker.schedule(s.Group)
+	}
+}
+
+func (s groupEnvironment) Close() drive.Input {
+	s.inbox.Lock()
+	defer s.inbox.Unlock()
+	return s.inbox.Close()
+}
+
+// Persist puts a Ready into the Ready channel, which has room for it.
+func (w *worker) Persist(r drive.Ready) {
+	if r.Append != nil && r.Driver.Leads() {
+		r.Driver.Env.(groupEnvironment).timer.pack(r.Append.Entries)
+	}
+	w.node.ready <- r
+}
+
+// FlushAfter has the cores send their deferred messages after d.
+func (w *worker) FlushAfter(d time.Duration) { w.flush.Reset(d) }
+
+// appender is the log writer: one goroutine that takes everything waiting in the Ready channel,
+// writes it with one write and one sync, and then delivers the responses in order.
+type appender struct {
+	node   *Node
+	writer *drive.Writer
+	// upkeep is work on the log that is not an append: truncation. It is bounded by the groups,
+	// which have at most one each.
+	upkeep *queue[func()]
+	exited chan struct{}
+}
+
+func newAppender(n *Node) *appender {
+	return &appender{node: n, writer: drive.NewWriter(n.drive), upkeep: newQueue[func()](),
+		exited: make(chan struct{})}
+}
+
+// run ends when the Ready channel is closed.
+func (a *appender) run() {
+	defer close(a.exited)
+	for {
+		select {
+		case r, ok := <-a.node.ready:
+			if !ok {
+				a.finish()
+				return
+			}
+			if a.node.drive.Failed.Load() { // the log may be marked as out of date: see EndLife in package drive
+				a.writer.Drop(r)
+				continue
+			}
+			switch {
+			case a.node.drive.Disk.Full():
+				time.Sleep(saveDelay)
+			case a.writer.Shared:
+				yield() // what the other groups are about to ask for joins this write
+			}
+			a.writer.Collect(r, a.next)
+			updates := a.writer.Updates()
+			if err := a.append(updates); err != nil {
+				a.node.fail(err)
+				a.drain()
+				return
+			}
+			a.node.logged(updates)
+			a.writer.Deliver()
+			a.node.transport.Flush()
+		case <-a.upkeep.wake:
+			a.maintain()
+		}
+	}
+}
+
+// saveDelay is how long a write waits for more to join it while the disk is full. Every write takes whole
+// sectors, there is no next segment, and a node without room cannot follow members that have some.
+const saveDelay = 10 * time.Millisecond
+
+// next takes another Ready out of the channel if there is one.
+func (a *appender) next() (drive.Ready, bool) {
+	select {
+	case r, ok := <-a.node.ready:
+		return r, ok
+	default:
+		return drive.Ready{}, false
+	}
+}
+
+// append writes to the log. While the disk has no room it waits for some: what raft has handed out
+// cannot be taken back, and truncation may make room.
+func (a *appender) append(updates []wal.Update) error {
+	if len(updates) == 0 {
+		return nil
+	}
+	for {
+		begun := time.Now()
+		err := a.node.wal().Append(updates, true)
+		a.node.slow(StageLog, 0, begun)
+		if !errors.Is(err, wal.ErrDiskFull) {
+			a.node.drive.SetStopped(false)
+			return err
+		}
+		a.node.drive.SetStopped(true)
+		select {
+		case <-a.upkeep.wake:
+			a.maintain()
+		case <-time.After(a.node.options.Tick):
+		case <-a.node.stopping:
+			return err
+		}
+	}
+}
+
+// maintain does the upkeep. The stage that asked for it hears of an error, and may only end a group with it; a log
+// that was poisoned is that of all groups, also when none of them ever appends again.
+func (a *appender) maintain() {
+	for _, work := range a.upkeep.take() {
+		work()
+	}
+	a.node.checkLog()
+}
+
+// later has work done after the next tick.
+func (a *appender) later(work func()) {
+	time.AfterFunc(a.node.options.Tick, func() { a.upkeep.put(work) })
+}
+
+// drain keeps the Ready channel moving after the log has failed.
+func (a *appender) drain() {
+	a.writer.Drop()
+	for r := range a.node.ready {
+		a.writer.Drop(r)
+	}
+}
+
+// finish makes the last write of a node that closes.
+func (a *appender) finish() {
+	updates := a.node.drive.Commits()
+	if len(updates) == 0 {
+		return
+	}
+	if err := a.node.wal().Append(updates, true); err != nil {
+		a.node.log.Warn("commit index not written at the end", "err", err)
+	}
+}
+
 // checkLog stops the node if its log has failed, even while no group appends.
 func (n *Node) checkLog() {
 	if err := n.wal().Err(); err != nil {
@@ -140,4 +316,28 @@ func (n *Node) syncing() time.Duration {
 		return time.Since(begun)
 	}
 	return 0
+}
+
+func (s groupEnvironment) Apply(t drive.Task) bool {
+	s.timer.commit(s.drive.Commit.Load())
+	return s.tasks.put(t)
+}
+
+// apply runs in the apply stage.
+func (g *Group) apply(t drive.Task) {
+	begun := time.Now()
+	g.drive.Applier.Begin()
+	g.drive.Applier.Do(t)
+	g.node.slow(StageApply, g.id, begun)
+}
+
+// closeApply ends the apply stage and refuses what it has not done. It waits for the reads that the stage has begun.
+func (g *Group) closeApply() {
+	for _, t := range g.tasks.end() {
+		g.drive.Applier.Refuse(t)
+	}
+	g.drive.Applier.Close()
+	if g.queries != nil {
+		g.queries.wait()
+	}
 }

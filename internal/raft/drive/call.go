@@ -59,6 +59,90 @@ var (
 	_ replica.Read     = (*Call)(nil)
 )
 
+// Check returns why a call cannot be accepted; only the limits of Admit are not checked. A leader accepts no commands
+// while its log has no room for the next segment: the rest of the current one is reserved for commands that were
+// admitted before, for votes, and for truncation. A follower in that state still forwards commands.
+func (g *Group) Check(c *Call, command bool) error {
+	if command && g.Leads() && g.Node.Disk.Refuses() {
+		return ErrDiskFull
+	}
+	if g.GroupRemoved.Load() {
+		return apply.ErrGroupRemoved
+	}
+	if reason := g.failed.Load(); reason != nil {
+		return fmt.Errorf("%w: %s", ErrGroupFailed, *reason)
+	}
+	if g.Node.Closing.Load() {
+		return ErrClosed
+	}
+	absence := g.Absence
+	if c.frame != nil {
+		absence = g.absenceForPeers
+	}
+	if err := absence(); err != nil {
+		return err
+	}
+	if !g.Begun.Load() {
+		return fmt.Errorf("%w: the group is starting", ErrNoLeader)
+	}
+	if n, limit := len(c.Payload), g.Node.CommandBytes; n > limit {
+		return fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrTooLarge, n, limit)
+	}
+	return nil
+}
+
+// Propose queues an admitted command for the log.
+func (g *Group) Propose(c *Call) {
+	if !g.Env.Post(Mail{Kind: MailCommand, Call: c}) {
+		c.Finish(Result{}, g.StopError())
+	}
+}
+
+// Read gives an admitted read to the stage that serves its level.
+func (g *Group) Read(c *Call) {
+	var taken bool
+	if c.Level.Local {
+		taken = g.Env.Apply(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
+	} else {
+		taken = g.Env.Post(Mail{Kind: MailRead, Call: c})
+	}
+	if !taken {
+		c.Finish(Result{}, g.StopError())
+	}
+}
+
+// Claim claims the call for the log. It reports false when the caller has left, and the call must not be proposed
+// any more.
+func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClaimed) }
+
+// Finish ends an admitted call; it is called exactly once. A command of a session may be tried again instead, and
+// finishes later.
+func (c *Call) Finish(r Result, err error) {
+	if err != nil && c.Session != nil {
+		if c.resubmit(err) {
+			return
+		}
+		err = c.Session.finalError(err)
+	}
+	c.Group.Env.Release(c)
+	c.setOutcome(r, err)
+}
+
+// Refuse ends a call that was not admitted.
+func (c *Call) Refuse(err error) { c.setOutcome(Result{}, err) }
+
+func (c *Call) setOutcome(r Result, err error) {
+	c.Result, c.Err = r, err
+	if s := c.Session; s != nil && s.Owner != nil {
+		s.Owner.Finished(s.Sequence)
+	}
+	if c.frame != nil {
+		c.frame.replyIfLast()
+		return
+	}
+	c.Waiter.Notify(c)
+}
+
 // Command returns the command; it is part of the core's view of a proposal.
 func (c *Call) Command() replica.Command {
 	if s := c.Session; s != nil {
@@ -66,10 +150,6 @@ func (c *Call) Command() replica.Command {
 	}
 	return replica.Command{System: c.System, Data: c.Payload}
 }
-
-// Claim claims the call for the log. It reports false when the caller has left, and the call must not be proposed
-// any more.
-func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClaimed) }
 
 // Unclaim puts a call back that was taken but surely not proposed, so that it can be tried again. It stays
 // abandoned when its caller has left.
@@ -123,32 +203,27 @@ func (c *Call) withdrawnError(cause error) error {
 	return fmt.Errorf("%w: not begun before %w", ErrOverloaded, cause)
 }
 
-// Finish ends an admitted call; it is called exactly once. A command of a session may be tried again instead, and
-// finishes later.
-func (c *Call) Finish(r Result, err error) {
-	if err != nil && c.Session != nil {
-		if c.resubmit(err) {
-			return
-		}
-		err = c.Session.finalError(err)
-	}
-	c.Group.Env.Release(c)
-	c.setOutcome(r, err)
-}
-
-// Refuse ends a call that was not admitted.
-func (c *Call) Refuse(err error) { c.setOutcome(Result{}, err) }
-
-func (c *Call) setOutcome(r Result, err error) {
-	c.Result, c.Err = r, err
-	if s := c.Session; s != nil && s.Owner != nil {
-		s.Owner.Finished(s.Sequence)
-	}
-	if c.frame != nil {
-		c.frame.replyIfLast()
+// retry queues calls to be proposed again at the next tick.
+func (g *Group) retry(calls []replica.Proposal) {
+	if len(calls) == 0 {
 		return
 	}
-	c.Waiter.Notify(c)
+	if !g.Env.Post(Mail{Kind: MailRetry, Calls: calls}) {
+		finishAll(calls, g.StopError())
+	}
+}
+
+func finishAll(proposals []replica.Proposal, err error) {
+	for _, p := range proposals {
+		p.(*Call).Finish(Result{}, err)
+	}
+}
+
+// finishRead fails a read. It ignores the node's own first read, which has no caller.
+func finishRead(r replica.Read, err error) {
+	if c, ok := r.(*Call); ok {
+		c.Finish(Result{}, err)
+	}
 }
 
 // SessionCall is what a command says about its session.

@@ -116,31 +116,93 @@ func (d *Driver) acknowledge(in *Input) {
 	}
 }
 
-// recover is deferred by what runs on the event loop: a panic there stops the group alone.
-func (d *Driver) recover() {
-	if v := recover(); v != nil {
-		d.panicked("event loop", v)
+// drainEffects hands the core's effects to the stages for as long as there are any and the Ready channel has room.
+func (d *Driver) drainEffects() {
+	d.core.Busy(d.loop.busy)
+	for d.core.HasReady() && d.Failure() == nil {
+		if !d.loop.room() {
+			d.starve()
+			d.redirect()
+			break
+		}
+		now := d.Node.Clock.Now()
+		clock := d.time.Next(now)
+		rd := d.core.Ready(clock, now.Elapsed)
+		d.noteTime(rd.Append, clock, now)
+		d.dispatch(&rd, now)
+	}
+	if d.core.Holding() {
+		d.loop.hold(d)
+	}
+	d.Settled.Store(d.core.Settled())
+	d.expect(d.core.Waits())
+}
+
+// dispatch gives each part of a Ready to its stage.
+func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
+	d.observe(rd.Changed) // first: a peer that asks for the term must not hear an older one
+	d.publishMembers(d.core)
+	d.send(rd.Messages)
+	d.endChanges(rd.Changes)
+	if rd.Transferred != nil {
+		d.endTransfer(rd.Transferred)
+	}
+	if rd.Apply != nil || len(rd.Reads) > 0 {
+		d.Env.Apply(Task{apply: rd.Apply, came: now, Reads: rd.Reads})
+	}
+	// The log writer is woken last: then it runs first, and the callers that wait for the disk wait the longest.
+	if rd.Append != nil {
+		d.loop.put(Ready{Driver: d, Append: rd.Append})
+	}
+	d.failOrForward(rd, d.core.Status().Leader)
+}
+
+// failOrForward ends the commands that are lost, and gives the leader those that are for it.
+func (d *Driver) failOrForward(rd *replica.Ready, leader uint64) {
+	for _, lost := range rd.Lost {
+		d.finishLost(lost)
+	}
+	if len(rd.Forward) > 0 {
+		d.forward(leader, rd.Forward)
 	}
 }
 
-// handleStepError notes a message that the core has refused, once for each kind of refusal in a row.
-func (d *Driver) handleStepError(r received, err error) {
-	if err == nil {
-		return
-	}
-	if fault := d.core.Status().Fault; fault != nil {
-		if errors.Is(fault, replica.ErrLogLost) {
-			fault = d.Node.EndLife(d.ID, fault)
+// send gives messages to the network.
+func (d *Driver) send(messages []*pb.Message) { d.sendByPeer(messages, d.sendSnapshot) }
+
+// sendByPeer gives messages to the network, those of one peer together, and each snapshot to its own function.
+func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *pb.Message)) {
+	for i := 0; i < len(messages); {
+		to, end := messages[i].GetTo(), i+1
+		if messages[i].GetType() == pb.MsgSnap {
+			snapshot(to, messages[i])
+			i++
+			continue
 		}
-		d.Fail(fault)
+		for end < len(messages) && messages[end].GetTo() == to && messages[end].GetType() != pb.MsgSnap {
+			end++
+		}
+		g.Node.Network.SendRaft(to, g.ID, messages[i:end])
+		i = end
+	}
+}
+
+// expect tells the inbox what the core would only let wait.
+func (d *Driver) expect(w replica.Waits) {
+	if d.waits != w {
+		d.waits = w
+		d.Env.Expect(w)
+	}
+}
+
+// noteTime notes the time that was given to new entries, if there are any with commands.
+func (d *Driver) noteTime(a *replica.Append, clock int64, at clocks.Moment) {
+	if a == nil || len(a.Entries) == 0 || !d.Leads() {
 		return
 	}
-	level := slog.LevelDebug
-	if d.dropped == nil || d.dropped.Error() != err.Error() {
-		level = slog.LevelWarn
+	if e := a.Entries[len(a.Entries)-1]; e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 {
+		d.time.Observe(clock, at)
 	}
-	d.dropped = err
-	d.Log.Log(context.Background(), level, "message dropped", "from", r.from, "err", err)
 }
 
 // tick runs once for each tick of the clock. While the disk hangs a leader hands over and any other replica stands
@@ -200,104 +262,6 @@ func (d *Driver) flush() {
 	defer d.recover()
 	d.core.Flush()
 	d.drainEffects()
-}
-
-// resume goes on when the Ready channel has room again.
-func (d *Driver) resume() {
-	d.starved = false
-	if d.onLeft != nil {
-		d.leave(nil)
-		return
-	}
-	if d.core == nil {
-		return // the group has left meanwhile
-	}
-	defer d.recover()
-	d.drainEffects()
-}
-
-// drainEffects hands the core's effects to the stages for as long as there are any and the Ready channel has room.
-func (d *Driver) drainEffects() {
-	d.core.Busy(d.loop.busy)
-	for d.core.HasReady() && d.Failure() == nil {
-		if !d.loop.room() {
-			d.starve()
-			d.redirect()
-			break
-		}
-		now := d.Node.Clock.Now()
-		clock := d.time.Next(now)
-		rd := d.core.Ready(clock, now.Elapsed)
-		d.noteTime(rd.Append, clock, now)
-		d.dispatch(&rd, now)
-	}
-	if d.core.Holding() {
-		d.loop.hold(d)
-	}
-	d.Settled.Store(d.core.Settled())
-	d.expect(d.core.Waits())
-}
-
-// redirect gives the leader the commands that wait for it. They take no room in the Ready channel, which may have none for
-// as long as the disk hangs or is full.
-func (d *Driver) redirect() {
-	rd, leader := d.core.Redirect()
-	d.failOrForward(&rd, leader)
-}
-
-// starve has resume called when the Ready channel has room again.
-func (d *Driver) starve() {
-	if !d.starved {
-		d.starved = true
-		d.loop.starved = append(d.loop.starved, d)
-	}
-}
-
-// expect tells the inbox what the core would only let wait.
-func (d *Driver) expect(w replica.Waits) {
-	if d.waits != w {
-		d.waits = w
-		d.Env.Expect(w)
-	}
-}
-
-// noteTime notes the time that was given to new entries, if there are any with commands.
-func (d *Driver) noteTime(a *replica.Append, clock int64, at clocks.Moment) {
-	if a == nil || len(a.Entries) == 0 || !d.Leads() {
-		return
-	}
-	if e := a.Entries[len(a.Entries)-1]; e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 {
-		d.time.Observe(clock, at)
-	}
-}
-
-// dispatch gives each part of a Ready to its stage.
-func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
-	d.observe(rd.Changed) // first: a peer that asks for the term must not hear an older one
-	d.publishMembers(d.core)
-	d.send(rd.Messages)
-	d.endChanges(rd.Changes)
-	if rd.Transferred != nil {
-		d.endTransfer(rd.Transferred)
-	}
-	if rd.Apply != nil || len(rd.Reads) > 0 {
-		d.Env.Apply(Task{apply: rd.Apply, came: now, Reads: rd.Reads})
-	}
-	// The log writer is woken last: then it runs first, and the callers that wait for the disk wait the longest.
-	if rd.Append != nil {
-		d.loop.put(Ready{Driver: d, Append: rd.Append})
-	}
-	d.failOrForward(rd, d.core.Status().Leader)
-}
-
-// failOrForward ends the commands that are lost, and gives the leader those that are for it.
-func (d *Driver) failOrForward(rd *replica.Ready, leader uint64) {
-	for _, lost := range rd.Lost {
-		d.finishLost(lost)
-	}
-	if len(rd.Forward) > 0 {
-		d.forward(leader, rd.Forward)
-	}
 }
 
 // observe publishes the core's state, and asks for the first read of this life.
@@ -360,22 +324,58 @@ func RoleName(s raft.StateType) string {
 	return "follower"
 }
 
-// send gives messages to the network.
-func (d *Driver) send(messages []*pb.Message) { d.sendByPeer(messages, d.sendSnapshot) }
+// starve has resume called when the Ready channel has room again.
+func (d *Driver) starve() {
+	if !d.starved {
+		d.starved = true
+		d.loop.starved = append(d.loop.starved, d)
+	}
+}
 
-// sendByPeer gives messages to the network, those of one peer together, and each snapshot to its own function.
-func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *pb.Message)) {
-	for i := 0; i < len(messages); {
-		to, end := messages[i].GetTo(), i+1
-		if messages[i].GetType() == pb.MsgSnap {
-			snapshot(to, messages[i])
-			i++
-			continue
+// redirect gives the leader the commands that wait for it. They take no room in the Ready channel, which may have none for
+// as long as the disk hangs or is full.
+func (d *Driver) redirect() {
+	rd, leader := d.core.Redirect()
+	d.failOrForward(&rd, leader)
+}
+
+// resume goes on when the Ready channel has room again.
+func (d *Driver) resume() {
+	d.starved = false
+	if d.onLeft != nil {
+		d.leave(nil)
+		return
+	}
+	if d.core == nil {
+		return // the group has left meanwhile
+	}
+	defer d.recover()
+	d.drainEffects()
+}
+
+// handleStepError notes a message that the core has refused, once for each kind of refusal in a row.
+func (d *Driver) handleStepError(r received, err error) {
+	if err == nil {
+		return
+	}
+	if fault := d.core.Status().Fault; fault != nil {
+		if errors.Is(fault, replica.ErrLogLost) {
+			fault = d.Node.EndLife(d.ID, fault)
 		}
-		for end < len(messages) && messages[end].GetTo() == to && messages[end].GetType() != pb.MsgSnap {
-			end++
-		}
-		g.Node.Network.SendRaft(to, g.ID, messages[i:end])
-		i = end
+		d.Fail(fault)
+		return
+	}
+	level := slog.LevelDebug
+	if d.dropped == nil || d.dropped.Error() != err.Error() {
+		level = slog.LevelWarn
+	}
+	d.dropped = err
+	d.Log.Log(context.Background(), level, "message dropped", "from", r.from, "err", err)
+}
+
+// recover is deferred by what runs on the event loop: a panic there stops the group alone.
+func (d *Driver) recover() {
+	if v := recover(); v != nil {
+		d.panicked("event loop", v)
 	}
 }

@@ -111,97 +111,6 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 	return !mine
 }
 
-// LoseForwards ends what was forwarded to a peer whose connection broke: it may or may not have arrived.
-func (n *Node) LoseForwards(peer uint64) {
-	n.failForwards(func(f Forward) bool { return f.to == peer }, "the connection to the leader broke")
-}
-
-// CloseForwards ends everything that was forwarded.
-func (n *Node) CloseForwards() {
-	n.failForwards(func(Forward) bool { return true }, "this node is closing")
-}
-
-// expireForwards ends what was forwarded to a node that will not reply soon: one that was replaced as the leader and
-// lags, or has had time to reply since; one that is silent for so long that it would have been replaced if a majority
-// could; and one that cannot send its reply. A leader that hands over replies to what it has taken. The commands may
-// have been applied, and a node that goes on may yet propose them.
-func (n *Node) expireForwards() {
-	now, timeout, patience := n.Peers.Ticks(), int64(n.ElectionTicks), n.patience()
-	n.failForwards(func(f Forward) bool {
-		if now-f.since > 2*patience {
-			return true
-		}
-		leader, since := f.group.Leader.Load(), now-f.group.LeaderSince.Load()
-		// The frame may have gone to a newer leader, which the group cannot publish while the disk hangs: see redirect.
-		toNewer := now-f.since < since
-		if leader == raft.None || leader == f.to || toNewer {
-			return n.Peers.silence(f.to) >= 2*timeout
-		}
-		return n.Lags(f.to) || since >= patience
-	}, "there was no reply in time")
-}
-
-// patience is for how many ticks a node that is alive is waited for once it does not lead any more: its disk may hang, or
-// its state machine. The log may have a sync under way when a command comes, and then one for the command.
-func (n *Node) patience() int64 { return max(5*int64(n.ElectionTicks), int64(n.SyncTimeout/n.Tick)) }
-
-func (n *Node) failForwards(end func(Forward) bool, why string) {
-	for _, f := range n.Forwards.TakeAll(end) {
-		if f.kind == KindQuery {
-			f.group.askAgain(f.calls)
-			continue
-		}
-		for _, c := range f.calls {
-			c.Finish(Result{}, UnknownFor(why))
-		}
-	}
-}
-
-// HearReply ends forwarded calls by the answer of the node that had them.
-func (n *Node) HearReply(from uint64, payload []byte) error {
-	d := codec.NewReader(payload)
-	id, count := d.U64(), d.Uvarint()
-	f, ok := n.Forwards.Take(id, func(f Forward) bool { return f.to == from })
-	if !ok {
-		return nil // ended before, by the loss of the connection or by its age
-	}
-	if count != uint64(len(f.calls)) {
-		d.Fail()
-	}
-	var again []replica.Proposal
-	var reads []*Call
-	for _, c := range f.calls {
-		reply, index, body := d.U8(), d.Uvarint(), d.Bytes()
-		elsewhere := leaderless(reply) || repliedError(reply) == ErrOverloaded
-		switch {
-		case d.Failed():
-			c.Finish(Result{}, UnknownFor("the leader's reply is malformed"))
-		case reply == replyApplied:
-			c.Finish(Result{Index: index, Answer: body}, nil)
-		case f.kind == KindQuery && elsewhere:
-			reads = append(reads, c)
-		case c.Retry && elsewhere:
-			c.Unclaim()
-			again = append(again, c)
-		case leaderless(reply):
-			c.Finish(Result{}, &NotLeaderError{Leader: f.group.Leader.Load()})
-		case repliedError(reply) != nil:
-			c.Finish(Result{}, fmt.Errorf("%w (leader: %s)", repliedError(reply), body))
-		default:
-			c.Finish(Result{}, UnknownFor(fmt.Sprintf("the leader answered with code %d", reply)))
-		}
-	}
-	if len(reads) > 0 {
-		f.group.readsGoTo.CompareAndSwap(from, raft.None)
-	}
-	f.group.askAgain(reads)
-	f.group.retry(again)
-	if d.Failed() {
-		return ErrFrame
-	}
-	return nil
-}
-
 // frame is calls that another node has forwarded. It collects their ends and then replies.
 type frame struct {
 	node       *Node
@@ -213,9 +122,6 @@ type frame struct {
 	calls      []*Call
 	unfinished atomic.Int64
 }
-
-// isGivenUp reports whether the node that has sent the frame surely does not wait for the reply any more: see expireForwards.
-func (f *frame) isGivenUp() bool { return f.node.Peers.Ticks()-f.since > 2*f.node.patience() }
 
 // HearForward takes a frame of commands from a peer; g is nil when the group does not run here.
 //
@@ -335,3 +241,97 @@ func (f *frame) encode(end func(*Call) (reply byte, body []byte)) []byte {
 	}
 	return payload
 }
+
+// HearReply ends forwarded calls by the answer of the node that had them.
+func (n *Node) HearReply(from uint64, payload []byte) error {
+	d := codec.NewReader(payload)
+	id, count := d.U64(), d.Uvarint()
+	f, ok := n.Forwards.Take(id, func(f Forward) bool { return f.to == from })
+	if !ok {
+		return nil // ended before, by the loss of the connection or by its age
+	}
+	if count != uint64(len(f.calls)) {
+		d.Fail()
+	}
+	var again []replica.Proposal
+	var reads []*Call
+	for _, c := range f.calls {
+		reply, index, body := d.U8(), d.Uvarint(), d.Bytes()
+		elsewhere := leaderless(reply) || repliedError(reply) == ErrOverloaded
+		switch {
+		case d.Failed():
+			c.Finish(Result{}, UnknownFor("the leader's reply is malformed"))
+		case reply == replyApplied:
+			c.Finish(Result{Index: index, Answer: body}, nil)
+		case f.kind == KindQuery && elsewhere:
+			reads = append(reads, c)
+		case c.Retry && elsewhere:
+			c.Unclaim()
+			again = append(again, c)
+		case leaderless(reply):
+			c.Finish(Result{}, &NotLeaderError{Leader: f.group.Leader.Load()})
+		case repliedError(reply) != nil:
+			c.Finish(Result{}, fmt.Errorf("%w (leader: %s)", repliedError(reply), body))
+		default:
+			c.Finish(Result{}, UnknownFor(fmt.Sprintf("the leader answered with code %d", reply)))
+		}
+	}
+	if len(reads) > 0 {
+		f.group.readsGoTo.CompareAndSwap(from, raft.None)
+	}
+	f.group.askAgain(reads)
+	f.group.retry(again)
+	if d.Failed() {
+		return ErrFrame
+	}
+	return nil
+}
+
+// LoseForwards ends what was forwarded to a peer whose connection broke: it may or may not have arrived.
+func (n *Node) LoseForwards(peer uint64) {
+	n.failForwards(func(f Forward) bool { return f.to == peer }, "the connection to the leader broke")
+}
+
+// CloseForwards ends everything that was forwarded.
+func (n *Node) CloseForwards() {
+	n.failForwards(func(Forward) bool { return true }, "this node is closing")
+}
+
+// expireForwards ends what was forwarded to a node that will not reply soon: one that was replaced as the leader and
+// lags, or has had time to reply since; one that is silent for so long that it would have been replaced if a majority
+// could; and one that cannot send its reply. A leader that hands over replies to what it has taken. The commands may
+// have been applied, and a node that goes on may yet propose them.
+func (n *Node) expireForwards() {
+	now, timeout, patience := n.Peers.Ticks(), int64(n.ElectionTicks), n.patience()
+	n.failForwards(func(f Forward) bool {
+		if now-f.since > 2*patience {
+			return true
+		}
+		leader, since := f.group.Leader.Load(), now-f.group.LeaderSince.Load()
+		// The frame may have gone to a newer leader, which the group cannot publish while the disk hangs: see redirect.
+		toNewer := now-f.since < since
+		if leader == raft.None || leader == f.to || toNewer {
+			return n.Peers.silence(f.to) >= 2*timeout
+		}
+		return n.Lags(f.to) || since >= patience
+	}, "there was no reply in time")
+}
+
+// patience is for how many ticks a node that is alive is waited for once it does not lead any more: its disk may hang, or
+// its state machine. The log may have a sync under way when a command comes, and then one for the command.
+func (n *Node) patience() int64 { return max(5*int64(n.ElectionTicks), int64(n.SyncTimeout/n.Tick)) }
+
+func (n *Node) failForwards(end func(Forward) bool, why string) {
+	for _, f := range n.Forwards.TakeAll(end) {
+		if f.kind == KindQuery {
+			f.group.askAgain(f.calls)
+			continue
+		}
+		for _, c := range f.calls {
+			c.Finish(Result{}, UnknownFor(why))
+		}
+	}
+}
+
+// isGivenUp reports whether the node that has sent the frame surely does not wait for the reply any more: see expireForwards.
+func (f *frame) isGivenUp() bool { return f.node.Peers.Ticks()-f.since > 2*f.node.patience() }

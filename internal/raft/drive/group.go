@@ -122,84 +122,9 @@ func (g *Group) Leads() bool {
 	return g.failed.Load() == nil && raft.StateType(g.Role.Load()) == raft.StateLeader
 }
 
-// Check returns why a call cannot be accepted; only the limits of Admit are not checked. A leader accepts no commands
-// while its log has no room for the next segment: the rest of the current one is reserved for commands that were
-// admitted before, for votes, and for truncation. A follower in that state still forwards commands.
-func (g *Group) Check(c *Call, command bool) error {
-	if command && g.Leads() && g.Node.Disk.Refuses() {
-		return ErrDiskFull
-	}
-	if g.GroupRemoved.Load() {
-		return apply.ErrGroupRemoved
-	}
-	if reason := g.failed.Load(); reason != nil {
-		return fmt.Errorf("%w: %s", ErrGroupFailed, *reason)
-	}
-	if g.Node.Closing.Load() {
-		return ErrClosed
-	}
-	absence := g.Absence
-	if c.frame != nil {
-		absence = g.absenceForPeers
-	}
-	if err := absence(); err != nil {
-		return err
-	}
-	if !g.Begun.Load() {
-		return fmt.Errorf("%w: the group is starting", ErrNoLeader)
-	}
-	if n, limit := len(c.Payload), g.Node.CommandBytes; n > limit {
-		return fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrTooLarge, n, limit)
-	}
-	return nil
-}
-
-// Propose queues an admitted command for the log.
-func (g *Group) Propose(c *Call) {
-	if !g.Env.Post(Mail{Kind: MailCommand, Call: c}) {
-		c.Finish(Result{}, g.StopError())
-	}
-}
-
-// Read gives an admitted read to the stage that serves its level.
-func (g *Group) Read(c *Call) {
-	var taken bool
-	if c.Level.Local {
-		taken = g.Env.Apply(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
-	} else {
-		taken = g.Env.Post(Mail{Kind: MailRead, Call: c})
-	}
-	if !taken {
-		c.Finish(Result{}, g.StopError())
-	}
-}
-
-// retry queues calls to be proposed again at the next tick.
-func (g *Group) retry(calls []replica.Proposal) {
-	if len(calls) == 0 {
-		return
-	}
-	if !g.Env.Post(Mail{Kind: MailRetry, Calls: calls}) {
-		finishAll(calls, g.StopError())
-	}
-}
-
 // Do runs do with the group's core, on the event loop. It reports false if the group has stopped.
 func (g *Group) Do(do func(*replica.Replica)) bool {
 	return g.Env.Post(Mail{Kind: MailDo, Do: do})
-}
-
-func finishAll(proposals []replica.Proposal, err error) {
-	for _, p := range proposals {
-		p.(*Call).Finish(Result{}, err)
-	}
-}
-
-// finishRead fails a read. It ignores the node's own first read, which has no caller.
-func finishRead(r replica.Read, err error) {
-	if c, ok := r.(*Call); ok {
-		c.Finish(Result{}, err)
-	}
 }
 
 // stopped reports whether the group serves nothing more on this node.

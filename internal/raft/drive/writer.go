@@ -108,20 +108,6 @@ func (w *Writer) Deliver() {
 	clear(w.batch)
 }
 
-// Drop gives up the batch, and one more Ready, after the log has failed: nothing is answered, so no peer and no client
-// learns of anything that is not on the disk. Groups that are removed end all the same.
-func (w *Writer) Drop(more ...Ready) {
-	for _, r := range more {
-		r.Driver.loop.taken()
-	}
-	for _, r := range append(w.batch, more...) {
-		if r.Last != nil {
-			r.Last()
-		}
-	}
-	w.batch = nil
-}
-
 // deliver hands out the responses of an append that is durable: those to peers to the network, those to the core into
 // the inbox.
 func (g *Group) deliver(done *replica.Append) {
@@ -162,6 +148,20 @@ func (g *Group) sendResponses(responses []*pb.Message) (own []*pb.Message) {
 		responses = responses[n:]
 	}
 	return own
+}
+
+// Drop gives up the batch, and one more Ready, after the log has failed: nothing is answered, so no peer and no client
+// learns of anything that is not on the disk. Groups that are removed end all the same.
+func (w *Writer) Drop(more ...Ready) {
+	for _, r := range more {
+		r.Driver.loop.taken()
+	}
+	for _, r := range append(w.batch, more...) {
+		if r.Last != nil {
+			r.Last()
+		}
+	}
+	w.batch = nil
 }
 
 // Commits returns the commit indexes that were not worth a write, for the last write of a node that closes: a clean

@@ -394,3 +394,24 @@ func isVoter(state *pb.ConfState, id uint64) bool {
 func isLearner(state *pb.ConfState, id uint64) bool {
 	return slices.Contains(state.GetLearners(), id)
 }
+
+// handOutChange applies a membership change and records it in a. batch is nil unless this replica proposed the
+// change.
+func (r *Replica) handOutChange(e *pb.Entry, batch *Batch, a *Apply) {
+	var own ConfProposal
+	if batch != nil {
+		own = batch.change
+	}
+	// Record the change first, so that PendingChanges finds it if raft panics.
+	a.Members = append(a.Members, Membership{Index: e.GetIndex(), Change: own})
+	last := len(a.Members) - 1
+	state, err := r.applyChange(e)
+	if err == nil {
+		a.Members[last].ConfState = state
+		return
+	}
+	a.Members = a.Members[:last]
+	if own != nil {
+		r.failChange(own, err)
+	}
+}

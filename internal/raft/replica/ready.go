@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -67,6 +66,38 @@ type Lost struct {
 	Unknown bool
 }
 
+// Proposal is a command that waits to be proposed.
+type Proposal interface {
+	// Command returns the command to replicate. The replica copies its bytes.
+	Command() Command
+	// Claim claims the proposal. It returns false if the caller has withdrawn it; then it is not proposed.
+	Claim() bool
+	// Unclaim undoes Take for a proposal that was not proposed and stays in the queue.
+	Unclaim()
+	// Withdrawn reports whether the caller has stopped waiting.
+	Withdrawn() bool
+	// Local is true when the command must be proposed by this replica or fail with ErrNotLeader.
+	Local() bool
+}
+
+// Propose queues commands and takes ownership of the slice. The next Ready packs them into entries, or returns them
+// to be forwarded.
+func (r *Replica) Propose(proposals []Proposal) {
+	if len(r.queue) == 0 {
+		r.queue = proposals
+		return
+	}
+	r.queue = append(r.queue, proposals...)
+}
+
+// HasReady reports whether Ready has anything to hand out.
+func (r *Replica) HasReady() bool {
+	return r.rn.HasReady() || len(r.reads.arrived) > 0 || r.canStartRound() ||
+		r.canDrainQueue() || r.canAdvanceChange() || len(r.out.Lost) > 0 ||
+		len(r.out.Changes) > 0 || r.out.Transferred != nil || len(r.out.Messages) > 0 ||
+		len(r.compared) > 0 || r.canApply()
+}
+
 // Ready proposes the queued commands and returns the effects. clock is the time for new entries, in ns since 1970.
 // mono measures the age of read rounds, in ns; it must never go back or stand still. The caller reads both clocks
 // after its last call of Read, and calls no other method between HasReady and Ready.
@@ -93,122 +124,6 @@ func (r *Replica) Ready(clock, mono int64) Ready {
 	done := r.out
 	r.out = Ready{}
 	return done
-}
-
-// canApply reports whether Ready would hand out something to be applied; see syncCommit.
-func (r *Replica) canApply() bool { return len(r.committed) > 0 && r.members.unsyncedChanges == 0 }
-
-// collect sorts raft's Ready into out.
-func (r *Replica) collect(mono int64, out *Ready) {
-	r.collecting = true
-	rd := r.rn.Ready()
-	r.collecting = false
-	r.place(rd.Entries, mono)
-	r.observe(rd, out)
-	var late []*pb.Message
-	toPeers := rd.Messages[:0] // raft no longer uses the slice
-	changes := false
-	for _, m := range rd.Messages {
-		switch m.GetTo() {
-		case raft.LocalAppendThread:
-			out.Append = r.append(m, rd)
-		case raft.LocalApplyThread:
-			changes = r.apply(m)
-		default:
-			switch m.GetType() {
-			case pb.MsgTimeoutNow:
-				r.forcedTerm = m.GetTerm()
-			case pb.MsgSnap:
-				m.Context = r.terms.encode()
-			case pb.MsgPreVote:
-				r.addHint(m)
-			}
-			// Raft forwards a ReadIndex that reached the wrong node under the original sender's id. The receiver
-			// would refuse that, so drop it; the sender asks again.
-			if m.GetFrom() != r.config.ID {
-				continue
-			}
-			if r.defers(m) {
-				continue
-			}
-			if mustBeDurable(m) {
-				late = append(late, m)
-			} else {
-				toPeers = append(toPeers, m)
-			}
-		}
-	}
-	sendDurably(late, out)
-	clear(rd.Messages[len(toPeers):])
-	if out.Messages == nil {
-		out.Messages = toPeers
-	} else {
-		out.Messages = append(out.Messages, toPeers...)
-	}
-	if changes {
-		r.syncCommit(out)
-	}
-	for _, state := range rd.ReadStates {
-		if round, ok := r.reads.confirm(state); ok && len(round.Reads) > 0 {
-			out.Reads = append(out.Reads, round)
-		}
-	}
-}
-
-// mustBeDurable reports whether a message to a peer may be sent only when the log is durable.
-//
-//   - A vote request waits for the candidate's own term and vote. Raft sends it at once, so the other voters could
-//     elect a candidate whose vote is not on disk. After a power cut that leader would not remember its term, the
-//     same voters would elect it again in that term, and two different entries would have the same index and term.
-//   - The answer to a poll waits because it says that this member can commit entries (poll.go).
-func mustBeDurable(m *pb.Message) bool {
-	return m.GetType() == pb.MsgVote || m.GetType() == pb.MsgHeartbeatResp && pollID(m) != 0
-}
-
-// sendDurably adds messages to out that are delivered when everything appended so far is durable.
-func sendDurably(late []*pb.Message, out *Ready) {
-	if len(late) == 0 {
-		return
-	}
-	if out.Append == nil {
-		out.Append = &Append{} // the log handles it after all earlier appends
-	}
-	out.Append.Sync = true
-	out.Append.Responses = append(out.Append.Responses, late...)
-}
-
-// syncCommit persists the commit index when a membership change is committed. Until that is durable, Ready hands out
-// nothing to be applied.
-//
-// After a crash a replica uses the last configuration that its log knows to be committed. An operator who sees a
-// removal applied may switch the removed member off. If the other of two voters then restarted with the previous
-// configuration, it could never be elected again.
-//
-// The replica learns that the commit index is durable from a heartbeat response to itself, as in a poll.
-func (r *Replica) syncCommit(out *Ready) {
-	r.members.unsyncedChanges++
-	sendDurably([]*pb.Message{{Type: pb.MsgHeartbeatResp.Enum(), From: new(r.config.ID),
-		To: new(r.config.ID)}}, out)
-	if out.Append.State == nil {
-		out.Append.State = &pb.HardState{Term: new(r.term), Commit: new(r.commit),
-			Vote: new(r.rn.BasicStatus().GetVote())}
-	}
-}
-
-// piggybackCommit saves a new commit index with the next Append that needs a sync anyway. The commit index alone is
-// not worth a sync: after a crash the leader sends it again (thesis section 3.8).
-func (r *Replica) piggybackCommit(out *Ready) {
-	a := out.Append
-	switch {
-	case a == nil:
-	case a.Sync:
-		a.State, r.unsaved = cmp.Or(a.State, r.unsaved), nil
-	default:
-		r.unsaved, a.State = cmp.Or(a.State, r.unsaved), nil
-		if len(a.Responses) == 0 {
-			out.Append = nil
-		}
-	}
 }
 
 // canDrainQueue reports whether Ready would do something with the queued commands.
@@ -241,6 +156,22 @@ func (r *Replica) propose(now int64, out *Ready) {
 	if err := r.stepCommands(entries, packed); err != nil {
 		r.putBack(packed, err, out)
 	}
+}
+
+// forward moves the queued commands to out.Forward. Local commands, which another node has forwarded here, fail.
+func (r *Replica) forward(out *Ready) {
+	var local []Proposal
+	for _, p := range r.queue {
+		if p.Local() {
+			local = append(local, p)
+		} else {
+			out.Forward = append(out.Forward, p)
+		}
+	}
+	if local != nil {
+		out.Lost = append(out.Lost, Lost{Proposals: local, Err: ErrNotLeader})
+	}
+	r.queue = nil
 }
 
 // stepCommands proposes entries. It adds the batches to fresh first, so that Pending finds them if raft panics.
@@ -315,48 +246,61 @@ func (r *Replica) packOne(now int64, out *Ready) (*Batch, []byte) {
 	return &Batch{Proposals: queue[:kept:kept]}, payload.finish(kept)
 }
 
-// putBack handles a proposal that raft has refused as a whole. If raft is at its limit of uncommitted bytes, the
-// commands return to the head of the queue. After any other error they fail as not applied.
-func (r *Replica) putBack(packed []*Batch, err error, out *Ready) {
-	var taken []Proposal
-	for _, b := range packed {
-		taken = append(taken, b.Proposals...)
-	}
-	if !errors.Is(err, raft.ErrProposalDropped) {
-		out.Lost = append(out.Lost, Lost{Proposals: taken, Err: err})
-		return
-	}
-	for _, p := range taken {
-		p.Unclaim()
-	}
-	r.queue = append(taken, r.queue...)
-	r.uncommittedFull = true
-}
-
-// Redirect returns the leader, and the commands that Ready would forward to it or fail. It does nothing on the
-// leader. It is for a caller that cannot take a whole Ready now.
-func (r *Replica) Redirect() (out Ready, leader uint64) {
-	if status := r.rn.BasicStatus(); status.RaftState != raft.StateLeader && r.canDrainQueue() {
-		r.forward(&out)
-		leader = status.Lead
-	}
-	return out, leader
-}
-
-// forward moves the queued commands to out.Forward. Local commands, which another node has forwarded here, fail.
-func (r *Replica) forward(out *Ready) {
-	var local []Proposal
-	for _, p := range r.queue {
-		if p.Local() {
-			local = append(local, p)
-		} else {
-			out.Forward = append(out.Forward, p)
+// collect sorts raft's Ready into out.
+func (r *Replica) collect(mono int64, out *Ready) {
+	r.collecting = true
+	rd := r.rn.Ready()
+	r.collecting = false
+	r.place(rd.Entries, mono)
+	r.observe(rd, out)
+	var late []*pb.Message
+	toPeers := rd.Messages[:0] // raft no longer uses the slice
+	changes := false
+	for _, m := range rd.Messages {
+		switch m.GetTo() {
+		case raft.LocalAppendThread:
+			out.Append = r.append(m, rd)
+		case raft.LocalApplyThread:
+			changes = r.apply(m)
+		default:
+			switch m.GetType() {
+			case pb.MsgTimeoutNow:
+				r.forcedTerm = m.GetTerm()
+			case pb.MsgSnap:
+				m.Context = r.terms.encode()
+			case pb.MsgPreVote:
+				r.addHint(m)
+			}
+			// Raft forwards a ReadIndex that reached the wrong node under the original sender's id. The receiver
+			// would refuse that, so drop it; the sender asks again.
+			if m.GetFrom() != r.config.ID {
+				continue
+			}
+			if r.defers(m) {
+				continue
+			}
+			if mustBeDurable(m) {
+				late = append(late, m)
+			} else {
+				toPeers = append(toPeers, m)
+			}
 		}
 	}
-	if local != nil {
-		out.Lost = append(out.Lost, Lost{Proposals: local, Err: ErrNotLeader})
+	sendDurably(late, out)
+	clear(rd.Messages[len(toPeers):])
+	if out.Messages == nil {
+		out.Messages = toPeers
+	} else {
+		out.Messages = append(out.Messages, toPeers...)
 	}
-	r.queue = nil
+	if changes {
+		r.syncCommit(out)
+	}
+	for _, state := range rd.ReadStates {
+		if round, ok := r.reads.confirm(state); ok && len(round.Reads) > 0 {
+			out.Reads = append(out.Reads, round)
+		}
+	}
 }
 
 // place records new entries, and gives the fresh batches their index and term. No event comes between proposing and
@@ -470,6 +414,9 @@ func (r *Replica) apply(m *pb.Message) (changes bool) {
 	return len(a.Members) > 0
 }
 
+// canApply reports whether Ready would hand out something to be applied; see syncCommit.
+func (r *Replica) canApply() bool { return len(r.committed) > 0 && r.members.unsyncedChanges == 0 }
+
 // shared computes Apply.Shared.
 func (r *Replica) shared() uint64 {
 	index := uint64(math.MaxUint64)
@@ -481,23 +428,76 @@ func (r *Replica) shared() uint64 {
 	return index
 }
 
-// handOutChange applies a membership change and records it in a. batch is nil unless this replica proposed the
-// change.
-func (r *Replica) handOutChange(e *pb.Entry, batch *Batch, a *Apply) {
-	var own ConfProposal
-	if batch != nil {
-		own = batch.change
+// Waits says which input the replica could not act on now. The caller may keep such input until another event
+// arrives, and save a wake-up.
+type Waits struct {
+	Commands Wait
+	Reads    Wait // for reads that need a new round
+	// These are true if the acknowledgement would only update the replica's bookkeeping: of an append, of applied
+	// entries without a membership change, and of answered reads.
+	Appended, Applied, Answered bool
+}
+
+// Wait is the event that commands or reads would wait for.
+type Wait uint8
+
+const (
+	NoWait     Wait = iota
+	ForLog          // an append to be durable, or a round of reads to be confirmed
+	ForAnswers      // an acknowledgement of applied entries, or of answered reads
+)
+
+// Waits returns which input the replica could not act on now.
+func (r *Replica) Waits() Waits {
+	w := Waits{Appended: !r.awaitsAppended(), Applied: !r.awaitsApplied(),
+		Answered: !r.reads.answering || len(r.reads.waiting) == 0}
+	switch {
+	case r.role != raft.StateLeader:
+	case r.unsyncedAppends >= r.config.AppendsAhead:
+		w.Commands = ForLog
+	case r.awaitsAnswers():
+		w.Commands = ForAnswers
 	}
-	// Record the change first, so that PendingChanges finds it if raft panics.
-	a.Members = append(a.Members, Membership{Index: e.GetIndex(), Change: own})
-	last := len(a.Members) - 1
-	state, err := r.applyChange(e)
-	if err == nil {
-		a.Members[last].ConfState = state
+	switch {
+	case r.reads.open:
+		w.Reads = ForLog
+	case r.reads.answering:
+		w.Reads = ForAnswers
+	}
+	return w
+}
+
+// Return puts commands back that were to be forwarded and were certainly not sent. They go to the head of the queue,
+// so that the commands of one client stay in order, and wait for the next tick or a new leader.
+func (r *Replica) Return(unsent []Proposal) {
+	r.queue = append(unsent, r.queue...)
+	r.forwardFailed = true
+}
+
+// putBack handles a proposal that raft has refused as a whole. If raft is at its limit of uncommitted bytes, the
+// commands return to the head of the queue. After any other error they fail as not applied.
+func (r *Replica) putBack(packed []*Batch, err error, out *Ready) {
+	var taken []Proposal
+	for _, b := range packed {
+		taken = append(taken, b.Proposals...)
+	}
+	if !errors.Is(err, raft.ErrProposalDropped) {
+		out.Lost = append(out.Lost, Lost{Proposals: taken, Err: err})
 		return
 	}
-	a.Members = a.Members[:last]
-	if own != nil {
-		r.failChange(own, err)
+	for _, p := range taken {
+		p.Unclaim()
 	}
+	r.queue = append(taken, r.queue...)
+	r.uncommittedFull = true
+}
+
+// Redirect returns the leader, and the commands that Ready would forward to it or fail. It does nothing on the
+// leader. It is for a caller that cannot take a whole Ready now.
+func (r *Replica) Redirect() (out Ready, leader uint64) {
+	if status := r.rn.BasicStatus(); status.RaftState != raft.StateLeader && r.canDrainQueue() {
+		r.forward(&out)
+		leader = status.Lead
+	}
+	return out, leader
 }

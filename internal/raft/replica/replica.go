@@ -23,20 +23,6 @@ var (
 	ErrWithdrawn = errors.New("replica: withdrawn")
 )
 
-// Proposal is a command that waits to be proposed.
-type Proposal interface {
-	// Command returns the command to replicate. The replica copies its bytes.
-	Command() Command
-	// Claim claims the proposal. It returns false if the caller has withdrawn it; then it is not proposed.
-	Claim() bool
-	// Unclaim undoes Take for a proposal that was not proposed and stays in the queue.
-	Unclaim()
-	// Withdrawn reports whether the caller has stopped waiting.
-	Withdrawn() bool
-	// Local is true when the command must be proposed by this replica or fail with ErrNotLeader.
-	Local() bool
-}
-
 // Config has the parameters and the initial state of a replica.
 type Config struct {
 	Group, ID      uint64
@@ -375,23 +361,6 @@ func (r *Replica) Applied(mono int64) { r.pace.onAnswered(r.members.applied.inde
 // Answered reports that the reads of a confirmed round were answered.
 func (r *Replica) Answered() { r.reads.answering = false }
 
-// Propose queues commands and takes ownership of the slice. The next Ready packs them into entries, or returns them
-// to be forwarded.
-func (r *Replica) Propose(proposals []Proposal) {
-	if len(r.queue) == 0 {
-		r.queue = proposals
-		return
-	}
-	r.queue = append(r.queue, proposals...)
-}
-
-// Return puts commands back that were to be forwarded and were certainly not sent. They go to the head of the queue,
-// so that the commands of one client stay in order, and wait for the next tick or a new leader.
-func (r *Replica) Return(unsent []Proposal) {
-	r.queue = append(unsent, r.queue...)
-	r.forwardFailed = true
-}
-
 // Read queues reads. One round of ReadIndex serves all reads that wait when it starts.
 func (r *Replica) Read(arrived []Read) { r.reads.arrived = append(r.reads.arrived, arrived...) }
 
@@ -420,53 +389,6 @@ func (r *Replica) Campaign() error {
 		return errLeaderHeard
 	}
 	return r.rn.Campaign()
-}
-
-// Waits says which input the replica could not act on now. The caller may keep such input until another event
-// arrives, and save a wake-up.
-type Waits struct {
-	Commands Wait
-	Reads    Wait // for reads that need a new round
-	// These are true if the acknowledgement would only update the replica's bookkeeping: of an append, of applied
-	// entries without a membership change, and of answered reads.
-	Appended, Applied, Answered bool
-}
-
-// Wait is the event that commands or reads would wait for.
-type Wait uint8
-
-const (
-	NoWait     Wait = iota
-	ForLog          // an append to be durable, or a round of reads to be confirmed
-	ForAnswers      // an acknowledgement of applied entries, or of answered reads
-)
-
-// Waits returns which input the replica could not act on now.
-func (r *Replica) Waits() Waits {
-	w := Waits{Appended: !r.awaitsAppended(), Applied: !r.awaitsApplied(),
-		Answered: !r.reads.answering || len(r.reads.waiting) == 0}
-	switch {
-	case r.role != raft.StateLeader:
-	case r.unsyncedAppends >= r.config.AppendsAhead:
-		w.Commands = ForLog
-	case r.awaitsAnswers():
-		w.Commands = ForAnswers
-	}
-	switch {
-	case r.reads.open:
-		w.Reads = ForLog
-	case r.reads.answering:
-		w.Reads = ForAnswers
-	}
-	return w
-}
-
-// HasReady reports whether Ready has anything to hand out.
-func (r *Replica) HasReady() bool {
-	return r.rn.HasReady() || len(r.reads.arrived) > 0 || r.canStartRound() ||
-		r.canDrainQueue() || r.canAdvanceChange() || len(r.out.Lost) > 0 ||
-		len(r.out.Changes) > 0 || r.out.Transferred != nil || len(r.out.Messages) > 0 ||
-		len(r.compared) > 0 || r.canApply()
 }
 
 // Status is a summary of a replica's state that is cheap to get.

@@ -146,7 +146,7 @@ var sourceMutants = []sourceMutant{
 		under(faultChange, faultChange, faultChange, faultKill).with(shortElections,
 			cluster(2, 2, 4), load(1, 20, 2000), pace(1000, 100), bursts(50))},
 	{"votes asked for before the own one is durable", []mutanttest.Edit{
-		{"internal/raft/replica/ready.go", "return m.GetType() == pb.MsgVote || ", "return "}},
+		{"internal/raft/replica/durable.go", "return m.GetType() == pb.MsgVote || ", "return "}},
 		under(faultKill).with(load(1, 20, 200))},
 	{"vote granted before it is durable", sendEarly("MsgVoteResp"),
 		under(faultPower).with(shortElections, cluster(3, 0, 1), slowDisks(10, 60), load(2, 0, 50), pace(500, 100))},
@@ -160,7 +160,7 @@ var sourceMutants = []sourceMutant{
 	{"reads before the index is applied", []mutanttest.Edit{
 		{"internal/raft/drive/reads.go", "len(p.rounds) > 0 && p.rounds[0].Index <= applied {", "len(p.rounds) > 0 {"}}, shape{}},
 	{"reads without a round", []mutanttest.Edit{
-		{"internal/raft/drive/group.go", "	if c.Level.Local {\n", "	if true {\n"}}, shape{}},
+		{"internal/raft/drive/call.go", "	if c.Level.Local {\n", "	if true {\n"}}, shape{}},
 	{"unknown commands tried again", []mutanttest.Edit{
 		{"internal/raft/drive/forward.go", "			c.Finish(Result{}, UnknownFor(why))\n",
 			"			c.Unclaim()\n			f.group.retry([]replica.Proposal{c})\n"}},

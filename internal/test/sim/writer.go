@@ -28,7 +28,7 @@ type writer struct {
 	runs, ends func() // run and end
 }
 
-// saveDelay is the constant of the same name in node/appender.go.
+// saveDelay is the constant of the same name in node/stages.go.
 const saveDelay = 10 * time.Millisecond
 
 func newWriter(p *process) *writer {
