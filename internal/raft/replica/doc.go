@@ -9,9 +9,11 @@
 // Commands and reads are opaque here: the caller passes its own values through the [Proposal] and [Read] interfaces
 // and gets the same values back in the effects.
 //
-// Start with replica.go (events) and ready.go (effects). The other files each add one thing to raft:
+// Start with replica.go (events) and ready.go (the queue of commands, and effects). The other files each add one thing
+// to raft:
 //
 //	commands     entry.go, batches.go                      the format of an entry, and which commands it carries
+//	durability   durable.go                                what waits for a sync, beyond raft's own rules
 //	reads        reads.go, lease.go                        rounds of ReadIndex, and the leader's lease
 //	members      members.go, poll.go, hint.go, foresee.go  membership changes that keep the group able to elect a leader
 //	leadership   transfer.go, quiesce.go                   transfers, and idle groups

@@ -126,7 +126,23 @@ func (r *Replica) Ready(clock, mono int64) Ready {
 	return done
 }
 
-// canDrainQueue reports whether Ready would do something with the queued commands.
+// canDrainQueue reports whether Ready would do something with the queued commands. These are all the reasons why an
+// admitted command waits before it is proposed or forwarded:
+//
+//   - No leader is known. The command waits for one.
+//   - forwardFailed: the leader misses its beats, or the frame could not be sent. The command waits for the next tick
+//     or a new leader.
+//   - uncommittedFull: raft is at its limit of uncommitted bytes. The command waits for an acknowledgement or a tick.
+//
+// and on the leader:
+//
+//   - AppendsAhead appends are not durable yet. The command waits for the log writer.
+//   - The commands of the previous entry are not answered yet, and their clients may soon send more (pace.go).
+//   - A leadership transfer is running.
+//   - A membership change is paused until the commands before it are applied (members.go).
+//
+// Waits reports the leader's first two reasons in advance, so that the caller can leave commands in its inbox. The
+// caller also stops calling Ready while the log writer has no room; see Redirect.
 func (r *Replica) canDrainQueue() bool {
 	if len(r.queue) == 0 || r.uncommittedFull || r.forwardFailed {
 		return false
