@@ -8,14 +8,14 @@ import (
 	"sync/atomic"
 )
 
-// admission bounds what a group has accepted and not finished, and with it what the process has.
-// While there is room it costs an addition for each of the two.
+// admission bounds the calls that are accepted and not finished, for one group and for the whole node. While there is
+// room, admitting a call costs one atomic addition for each of the two budgets.
 type admission struct {
 	group budget
 	node  *budget // shared by all groups
 }
 
-// enter admits a command of n bytes or says that there is no room.
+// enter admits a command of n bytes, or reports false if there is no room.
 func (a *admission) enter(n int) bool {
 	if !a.group.enter(n) {
 		return false
@@ -27,14 +27,14 @@ func (a *admission) enter(n int) bool {
 	return false
 }
 
-// wait admits a command of n bytes as soon as there is room and all that came before have it. It
-// ends with the cause of ctx, or with errAdmissionClosed.
+// wait admits a command of n bytes once there is room and all earlier waiters are admitted. It fails with the cause of
+// ctx, or with errAdmissionClosed.
 func (a *admission) wait(ctx context.Context, n int) error {
 	if err := a.group.wait(ctx, n); err != nil {
 		return err
 	}
-	// Callers that wait here hold room of their group, and give it back only when commands end that
-	// have room of both. So the waits cannot lock each other.
+	// A caller that waits here holds room in its group. That cannot deadlock: the node's room is held only by commands
+	// that have both, and those finish without waiting for more.
 	if err := a.node.waitFor(ctx, n, &a.group); err != nil {
 		a.group.leave(n)
 		return err
@@ -47,23 +47,23 @@ func (a *admission) leave(n int) {
 	a.group.leave(n)
 }
 
-// close refuses all calls that wait for the group, wherever that is, and those that come later.
+// close refuses the group's calls that wait for either budget, and those that would have to wait later.
 func (a *admission) close() {
 	a.group.close()
 	a.node.dismiss(&a.group)
 }
 
-// errAdmissionClosed: waiting does not help any more. The group has stopped or the node closes.
+// errAdmissionClosed means that the group has stopped or the node is closing, so waiting for room is pointless.
 var errAdmissionClosed = errors.New("node: admission has ended")
 
 // budget is one bound, in commands and in bytes. One command always fits an empty budget.
 //
-// Waiting calls stand in a queue, and room that comes free goes to its head, from the call that frees it: one
-// waiter wakes for each command that fits, in the order of arrival, and no call passes the queue.
+// Waiting calls form a queue. A call that frees room admits waiters from the head of the queue, and wakes one for each
+// command that fits. No new call overtakes the queue.
 type budget struct {
 	commandsMax, bytesMax uint64
-	// used holds the commands above budgetBytesBits and their bytes below. It may exceed the bounds
-	// for the moment in which somebody finds out that there is no room.
+	// used counts bytes in its low budgetBytesBits bits, and commands in the others. It exceeds the bounds
+	// briefly when a call finds that there is no room.
 	used    atomic.Uint64
 	waiting atomic.Int64 // the length of the queue
 	mu      struct {
@@ -76,11 +76,11 @@ type budget struct {
 // waiter is one call that waits for room.
 type waiter struct {
 	bytes    int
-	of       *budget   // its end ends the wait too; nil = there is none
-	admitted chan bool // takes one answer; false = the budget has ended
+	of       *budget   // the group's budget, whose closing also ends the wait; nil = none
+	admitted chan bool // receives one value; false = the budget was closed
 }
 
-// budgetBytesBits is how much of used counts bytes. The options keep both parts far from their ends.
+// budgetBytesBits is how many bits of used count bytes. The options keep both counters far from overflow.
 const (
 	budgetBytesBits     = 38
 	inflightBytesMax    = 1 << (budgetBytesBits - 1)
@@ -94,10 +94,10 @@ func (g *budget) limit(commands int, bytes int64) {
 
 func cost(n int) uint64 { return 1<<budgetBytesBits + uint64(n) }
 
-// commands returns how many commands are inside.
+// commands returns how many commands are admitted.
 func (g *budget) commands() int64 { return int64(g.used.Load() >> budgetBytesBits) }
 
-// enter admits a command of n bytes, or says that there is no room or that others wait for it.
+// enter admits a command of n bytes. It reports false if there is no room or other calls wait for room.
 func (g *budget) enter(n int) bool {
 	if g.waiting.Load() != 0 {
 		return false
@@ -105,19 +105,19 @@ func (g *budget) enter(n int) bool {
 	if g.count(n) {
 		return true
 	}
-	g.leave(n) // as any other end: somebody may have queued up because of this attempt
+	g.leave(n) // not only a subtraction: another call may have queued up because of this attempt
 	return false
 }
 
-// count counts a command in and reports whether it fits.
+// count adds a command to used and reports whether it fits. If it does not, the caller subtracts it again.
 func (g *budget) count(n int) bool {
 	used := g.used.Add(cost(n))
 	commands, bytes := used>>budgetBytesBits, used&(1<<budgetBytesBits-1)
 	return commands <= g.commandsMax && (bytes <= g.bytesMax || commands == 1)
 }
 
-// leave gives the room of a command back. A waiter looks for room after it has announced itself,
-// and this looks for waiters after it has made room, so one of the two sees the other.
+// leave frees the room of a command. No wake-up is lost: a waiter looks for room after it has joined the queue, and
+// leave looks for waiters after it has made room.
 func (g *budget) leave(n int) {
 	g.used.Add(-cost(n))
 	if g.waiting.Load() != 0 {
@@ -136,7 +136,7 @@ func (g *budget) grantLocked() {
 			return
 		}
 		g.removeLocked(first)
-		w.admitted <- true // has room for the one answer, so it does not wait
+		w.admitted <- true // buffered, so it does not block
 	}
 }
 
@@ -148,7 +148,7 @@ func (g *budget) removeLocked(e *list.Element) {
 // wait admits a command of n bytes, in the order of arrival.
 func (g *budget) wait(ctx context.Context, n int) error { return g.waitFor(ctx, n, nil) }
 
-// waitFor is wait for a command that is in another budget already, with whose end the wait ends too.
+// waitFor is wait for a command that already holds room in the budget of. Closing that budget also ends the wait.
 func (g *budget) waitFor(ctx context.Context, n int, of *budget) error {
 	if g.enter(n) {
 		return nil
@@ -175,7 +175,7 @@ func (g *budget) waitFor(ctx context.Context, n int, of *budget) error {
 	}
 }
 
-// abandon takes a waiter out of the queue, or gives back what it has got meanwhile.
+// abandon removes a waiter from the queue, or frees its room if it was admitted meanwhile.
 func (g *budget) abandon(w *waiter, place *list.Element) {
 	g.mu.Lock()
 	select {
@@ -191,7 +191,7 @@ func (g *budget) abandon(w *waiter, place *list.Element) {
 	}
 }
 
-// close refuses all calls that wait, and those that come later.
+// close refuses all calls that wait, and those that would have to wait later.
 func (g *budget) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -202,7 +202,7 @@ func (g *budget) close() {
 	}
 }
 
-// dismiss refuses the calls that wait on behalf of another budget, which has ended.
+// dismiss refuses the waiters that hold room in the budget of, which was closed.
 func (g *budget) dismiss(of *budget) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -21,13 +21,14 @@ type Result struct {
 // Call is one command or read on its way. [Call.Wait] must be called exactly once.
 type Call struct {
 	call *pooledCall
-	use  uint32 // of call, when it began to serve this one
+	use  uint32 // call.uses when this Call was made; detects a second Wait
 }
 
-// pooledCall is the memory of a Call. When that has ended it serves another one.
+// pooledCall is the memory behind a Call: a drive.Call and the channel that its caller waits on. It is reused once Wait
+// has returned the outcome.
 type pooledCall struct {
 	drive.Call
-	uses atomic.Uint32 // how many calls it has served
+	uses atomic.Uint32 // how often Wait was called on it
 	node *Node
 	done chan struct{} // holds one token when the call is finished
 
@@ -42,6 +43,7 @@ type pooledCall struct {
 // ends with a [NotLeaderError] here, while Propose tries it again.
 func (g *Group) Go(command []byte) Call { return g.start(newCall(g, command)).handle() }
 
+// start admits a command and queues it for the log, or refuses it. It does not wait.
 func (g *Group) start(c *pooledCall) *pooledCall {
 	c.sample()
 	if err := g.admit(&c.Call, true); err != nil {
@@ -61,7 +63,7 @@ func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 	return g.run(ctx, c)
 }
 
-// run waits for room, queues a command for the log and waits for its end.
+// run waits for room, queues a command for the log and waits for its outcome.
 func (g *Group) run(ctx context.Context, c *pooledCall) (Result, error) {
 	c.sample()
 	if err := g.awaitAdmission(ctx, c, true); err != nil {
@@ -72,7 +74,7 @@ func (g *Group) run(ctx context.Context, c *pooledCall) (Result, error) {
 	return c.wait(ctx, nil, nil)
 }
 
-// admit takes room for a call at once, or says why not.
+// admit reserves room for a call without waiting, or returns why it cannot.
 func (g *Group) admit(c *drive.Call, command bool) error {
 	if err := g.drive.Check(c, command); err != nil {
 		return err
@@ -80,7 +82,7 @@ func (g *Group) admit(c *drive.Call, command bool) error {
 	return groupEnvironment{g}.Admit(c)
 }
 
-// awaitAdmission takes room for a call when its turn comes.
+// awaitAdmission reserves room for a call, and waits for it in the order of arrival.
 func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, command bool) error {
 	if err := g.drive.Check(&c.Call, command); err != nil {
 		return err
@@ -104,6 +106,7 @@ func (s groupEnvironment) Admit(c *drive.Call) error {
 	return &noRoomError{s.id, a.group.commands(), a.node.commands()}
 }
 
+// Release frees the room of a finished call.
 func (s groupEnvironment) Release(c *drive.Call) { s.admissionOf(c).leave(len(c.Payload)) }
 
 func (s groupEnvironment) admissionOf(c *drive.Call) *admission {
@@ -113,7 +116,7 @@ func (s groupEnvironment) admissionOf(c *drive.Call) *admission {
 	return &s.admission
 }
 
-// Notify is called by the stage that ends the call.
+// Notify wakes the caller. The stage that finishes or refuses the call calls it.
 func (c *pooledCall) Notify(*drive.Call) {
 	c.noteFinished()
 	c.done <- struct{}{}
@@ -123,8 +126,8 @@ func (c *pooledCall) Notify(*drive.Call) {
 // not given to the log yet is withdrawn (NotApplied), any other is Unknown. A second Wait panics.
 func (c Call) Wait(ctx context.Context) (Result, error) { return c.WaitWhile(ctx, nil, nil) }
 
-// WaitWhile is [Call.Wait] on behalf of somebody who may leave without a word. Whenever look delivers, isWanted is asked. If
-// it reports false, a call that was not given to the log yet is withdrawn; any other goes on.
+// WaitWhile is [Call.Wait] for a client that may go away unnoticed. It calls isWanted whenever look delivers. If that
+// reports false, a call that was not given to the log yet is withdrawn; any other call goes on.
 func (c Call) WaitWhile(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
 	if !c.call.uses.CompareAndSwap(c.use, c.use+1) {
 		panic("node: Call.Wait was called before")
@@ -163,8 +166,8 @@ func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted f
 	}
 }
 
-// takeOutcome returns the outcome of a call that has ended, and lets its memory serve another one: the stage that ends a
-// call holds it no more. One whose caller has left is still on its way.
+// takeOutcome returns the outcome of a finished call and puts its memory back into the pool, which is safe because no
+// stage holds a finished call. An abandoned call is never reused: a stage may still hold it.
 func (c *pooledCall) takeOutcome() (Result, error) {
 	result, err, n := Result(c.Result), error(nil), c.node
 	if c.Err != nil {
@@ -173,7 +176,7 @@ func (c *pooledCall) takeOutcome() (Result, error) {
 	c.answered()
 	n.signals.Put(c.done)
 	c.done = nil
-	if c.Session == nil { // else the call is a part of something larger
+	if c.Session == nil { // a call of a session is part of a larger allocation: see newSessionCall
 		c.Call = drive.Call{}
 		n.calls.Put(c)
 	}
@@ -198,13 +201,13 @@ func (c *pooledCall) begin(g *Group, payload []byte, done chan struct{}) {
 	c.node, c.done = g.node, done
 }
 
-// newSystemCall makes a call of a command that is not for the state machine. Such commands may be
-// tried again after any outcome.
+// newSystemCall makes a call for a command that is not for the state machine. Such commands are safe to retry after any
+// outcome.
 func newSystemCall(g *Group, command []byte) *pooledCall {
 	c := newCall(g, command)
 	c.System, c.Retry = true, true
 	return c
 }
 
-// handle is what the caller of the group gets.
+// handle returns the Call that the caller gets.
 func (c *pooledCall) handle() Call { return Call{call: c, use: c.uses.Load()} }

@@ -14,8 +14,8 @@ import (
 
 // Group is one raft group on this node. Its methods may be called from any goroutine.
 //
-// Package drive has what its stages do: the event loop calls its core, the apply stage its state machine, and the log
-// writer writes its part of the log. The rest of this package gives them goroutines, and what they have to guard.
+// Three stages work for a group: the event loop calls its core, the log writer writes its part of the log, and the apply
+// stage calls its state machine. Package drive has their logic; this package adds goroutines and locks.
 type Group struct {
 	id     uint64
 	node   *Node
@@ -28,7 +28,7 @@ type Group struct {
 	inbox     struct {
 		sync.Mutex
 		drive.Inbox
-		since int64 // when the first of the commands in there came, 0 = there are none
+		since int64 // when the oldest command in the inbox arrived, 0 = there is none
 	}
 	timer     writeTimer
 	scheduled atomic.Bool // a turn is due
@@ -40,11 +40,11 @@ type Group struct {
 
 	starting    sync.WaitGroup
 	startupWake chan struct{}              // holds a token when a peer has answered
-	founded     atomic.Pointer[time.Time]  // when this life of the node began the group as new, nil = it did not
-	toldMembers atomic.Pointer[Membership] // as the peer has told it that says that this node was removed
+	founded     atomic.Pointer[time.Time]  // when this run founded the group, nil = it did not
+	toldMembers atomic.Pointer[Membership] // the newest membership from a peer that reported this node's removal
 }
 
-// newGroup makes a group that no other part of the node knows of yet. first has the members that it begins with.
+// newGroup makes a group that no other part of the node knows of yet. first lists its initial members.
 func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64) *Group {
 	w := n.workerOf(id)
 	g := &Group{id: id, node: n, worker: w, log: n.log.With("group", id), startupWake: make(chan struct{}, 1)}
@@ -74,5 +74,5 @@ func (g *Group) ID() uint64 { return g.id }
 // Leader returns the node that leads the group as far as this node knows, 0 = none.
 func (g *Group) Leader() uint64 { return lifeid.Member(g.leader()) }
 
-// leader returns the life that leads.
+// leader returns the life id of the leader, 0 = none.
 func (g *Group) leader() uint64 { return g.drive.Leader.Load() }

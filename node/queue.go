@@ -24,8 +24,8 @@ func (q *queue[T]) put(items ...T) {
 	signal(q.wake)
 }
 
-// signal puts a token into a channel that has room for one, unless it is there already: whoever waits for
-// it wakes up, and looks at all that has come.
+// signal puts a token into a channel of capacity one, unless one is there already. The receiver wakes once and handles
+// everything that has arrived.
 func signal(wake chan struct{}) {
 	select {
 	case wake <- struct{}{}:
@@ -33,7 +33,7 @@ func signal(wake chan struct{}) {
 	}
 }
 
-// take returns everything that waits, in order. The slice is the consumer's until its next take.
+// take removes and returns all items, in order. The slice is valid until the next take.
 func (q *queue[T]) take() []T {
 	if cap(q.spare) > spareItemsMax {
 		q.spare = nil // one burst must not pin its memory for ever

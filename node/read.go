@@ -16,17 +16,17 @@ type ReadLevel struct{ level drive.Level }
 // a round of heartbeats, which all reads that wait at one time share.
 var Linearizable = ReadLevel{}
 
-// Lease is Linearizable for as long as the clocks of the members run at the same speed within a
-// tenth, and all of them have the same Tick and ElectionTicks: a caller that changes these node by node asks
-// for no such reads meanwhile. The leader answers at once while it has a lease; otherwise, and on
-// other nodes, it costs a round.
+// Lease is Linearizable as long as the clocks of the members run at the same speed within a tenth, and all members have
+// the same Tick and ElectionTicks. Do not use it while changing these options node by node. The leader answers at once
+// while it has a lease; otherwise, and on other nodes, the read costs a round.
 var Lease = ReadLevel{drive.Level{Freshness: replica.Freshness{Leased: true}}}
 
-// Stale: the answer reflects every command acknowledged anywhere maxAge before the read began, on
-// whatever node: a node that is cut off for longer does not answer. With 0 or less it is this node's
-// present state, however old that is, and no other node is asked. Of a state on disk it may be the last
-// commit, usually less than a second old, so a read may lack what an earlier one has found: [AtLeast] with the
-// index of the earlier Result does not.
+// Stale: the answer reflects every command that was acknowledged anywhere at least maxAge before the read began. That
+// holds on every node: a node that is partitioned for longer does not answer.
+//
+// If maxAge is 0 or less, the answer is this node's present state, however old, and no other node is asked. For a state
+// on disk that may be the last commit, usually less than a second old, so a read may miss what an earlier read has
+// seen. To avoid that, use [AtLeast] with the index of the earlier Result.
 func Stale(maxAge time.Duration) ReadLevel {
 	if maxAge <= 0 {
 		return ReadLevel{drive.Level{Local: true}}
@@ -34,11 +34,11 @@ func Stale(maxAge time.Duration) ReadLevel {
 	return ReadLevel{drive.Level{Freshness: replica.Freshness{MaxAge: maxAge}}}
 }
 
-// AtLeast: the answer reflects the log up to index, which the Result of a command or of an earlier read
-// has named. It waits until this node has applied so much, and asks no other node.
+// AtLeast: the answer reflects the log up to index, which comes from the Result of a command or of an earlier read. The
+// read waits until this node has applied that index, and asks no other node.
 func AtLeast(index uint64) ReadLevel { return ReadLevel{drive.Level{Local: true, Index: index}} }
 
-// leaseDrift is the part of a lease that clocks of different speed may take away: one in so many.
+// leaseDrift shortens a lease by 1/leaseDrift, to allow for clocks of different speed.
 const leaseDrift = 10
 
 // lease is how long a leader may answer reads after the beginning of a round (replica.Config.Lease).
@@ -72,9 +72,8 @@ func (g *Group) runRead(ctx context.Context, c *pooledCall) (Result, error) {
 	return c.wait(ctx, nil, nil)
 }
 
-// CatchUp returns when this node has applied everything that was acknowledged anywhere before the call:
-// what [Group.Membership] and [Node.Catalog] say then is no older. It is a linearizable read without a
-// query.
+// CatchUp returns when this node has applied everything that was acknowledged anywhere before the call. Afterwards
+// [Group.Membership] and [Node.Catalog] are at least that recent. It is a linearizable read without a query.
 func (g *Group) CatchUp(ctx context.Context) error {
 	c := newRead(g, nil, Linearizable)
 	c.System = true

@@ -10,10 +10,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// Session makes commands apply exactly once: the group keeps the answers to its commands until the
-// session has them, so that a command whose fate is not known is simply sent again. What would be
-// Unknown outside a session therefore becomes definite, for as long as the caller waits and the
-// session lives. Its methods may be called from any goroutine.
+// Session makes commands apply exactly once. The group keeps the answers until the session has
+// acknowledged them, so a command whose outcome is unknown is simply sent again. An outcome that would
+// be Unknown outside a session therefore becomes definite, as long as the caller waits and the session
+// has not expired. Its methods may be called from any goroutine.
 //
 // A session expires when it is not used for an hour, or when the group opens so many others (4,096)
 // that it has become the least recently used one. Using it keeps it alive; nothing else does.
@@ -43,8 +43,8 @@ func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("node: open session: %w", err)
 	}
-	// After a recovery or a restore, a client may still write to a session of this id that the group has forgotten. The time tells
-	// the two apart: what this session acknowledges from the beginning is beyond the sequences of the earlier one.
+	// After a recovery or a restore, a client may still use a forgotten session with the same id. Sequences start at the
+	// current time to tell the two apart: the new session acknowledges all sequences of the old one from the start.
 	acked := uint64(time.Now().UnixMicro())
 	return &Session{group: g, id: id, next: acked + 1, acked: acked, room: make(chan struct{}, 1)}, nil
 }
@@ -58,9 +58,8 @@ func (g *Group) CloseSession(ctx context.Context, id uint64) error {
 	return nil
 }
 
-// proposeSystem replicates a command of the system that does no harm when it is applied twice,
-// until its outcome is known or ctx ends. The error is that of the last submission; uncertain says
-// that an earlier one may have been applied.
+// proposeSystem replicates a system command that is harmless when applied twice. It retries until the outcome is known
+// or ctx ends. The error is that of the last submission; uncertain reports that an earlier one may have been applied.
 func (g *Group) proposeSystem(ctx context.Context, command []byte) (result Result, uncertain bool, err error) {
 	for {
 		result, err = g.run(ctx, newSystemCall(g, command))
@@ -71,7 +70,8 @@ func (g *Group) proposeSystem(ctx context.Context, command []byte) (result Resul
 	}
 }
 
-// ID returns the id of the session. The group uses none twice, unless it has lost entries in a recovery or a restore.
+// ID returns the id of the session. The group never reuses an id, unless it has lost entries in a recovery or a
+// restore.
 func (s *Session) ID() uint64 { return s.id }
 
 // Propose replicates a command and returns the state machine's answer. It sends the command again
@@ -89,9 +89,9 @@ func (s *Session) Propose(ctx context.Context, command []byte) (Result, error) {
 	return s.group.run(ctx, c)
 }
 
-// Go is Propose without the wait for the answer: it waits for the session's window alone, at most
-// until ctx ends, and the group's admission refuses at once. [Call.Wait] says what became of the
-// command, which is sent again until it has a definite end or the waiter leaves.
+// Go is Propose without waiting for the answer. It waits only for the session's window, at most until ctx ends; if the
+// group has no room, the command is refused at once. [Call.Wait] returns the outcome. The command is sent again until
+// its outcome is definite or Wait gives up.
 func (s *Session) Go(ctx context.Context, command []byte) Call {
 	c, err := s.call(ctx, command)
 	if err != nil {
@@ -111,10 +111,10 @@ func (s *Session) Close(ctx context.Context) error {
 	return s.group.CloseSession(ctx, s.id)
 }
 
-// GoSession queues a command of a session whose sequences are counted elsewhere, by a client of a
-// server. It is sent again as Session.Go does, and refused at once for want of room. The caller
-// gives every command a sequence of its own, at most 1,024 beyond the acknowledged one, and repeats a command under the same
-// sequence; acked says that all answers up to it have arrived. The first sequence should come from the time, as in a [Session].
+// GoSession queues a command of a session whose sequences a client of a server counts. As with [Session.Go], the
+// command is sent again if needed, and refused at once if the group has no room. The caller gives each command its own
+// sequence, at most 1,024 beyond acked, and repeats a command under the same sequence. acked says that all answers up
+// to that sequence have arrived. The first sequence should come from the time, as in a [Session].
 func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call {
 	c := newSessionCall(g, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
 	if session == 0 {
@@ -130,7 +130,7 @@ func (s *Session) call(ctx context.Context, command []byte) (*pooledCall, error)
 		s.mu.Lock()
 		if s.closed {
 			s.mu.Unlock()
-			s.signal() // so does every other one that waits
+			s.signal() // wakes the next waiter, which fails too
 			return nil, ErrSessionExpired
 		}
 		if s.next-s.acked <= apply.SessionWindow {
@@ -138,7 +138,7 @@ func (s *Session) call(ctx context.Context, command []byte) (*pooledCall, error)
 				Acked: s.acked, Owner: sessionOwner{s}})
 			s.next++
 			s.mu.Unlock()
-			s.signal() // another one that waits may fit too
+			s.signal() // the next waiter may fit too
 			return c, nil
 		}
 		s.mu.Unlock()
@@ -157,7 +157,7 @@ func (s *Session) signal() { signal(s.room) }
 // sessionOwner is what package drive sees of a Session.
 type sessionOwner struct{ *Session }
 
-// Finished notes the end of a command: no caller will ask for its answer again.
+// Finished records that no caller will ask for the answer to a command again.
 func (s sessionOwner) Finished(sequence uint64) {
 	s.mu.Lock()
 	s.finished[sequence%apply.SessionWindow] = true

@@ -11,6 +11,9 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
+// This file runs the three stages of package drive, in the order in which a write passes them: the event loop (worker),
+// the log writer (appender) and the apply stage (Group.apply).
+
 // worker runs an event loop. Only it calls the cores of its groups. It never touches a disk or user code, and waits only for
 // its next event.
 type worker struct {
@@ -60,7 +63,7 @@ func (n *Node) workerOf(group uint64) *worker { return n.workers[group%uint64(le
 
 func (s groupEnvironment) Post(m drive.Mail) bool { return s.post(m) }
 
-// post puts something into the inbox, and has the event loop make a turn if that calls for one.
+// post puts a mail into the inbox, and schedules a turn if one is due. It reports false if the inbox is closed.
 func (g *Group) post(m drive.Mail) bool {
 	settled := g.drive.Settled.Load()
 	g.inbox.Lock()
@@ -136,7 +139,7 @@ func (w *worker) takeRunnable() []*Group {
 	return groups
 }
 
-// turn runs on the worker.
+// turn gives the contents of the inbox to the driver. It runs on the event loop.
 func (g *Group) turn() {
 	g.scheduled.Store(false)
 	g.inbox.Lock()
@@ -184,8 +187,8 @@ func (w *worker) FlushAfter(d time.Duration) { w.flush.Reset(d) }
 type appender struct {
 	node   *Node
 	writer *drive.Writer
-	// upkeep is work on the log that is not an append: truncation. It is bounded by the groups,
-	// which have at most one each.
+	// upkeep queues work on the log other than appends, such as truncation. Each group has at most one
+	// truncation queued.
 	upkeep *queue[func()]
 	exited chan struct{}
 }
@@ -213,7 +216,7 @@ func (a *appender) run() {
 			case a.node.drive.Disk.Full():
 				time.Sleep(saveDelay)
 			case a.writer.Shared:
-				yield() // what the other groups are about to ask for joins this write
+				yield() // lets the other groups add their appends to this write
 			}
 			a.writer.Collect(r, a.next)
 			updates := a.writer.Updates()
@@ -231,8 +234,8 @@ func (a *appender) run() {
 	}
 }
 
-// saveDelay is how long a write waits for more to join it while the disk is full. Every write takes whole
-// sectors, there is no next segment, and a node without room cannot follow members that have some.
+// saveDelay is how long a write waits for more appends while the disk is full. Every write uses whole sectors and there
+// is no next segment, so without larger batches this node would run out of room and fall behind the other members.
 const saveDelay = 10 * time.Millisecond
 
 // next takes another Ready out of the channel if there is one.
@@ -245,8 +248,8 @@ func (a *appender) next() (drive.Ready, bool) {
 	}
 }
 
-// append writes to the log. While the disk has no room it waits for some: what raft has handed out
-// cannot be taken back, and truncation may make room.
+// append writes to the log. While the disk is full it retries, because raft cannot take back an append, and does the
+// upkeep meanwhile, because truncation may make room.
 func (a *appender) append(updates []wal.Update) error {
 	if len(updates) == 0 {
 		return nil
@@ -270,8 +273,8 @@ func (a *appender) append(updates []wal.Update) error {
 	}
 }
 
-// maintain does the upkeep. The stage that asked for it hears of an error, and may only end a group with it; a log
-// that was poisoned is that of all groups, also when none of them ever appends again.
+// maintain does the upkeep, and then stops the node if the log has failed. The stage that asked for the work may react
+// to an error by stopping only its own group, but all groups share the log, and it may be that none appends again.
 func (a *appender) maintain() {
 	for _, work := range a.upkeep.take() {
 		work()
@@ -279,12 +282,12 @@ func (a *appender) maintain() {
 	a.node.checkLog()
 }
 
-// later has work done after the next tick.
+// later queues upkeep after one tick.
 func (a *appender) later(work func()) {
 	time.AfterFunc(a.node.options.Tick, func() { a.upkeep.put(work) })
 }
 
-// drain keeps the Ready channel moving after the log has failed.
+// drain discards all Readys after the log has failed, so that the event loops keep running.
 func (a *appender) drain() {
 	a.writer.Drop()
 	for r := range a.node.ready {
@@ -292,7 +295,7 @@ func (a *appender) drain() {
 	}
 }
 
-// finish makes the last write of a node that closes.
+// finish writes the commit indexes when the node closes.
 func (a *appender) finish() {
 	updates := a.node.drive.Commits()
 	if len(updates) == 0 {
@@ -331,7 +334,7 @@ func (g *Group) apply(t drive.Task) {
 	g.node.slow(StageApply, g.id, begun)
 }
 
-// closeApply ends the apply stage and refuses what it has not done. It waits for the reads that the stage has begun.
+// closeApply ends the apply stage and refuses its queued tasks. It waits for the reads that the stage has begun.
 func (g *Group) closeApply() {
 	for _, t := range g.tasks.end() {
 		g.drive.Applier.Refuse(t)

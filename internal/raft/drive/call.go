@@ -11,7 +11,7 @@ import (
 
 // Result is the answer to a command or a read.
 type Result struct {
-	Index  uint64 // of the entry that carried the command; of a read, up to where the answer reflects the log
+	Index  uint64 // of the entry that carried the command; for a read, the last index that the answer reflects
 	Answer []byte
 }
 
@@ -19,32 +19,34 @@ type Result struct {
 type Level struct {
 	Freshness replica.Freshness
 	Local     bool   // no other node is asked
-	Index     uint64 // that the answer must reflect
+	Index     uint64 // the answer must reflect the log up to here
 }
 
-// Waiter is told the end of a call that was made on this node.
+// Waiter is notified when a call that was made on this node has its outcome.
 type Waiter interface {
 	Notify(*Call)
 }
 
-// Call is one command or one read on its way through the stages. The stage that has it may change it; its caller
-// shares nothing but the state with them.
+// Call is one command or one read on its way through the stages. Only the stage that holds the call may change it; the
+// caller shares only the state field with the stages.
 //
-// The life of a call: queued -> taken (given to the log, or to the leader) -> queued again when it is to be tried
-// again, and abandoned from either when its caller leaves. The winner of the change from queued decides the
-// outcome; a taken call that is abandoned goes its way, but is not tried again.
+// A call starts as queued. Claim makes it claimed just before it is proposed or sent to the leader, and Unclaim queues
+// it again for a retry. It becomes abandoned, from either state, when its caller stops waiting. If a queued call is
+// abandoned, it is certainly not applied. A claimed call that is abandoned goes on, but is not retried.
+//
+// Every call gets its outcome exactly once: from Finish if it was admitted, else from Refuse.
 type Call struct {
 	state   atomic.Uint32
 	Group   *Group
 	Payload []byte // the command or the query
 	Level   Level  // of a read
-	Retry   bool   // to be tried again when the leader changes and it is surely not applied
-	System  bool   // a command of the system; a read that asks how far this node is
+	Retry   bool   // retry the command if a change of leader has certainly lost it
+	System  bool   // a command that is not for the state machine, or a read that only waits for this node to catch up
 	Session *SessionCall
 	Waiter  Waiter
 	Result  Result
 	Err     error
-	// frame is set on a call that another node has forwarded: its end is a part of that node's reply.
+	// frame is set if another node has forwarded the call. The outcome then goes into the reply, not to Waiter.
 	frame *frame
 }
 
@@ -111,12 +113,12 @@ func (g *Group) Read(c *Call) {
 	}
 }
 
-// Claim claims the call for the log. It reports false when the caller has left, and the call must not be proposed
-// any more.
+// Claim marks the call as about to be proposed or sent to the leader. It reports false if the caller has stopped
+// waiting; then the call must not be proposed.
 func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClaimed) }
 
-// Finish ends an admitted call; it is called exactly once. A command of a session may be tried again instead, and
-// finishes later.
+// Finish releases the room of an admitted call and sets its outcome. A failed command of a session may be resubmitted
+// instead; then Finish is called again later.
 func (c *Call) Finish(r Result, err error) {
 	if err != nil && c.Session != nil {
 		if c.resubmit(err) {
@@ -128,9 +130,11 @@ func (c *Call) Finish(r Result, err error) {
 	c.setOutcome(r, err)
 }
 
-// Refuse ends a call that was not admitted.
+// Refuse fails a call that was not admitted.
 func (c *Call) Refuse(err error) { c.setOutcome(Result{}, err) }
 
+// setOutcome stores the outcome and notifies the waiter, or the frame of a forwarded call. The call's memory may be
+// reused at once.
 func (c *Call) setOutcome(r Result, err error) {
 	c.Result, c.Err = r, err
 	if s := c.Session; s != nil && s.Owner != nil {
@@ -143,7 +147,7 @@ func (c *Call) setOutcome(r Result, err error) {
 	c.Waiter.Notify(c)
 }
 
-// Command returns the command; it is part of the core's view of a proposal.
+// Command implements [replica.Proposal].
 func (c *Call) Command() replica.Command {
 	if s := c.Session; s != nil {
 		return replica.Command{Session: s.ID, Sequence: s.Sequence, Acked: s.Acked, Data: c.Payload}
@@ -151,26 +155,27 @@ func (c *Call) Command() replica.Command {
 	return replica.Command{System: c.System, Data: c.Payload}
 }
 
-// Unclaim puts a call back that was taken but surely not proposed, so that it can be tried again. It stays
-// abandoned when its caller has left.
+// Unclaim queues a claimed call again that was certainly not applied, so that it can be retried. An abandoned call
+// stays abandoned.
 func (c *Call) Unclaim() { c.state.CompareAndSwap(callClaimed, callQueued) }
 
-// Withdrawn reports whether the caller has left. A node that has forwarded the call does not say that it has.
+// Withdrawn reports whether the caller has stopped waiting. A node that has forwarded a call sends no word of that, so
+// such a call counts as withdrawn once that node's time limit has passed.
 func (c *Call) Withdrawn() bool {
 	return c.state.Load() == callAbandoned || c.frame != nil && c.frame.isGivenUp()
 }
 
-// Local reports whether the call may only be proposed by this node itself: what was forwarded goes no further.
+// Local reports whether only this node may propose the call. A forwarded call is not forwarded again.
 func (c *Call) Local() bool { return c.frame != nil }
 
-// Freshness is part of the core's view of a read.
+// Freshness implements [replica.Read].
 func (c *Call) Freshness() replica.Freshness { return c.Level.Freshness }
 
 // Forwarded reports whether the call came from another node.
 func (c *Call) Forwarded() bool { return c.frame != nil }
 
-// Abandon is for a caller that does not wait any longer, and returns what it has to know: a call that was not given
-// to the log yet is withdrawn, any other may be applied.
+// Abandon is called when the caller stops waiting, and returns the caller's error. A queued call is withdrawn. The
+// outcome of a claimed call is unknown.
 func (c *Call) Abandon(cause error) error {
 	for {
 		if err := c.Withdraw(cause); err != nil {
@@ -182,8 +187,7 @@ func (c *Call) Abandon(cause error) error {
 	}
 }
 
-// Withdraw takes a call back that was not given to the log yet, and returns what its caller has to know. It returns nil for
-// any other call.
+// Withdraw abandons a queued call and returns the caller's error. For any other call it does nothing and returns nil.
 func (c *Call) Withdraw(cause error) error {
 	if !c.state.CompareAndSwap(callQueued, callAbandoned) {
 		return nil
@@ -192,7 +196,7 @@ func (c *Call) Withdraw(cause error) error {
 	return c.Session.finalError(c.withdrawnError(cause))
 }
 
-// withdrawnError is the error of a call that was withdrawn.
+// withdrawnError explains why a withdrawn call was still waiting.
 func (c *Call) withdrawnError(cause error) error {
 	if applied := c.Group.Applier.Applied(); applied < c.Level.Index {
 		return fmt.Errorf("%w: %d of %d before %w", ErrBehind, applied, c.Level.Index, cause)
@@ -226,7 +230,7 @@ func finishRead(r replica.Read, err error) {
 	}
 }
 
-// SessionCall is what a command says about its session.
+// SessionCall is the position of a command in its session.
 type SessionCall struct {
 	ID, Sequence, Acked uint64
 	Owner               SessionOwner // nil when the sequences are counted elsewhere
@@ -235,16 +239,16 @@ type SessionCall struct {
 
 // SessionOwner counts the sequences of a session on this node.
 type SessionOwner interface {
-	// Finished says that nobody will ask for the answer to a sequence again.
+	// Finished reports that the answer to a sequence will not be requested again.
 	Finished(sequence uint64)
-	// Acknowledged returns up to where that holds.
+	// Acknowledged returns the sequence up to which all commands have finished.
 	Acknowledged() uint64
 }
 
-// finalError is the error of a command that ends with err after all that was tried.
+// finalError returns the caller's error for a command whose last submission failed with err. s may be nil.
 func (s *SessionCall) finalError(err error) error {
 	if s != nil && s.Owner != nil && errors.Is(err, apply.ErrSequenceTooOld) {
-		// The owner has not acknowledged it, so somebody else has: another session has the same id.
+		// The owner has not acknowledged this sequence, so another session with the same id must have.
 		err = fmt.Errorf("%w: %w", apply.ErrSessionExpired, err)
 	}
 	if s == nil || !s.uncertain || errors.Is(err, ErrUnknown) {
@@ -253,11 +257,11 @@ func (s *SessionCall) finalError(err error) error {
 	return fmt.Errorf("%w: an earlier submission may have been applied: %w", ErrUnknown, err)
 }
 
-// resubmit sends a command of a session again that has ended with err, and reports whether it does. The table of
-// sessions has it applied once, so a command whose fate is not known is simply sent again.
+// resubmit proposes a command of a session again after it has failed with err, and reports whether it did. The session
+// table applies each command only once, so it is safe to resubmit a command whose outcome is unknown.
 func (c *Call) resubmit(err error) bool {
 	if c.frame != nil || c.Group.stopped() {
-		return false // the node that has forwarded it repeats it; a group that has stopped cannot
+		return false // the forwarding node resubmits its own commands; a stopped group takes none
 	}
 	s := c.Session
 	soon := false
@@ -265,13 +269,13 @@ func (c *Call) resubmit(err error) bool {
 	case errors.Is(err, ErrUnknown):
 		s.uncertain = true
 	case errors.Is(err, apply.ErrSessionFull) && s.Owner != nil:
-		// The answers that fill it are here already; the next submission says so.
+		// The answers that fill the session have already arrived here. The next submission acknowledges them.
 		acked := s.Owner.Acknowledged()
 		soon, s.Acked = acked > s.Acked, acked
 	case errors.Is(err, apply.ErrSessionFull):
 		return false // the client that counts the sequences has to acknowledge answers first
 	case s.uncertain && fate.RetrySafe && fate.Ask != AskNobody:
-		// What has refused this submission says nothing about the one before.
+		// This submission was refused, but the outcome of the earlier one is still unknown.
 	default:
 		return false
 	}

@@ -6,48 +6,49 @@ import (
 	"time"
 )
 
-// When a state on disk is committed. Each commit costs syncs, and what it writes grows with what was changed, so that commits
-// that are larger save little after a while: commands wait meanwhile, and memory holds what was changed.
+// These limits decide when a state on disk is committed. Each commit costs syncs, so it should cover many commands. But its
+// writes grow with the changes, so very large commits save little, while they delay commands and keep the changes in memory.
 const (
 	commitCommands = 2000
 	commitBytes    = 8 << 20
-	// commitCommandsMax is how many commands wait for a commit while the disk is full.
+	// commitCommandsMax is how many commands may stay uncommitted while the disk is full.
 	commitCommandsMax = 20 * commitCommands
-	// commitTime is for how long something may be applied and not committed, and commitIdleTime the same while nothing
-	// more comes.
+	// commitTime is how long an applied entry may stay uncommitted. commitIdleTime is the limit once no more entries
+	// arrive.
 	commitTime     = time.Second
 	commitIdleTime = 200 * time.Millisecond
 )
 
-// dropTimeouts is after how many election timeouts a snapshot for peers is removed that none has asked for.
+// dropTimeouts is after how many election timeouts without a request a snapshot for peers is removed.
 const dropTimeouts = 10
 
-// commits is how far the state on disk is. The apply stage has it; what is atomic any goroutine may read.
+// commits tracks the commits of a state on disk. It belongs to the apply stage; any goroutine may use the atomic
+// fields.
 type commits struct {
 	index    atomic.Uint64 // of the last commit
-	first    atomic.Int64  // the tick of the first entry since, 0 = there is none
+	first    atomic.Int64  // the tick of the first uncommitted entry, 0 = there is none
 	last     atomic.Int64  // the tick of the last entry
-	asked    atomic.Bool   // a commit is on its way to the stage
-	bytes    int64         // applied since
+	asked    atomic.Bool   // a task that asks for a commit is queued
+	bytes    int64         // applied since the last commit
 	tail     uint64        // the log is truncated up to here next
 	snapshot uint64        // index of the snapshot that is being taken
-	failure  error         // why the state on disk was of no use at the start
+	failure  error         // why the state on disk could not be used at the start
 }
 
-// beginCommits notes that the state is committed up to an index, from which the group goes on.
+// beginCommits resets the bookkeeping for a state that is committed up to index.
 func (a *Applier) beginCommits(index uint64) {
 	c, mark := &a.commits, a.group.Wal().Mark().Index
 	c.index.Store(index)
 	c.first.Store(0)
 	c.bytes, c.tail, a.entriesSince, a.bytesSince = 0, mark, 0, 0
-	// A node that restarts often must not keep everything.
+	// The counters start at 0 in each run, so without this a node that restarts often would never truncate its log.
 	if keep := a.group.Node.SnapshotEntries; index > mark+keep {
 		c.tail = index - keep
 		a.trimTo(c.tail)
 	}
 }
 
-// noteEntry counts an entry that was applied, and commits when there is enough.
+// noteEntry counts an applied entry, and commits the state once enough commands or bytes are uncommitted.
 func (a *Applier) noteEntry(bytes int) error {
 	a.entriesSince++
 	a.bytesSince += int64(bytes)
@@ -66,8 +67,9 @@ func (a *Applier) noteEntry(bytes int) error {
 	return a.commit()
 }
 
-// commit makes the state durable, and lets the log go that it stands for. While the disk is full it waits: a commit that finds no
-// room would stop the group. It gives up the tail of the log then, which may make room.
+// commit makes the state durable and truncates the log. While the disk is full it postpones the commit, up to
+// commitCommandsMax, because a commit that finds no room would stop the group. It then truncates the log up to the last
+// commit, which may make room.
 func (a *Applier) commit() error {
 	if a.group.Node.Disk.Refuses() && a.stage.Uncommitted() < commitCommandsMax {
 		if c := &a.commits; c.tail < c.index.Load() {
@@ -97,13 +99,13 @@ func (a *Applier) commitState() error {
 	return nil
 }
 
-// trim truncates the log. As with snapshots, it keeps between one and two times what the options say, so that a follower that
-// was away for a short time needs no snapshot. Without followers it keeps nothing that is committed.
+// trim truncates the log after a commit. As with snapshots, it keeps between one and two times what the options say, so
+// that a follower that was away briefly needs no snapshot. Without followers it truncates up to the commit.
 func (a *Applier) trim() {
 	c, o, s := &a.commits, &a.group.Node.Options, &a.group.Snapshots
 	index := c.index.Load()
 	if s.unreadable.Swap(false) {
-		s.stale.Store(true) // the log does not go on after it
+		s.stale.Store(true) // the log will no longer continue from that snapshot
 		a.group.truncate(index)
 		return
 	}
@@ -117,8 +119,8 @@ func (a *Applier) trim() {
 	c.tail, a.entriesSince, a.bytesSince = index, 0, 0
 }
 
-// trimTo truncates the log up to an index, but for what peers need that are brought up with a snapshot. From when one is taken
-// until it is sent, no pin says so.
+// trimTo truncates the log up to index, but keeps the entries that peers need after a snapshot. A snapshot has no pin
+// from when it is taken until it is sent, so trimTo limits the index itself during that time.
 func (a *Applier) trimTo(index uint64) {
 	s := &a.group.Snapshots
 	if held := s.pinned.Load(); a.snapshotting {
@@ -130,8 +132,8 @@ func (a *Applier) trimTo(index uint64) {
 	a.group.removeUnneeded()
 }
 
-// serveBeside answers a read that may take long, beside the stage and from the last commit. If that lacks what the read must find
-// there is another one first, which serves all reads that wait.
+// serveBeside answers a possibly slow read outside the apply stage, from the last commit. If the read needs a later
+// index, serveBeside commits first, and that commit serves all waiting reads.
 func (a *Applier) serveBeside(call *Call, index uint64) error {
 	if index > a.commits.index.Load() {
 		if err := a.commit(); err != nil {
@@ -156,7 +158,7 @@ func (a *Applier) serveBeside(call *Call, index uint64) error {
 // Committed returns the index that the state on disk reaches; 0 = the state is in memory.
 func (a *Applier) Committed() uint64 { return a.commits.index.Load() }
 
-// commitRestored commits a state that was restored from a snapshot, which may be removed then, or that is new.
+// commitRestored commits a state that is new or was restored from a snapshot. That snapshot may be removed afterwards.
 func (a *Applier) commitRestored() error {
 	if a.group.State == nil {
 		return nil
@@ -169,8 +171,8 @@ func (a *Applier) commitRestored() error {
 	return nil
 }
 
-// tendState commits the state on disk if a task asks for that. A caller of Snapshot is told when the state is durable, and a
-// snapshot for peers is written from what is committed.
+// tendState commits the state on disk if a task needs that. A caller of Snapshot is answered when the state is durable,
+// and a snapshot for peers is written from the last commit.
 func (a *Applier) tendState(t *Task) error {
 	if a.group.State == nil {
 		return nil
@@ -178,8 +180,8 @@ func (a *Applier) tendState(t *Task) error {
 	if t.commit {
 		a.commits.asked.Store(false)
 	}
-	// Raft asks for a snapshot with every heartbeat, also while one is being taken. Each commit would make the file grow by its list of
-	// free pages then, because a transaction reads it.
+	// Raft asks for a snapshot with every heartbeat, also while one is being taken. Do not commit for those requests: the
+	// snapshot holds a read transaction open, so each commit would grow the file by its list of free pages.
 	takes := t.snapshot && !a.snapshotting && a.group.Snapshots.forPeers(a.Membership().State) == nil
 	if t.commit || takes || t.waiter != nil {
 		if err := a.commit(); err != nil {
@@ -200,7 +202,7 @@ func (a *Applier) tendState(t *Task) error {
 	return nil
 }
 
-// commitLast commits when the stage has done its last task, unless the state is not to be trusted.
+// commitLast commits after the stage's last task, unless the state may be inconsistent.
 func (a *Applier) commitLast() {
 	if a.group.State == nil || a.stopped || a.partlyRestored || !a.group.Begun.Load() {
 		return
@@ -210,7 +212,8 @@ func (a *Applier) commitLast() {
 	}
 }
 
-// tendState runs in a tick. It has the state committed when that is due, and a snapshot removed that no peer needs.
+// tendState runs in each tick. It asks the apply stage to commit the state when that is due, and to remove a snapshot
+// that no peer needs.
 func (d *Driver) tendState() {
 	if d.State == nil {
 		return
@@ -222,16 +225,16 @@ func (d *Driver) tendState() {
 		d.Env.Apply(Task{commit: true})
 	}
 	s := &d.Snapshots
-	// A member that repairs itself asks one after the other, and comes back for what was taken for it.
+	// A member that repairs its log asks its peers in turn. Keep the snapshot until that member asks here again.
 	round := askAgainTicks * len(AllIDs(d.conf.Load()))
 	if s.newest.Load() != nil && len(d.pins) == 0 && now-s.used.Load() > int64(max(dropTimeouts*d.Node.ElectionTicks, 2*round)) {
-		s.used.Store(now) // once
+		s.used.Store(now) // so that the next tick does not ask again
 		d.Env.Apply(Task{drop: true})
 	}
 }
 
-// dropSnapshot removes the snapshot that was taken for peers, unless one has asked for it meanwhile. Then a later tick has it
-// removed.
+// dropSnapshot removes the snapshot that was taken for peers. If a peer has asked for it meanwhile, it stays until a
+// later tick tries again.
 func (a *Applier) dropSnapshot() {
 	g, s := a.group, &a.group.Snapshots
 	index, held := s.index(), s.pinned.Load()

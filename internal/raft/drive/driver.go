@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Driver calls the core of one group: it gives it what has come, and hands its effects to the other stages. It belongs
-// to the event loop of the group.
+// Driver calls the core of one group: it feeds the core its input, and hands the core's effects to the other stages.
+// Only the group's event loop uses it.
 type Driver struct {
 	*Group
 	loop *Loop
@@ -21,13 +21,13 @@ type Driver struct {
 	core *replica.Replica // nil before the group has begun, and after it was removed
 
 	retries []replica.Proposal // go to the core again at the next tick
-	probing bool               // the first read of this life is under way
-	waits   replica.Waits      // what the inbox was told
-	dropped error              // why a message was dropped last
-	onLeft  func()             // to be called when all before it is in the log: see leave
+	probing bool               // the first read of this core was started: see observe
+	waits   replica.Waits      // as last passed to the inbox
+	dropped error              // why the core last refused a message
+	onLeft  func()             // called when the group has left the loop: see leave
 
-	// Its places in the lists of the loop.
-	place          int // among those that get ticks, from 1; 0 = gets none
+	// Which lists of the loop the group is in.
+	place          int // position in Loop.awake, from 1; 0 = gets no ticks
 	starved, holds bool
 
 	idle       int    // ticks for which nothing was asked of the group
@@ -51,7 +51,7 @@ func NewDriver(g *Group, l *Loop) *Driver {
 // Core returns the core of the group, which belongs to the event loop; nil before the group has begun.
 func (d *Driver) Core() *replica.Replica { return d.core }
 
-// Turn gives the core what has come, and what the core wants done to the other stages.
+// Turn feeds the input to the core, and hands the resulting effects to the other stages.
 func (d *Driver) Turn(in *Input) {
 	if in.start != nil {
 		d.core = in.start
@@ -71,8 +71,8 @@ func (d *Driver) Turn(in *Input) {
 		return // a group that has not begun has admitted nothing, and messages are sent again
 	}
 	defer d.recover()
-	// Commands and reads only wait in the core, so they go first: when a tick or a message makes raft panic they are
-	// found there.
+	// Commands and reads go first, because the core only queues them. If a message then makes raft panic, they are
+	// found in the core and can be failed.
 	d.retries = append(d.retries, in.retries...)
 	if len(in.calls) > 0 {
 		d.core.Propose(in.calls)
@@ -150,14 +150,14 @@ func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 	if rd.Apply != nil || len(rd.Reads) > 0 {
 		d.Env.Apply(Task{apply: rd.Apply, came: now, Reads: rd.Reads})
 	}
-	// The log writer is woken last: then it runs first, and the callers that wait for the disk wait the longest.
+	// Wake the log writer last, because the goroutine that is woken last runs first, and the disk takes longest.
 	if rd.Append != nil {
 		d.loop.put(Ready{Driver: d, Append: rd.Append})
 	}
 	d.failOrForward(rd, d.core.Status().Leader)
 }
 
-// failOrForward ends the commands that are lost, and gives the leader those that are for it.
+// failOrForward fails the lost commands of a Ready, and forwards its commands for the leader.
 func (d *Driver) failOrForward(rd *replica.Ready, leader uint64) {
 	for _, lost := range rd.Lost {
 		d.finishLost(lost)
@@ -170,7 +170,8 @@ func (d *Driver) failOrForward(rd *replica.Ready, leader uint64) {
 // send gives messages to the network.
 func (d *Driver) send(messages []*pb.Message) { d.sendByPeer(messages, d.sendSnapshot) }
 
-// sendByPeer gives messages to the network, those of one peer together, and each snapshot to its own function.
+// sendByPeer gives messages to the network, consecutive ones for the same peer in one call. It passes each MsgSnap to
+// snapshot instead.
 func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *pb.Message)) {
 	for i := 0; i < len(messages); {
 		to, end := messages[i].GetTo(), i+1
@@ -187,7 +188,7 @@ func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *p
 	}
 }
 
-// expect tells the inbox what the core would only let wait.
+// expect tells the inbox which input the core cannot act on now.
 func (d *Driver) expect(w replica.Waits) {
 	if d.waits != w {
 		d.waits = w
@@ -195,7 +196,7 @@ func (d *Driver) expect(w replica.Waits) {
 	}
 }
 
-// noteTime notes the time that was given to new entries, if there are any with commands.
+// noteTime records the timestamp that this leader has given to new entries, if the last of them has commands.
 func (d *Driver) noteTime(a *replica.Append, clock int64, at clocks.Moment) {
 	if a == nil || len(a.Entries) == 0 || !d.Leads() {
 		return
@@ -205,8 +206,8 @@ func (d *Driver) noteTime(a *replica.Append, clock int64, at clocks.Moment) {
 	}
 }
 
-// tick runs once for each tick of the clock. While the disk hangs a leader hands over and any other replica stands
-// still, because an election needs a tick to begin.
+// tick runs once for each tick of the clock. While the disk hangs, a leader transfers its leadership, and any other
+// replica gives raft no ticks, so that it starts no election.
 func (d *Driver) tick(diskHung bool) {
 	if d.waits != (replica.Waits{}) || d.Settled.Load() != 0 {
 		d.Env.Turn() // nothing is deferred for longer than a tick
@@ -234,7 +235,7 @@ func (d *Driver) tick(diskHung bool) {
 		d.endHeld()
 	}
 	if d.Node.Peers.Ticks()%int64(d.Node.ElectionTicks) == 0 {
-		d.Applier.sweepSoon() // nobody tells that a node has given up the reads that it has forwarded
+		d.Applier.sweepSoon() // a node that gives up its forwarded reads sends no word of that
 	}
 	d.tickStandstill()
 	d.tickPins()
@@ -243,8 +244,7 @@ func (d *Driver) tick(diskHung bool) {
 		d.retries = nil
 		d.core.Propose(calls)
 	}
-	// Also with a leader, which may not answer: a learner takes a replica for its leader until another one tells
-	// otherwise.
+	// Sweep even if a leader is known, because that leader may not answer: a learner may still follow a former leader.
 	withdrawn, reads := d.core.Sweep()
 	finishAll(withdrawn, ErrNoLeader)
 	for _, r := range reads {
@@ -254,7 +254,7 @@ func (d *Driver) tick(diskHung bool) {
 	d.tryQuiesce()
 }
 
-// flush has the core send what it holds back.
+// flush has the core send its deferred messages.
 func (d *Driver) flush() {
 	if d.core == nil || d.Failure() != nil {
 		return
@@ -264,7 +264,7 @@ func (d *Driver) flush() {
 	d.drainEffects()
 }
 
-// observe publishes the core's state, and asks for the first read of this life.
+// observe publishes the core's state, and starts the core's first read as soon as there is a leader.
 func (d *Driver) observe(changed bool) {
 	s := d.core.Status()
 	d.Commit.Store(s.Commit)
@@ -272,7 +272,7 @@ func (d *Driver) observe(changed bool) {
 		d.observeLeader(&s)
 	}
 	if s.Leader != raft.None && !d.probing && !d.NodeRemoved() {
-		// The first linearizable read of this life proves that the group has caught up.
+		// The first linearizable read proves that the group has caught up.
 		d.probing = true
 		d.core.Read([]replica.Read{probe{}})
 	}
@@ -295,14 +295,14 @@ func (d *Driver) observeLeader(s *replica.Status) {
 	}
 	before := d.Leader.Load()
 	if before != s.Leader {
-		d.LeaderSince.Store(d.Node.Peers.Ticks()) // first: it must not seem older than the leader is
+		d.LeaderSince.Store(d.Node.Peers.Ticks()) // first, so that no reader sees the new leader with the old time
 		d.Leader.Store(s.Leader)
 		if s.Leader != raft.None {
 			d.Node.expireForwards()
 		}
 	}
 	if s.Leader == raft.None && before != raft.None && before != d.Node.ID() {
-		d.loop.tellWake(before, d.ID) // it may be quiesced, and a learner stands for no election that would wake it
+		d.loop.tellWake(before, d.ID) // the old leader may be quiesced, and a learner starts no election that would wake it
 	}
 	if before != s.Leader || s.Leader == d.Node.ID() {
 		d.Log.Info("leader changed", "leader", s.Leader, "term", s.Term, "role", RoleName(s.Role))
@@ -313,7 +313,7 @@ func (d *Driver) observeLeader(s *replica.Status) {
 	}
 }
 
-// RoleName returns how a role is shown.
+// RoleName returns the name of a role in logs and in the status.
 func RoleName(s raft.StateType) string {
 	switch s {
 	case raft.StateLeader:
@@ -324,7 +324,7 @@ func RoleName(s raft.StateType) string {
 	return "follower"
 }
 
-// starve has resume called when the Ready channel has room again.
+// starve schedules a call of resume for when the Ready channel has room again.
 func (d *Driver) starve() {
 	if !d.starved {
 		d.starved = true
@@ -332,14 +332,14 @@ func (d *Driver) starve() {
 	}
 }
 
-// redirect gives the leader the commands that wait for it. They take no room in the Ready channel, which may have none for
-// as long as the disk hangs or is full.
+// redirect forwards the queued commands to the leader while the Ready channel is full. Forwarding needs no room there,
+// and the channel may stay full for as long as the disk hangs or is full.
 func (d *Driver) redirect() {
 	rd, leader := d.core.Redirect()
 	d.failOrForward(&rd, leader)
 }
 
-// resume goes on when the Ready channel has room again.
+// resume continues the work that had stopped because the Ready channel was full.
 func (d *Driver) resume() {
 	d.starved = false
 	if d.onLeft != nil {
@@ -353,7 +353,8 @@ func (d *Driver) resume() {
 	d.drainEffects()
 }
 
-// handleStepError notes a message that the core has refused, once for each kind of refusal in a row.
+// handleStepError fails the group if the core has found a fault. Otherwise it logs the refused message: as a warning,
+// or at debug level if the error is the same as the previous one.
 func (d *Driver) handleStepError(r received, err error) {
 	if err == nil {
 		return
@@ -373,7 +374,7 @@ func (d *Driver) handleStepError(r received, err error) {
 	d.Log.Log(context.Background(), level, "message dropped", "from", r.from, "err", err)
 }
 
-// recover is deferred by what runs on the event loop: a panic there stops the group alone.
+// recover is deferred by the driver's entry points, so that a panic on the event loop stops only this group.
 func (d *Driver) recover() {
 	if v := recover(); v != nil {
 		d.panicked("event loop", v)

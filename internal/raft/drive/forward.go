@@ -12,17 +12,17 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Commands that reach a follower travel to the leader in request frames of the transport, one hop and never further,
-// and come back with a definite outcome for each:
+// A follower forwards commands to the leader in a request frame of the transport. They are never forwarded a second
+// time. The reply has an outcome for each command:
 //
 //	forward: u64 id │ uvarint commands │ command × commands
 //	reply:   u64 id │ uvarint commands │ end × commands
 //	end:     u8 outcome │ uvarint index │ uvarint length │ bytes
 //
-// Integers are little endian. A command is encoded as in an entry of the log, so that one of a session stays one;
+// Integers are little endian. A command is encoded as in an entry of the log, including its session;
 // bytes is the answer, or the text of the error.
 
-// Forward is a frame of calls that another node has, and has not answered yet.
+// Forward is a frame of calls that this node has sent to another node, which has not replied yet.
 type Forward struct {
 	to    uint64
 	group *Group
@@ -31,15 +31,15 @@ type Forward struct {
 	kind  transport.Kind
 }
 
-// Forwards keeps the frames that wait for a reply, as Requests does. They are bounded by admission.
+// Forwards holds the frames that wait for a reply; see [Requests]. Admission bounds their number.
 type Forwards interface {
 	Add(Forward) (id uint64)
 	Take(id uint64, wanted func(Forward) bool) (Forward, bool)
 	TakeAll(wanted func(Forward) bool) []Forward
 }
 
-// forward asks the leader to propose commands. While the leader misses its beats the commands wait here: what was sent
-// to a leader that turns out to be gone has an unknown outcome.
+// forward asks the leader to propose commands. While the leader misses its beats the commands wait here, because
+// commands sent to a dead leader would have an unknown outcome.
 func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 	if d.Node.Lags(leader) {
 		d.core.Return(proposals)
@@ -61,7 +61,8 @@ func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 	d.core.Return(unsent)
 }
 
-// sendCalls takes calls and sends them, in frames of about EntryBytes. It returns those that were surely not sent.
+// sendCalls claims calls and sends them, in frames of about EntryBytes. It returns the calls that were certainly not
+// sent, still claimed.
 func (g *Group) sendCalls(to uint64, kind transport.Kind, all []*Call) (unsent []*Call) {
 	calls := all[:0]
 	for _, c := range all {
@@ -89,7 +90,7 @@ func (g *Group) sendCalls(to uint64, kind transport.Kind, all []*Call) (unsent [
 	return calls
 }
 
-// sendFrame sends calls in one frame. It reports false when they were surely not sent and are still the caller's.
+// sendFrame sends calls in one frame. It reports false if they were certainly not sent and the caller still owns them.
 func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size int) bool {
 	payload := make([]byte, 8, 8+binary.MaxVarintLen32+size)
 	payload = binary.AppendUvarint(payload, uint64(len(calls)))
@@ -101,7 +102,7 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 		}
 	}
 	forwards := g.Node.Forwards
-	// From here on the loss of the peer may end the calls, whose memory then serves others.
+	// After Add, a lost connection may finish the calls at any moment, and their memory may be reused.
 	id := forwards.Add(Forward{to: to, group: g, calls: calls, since: g.Node.Peers.Ticks(), kind: kind})
 	binary.LittleEndian.PutUint64(payload, id)
 	if err := g.Node.Network.Send(to, g.ID, kind, payload); err == nil {
@@ -111,7 +112,7 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 	return !mine
 }
 
-// frame is calls that another node has forwarded. It collects their ends and then replies.
+// frame holds the calls that another node has forwarded here in one frame. The reply is sent when all have finished.
 type frame struct {
 	node       *Node
 	kind       transport.Kind
@@ -123,10 +124,10 @@ type frame struct {
 	unfinished atomic.Int64
 }
 
-// HearForward takes a frame of commands from a peer; g is nil when the group does not run here.
+// HearForward handles a frame of commands from a peer; g is nil if the group does not run here.
 //
-// What it brings has room of its own, as much as this node's own commands. It cannot wait for room, and so would get
-// none while there are always others that do.
+// Forwarded commands have a budget of their own, as large as that of this node's commands. They cannot wait for room,
+// so in a shared budget the local callers, which can wait, would starve them.
 func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, payload []byte) error {
 	answer, err := n.readFrame(g, group, from, kind, payload)
 	if err != nil {
@@ -144,7 +145,7 @@ func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, pa
 	return nil
 }
 
-// admit admits a call of the frame, or refuses it. Only a leader takes reads, and no node takes a [KindPass].
+// admit admits a call of the frame, or refuses it. Only a leader accepts reads, and no node accepts a [KindPass].
 func (f *frame) admit(g *Group, c *Call) bool {
 	if g == nil || f.kind == KindPass || f.kind == KindQuery && !g.Leads() {
 		c.Refuse(&NotLeaderError{})
@@ -169,7 +170,7 @@ func (n *Node) readFrame(g *Group, group, from uint64, kind transport.Kind, payl
 	if d.Failed() || count == 0 || count > uint64(len(payload)) {
 		return nil, ErrFrame
 	}
-	for range count { // the count may be a lie: memory grows with what is there
+	for range count { // count is untrusted, so allocate only for calls that were read
 		c := &Call{Group: g, frame: f}
 		if kind == KindQuery {
 			c.readQuery(&d)
@@ -193,7 +194,7 @@ func (c *Call) readCommand(d *codec.Reader) {
 	}
 }
 
-// replyIfLast counts the end of one call; the last one sends the reply.
+// replyIfLast counts one finished call, and sends the reply if it was the last of the frame.
 func (f *frame) replyIfLast() {
 	if f.unfinished.Add(-1) > 0 {
 		return
@@ -203,8 +204,8 @@ func (f *frame) replyIfLast() {
 	if err == nil {
 		return
 	}
-	// Perhaps the answers are too large for a frame. The asker gets those that fit, and learns of the others that it
-	// will not get them; if it does not learn even that, it gives up by itself.
+	// The answers may be too large for a frame. Send those that fit, and report the others as unknown. If that fails
+	// too, the forwarding node times out.
 	f.node.Log.Warn("reply not sent", "to", f.from, "group", f.group, "bytes", len(payload), "err", err)
 	room := replyBytesMax
 	payload = f.encode(func(c *Call) (byte, []byte) {
@@ -221,7 +222,7 @@ func (f *frame) replyIfLast() {
 // replyBytesMax is how many bytes of answers surely fit a frame.
 const replyBytesMax = 32 << 20
 
-// encodeOutcome is how the end of a call is told.
+// encodeOutcome returns the code and the bytes that the reply has for a call.
 func encodeOutcome(c *Call) (reply byte, body []byte) {
 	if c.Err != nil {
 		return replyOf(c.Err), []byte(c.Err.Error())
@@ -242,13 +243,13 @@ func (f *frame) encode(end func(*Call) (reply byte, body []byte)) []byte {
 	return payload
 }
 
-// HearReply ends forwarded calls by the answer of the node that had them.
+// HearReply finishes or retries forwarded calls according to the reply.
 func (n *Node) HearReply(from uint64, payload []byte) error {
 	d := codec.NewReader(payload)
 	id, count := d.U64(), d.Uvarint()
 	f, ok := n.Forwards.Take(id, func(f Forward) bool { return f.to == from })
 	if !ok {
-		return nil // ended before, by the loss of the connection or by its age
+		return nil // already failed, by a lost connection or a timeout
 	}
 	if count != uint64(len(f.calls)) {
 		d.Fail()
@@ -287,20 +288,24 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 	return nil
 }
 
-// LoseForwards ends what was forwarded to a peer whose connection broke: it may or may not have arrived.
+// LoseForwards fails the calls that were forwarded to a peer whose connection broke. They may or may not have arrived.
 func (n *Node) LoseForwards(peer uint64) {
 	n.failForwards(func(f Forward) bool { return f.to == peer }, "the connection to the leader broke")
 }
 
-// CloseForwards ends everything that was forwarded.
+// CloseForwards fails all forwarded calls.
 func (n *Node) CloseForwards() {
 	n.failForwards(func(Forward) bool { return true }, "this node is closing")
 }
 
-// expireForwards ends what was forwarded to a node that will not reply soon: one that was replaced as the leader and
-// lags, or has had time to reply since; one that is silent for so long that it would have been replaced if a majority
-// could; and one that cannot send its reply. A leader that hands over replies to what it has taken. The commands may
-// have been applied, and a node that goes on may yet propose them.
+// expireForwards fails the calls that were forwarded to a node that will not reply soon:
+//
+//   - Another node leads now, and the old leader lags or has had time to reply. A leader that transfers its leadership
+//     still replies to the commands that it has accepted.
+//   - The node has been silent for two election timeouts, so a majority would have replaced it if there were one.
+//   - The frame is older than twice the patience, for example because the node cannot send its reply.
+//
+// The outcome is unknown: the commands may have been applied, and the node may yet propose them.
 func (n *Node) expireForwards() {
 	now, timeout, patience := n.Peers.Ticks(), int64(n.ElectionTicks), n.patience()
 	n.failForwards(func(f Forward) bool {
@@ -317,10 +322,12 @@ func (n *Node) expireForwards() {
 	}, "there was no reply in time")
 }
 
-// patience is for how many ticks a node that is alive is waited for once it does not lead any more: its disk may hang, or
-// its state machine. The log may have a sync under way when a command comes, and then one for the command.
+// patience is for how many ticks this node waits for the reply of a former leader that is still alive. That node's disk
+// or state machine may hang. A command may have to wait for a sync that is under way, and then for its own.
 func (n *Node) patience() int64 { return max(5*int64(n.ElectionTicks), int64(n.SyncTimeout/n.Tick)) }
 
+// failForwards gives up the frames for which end reports true. Their commands fail as unknown, and their reads are
+// queued again.
 func (n *Node) failForwards(end func(Forward) bool, why string) {
 	for _, f := range n.Forwards.TakeAll(end) {
 		if f.kind == KindQuery {
@@ -333,5 +340,5 @@ func (n *Node) failForwards(end func(Forward) bool, why string) {
 	}
 }
 
-// isGivenUp reports whether the node that has sent the frame surely does not wait for the reply any more: see expireForwards.
+// isGivenUp reports whether the forwarding node has certainly stopped waiting for the reply; see expireForwards.
 func (f *frame) isGivenUp() bool { return f.node.Peers.Ticks()-f.since > 2*f.node.patience() }

@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// The kinds of frames that this package sends and takes. Numbers are part of the peer protocol; package node has 7
-// and 8.
+// The kinds of frames that this package sends and receives. The numbers are part of the peer protocol; package node
+// uses 7 and 8.
 const (
 	KindForward     transport.Kind = 1
 	KindReply       transport.Kind = 2
@@ -25,10 +25,10 @@ const (
 	KindQuery       transport.Kind = 14
 )
 
-// ErrFrame is the class of frames that cannot be read.
+// ErrFrame is the error for a frame that cannot be parsed.
 var ErrFrame = errors.New("node: malformed frame")
 
-// readCommand reads a command as entries have it.
+// readCommand reads a command that is encoded as in an entry of the log.
 func readCommand(r *codec.Reader) replica.Command {
 	c, rest, err := replica.ParseCommand(r.Rest())
 	if err != nil {

@@ -6,29 +6,29 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// MailKind says what a Mail is, and which of its fields count.
+// MailKind says what a Mail is, and which of its fields are set.
 type MailKind uint8
 
 // The kinds of mail.
 const (
 	MailCommand  MailKind = iota // Call
-	MailCommands                 // Calls: of one frame of another node
+	MailCommands                 // Calls: the commands of one forwarded frame
 	MailRetry                    // Calls: go to the core again at the next tick
 	MailRead                     // Call
-	MailMessages                 // Messages of the node From
-	MailSnapshot                 // Messages has that of a snapshot of the node From, whose body is stored
+	MailMessages                 // Messages from the node From
+	MailSnapshot                 // Messages[0] is a MsgSnap from the node From, whose body is already stored
 	MailAppended                 // an append is durable: Messages are its responses, Appends = 1 with new entries
 	MailApplied                  // entries were applied and answered at Elapsed: Messages are the responses
-	MailStored                   // as MailAppended, for what the core must know soon
+	MailStored                   // as MailAppended, but always causes a turn
 	MailAnswered                 // the reads of a round were answered
 	MailQuiesce                  // Note
 	MailDo                       // Do
 	MailStart                    // Core, with which the group begins
-	MailTurn                     // nothing: there is something else to look at
-	MailLeave                    // Ended is called when all before it is in the log
+	MailTurn                     // no fields: only causes a turn
+	MailLeave                    // Ended is called when the group has left its loop and its appends are written
 )
 
-// Mail is something that the event loop of a group is told.
+// Mail is one event for a group's event loop.
 type Mail struct {
 	Kind     MailKind
 	Appends  uint8
@@ -43,22 +43,22 @@ type Mail struct {
 	OnLeft   func()
 }
 
-// Inbox collects what the next turn of a group begins with. Many stages put something in, so package node guards it.
+// Inbox collects the input of a group's next turn. Many stages add to it, so package node guards it with a lock.
 //
-// What the core would only let wait calls for no turn: commands that come while an append is out and reads while a
-// round of ReadIndex is, and acknowledgements that only move what the core remembers. They lie here until something
-// comes that has a turn of its own, or the next tick. So the event loop wakes up once for all that came meanwhile.
+// Input that the core could not act on now causes no turn ([replica.Waits]): commands while an append is in flight,
+// reads while a round of ReadIndex is, and acknowledgements that only update the core's bookkeeping. Such input stays
+// here until other input causes a turn, or until the next tick. So the event loop wakes up once for all of it.
 type Inbox struct {
 	input  Input
-	closed bool          // nothing is taken any more
-	waits  replica.Waits // what the core would only let wait, as of its last turn
-	// spare gives its memory to the messages and acknowledgements of the next turn.
+	closed bool          // Add refuses all mail
+	waits  replica.Waits // which input the core cannot act on, as of its last turn
+	// spare has empty slices to reuse for messages and acknowledgements.
 	spare Input
-	// How many commands and reads the last turn took: the next ones are about as many.
+	// The numbers of commands and reads in the last turn, to size the next slices.
 	callsBefore, readsBefore int
 }
 
-// Input is what a turn begins with.
+// Input is everything that has arrived for one turn.
 type Input struct {
 	calls    []replica.Proposal
 	reads    []replica.Read
@@ -71,7 +71,7 @@ type Input struct {
 	start    *replica.Replica
 	onLeft   func()
 
-	// What is in here, by what it calls for; see due.
+	// The kinds of mail that have arrived; see due.
 	urgent, durable, answered bool
 	applied                   int64 // when entries were answered last, as Moment.Elapsed; 0 = none
 }
@@ -81,8 +81,7 @@ type received struct {
 	m    *pb.Message
 }
 
-// Add takes a mail. It reports whether the mail was taken, and whether there is something now that calls for a turn.
-// settled is View.Settled.
+// Add stores a mail. It reports whether the mail was accepted, and whether a turn is due now. settled is View.Settled.
 func (in *Inbox) Add(m *Mail, settled uint64) (taken, due bool) {
 	if in.closed {
 		return false, false
@@ -102,7 +101,7 @@ func (in *Inbox) Add(m *Mail, settled uint64) (taken, due bool) {
 		to.urgent = to.urgent || m.Call.Level.Freshness != replica.Freshness{} // may need no round
 	case MailMessages:
 		for _, one := range m.Messages {
-			if one.GetType() != pb.MsgSnap { // comes with its body
+			if one.GetType() != pb.MsgSnap { // a MsgSnap counts only with its body, in MailSnapshot
 				to.messages = append(to.messages, received{m.From, one})
 			}
 			to.urgent = to.urgent || !isLate(one, settled)
@@ -123,7 +122,7 @@ func (in *Inbox) Add(m *Mail, settled uint64) (taken, due bool) {
 	return true, in.due()
 }
 
-// addUrgent takes a mail of the kinds that always call for a turn.
+// addUrgent stores a mail of the kinds that always cause a turn.
 func (to *Input) addUrgent(m *Mail) {
 	switch m.Kind {
 	case MailCommands:
@@ -146,13 +145,12 @@ func (to *Input) addUrgent(m *Mail) {
 	}
 }
 
-// isLate reports whether a message is an acknowledgement that comes after those of a majority: it has nothing that
-// they did not have.
+// isLate reports whether a message acknowledges entries that a majority has acknowledged already.
 func isLate(m *pb.Message, settled uint64) bool {
 	return m.GetType() == pb.MsgAppResp && !m.GetReject() && settled != 0 && m.GetIndex() <= settled
 }
 
-// due reports whether what lies here calls for a turn.
+// due reports whether the stored input needs a turn now.
 func (in *Inbox) due() bool {
 	has, w := &in.input, &in.waits
 	return has.urgent ||
@@ -162,7 +160,7 @@ func (in *Inbox) due() bool {
 		len(has.reads) > 0 && (w.Reads == replica.NoWait || w.Reads == replica.ForAnswers && has.answered)
 }
 
-// Take takes everything out for a turn.
+// Take removes and returns the input for a turn.
 func (in *Inbox) Take() Input {
 	out := in.input
 	in.input, in.spare = in.spare, Input{}
@@ -170,16 +168,16 @@ func (in *Inbox) Take() Input {
 	return out
 }
 
-// Close takes everything out; nothing comes in any more.
+// Close removes and returns the input, and makes Add refuse all later mail.
 func (in *Inbox) Close() Input {
 	in.closed = true
 	return in.Take()
 }
 
-// spareMessagesMax is the most messages whose memory an inbox keeps: most groups are idle.
+// spareMessagesMax bounds the capacity of the slices that an inbox keeps for reuse, because most groups are idle.
 const spareMessagesMax = 32
 
-// Reuse gives memory of a turn that has ended back.
+// Reuse keeps the slices of a finished turn for a later one.
 func (in *Inbox) Reuse(used *Input) {
 	if cap(used.messages) > spareMessagesMax || cap(used.acks) > spareMessagesMax {
 		return
@@ -189,8 +187,8 @@ func (in *Inbox) Reuse(used *Input) {
 	in.spare = Input{messages: used.messages[:0], acks: used.acks[:0]}
 }
 
-// Expect says what the core would only let wait from now on. What came before may have called for no turn, and need
-// one now.
+// Expect records which input the core cannot act on from now on. It reports whether input that has waited so far needs
+// a turn now.
 func (in *Inbox) Expect(w replica.Waits) (due bool) {
 	in.waits = w
 	return in.due()

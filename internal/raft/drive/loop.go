@@ -7,21 +7,21 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Loop is an event loop without its goroutine: what it knows of the groups whose cores it calls. A pass is calls of
-// Tick, Flush and Driver.Turn, and one of Finish at the end.
+// Loop is the state of an event loop, without its goroutine. In one pass the owner calls Tick, Flush and Driver.Turn as
+// needed, and then Finish.
 type Loop struct {
 	node *Node
 	env  LoopEnvironment
 
-	awake   []*Driver // get ticks; each knows its place
+	awake   []*Driver // get ticks; Driver.place is the position in this list
 	starved []*Driver // had no room in the Ready channel
-	holding []*Driver // their cores hold something back
-	busy    bool      // many did at the last Flush: see replica.Busy
+	holding []*Driver // their cores have deferred messages
+	busy    bool      // many groups had deferred messages at the last Flush: see Replica.Busy
 	notes   []notes   // for the other nodes
 	scratch replica.Scratch
 
-	// unread counts the Readys of this loop that the log writer has not taken out of the Ready channel: at most quota,
-	// so that putting one never blocks.
+	// unread counts the Readys of this loop that the log writer has not taken out of the Ready channel. It is at most
+	// quota, so that put never blocks.
 	unread atomic.Int64
 	quota  int64
 	waits  atomic.Bool // a group waits for room
@@ -31,13 +31,13 @@ type Loop struct {
 type LoopEnvironment interface {
 	// Persist puts a Ready into the Ready channel.
 	Persist(Ready)
-	// FlushAfter has Flush called after a while.
+	// FlushAfter schedules a call of Flush.
 	FlushAfter(time.Duration)
-	// Kick has a pass made soon. It may be called from any goroutine.
+	// Kick schedules a pass. It may be called from any goroutine.
 	Kick()
 }
 
-// NewLoop makes an event loop that may have so many Readys in the Ready channel.
+// NewLoop makes an event loop that may have quota Readys in the Ready channel at once.
 func NewLoop(n *Node, quota int, env LoopEnvironment) *Loop {
 	return &Loop{node: n, env: env, quota: int64(quota)}
 }
@@ -51,8 +51,8 @@ func (l *Loop) Tick() {
 	}
 }
 
-// Finish ends a pass: groups that had no room in the Ready channel go on when there is some, and the other nodes hear
-// of groups that quiesce or wake.
+// Finish ends a pass. It resumes the groups that waited for room in the Ready channel, if there is room now, and tells
+// the other nodes which groups have quiesced or woken.
 func (l *Loop) Finish() {
 	if len(l.starved) > 0 && l.room() {
 		starved := l.starved
@@ -72,7 +72,7 @@ func (l *Loop) addAwake(d *Driver) {
 	}
 }
 
-// dropAwake takes a group off the list.
+// dropAwake removes a group from the list of those that get ticks.
 func (l *Loop) dropAwake(d *Driver) {
 	if d.place == 0 {
 		return
@@ -84,8 +84,7 @@ func (l *Loop) dropAwake(d *Driver) {
 	d.place = 0
 }
 
-// room reports whether one more Ready fits the Ready channel. Without room a pass must be made when Taken says that
-// there is some.
+// room reports whether one more Ready fits the Ready channel. If not, taken schedules a pass once there is room.
 func (l *Loop) room() bool {
 	if l.unread.Load() < l.quota {
 		return true
@@ -102,7 +101,7 @@ func (l *Loop) taken() {
 	}
 }
 
-// put puts a Ready into the channel, for which there is room.
+// put puts a Ready into the channel. The caller has checked room.
 func (l *Loop) put(r Ready) {
 	l.unread.Add(1)
 	l.env.Persist(r)
@@ -111,15 +110,15 @@ func (l *Loop) put(r Ready) {
 // Unread returns how many Readys the log writer has not taken yet.
 func (l *Loop) Unread() int64 { return l.unread.Load() }
 
-// commitDelay is how long a leader may keep a commit index from its followers for the next entry to carry it: long
-// enough for a group under load to have a next entry, and far below a tick, by which they may lag anyway.
+// commitDelay is how long a leader may defer a new commit index so that the next entry can carry it. That is long
+// enough for a group under load to have a next entry, and far less than a tick, by which followers may lag anyway.
 const commitDelay = 5 * time.Millisecond
 
-// busyDelay is the same while many groups write, and keep entries from members that no majority needs: long enough for
-// several entries.
+// busyDelay replaces commitDelay while many groups write. Leaders then also defer entries for members that the majority
+// does not need, and the delay is long enough to collect several entries.
 const busyDelay = 4 * commitDelay
 
-// hold has the core of a group send soon what it holds back.
+// hold schedules a Flush for a group whose core has deferred messages.
 func (l *Loop) hold(d *Driver) {
 	if d.holds {
 		return
@@ -135,11 +134,11 @@ func (l *Loop) hold(d *Driver) {
 	}
 }
 
-// Flush has the cores send what they hold back. Some may have begun to a moment ago.
+// Flush has the cores send their deferred messages, including those that were deferred only a moment ago.
 func (l *Loop) Flush() {
 	holding := l.holding
 	l.holding = nil
-	l.busy = len(holding) >= l.node.BusyGroups // a leader that writes always holds a commit index back
+	l.busy = len(holding) >= l.node.BusyGroups // a leader that writes always has a deferred commit index
 	for _, d := range holding {
 		d.holds = false
 		d.flush()

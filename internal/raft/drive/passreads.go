@@ -15,10 +15,10 @@ import (
 //	queries: u64 id │ uvarint queries │ query × queries
 //	query:   u8 leased │ uvarint age in ns │ uvarint length │ bytes
 //
-// The answer is a reply, as for forwarded commands. The first release does not know the frame: see View.readsGoTo.
+// The answer is a reply, as for forwarded commands. The first release does not know this frame: see View.readsGoTo.
 
-// passReads gives reads to the leader that would wait here until the state machine has written a snapshot, and returns those
-// that stay. What another node has sent here goes no further.
+// passReads sends the leader those reads that would otherwise wait here until the state machine has written a snapshot.
+// It returns the other reads. A read from another node is not sent on.
 func (d *Driver) passReads(reads []replica.Read) (rest []replica.Read) {
 	leader := d.Leader.Load()
 	if !d.inStandstill() || leader == raft.None || leader == d.Node.ID() || d.readsGoTo.Load() != leader {
@@ -39,7 +39,7 @@ func (d *Driver) passReads(reads []replica.Read) (rest []replica.Read) {
 	return rest
 }
 
-// passWaiting is passReads for those that wait in the core.
+// passWaiting is passReads for the reads that already wait in the core.
 func (d *Driver) passWaiting() {
 	reads := d.core.TakeReads(canPass)
 	if len(reads) > 0 {
@@ -47,12 +47,13 @@ func (d *Driver) passWaiting() {
 	}
 }
 
+// canPass reports whether the leader may answer a read in place of this node.
 func canPass(r replica.Read) bool {
 	c, ok := r.(*Call)
 	return ok && !c.Forwarded() && !c.System
 }
 
-// askAgain queues reads again that the leader has not answered.
+// askAgain queues reads again after the leader has failed to answer them.
 func (g *Group) askAgain(calls []*Call) {
 	for _, c := range calls {
 		c.Unclaim()
@@ -60,7 +61,7 @@ func (g *Group) askAgain(calls []*Call) {
 	}
 }
 
-// HearQuery takes a frame of reads from a peer; g is nil when the group does not run here.
+// HearQuery handles a frame of reads from a peer; g is nil when the group does not run here.
 func (n *Node) HearQuery(g *Group, group, from uint64, payload []byte) error {
 	answer, err := n.readFrame(g, group, from, KindQuery, payload)
 	if err != nil {

@@ -9,14 +9,14 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// parked is the reads that wait in the apply stage for their index, in the order of it.
+// parked holds the reads that wait in the apply stage until their index is applied, sorted by index.
 type parked struct {
 	rounds []replica.ReadRound
 	count  atomic.Int64 // of rounds, for other stages
-	due    atomic.Bool  // a sweep is
+	due    atomic.Bool  // a task that asks for a sweep is queued
 }
 
-// add takes rounds in. They mostly come in order.
+// add inserts rounds. They usually arrive in order.
 func (p *parked) add(rounds []replica.ReadRound) {
 	for _, round := range rounds {
 		at := len(p.rounds)
@@ -28,7 +28,7 @@ func (p *parked) add(rounds []replica.ReadRound) {
 	p.count.Store(int64(len(p.rounds)))
 }
 
-// next takes one read out whose index is applied, and returns that too.
+// next removes and returns one read whose index is applied, and that index.
 func (p *parked) next(applied uint64) (r replica.Read, index uint64, ok bool) {
 	for len(p.rounds) > 0 && p.rounds[0].Index <= applied {
 		first := &p.rounds[0]
@@ -44,7 +44,7 @@ func (p *parked) next(applied uint64) (r replica.Read, index uint64, ok bool) {
 	return nil, 0, false
 }
 
-// take takes everything out.
+// take removes and returns all rounds.
 func (p *parked) take() []replica.ReadRound {
 	rounds := p.rounds
 	p.rounds = nil
@@ -52,7 +52,7 @@ func (p *parked) take() []replica.ReadRound {
 	return rounds
 }
 
-// sweep takes the reads out whose callers have left.
+// sweep removes and returns the reads whose callers have stopped waiting.
 func (p *parked) sweep() (left []replica.Read) {
 	p.due.Store(false)
 	kept := p.rounds[:0]
@@ -80,8 +80,8 @@ func hasLeft(round replica.ReadRound) bool {
 	return slices.ContainsFunc(round.Reads, replica.Read.Withdrawn)
 }
 
-// sweep ends the reads whose callers have left; on a node that was removed it ends all, because it applies nothing any
-// more.
+// sweep fails the parked reads whose callers have stopped waiting. On a removed node it fails all parked reads, because
+// that node applies no more entries.
 func (a *Applier) sweep() {
 	for _, r := range a.parked.sweep() {
 		finishRead(r, ErrNoLeader)
@@ -96,8 +96,8 @@ func (a *Applier) sweep() {
 	}
 }
 
-// sweepSoon has the reads swept that wait for their index, when there are any. A read may wait for an index that is
-// never reached: its room is needed.
+// sweepSoon schedules a sweep if any reads are parked. A read may wait for an index that is never reached, and would
+// otherwise keep its room for ever.
 func (a *Applier) sweepSoon() {
 	if a.parked.count.Load() > 0 && a.parked.due.CompareAndSwap(false, true) {
 		a.group.Env.Apply(Task{sweep: true})

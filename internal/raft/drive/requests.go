@@ -5,26 +5,27 @@ import (
 	"slices"
 )
 
-// Requests keeps what waits for an answer of another node, by the id that the answer repeats. Package node guards it.
+// Requests holds the requests that wait for another node's answer, by the id that the answer repeats. It is not safe
+// for concurrent use; package node adds the lock.
 type Requests[T any] struct {
 	last uint64
 	out  map[uint64]T
 }
 
-// NewRequests returns an empty table. The first id follows a number that is drawn at random, because an answer to an
-// earlier life of the node must not meet a request of this one.
+// NewRequests returns an empty table. Ids start at a random number, so that a late answer to an earlier run of the node
+// does not match a request of this run.
 func NewRequests[T any](random uint64) *Requests[T] {
 	return &Requests[T]{last: random >> 1, out: map[uint64]T{}} // half, so that an id is never 0
 }
 
-// Add takes a request in.
+// Add stores a request and returns its id.
 func (r *Requests[T]) Add(request T) (id uint64) {
 	r.last++
 	r.out[r.last] = request
 	return r.last
 }
 
-// Take takes a request out if there is one of this id, and it is one that the caller wants.
+// Take removes and returns the request with this id, if it exists and wanted reports true for it.
 func (r *Requests[T]) Take(id uint64, wanted func(T) bool) (request T, ok bool) {
 	request, ok = r.out[id]
 	if !ok || !wanted(request) {
@@ -34,7 +35,7 @@ func (r *Requests[T]) Take(id uint64, wanted func(T) bool) (request T, ok bool) 
 	return request, true
 }
 
-// TakeAll takes out all requests that the caller wants, in the order of their ids.
+// TakeAll removes and returns all requests for which wanted reports true, in the order of their ids.
 func (r *Requests[T]) TakeAll(wanted func(T) bool) (list []T) {
 	if len(r.out) == 0 {
 		return nil

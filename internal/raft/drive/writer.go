@@ -13,17 +13,17 @@ import (
 type Ready struct {
 	Driver *Driver
 	Append *replica.Append // nil = nothing
-	Last   func()          // not nil for the last one of a group: called when all are done
+	Last   func()          // set in a group's last Ready, and called when its earlier ones are done
 }
 
-// One write of the log takes at most so much, but for one entry that is larger. It has to fit the cache of the log,
-// from which raft hands out what is durable.
+// A batch is closed when it reaches one of these limits. It has to fit the cache of the log, from which raft reads the
+// entries once they are durable.
 const (
 	readysAtOnce = 512
 	bytesAtOnce  = 16 << 20
 )
 
-// bytes is about what the log writes for r.
+// bytes estimates how much the log writes for r.
 func (r *Ready) bytes() (n int) {
 	if r.Append == nil {
 		return 0
@@ -34,21 +34,21 @@ func (r *Ready) bytes() (n int) {
 	return n
 }
 
-// Writer is the log writer without its goroutine: it makes one write of everything that waits in the Ready channel, and
-// delivers the responses in order when that is durable.
+// Writer is the log writer without its goroutine. It combines all Readys that wait in the Ready channel into one write,
+// and delivers their responses in order when that write is durable.
 type Writer struct {
 	node    *Node
 	batch   []Ready
 	updates []wal.Update
 	states  []wal.State // of updates
-	// Shared says that the last batch was of several groups.
+	// Shared is set if the last batch began and ended with different groups.
 	Shared bool
 }
 
 // NewWriter makes the log writer of a node.
 func NewWriter(n *Node) *Writer { return &Writer{node: n} }
 
-// Collect takes the first Ready of a batch, and those that next returns until it says that there is none.
+// Collect starts a batch with first, and adds Readys from next until there are no more or the batch is full.
 func (w *Writer) Collect(first Ready, next func() (Ready, bool)) {
 	w.batch = append(w.batch[:0], first)
 	first.Driver.loop.taken()
@@ -68,7 +68,7 @@ func (w *Writer) Collect(first Ready, next func() (Ready, bool)) {
 func (w *Writer) Updates() []wal.Update {
 	clear(w.updates)
 	w.updates = w.updates[:0]
-	w.states = slices.Grow(w.states[:0], len(w.batch)) // updates point into it: it may not move
+	w.states = slices.Grow(w.states[:0], len(w.batch)) // updates point into it, so append must not reallocate
 	for _, r := range w.batch {
 		if r.Append == nil || !r.Append.Sync {
 			continue
@@ -94,7 +94,7 @@ func markOf(s *pb.Snapshot) *wal.Mark {
 	return &wal.Mark{Index: m.GetIndex(), Term: m.GetTerm(), ConfState: m.GetConfState()}
 }
 
-// Deliver hands out what waited for the batch to be durable, in order.
+// Deliver sends the responses of the batch, in order. Call it when the batch is durable.
 func (w *Writer) Deliver() {
 	for _, r := range w.batch {
 		if r.Append != nil {
@@ -108,11 +108,10 @@ func (w *Writer) Deliver() {
 	clear(w.batch)
 }
 
-// deliver hands out the responses of an append that is durable: those to peers to the network, those to the core into
-// the inbox.
+// deliver sends the responses of a durable append: those for peers to the network, those for the core to the inbox.
 func (g *Group) deliver(done *replica.Append) {
 	if done.Snapshot != nil {
-		// Before the leader gets the response: it may ask at once whether the state machine has the snapshot too.
+		// Count it before the leader gets the response: the leader may ask at once whether the snapshot is restored.
 		g.Snapshots.restoring.Add(1)
 	}
 	own := g.sendResponses(done.Responses)
@@ -123,13 +122,13 @@ func (g *Group) deliver(done *replica.Append) {
 		}
 		return
 	}
-	// The response to a snapshot tells raft that the state machine holds it, so it follows the restore, and what comes
-	// later follows it.
+	// The response to a snapshot tells raft that the state machine has restored it. So that response, and all later
+	// ones, go through the apply stage and reach the core after the restore.
 	g.Env.Apply(Task{restore: done.Snapshot, acks: own, appends: appends})
 }
 
-// sendResponses sends responses to peers and returns those to the core. Raft puts these one after the other, so that they are
-// a part of the slice.
+// sendResponses sends the responses for peers and returns those for the core. Raft puts the latter next to each other,
+// so the result is usually a subslice and needs no allocation.
 func (g *Group) sendResponses(responses []*pb.Message) (own []*pb.Message) {
 	for len(responses) > 0 {
 		mine, n := responses[0].GetTo() == g.Node.ID(), 1
@@ -150,8 +149,8 @@ func (g *Group) sendResponses(responses []*pb.Message) (own []*pb.Message) {
 	return own
 }
 
-// Drop gives up the batch, and one more Ready, after the log has failed: nothing is answered, so no peer and no client
-// learns of anything that is not on the disk. Groups that are removed end all the same.
+// Drop discards the batch and more after the log has failed. It sends no responses, so no peer or client learns of
+// anything that is not on the disk. It still calls Last, so that groups can finish leaving.
 func (w *Writer) Drop(more ...Ready) {
 	for _, r := range more {
 		r.Driver.loop.taken()
@@ -164,8 +163,8 @@ func (w *Writer) Drop(more ...Ready) {
 	w.batch = nil
 }
 
-// Commits returns the commit indexes that were not worth a write, for the last write of a node that closes: a clean
-// start knows them then.
+// Commits returns updates with the commit indexes that are not in the log yet. A closing node writes them last, so that
+// its next start knows them.
 func (n *Node) Commits() (updates []wal.Update) {
 	n.Process.Each(func(g *Group) {
 		state, commit := g.Wal().State(), g.Commit.Load()
