@@ -12,8 +12,8 @@ import (
 // lowest group registers each member's incarnation in the membership. AdmitPeer refuses a node with another
 // incarnation, and that node continues as a later life.
 //
-// An added voter is registered by the entry that gives it its vote. A first member is registered as soon as it takes
-// entries. Until then only the questions that a node with an empty log asks its peers can show that it has lost a
+// An added voter is registered by the entry that gives it its vote. A first member is registered as soon as it runs
+// the group. Until then only the questions that a node with an empty log asks its peers can show that it has lost a
 // directory (package drive, founding.go).
 
 // refusals records which peers refuse this node, and why.

@@ -2,8 +2,6 @@ package node
 
 import (
 	"cmp"
-	"context"
-	"slices"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -83,20 +81,13 @@ func (s *membershipLoop) register() {
 	}
 	d := g.drive.Applier.Membership()
 	all, connected := drive.AllIDs(d.State), s.node.connected()
-	isDue := func(id uint64) bool { m, _ := d.Member(id); return m.Incarnation == 0 && connected[id] != 0 }
-	if len(all) == 1 || !slices.ContainsFunc(all, isDue) {
-		return
-	}
-	// To be connected is not enough. A node whose disk is not mounted yet is connected too, and once it is registered, its real
-	// directory is refused for ever.
-	replicating := g.replicating()
 	r := controlRequest{Ask: askChange, Version: d.Version}
 	missing := 0
 	for _, id := range all {
 		m, _ := d.Member(id)
 		switch {
 		case m.Incarnation != 0:
-		case connected[id] == 0 || !replicating[id]:
+		case connected[id] == 0 || !g.runsOn(id, connected[id]):
 			missing++
 		default:
 			m.ID, m.Incarnation = id, connected[id]
@@ -105,7 +96,7 @@ func (s *membershipLoop) register() {
 			r.Members = append(r.Members, Member(m))
 		}
 	}
-	if len(r.Members) == 0 || len(d.State.GetVotersOutgoing()) > 0 {
+	if len(r.Members) == 0 || len(all) == 1 || len(d.State.GetVotersOutgoing()) > 0 {
 		return
 	}
 	if missing > 0 && s.waited < registerRounds {
@@ -122,16 +113,14 @@ func (s *membershipLoop) register() {
 	}
 }
 
-// replicating returns the members that take the entries of this leader.
-func (g *Group) replicating() map[uint64]bool {
-	members := map[uint64]bool{}
-	ctx, cancel := context.WithTimeout(g.node.ctx, g.node.control.patience())
-	defer cancel()
-	a, _ := g.look(ctx, nil)
-	for _, m := range a.Members {
-		members[m.ID] = m.Replicating
+// runsOn reports whether the group has started on a member, in the directory with this incarnation. To be connected is not enough: a
+// node whose disk is not mounted yet is connected too, and once it is registered, its real directory is refused for ever.
+func (g *Group) runsOn(id, incarnation uint64) bool {
+	if id == g.node.id() {
+		return true
 	}
-	return members
+	a, ok := g.membersAt(id)
+	return ok && a.Now.has(id) && g.node.incarnationOf(id) == incarnation
 }
 
 // tellAddresses sends the members' addresses to peers that this node has dialled and that do not dial back. Such a peer

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -138,7 +137,7 @@ func (p *process) Refusal() (why string, dials bool) {
 }
 
 // registerIncarnations has the leader of the lowest group register the incarnations of the members that
-// it replicates to. In some runs this never happens.
+// run it. In some runs this never happens.
 func (p *process) registerIncarnations() {
 	r := &p.registry
 	g := r.lowest
@@ -148,9 +147,8 @@ func (p *process) registerIncarnations() {
 	d := g.drive.Applier.Membership()
 	all := drive.AllIDs(d.State)
 	var members []apply.Member
-	for _, at := range g.core().Progress() {
-		id := at.ID
-		if m, _ := d.Member(id); m.Incarnation == 0 && p.isConnected(id) && at.State == tracker.StateReplicate {
+	for _, id := range all {
+		if m, _ := d.Member(id); m.Incarnation == 0 && p.isConnected(id) && p.w.running(id).group(g.id).hasStarted() {
 			m.ID, m.Incarnation = id, p.w.running(id).incarnation
 			members = append(members, m)
 		}
@@ -163,3 +161,6 @@ func (p *process) registerIncarnations() {
 	r.registering, c.answer = true, func() { r.registering = false }
 	c.submit(g)
 }
+
+// hasStarted reports whether the group runs with this life among its members.
+func (g *group) hasStarted() bool { return g.membership != nil && drive.IsMember(g.membership.State, g.p.id) }
