@@ -19,7 +19,7 @@ func bareNode(log *wal.Log) *Node {
 	n := &Node{log: slog.New(slog.DiscardHandler), stages: stages{ready: make(chan drive.Ready)}}
 	n.done = make(chan struct{})
 	n.drive = &drive.Node{Log: n.log, Process: process{n}, Peers: drive.NewPeers(1),
-		Forwards: newRequests[drive.Forward](), Options: drive.Options{Tick: time.Second, SyncTimeout: time.Minute}}
+		Forwards: newRequests[drive.SentBatch](), Options: drive.Options{Tick: time.Second, SyncTimeout: time.Minute}}
 	n.drive.BeginLife(log)
 	return n
 }

@@ -79,7 +79,7 @@ func (g *Group) admit(c *drive.Call, command bool) error {
 	if err := g.drive.Check(c, command); err != nil {
 		return err
 	}
-	return groupEnvironment{g}.Admit(c)
+	return groupEnvironment{g}.Reserve(c)
 }
 
 // awaitAdmission reserves room for a call, and waits for it in the order of arrival.
@@ -97,8 +97,8 @@ func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, command bool)
 	}
 }
 
-// Admit reserves room for a call, if there is room and no other call is waiting for it.
-func (s groupEnvironment) Admit(c *drive.Call) error {
+// Reserve reserves room for a call, if there is room and no other call is waiting for it.
+func (s groupEnvironment) Reserve(c *drive.Call) error {
 	a := s.admissionOf(c)
 	if a.enter(len(c.Payload)) {
 		return nil

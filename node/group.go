@@ -60,7 +60,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64)
 	}
 	shared.Applier = drive.NewApplier(shared, timedStage{stage, &g.timer})
 	g.drive = drive.NewDriver(shared, w.loop)
-	g.tasks = newSerial(n.pool, g.apply)
+	g.openApply()
 	for _, a := range []*admission{&g.admission, &g.forwarded} {
 		a.group.limit(n.options.InflightCommands, n.options.InflightBytes)
 	}

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -134,7 +132,7 @@ func open(o Options) (*Node, error) {
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.forwarded.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.drive = &drive.Node{Options: n.driveOptions(), Log: n.log, Clock: clocks.New(o.readClocks),
-		Process: process{n}, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.Forward]()}
+		Process: process{n}, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch]()}
 	n.drive.BeginLife(log)
 	if lost := n.renewal.lostLog; lost != nil {
 		_ = n.drive.EndLife(0, lost)
@@ -366,38 +364,6 @@ var (
 	_ transport.Admitter       = handler{}
 	_ transport.RefusalHandler = handler{}
 )
-
-func (h handler) HandleRaft(from, group uint64, messages []*pb.Message) {
-	if g := h.node.Group(group); g != nil {
-		g.post(drive.Mail{Kind: drive.MailMessages, From: from, Messages: messages})
-	}
-}
-
-func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload []byte) {
-	n := h.node
-	var err error
-	switch kind {
-	case drive.KindForward, drive.KindPass:
-		err = n.drive.HearForward(n.driven(group), group, from, kind, payload)
-	case drive.KindQuery:
-		err = n.drive.HearQuery(n.driven(group), group, from, payload)
-	case drive.KindReply:
-		err = n.drive.HearReply(from, payload)
-	case kindControl, kindAnswer:
-		err = n.control.handle(from, group, kind, payload)
-	case drive.KindFetch, drive.KindEntries, drive.KindAskTerm, drive.KindTerm, drive.KindAskSnapshot:
-		if g := n.driven(group); g != nil {
-			err = g.HearStartup(from, kind, payload)
-		}
-	case drive.KindQuiesce, drive.KindWake, drive.KindBeat:
-		err = n.drive.Hear(from, kind, payload, n.driven)
-	default:
-		err = fmt.Errorf("node: frame of unknown kind %d", kind)
-	}
-	if err != nil {
-		n.log.Warn("request dropped", "from", from, "group", group, "err", err)
-	}
-}
 
 func (h handler) PeerLost(peer uint64) {
 	h.node.events.lost(peer, h.node.incarnationOf(peer) != 0)

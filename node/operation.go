@@ -101,7 +101,7 @@ func (o *operation) run(ctx context.Context) error {
 			continue
 		}
 		o.confirm = ends
-		if err != nil || s.complete && o.isKnown(ctx) {
+		if err != nil || s.complete && o.majorityHasApplied(ctx) {
 			return err
 		}
 		o.tell(s)
@@ -149,11 +149,11 @@ func (o *operation) decide() (step, error) {
 	return o.change.plan(&o.now, o.leader, o.seen, o.closeBehind)
 }
 
-// isKnown reports whether a majority of the voters has applied the new membership, which means that their disks record
+// majorityHasApplied reports whether a majority of the voters has applied the new membership, which means that their disks record
 // it as committed. A change that removes members must wait for this, because the caller may then switch the removed
 // nodes off for good. The remaining voters can elect a leader without those nodes only if one of them knows of the
 // removal, and the present leader may be the next node to fail.
-func (o *operation) isKnown(ctx context.Context) bool {
+func (o *operation) majorityHasApplied(ctx context.Context) bool {
 	if len(o.change.Remove) == 0 {
 		return true
 	}
@@ -183,11 +183,11 @@ func (o *operation) isKnown(ctx context.Context) bool {
 	return false
 }
 
-// awaitKnown waits for isKnown after a change that has removed this node. So far only one remaining member has
+// awaitKnown waits for majorityHasApplied after a change that has removed this node. So far only one remaining member has
 // confirmed the removal, and that member may fail next. If no leader has ever answered, the node was removed before the
 // change began, and there is nothing more to learn.
 func (o *operation) awaitKnown(ctx context.Context) error {
-	for o.leader != 0 && !o.isKnown(ctx) {
+	for o.leader != 0 && !o.majorityHasApplied(ctx) {
 		if err := o.rest(ctx); err != nil {
 			return fmt.Errorf("%w: no majority of the voters that stay has confirmed the removal of this node yet: keep it running", err)
 		}

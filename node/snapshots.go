@@ -20,7 +20,7 @@ import (
 // snapshotsend.go list the steps.
 type snapshots struct {
 	group    *Group
-	work     sync.WaitGroup           // the goroutines of Beside
+	work     sync.WaitGroup           // the goroutines of InBackground
 	loading  atomic.Pointer[loading]  // the snapshot that the state machine is restoring
 	unstored atomic.Pointer[unstored] // the last snapshot from a peer, if it could not be stored
 	inFlight snapshotsInFlight
@@ -65,8 +65,8 @@ func (s *snapshots) Load(index uint64) (drive.SnapshotReader, error) {
 	return l, nil
 }
 
-// Beside runs slow work on snapshot files on a goroutine of its own.
-func (s groupEnvironment) Beside(work func()) {
+// InBackground runs slow work on snapshot files on a goroutine of its own.
+func (s groupEnvironment) InBackground(work func()) {
 	s.snapshots.work.Add(1)
 	s.node.background.Go(func() {
 		defer s.snapshots.work.Done()
@@ -74,10 +74,13 @@ func (s groupEnvironment) Beside(work func()) {
 	})
 }
 
+// isFromLeader tells a leader's snapshot from one that a starting node has asked a peer for. The latter has no term.
+func isFromLeader(m *pb.Message) bool { return m.GetTerm() != 0 }
+
 // SendSnapshot sends the snapshot that m names to a peer, on a goroutine of its own.
 func (s groupEnvironment) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 	work := func() { ended(s.snapshots.send(to, m)) }
-	if m.GetTerm() != 0 { // from the leader
+	if isFromLeader(m) {
 		s.node.background.Go(work)
 		return
 	}
@@ -164,9 +167,9 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 		return fmt.Errorf("node: the manifest of snapshot %d is of another snapshot",
 			meta.GetIndex())
 	}
-	repair := g.drive.Startup.Load()
+	startup := g.drive.Startup.Load()
 	switch {
-	case m.GetTerm() != 0:
+	case isFromLeader(m):
 		if !g.drive.Begun.Load() || g.drive.Failure() != nil {
 			return fmt.Errorf("node: group %d takes no snapshot now", g.id)
 		}
@@ -177,9 +180,9 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 		// The leader has checked that its log continues that snapshot.
 		g.post(drive.Mail{Kind: drive.MailSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
 		return nil
-	case repair.AcceptsSnapshot(manifest.Index): // of no leader: the group has asked for it
+	case startup.AcceptsSnapshot(manifest.Index): // of no leader: the group has asked for it
 		err := s.keep(ctx, from, manifest, body)
-		repair.StoredSnapshot(from, m, err)
+		startup.StoredSnapshot(from, m, err)
 		return err
 	}
 	return errors.New("node: the group has not begun, and waits for no such snapshot")

@@ -2,12 +2,16 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"runtime"
 	"sync"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -60,6 +64,40 @@ func newWorkers(n *Node) []*worker {
 
 // workerOf returns the event loop of a group.
 func (n *Node) workerOf(group uint64) *worker { return n.workers[group%uint64(len(n.workers))] }
+
+// HandleRaft posts raft's messages from a peer to the event loop.
+func (h handler) HandleRaft(from, group uint64, messages []*pb.Message) {
+	if g := h.node.Group(group); g != nil {
+		g.post(drive.Mail{Kind: drive.MailMessages, From: from, Messages: messages})
+	}
+}
+
+// HandleRequest dispatches all other frames from a peer.
+func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload []byte) {
+	n := h.node
+	var err error
+	switch kind {
+	case drive.KindForward, drive.KindPass:
+		err = n.drive.HearForward(n.driven(group), group, from, kind, payload)
+	case drive.KindQuery:
+		err = n.drive.HearQuery(n.driven(group), group, from, payload)
+	case drive.KindReply:
+		err = n.drive.HearReply(from, payload)
+	case kindControl, kindAnswer:
+		err = n.control.handle(from, group, kind, payload)
+	case drive.KindFetch, drive.KindEntries, drive.KindAskTerm, drive.KindTerm, drive.KindAskSnapshot:
+		if g := n.driven(group); g != nil {
+			err = g.HearStartup(from, kind, payload)
+		}
+	case drive.KindQuiesce, drive.KindWake, drive.KindBeat:
+		err = n.drive.Hear(from, kind, payload, n.driven)
+	default:
+		err = fmt.Errorf("node: frame of unknown kind %d", kind)
+	}
+	if err != nil {
+		n.log.Warn("request dropped", "from", from, "group", group, "err", err)
+	}
+}
 
 func (s groupEnvironment) Post(m drive.Mail) bool { return s.post(m) }
 
@@ -208,7 +246,7 @@ func (a *appender) run() {
 				a.finish()
 				return
 			}
-			if a.node.drive.Failed.Load() { // the log may be marked as out of date: see EndLife in package drive
+			if a.node.drive.Failed.Load() { // the log may be fenced: see EndLife in package drive
 				a.writer.Drop(r)
 				continue
 			}
@@ -320,6 +358,9 @@ func (n *Node) syncing() time.Duration {
 	}
 	return 0
 }
+
+// openApply creates the apply stage: a goroutine of the node's pool calls Group.apply for one task after the other.
+func (g *Group) openApply() { g.tasks = newSerial(g.node.pool, g.apply) }
 
 func (s groupEnvironment) Apply(t drive.Task) bool {
 	s.timer.commit(s.drive.Commit.Load())

@@ -15,13 +15,13 @@ import (
 func (g *Group) launch() error {
 	g.node.renewal.swap.RLock()
 	defer g.node.renewal.swap.RUnlock()
-	asks, err := g.drive.Start()
+	needsPeers, err := g.drive.Start()
 	if err != nil {
 		g.node.registry.forget(g.id) // the group may have registered its members before it failed
 		g.node.groups.remove(g.id)
 		return errors.Join(err, g.closeState())
 	}
-	if !asks {
+	if !needsPeers {
 		return g.node.Err()
 	}
 	r := drive.NewStartup(g.drive)

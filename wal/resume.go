@@ -109,7 +109,7 @@ func (r *recovery) unusedID() uint64 {
 // startSegment activates a new segment after the chain, and copies the tail that may not be durable into it.
 func (r *recovery) startSegment() error {
 	l := r.log
-	previous, tail := r.truncationPoint()
+	previous, tail := r.choosePredecessor()
 	moved, err := l.framesToMove(tail)
 	if err != nil {
 		return err
@@ -161,10 +161,10 @@ func wrapDiskFull(err error) error {
 	return err
 }
 
-// truncationPoint returns the segment that the new one will follow (nil if none), and the offset from which
+// choosePredecessor returns the segment that the new one will follow (nil if none), and the offset from which
 // frames have to be copied. The newest segment is replaced entirely if none of it is known to be durable. It is
 // also replaced if it holds only its activation; otherwise a crash loop would fill the disk with such segments.
-func (r *recovery) truncationPoint() (*segmentFile, segmentTail) {
+func (r *recovery) choosePredecessor() (*segmentFile, segmentTail) {
 	n := len(r.chain)
 	if n == 0 {
 		return nil, segmentTail{}

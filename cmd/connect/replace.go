@@ -17,7 +17,9 @@ func newMemberReplace() *cobra.Command {
 		Long: `Put the node at an admin address in the place of member OLD, which may be dead. The new
 node gets what it lacks; then, in one step, it becomes a voter and OLD is removed. The new node
 has an id of its own, which no member had before, or it is member OLD itself and has lost its log. Such
-a node needs this command only with replace_after = "never", or to rejoin before that time is over.`}
+a node needs this command only with replace_after = "never", or to rejoin before that time is over.
+
+With several groups, the first group has both the old and the new voter until the others are done.`}
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		old, addresses, err := parsePairs(distinct(args))
 		if err == nil {

@@ -224,13 +224,13 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 		}
 		if index <= a.Applied() {
 			overtaken(batch) // a restored snapshot already contains the entry
-			task.Members = endChanges(task.Members, index)
+			task.Members = completeChanges(task.Members, index)
 			continue
 		}
 		if err := a.applyEntry(e, state, batch); err != nil {
 			return err
 		}
-		task.Members = endChanges(task.Members, index)
+		task.Members = completeChanges(task.Members, index)
 		if err := a.noteEntry(len(e.GetData())); err != nil {
 			return err
 		}

@@ -46,8 +46,8 @@ type Call struct {
 	Waiter  Waiter
 	Result  Result
 	Err     error
-	// frame is set if another node has forwarded the call. The outcome then goes into the reply, not to Waiter.
-	frame *frame
+	// batch is set if another node has forwarded the call. The outcome then goes into the reply, not to Waiter.
+	batch *receivedBatch
 }
 
 const (
@@ -78,7 +78,7 @@ func (g *Group) Check(c *Call, command bool) error {
 		return ErrClosed
 	}
 	absence := g.Absence
-	if c.frame != nil {
+	if c.batch != nil {
 		absence = g.absenceForPeers
 	}
 	if err := absence(); err != nil {
@@ -140,8 +140,8 @@ func (c *Call) setOutcome(r Result, err error) {
 	if s := c.Session; s != nil && s.Owner != nil {
 		s.Owner.Finished(s.Sequence)
 	}
-	if c.frame != nil {
-		c.frame.replyIfLast()
+	if c.batch != nil {
+		c.batch.replyIfLast()
 		return
 	}
 	c.Waiter.Notify(c)
@@ -159,20 +159,20 @@ func (c *Call) Command() replica.Command {
 // stays abandoned.
 func (c *Call) Unclaim() { c.state.CompareAndSwap(callClaimed, callQueued) }
 
-// Withdrawn reports whether the caller has stopped waiting. A node that has forwarded a call sends no word of that, so
-// such a call counts as withdrawn once that node's time limit has passed.
+// Withdrawn reports whether the caller has stopped waiting. A forwarding node never reports that its caller has left, so for a
+// forwarded call the age of its batch decides.
 func (c *Call) Withdrawn() bool {
-	return c.state.Load() == callAbandoned || c.frame != nil && c.frame.isGivenUp()
+	return c.state.Load() == callAbandoned || c.batch != nil && c.batch.isGivenUp()
 }
 
-// Local reports whether only this node may propose the call. A forwarded call is not forwarded again.
-func (c *Call) Local() bool { return c.frame != nil }
+// MustNotForward reports whether only this node may propose the call. A forwarded call is not forwarded again.
+func (c *Call) MustNotForward() bool { return c.batch != nil }
 
 // Freshness implements [replica.Read].
 func (c *Call) Freshness() replica.Freshness { return c.Level.Freshness }
 
 // Forwarded reports whether the call came from another node.
-func (c *Call) Forwarded() bool { return c.frame != nil }
+func (c *Call) Forwarded() bool { return c.batch != nil }
 
 // Abandon is called when the caller stops waiting, and returns the caller's error. A queued call is withdrawn. The
 // outcome of a claimed call is unknown.
@@ -260,7 +260,7 @@ func (s *SessionCall) finalError(err error) error {
 // resubmit proposes a command of a session again after it has failed with err, and reports whether it did. The session
 // table applies each command only once, so it is safe to resubmit a command whose outcome is unknown.
 func (c *Call) resubmit(err error) bool {
-	if c.frame != nil || c.Group.stopped() {
+	if c.batch != nil || c.Group.stopped() {
 		return false // the forwarding node resubmits its own commands; a stopped group takes none
 	}
 	s := c.Session

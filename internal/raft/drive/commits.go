@@ -243,7 +243,7 @@ func (a *Applier) dropSnapshot() {
 	}
 	s.newest.Store(nil)
 	a.trimTo(a.commits.tail)
-	g.Env.Beside(func() {
+	g.Env.InBackground(func() {
 		if err := s.Store.RemoveBefore(index + 1); err != nil {
 			g.Log.Warn("snapshot not removed", "index", index, "err", err)
 		}

@@ -143,7 +143,7 @@ func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 	d.observe(rd.Changed) // first: a peer that asks for the term must not hear an older one
 	d.publishMembers(d.core)
 	d.send(rd.Messages)
-	d.endChanges(rd.Changes)
+	d.failChanges(rd.Changes)
 	if rd.Transferred != nil {
 		d.endTransfer(rd.Transferred)
 	}

@@ -43,7 +43,7 @@ func (d *Driver) endHeld() {
 	for i := range ends {
 		ends[i].Err = cmp.Or(ends[i].Err, err)
 	}
-	d.endChanges(ends)
+	d.failChanges(ends)
 	d.Applier.sweepSoon()
 }
 
@@ -62,7 +62,7 @@ func (d *Driver) refuse(in *Input) {
 		finishAll(queued, err)
 		finishAll(placed, UnknownFor(err.Error()))
 		reads = append(reads, d.core.PendingReads()...)
-		d.endChanges(d.core.PendingChanges())
+		d.failChanges(d.core.PendingChanges())
 	}
 	for _, r := range reads {
 		finishRead(r, err)

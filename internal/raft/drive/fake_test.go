@@ -62,7 +62,7 @@ func newFake(t *testing.T, first ...uint64) (*fake, *Driver) {
 	t.Helper()
 	f := &fake{t: t, disk: vfs.NewMem()}
 	n := &Node{Log: slog.New(slog.DiscardHandler), Network: f, Process: f, Peers: NewPeers(1),
-		Forwards: NewRequests[Forward](0), Clock: clocks.New(func() clocks.Reading { return clocks.Reading{} }),
+		Forwards: NewRequests[SentBatch](0), Clock: clocks.New(func() clocks.Reading { return clocks.Reading{} }),
 		Options: Options{Tick: time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1,
 			SyncTimeout: 10 * time.Millisecond, CommandBytes: 1 << 10, EntryBytes: 1 << 10, InflightBytes: 1 << 20,
 			SnapshotEntries: 1 << 20, SnapshotBytes: 1 << 30, NamesOthers: len(first) > 1}}
@@ -114,7 +114,7 @@ func (f *fake) Turn()                                         {}
 func (f *fake) Close() Input                                  { return f.inbox.Close() }
 func (f *fake) Apply(t Task) bool                             { f.tasks = append(f.tasks, t); return true }
 func (f *fake) SendSnapshot(uint64, *pb.Message, func(error)) {}
-func (f *fake) Admit(*Call) error                             { return nil }
+func (f *fake) Reserve(*Call) error                           { return nil }
 func (f *fake) Release(*Call)                                 {}
 func (f *fake) SendPermitNote(to uint64, n PermitNote)        { f.notes = append(f.notes, told{to, n}) }
 func (f *fake) FollowMembers(*apply.Membership, bool)         {}
@@ -122,7 +122,7 @@ func (f *fake) Started(bool)                                  {}
 func (f *fake) Answered()                                     {}
 func (f *fake) CaughtUp()                                     {}
 func (f *fake) Query(read func())                             { read() }
-func (f *fake) Beside(work func())                            { work() }
+func (f *fake) InBackground(work func())                      { work() }
 func (f *fake) Stopped()                                      {}
 func (f *fake) Emit(e Event)                                  { f.events = append(f.events, e.Kind) }
 func (f *fake) Upkeep(work func())                            { work() }

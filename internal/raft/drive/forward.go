@@ -22,8 +22,8 @@ import (
 // Integers are little endian. A command is encoded as in an entry of the log, including its session;
 // bytes is the answer, or the text of the error.
 
-// Forward is a frame of calls that this node has sent to another node, which has not replied yet.
-type Forward struct {
+// SentBatch is a frame of calls that this node has sent to another node, which has not replied yet.
+type SentBatch struct {
 	to    uint64
 	group *Group
 	calls []*Call
@@ -33,9 +33,9 @@ type Forward struct {
 
 // Forwards holds the frames that wait for a reply; see [Requests]. Admission bounds their number.
 type Forwards interface {
-	Add(Forward) (id uint64)
-	Take(id uint64, wanted func(Forward) bool) (Forward, bool)
-	TakeAll(wanted func(Forward) bool) []Forward
+	Add(SentBatch) (id uint64)
+	Take(id uint64, wanted func(SentBatch) bool) (SentBatch, bool)
+	TakeAll(wanted func(SentBatch) bool) []SentBatch
 }
 
 // forward asks the leader to propose commands. While the leader misses its beats the commands wait here, because
@@ -103,17 +103,17 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 	}
 	forwards := g.Node.Forwards
 	// After Add, a lost connection may finish the calls at any moment, and their memory may be reused.
-	id := forwards.Add(Forward{to: to, group: g, calls: calls, since: g.Node.Peers.Ticks(), kind: kind})
+	id := forwards.Add(SentBatch{to: to, group: g, calls: calls, since: g.Node.Peers.Ticks(), kind: kind})
 	binary.LittleEndian.PutUint64(payload, id)
 	if err := g.Node.Network.Send(to, g.ID, kind, payload); err == nil {
 		return true
 	}
-	_, mine := forwards.Take(id, func(Forward) bool { return true })
+	_, mine := forwards.Take(id, func(SentBatch) bool { return true })
 	return !mine
 }
 
-// frame holds the calls that another node has forwarded here in one frame. The reply is sent when all have finished.
-type frame struct {
+// receivedBatch holds the calls that another node has forwarded here in one frame. The reply is sent when all have finished.
+type receivedBatch struct {
 	node       *Node
 	kind       transport.Kind
 	group      uint64
@@ -129,13 +129,13 @@ type frame struct {
 // Forwarded commands have a budget of their own, as large as that of this node's commands. They cannot wait for room,
 // so in a shared budget the local callers, which can wait, would starve them.
 func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, payload []byte) error {
-	answer, err := n.readFrame(g, group, from, kind, payload)
+	batch, err := n.readFrame(g, group, from, kind, payload)
 	if err != nil {
 		return err
 	}
-	proposals := make([]replica.Proposal, 0, len(answer.calls))
-	for _, c := range answer.calls {
-		if answer.admit(g, c) {
+	proposals := make([]replica.Proposal, 0, len(batch.calls))
+	for _, c := range batch.calls {
+		if batch.admit(g, c) {
 			proposals = append(proposals, c)
 		}
 	}
@@ -146,14 +146,14 @@ func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, pa
 }
 
 // admit admits a call of the frame, or refuses it. Only a leader accepts reads, and no node accepts a [KindPass].
-func (f *frame) admit(g *Group, c *Call) bool {
+func (f *receivedBatch) admit(g *Group, c *Call) bool {
 	if g == nil || f.kind == KindPass || f.kind == KindQuery && !g.Leads() {
 		c.Refuse(&NotLeaderError{})
 		return false
 	}
 	err := g.Check(c, f.kind != KindQuery)
 	if err == nil {
-		err = g.Env.Admit(c)
+		err = g.Env.Reserve(c)
 	}
 	if err != nil {
 		c.Refuse(err)
@@ -163,15 +163,15 @@ func (f *frame) admit(g *Group, c *Call) bool {
 }
 
 // readFrame reads the calls of a frame.
-func (n *Node) readFrame(g *Group, group, from uint64, kind transport.Kind, payload []byte) (*frame, error) {
+func (n *Node) readFrame(g *Group, group, from uint64, kind transport.Kind, payload []byte) (*receivedBatch, error) {
 	d := codec.NewReader(payload)
-	f := &frame{node: n, group: group, from: from, id: d.U64(), kind: kind, since: n.Peers.Ticks()}
+	f := &receivedBatch{node: n, group: group, from: from, id: d.U64(), kind: kind, since: n.Peers.Ticks()}
 	count := d.Uvarint()
 	if d.Failed() || count == 0 || count > uint64(len(payload)) {
 		return nil, ErrFrame
 	}
 	for range count { // count is untrusted, so allocate only for calls that were read
-		c := &Call{Group: g, frame: f}
+		c := &Call{Group: g, batch: f}
 		if kind == KindQuery {
 			c.readQuery(&d)
 		} else {
@@ -195,7 +195,7 @@ func (c *Call) readCommand(d *codec.Reader) {
 }
 
 // replyIfLast counts one finished call, and sends the reply if it was the last of the frame.
-func (f *frame) replyIfLast() {
+func (f *receivedBatch) replyIfLast() {
 	if f.unfinished.Add(-1) > 0 {
 		return
 	}
@@ -230,7 +230,7 @@ func encodeOutcome(c *Call) (reply byte, body []byte) {
 	return replyApplied, c.Result.Answer
 }
 
-func (f *frame) encode(end func(*Call) (reply byte, body []byte)) []byte {
+func (f *receivedBatch) encode(end func(*Call) (reply byte, body []byte)) []byte {
 	payload := binary.LittleEndian.AppendUint64(nil, f.id)
 	payload = binary.AppendUvarint(payload, uint64(len(f.calls)))
 	for _, c := range f.calls {
@@ -247,7 +247,7 @@ func (f *frame) encode(end func(*Call) (reply byte, body []byte)) []byte {
 func (n *Node) HearReply(from uint64, payload []byte) error {
 	d := codec.NewReader(payload)
 	id, count := d.U64(), d.Uvarint()
-	f, ok := n.Forwards.Take(id, func(f Forward) bool { return f.to == from })
+	f, ok := n.Forwards.Take(id, func(f SentBatch) bool { return f.to == from })
 	if !ok {
 		return nil // already failed, by a lost connection or a timeout
 	}
@@ -290,12 +290,12 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 
 // LoseForwards fails the calls that were forwarded to a peer whose connection broke. They may or may not have arrived.
 func (n *Node) LoseForwards(peer uint64) {
-	n.failForwards(func(f Forward) bool { return f.to == peer }, "the connection to the leader broke")
+	n.failForwards(func(f SentBatch) bool { return f.to == peer }, "the connection to the leader broke")
 }
 
 // CloseForwards fails all forwarded calls.
 func (n *Node) CloseForwards() {
-	n.failForwards(func(Forward) bool { return true }, "this node is closing")
+	n.failForwards(func(SentBatch) bool { return true }, "this node is closing")
 }
 
 // expireForwards fails the calls that were forwarded to a node that will not reply soon:
@@ -308,7 +308,7 @@ func (n *Node) CloseForwards() {
 // The outcome is unknown: the commands may have been applied, and the node may yet propose them.
 func (n *Node) expireForwards() {
 	now, timeout, patience := n.Peers.Ticks(), int64(n.ElectionTicks), n.patience()
-	n.failForwards(func(f Forward) bool {
+	n.failForwards(func(f SentBatch) bool {
 		if now-f.since > 2*patience {
 			return true
 		}
@@ -328,7 +328,7 @@ func (n *Node) patience() int64 { return max(5*int64(n.ElectionTicks), int64(n.S
 
 // failForwards gives up the frames for which end reports true. Their commands fail as unknown, and their reads are
 // queued again.
-func (n *Node) failForwards(end func(Forward) bool, why string) {
+func (n *Node) failForwards(end func(SentBatch) bool, why string) {
 	for _, f := range n.Forwards.TakeAll(end) {
 		if f.kind == KindQuery {
 			f.group.askAgain(f.calls)
@@ -341,4 +341,4 @@ func (n *Node) failForwards(end func(Forward) bool, why string) {
 }
 
 // isGivenUp reports whether the forwarding node has certainly stopped waiting for the reply; see expireForwards.
-func (f *frame) isGivenUp() bool { return f.node.Peers.Ticks()-f.since > 2*f.node.patience() }
+func (f *receivedBatch) isGivenUp() bool { return f.node.Peers.Ticks()-f.since > 2*f.node.patience() }

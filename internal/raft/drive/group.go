@@ -87,8 +87,8 @@ type Environment interface {
 	Apply(Task) bool
 	// SendSnapshot streams the snapshot that m names to a peer, and calls ended at the end.
 	SendSnapshot(to uint64, m *pb.Message, ended func(error))
-	// Admit reserves room for a call. It fails if there is none or other calls wait for room. Release frees the room.
-	Admit(*Call) error
+	// Reserve reserves room for a call. It fails if there is none or other calls wait for room. Release frees the room.
+	Reserve(*Call) error
 	Release(*Call)
 	// SendPermitNote sends a note to Driver.HearPermitNote of another member. The first release ignores it.
 	SendPermitNote(to uint64, note PermitNote)
@@ -101,8 +101,8 @@ type Environment interface {
 	Answered()
 	// CaughtUp is called once, when the group has served its first linearizable read.
 	CaughtUp()
-	// Beside runs work that reads or writes snapshots in the background.
-	Beside(func())
+	// InBackground runs work that reads or writes snapshots in the background.
+	InBackground(func())
 	// Query runs a read of a state on disk in the background, with a limit on how many run at once.
 	Query(func())
 	// Stopped is called once, when the group stops.

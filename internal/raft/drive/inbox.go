@@ -25,7 +25,7 @@ const (
 	MailDo                       // Do
 	MailStart                    // Core, with which the group begins
 	MailTurn                     // no fields: only causes a turn
-	MailLeave                    // Ended is called when the group has left its loop and its appends are written
+	MailLeave                    // OnLeft is called when the group has left its loop and its appends are written
 )
 
 // Mail is one event for a group's event loop.

@@ -79,7 +79,7 @@ func (n *Node) markActive() bool {
 }
 
 // EndLife ends the life of the node for a cause that a group has found, and returns the error to report. A state machine that has
-// started cannot start again in the same process. So if any group has started, EndLife marks the log and fails the node, and the next
+// started cannot start again in the same process. So if any group has started, EndLife fences the log and fails the node, and the next
 // start renews it.
 func (n *Node) EndLife(group uint64, cause error) error {
 	l, e := n.life.Load(), &Ending{Cause: cause}
@@ -95,7 +95,7 @@ func (n *Node) EndLife(group uint64, cause error) error {
 	cause = fmt.Errorf("%w: when this node is started again it begins a new log, and fetches the data from the other members", cause)
 	l.failing.Store(true)
 	n.Process.Upkeep(func() {
-		// One mark would do, but an earlier release goes by that of each group.
+		// One fence would do, but an earlier release goes by that of each group.
 		others := slices.DeleteFunc(l.wal.Groups(), func(id uint64) bool { return id == group })
 		for _, id := range append(others, group) {
 			if err := l.wal.Fence(id); errors.Is(err, wal.ErrDiskFull) {

@@ -79,8 +79,8 @@ func (d *Driver) publishMembers(core *replica.Replica) {
 	}
 }
 
-// endChanges ends the changes of the configuration that the core has given up.
-func (g *Group) endChanges(ends []replica.ChangeEnd) {
+// completeChanges ends the changes of the configuration that the core has given up.
+func (g *Group) failChanges(ends []replica.ChangeEnd) {
 	for _, e := range ends {
 		err := e.Err
 		if err == nil {
@@ -90,9 +90,9 @@ func (g *Group) endChanges(ends []replica.ChangeEnd) {
 	}
 }
 
-// endChanges reports success for this node's changes up to index, and returns the later ones. The changes up to index
+// completeChanges reports success for this node's changes up to index, and returns the later ones. The changes up to index
 // are applied, or are part of a restored snapshot.
-func endChanges(members []replica.Membership, index uint64) []replica.Membership {
+func completeChanges(members []replica.Membership, index uint64) []replica.Membership {
 	for len(members) > 0 && members[0].Index <= index {
 		if c := members[0].Change; c != nil {
 			c.(ConfCall).End(nil, false)

@@ -188,7 +188,7 @@ func (g *Group) removeUnneeded() {
 	} else {
 		files = append(files, newest) // with a state on disk, it may be older than oldest
 	}
-	g.Env.Beside(func() {
+	g.Env.InBackground(func() {
 		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
 			g.Log.Warn("old snapshots not removed", "before", oldest, "err", err)
 		}

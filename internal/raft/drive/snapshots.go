@@ -33,7 +33,7 @@ type SnapshotStore interface {
 	RemoveBefore(index uint64, except ...uint64) error
 }
 
-// SnapshotReader reads the state in a snapshot. Close returns an error unless the whole state was read and is intact.
+// SnapshotReader reads the state in a snapshot. Read checks each chunk; Close only releases the file.
 type SnapshotReader interface {
 	io.ReadCloser
 	Meta() snap.Meta
@@ -129,7 +129,7 @@ func (a *Applier) maybeSnapshot(asked bool) {
 		return
 	}
 	a.snapshotting, a.commits.snapshot = true, a.Applied()
-	g.Env.Beside(func() {
+	g.Env.InBackground(func() {
 		if write != nil {
 			if err := g.writeFrozen(write, w); err != nil {
 				g.Env.Apply(Task{taken: &takenSnapshot{err: errors.Join(err, w.Abort())}})

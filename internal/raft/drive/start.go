@@ -17,7 +17,7 @@ import (
 
 // Start starts the group from what this node has on disk. If that is not enough, it reports that the caller has to ask the peers with
 // a Startup. It fails if the log is damaged and no peer can have the data.
-func (d *Driver) Start() (asks bool, err error) {
+func (d *Driver) Start() (needsPeers bool, err error) {
 	n := d.Node
 	d.life = n.ID()
 	d.wal.Store(n.Wal().Group(d.ID))
@@ -30,7 +30,7 @@ func (d *Driver) Start() (asks bool, err error) {
 	if damage != nil && n.Ending() != nil { // else the Startup reports it
 		d.Env.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
 	}
-	// A hole may be all that the log lacks.
+	// If the state does not reach beyond the floor of the damage, the log has only a hole, which peers can fill.
 	if lostEnd && (damage == nil || d.committed.Load().Index > damage.Floor) {
 		err := fmt.Errorf("the log ends at index %d and lacks index %d, which the state on disk has: the log has lost its end",
 			d.Wal().LastIndex(), d.committed.Load().Index)
@@ -67,7 +67,7 @@ func (d *Driver) startCore() error {
 	if !d.Node.markActive() {
 		return errLifeOver
 	}
-	if covered := d.Wal().Covered(); covered != nil { // whose repair is done, but the disk may damage more
+	if covered := d.Wal().Covered(); covered != nil { // harmless, but the disk may be failing
 		d.Env.Emit(Event{Kind: DamageFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
 	}
 	begins := d.IsNew() && !d.beginsEmpty()
@@ -187,14 +187,14 @@ func (g *Group) knownMembers() *pb.ConfState {
 	switch {
 	case len(snapshots) > 0 && snapshots[0].Index >= mark.Index: // the newest
 		return snapshots[0].ConfState
-	case mark.ConfState != nil: // which does not move on with the mark
+	case mark.ConfState != nil: // may be older than the index of the mark
 		return mark.ConfState
 	}
 	return g.firstVoters()
 }
 
-// IsOwnFence reports whether damage is only a mark that EndLife or an earlier release has put into the log. Such a node has peers to
-// ask, even if neither the options nor a snapshot names them.
+// IsOwnFence reports whether damage is only a fence that EndLife or an earlier release has put into the log: real damage names a file.
+// Such a node has peers to ask, even if neither the options nor a snapshot names them.
 func IsOwnFence(d *wal.DamageError) bool { return d.File == "" && d.Group != 0 }
 
 // errNoSnapshot is why a group does not begin whose log begins after a snapshot that is gone, or cannot be read.

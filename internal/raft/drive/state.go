@@ -86,7 +86,7 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	a.publish()
 	a.observeCatalog()
 	a.beginCommits(m.Index)
-	g.Env.Beside(func() { // what it was restored from
+	g.Env.InBackground(func() { // what it was restored from
 		if err := g.Snapshots.Store.RemoveBefore(m.Index + 1); err != nil {
 			g.Log.Warn("old snapshots not removed", "before", m.Index+1, "err", err)
 		}

@@ -122,8 +122,8 @@ func (g *Group) deliver(done *replica.Append) {
 		}
 		return
 	}
-	// The response to a snapshot tells raft that the state machine has restored it. So that response, and all later
-	// ones, go through the apply stage and reach the core after the restore.
+	// Peers were answered above. The response for this node's own core tells raft that the state machine has restored the snapshot. So
+	// that response, and all later ones, go through the apply stage and reach the core after the restore.
 	g.Env.Apply(Task{restore: done.Snapshot, acks: own, appends: appends})
 }
 

@@ -18,7 +18,7 @@ func (p *benchProposal) Command() replica.Command { return replica.Command{Data:
 func (p *benchProposal) Claim() bool              { return true }
 func (p *benchProposal) Unclaim()                 {}
 func (p *benchProposal) Withdrawn() bool          { return false }
-func (p *benchProposal) Local() bool              { return false }
+func (p *benchProposal) MustNotForward() bool     { return false }
 
 // benchLeader is the leader of three whose followers answer at once.
 type benchLeader struct {

@@ -72,12 +72,12 @@ type Proposal interface {
 	Command() Command
 	// Claim claims the proposal. It returns false if the caller has withdrawn it; then it is not proposed.
 	Claim() bool
-	// Unclaim undoes Take for a proposal that was not proposed and stays in the queue.
+	// Unclaim undoes Claim for a proposal that was not proposed and stays in the queue.
 	Unclaim()
 	// Withdrawn reports whether the caller has stopped waiting.
 	Withdrawn() bool
-	// Local is true when the command must be proposed by this replica or fail with ErrNotLeader.
-	Local() bool
+	// MustNotForward is true when the command must be proposed by this replica or fail with ErrNotLeader.
+	MustNotForward() bool
 }
 
 // Propose queues commands and takes ownership of the slice. The next Ready packs them into entries, or returns them
@@ -178,7 +178,7 @@ func (r *Replica) propose(now int64, out *Ready) {
 func (r *Replica) forward(out *Ready) {
 	var local []Proposal
 	for _, p := range r.queue {
-		if p.Local() {
+		if p.MustNotForward() {
 			local = append(local, p)
 		} else {
 			out.Forward = append(out.Forward, p)

@@ -26,7 +26,7 @@ func (c *command) Command() replica.Command { return replica.Command{Data: []byt
 func (c *command) Claim() bool              { c.took = !c.withdrawn; return c.took }
 func (c *command) Unclaim()                 { c.took = false }
 func (c *command) Withdrawn() bool          { return c.withdrawn }
-func (c *command) Local() bool              { return c.local }
+func (c *command) MustNotForward() bool     { return c.local }
 
 type read struct {
 	withdrawn bool

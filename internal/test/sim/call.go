@@ -28,7 +28,7 @@ func (c *call) Notify(*drive.Call) {
 func (g *group) submit(c *call, read bool) {
 	err := g.drive.Check(&c.Call, !read)
 	if err == nil {
-		err = g.Admit(&c.Call)
+		err = g.Reserve(&c.Call)
 	}
 	switch {
 	case err != nil:

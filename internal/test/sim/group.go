@@ -195,13 +195,13 @@ func (g *group) drain() {
 	g.check()
 }
 
-// Beside runs work, which writes a snapshot, after a delay.
-func (g *group) Beside(work func()) {
+// InBackground runs work, which writes a snapshot, after a delay.
+func (g *group) InBackground(work func()) {
 	g.p.after(g.w.between(time.Millisecond, 50*time.Millisecond), work)
 }
 
-// Admit takes room for a call.
-func (g *group) Admit(*drive.Call) error {
+// Reserve takes room for a call.
+func (g *group) Reserve(*drive.Call) error {
 	if g.inflight >= g.w.plan.config.inflightCommands {
 		return drive.ErrOverloaded
 	}

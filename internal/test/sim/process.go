@@ -36,7 +36,7 @@ type process struct {
 
 	wal      *wal.Log
 	node     *drive.Node
-	forwards *drive.Requests[drive.Forward]
+	forwards *drive.Requests[drive.SentBatch]
 	loop     *drive.Loop
 	writer   *writer
 	groups   []*group // by id, from 1
@@ -64,7 +64,7 @@ var (
 func newProcess(h *host) *process {
 	p := &process{h: h, w: h.w, boot: h.boots, registry: newRegistry(len(h.w.hosts))}
 	p.pass = p.passOnce
-	p.forwards = drive.NewRequests[drive.Forward](p.w.rng.process.Uint64())
+	p.forwards = drive.NewRequests[drive.SentBatch](p.w.rng.process.Uint64())
 	return p
 }
 
