@@ -46,7 +46,7 @@ var layoutRules = []struct {
 	{
 		"the parts of the server do not import the package that puts them together",
 		func(from, to string) bool { return within(from, "server/internal") && to == "server" },
-		[2]string{"server/internal/page", "server"},
+		[2]string{"server/internal/redis", "server"},
 	},
 }
 

@@ -9,7 +9,7 @@ type edge struct{ from, to, reason string }
 //
 // At the bottom, without a line of their own, are the packages that import nothing of the module:
 // internal/operate/admin, server/internal/balance, internal/system/children, internal/raft/clocks, internal/operate/load, internal/system/logqueue,
-// internal/system/deadline, server/internal/page, internal/test/porttest, internal/test/memnet, internal/test/disktest, internal/system/codec, internal/system/positions,
+// internal/system/deadline, internal/operate/page, internal/test/porttest, internal/test/memnet, internal/test/disktest, internal/system/codec, internal/system/positions,
 // internal/system/dial, internal/protocol/resp, internal/vfs and internal/test/waittest.
 func edges() []edge {
 	return []edge{
@@ -177,7 +177,7 @@ func edges() []edge {
 		{"server/internal/adminport", "server/internal/backend", "operators ask about the node and change it"},
 		{"server/internal/adminport", "server/internal/guard", "requests need a role"},
 		{"server/internal/adminport", "server/internal/metrics", "the port serves /metrics and the history"},
-		{"server/internal/adminport", "server/internal/page", "the port has a page"},
+		{"server/internal/adminport", "internal/operate/page", "the port has a page"},
 		{"server/internal/adminport", "server/internal/process", "operators change the level of the log"},
 		{"server/internal/adminport", "server/internal/socket", "connections are bounded"},
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/operate/page"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/test/proctest"
-	"github.com/connectraft/connect/server/internal/page"
 )
 
 // The page of a real cluster tells when a member dies, and when the node dies that it came from.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/page"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/metrics"
-	"github.com/connectraft/connect/server/internal/page"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
