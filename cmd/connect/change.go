@@ -81,7 +81,7 @@ func (g *groupChange) attempt(ctx context.Context) (*admin.Membership, error) {
 		g.unknown, g.avoid = g.unknown || unknownOutcome(err), address
 		return nil, err
 	}
-	// A request leaves out the nodes that are not in the group. By the members that were seen, it may have left out too many.
+	// The request was built from a membership that may be stale. Try again if the new one calls for more ids.
 	isUnsent := func(id uint64) bool { return !slices.Contains(request.IDs(), id) }
 	if rest, err := g.request(after); err == nil && slices.ContainsFunc(rest.IDs(), isUnsent) {
 		return nil, errOutdated

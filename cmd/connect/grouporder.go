@@ -123,7 +123,7 @@ func (c *cluster) changeInOrder(ctx context.Context, group uint64, order groupOr
 		if done[firstGroup], err = c.changeGroup(ctx, firstGroup, order.last); err != nil {
 			return nil, err
 		}
-		// A group that was created before this step began with the members that the first group had then.
+		// A group that was created meanwhile has copied the old members of the first group, so change it too.
 		if err = c.changeOthers(ctx, order.rest, done); err != nil {
 			return nil, err
 		}

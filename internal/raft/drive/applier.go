@@ -161,7 +161,7 @@ func (a *Applier) perform(t *Task) error {
 		g.Do(func(r *replica.Replica) { r.Restored(version) })
 	}
 	if len(t.acks) > 0 || t.appends > 0 {
-		g.Env.Post(Mail{Kind: MailStored, Messages: t.acks, Appends: t.appends})
+		g.Env.Post(Mail{Kind: MailUrgentAck, Messages: t.acks, Appends: t.appends})
 	}
 	if t.restore != nil {
 		g.Snapshots.restoring.Add(-1) // only now, so that later acknowledgements follow that of the snapshot
@@ -202,7 +202,7 @@ func (a *Applier) apply(task *replica.Apply, came clocks.Moment) error {
 	now := g.Node.Clock.Now()
 	g.time.Observe(a.stage.Position().Clock, came) // not now: the entries may have waited in the queue
 	if changes {                                   // raft may propose the next membership change
-		g.Env.Post(Mail{Kind: MailStored, Messages: task.Done})
+		g.Env.Post(Mail{Kind: MailUrgentAck, Messages: task.Done})
 	} else {
 		g.Env.Post(Mail{Kind: MailApplied, Messages: task.Done, Elapsed: now.Elapsed})
 	}

@@ -61,9 +61,9 @@ var (
 	_ replica.Read     = (*Call)(nil)
 )
 
-// Check returns why a call cannot be accepted; only the limits of Admit are not checked. A leader accepts no commands
-// while its log has no room for the next segment: the rest of the current one is reserved for commands that were
-// admitted before, for votes, and for truncation. A follower in that state still forwards commands.
+// Check returns why a call cannot be accepted. It does not check for room; Env.Reserve does. A leader accepts no commands while its
+// log has no room for the next segment: the rest of the current one is reserved for commands that were admitted before, for votes, and
+// for truncation. A follower in that state still forwards commands.
 func (g *Group) Check(c *Call, command bool) error {
 	if command && g.Leads() && g.Node.Disk.Refuses() {
 		return ErrDiskFull

@@ -11,21 +11,21 @@ type MailKind uint8
 
 // The kinds of mail.
 const (
-	MailCommand  MailKind = iota // Call
-	MailCommands                 // Calls: the commands of one forwarded frame
-	MailRetry                    // Calls: go to the core again at the next tick
-	MailRead                     // Call
-	MailMessages                 // Messages from the node From
-	MailSnapshot                 // Messages[0] is a MsgSnap from the node From, whose body is already stored
-	MailAppended                 // an append is durable: Messages are its responses, Appends = 1 with new entries
-	MailApplied                  // entries were applied and answered at Elapsed: Messages are the responses
-	MailStored                   // as MailAppended, but always causes a turn
-	MailAnswered                 // the reads of a round were answered
-	MailQuiesce                  // Note
-	MailDo                       // Do
-	MailStart                    // Core, with which the group begins
-	MailTurn                     // no fields: only causes a turn
-	MailLeave                    // OnLeft is called when the group has left its loop and its appends are written
+	MailCommand   MailKind = iota // Call
+	MailCommands                  // Calls: the commands of one forwarded frame
+	MailRetry                     // Calls: go to the core again at the next tick
+	MailRead                      // Call
+	MailMessages                  // Messages from the node From
+	MailSnapshot                  // Messages[0] is a MsgSnap from the node From, whose body is already stored
+	MailAppended                  // an append is durable: Messages are its responses, Appends = 1 with new entries
+	MailApplied                   // entries were applied and answered at Elapsed: Messages are the responses
+	MailUrgentAck                 // as MailAppended or MailApplied, but always causes a turn
+	MailAnswered                  // the reads of a round were answered
+	MailQuiesce                   // Note
+	MailDo                        // Do
+	MailStart                     // Core, with which the group begins
+	MailTurn                      // no fields: only causes a turn
+	MailLeave                     // OnLeft is called when the group has left its loop and its appends are written
 )
 
 // Mail is one event for a group's event loop.
@@ -131,7 +131,7 @@ func (to *Input) addUrgent(m *Mail) {
 		to.messages = append(to.messages, received{m.From, m.Messages[0]})
 	case MailRetry:
 		to.retries = append(to.retries, m.Calls...)
-	case MailStored:
+	case MailUrgentAck:
 		to.acks = append(to.acks, m.Messages...)
 		to.appended += int(m.Appends)
 	case MailQuiesce:

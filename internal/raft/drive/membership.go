@@ -79,7 +79,7 @@ func (d *Driver) publishMembers(core *replica.Replica) {
 	}
 }
 
-// completeChanges ends the changes of the configuration that the core has given up.
+// failChanges ends the changes of the configuration that the core has given up.
 func (g *Group) failChanges(ends []replica.ChangeEnd) {
 	for _, e := range ends {
 		err := e.Err

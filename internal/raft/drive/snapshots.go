@@ -93,12 +93,13 @@ func (a *Applier) maybeSnapshot(asked bool) {
 		g.Snapshots.asked.Store(false) // first: a later request may need a newer snapshot
 		a.neededForPeers = true
 	}
-	if a.Applied() == 0 || a.snapshotting || g.State != nil && (!asked || a.Committed() != a.Applied()) {
+	onDisk := g.State != nil
+	if a.Applied() == 0 || a.snapshotting || onDisk && (!asked || a.Committed() != a.Applied()) {
 		return // the next task checks again; a state on disk has to be committed first
 	}
 	// The snapshot that raft waits for may have been taken meanwhile.
 	a.neededForPeers = a.neededForPeers && g.Snapshots.forPeers(a.Membership().State) == nil
-	due := g.State == nil && (a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes)
+	due := !onDisk && (a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes)
 	called := a.neededForPeers || len(a.snapshotWaiters) > 0
 	if !due && !called {
 		g.standstill.cancel()
@@ -112,7 +113,7 @@ func (a *Applier) maybeSnapshot(asked bool) {
 		return
 	}
 	a.neededForPeers = false // if this snapshot fails, raft asks again
-	if g.State == nil {
+	if !onDisk {
 		a.entriesSince, a.bytesSince = 0, 0 // also after an error: the next attempt waits for as much again
 	}
 	w, err := a.writeSnapshot(write == nil)

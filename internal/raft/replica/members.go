@@ -136,7 +136,7 @@ func (r *Replica) proposeChange() {
 	}
 	err := r.refuseChange(c)
 	if errors.Is(err, ErrNoQuorum) && r.keepsWaiting(err) {
-		r.askMembers()
+		r.sendPoll()
 		return
 	}
 	r.members.poll = poll{}

@@ -63,8 +63,8 @@ func pollID(m *pb.Message) uint64 {
 	return 0
 }
 
-// askMembers sends the heartbeats of the poll, at most once per heartbeat interval. The first call starts the poll.
-func (r *Replica) askMembers() {
+// sendPoll sends the heartbeats of the poll, at most once per heartbeat interval. The first call starts the poll.
+func (r *Replica) sendPoll() {
 	p := &r.members.poll
 	if p.asked {
 		return

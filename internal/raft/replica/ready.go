@@ -174,18 +174,18 @@ func (r *Replica) propose(now int64, out *Ready) {
 	}
 }
 
-// forward moves the queued commands to out.Forward. Local commands, which another node has forwarded here, fail.
+// forward moves the queued commands to out.Forward. Commands that were forwarded once already fail with ErrNotLeader.
 func (r *Replica) forward(out *Ready) {
-	var local []Proposal
+	var refused []Proposal
 	for _, p := range r.queue {
 		if p.MustNotForward() {
-			local = append(local, p)
+			refused = append(refused, p)
 		} else {
 			out.Forward = append(out.Forward, p)
 		}
 	}
-	if local != nil {
-		out.Lost = append(out.Lost, Lost{Proposals: local, Err: ErrNotLeader})
+	if refused != nil {
+		out.Lost = append(out.Lost, Lost{Proposals: refused, Err: ErrNotLeader})
 	}
 	r.queue = nil
 }
