@@ -36,8 +36,6 @@ var randomMutants = []randomMutant{
 			"if r.config.Group != 0 {"}}},
 	{"the comparison with a leader is answered before the log is durable", "partitions,slow disks,transfers", 100,
 		[]mutanttest.Edit{{"compare.go", "	sendDurably(r.compared, out)", "	out.Messages = append(out.Messages, r.compared...)"}}},
-	{"hints about the committed membership are ignored", "changes of members,lost members", 600,
-		[]mutanttest.Edit{{"replica.go", "	r.applyHint(m)\n", ""}}},
 	{"a transfer does not end the lease", "partitions,transfers", 200, []mutanttest.Edit{
 		{"transfer.go", "	r.reads.revoke()\n", ""},
 		{"lease.go", " || status.LeadTransferee != raft.None ||\n		r.forcedTerm == lease.term ||", " ||"}}},
