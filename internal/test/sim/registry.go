@@ -163,4 +163,6 @@ func (p *process) registerIncarnations() {
 }
 
 // hasStarted reports whether the group runs with this life among its members.
-func (g *group) hasStarted() bool { return g.membership != nil && drive.IsMember(g.membership.State, g.p.id) }
+func (g *group) hasStarted() bool {
+	return g.membership != nil && drive.IsMember(g.membership.State, g.p.id)
+}
