@@ -41,6 +41,7 @@ type refusedError struct {
 	text   string
 
 	incarnation uint64 // of the node that refuses
+	refused     *self  // the life that this node gave in the hello; nil = this node is the one that refuses
 }
 
 func (e *refusedError) Error() string {
@@ -48,10 +49,15 @@ func (e *refusedError) Error() string {
 }
 
 // reportRefusal calls the RefusalHandler, if there is one, when a peer has refused this node as removed or not
-// admitted.
+// admitted. A refusal of an earlier life is dropped: the handler would end the present life for it.
 func (t *Transport) reportRefusal(p *peer, err error) {
 	r, ok := errors.AsType[*refusedError](err)
 	if !ok || r.reason != notAdmitted && r.reason != removedNode {
+		return
+	}
+	t.reporting.RLock()
+	defer t.reporting.RUnlock()
+	if r.refused != t.self.Load() {
 		return
 	}
 	if r.reason == notAdmitted {
@@ -82,7 +88,7 @@ func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, er
 	}
 	if w.reason != accepted {
 		t.adoptFromRefusal(w, target)
-		return welcome{}, &refusedError{reason: w.reason, node: w.node, text: w.text, incarnation: w.incarnation}
+		return welcome{}, &refusedError{reason: w.reason, node: w.node, text: w.text, incarnation: w.incarnation, refused: self}
 	}
 	if err := t.checkWelcome(w, target); err != nil {
 		return welcome{}, err

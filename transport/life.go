@@ -15,9 +15,11 @@ import (
 type self struct{ id, incarnation uint64 }
 
 // BeginLife makes this node continue as another life of its member. It reconnects all peers, so that they learn
-// the new id.
+// the new id. Once it has returned, the handler hears no refusal of an earlier life.
 func (t *Transport) BeginLife(id, incarnation uint64) {
+	t.reporting.Lock()
 	t.self.Store(&self{id, incarnation})
+	t.reporting.Unlock()
 	for peer := range maps.Keys(*t.peers.Load()) {
 		t.Reconnect(peer)
 	}

@@ -2,8 +2,10 @@ package transport_test
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/transport"
 )
@@ -14,6 +16,7 @@ type told struct {
 	closed        atomic.Bool
 	refused, gone atomic.Int64
 	decided       atomic.Pointer[func()] // called when AdmitPeer has made up its mind
+	hears         atomic.Pointer[func()] // called by PeerRefused
 }
 
 func (h *told) AdmitPeer(uint64, uint64, string) error {
@@ -28,6 +31,9 @@ func (h *told) AdmitPeer(uint64, uint64, string) error {
 }
 
 func (h *told) PeerRefused(_ uint64, removed bool, _ string) {
+	if f := h.hears.Load(); f != nil {
+		(*f)()
+	}
 	if removed {
 		h.gone.Add(1)
 	} else {
@@ -100,4 +106,32 @@ func TestReconnectDuringHandshakes(t *testing.T) {
 	<-reconnected
 	waitFor(t, "node 1 hears that it is refused", func() bool { return handlers[0].refused.Load() > 0 })
 	waitFor(t, "node 1 is not connected", func() bool { return !statsOf(a, 2).Connected })
+}
+
+// A node forgets its refusals when it begins a life. One that is reported after that would end the new life.
+func TestNoRefusalOutlastsItsLife(t *testing.T) {
+	_, b, handlers := startTold(t)
+	begun := make(chan struct{})
+	var isLate atomic.Bool
+	heard := make(chan struct{})
+	hears := sync.OnceFunc(func() {
+		defer close(heard)
+		go func() {
+			b.BeginLife(newDisk, 7)
+			close(begun)
+		}()
+		select {
+		case <-begun:
+			isLate.Store(true)
+		case <-time.After(200 * time.Millisecond): // BeginLife waits, as it should; a slow machine cannot fail the test
+		}
+	})
+	handlers[1].hears.Store(&hears)
+	handlers[0].closed.Store(true)
+	b.Reconnect(1)
+	<-heard
+	<-begun
+	if isLate.Load() {
+		t.Error("BeginLife has returned while the handler was hearing a refusal of the life before")
+	}
 }

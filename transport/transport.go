@@ -33,6 +33,8 @@ type Transport struct {
 	group  sync.WaitGroup
 
 	self atomic.Pointer[self] // see BeginLife
+	// reporting is held for reading while the handler hears of a refusal, and for writing while self changes.
+	reporting sync.RWMutex
 
 	// cluster is Options.ClusterID, or the identity that the handler has adopted since. adopting serialises
 	// adoptions.
