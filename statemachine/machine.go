@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/footprint"
 	"github.com/connectraft/connect/internal/value"
 )
 
@@ -38,6 +39,7 @@ type machine[S any] struct {
 	state    S
 	whole    *value.Type // the type that state points to; nil = the state is a Snapshotter
 	commands *Commands[S]
+	tracker  *footprint.Tracker // nil = the state can change unnoticed
 }
 
 var _ Machine = (*machine[*struct{}])(nil)
@@ -60,11 +62,12 @@ func (m *machine[S]) initState() error {
 	if err != nil {
 		return fmt.Errorf("statemachine: the state needs the methods Snapshot and Restore: %w", err)
 	}
-	m.whole = whole
+	m.whole, m.tracker = whole, footprint.New(whole, v.Elem())
 	return nil
 }
 
 func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
+	defer m.tracker.AfterCommand()
 	if m.wakeIfDue(m.state, meta) {
 		m.commands.blocks.advance(meta)
 	}
@@ -99,6 +102,9 @@ func (m *machine[S]) writeWhole(w io.Writer, state reflect.Value) error {
 
 func (m *machine[S]) Restore(r io.Reader) error {
 	m.state, m.commands.blocks = m.newState(), blocks{}
+	if m.tracker != nil {
+		m.tracker.SetState(reflect.ValueOf(m.state).Elem())
+	}
 	if err := m.read(r); err != nil {
 		return err // do not call NextWake on a partly restored state
 	}

@@ -9,66 +9,95 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/connectraft/connect/internal/typed/footprint"
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Map is a map for states. The zero value is empty and ready to use. It has two advantages over a Go map:
+// Map is a map for states. The zero value is empty and ready to use. It has three advantages over a Go map:
 //
 //   - Its keys are sorted, so a command that ranges over it does the same on every node.
 //   - Nodes can write a snapshot of any size while they apply commands. For that, the state's struct must consist of
 //     Maps, numbers, strings, times, and structs or arrays of these. The same holds for the elements of the Maps,
 //     except that they must not contain Maps.
+//   - In such a state a read that is followed runs again only when a key that it has looked at changes, or a field outside the
+//     Maps does. So keep a counter that most commands change in a Map too.
 //
 // It is encoded as a Go map is, so either can replace the other. A copy of a Map shares its content: pass a pointer.
 type Map[K cmp.Ordered, V any] struct {
 	tree    btree.Map[K, V]
-	changes uint64 // counts Set and Delete, so that a running loop notices them
+	changes uint64              // counts Set and Delete, so that a running loop notices them
+	notes   *footprint.Notes[K] // nil until a read is followed: see mapnotes.go
 }
 
 // Get returns the element with a key, and whether there is one.
-func (m *Map[K, V]) Get(key K) (V, bool) { return m.tree.Get(key) }
+func (m *Map[K, V]) Get(key K) (V, bool) {
+	if m.notes != nil {
+		m.notes.Key(key)
+	}
+	return m.tree.Get(key)
+}
 
 // At returns the element with a key, or its zero value.
 func (m *Map[K, V]) At(key K) V {
-	elem, _ := m.tree.Get(key)
+	elem, _ := m.Get(key)
 	return elem
 }
 
 // Set stores an element under a key.
 func (m *Map[K, V]) Set(key K, elem V) {
-	m.changes++
+	keys := m.tree.Len()
 	m.tree.Set(key, elem)
+	m.changed(key, keys)
 }
 
 // Delete removes a key and its element if they are there.
 func (m *Map[K, V]) Delete(key K) {
-	m.changes++
+	keys := m.tree.Len()
 	m.tree.Delete(key)
+	m.changed(key, keys)
 }
 
 // Len returns the number of keys.
-func (m *Map[K, V]) Len() int { return m.tree.Len() }
+func (m *Map[K, V]) Len() int {
+	if m.notes != nil {
+		m.notes.Length()
+	}
+	return m.tree.Len()
+}
 
 // All yields all keys in their order with their elements. The loop may change the map, and sees its changes to later keys.
 func (m *Map[K, V]) All() iter.Seq2[K, V] {
-	return func(yield func(K, V) bool) { m.walk(m.tree.Scan, yield) }
+	return func(yield func(K, V) bool) {
+		var noted footprint.Scan
+		if m.notes != nil {
+			noted = m.notes.All()
+		}
+		m.walk(m.tree.Scan, noted, yield)
+	}
 }
 
 // From yields the keys that are not less than first, as All does.
 func (m *Map[K, V]) From(first K) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
-		m.walk(func(f func(K, V) bool) { m.tree.Ascend(first, f) }, yield)
+		var noted footprint.Scan
+		if m.notes != nil {
+			noted = m.notes.From(first)
+		}
+		m.walk(func(f func(K, V) bool) { m.tree.Ascend(first, f) }, noted, yield)
 	}
 }
 
 // walk yields what scan finds. When the loop changes the map, walk starts a new scan after the last key. What a running scan
 // shows of a change depends on the layout of the tree and on when it was copied, and both differ between nodes.
-func (m *Map[K, V]) walk(scan func(func(K, V) bool), yield func(K, V) bool) {
+func (m *Map[K, V]) walk(scan func(func(K, V) bool), noted footprint.Scan, yield func(K, V) bool) {
 	var last K
 	isChanged := false
 	visit := func(key K, elem V) bool {
 		before := m.changes
 		if !yield(key, elem) {
+			if noted != 0 {
+				m.notes.Stop(noted, key)
+			}
 			return false
 		}
 		last, isChanged = key, m.changes != before
@@ -103,11 +132,17 @@ func (m *Map[K, V]) UnmarshalJSON(src []byte) error {
 	if err := json.Unmarshal(src, &read); err != nil {
 		return err
 	}
-	m.tree.Clear()
+	m.clear()
 	for key, elem := range read {
 		m.Set(key, elem)
 	}
 	return nil
+}
+
+// clear removes all keys. It reports none of them, so a followed state takes it for a change of everything.
+func (m *Map[K, V]) clear() {
+	m.changes++
+	m.tree.Clear()
 }
 
 // Stored gives the snapshot encoder access to the map's content. Services do not need it.
@@ -120,7 +155,7 @@ func (stored[K, V]) Types() (of, key, elem reflect.Type) {
 	return reflect.TypeFor[Map[K, V]](), reflect.TypeFor[K](), reflect.TypeFor[V]()
 }
 
-func (s stored[K, V]) Clear() { s.tree.Clear() }
+func (s stored[K, V]) Clear() { s.clear() }
 
 func (s stored[K, V]) Each(f func(key, elem reflect.Value)) {
 	key, elem := new(K), new(V)
@@ -136,4 +171,7 @@ func (s stored[K, V]) Entry() (key, elem reflect.Value, put func()) {
 	return reflect.ValueOf(k).Elem(), reflect.ValueOf(v).Elem(), func() { s.Set(*k, *v) }
 }
 
-func (s stored[K, V]) FreezeTo(to value.Sorted) { to.(stored[K, V]).tree = *s.tree.Copy() }
+func (s stored[K, V]) FreezeTo(to value.Sorted) {
+	frozen := to.(stored[K, V])
+	frozen.tree, frozen.notes = *s.tree.Copy(), nil
+}

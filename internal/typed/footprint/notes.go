@@ -1,0 +1,143 @@
+package footprint
+
+import "cmp"
+
+// Notes are the footprints on one Map. The methods that note a look do nothing outside [Tracker.Run].
+type Notes[K cmp.Ordered] struct {
+	// Changes is the map's own count of its changes when it last reported one.
+	Changes uint64
+
+	tracker *Tracker
+	root    *span[K]
+	looks   []interval[K] // of the running read
+}
+
+// NewNotes returns empty notes.
+func NewNotes[K cmp.Ordered](t *Tracker) *Notes[K] { return &Notes[K]{tracker: t} }
+
+// point is a key, or one of the places around all keys.
+type point[K cmp.Ordered] struct {
+	place place
+	key   K
+}
+
+type place int8
+
+const (
+	beforeAll place = iota - 1
+	atKey
+	afterAll
+	atLength // stands for the number of keys
+)
+
+func (p point[K]) compare(q point[K]) int {
+	if p.place != q.place {
+		return int(p.place - q.place)
+	}
+	return cmp.Compare(p.key, q.key)
+}
+
+// interval includes both ends.
+type interval[K cmp.Ordered] struct{ from, to point[K] }
+
+// isNaN reports whether a key is outside the order. The tree of a Map may take it for any other key.
+func isNaN[K cmp.Ordered](key K) bool { return key != key }
+
+// Key notes a look at one key, whether the map has it or not.
+func (n *Notes[K]) Key(key K) {
+	if isNaN(key) {
+		n.All()
+		return
+	}
+	n.look(point[K]{key: key}, point[K]{key: key})
+}
+
+// Length notes a look at the number of keys.
+func (n *Notes[K]) Length() { n.look(point[K]{place: atLength}, point[K]{place: atLength}) }
+
+// Scan identifies a noted loop over the map. The zero value is a loop that is not noted.
+type Scan int
+
+// All notes a loop over all keys.
+func (n *Notes[K]) All() Scan { return n.look(point[K]{place: beforeAll}, point[K]{place: afterAll}) }
+
+// From notes a loop over the keys that are not less than first.
+func (n *Notes[K]) From(first K) Scan {
+	if isNaN(first) {
+		return n.All()
+	}
+	return n.look(point[K]{key: first}, point[K]{place: afterAll})
+}
+
+// Stop notes that a loop has ended at a key, so that later keys are not in the footprint.
+func (n *Notes[K]) Stop(s Scan, last K) {
+	if s == 0 || isNaN(last) {
+		return
+	}
+	n.tracker.mu.Lock()
+	defer n.tracker.mu.Unlock()
+	if int(s) <= len(n.looks) { // a loop of iter.Pull may outlast its read
+		n.looks[s-1].to = point[K]{key: last}
+	}
+}
+
+func (n *Notes[K]) look(from, to point[K]) Scan {
+	t := n.tracker
+	if t.running.Load() == nil {
+		return 0
+	}
+	t.mu.Lock() // a read may have goroutines of its own
+	defer t.mu.Unlock()
+	if len(n.looks) == 0 {
+		t.mu.looked = append(t.mu.looked, n)
+	}
+	n.looks = append(n.looks, interval[K]{from, to})
+	return Scan(len(n.looks))
+}
+
+// spansMax bounds the footprint of a read on one map. A read with more looks gets one span that covers them all.
+const spansMax = 32
+
+func (n *Notes[K]) place(r *Read) {
+	looks := n.looks
+	if n.looks = looks[:0]; len(looks) > spansMax {
+		all := &looks[0]
+		for _, l := range looks {
+			if l.from.compare(all.from) < 0 {
+				all.from = l.from
+			}
+			if l.to.compare(all.to) > 0 {
+				all.to = l.to
+			}
+		}
+		looks, n.looks = looks[:1], nil
+	}
+	for _, l := range looks {
+		r.spans = append(r.spans, n.insert(l, r))
+	}
+	clear(looks)
+}
+
+// Changed makes the reads stale that have looked at a key, and if isResized those that have looked at the number of keys.
+func (n *Notes[K]) Changed(key K, isResized bool) {
+	t := n.tracker
+	if t.count.Load() == 0 {
+		return
+	}
+	if isNaN(key) {
+		t.staleAll()
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n.staleAt(point[K]{key: key})
+	if isResized {
+		n.staleAt(point[K]{place: atLength})
+	}
+}
+
+func (n *Notes[K]) staleAt(p point[K]) {
+	for s := n.root.find(p); s != nil; s = n.root.find(p) {
+		n.tracker.staleLocked(s.read)
+	}
+}

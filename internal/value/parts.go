@@ -1,0 +1,43 @@
+package value
+
+import (
+	"bytes"
+	"reflect"
+	"unsafe"
+)
+
+// Parts splits a variable of a type that [Type.CanFreeze] into its Sorted maps and the plain variables between them. v must be
+// addressable, and the results refer to its memory.
+func (t *Type) Parts(v reflect.Value) (maps []Sorted, plain []reflect.Value) {
+	switch {
+	case t.kind == kindSorted:
+		return []Sorted{t.sorted(address(v))}, nil
+	case t.isPlain():
+		return nil, []reflect.Value{v}
+	}
+	for _, f := range t.fields {
+		m, p := f.Parts(v.Field(f.index))
+		maps, plain = append(maps, m...), append(plain, p...)
+	}
+	return maps, plain
+}
+
+// Saved is a copy of a plain variable, which tells quickly whether the variable has changed.
+type Saved struct {
+	// The copy has the type of the variable, so its strings stay alive and no other string gets their address.
+	variable, copy reflect.Value
+	now, before    []byte // their memory
+}
+
+// NewSaved copies a plain variable, which must be addressable.
+func NewSaved(v reflect.Value) *Saved {
+	memory := func(v reflect.Value) []byte { return unsafe.Slice((*byte)(address(v)), v.Type().Size()) }
+	c := addressable(v)
+	return &Saved{variable: v, copy: c, now: memory(v), before: memory(c)}
+}
+
+// Save copies the variable again.
+func (s *Saved) Save() { s.copy.Set(s.variable) }
+
+// IsUnchanged reports whether the variable has the same memory as its copy. An equal string at another address counts as a change.
+func (s *Saved) IsUnchanged() bool { return bytes.Equal(s.now, s.before) }

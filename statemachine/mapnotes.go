@@ -1,0 +1,39 @@
+package statemachine
+
+import (
+	"cmp"
+
+	"github.com/connectraft/connect/internal/typed/footprint"
+)
+
+// While reads are followed, the Maps of a state report the looks of those reads and the changes of commands to package footprint.
+
+// Tracker returns what knows the reads that cannot have changed, or nil if the state does not allow that. It is for package server.
+func (m *machine[S]) Tracker() *footprint.Tracker { return m.tracker }
+
+// changed counts and reports a change of a key. keys is how many the map had before.
+func (m *Map[K, V]) changed(key K, keys int) {
+	m.changes++
+	if n := m.notes; n != nil {
+		n.Changes++
+		n.Changed(key, m.tree.Len() != keys)
+	}
+}
+
+// Notes implements footprint.Map.
+func (s stored[K, V]) Notes(t *footprint.Tracker) footprint.Link {
+	return mapLink[K, V]{s.Map, footprint.NewNotes[K](t)}
+}
+
+// mapLink is a Map of the state and its notes.
+type mapLink[K cmp.Ordered, V any] struct {
+	of    *Map[K, V]
+	notes *footprint.Notes[K]
+}
+
+func (l mapLink[K, V]) Attach() { l.of.notes, l.notes.Changes = l.notes, l.of.changes }
+
+// IsAttached is false after the map was cleared, or was assigned another map or an earlier copy of itself.
+func (l mapLink[K, V]) IsAttached() bool {
+	return l.of.notes == l.notes && l.of.changes == l.notes.Changes
+}
