@@ -108,6 +108,8 @@ type Limits struct {
 	InflightBytes    int64         // the same in bytes
 	Connections      int           // client connections
 	RequestTimeout   time.Duration // after which a client is told that the outcome is unknown
+	Subscribers      int           // reads that clients follow, counted once for each client; 0 = the default
+	SubscribedBytes  int64         // the memory of those reads and their answers; 0 = the default
 }
 
 // Listen says from where the listeners can be reached.
@@ -148,6 +150,7 @@ func Default() *Config {
 			Command: 1 << 20, Entry: 1 << 20,
 			InflightCommands: 1 << 16, InflightBytes: 64 << 20,
 			Connections: 10_000, RequestTimeout: 10 * time.Second,
+			Subscribers: 100_000, SubscribedBytes: 256 << 20,
 		},
 		Output: Output{Format: "text", Level: "info", SlowWrite: time.Second},
 		TLS:    defaultTLS(),

@@ -66,6 +66,8 @@ func (c *Config) sections() []section {
 			{"connections", number[int]{&c.Limits.Connections, 1, million}},
 			{"request_timeout", duration{&c.Limits.RequestTimeout,
 				10 * time.Millisecond, 10 * time.Minute}},
+			{"subscribers", number[int]{&c.Limits.Subscribers, 0, 16 * million}},
+			{"subscribed_bytes", size{&c.Limits.SubscribedBytes, 0, 1024 * gib}},
 		}},
 		{"listen", []setting{{"public", boolean{&c.Listen.Public}}}},
 		{outputTable, []setting{

@@ -169,7 +169,7 @@ func (s *Server) serveHTTP(address string) error {
 // recover opens the node and starts its first group, unless ctx ends.
 func (s *Server) recover(ctx context.Context) error {
 	self, options := s.backend.Config.Self(), nodeOptions(s.backend.Config, &s.service, s.backend.Logger)
-	options.Machines = s.alarms.Watch(s.service.machines)
+	options.Machines = s.backend.Follow.Watch(s.alarms.Watch(s.service.machines))
 	options.Observer = s.backend.Observer()
 	s.backend.TLS.Configure(&options)
 	if d := s.options.Dialer; d != nil {
@@ -222,6 +222,7 @@ func (s *Server) close() error {
 	s.backend.Metrics.Unregister()
 	s.alarms.Stop()
 	s.backend.MarkStopping()
+	s.backend.Follow.Close()    // first: a connection with a subscriber would never finish
 	var draining sync.WaitGroup // both at once, so that neither uses up the time of the other
 	if s.http != nil {
 		draining.Go(func() { s.http.Drain(ctx) })

@@ -25,6 +25,8 @@ func edges() []edge {
 		{"internal/typed/block", "internal/system/codec", "a transaction is read from bytes"},
 		{"statemachine", "internal/typed/block", "a machine carries out a transaction"},
 		{"statemachine", "internal/typed", "a declared command is encoded"},
+		{"internal/typed/footprint", "internal/value", "a state is split into its maps and its plain fields"},
+		{"statemachine", "internal/typed/footprint", "a Map reports what reads look at and what commands change"},
 		{"statemachine", "internal/value", "a state without methods of its own is written whole"},
 
 		{"statemachine/bolt", "statemachine", "a state in bbolt is a machine"},
@@ -87,6 +89,7 @@ func edges() []edge {
 		{"server", "server/internal/balance", "a server takes over the leaderships that it should have"},
 		{"server", "server/internal/clientport", "a server has a port for clients"},
 		{"server", "server/internal/commands", "a service declares its commands"},
+		{"server", "server/internal/follow", "a program follows reads in its own process"},
 		{"server", "server/internal/frames", "the client port speaks the binary protocol"},
 		{"server", "server/internal/guard", "a server reads its users and certificates before it listens"},
 		{"server", "server/internal/httpapi", "typed commands may come as JSON"},
@@ -115,6 +118,18 @@ func edges() []edge {
 		{"server/internal/guard", "server/internal/commands", "writes need another role than reads"},
 		{"server/internal/guard", "server/internal/metrics", "refusals are counted"},
 
+		{"server/internal/wrap", "statemachine", "a wrapper passes on the capabilities of a machine"},
+		{"server/internal/alarms", "server/internal/wrap", "a machine is wrapped to see when it wants to be woken"},
+
+		{"server/internal/follow", "internal/typed", "a typed answer is shown by its declaration"},
+		{"server/internal/follow", "internal/typed/footprint", "reads that cannot have changed are not run"},
+		{"server/internal/follow", "node", "followed reads are ordinary reads of a group"},
+		{"server/internal/follow", "server/internal/commands", "subscribers share the JSON of an answer"},
+		{"server/internal/follow", "server/internal/wrap", "a machine is wrapped to see its changes"},
+		{"server/internal/follow", "statemachine", "the commands of a machine make reads stale"},
+
+		{"server/internal/backend", "server/internal/follow", "all ports share the followed reads"},
+		{"server/internal/backend", "statemachine", "the limit on followed reads is a failure"},
 		{"server/internal/backend", "config", "limits and addresses come from the configuration"},
 		{"server/internal/backend", "internal/protocol/wire", "a failure has a status of the binary protocol"},
 		{"server/internal/backend", "internal/typed", "typed commands are checked before they enter the log"},
@@ -160,7 +175,6 @@ func edges() []edge {
 
 		{"server/internal/httpapi", "internal/protocol/wire", "the status of a failure chooses that of HTTP"},
 		{"server/internal/httpapi", "internal/security/access", "writes need another role than reads"},
-		{"server/internal/httpapi", "internal/value", "answers are shown as JSON"},
 		{"server/internal/httpapi", "server/internal/backend", "commands are admitted and counted as on all ports"},
 		{"server/internal/httpapi", "server/internal/commands", "each typed command has a route"},
 		{"server/internal/httpapi", "server/internal/guard", "requests need a role"},

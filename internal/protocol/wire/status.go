@@ -40,11 +40,13 @@ const (
 	SessionFull Status = 13
 	// Behind: the node has not applied the index of an AtLeast read in time; ask another node.
 	Behind Status = 14
+	// FollowLimit: the node has no room for another followed read, or for its answer; ask another node.
+	FollowLimit Status = 15
 )
 
 var statusNames = [...]string{"ok", "unknown", "not leader", "no leader", "overloaded", "too large",
 	"disk full", "closed", "failed", "refused", "no group", "session expired", "sequence too old",
-	"session full", "behind"}
+	"session full", "behind", "follow limit"}
 
 func (s Status) String() string {
 	if int(s) < len(statusNames) {

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/wrap"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -52,7 +53,7 @@ func (a *Clock) Watch(machines func(group uint64) (statemachine.Machine, error))
 		if err != nil || !ok {
 			return m, err
 		}
-		watched := &watchedMachine{Machine: m, next: w.NextWake, alarms: a, group: group, reported: w.NextWake()}
+		watched := &watchedMachine{Machine: wrap.Machine{Machine: m}, next: w.NextWake, alarms: a, group: group, reported: w.NextWake()}
 		a.set(group, watched.reported, time.Until(watched.reported)) // a new cluster may get no command for long
 		return watched, nil
 	}
@@ -60,7 +61,7 @@ func (a *Clock) Watch(machines func(group uint64) (statemachine.Machine, error))
 
 // watchedMachine is a state machine that sets its alarm after each command and restore.
 type watchedMachine struct {
-	statemachine.Machine
+	wrap.Machine
 	next     func() time.Time
 	alarms   *Clock
 	group    uint64
@@ -80,20 +81,6 @@ func (m *watchedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, 
 		m.alarms.set(m.group, next, after)
 	}
 	return answer, err
-}
-
-// Freeze passes on the capability of the machine.
-func (m *watchedMachine) Freeze() func(io.Writer) error { return statemachine.FreezeOf(m.Machine) }
-
-// Unwrap returns the machine, which may keep its state on disk.
-func (m *watchedMachine) Unwrap() statemachine.Machine { return m.Machine }
-
-// Hash passes on the capability of the machine.
-func (m *watchedMachine) Hash() uint64 {
-	if h, ok := m.Machine.(statemachine.Hasher); ok {
-		return h.Hash()
-	}
-	return 0
 }
 
 func (m *watchedMachine) Restore(r io.Reader) error {
@@ -187,10 +174,7 @@ func (a *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 }
 
 // followerDelay is how long a follower waits for the leader's tick: an election may be needed before it comes.
-func (a *Clock) followerDelay() time.Duration {
-	raft := &a.backend.Config.Raft
-	return 3 * time.Duration(raft.ElectionTicks) * raft.Tick
-}
+func (a *Clock) followerDelay() time.Duration { return 3 * a.backend.ElectionTimeout() }
 
 // tick proposes a tick to each group. watchedMachine sees the result when the tick is applied.
 func (a *Clock) tick(ctx context.Context, groups []*node.Group) {

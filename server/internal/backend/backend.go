@@ -4,6 +4,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/follow"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
 )
@@ -36,6 +38,7 @@ type Backend struct {
 	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that
 	// have arrived.
 	Memory *semaphore.Weighted
+	Follow *follow.Hub // the clients that follow reads
 
 	// These are set before any port starts.
 	Guard *guard.Guard // nil = everybody may do everything
@@ -74,7 +77,20 @@ func New(cfg *config.Config, table commands.Table, databases int, logger *slog.L
 	for _, m := range cfg.Members {
 		b.members[m.ID] = m
 	}
+	limits := config.Default().Limits
+	b.Follow = follow.New(follow.Options{
+		Subscribers:     cmp.Or(cfg.Limits.Subscribers, limits.Subscribers),
+		Bytes:           cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes),
+		ElectionTimeout: b.ElectionTimeout(),
+		UsesClock:       !table.AreTyped(),
+		Generation:      func() string { return b.Node.Generation() },
+	})
 	return b
+}
+
+// ElectionTimeout returns how long a follower waits for a silent leader.
+func (b *Backend) ElectionTimeout() time.Duration {
+	return time.Duration(b.Config.Raft.ElectionTicks) * b.Config.Raft.Tick
 }
 
 // Group returns a group by the id that clients use, where 0 also means the first group. It returns nil for a group that

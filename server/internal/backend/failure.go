@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // Failure tells a client why its command got no answer from the service. docs/errors.md lists the failures for users.
@@ -61,6 +62,9 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 		if !isUnknown && errors.Is(err, f.err) {
 			return f.Failure
 		}
+	}
+	if errors.Is(err, statemachine.ErrFollowLimit) {
+		return Failure{wire.FollowLimit, fmt.Sprintf("FOLLOWLIMIT %v; not applied, ask another node", err)}
 	}
 	if e, ok := errors.AsType[*node.NotLeaderError](err); ok && !isUnknown {
 		ask := "try again"

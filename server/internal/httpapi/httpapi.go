@@ -18,7 +18,6 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/security/access"
-	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/guard"
@@ -47,10 +46,10 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 			if spec.Kind == commands.Read {
 				w.Header().Set("Allow", "GET, HEAD, POST")
 			}
-			answerFailure(w, http.StatusMethodNotAllowed, "ERR", "want POST, or GET for a command that only reads", nil)
+			answerFailure(w, http.StatusMethodNotAllowed, "ERR", "want POST, or GET for a command that only reads")
 			return
 		}
-		answerFailure(w, http.StatusNotFound, "ERR", fmt.Sprintf("there is no command %s: want %s", r.URL.Path, names), nil)
+		answerFailure(w, http.StatusNotFound, "ERR", fmt.Sprintf("there is no command %s: want %s", r.URL.Path, names))
 	})
 	for name, spec := range b.Commands {
 		handle("POST /"+name, spec.Kind, a.handler(spec))
@@ -69,11 +68,11 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 func screen(security *guard.TLS, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := security.CheckClient(r); err != nil {
-			answerFailure(w, http.StatusForbidden, "CERT", err.Error(), nil)
+			answerFailure(w, http.StatusForbidden, "CERT", err.Error())
 			return
 		}
 		if r.Header.Get("Origin") != "" || cmp.Or(r.Header.Get("Sec-Fetch-Site"), "none") != "none" {
-			answerFailure(w, http.StatusForbidden, "ERR", "requests of web pages are refused", nil)
+			answerFailure(w, http.StatusForbidden, "ERR", "requests of web pages are refused")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -100,7 +99,7 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 		g := a.backend.Group(id)
 		if err != nil || g == nil {
 			answerFailure(w, http.StatusNotFound, "NOGROUP", fmt.Sprintf("group %q does not run on this node; not applied",
-				r.Header.Get(groupHeader)), nil)
+				r.Header.Get(groupHeader)))
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), a.backend.Config.Limits.RequestTimeout)
@@ -110,22 +109,26 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 			a.answerClusterError(w, err, spec.Kind)
 			return
 		}
-		tree, failure, err := spec.Declaration.Tree(result.Answer)
-		switch {
-		case err != nil:
-			answerFailure(w, http.StatusInternalServerError, "ERR", err.Error(), nil)
-		case failure != nil:
-			answerFailure(w, http.StatusConflict, failure.Code, failure.Text, tree)
-		default:
-			answerTree(w, http.StatusOK, tree)
-		}
+		answerService(w, commands.JSONOf(spec.Declaration, result.Answer))
 	}
+}
+
+// answerService sends the answer of the service, or its error.
+func answerService(w http.ResponseWriter, answer commands.JSONAnswer) {
+	status := http.StatusOK
+	switch {
+	case answer.IsBroken:
+		status = http.StatusInternalServerError
+	case answer.IsFailure:
+		status = http.StatusConflict
+	}
+	answerJSON(w, status, answer.Text)
 }
 
 func (a *api) refuse(w http.ResponseWriter, status int, text string) {
 	a.backend.Metrics.Refused.Inc()
 	e := statemachine.ParseError(text)
-	answerFailure(w, status, e.Code(), e.Error(), nil)
+	answerFailure(w, status, e.Code(), e.Error())
 }
 
 // readCommand returns the command of a request, encoded for the log. It refuses arguments in the wrong place: ignoring
@@ -185,22 +188,19 @@ func (a *api) answerClusterError(w http.ResponseWriter, err error, kind commands
 		status = http.StatusBadRequest
 	}
 	e := statemachine.ParseError(f.Text)
-	answerFailure(w, status, e.Code(), e.Error(), nil)
+	answerFailure(w, status, e.Code(), e.Error())
 }
 
-// answerFailure answers {"error": {"code": …, "text": …}}, and what the service has answered beside its error.
-func answerFailure(w http.ResponseWriter, status int, code, text string, answer any) {
-	body := []value.Member{{Name: "error", Value: []value.Member{{Name: "code", Value: code}, {Name: "text", Value: text}}}}
-	if answer != nil {
-		body = append(body, value.Member{Name: "answer", Value: answer})
-	}
-	answerTree(w, status, body)
+// answerFailure answers an error that does not come from the service.
+func answerFailure(w http.ResponseWriter, status int, code, text string) {
+	answerJSON(w, status, commands.FailureJSON(code, text, nil))
 }
 
-func answerTree(w http.ResponseWriter, status int, tree any) {
+func answerJSON(w http.ResponseWriter, status int, text []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(value.AppendJSON(nil, tree), '\n'))
+	_, _ = w.Write(text) // which subscribers may share
+	_, _ = io.WriteString(w, "\n")
 }
 
 // commandRules says which role a typed command needs.
@@ -211,7 +211,7 @@ func commandRules(kind commands.Kind) guard.Rules {
 	}
 	refuse := func(w http.ResponseWriter, _ *http.Request, status int, text string) {
 		code, text, _ := strings.Cut(text, " ")
-		answerFailure(w, status, code, text, nil)
+		answerFailure(w, status, code, text)
 	}
 	return guard.Rules{Port: metrics.PortHTTP, Needs: func(*http.Request) access.Role { return needed }, Refuse: refuse}
 }

@@ -1,0 +1,237 @@
+package follow
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/connectraft/connect/node"
+)
+
+// feed runs the followed reads of one group. It exists while the group has a subscriber.
+//
+// A round takes the reads that have become stale, and runs them in batches, with writes in between. The first answers of new
+// subscribers do not wait for a round: like any other read, their reads run at once.
+type feed struct {
+	hub    *Hub
+	group  *node.Group
+	ctx    context.Context // ends with the feed
+	cancel context.CancelFunc
+	wake   chan struct{} // for run
+	joined chan struct{} // for confirm
+	news   news
+
+	// Guarded by the lock of the hub:
+	reads         map[string]*read // by query
+	joining       list.List        // of subscribers that wait for a confirmation
+	confirmed     []*subscriber    // that wait for their first answer
+	isConfirmed   bool             // a periodic confirmation has come since the last round began
+	confirmations int64            // how many rounds have followed one
+	generation    string
+	holds         uint64 // every answer holds at this index, unless its read has run at a later one
+
+	// Owned by run:
+	round  round
+	rounds budget
+}
+
+// round is one pass over the stale reads.
+type round struct {
+	due      []*read // that have yet to run
+	isOpen   bool
+	index    uint64 // all changes up to here are in due
+	confirms bool   // the node was up to date before index was applied
+}
+
+// run serves the subscribers until the feed ends.
+func (f *feed) run() {
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for f.ctx.Err() == nil {
+		f.serveConfirmed()
+		pause, hasWork := f.step()
+		if hasWork && pause <= 0 {
+			continue
+		}
+		if timer.Stop(); hasWork {
+			timer.Reset(pause)
+		}
+		select {
+		case <-f.wake:
+		case <-timer.C:
+		case <-f.ctx.Done():
+		}
+	}
+}
+
+// serveConfirmed gives new subscribers their first answers.
+func (f *feed) serveConfirmed() {
+	h := f.hub
+	h.mu.Lock()
+	joiners := f.confirmed
+	f.confirmed = nil
+	var reads []*read
+	joinersOf := map[*read][]*subscriber{}
+	for _, s := range joiners {
+		if r := s.read; r != nil {
+			if joinersOf[r] == nil {
+				reads = append(reads, r)
+			}
+			joinersOf[r] = append(joinersOf[r], s)
+		}
+	}
+	h.mu.Unlock()
+	for len(reads) > 0 {
+		var batch []*read
+		batch, reads = cutBatch(reads)
+		f.runBatch(batch)
+		h.mu.Lock()
+		for _, r := range batch {
+			for _, s := range joinersOf[r] {
+				if s.read != nil {
+					s.isServed = true
+					s.markLocked(true)
+				}
+			}
+		}
+		h.mu.Unlock()
+	}
+}
+
+// step runs the next batch of a round if the budgets allow it. Otherwise it returns how long to wait.
+func (f *feed) step() (pause time.Duration, hasWork bool) {
+	h, now := f.hub, time.Now()
+	h.mu.Lock()
+	pause, hasWork = h.mu.work.pause(now), f.round.isOpen || f.isConfirmed || f.hasNews()
+	h.mu.Unlock()
+	if !f.round.isOpen {
+		pause = max(pause, f.rounds.pause(now))
+	}
+	if !hasWork || pause > 0 {
+		return pause, hasWork
+	}
+	if !f.round.isOpen {
+		f.rounds.spend(now, roundTime)
+		f.openRound()
+	}
+	var batch []*read
+	batch, f.round.due = cutBatch(f.round.due)
+	for _, r := range batch {
+		r.isDue = false
+	}
+	work := f.runBatch(batch)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mu.work.spend(time.Now(), share*work)
+	if len(f.round.due) == 0 {
+		f.closeRoundLocked()
+	}
+	return 0, true
+}
+
+func (f *feed) hasNews() bool {
+	f.news.Lock()
+	defer f.news.Unlock()
+	return len(f.news.stale) > 0 || f.news.isAllStale.Load()
+}
+
+// openRound collects the stale reads. The order matters: the apply stage reports the changes of an entry before it publishes the
+// entry's index.
+func (f *feed) openRound() {
+	h := f.hub
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f.round = round{isOpen: true, confirms: f.isConfirmed, index: f.group.Applied()}
+	f.isConfirmed = false
+	add := func(r *read) {
+		if !r.isDue && len(r.subscribers) > 0 {
+			r.isDue, f.round.due = true, append(f.round.due, r)
+		}
+	}
+	f.news.Lock()
+	stale := f.news.stale
+	f.news.stale = nil
+	f.news.Unlock()
+	for _, r := range stale {
+		add(r)
+	}
+	if f.news.isAllStale.Swap(false) || f.round.confirms && h.options.UsesClock {
+		for _, r := range f.reads {
+			add(r)
+		}
+	}
+}
+
+// closeRoundLocked ends a round. After a confirmation it tells the subscribers who ask for that.
+func (f *feed) closeRoundLocked() {
+	confirms := f.round.confirms
+	f.holds, f.round = f.round.index, round{}
+	if !confirms {
+		return
+	}
+	f.confirmations++
+	quiet := max(1, int64(quietTime/f.hub.options.ElectionTimeout))
+	for _, r := range f.reads {
+		for _, s := range r.subscribers {
+			if s.confirms && s.isServed && f.confirmations-s.markedAt >= quiet {
+				s.markLocked(false)
+			}
+		}
+	}
+}
+
+// A batch is queued in the apply stage at once, so writes wait for all of it.
+const (
+	batchReads = 64
+	batchTime  = time.Millisecond
+	unknownRun = batchTime / 8 // is expected of a read that has not run
+)
+
+// cutBatch returns as many reads as should run without a write in between, at least one, and the rest.
+func cutBatch(reads []*read) (batch, rest []*read) {
+	n := 0
+	for expected := time.Duration(0); n < min(len(reads), batchReads) && expected < batchTime; n++ {
+		expected += cmp.Or(time.Duration(reads[n].took.Load()), unknownRun)
+	}
+	return reads[:n], reads[n:]
+}
+
+// callTime is the work of passing a read to the apply stage and back.
+const callTime = time.Microsecond
+
+// runBatch runs reads, marks the subscribers of those that have changed, and returns how much work that was.
+func (f *feed) runBatch(batch []*read) (work time.Duration) {
+	// A state on disk may answer from its last commit, so the level has to name the entry that is being applied.
+	level, begun := node.AtLeast(max(f.group.Applied(), f.news.changedAt.Load())), time.Now()
+	var calls [batchReads]node.Call
+	var results [batchReads]node.Result
+	var errs [batchReads]error
+	for i, r := range batch {
+		calls[i] = f.group.GoRead(r.asked, level)
+	}
+	for i, r := range batch {
+		results[i], errs[i] = calls[i].Wait(f.ctx)
+		if errors.Is(errs[i], node.ErrOverloaded) && f.ctx.Err() == nil {
+			results[i], errs[i] = f.group.Read(f.ctx, r.asked, level) // which waits for room
+		}
+	}
+	took, isOnDisk := time.Since(begun), f.hub.isOnDisk.Load()
+	f.hub.mu.Lock()
+	defer f.hub.mu.Unlock()
+	for i, r := range batch {
+		if isOnDisk { // this includes the commit that the reads may have caused
+			r.took.Store(int64(took) / int64(len(batch)))
+		}
+		work += callTime + time.Duration(r.took.Load()) + sendTime*time.Duration(r.publishLocked(results[i], errs[i]))
+	}
+	return work
+}
+
+// endLocked ends all subscribers with an error, and with them the feed.
+func (f *feed) endLocked(err error) {
+	for _, r := range f.reads {
+		r.endLocked(err)
+	}
+}

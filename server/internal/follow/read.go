@@ -1,0 +1,102 @@
+package follow
+
+import (
+	"bytes"
+	"sync/atomic"
+
+	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/node"
+)
+
+// read is a distinct read of a group that is followed.
+type read struct {
+	feed      *feed
+	id        uint64
+	query     []byte
+	asked     []byte // what the node is asked: the query, or its ticket
+	footprint footprint.Read
+	took      atomic.Int64 // how long its last run took, in ns; 0 = it has not run
+
+	// Guarded by the lock of the hub:
+	subscribers []*subscriber // none = the read is not followed any more
+	answer      *Answer       // nil until it has run
+	index       uint64        // of its last run
+
+	isDue bool // it is in feed.due; owned by feed.run
+}
+
+// bytesOfRead is the memory that a read is counted with, without its answer. The query is also the key of a map.
+func bytesOfRead(query []byte) int64 { return readBytes + 2*int64(len(query)) }
+
+// addReadLocked adds a read that is about to get its first subscriber.
+func (f *feed) addReadLocked(query []byte) *read {
+	h := f.hub
+	h.mu.lastRead++
+	r := &read{feed: f, id: h.mu.lastRead, query: bytes.Clone(query), asked: ticket(h.mu.lastRead)}
+	if h.isOnDisk.Load() { // the node may answer from a view of the state, and then does not call machine.Query
+		r.asked = r.query
+	}
+	r.footprint.OnStale = func() { f.staleOne(r) }
+	f.reads[string(query)] = r
+	f.news.Lock()
+	f.news.byID[r.id] = r
+	f.news.Unlock()
+	h.mu.Reads++
+	h.mu.Bytes += bytesOfRead(query)
+	return r
+}
+
+// dropLocked removes a read that has lost its last subscriber.
+func (r *read) dropLocked() {
+	f, h := r.feed, r.feed.hub
+	r.footprint.Drop()
+	delete(f.reads, string(r.query))
+	f.news.Lock()
+	delete(f.news.byID, r.id)
+	f.news.Unlock()
+	h.mu.Reads--
+	h.mu.Bytes -= bytesOfRead(r.query) + r.answer.size()
+	r.answer = nil
+	if len(f.reads) == 0 {
+		h.stopFeedLocked(f)
+	}
+}
+
+// endLocked ends all subscribers of the read with an error.
+func (r *read) endLocked(err error) {
+	for len(r.subscribers) > 0 {
+		r.subscribers[len(r.subscribers)-1].endLocked(err)
+	}
+}
+
+// publishLocked takes the outcome of a run, and returns how many subscribers it has marked.
+func (r *read) publishLocked(result node.Result, err error) (marked int) {
+	h := r.feed.hub
+	if len(r.subscribers) == 0 {
+		return 0
+	}
+	if err != nil {
+		r.endLocked(err)
+		return 0
+	}
+	h.mu.Runs++
+	r.index = result.Index
+	if r.answer != nil && bytes.Equal(r.answer.Bytes, result.Answer) {
+		return 0
+	}
+	next := &Answer{Bytes: append([]byte{}, result.Answer...)} // not nil, and without spare capacity
+	growth := next.size() - r.answer.size()
+	if h.mu.Bytes+growth > h.options.Bytes {
+		h.mu.Refused += uint64(len(r.subscribers))
+		r.endLocked(h.noMemory())
+		return 0
+	}
+	h.mu.Bytes += growth
+	r.answer = next
+	for _, s := range r.subscribers {
+		if s.isServed && s.markLocked(true) {
+			marked++
+		}
+	}
+	return marked
+}

@@ -1,0 +1,124 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/follow"
+	"github.com/connectraft/connect/statemachine"
+)
+
+var (
+	_ statemachine.Streamer = (*Server)(nil)
+	_ statemachine.Streamer = groupCaller{}
+)
+
+// Stream follows a read of the first group from the server's own process. Usually it is called through the command:
+//
+//	for hold, err := range seats.Holder.Follow(ctx, s, "1A") { … }
+//
+// While this node has no leader the sequence reports statemachine.ErrUnconfirmed once, and waits. It ends with node.ErrClosed when the
+// server is closed.
+func (s *Server) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.Notice, error] {
+	return groupCaller{s, backend.FirstGroup}.Stream(ctx, request, confirms)
+}
+
+// GroupStreamer is [Server.Group] for a program that also follows reads.
+func (s *Server) GroupStreamer(id uint64) statemachine.Streamer { return groupCaller{s, id} }
+
+func (c groupCaller) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.Notice, error] {
+	return func(yield func(statemachine.Notice, error) bool) {
+		l := &localStream{groupCaller: c, yield: yield, confirms: confirms}
+		if err := l.run(ctx, request); err != nil {
+			yield(statemachine.Notice{}, err)
+		}
+	}
+}
+
+// localStream is one loop over Stream. It runs on the goroutine of that loop.
+type localStream struct {
+	groupCaller
+	yield    func(statemachine.Notice, error) bool
+	confirms bool
+	servedAt time.Time // when the stream began or last had a message
+	isTold   bool      // ErrUnconfirmed was yielded since
+}
+
+// run returns the error that ends the stream, or nil if the loop was left.
+func (l *localStream) run(ctx context.Context, request statemachine.Request) error {
+	b := l.server.backend
+	if !request.IsRead {
+		return refuse(errors.New("ERR only a read can be followed"))
+	}
+	read, err := l.server.admitRequest(request)
+	if err != nil {
+		return err
+	}
+	g := b.Group(l.id)
+	if g == nil {
+		return refuse(errors.New(backend.NoGroup(l.id)))
+	}
+	outbox := b.Follow.NewOutbox()
+	defer outbox.Close()
+	for l.servedAt = time.Now(); ctx.Err() == nil; {
+		if err = outbox.Subscribe(follow.Subscription{Group: g, Query: read.Command, Confirms: l.confirms}); err == nil {
+			err = l.receive(ctx, outbox, &read)
+		}
+		if err == nil || ctx.Err() == nil && !isPassing(err) {
+			return err
+		}
+		// A node that has just started has no leader either, and that is not worth telling.
+		if ctx.Err() == nil && !l.isTold && time.Since(l.servedAt) >= 2*b.ElectionTimeout() {
+			if l.isTold = true; !l.yield(statemachine.Notice{}, fmt.Errorf("%w: %w", statemachine.ErrUnconfirmed, err)) {
+				return nil
+			}
+		}
+		select {
+		case <-time.After(b.Config.Raft.Tick):
+		case <-ctx.Done():
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// receive yields messages until the subscriber or ctx ends, or the loop is left, which is no error.
+func (l *localStream) receive(ctx context.Context, outbox *follow.Outbox, read *commands.Admitted) error {
+	for ctx.Err() == nil {
+		m, ok := outbox.Next()
+		if !ok {
+			select {
+			case <-outbox.Wake():
+			case <-ctx.Done():
+			}
+			continue
+		}
+		if m.Err != nil {
+			return m.Err
+		}
+		notice := statemachine.Notice{Generation: m.Generation, Index: m.Index}
+		if m.Answer != nil {
+			notice.Answer = read.Answer(m.Answer.Bytes)
+		}
+		if l.servedAt, l.isTold = time.Now(), false; !l.yield(notice, nil) {
+			return nil
+		}
+	}
+	return ctx.Err()
+}
+
+// isPassing reports whether this node may serve a subscriber again that it has ended with err.
+func isPassing(err error) bool {
+	for _, lasting := range []error{statemachine.ErrFollowLimit, node.ErrClosed, node.ErrGroupFailed, node.ErrGroupRemoved,
+		node.ErrRemoved, node.ErrQueryPanic, node.ErrTooLarge} {
+		if errors.Is(err, lasting) {
+			return false
+		}
+	}
+	return true
+}

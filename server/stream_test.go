@@ -1,0 +1,294 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/statemachine/bolt"
+)
+
+// board is a state whose reads can be tracked. Its service counts their runs.
+type board struct {
+	Notes statemachine.Map[string, string]
+}
+
+type pin struct{ Key, Text string }
+
+var errBlank = statemachine.NewError("BLANK", "nothing is pinned there")
+
+type boardService struct {
+	runs atomic.Int64
+	pin  *statemachine.Command[*board, pin, bool]
+	note *statemachine.Command[*board, string, string]
+}
+
+func newBoardService() *boardService {
+	b := new(boardService)
+	b.pin = statemachine.Write("pin", func(s *board, _ statemachine.Meta, p pin) (bool, error) {
+		s.Notes.Set(p.Key, p.Text)
+		return true, nil
+	})
+	b.note = statemachine.Read("note", func(s *board, key string) (string, error) {
+		b.runs.Add(1)
+		switch text, ok := s.Notes.Get(key); {
+		case !ok:
+			return "", errBlank
+		case text == "panic":
+			panic("as asked")
+		default:
+			return text, nil
+		}
+	})
+	return b
+}
+
+func (b *boardService) service() server.Service {
+	return server.Typed(func() *board { return new(board) }, b.pin, b.note)
+}
+
+func (b *boardService) set(t *testing.T, caller statemachine.Caller, key, text string) {
+	t.Helper()
+	if _, err := b.pin.Call(t.Context(), caller, pin{key, text}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// followed is a loop over a sequence on a goroutine of its own, which takes an item only when the test asks for one.
+type followed[R any] struct {
+	t     *testing.T
+	items chan followedItem[R]
+}
+
+type followedItem[R any] struct {
+	value R
+	err   error
+}
+
+func startFollowing[R any](t *testing.T, sequence func(func(R, error) bool)) followed[R] {
+	f := followed[R]{t, make(chan followedItem[R])}
+	go func() {
+		defer close(f.items)
+		for value, err := range sequence {
+			select {
+			case f.items <- followedItem[R]{value, err}:
+			case <-t.Context().Done():
+				return
+			}
+		}
+	}()
+	return f
+}
+
+func (f followed[R]) next() (R, error) {
+	f.t.Helper()
+	select {
+	case item, ok := <-f.items:
+		if !ok {
+			f.t.Fatal("the sequence has ended")
+		}
+		return item.value, item.err
+	case <-time.After(waitMax):
+		f.t.Fatal("no item has come")
+		panic("unreachable")
+	}
+}
+
+func (f followed[R]) expect(want any, wantErr error) {
+	f.t.Helper()
+	if got, err := f.next(); any(got) != want || !errors.Is(err, wantErr) {
+		f.t.Fatalf("got %v, %v, want %v, %v", got, err, want, wantErr)
+	}
+}
+
+// expectLast expects an error that ends the sequence.
+func (f followed[R]) expectLast(want error) {
+	f.t.Helper()
+	if _, err := f.next(); !errors.Is(err, want) {
+		f.t.Fatalf("got %v, want %v", err, want)
+	}
+	if item, ok := <-f.items; ok {
+		f.t.Fatalf("%v came after the last error", item)
+	}
+}
+
+func TestFollowInTheProcess(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		s := openTyped(t, b.service(), server.Options{})
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		f := startFollowing(t, b.note.Follow(ctx, s, "a"))
+		f.expect("", errBlank)
+		b.set(t, s, "a", "one")
+		f.expect("one", nil)
+		b.set(t, s, "a", "one")
+		time.Sleep(time.Minute) // of the virtual clock
+		b.set(t, s, "a", "two")
+		f.expect("two", nil)
+		cancel()
+		f.expectLast(context.Canceled)
+
+		panics, closes := startFollowing(t, b.note.Follow(t.Context(), s, "a")), startFollowing(t, b.note.Follow(t.Context(), s, "b"))
+		panics.expect("two", nil)
+		closes.expect("", errBlank)
+		b.set(t, s, "a", "panic")
+		panics.expectLast(node.ErrQueryPanic)
+
+		for _, err := range b.pin.Follow(t.Context(), s, pin{}) {
+			if err == nil || !strings.Contains(err.Error(), "only a read can be followed") {
+				t.Errorf("a write: %v", err)
+			}
+		}
+		startFollowing(t, b.note.Follow(t.Context(), s.GroupStreamer(7), "a")).expectLast(statemachine.NewError("NOGROUP", ""))
+		closeServer(t, s)
+		closes.expectLast(node.ErrClosed)
+	})
+}
+
+func TestOnlyReadsThatMayHaveChangedRun(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		s := openTyped(t, b.service(), server.Options{})
+		var all []followed[string]
+		for i := range 300 {
+			all = append(all, startFollowing(t, b.note.Follow(t.Context(), s, fmt.Sprint(i%100))))
+		}
+		for _, f := range all {
+			f.expect("", errBlank)
+		}
+		b.runs.Store(0)
+		b.set(t, s, "elsewhere", "x")
+		b.set(t, s, "7", "x")
+		for i := 7; i < len(all); i += 100 {
+			all[i].expect("x", nil)
+		}
+		time.Sleep(time.Minute) // of the virtual clock
+		if runs := b.runs.Load(); runs != 1 {
+			t.Errorf("%d reads have run after the change of one answer with three subscribers", runs)
+		}
+	})
+}
+
+// A subscriber that does not read gets the newest answer in the end, and one that reads gets at most one for each round.
+func TestSlowSubscriberSkipsAnswers(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		s := openTyped(t, b.service(), server.Options{})
+		b.set(t, s, "a", "0")
+		slow := startFollowing(t, b.note.Follow(t.Context(), s, "a"))
+		time.Sleep(time.Second) // of the virtual clock
+		begun := time.Now()
+		for i := range 200 {
+			b.set(t, s, "a", fmt.Sprint(i+1))
+		}
+		if runs, most := b.runs.Load(), 13+int64(time.Since(begun)/(5*time.Millisecond)); runs > most {
+			t.Errorf("%d runs in %v, want at most %d", runs, time.Since(begun), most)
+		}
+		time.Sleep(time.Second)
+		slow.expect("0", nil)
+		slow.expect("200", nil)
+	})
+}
+
+func TestUpdatesConfirmTheAnswer(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		s := openTyped(t, b.service(), server.Options{})
+		b.set(t, s, "a", "one")
+		f := startFollowing(t, b.note.Updates(t.Context(), s, "a"))
+		first, err := f.next()
+		if err != nil || !first.IsChanged || first.Answer != "one" {
+			t.Fatalf("first: %+v, %v", first, err)
+		}
+		b.set(t, s, "b", "other")
+		begun := time.Now()
+		u, err := f.next()
+		if took := time.Since(begun); err != nil || u.IsChanged || u.Answer != "one" || u.Index <= first.Index ||
+			took < time.Second || took > 4*time.Second {
+			t.Errorf("%v after %+v: %+v, %v", took, first, u, err)
+		}
+	})
+}
+
+func TestLimitsOfSubscribers(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b, cfg := newBoardService(), anyPort(t)
+		cfg.Limits.Subscribers, cfg.Limits.SubscribedBytes = 2, 8<<10
+		s := openWith(t, cfg, b.service(), server.Options{})
+		follow := func(key string) followed[string] { return startFollowing(t, b.note.Follow(t.Context(), s, key)) }
+		follow(strings.Repeat("k", 8<<10)).expectLast(statemachine.ErrFollowLimit)
+		grows, stays := follow("a"), follow("b")
+		grows.expect("", errBlank)
+		stays.expect("", errBlank)
+		follow("a").expectLast(statemachine.ErrFollowLimit)
+		b.set(t, s, "a", strings.Repeat("x", 8<<10))
+		grows.expectLast(statemachine.ErrFollowLimit)
+		b.set(t, s, "b", "small")
+		stays.expect("small", nil)
+		follow("b").expect("small", nil) // in the room of the one that has ended
+	})
+}
+
+func TestSubscriberStaysThroughAnElectionAndHearsOfALostMajority(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		configs := threeConfigs(t)
+		servers := serveAll(t, configs, b.service)
+		b.set(t, servers[0], "a", "one")
+		leader := int(servers[0].Node().Group(1).Leader()) - 1
+		stays, other := servers[(leader+1)%3], servers[(leader+2)%3]
+		f := startFollowing(t, b.note.Follow(t.Context(), stays, "a"))
+		f.expect("one", nil)
+		closeServer(t, servers[leader])
+		b.set(t, other, "a", "two")
+		f.expect("two", nil)
+
+		kill(t, other)
+		begun, raft := time.Now(), configs[0].Raft
+		f.expect("", statemachine.ErrUnconfirmed)
+		if took, most := time.Since(begun), 3*time.Duration(raft.ElectionTicks)*raft.Tick; took > most+raft.Tick { // by the virtual clock
+			t.Errorf("told after %v, want %v", took, most)
+		}
+		serve(t, configs[leader], b.service)
+		f.expect("two", nil)
+	})
+}
+
+// On disk a read may be answered from the last commit, which must have the change.
+func TestFollowAStateOnDisk(t *testing.T) {
+	t.Parallel()
+	put := statemachine.Write("put", func(tx *bbolt.Tx, _ statemachine.Meta, text string) (bool, error) {
+		return true, tx.Bucket([]byte("b")).Put([]byte("k"), []byte(text))
+	})
+	get := statemachine.Read("get", func(tx *bbolt.Tx, _ struct{}) (string, error) {
+		return string(tx.Bucket([]byte("b")).Get([]byte("k"))), nil
+	})
+	nettest.Virtual(t, func(t *testing.T) {
+		s := openTyped(t, server.OnDisk(bolt.Buckets("b"), put, get), server.Options{})
+		f := startFollowing(t, get.Follow(t.Context(), s, struct{}{}))
+		f.expect("", nil)
+		for i := range 40 { // the first 32 reads use views, and the others count as quick
+			if _, err := put.Call(t.Context(), s, fmt.Sprint(i)); err != nil {
+				t.Fatal(err)
+			}
+			f.expect(fmt.Sprint(i), nil)
+		}
+	})
+}
