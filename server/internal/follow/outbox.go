@@ -25,6 +25,8 @@ type Subscription struct {
 	Query []byte // an admitted read; it is copied
 	// Confirms asks for a message without an answer every few seconds in which the answer has not changed.
 	Confirms bool
+	// Bytes is memory that the caller keeps for the subscriber, and whose size the client chooses. It counts against Options.Bytes.
+	Bytes int64
 }
 
 // Message is what a subscriber is told. The first one has an answer, which is linearizable, or an error.
@@ -45,6 +47,7 @@ type subscriber struct {
 	read   *read // nil = it has ended or was cancelled
 	place  int   // in read.subscribers
 	err    error // why it has ended
+	bytes  int64 // that it is counted with
 
 	joining  *list.Element // in feed.joining
 	mark     *list.Element // in outbox.marked; nil = it has no message
@@ -73,7 +76,7 @@ func (o *Outbox) Subscribe(to Subscription) error {
 	}
 	o.cancelLocked(to.Tag)
 	var r *read
-	f, bytes := h.feedOf(to.Group.ID()), int64(subscriberBytes)
+	f, bytes := h.feedOf(to.Group.ID()), subscriberBytes+to.Bytes
 	if f != nil {
 		r = f.reads[string(to.Query)]
 	}
@@ -89,10 +92,11 @@ func (o *Outbox) Subscribe(to Subscription) error {
 	if r == nil {
 		r = f.addReadLocked(to.Query)
 	}
-	s := &subscriber{outbox: o, tag: to.Tag, read: r, place: len(r.subscribers), confirms: to.Confirms}
+	s := &subscriber{outbox: o, tag: to.Tag, read: r, place: len(r.subscribers), confirms: to.Confirms,
+		bytes: subscriberBytes + to.Bytes}
 	r.subscribers, o.subscribers[s.tag] = append(r.subscribers, s), s
 	h.mu.Subscribers++
-	h.mu.Bytes += subscriberBytes
+	h.mu.Bytes += s.bytes
 	s.joining = f.joining.PushBack(s)
 	signal(f.joined)
 	return nil
@@ -157,7 +161,7 @@ func (o *Outbox) cancelLocked(tag uint64) {
 	}
 	delete(o.subscribers, tag)
 	o.hub.mu.Subscribers--
-	o.hub.mu.Bytes -= subscriberBytes
+	o.hub.mu.Bytes -= s.bytes
 }
 
 // markLocked gives the subscriber a message, and reports whether it had none.
