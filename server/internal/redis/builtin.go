@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 
@@ -86,6 +87,9 @@ func (c *connection) refuseUnknown(words [][]byte) {
 }
 
 func ping(c *connection, dst []byte, words [][]byte) []byte {
+	if c.isInSubscribedMode() && len(words) <= 2 {
+		return appendBulks(dst, [][]byte{[]byte("pong"), bytes.Join(words[1:], nil)})
+	}
 	switch len(words) {
 	case 1:
 		return resp.AppendSimple(dst, "PONG")

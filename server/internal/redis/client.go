@@ -144,6 +144,7 @@ func (c *connection) appendHello(dst []byte) []byte {
 func reset(c *connection, dst []byte, _ [][]byte) []byte {
 	c.awaitReplies()
 	c.transaction.end(c)
+	c.endSubscriptions()
 	next := newClientState(c.backend, c.client.id)
 	next.begun = c.client.begun
 	c.client = next
@@ -213,9 +214,9 @@ func (c *connection) clientInfo() string {
 	if c.transaction.isOpen {
 		queued = len(c.transaction.parts)
 	}
-	return fmt.Sprintf("id=%d addr=%v laddr=%v name=%s age=%d db=%d multi=%d watch=%d user=%s "+
+	return fmt.Sprintf("id=%d addr=%v laddr=%v name=%s age=%d db=%d sub=%d multi=%d watch=%d user=%s "+
 		"lib-name=%s lib-ver=%s resp=%d\n",
 		c.client.id, c.conn.RemoteAddr(), c.conn.LocalAddr(), c.client.name, int(time.Since(c.client.begun).Seconds()),
-		c.client.database, queued, c.transaction.watched, cmp.Or(c.client.grant.User(), defaultUser),
+		c.client.database, c.subscriptions.count(), queued, c.transaction.watched, cmp.Or(c.client.grant.User(), defaultUser),
 		c.client.library[0], c.client.library[1], c.client.version)
 }

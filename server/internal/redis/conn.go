@@ -32,6 +32,8 @@ type connection struct {
 	transaction transaction
 	pipeline    pipeline
 
+	subscriptions *subscriptions // nil = it has no channels
+
 	attempts int // to authenticate, with a wrong password
 
 	out         []byte // replies that were not sent yet
@@ -53,6 +55,7 @@ func (p *Protocol) newConn(client clientport.Client) *connection {
 // serve answers commands until the client leaves, breaks the protocol, or the server stops.
 func (c *connection) serve() {
 	defer c.transaction.end(c)
+	defer c.endSubscriptions()
 	for {
 		if c.mayProxy {
 			c.mayProxy = false
@@ -91,7 +94,7 @@ func (c *connection) tryProxy() bool {
 	if member == nil {
 		return false
 	}
-	if c.client.isInitial(c.backend) && c.transaction.isUnused() {
+	if c.client.isInitial(c.backend) && c.transaction.isUnused() && c.subscriptions == nil {
 		c.port.Proxy(c.conn, member, c.in, c.conn)
 		return true
 	}
@@ -114,6 +117,9 @@ func (c *connection) receive() error {
 	}
 	if err != nil {
 		return err
+	}
+	if c.subscriptions != nil {
+		return c.fillAndPush()
 	}
 	return c.in.Fill(c.conn)
 }

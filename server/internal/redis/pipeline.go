@@ -83,6 +83,10 @@ func (c *connection) dispatch(words [][]byte) {
 		c.answerAnonymous(words)
 		return
 	}
+	if c.isInSubscribedMode() {
+		c.answerInSubscribedMode(words)
+		return
+	}
 	if c.transaction.isOpen {
 		c.queue(words)
 		return

@@ -2,7 +2,7 @@
 // every server answers itself. docs/redis.md is the manual.
 //
 // One goroutine serves a connection. conn.go reads and writes, and pipeline.go starts the commands and turns their answers
-// into replies.
+// into replies. subscribe.go and push.go let a client follow reads.
 package redis
 
 import (
@@ -23,7 +23,9 @@ var _ clientport.Protocol = (*Protocol)(nil)
 // New makes the protocol for a server.
 func New(b *backend.Backend) *Protocol {
 	timeout := clientport.ShortTimeout(&b.Config.Limits) // never longer: client libraries give up soon after it
-	return &Protocol{backend: b, builtins: newBuiltinTable(), timeout: deadline.Between(timeout-timeout/16, timeout)}
+	builtins := newBuiltinTable()
+	builtins.addSubscribe(b.Commands)
+	return &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout)}
 }
 
 // Serve answers a client until it leaves, breaks the protocol, or the server stops.
