@@ -112,10 +112,11 @@ func (l *localStream) receive(ctx context.Context, outbox *follow.Outbox, read *
 	return ctx.Err()
 }
 
-// isPassing reports whether this node may serve a subscriber again that it has ended with err.
+// isPassing reports whether this node may serve a subscriber again that it has ended with err. A removed node may: it can be added
+// again, and a peer that lags may have been wrong.
 func isPassing(err error) bool {
 	for _, lasting := range []error{statemachine.ErrFollowLimit, node.ErrClosed, node.ErrGroupFailed, node.ErrGroupRemoved,
-		node.ErrRemoved, node.ErrQueryPanic, node.ErrTooLarge} {
+		node.ErrQueryPanic, node.ErrTooLarge} {
 		if errors.Is(err, lasting) {
 			return false
 		}

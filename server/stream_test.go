@@ -134,7 +134,7 @@ func TestFollowInTheProcess(t *testing.T) {
 		b.set(t, s, "a", "one")
 		f.expect("one", nil)
 		b.set(t, s, "a", "one")
-		time.Sleep(time.Minute) // of the virtual clock
+		time.Sleep(10 * time.Second) // of the virtual clock
 		b.set(t, s, "a", "two")
 		f.expect("two", nil)
 		cancel()
@@ -175,7 +175,7 @@ func TestOnlyReadsThatMayHaveChangedRun(t *testing.T) {
 		for i := 7; i < len(all); i += 100 {
 			all[i].expect("x", nil)
 		}
-		time.Sleep(time.Minute) // of the virtual clock
+		time.Sleep(10 * time.Second) // of the virtual clock
 		if runs := b.runs.Load(); runs != 1 {
 			t.Errorf("%d reads have run after the change of one answer with three subscribers", runs)
 		}
@@ -266,8 +266,14 @@ func TestSubscriberStaysThroughAnElectionAndHearsOfALostMajority(t *testing.T) {
 		if took, most := time.Since(begun), 3*time.Duration(raft.ElectionTicks)*raft.Tick; took > most+raft.Tick { // by the virtual clock
 			t.Errorf("told after %v, want %v", took, most)
 		}
-		serve(t, configs[leader], b.service)
+		back := serve(t, configs[leader], b.service)
 		f.expect("two", nil)
+
+		kill(t, back)
+		f.expect("", statemachine.ErrUnconfirmed)
+		time.Sleep(10 * time.Second) // of the virtual clock
+		closeServer(t, stays)
+		f.expectLast(node.ErrClosed)
 	})
 }
 
@@ -289,6 +295,43 @@ func TestFollowAStateOnDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			f.expect(fmt.Sprint(i), nil)
+		}
+	})
+}
+
+// stamped is a wrapper of a service with a state of its own: it answers every read with the number of its commands.
+type stamped struct {
+	statemachine.Machine
+	commands byte
+}
+
+func (m *stamped) Unwrap() statemachine.Machine { return m.Machine }
+
+func (m *stamped) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+	m.commands++
+	return m.Machine.Apply(meta, command)
+}
+
+func (m *stamped) Query([]byte) ([]byte, error) { return []byte{m.commands}, nil }
+
+func TestFollowAMachineThatTheServiceWraps(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		s := openTyped(t, server.OnDisk(func(commands ...statemachine.On[*board]) (statemachine.Machine, error) {
+			m, err := statemachine.NewMachine(func() *board { return new(board) }, commands...)
+			return &stamped{Machine: m}, err
+		}, b.pin, b.note), server.Options{})
+		request, err := b.note.With("a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := startFollowing(t, s.Stream(t.Context(), request, false))
+		for want := range byte(3) {
+			if n, err := f.next(); err != nil || n.Answer[0] != want {
+				t.Fatalf("%+v, %v, want %d", n, err, want)
+			}
+			b.set(t, s, "elsewhere", "x")
 		}
 	})
 }

@@ -109,8 +109,8 @@ func (t *Tracker) isIntact() bool {
 	return true
 }
 
-// Run calls read, and makes what it looks at the footprint of r.
-func (t *Tracker) Run(r *Read, read func()) {
+// Run calls read, and makes what it looks at the footprint of r. It returns how many keys and ranges that has.
+func (t *Tracker) Run(r *Read, read func()) (spans int) {
 	if t.count.Load() == 0 { // AfterCommand has not looked meanwhile
 		for _, l := range t.links {
 			l.Attach()
@@ -121,11 +121,12 @@ func (t *Tracker) Run(r *Read, read func()) {
 	}
 	r.tracker.Store(t)
 	t.running.Store(r)
-	defer t.finish(r) // also after a panic, which fails only this read
+	defer func() { spans = t.finish(r) }() // also after a panic, which fails only this read
 	read()
+	return 0
 }
 
-func (t *Tracker) finish(r *Read) {
+func (t *Tracker) finish(r *Read) (spans int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.running.Store(nil)
@@ -140,6 +141,7 @@ func (t *Tracker) finish(r *Read) {
 	if r.isDropped.Load() {
 		t.forgetLocked(r)
 	}
+	return len(r.spans)
 }
 
 // Drop forgets the footprint for good. Any goroutine may call it, also during Run.

@@ -23,14 +23,6 @@ type Answer struct {
 	}
 }
 
-// size is the memory that an answer is counted with; nil has none. The JSON is taken to be twice as large as the bytes.
-func (a *Answer) size() int64 {
-	if a == nil {
-		return 0
-	}
-	return 3 * int64(len(a.Bytes))
-}
-
 // JSON returns the answer of a typed read as JSON.
 func (a *Answer) JSON(d *typed.Declaration) commands.JSONAnswer {
 	a.json.Do(func() { a.json.JSONAnswer = commands.JSONOf(d, a.Bytes) })

@@ -42,6 +42,7 @@ type round struct {
 	due      []*read // that have yet to run
 	isOpen   bool
 	index    uint64 // all changes up to here are in due
+	level    uint64 // the answers have to reflect the log up to here
 	confirms bool   // the node was up to date before index was applied
 }
 
@@ -83,10 +84,10 @@ func (f *feed) serveConfirmed() {
 		}
 	}
 	h.mu.Unlock()
-	for len(reads) > 0 {
+	for level := f.level(); len(reads) > 0; {
 		var batch []*read
 		batch, reads = cutBatch(reads)
-		f.runBatch(batch)
+		f.runBatch(batch, level)
 		h.mu.Lock()
 		for _, r := range batch {
 			for _, s := range joinersOf[r] {
@@ -121,7 +122,7 @@ func (f *feed) step() (pause time.Duration, hasWork bool) {
 	for _, r := range batch {
 		r.isDue = false
 	}
-	work := f.runBatch(batch)
+	work := f.runBatch(batch, f.round.level)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.work.spend(time.Now(), share*work)
@@ -162,7 +163,13 @@ func (f *feed) openRound() {
 			add(r)
 		}
 	}
+	f.round.level = f.level()
 }
+
+// level returns the index of the newest change that the apply stage has reported, which may belong to the entry that it is applying. A
+// state on disk may answer from its last commit, and commits first if that is older than the level. So all batches of a round have one
+// level, and share a commit.
+func (f *feed) level() uint64 { return max(f.group.Applied(), f.news.changedAt.Load()) }
 
 // closeRoundLocked ends a round. After a confirmation it tells the subscribers who ask for that.
 func (f *feed) closeRoundLocked() {
@@ -186,7 +193,8 @@ func (f *feed) closeRoundLocked() {
 const (
 	batchReads = 64
 	batchTime  = time.Millisecond
-	unknownRun = batchTime / 8 // is expected of a read that has not run
+	unknownRun = batchTime / 8  // is expected of a read that has not run
+	diskRun    = batchTime / 32 // is expected of every read of a state on disk, whose slow reads run beside the writes
 )
 
 // cutBatch returns as many reads as should run without a write in between, at least one, and the rest.
@@ -202,29 +210,30 @@ func cutBatch(reads []*read) (batch, rest []*read) {
 const callTime = time.Microsecond
 
 // runBatch runs reads, marks the subscribers of those that have changed, and returns how much work that was.
-func (f *feed) runBatch(batch []*read) (work time.Duration) {
-	// A state on disk may answer from its last commit, so the level has to name the entry that is being applied.
-	level, begun := node.AtLeast(max(f.group.Applied(), f.news.changedAt.Load())), time.Now()
+func (f *feed) runBatch(batch []*read, level uint64) (work time.Duration) {
 	var calls [batchReads]node.Call
 	var results [batchReads]node.Result
 	var errs [batchReads]error
+	// A commit may be older than the state that the read has seen last. Only this goroutine changes r.index.
+	levelOf := func(r *read) node.ReadLevel { return node.AtLeast(max(level, r.index)) }
+	begun := time.Now()
 	for i, r := range batch {
-		calls[i] = f.group.GoRead(r.asked, level)
+		calls[i] = f.group.GoRead(r.asked, levelOf(r))
 	}
 	for i, r := range batch {
 		results[i], errs[i] = calls[i].Wait(f.ctx)
 		if errors.Is(errs[i], node.ErrOverloaded) && f.ctx.Err() == nil {
-			results[i], errs[i] = f.group.Read(f.ctx, r.asked, level) // which waits for room
+			results[i], errs[i] = f.group.Read(f.ctx, r.asked, levelOf(r)) // which waits for room
 		}
+		work += callTime + time.Duration(r.took.Load())
 	}
-	took, isOnDisk := time.Since(begun), f.hub.isOnDisk.Load()
+	if f.hub.isOnDisk.Load() { // machine.Query has measured nothing, and the reads may have caused a commit
+		work = time.Since(begun)
+	}
 	f.hub.mu.Lock()
 	defer f.hub.mu.Unlock()
 	for i, r := range batch {
-		if isOnDisk { // this includes the commit that the reads may have caused
-			r.took.Store(int64(took) / int64(len(batch)))
-		}
-		work += callTime + time.Duration(r.took.Load()) + sendTime*time.Duration(r.publishLocked(results[i], errs[i]))
+		work += sendTime * time.Duration(r.publishLocked(results[i], errs[i]))
 	}
 	return work
 }

@@ -64,8 +64,10 @@ type Stats struct {
 	Refused uint64 // subscribers that a limit has refused or ended
 }
 
-// The memory that is counted besides the bytes of queries and answers.
+// How memory is counted.
 const (
+	answerForms     = 3   // times its bytes for an answer: its JSON is taken to be twice as large
+	spanBytes       = 160 // for each key or range in the footprint of a read
 	subscriberBytes = 256
 	readBytes       = 512
 )
@@ -98,8 +100,6 @@ func (h *Hub) Close() {
 // admitLocked returns an error if there is no room for one more subscriber, who needs so many bytes.
 func (h *Hub) admitLocked(bytes int64) error {
 	switch {
-	case h.mu.isClosed:
-		return node.ErrClosed
 	case h.mu.Subscribers >= h.options.Subscribers:
 		h.mu.Refused++
 		return fmt.Errorf("%w: this node has %d subscribers, as limits.subscribers allows", statemachine.ErrFollowLimit, h.mu.Subscribers)

@@ -24,13 +24,14 @@ func (h *Hub) Watch(machines func(group uint64) (statemachine.Machine, error)) f
 	}
 }
 
-// trackerOf returns the tracker of a machine inside any wrappers, or nil.
+// trackerOf returns the tracker of a machine inside the server's wrappers, or nil. A wrapper of the service may have a state
+// of its own, which no tracker sees.
 func trackerOf(m statemachine.Machine) *footprint.Tracker {
 	switch m := m.(type) {
 	case interface{ Tracker() *footprint.Tracker }:
 		return m.Tracker()
-	case interface{ Unwrap() statemachine.Machine }:
-		return trackerOf(m.Unwrap())
+	case interface{ Wrapped() statemachine.Machine }:
+		return trackerOf(m.Wrapped())
 	}
 	return nil
 }
@@ -111,6 +112,7 @@ func (m *machine) Query(query []byte) (answer []byte, err error) {
 	if m.tracker == nil {
 		return m.Machine.Query(r.query)
 	}
-	m.tracker.Run(&r.footprint, func() { answer, err = m.Machine.Query(r.query) })
+	spans := m.tracker.Run(&r.footprint, func() { answer, err = m.Machine.Query(r.query) })
+	r.spans.Store(int64(spans))
 	return answer, err
 }

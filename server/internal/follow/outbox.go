@@ -65,16 +65,16 @@ func (h *Hub) NewOutbox() *Outbox {
 
 // Subscribe adds a subscriber, in the place of any with the same tag, and does not wait. The errors are those of [Message].
 func (o *Outbox) Subscribe(to Subscription) error {
-	if to.Group.LeaderIsOverdue() { // other nodes may have a leader, and the client should not wait here
-		return fmt.Errorf("%w: this node has had none for a while", node.ErrNoLeader)
-	}
-	h := o.hub
+	h, isOverdue := o.hub, to.Group.LeaderIsOverdue()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if o.subscribers == nil {
-		return node.ErrClosed
-	}
 	o.cancelLocked(to.Tag)
+	switch {
+	case o.subscribers == nil || h.mu.isClosed:
+		return node.ErrClosed
+	case isOverdue: // other nodes may have a leader, and the client should not wait here
+		return fmt.Errorf("%w: this node has had none for a while", node.ErrNoLeader)
+	}
 	var r *read
 	f, bytes := h.feedOf(to.Group.ID()), subscriberBytes+to.Bytes
 	if f != nil {

@@ -16,16 +16,18 @@ type read struct {
 	asked     []byte // what the node is asked: the query, or its ticket
 	footprint footprint.Read
 	took      atomic.Int64 // how long its last run took, in ns; 0 = it has not run
+	spans     atomic.Int64 // of its footprint
 
 	// Guarded by the lock of the hub:
 	subscribers []*subscriber // none = the read is not followed any more
 	answer      *Answer       // nil until it has run
 	index       uint64        // of its last run
+	counted     int64         // the bytes of its answer and its footprint in Stats.Bytes
 
 	isDue bool // it is in feed.due; owned by feed.run
 }
 
-// bytesOfRead is the memory that a read is counted with, without its answer. The query is also the key of a map.
+// bytesOfRead is the memory that a read is counted with, without its answer and its footprint. The query is also the key of a map.
 func bytesOfRead(query []byte) int64 { return readBytes + 2*int64(len(query)) }
 
 // addReadLocked adds a read that is about to get its first subscriber.
@@ -35,6 +37,7 @@ func (f *feed) addReadLocked(query []byte) *read {
 	r := &read{feed: f, id: h.mu.lastRead, query: bytes.Clone(query), asked: ticket(h.mu.lastRead)}
 	if h.isOnDisk.Load() { // the node may answer from a view of the state, and then does not call machine.Query
 		r.asked = r.query
+		r.took.Store(int64(diskRun))
 	}
 	r.footprint.OnStale = func() { f.staleOne(r) }
 	f.reads[string(query)] = r
@@ -55,7 +58,7 @@ func (r *read) dropLocked() {
 	delete(f.news.byID, r.id)
 	f.news.Unlock()
 	h.mu.Reads--
-	h.mu.Bytes -= bytesOfRead(r.query) + r.answer.size()
+	h.mu.Bytes -= bytesOfRead(r.query) + r.counted
 	r.answer = nil
 	if len(f.reads) == 0 {
 		h.stopFeedLocked(f)
@@ -81,18 +84,17 @@ func (r *read) publishLocked(result node.Result, err error) (marked int) {
 	}
 	h.mu.Runs++
 	r.index = result.Index
-	if r.answer != nil && bytes.Equal(r.answer.Bytes, result.Answer) {
-		return 0
-	}
-	next := &Answer{Bytes: append([]byte{}, result.Answer...)} // not nil, and without spare capacity
-	growth := next.size() - r.answer.size()
-	if h.mu.Bytes+growth > h.options.Bytes {
+	size := answerForms*int64(len(result.Answer)) + spanBytes*r.spans.Load()
+	if h.mu.Bytes+size-r.counted > h.options.Bytes {
 		h.mu.Refused += uint64(len(r.subscribers))
 		r.endLocked(h.noMemory())
 		return 0
 	}
-	h.mu.Bytes += growth
-	r.answer = next
+	h.mu.Bytes, r.counted = h.mu.Bytes+size-r.counted, size
+	if r.answer != nil && bytes.Equal(r.answer.Bytes, result.Answer) {
+		return 0
+	}
+	r.answer = &Answer{Bytes: append([]byte{}, result.Answer...)} // not nil, and without spare capacity
 	for _, s := range r.subscribers {
 		if s.isServed && s.markLocked(true) {
 			marked++

@@ -16,6 +16,9 @@ func (m Machine) Freeze() func(io.Writer) error { return statemachine.FreezeOf(m
 // Unwrap returns the machine, which may keep its state on disk.
 func (m Machine) Unwrap() statemachine.Machine { return m.Machine }
 
+// Wrapped is Unwrap for callers that must not look inside a wrapper of the service.
+func (m Machine) Wrapped() statemachine.Machine { return m.Machine }
+
 // Hash passes on the capability of the machine.
 func (m Machine) Hash() uint64 {
 	if h, ok := m.Machine.(statemachine.Hasher); ok {
