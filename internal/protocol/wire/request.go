@@ -36,6 +36,8 @@ const (
 //	read:           group │ u8 level │ bound │ query
 //	open session:   group
 //	close session:  group │ session
+//	follow:         group │ u8 confirms │ query
+//	unfollow:       group, which is ignored
 //
 // and extends to the end of the frame. Group 0 is the first one, which every cluster has.
 type Request struct {
@@ -45,6 +47,7 @@ type Request struct {
 	// without a session.
 	Session, Sequence, Acked uint64
 	Level                    Level
+	Confirms                 bool // a subscriber asks to be told every few seconds that its answer still holds
 	Bound                    uint64
 }
 
@@ -60,6 +63,8 @@ func (r *Request) append(dst []byte, kind Kind) []byte {
 		dst = binary.AppendUvarint(dst, r.Bound)
 	case CloseSession:
 		dst = binary.AppendUvarint(dst, r.Session)
+	case Follow:
+		dst = append(dst, flag(r.Confirms))
 	}
 	return dst
 }
@@ -76,7 +81,10 @@ func parseRequest(kind Kind, src []byte) (r Request, rest []byte, ok bool) {
 	case Read:
 		r.Level, r.Bound = Level(d.U8()), d.Uvarint()
 		ok = r.Level <= Stale
-	case OpenSession:
+	case Follow:
+		confirms := d.U8()
+		r.Confirms, ok = confirms == 1, confirms <= 1
+	case OpenSession, Unfollow:
 		ok = d.Done()
 	case CloseSession:
 		r.Session = d.Uvarint()

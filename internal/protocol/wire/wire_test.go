@@ -118,7 +118,7 @@ func TestMalformedRequests(t *testing.T) {
 		"payload of an open session":  frameOf(wire.OpenSession, 1, 1),
 		"no session to close":         frameOf(wire.CloseSession, 1),
 		"payload of a closed session": frameOf(wire.CloseSession, 1, 2, 3),
-		"a kind that nobody knows":    frameOf(6, 1),
+		"a kind that nobody knows":    frameOf(8, 1),
 		"kind 0":                      frameOf(0, 1),
 	} {
 		f, err := wire.ReadFrame(bytes.NewReader(frame), limit)
