@@ -171,6 +171,7 @@ func edges() []edge {
 		{"server/internal/frames", "server/internal/backend", "commands are admitted and counted as on all ports"},
 		{"server/internal/frames", "server/internal/clientport", "it is a protocol of the client port"},
 		{"server/internal/frames", "server/internal/commands", "a request is a write or a read"},
+		{"server/internal/frames", "server/internal/follow", "a connection has an outbox for the reads that it follows"},
 		{"server/internal/frames", "server/internal/guard", "clients log in"},
 		{"server/internal/frames", "server/internal/metrics", "refusals are counted by port"},
 		{"server/internal/frames", "server/internal/socket", "large frames and slow readers are bounded"},

@@ -121,11 +121,14 @@ type Admitted struct {
 
 // Answer returns the answer in the form that the sender of the command wants.
 func (a *Admitted) Answer(b []byte) []byte {
-	if a.asWords && a.Spec.Declaration != nil {
+	if a.ConvertsAnswer() {
 		return AppendTypedAnswer(nil, resp.V2, a.Spec.Declaration, b)
 	}
 	return b
 }
+
+// ConvertsAnswer reports whether Answer makes another form: a typed command was called with words.
+func (a *Admitted) ConvertsAnswer() bool { return a.asWords && a.Spec.Declaration != nil }
 
 // CheckWords checks an encoded command of words, for a service with so many databases. Words that call a typed command
 // are converted to it. The error is in RESP form.

@@ -1,7 +1,8 @@
 // Package frames speaks the binary protocol of package client on the client port. docs/internals/protocol.md describes it, and
 // package wire encodes it.
 //
-// conn.go has the path of a request from its frame to its reply.
+// conn.go has the path of a request from its frame to its reply, follow.go has the reads that a client follows, and writer.go
+// sends the frames of both.
 package frames
 
 import (
@@ -28,7 +29,6 @@ const (
 	queueLength       = 1024     // requests of one queue that are started and not answered
 	sessionChangesMax = 128      // sessions that are being opened or closed at a time
 	repliesMax        = 64       // replies that wait for the writer
-	writeBytes        = 64 << 10 // replies are collected up to this size into one write
 	skipBytesMax      = 64 << 20 // an oversized frame is skipped up to this size; a larger one is a protocol error
 )
 
@@ -61,11 +61,14 @@ type connection struct {
 	mayProxy   atomic.Bool // check before the next request whether another member has to serve the client
 	member     net.Conn    // that takes the connection over; nil = none
 	login      loginState
+	// subscribers is nil until the client follows a read.
+	subscribers atomic.Pointer[subscribers]
 	// hasLastDeadline: the server is stopping, and lastRequestsReader has set the last read deadline.
 	hasLastDeadline bool
 }
 
-// outgoing is a reply that waits for the writer. The writer releases its share of the read budget.
+// outgoing is a reply that waits for the writer. The writer releases its share of the read budget. The zero value only
+// wakes the writer.
 type outgoing struct {
 	wire.Frame
 	reserved int64
@@ -157,6 +160,14 @@ func (c *connection) readRequests() error {
 			}
 			continue
 		}
+		if f.Kind == wire.Unfollow {
+			c.subscribers.Load().cancel(f.ID)
+			continue
+		}
+		if f.IsCanFollow() {
+			c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Leader: c.backend.LeaderHint(c.backend.First)}}
+			continue
+		}
 		if status, text := c.startRequest(f); status != wire.OK {
 			if f.Group != wire.ProbeGroup {
 				c.backend.Metrics.Refused.Inc()
@@ -217,6 +228,8 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 	call := pendingCall{id: f.ID, group: group, started: time.Now()}
 	kind := queueWrites
 	switch f.Kind {
+	case wire.Follow:
+		return c.follow(group, &f)
 	case wire.OpenSession, wire.CloseSession:
 		if err := c.permit(commands.Write, "session"); err != nil {
 			return wire.Refused, err.Error()
@@ -348,36 +361,6 @@ func (c *connection) reply(call pendingCall, result node.Result, err error) wire
 	failure := c.backend.Failure(err, call.kind)
 	f.Status, f.Payload = failure.Status, []byte(failure.Text)
 	return f
-}
-
-// writeReplies sends the replies, all that are waiting in one write. After an error it closes the connection, which
-// stops the reader, and discards further replies so that their senders do not block.
-func (c *connection) writeReplies() {
-	var out []byte
-	var failed bool
-	for f := range c.replies {
-		out = wire.AppendFrame(out[:0], f.Frame)
-		reserved := f.reserved
-		for more := true; more && len(out) < writeBytes; {
-			select {
-			case f, more = <-c.replies:
-				if more {
-					out = wire.AppendFrame(out, f.Frame)
-					reserved += f.reserved
-				}
-			default:
-				more = false
-			}
-		}
-		if !failed && socket.Write(c.conn, out, c.backend.Config.Limits.RequestTimeout) != nil {
-			failed = true
-			_ = c.conn.Close()
-		}
-		c.readBudget.release(reserved)
-		if cap(out) > 2*writeBytes {
-			out = nil
-		}
-	}
 }
 
 // protocolFault returns err if the client broke the protocol, and nil if the connection just ended.

@@ -29,6 +29,7 @@ func (c *connection) logIn(f wire.Frame) bool {
 		grant, l.failed = c.port.LogIn(c.conn, user, password)
 		if l.failed == nil {
 			l.grant = grant
+			c.subscribers.Load().setGrant(grant)
 		}
 	}
 	reply := wire.Frame{ID: f.ID, Kind: wire.Reply}
