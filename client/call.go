@@ -69,8 +69,8 @@ func (g *Group) do(ctx context.Context, a attempts) (Result, error) {
 
 // prepare checks the size of a request, and sets its group and its route.
 func (g *Group) prepare(a *attempts) error {
-	if n, most := len(a.request.Payload), g.client.options.CommandBytes; n > most {
-		return fmt.Errorf("%w: %d bytes, Options.CommandBytes is %d", ErrTooLarge, n, most)
+	if err := g.client.options.checkSize(a.request.Payload); err != nil {
+		return err
 	}
 	a.request.Group = g.id
 	a.route = &g.leader
@@ -79,6 +79,13 @@ func (g *Group) prepare(a *attempts) error {
 		if g.near.isDue() {
 			g.tryNearest(a.request)
 		}
+	}
+	return nil
+}
+
+func (o *Options) checkSize(command []byte) error {
+	if len(command) > o.CommandBytes {
+		return fmt.Errorf("%w: %d bytes, Options.CommandBytes is %d", ErrTooLarge, len(command), o.CommandBytes)
 	}
 	return nil
 }
@@ -212,11 +219,15 @@ func (a *attempts) finalError(kind, detail error) error {
 
 // oversizedError returns the error of a request whose answer exceeded Options.ReplyBytes. A retry would not help.
 func (a *attempts) oversizedError(address string) error {
-	detail := fmt.Errorf("%s: the answer exceeds Options.ReplyBytes", address)
+	detail := errOversized(address)
 	if a.request.Kind != wire.Read {
 		return &requestError{ErrUnknown, detail}
 	}
 	return &requestError{ErrTooLarge, detail}
+}
+
+func errOversized(address string) error {
+	return fmt.Errorf("%s: the answer exceeds Options.ReplyBytes", address)
 }
 
 func (a *attempts) handleStatus(route *route, address string, reply wire.Frame) (

@@ -39,7 +39,11 @@ type connection struct {
 		err     error                 // why the connection broke
 		retired error                 // why the connection takes no new requests; it closes once waiting is empty
 
-		waitingBytes int  // total size of the requests in waiting
+		// Both are nil until a read is followed; see subscriber.go.
+		subscribers map[uint64]*subscriber // by the id of their request
+		question    *question
+
+		waitingBytes int  // total size of the requests that the node has not answered
 		silence      int  // steps without a byte from the node; see silence.go
 		watched      bool // the watcher is running
 	}
@@ -97,6 +101,10 @@ func (c *connection) fail(err error) {
 			}
 		}
 		clear(c.mu.waiting)
+		for _, s := range c.mu.subscribers {
+			s.finish(wire.Frame{Kind: lost})
+		}
+		c.mu.subscribers = nil
 	}
 	c.mu.Unlock()
 	if isFirst {
@@ -107,7 +115,8 @@ func (c *connection) fail(err error) {
 // errRetired: the connection takes no more requests.
 var errRetired = errors.New("the connection is no longer used")
 
-// retire stops new requests on the connection, and closes it once the node has answered those in flight.
+// retire stops new requests on the connection, and closes it once the node has answered those in flight. Its
+// subscribers then move to another connection.
 func (c *connection) retire() {
 	if c.stopSending(errRetired) {
 		c.fail(errRetired)
@@ -204,6 +213,18 @@ const outBytesMax = 8 << 20
 
 // enqueue puts a request into the buffer, as soon as there is room. From then on the request may reach the node.
 func (c *connection) enqueue(ctx context.Context, request wire.Frame, o unanswered) (id uint64, err error) {
+	if err := c.lockWithRoom(ctx); err != nil {
+		return 0, err
+	}
+	id, o.bytes = c.appendLocked(&request)
+	c.mu.waiting[id] = o
+	c.mu.Unlock()
+	c.kickWriter()
+	return id, nil
+}
+
+// lockWithRoom takes the lock as soon as the buffer has room for a request. After an error the lock is not held.
+func (c *connection) lockWithRoom(ctx context.Context) (err error) {
 	c.mu.Lock()
 	for c.mu.err == nil && len(c.mu.out) > outBytesMax {
 		if c.mu.taken == nil {
@@ -215,7 +236,7 @@ func (c *connection) enqueue(ctx context.Context, request wire.Frame, o unanswer
 		case <-taken:
 		case <-c.down:
 		case <-ctx.Done():
-			return 0, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
 		c.mu.Lock()
 	}
@@ -224,31 +245,27 @@ func (c *connection) enqueue(ctx context.Context, request wire.Frame, o unanswer
 	}
 	if err != nil {
 		c.mu.Unlock()
-		return 0, err
 	}
+	return err
+}
+
+// appendLocked gives a request its id, puts it into the buffer, and watches the node until it answers.
+func (c *connection) appendLocked(request *wire.Frame) (id uint64, bytes int) {
 	c.mu.nextID++
-	id = c.mu.nextID
-	request.ID = id
+	request.ID = c.mu.nextID
 	before := len(c.mu.out)
-	c.mu.out = wire.AppendFrame(c.mu.out, request)
-	o.bytes = len(c.mu.out) - before
-	c.mu.waiting[id] = o
-	c.mu.waitingBytes += o.bytes
+	c.mu.out = wire.AppendFrame(c.mu.out, *request)
+	bytes = len(c.mu.out) - before
+	c.mu.waitingBytes += bytes
+	c.mu.silence = max(c.mu.silence, 0) // see silenceIdle
 	if !c.mu.watched {
 		c.mu.watched, c.mu.silence = true, 0
 		c.watcher.Reset(silenceStep)
 	}
-	c.mu.Unlock()
-	c.kickWriter()
-	return id, nil
+	return request.ID, bytes
 }
 
-func (c *connection) kickWriter() {
-	select {
-	case c.kick <- struct{}{}:
-	default:
-	}
-}
+func (c *connection) kickWriter() { signal(c.kick) }
 
 // outBytesKeep bounds the memory that the connection keeps between writes.
 const outBytesKeep = 1 << 20
@@ -335,7 +352,7 @@ func (c *connection) readReply(in *bufio.Reader) (wire.Frame, error) {
 	return f, err
 }
 
-// read hands replies to their callers, and drops the replies to abandoned requests.
+// read hands replies to their callers and subscribers, and drops the replies to abandoned requests.
 func (c *connection) read() {
 	in := bufio.NewReaderSize(activityReader{c}, 64<<10)
 	for {
@@ -345,7 +362,10 @@ func (c *connection) read() {
 			return
 		}
 		c.mu.Lock()
-		request := c.mu.waiting[f.ID]
+		request, isWaiting := c.mu.waiting[f.ID]
+		if !isWaiting {
+			err = c.deliverLocked(&f)
+		}
 		delete(c.mu.waiting, f.ID)
 		c.mu.waitingBytes -= request.bytes
 		request.release()
@@ -354,8 +374,11 @@ func (c *connection) read() {
 		if request.reply != nil {
 			request.reply <- f
 		}
-		if retired != nil && isDone {
-			c.fail(retired)
+		if err == nil && isDone {
+			err = retired
+		}
+		if err != nil {
+			c.fail(err)
 			return
 		}
 	}

@@ -12,6 +12,8 @@ type Group struct {
 	id     uint64
 	leader route // for requests that the leader must answer
 	near   route // for reads that any node can answer
+	// followed is only told which node has served a stream last. A stream tries that node first.
+	followed route
 }
 
 func newGroup(c *Client, id uint64) *Group {

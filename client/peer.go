@@ -37,6 +37,7 @@ type peer struct {
 		// failures counts the dials that failed, failure is why the last one did.
 		failures int
 		failure  error
+		failedAt time.Time
 		silent   time.Time // when the node last failed to respond to a dial or on a connection
 	}
 }
@@ -106,19 +107,31 @@ func (p *peer) send(ctx context.Context, request wire.Frame) (flight, error) {
 // wait returns the reply to a request that was sent; see flight.wait.
 func (p *peer) wait(ctx context.Context, f flight, late <-chan struct{}) (wire.Frame, error) {
 	reply, err := f.wait(ctx, late)
+	err = p.noteResult(f.conn, &reply, err)
+	return reply, err
+}
+
+// noteSilence records whether the node has answered (err is nil) or was silent. Other errors say neither.
+func (p *peer) noteSilence(err error) {
 	if isSilent := errors.Is(err, errSilent); isSilent || err == nil && p.hasBeenSilent.Load() {
 		p.setSilent(isSilent)
 	}
+}
+
+// noteResult records what a reply or an error says about the node and the connection. It returns err, or an error if the request
+// has to be sent again after a login.
+func (p *peer) noteResult(conn *connection, reply *wire.Frame, err error) error {
+	p.noteSilence(err)
 	if err == nil && reply.Status == wire.Closed {
-		p.retire(f.conn) // the node is stopping, and may not read further requests: their outcome would be unknown
+		p.retire(conn) // the node is stopping, and may not read further requests: their outcome would be unknown
 	}
-	if err == nil && p.options.hasLogin() && needsLogin(&reply) {
+	if err == nil && p.options.hasLogin() && needsLogin(reply) {
 		// Log in on a new connection: here the login would delay the requests after it, and the node closes a connection after a
 		// few failed logins.
-		p.retire(f.conn)
-		return wire.Frame{}, fmt.Errorf("%w: %w: %s asks for a login again", errNotSent, errRetired, p.address)
+		p.retire(conn)
+		return fmt.Errorf("%w: %w: %s asks for a login again", errNotSent, errRetired, p.address)
 	}
-	return reply, err
+	return err
 }
 
 // connect returns the connection, a new one when there is none or it broke.
@@ -174,7 +187,7 @@ func (p *peer) recordDialFailure(ctx context.Context, err error, took time.Durat
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ctx.Err() == nil {
-		p.mu.failures, p.mu.failure = p.mu.failures+1, err
+		p.mu.failures, p.mu.failure, p.mu.failedAt = p.mu.failures+1, err, time.Now()
 	}
 	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() && took >= silentTime {
 		p.mu.silent = time.Now()
@@ -198,6 +211,19 @@ func (p *peer) dialFailures() (times int, last error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.failures, p.mu.failure
+}
+
+// redialTime is for how long after a failed dial the streams do not dial that node: thousands of them may be looking for a node.
+const redialTime = 100 * time.Millisecond
+
+// recentDialFailure returns the error of a dial that has failed within redialTime, unless a connection was made since.
+func (p *peer) recentDialFailure() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.mu.failedAt) >= redialTime || p.mu.conn != nil && !p.mu.conn.broken() {
+		return nil
+	}
+	return p.mu.failure
 }
 
 // avoidTime is how long leader hints that name a silent node are ignored.

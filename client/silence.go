@@ -8,14 +8,15 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
-// A stopped or partitioned node breaks no connection for many minutes. So when a node has unanswered requests and sends
-// nothing, the client sends a probe, which a healthy node answers at once. If the probe gets no answer either, the
-// client gives up the connection. Time is counted in timer steps, so a pause of the client itself hardly counts against
-// the node.
+// A stopped or partitioned node breaks no connection for many minutes. So when a node has unanswered requests or subscribers
+// and sends nothing, the client sends a probe, which a healthy node answers at once. If the probe gets no answer either,
+// the client gives up the connection. Time is counted in timer steps, so a pause of the client itself hardly counts
+// against the node.
 const (
 	silenceStep  = 100 * time.Millisecond
 	silenceProbe = 4  // silent steps before the probe
 	silenceMax   = 12 // silent steps before giving up; by then followers are about to replace a silent leader
+	silenceIdle  = 6  // further steps before the probe if there are only subscribers, for whom silence is normal
 
 	// A server with more than serverWindow unanswered requests may stop reading until it has answered some, which takes
 	// up to 10 s while there is no leader. The limit is then silenceBusy steps.
@@ -30,16 +31,19 @@ const (
 // errSilent: the node has sent nothing, not even the answer to a probe.
 var errSilent = errors.New("the node is silent")
 
-// checkSilence counts a silent step, and probes or gives up when it is time. It runs while requests are unanswered.
+// checkSilence counts a silent step, and probes or gives up when it is time. It runs while requests are unanswered
+// or reads are followed.
 func (c *connection) checkSilence() {
 	c.mu.Lock()
-	if c.mu.err != nil || len(c.mu.waiting) == 0 {
+	if c.mu.err != nil || len(c.mu.waiting)+len(c.mu.subscribers) == 0 {
 		c.mu.watched = false
 		c.mu.Unlock()
 		return
 	}
 	if c.heard.Swap(false) {
-		c.mu.silence = 0
+		if c.mu.silence = 0; len(c.mu.waiting) == 0 {
+			c.mu.silence = -silenceIdle
+		}
 	}
 	c.mu.silence++
 	isProbe := c.mu.silence == silenceProbe
