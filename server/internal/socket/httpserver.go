@@ -30,6 +30,9 @@ type HTTPServer struct {
 	// slots has a token for each request under way; Close takes all of them.
 	slots  chan struct{}
 	cancel context.CancelFunc // ends the contexts of all requests
+
+	streams    context.Context // ends when the connections of streams are to be closed
+	endStreams context.CancelFunc
 }
 
 const (
@@ -49,9 +52,11 @@ func NewHTTPServer(name string, l net.Listener, handler http.Handler, logger *sl
 	h.idle.conns = make(map[net.Conn]struct{})
 	ctx, cancel := context.WithCancel(context.Background())
 	h.cancel = cancel
+	h.streams, h.endStreams = context.WithCancel(context.Background())
 	h.http = &http.Server{
 		Handler:           h.bounded(handler),
 		BaseContext:       func(net.Listener) context.Context { return ctx },
+		ConnContext:       withStreamConn,
 		MaxHeaderBytes:    httpHeaderBytes,
 		ReadHeaderTimeout: HTTPReadTime,
 		WriteTimeout:      writeTime,
@@ -126,7 +131,10 @@ func (h *HTTPServer) Start() {
 // Drain takes no more requests, and waits for answers under way until ctx ends. Shutdown alone would also wait, for five
 // seconds, for the first request of a connection that has just been made.
 func (h *HTTPServer) Drain(ctx context.Context) {
-	farewell := time.AfterFunc(LastRequestsTime, h.closeIdle)
+	farewell := time.AfterFunc(LastRequestsTime, func() {
+		h.closeIdle()
+		h.endStreams()
+	})
 	defer farewell.Stop()
 	_ = h.http.Shutdown(ctx)
 }
@@ -144,6 +152,7 @@ func (h *HTTPServer) closeIdle() {
 // carried a request as one of them. Long requests end with their context.
 func (h *HTTPServer) Close() {
 	h.cancel()
+	defer h.endStreams()
 	ctx, cancel := context.WithTimeout(context.Background(), httpCloseTime)
 	defer cancel()
 	if err := h.http.Shutdown(ctx); err != nil {
