@@ -27,6 +27,8 @@ type Rules struct {
 	Waiting chan struct{}
 	// Unlogged is a path whose requests need the role admin and are too frequent to log; "" = none.
 	Unlogged string
+	// Rechecks says that the handler may call [Guard.Recheck].
+	Rechecks bool
 }
 
 // passwordTime is how long a request waits for its password to be checked.
@@ -49,7 +51,7 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 			if err == ErrBusy {
 				status = http.StatusServiceUnavailable
 			} else {
-				w.Header().Set("WWW-Authenticate", `Basic realm="Connect", charset="UTF-8"`)
+				Challenge(w)
 			}
 			w.Header().Set("Connection", "close") // each guess costs a new connection
 			a.Refuse(w, r, status, err.Error())
@@ -63,8 +65,29 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 		if needed == access.Admin && r.URL.Path != a.Unlogged {
 			g.logger.Info("change asked for", "user", grant.User(), "from", r.RemoteAddr, "method", r.Method, "path", r.URL.Path)
 		}
+		if a.Rechecks {
+			r = r.WithContext(context.WithValue(r.Context(), grantKey{}, new(grant)))
+		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// grantKey is the key of the *access.Grant in the context of a request.
+type grantKey struct{}
+
+// Recheck returns ErrNoAuth if the sender of a long-running request may not read any more: its user was removed, or the password or
+// token has changed. It hashes nothing. Only the goroutine of the handler may call it.
+func (g *Guard) Recheck(port string, r *http.Request) error {
+	if g == nil || g.Role(r.Context().Value(grantKey{}).(*access.Grant)) >= access.Read {
+		return nil
+	}
+	g.Deny(port, httpAddr(r.RemoteAddr), "", metrics.DeniedAnonymous)
+	return ErrNoAuth
+}
+
+// Challenge sets the header that a response with the status 401 needs.
+func Challenge(w http.ResponseWriter) {
+	w.Header().Set("WWW-Authenticate", `Basic realm="Connect", charset="UTF-8"`)
 }
 
 // identify authenticates a request. The error is meant for its sender.
