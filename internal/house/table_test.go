@@ -178,8 +178,10 @@ func edges() []edge {
 
 		{"server/internal/httpapi", "internal/protocol/wire", "the status of a failure chooses that of HTTP"},
 		{"server/internal/httpapi", "internal/security/access", "writes need another role than reads"},
+		{"server/internal/httpapi", "node", "a request is for a group"},
 		{"server/internal/httpapi", "server/internal/backend", "commands are admitted and counted as on all ports"},
 		{"server/internal/httpapi", "server/internal/commands", "each typed command has a route"},
+		{"server/internal/httpapi", "server/internal/follow", "a request may follow its read"},
 		{"server/internal/httpapi", "server/internal/guard", "requests need a role"},
 		{"server/internal/httpapi", "server/internal/metrics", "refusals are counted by port"},
 		{"server/internal/httpapi", "server/internal/socket", "connections and bodies are bounded"},

@@ -1,5 +1,8 @@
 // Package httpapi serves typed commands as JSON over HTTP: POST /NAME with the arguments in the body, and for reads
 // also GET /NAME?FIELD=VALUE. docs/clients.md is the manual.
+//
+// Headers make a request follow its read (headers.go), as a long request (subscriber.go) or with a stream of events (events.go).
+// docs/follow.md describes both.
 package httpapi
 
 import (
@@ -18,8 +21,10 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/follow"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
 	"github.com/connectraft/connect/server/internal/socket"
@@ -30,11 +35,15 @@ import (
 const groupHeader = "Connect-Group"
 
 // api has the handlers.
-type api struct{ backend *backend.Backend }
+type api struct {
+	backend     *backend.Backend
+	server      *socket.HTTPServer
+	subscribers chan struct{} // has a token for each request that follows a read
+}
 
 // New makes the server of the HTTP port, which takes at most so many connections.
 func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer {
-	a := &api{b}
+	a := &api{backend: b, subscribers: make(chan struct{}, subscribersOf(connections))}
 	mux := http.NewServeMux()
 	names := strings.Join(slices.Sorted(maps.Keys(b.Commands)), ", ")
 	handle := func(pattern string, kind commands.Kind, handler http.HandlerFunc) {
@@ -59,8 +68,9 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 	}
 	timeout := b.Config.Limits.RequestTimeout
 	bodyTime := max(timeout, socket.HTTPReadTime)
-	return socket.NewHTTPServer("http", b.TLS.Listener(l, b.TLS.Clients), screen(b.TLS, mux),
+	a.server = socket.NewHTTPServer("http", b.TLS.Listener(socket.ForStreams(l), b.TLS.Clients), screen(b.TLS, mux),
 		b.Logger, connections, bodyTime, bodyTime+timeout)
+	return a.server
 }
 
 // screen refuses clients without the certificate that the port demands, and requests of web pages: a browser on a machine
@@ -91,6 +101,11 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 			a.refuse(w, http.StatusBadRequest, commands.RefusalText(err))
 			return
 		}
+		f, err := parseFollowing(r.Header, spec)
+		if err != nil {
+			a.refuse(w, http.StatusBadRequest, "ERR "+err.Error())
+			return
+		}
 		if err := a.backend.CheckKnown(spec, command); err != nil {
 			a.refuse(w, http.StatusServiceUnavailable, err.Error())
 			return
@@ -102,15 +117,28 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 				r.Header.Get(groupHeader)))
 			return
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), a.backend.Config.Limits.RequestTimeout)
-		defer cancel()
-		result, err := a.backend.Execute(ctx, g, command, spec)
-		if err != nil {
-			a.answerClusterError(w, err, spec.Kind)
-			return
+		if f.isPlain() {
+			a.execute(w, r, spec, g, command)
+		} else {
+			a.follow(w, r, spec, follow.Subscription{Group: g, Query: command, Confirms: f.isStream}, f)
 		}
-		answerService(w, commands.JSONOf(spec.Declaration, result.Answer))
 	}
+}
+
+// execute answers a plain request. The answer of a read has an ID, so that the client can go on to wait for a change.
+func (a *api) execute(w http.ResponseWriter, r *http.Request, spec *commands.Spec, g *node.Group, command []byte) {
+	ctx, cancel := context.WithTimeout(r.Context(), a.backend.Config.Limits.RequestTimeout)
+	defer cancel()
+	result, err := a.backend.Execute(ctx, g, command, spec)
+	if err != nil {
+		a.answerClusterError(w, err, spec.Kind)
+		return
+	}
+	if spec.Kind == commands.Read {
+		answer := follow.Answer{Bytes: result.Answer}
+		w.Header().Set(idHeader, answerID{index: result.Index, digest: answer.Digest(), generation: a.backend.Node.Generation()}.String())
+	}
+	answerService(w, commands.JSONOf(spec.Declaration, result.Answer))
 }
 
 // answerService sends the answer of the service, or its error.
@@ -127,8 +155,7 @@ func answerService(w http.ResponseWriter, answer commands.JSONAnswer) {
 
 func (a *api) refuse(w http.ResponseWriter, status int, text string) {
 	a.backend.Metrics.Refused.Inc()
-	e := statemachine.ParseError(text)
-	answerFailure(w, status, e.Code(), e.Error())
+	answerJSON(w, status, errorJSON(text))
 }
 
 // readCommand returns the command of a request, encoded for the log. It refuses arguments in the wrong place: ignoring
@@ -177,9 +204,15 @@ func (a *api) readBody(body io.Reader, size int64) (begun []byte, err error) {
 	return append(begun, rest...), err
 }
 
-// answerClusterError answers an error of the node. The status tells whether the command was applied: 503 = no, 504 =
-// perhaps, 400 = no, and it never will be.
+// answerClusterError answers an error of the node.
 func (a *api) answerClusterError(w http.ResponseWriter, err error, kind commands.Kind) {
+	status, text := a.clusterError(err, kind)
+	answerJSON(w, status, text)
+}
+
+// clusterError returns the status and the JSON for an error of the node. The status tells whether the command was applied:
+// 503 = no, 504 = perhaps, 400 = no, and it never will be.
+func (a *api) clusterError(err error, kind commands.Kind) (status int, text []byte) {
 	f, status := a.backend.Failure(err, kind), http.StatusServiceUnavailable
 	switch f.Status {
 	case wire.Unknown:
@@ -187,8 +220,13 @@ func (a *api) answerClusterError(w http.ResponseWriter, err error, kind commands
 	case wire.TooLarge, wire.Refused:
 		status = http.StatusBadRequest
 	}
-	e := statemachine.ParseError(f.Text)
-	answerFailure(w, status, e.Code(), e.Error())
+	return status, errorJSON(f.Text)
+}
+
+// errorJSON converts an error in RESP form.
+func errorJSON(text string) []byte {
+	e := statemachine.ParseError(text)
+	return commands.FailureJSON(e.Code(), e.Error(), nil)
 }
 
 // answerFailure answers an error that does not come from the service.
@@ -213,5 +251,6 @@ func commandRules(kind commands.Kind) guard.Rules {
 		code, text, _ := strings.Cut(text, " ")
 		answerFailure(w, status, code, text)
 	}
-	return guard.Rules{Port: metrics.PortHTTP, Needs: func(*http.Request) access.Role { return needed }, Refuse: refuse}
+	return guard.Rules{Port: metrics.PortHTTP, Needs: func(*http.Request) access.Role { return needed }, Refuse: refuse,
+		Rechecks: kind == commands.Read}
 }
