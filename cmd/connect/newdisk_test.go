@@ -173,6 +173,7 @@ func (s *site) get(id uint64, path string) string {
 func (s *site) says(id uint64, text string) {
 	s.t.Helper()
 	proctest.Within(s.t, waittest.Max, fmt.Sprintf("node %d says %q", id, text), func() bool {
+		s.must(s.servers[id].Err()) // a node that has stopped would say the same for minutes
 		return strings.Contains(s.get(id, "/readyz"), text)
 	})
 }
@@ -214,9 +215,20 @@ func (s *site) begin(ids ...uint64) {
 	s.start(ids...)
 	s.run("status", "--wait")
 	s.serves(ids[0])
-	proctest.Within(s.t, waittest.Max, "the cluster knows the directories", func() bool {
-		return len(ids) == 1 || strings.Count(s.get(ids[0], "/v1/members"), `"incarnation"`) == len(ids)
-	})
+	if len(ids) > 1 {
+		s.knowDirectories(ids...)
+	}
+}
+
+// knowDirectories waits until the members know each other's directories. A learner that loses its directory earlier is not refused: it
+// starts, finds that it lacks entries, and has to be started again.
+func (s *site) knowDirectories(members ...uint64) {
+	s.t.Helper()
+	for _, id := range members {
+		proctest.Within(s.t, waittest.Max, "the cluster knows the directories", func() bool {
+			return strings.Count(s.get(id, "/v1/members"), `"incarnation"`) == len(members)
+		})
+	}
 }
 
 func (s *site) hasVoters(want string) {
@@ -330,6 +342,7 @@ func TestOperatorReplacesADisk(t *testing.T) {
 	s.start(5)
 	s.run("member", "add", "--learner", s.admin(5))
 	s.serves(5)
+	s.knowDirectories(1, 3, 4, 5)
 	s.loseDisk(5)
 	s.says(5, "connect member replace 5=")
 	s.run("member", "replace", "5="+s.admin(5))
