@@ -86,6 +86,9 @@ func (h *Hub) Stats() Stats {
 	return h.mu.Stats
 }
 
+// Limits returns Options.Subscribers and Options.Bytes.
+func (h *Hub) Limits() (subscribers int, bytes int64) { return h.options.Subscribers, h.options.Bytes }
+
 // Close ends all subscribers with node.ErrClosed, and refuses new ones.
 func (h *Hub) Close() {
 	h.mu.Lock()
