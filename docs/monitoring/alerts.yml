@@ -175,3 +175,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses connections of clients"
           description: "Raise limits.connections, or look for clients that do not close theirs."
+
+      - alert: ConnectSubscribersNearLimit
+        expr: >
+          connect_subscribers / connect_subscribers_limit >= 0.8
+          or connect_subscribed_bytes / connect_subscribed_limit_bytes >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Subscribers on {{ $labels.instance }} use {{ $value | humanizePercentage }} of a limit"
+          description: "Raise limits.subscribers or limits.subscribed_bytes, or spread the clients over more nodes."
+
+      - alert: ConnectSubscribersRefused
+        expr: increase(connect_subscribers_refused_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses or ends subscribers"
+          description: "Raise limits.subscribers or limits.subscribed_bytes, or look for a followed read with a large answer."

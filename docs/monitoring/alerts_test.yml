@@ -145,3 +145,30 @@ tests:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 65m}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 2h}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 3h}
+
+  # Node a has many subscribers, b has large answers, and c is below both limits and refused some long ago.
+  - name: subscribers near each limit, and refused ones
+    interval: 1m
+    input_series:
+      - {series: 'connect_subscribers{job="connect", instance="a"}', values: "90x30"}
+      - {series: 'connect_subscribers_limit{job="connect", instance="a"}', values: "100x30"}
+      - {series: 'connect_subscribed_bytes{job="connect", instance="a"}', values: "100x30"}
+      - {series: 'connect_subscribed_limit_bytes{job="connect", instance="a"}', values: "1000x30"}
+      - {series: 'connect_subscribers_refused_total{job="connect", instance="a"}', values: "0x30"}
+      - {series: 'connect_subscribers{job="connect", instance="b"}', values: "5x30"}
+      - {series: 'connect_subscribers_limit{job="connect", instance="b"}', values: "100x30"}
+      - {series: 'connect_subscribed_bytes{job="connect", instance="b"}', values: "900x30"}
+      - {series: 'connect_subscribed_limit_bytes{job="connect", instance="b"}', values: "1000x30"}
+      - {series: 'connect_subscribers_refused_total{job="connect", instance="b"}', values: "0+1x30"}
+      - {series: 'connect_subscribers{job="connect", instance="c"}', values: "79x30"}
+      - {series: 'connect_subscribers_limit{job="connect", instance="c"}', values: "100x30"}
+      - {series: 'connect_subscribed_bytes{job="connect", instance="c"}', values: "790x30"}
+      - {series: 'connect_subscribed_limit_bytes{job="connect", instance="c"}', values: "1000x30"}
+      - {series: 'connect_subscribers_refused_total{job="connect", instance="c"}', values: "4x30"}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="ConnectSubscribersNearLimit", instance="a"}', value: 1}
+          - {labels: '{alertname="ConnectSubscribersNearLimit", instance="b"}', value: 1}
+          - {labels: '{alertname="ConnectSubscribersRefused", instance="b"}', value: 1}

@@ -131,6 +131,7 @@ func edges() []edge {
 		{"server/internal/backend", "server/internal/follow", "all ports share the followed reads"},
 		{"server/internal/backend", "statemachine", "the limit on followed reads is a failure"},
 		{"server/internal/backend", "config", "limits and addresses come from the configuration"},
+		{"server/internal/backend", "internal/operate/admin", "all ports report the subscribers alike"},
 		{"server/internal/backend", "internal/protocol/wire", "a failure has a status of the binary protocol"},
 		{"server/internal/backend", "internal/typed", "typed commands are checked before they enter the log"},
 		{"server/internal/backend", "internal/value", "arguments must fit the programs of all members"},

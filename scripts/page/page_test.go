@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp"
+
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/page"
@@ -100,6 +102,40 @@ func TestMemberThatWasNotAsked(t *testing.T) {
 	if eval[bool](b, `document.body.textContent.includes("NaN")`) {
 		t.Error("the page tells for how long a member is silent that was not asked")
 	}
+}
+
+// The line of the subscribers sums the members. It is left out while none of them reports any, as with an old release.
+func TestLineOfSubscribers(t *testing.T) {
+	m := admin.Membership{Group: 1, Version: 1, Voters: []admin.Member{{ID: 1, Admin: "127.0.0.1:1"}, {ID: 2, Admin: "127.0.0.1:2"}}}
+	cluster := func(subscribers [2]*admin.Subscribers, rates []float64) string {
+		var answers []overview.Answer
+		for i, role := range []string{"leader", "follower"} {
+			none := []float64{0}
+			answers = append(answers, overview.Answer{Member: m.Voters[i], Status: &admin.Status{
+				Self: m.Voters[i], State: admin.StateServing, Subscribers: subscribers[i],
+				Groups: []admin.Group{{Group: 1, Role: role, Leader: 1, Term: 2, Membership: m}},
+				Recent: &admin.Recent{Figures: admin.Figures{PeriodSeconds: 5, Writes: none, Reads: none, WriteP99: none, ReadP99: none,
+					Answers: rates}}}})
+		}
+		return fakeNode(t, answers)
+	}
+	b := browse(t, cluster([2]*admin.Subscribers{
+		{Count: 1000, Limit: 10_000, Reads: 200, Bytes: 1 << 20, LimitBytes: 1 << 30},
+		{Count: 9500, Limit: 10_000, Reads: 1000, Bytes: 3 << 20, LimitBytes: 1 << 30, Refused: 12},
+	}, []float64{475}), 360)
+	b.shows("#subscribers", "Followed reads: 10,500 subscribers to 1,200 reads, 950 answers/s, 4.0 MiB of memory, "+
+		"12 refused by a limit since the members started. Member 2 uses 95 % of limits.subscribers.")
+	b.fits()
+
+	b.do(chromedp.Navigate(cluster([2]*admin.Subscribers{{Count: 1, Limit: 10, Reads: 1, Bytes: 800, LimitBytes: 1 << 30}}, nil)))
+	b.shows("#subscribers", "Followed reads: 1 subscriber to 1 read, 800 B of memory.")
+
+	b.do(chromedp.Navigate(cluster([2]*admin.Subscribers{{Limit: 10, LimitBytes: 1 << 30}}, nil)))
+	b.shows("#members", "follower")
+	if line := eval[string](b, `document.getElementById("subscribers").innerText`); line != "" {
+		t.Errorf("without subscribers the page says %q", line)
+	}
+	b.quiet()
 }
 
 // markup does something if a page takes it for more than text.

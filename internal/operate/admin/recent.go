@@ -24,6 +24,8 @@ type Figures struct {
 	ReadP50       []float64 `json:"read_p50"`
 	ReadP99       []float64 `json:"read_p99"`
 	Sync          []float64 `json:"sync"` // seconds for one sync of the log, on average
+	// Answers are those sent to subscribers, per second; nil from a node of a release that cannot follow reads.
+	Answers []float64 `json:"answers,omitempty"`
 }
 
 // Stage is how long writes took in one stage of the write path.

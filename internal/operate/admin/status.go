@@ -38,6 +38,8 @@ type Status struct {
 	Peers   []Peer  `json:"peers"`
 	Log     Log     `json:"log"`
 	Disk    Disk    `json:"disk"`
+	// Subscribers is nil from a node of a release that cannot follow reads.
+	Subscribers *Subscribers `json:"subscribers,omitempty"`
 	// Configured are the members in the cluster file of this node: the nodes to ask while this node is not a member
 	// itself.
 	Configured []Member `json:"configured,omitempty"`
@@ -115,4 +117,18 @@ type Disk struct {
 	Directory  string `json:"directory"`
 	FreeBytes  int64  `json:"free_bytes"`  // for this process; -1 where the system does not tell
 	TotalBytes int64  `json:"total_bytes"` // -1 likewise
+}
+
+// Subscribers are the figures of the followed reads on one node, over all its groups.
+type Subscribers struct {
+	Count      int   `json:"count"`
+	Limit      int   `json:"limit"`       // limits.subscribers
+	Reads      int   `json:"reads"`       // distinct reads that are followed
+	Bytes      int64 `json:"bytes"`       // counted for the subscribers, their reads and the answers
+	LimitBytes int64 `json:"limit_bytes"` // limits.subscribed_bytes
+
+	// Since the node has started:
+	Runs    uint64 `json:"runs"`    // of followed reads
+	Answers uint64 `json:"answers"` // sent to subscribers
+	Refused uint64 `json:"refused"` // subscribers that a limit has refused or ended
 }

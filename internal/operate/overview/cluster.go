@@ -35,6 +35,8 @@ type Cluster struct {
 	Changes []Activity      `json:"changes"`
 	Groups  Groups          `json:"groups"`
 	Events  []Event         `json:"events"` // the newest first
+
+	Subscribers Subscribers `json:"subscribers"`
 }
 
 // MemberFigures is a node with the figures of all its groups.
@@ -128,6 +130,7 @@ func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster
 	}
 	c.Groups = chosen(groups, find)
 	c.Events = eventsOf(answers)
+	c.Subscribers = subscribersOf(answers)
 	return c
 }
 

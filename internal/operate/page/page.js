@@ -55,6 +55,7 @@ function morph(old, fresh) {
 
 const none = "–";
 const count = (n) => Math.round(n).toLocaleString("en");
+const counted = (n, noun) => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
 const rate = (n) => (n < 0 || n === undefined ? none : n > 0 && n < 10 ? n.toFixed(1) : count(n));
 
 function took(s) {
@@ -207,6 +208,20 @@ function members(c) {
   ];
 }
 
+// subscribers is one line for the cluster. A service that has never had a subscriber does not get it.
+function subscribers(c) {
+  const s = c.subscribers;
+  if (!s || s.count + s.answers + s.refused === 0) return [];
+  const figures = [
+    `${counted(s.count, "subscriber")} to ${counted(s.reads, "read")}`,
+    s.answer_rate >= 0 && `${rate(s.answer_rate)} answers/s`,
+    `${bytes(s.bytes)} of memory`,
+    s.refused > 0 && `${count(s.refused)} refused by a limit since the members started`,
+  ];
+  return h("p", {}, h("b", {}, "Followed reads:"), " ", figures.filter(Boolean).join(", "), ". ",
+    s.warning && h("b", { class: "warn" }, mark("warn"), sentence(s.warning)));
+}
+
 function changes(c) {
   if (c.changes.length === 0) return [];
   return [
@@ -320,6 +335,7 @@ function draw() {
   const c = seen;
   show(at("next"), next(c));
   show(at("members"), members(c));
+  show(at("subscribers"), subscribers(c));
   show(at("changes"), changes(c));
   show(at("figures"), figures(c));
   show(at("list"), groups(c));

@@ -66,7 +66,8 @@ func (a *Port) report(only uint64) *admin.Status {
 		Peers:         []admin.Peer{},
 		Log: admin.Log{Segments: log.Segments, DiskBytes: log.DiskBytes, LiveBytes: log.LiveBytes,
 			Syncs: log.Syncs, SyncSeconds: log.SyncTime.Seconds(), Full: log.Full},
-		Disk: metrics.DiskOf(a.backend.Config.Node.Data),
+		Disk:        metrics.DiskOf(a.backend.Config.Node.Data),
+		Subscribers: new(a.backend.Subscribers()),
 	}
 	for _, m := range a.backend.Config.Members {
 		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/follow"
@@ -85,6 +86,7 @@ func New(cfg *config.Config, table commands.Table, databases int, logger *slog.L
 		UsesClock:       !table.AreTyped(),
 		Generation:      func() string { return b.Node.Generation() },
 	})
+	b.Metrics.AddSubscribers(b.Subscribers)
 	return b
 }
 
@@ -168,6 +170,14 @@ func (b *Backend) ClientAddress(id uint64) string {
 // NodeCollector returns a collector for the node, whose log has to be open. groups selects groups; nil = all.
 func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {
 	return &metrics.NodeCollector{Node: b.EarlyNode(), Dir: b.Config.Node.Data, Certificates: b.TLS.Keeper, Groups: groups}
+}
+
+// Subscribers returns the figures of the followed reads, as the metrics, the admin API and INFO report them.
+func (b *Backend) Subscribers() admin.Subscribers {
+	s := b.Follow.Stats()
+	limit, limitBytes := b.Follow.Limits()
+	return admin.Subscribers{Count: s.Subscribers, Limit: limit, Reads: s.Reads, Bytes: s.Bytes, LimitBytes: limitBytes,
+		Runs: s.Runs, Answers: s.Sent, Refused: s.Refused}
 }
 
 // CommandBytes is how large a command of words may be: a value of limits.command bytes, plus room for its key, the name

@@ -41,7 +41,7 @@ type histogram struct {
 
 // point has the rates and latencies of one period.
 type point struct {
-	writes, reads, failed, writeP50, writeP99, readP50, readP99, sync float64
+	writes, reads, failed, writeP50, writeP99, readP50, readP99, sync, answers float64
 }
 
 // unknown stands for a missing value.
@@ -61,7 +61,7 @@ func (f *History) Sample(now time.Time) {
 		before := f.last[len(f.last)-1]
 		// A process that was stopped, or got no processor, has missed some periods.
 		for missed := min(int(now.Sub(before.at)/SamplePeriod)-1, pointsKept); missed > 0; missed-- {
-			f.points = append(f.points, point{unknown, unknown, unknown, unknown, unknown, unknown, unknown, unknown})
+			f.points = append(f.points, point{unknown, unknown, unknown, unknown, unknown, unknown, unknown, unknown, unknown})
 		}
 		f.points = append(f.points, s.since(&before))
 	}
@@ -83,6 +83,8 @@ func (f *History) read(now time.Time) counters {
 			switch family.GetName() {
 			case "connect_commands_total": // the labels are the kind and the outcome
 				s.counts[label] = m.GetCounter().GetValue()
+			case answersSent:
+				s.counts[answersSent] = m.GetCounter().GetValue()
 			case "connect_command_seconds", "connect_write_stage_seconds":
 				var h histogram
 				for _, b := range m.GetHistogram().GetBucket() {
@@ -114,6 +116,7 @@ func (s *counters) since(before *counters) point {
 		writes:   rate("writeapplied"),
 		reads:    rate("readapplied"),
 		failed:   rate("writenot_applied", "writeunknown", "readnot_applied", "readunknown"),
+		answers:  rate(answersSent),
 		writeP50: took("write", 0.5), writeP99: took("write", 0.99),
 		readP50: took("read", 0.5), readP99: took("read", 0.99),
 		sync: unknown,
@@ -179,6 +182,7 @@ func (f *History) Figures() admin.Figures {
 		ReadP50:       column(func(p *point) float64 { return p.readP50 }),
 		ReadP99:       column(func(p *point) float64 { return p.readP99 }),
 		Sync:          column(func(p *point) float64 { return p.sync }),
+		Answers:       column(func(p *point) float64 { return p.answers }),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 )
@@ -13,7 +14,8 @@ import (
 func TestFigures(t *testing.T) {
 	t.Parallel()
 	m := New(nil)
-	var syncs uint64
+	var syncs, answers uint64
+	m.AddSubscribers(func() admin.Subscribers { return admin.Subscribers{Answers: answers} })
 	f := m.NewHistory(func() (uint64, time.Duration) { return syncs, time.Duration(syncs) * 4 * time.Millisecond })
 	now := time.Now()
 	f.Sample(now)
@@ -26,7 +28,7 @@ func TestFigures(t *testing.T) {
 	}
 	m.Observe(nil, commands.Write, node.ErrOverloaded, time.Millisecond)
 	m.Observe(nil, commands.Read, errors.New("lost"), time.Hour)
-	syncs = 10
+	syncs, answers = 10, 35
 	f.Sample(now.Add(SamplePeriod))
 	f.Sample(now.Add(4 * SamplePeriod)) // two periods are missing
 	r := f.Figures()
@@ -38,6 +40,7 @@ func TestFigures(t *testing.T) {
 		{"writes", r.Writes, [4]float64{200, unknown, unknown, 0}},
 		{"reads", r.Reads, [4]float64{0, unknown, unknown, 0}},
 		{"failed", r.Failed, [4]float64{0.4, unknown, unknown, 0}},
+		{"answers", r.Answers, [4]float64{7, unknown, unknown, 0}},
 		{"sync", r.Sync, [4]float64{0.004, unknown, unknown, unknown}},
 		{"read p99", r.ReadP99, [4]float64{26.2, unknown, unknown, unknown}}, // the last bound
 	} {

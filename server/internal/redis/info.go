@@ -54,6 +54,7 @@ func (c *connection) infoSections() []infoSection {
 	memory := []measure.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
 	measure.Read(memory)
 	open, accepted := c.port.Connections()
+	followed := c.backend.Subscribers()
 	return []infoSection{
 		{"Server", []infoField{
 			{"redis_version", redisVersion}, {"redis_mode", "standalone"}, {"connect_version", c.backend.Version},
@@ -69,6 +70,11 @@ func (c *connection) infoSections() []infoSection {
 			{"evicted_keys", 0}}},
 		{"Replication", []infoField{{"role", "master"}, {"connected_slaves", 0}}},
 		{"Cluster", []infoField{{"cluster_enabled", 0}}},
+		{"Subscribers", []infoField{ // of all protocols
+			{"subscribers", followed.Count}, {"subscribers_limit", followed.Limit}, {"subscribed_reads", followed.Reads},
+			{"subscribed_bytes", followed.Bytes}, {"subscribed_limit_bytes", followed.LimitBytes},
+			{"subscribed_read_runs", followed.Runs}, {"subscriber_answers", followed.Answers},
+			{"subscribers_refused", followed.Refused}}},
 		{"Raft", []infoField{
 			{"cluster", c.backend.Config.Cluster.ID}, {"node", c.backend.Config.Node.ID},
 			{"raft_role", st.Role}, {"raft_leader", st.Leader},
