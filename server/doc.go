@@ -18,6 +18,9 @@
 //
 // With an address for it in the configuration, typed commands also come as JSON over HTTP: docs/clients.md.
 //
+// A client can follow a read: it gets the answer now, and again each time the answer changes. docs/follow.md is the manual,
+// and [Server.Stream] serves the same process.
+//
 // # Errors
 //
 // The first word of a RESP error tells what became of the command:
@@ -37,6 +40,7 @@
 //	WRONGPASS    not applied: the password is not that of the user
 //	NOPERM       not applied: the user may not use the command
 //	EXECABORT    not applied: a command of the transaction was refused
+//	FOLLOWLIMIT  the node has no room for another subscriber, or for its answer; ask another
 //	UNKNOWN      a write may have been applied, or may yet be; a read was not answered in time
 //
 // After "ERR Protocol error" the server closes the connection: where the next command begins is
