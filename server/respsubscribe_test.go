@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -200,5 +201,46 @@ func TestIdleRedisSubscriberLosesItsRight(t *testing.T) {
 			t.Errorf("ended after %v", time.Since(begun))
 		}
 		web.expectFlat("ping", "*2|pong|")
+	})
+}
+
+func TestSubscribeInTheSelectedGroup(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		s := openTyped(t, b.service(), server.Options{})
+		if err := s.CreateGroup(t.Context(), 2); err != nil {
+			t.Fatal(err)
+		}
+		b.set(t, s.Group(2), "a", "second")
+		c := dialAt(t, s.ClientAddr().String())
+		c.expectFlat("hello 3\nselect 2\n"+`subscribe "note a"`+"\nselect 1", "…", "+OK", ">3|subscribe|note a|:1", "+OK",
+			`>3|message|note a|"second"`)
+		c.expectFlat(`subscribe "note a"`, "-ERR this connection follows the read in group 2…")
+	})
+}
+
+func TestRedisSubscriberThatDoesNotRead(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b, cfg := newBoardService(), anyPort(t)
+		cfg.Limits.Subscribers = 2
+		s := openWith(t, cfg, b.service(), server.Options{})
+		large := strings.Repeat("x", memnet.BufferBytes*2/3)
+		set := func(texts ...string) {
+			for _, text := range texts {
+				b.set(t, s, "a", text+large)
+				time.Sleep(time.Second) // of the virtual clock
+			}
+		}
+		slow := dial(t, cfg).subscribeToBlank("a")
+		dial(t, cfg).subscribeToBlank("a") // and never reads again
+		set("1", "2", "3", "4")            // the write of the second one blocks
+		slow.expectFlat("", `*3|message|note a|"1x…`, `*3|message|note a|"2x…`, `*3|message|note a|"4x…`)
+		set("5", "6", "7", "6")
+		slow.expectFlat("", `*3|message|note a|"5x…`, `*3|message|note a|"6x…`)
+		time.Sleep(3 * cfg.Limits.RequestTimeout)
+		slow.expectFlat("ping", "*2|pong|") // and no repeat before it
+		dial(t, cfg).subscribeToBlank("b")  // in the room of the other one
 	})
 }

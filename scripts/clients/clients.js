@@ -62,5 +62,21 @@ async function redis(host, port) {
 	await Promise.all([db.close(), other.close()]);
 }
 
-const [client, address] = process.argv.slice(2);
-({ ioredis, redis })[client](...address.split(":"));
+// These two print the messages of a channel until they are killed.
+async function ioredisSubscribe(host, port, channel) {
+	const { Redis } = require("ioredis");
+	const db = new Redis(port, host).on("message", (_, message) => console.log(message));
+	await rejects(db.subscribe("news"), /unknown read/);
+	equal(await db.subscribe(channel), 1);
+}
+
+async function redisSubscribe(host, port, channel) {
+	const { createClient } = require("redis");
+	const db = await createClient({ url: `redis://${host}:${port}` }).on("error", () => {}).connect();
+	await rejects(db.subscribe("news", () => {}), /unknown read/);
+	await db.subscribe(channel, (message) => console.log(message));
+	await db.pUnsubscribe();
+}
+
+const [client, address, channel] = process.argv.slice(2);
+({ ioredis, redis, ioredisSubscribe, redisSubscribe })[client](...address.split(":"), channel);

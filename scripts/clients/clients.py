@@ -1,10 +1,11 @@
 """Tries redis-py with its default options on the node whose address is given.
 
 With the word "increments" it adds to a counter until its standard input ends, and prints how many increments
-were acknowledged and how many ended as UNKNOWN.
+were acknowledged and how many ended as UNKNOWN. With "subscribe" and a channel it prints the messages until it is killed.
 """
 import select
 import sys
+import time
 
 import redis
 
@@ -62,8 +63,21 @@ def increments(db):
     print(acknowledged, unknown)
 
 
+def subscribe(db, channel):
+    subscription = db.pubsub(ignore_subscribe_messages=True)
+    while True:
+        try:
+            subscription.subscribe(channel)
+            for message in subscription.listen():
+                print(message["data"].decode(), flush=True)
+        except redis.ConnectionError:
+            time.sleep(0.1)
+
+
 host, port = sys.argv[1].split(":")
 if sys.argv[2:] == ["increments"]:
     increments(redis.Redis(host, int(port)))
+elif sys.argv[2:3] == ["subscribe"]:
+    subscribe(redis.Redis(host, int(port)), sys.argv[3])
 else:
     answers(redis.Redis(host, int(port)), redis.Redis(host, int(port)))
