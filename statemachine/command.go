@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"sync"
@@ -51,6 +52,10 @@ func Write[S, A, R any](name string, apply func(state S, meta Meta, args A) (R, 
 
 // Read declares a command that only reads the state. The node that receives it answers it, once its state reflects
 // every write that was acknowledged earlier.
+//
+// Clients can follow any read, and a node looks for a new answer only after a write. So query must depend on the state
+// and the arguments alone: not on a clock, a random number or the order of a Go map. Let a [Waker] change the state when
+// a deadline passes. Package smtest finds reads that break this rule; [Command.Volatile] exempts a read.
 func Read[S, A, R any](name string, query func(state S, args A) (R, error)) *Command[S, A, R] {
 	c := declare[S, A, R](name, true)
 	c.query = query
@@ -67,6 +72,17 @@ func declare[S, A, R any](name string, isRead bool) *Command[S, A, R] {
 // Doc sets the command's help text, which tools such as redis-cli show, and returns the command.
 func (c *Command[S, A, R]) Doc(summary string) *Command[S, A, R] {
 	c.declaration.Summary = summary
+	return c
+}
+
+// Volatile declares that the answer of a read may change without a write, because it uses a clock or a random number, and
+// returns the command. Package smtest then does not compare its answers. Nodes serve it like any other read, so a client
+// that follows it misses such changes: use Volatile only for reads that no client follows.
+func (c *Command[S, A, R]) Volatile() *Command[S, A, R] {
+	d := c.declaration
+	if d.IsVolatile = d.IsRead; !d.IsRead {
+		d.Err = errors.Join(d.Err, fmt.Errorf("command %s: only a read can be Volatile: a write must be deterministic", d.Name))
+	}
 	return c
 }
 

@@ -48,8 +48,10 @@ type StateMachine[C, R any] interface {
 type Querier[C, R any] interface {
 	// Query answers command from the present state and must not change it. Replicated time stands still while nothing
 	// is applied, so a lease that has run out since the last command is still in the state. Where that matters, ask
-	// with a write, and let its Meta.Time decide. A query may compare with time.Now instead, which is correct only if
-	// the nodes' clocks are right and always have been.
+	// with a write, and let its Meta.Time decide, or let a [Waker] remove the lease.
+	//
+	// A query of server.RESP may compare with time.Now instead, which is correct only if the nodes' clocks are right and
+	// always have been. A typed read must not: see [Read].
 	Query(command C) (R, error)
 }
 

@@ -22,6 +22,8 @@ type Declaration struct {
 	Err     error  // why it cannot be served
 	Source  any    // the command with its types
 
+	IsVolatile bool // a read whose answer may change without a write
+
 	args, answer *value.Type
 	isForeign    bool         // args have their own marshalers, which may not round-trip
 	validates    bool         // args are a Validator

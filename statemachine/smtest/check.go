@@ -47,7 +47,12 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //     time.Now, a random source or the order of a map;
 //   - a copy answers differently after a snapshot was restored over its state: the snapshot omits something, or Restore
 //     keeps something old;
-//   - reads change the state, or are unsafe to run concurrently (run the test with -race to find all such cases).
+//   - reads change the state, or are unsafe to run concurrently (run the test with -race to find all such cases);
+//   - a typed read changes its answer without a write, which its subscribers would miss: it depends on a clock, a random
+//     number or the order of a map. [statemachine.Command.Volatile] exempts a read.
+//
+// To find a clock, Check repeats each typed read on the virtual clock of testing/synctest, at times before and after
+// [statemachine.Meta.Time]. It cannot do so in a benchmark, or in a test that already runs on that clock.
 func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	t.Helper()
 	CheckMachine(t, func(requests []statemachine.Request) (statemachine.Machine, error) {
@@ -83,11 +88,16 @@ func CheckMachine(t testing.TB, newMachine func([]statemachine.Request) (statema
 	t.Helper()
 	for _, seed := range seeds(t, checkSeeds) {
 		c := newCheck(seed, newMachine, draw)
-		if err := c.run(); err != nil {
-			t.Errorf("%v\nseed %d repeats it: %s=%d go test -run '^%s$'", err, seed, seedVariable, seed, t.Name())
+		if err := c.run(t); err != nil {
+			fail(t, seed, err)
 			return
 		}
 	}
+}
+
+func fail(t testing.TB, seed uint64, err error) {
+	t.Helper()
+	t.Errorf("%v\nseed %d repeats it: %s=%d go test -run '^%s$'", err, seed, seedVariable, seed, t.Name())
 }
 
 // check is the run of one seed.
@@ -116,7 +126,7 @@ func (c *check) draw(draw Draw) {
 	}
 }
 
-func (c *check) run() error {
+func (c *check) run(t testing.TB) error {
 	if len(c.requests) == 0 {
 		return fmt.Errorf("smtest: none of %d commands that were drawn is valid", checkCommands)
 	}
@@ -125,6 +135,9 @@ func (c *check) run() error {
 		return err
 	}
 	if err := first.apply(len(c.requests), nil); err != nil {
+		return err
+	}
+	if err := c.checkReads(t, c.inMemory); err != nil {
 		return err
 	}
 	if err := c.repeat(first); err != nil {
@@ -239,15 +252,19 @@ func (r *replica) apply(until int, like *replica) error {
 		i := r.applied
 		answer, err := r.carryOut(i)
 		if err != nil {
-			return fmt.Errorf("%s stops at command %d, %s: %w", r.name, i+1, describe(r.requests[i]), err)
+			return r.stopped(i, err)
 		}
 		r.answers[i] = answer
-		if like != nil && !bytes.Equal(answer, like.answers[i]) {
+		if like != nil && !isVolatile(r.requests[i]) && !bytes.Equal(answer, like.answers[i]) {
 			return fmt.Errorf("%s answers command %d, %s, with %s, and %s with %s", r.name, i+1, describe(r.requests[i]),
 				describeAnswer(r.requests[i], answer), like.name, describeAnswer(r.requests[i], like.answers[i]))
 		}
 	}
 	return nil
+}
+
+func (r *replica) stopped(i int, err error) error {
+	return fmt.Errorf("%s stops at command %d, %s: %w", r.name, i+1, describe(r.requests[i]), err)
 }
 
 func (r *replica) carryOut(i int) ([]byte, error) {
@@ -257,26 +274,35 @@ func (r *replica) carryOut(i int) ([]byte, error) {
 	return r.machine.Apply(statemachine.Meta{Index: uint64(i + 1), Time: r.times[i]}, r.requests[i].Command)
 }
 
-// compare compares the snapshots of two copies. A difference counts only if the state always writes the same bytes.
+// compare compares the snapshots of two copies.
 func (r *replica) compare(like *replica) error {
-	want, err := like.write()
+	got, err := r.write()
 	if err != nil {
 		return err
 	}
-	got, err := r.write()
-	if err != nil || bytes.Equal(got, want) {
+	if differs, err := like.differsFrom(got); err != nil || !differs {
 		return err
-	}
-	for range orders {
-		if again, err := like.write(); err != nil || !bytes.Equal(again, want) {
-			return err
-		}
 	}
 	return fmt.Errorf("%s has another state in the end than %s, although it has answered the same", r.name, like.name)
 }
 
-// orders is how often a state is written to see whether it always writes the same. A Go map with two keys has two orders.
-const orders = 40
+// differsFrom compares the state with a snapshot. A difference counts only if the state always writes the same bytes.
+func (r *replica) differsFrom(snapshot []byte) (bool, error) {
+	own, err := r.write()
+	if err != nil || bytes.Equal(own, snapshot) {
+		return false, err
+	}
+	for range orders {
+		if again, err := r.write(); err != nil || !bytes.Equal(again, own) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// orders is how often a state is written to see whether it always writes the same. A Go map with two keys has two orders,
+// and takes one of them seven times in eight.
+const orders = 200
 
 func (r *replica) write() ([]byte, error) {
 	var snapshot bytes.Buffer

@@ -1,4 +1,5 @@
-// Package smtest finds mistakes in state machines that would let the nodes of a cluster diverge.
+// Package smtest finds mistakes in state machines that would let the nodes of a cluster diverge, or let a client that
+// follows a read miss a change.
 //
 // [Check] applies random commands to several copies of a state and compares what they answer: after the same commands,
 // after a snapshot, and during concurrent reads. [Simulate] runs the state in a simulated cluster, whose nodes crash,

@@ -31,7 +31,8 @@ const (
 //
 //   - a commit that has returned is lost, or a commit is stored only in part;
 //   - the state gives different answers after a crash than without one;
-//   - later commands change what the functions from View and Freeze see.
+//   - later commands change what the functions from View and Freeze see;
+//   - a read changes the state, or changes its answer without a write, as in [Check].
 //
 // The processes run the test binary again, with this test alone. CheckDurable does not simulate a power failure, so it
 // cannot tell whether the machine syncs its files.
@@ -53,7 +54,7 @@ func checkDurable(t testing.TB, newMachine func([]statemachine.Request) (statema
 	}
 	for _, seed := range seeds(t, durableSeeds) {
 		d := &durability{check: newCheck(seed, newMachine, draw), test: t.Name(), seed: seed, dir: t.TempDir()}
-		if err := d.run(t.Context()); err != nil {
+		if err := d.run(t); err != nil {
 			t.Errorf("%v\nseed %d repeats most of it: %s=%d go test -run '^%s$'", err, seed, seedVariable, seed, t.Name())
 			return
 		}
@@ -68,9 +69,12 @@ type durability struct {
 	dir  string
 }
 
-func (d *durability) run(ctx context.Context) error {
+func (d *durability) run(t testing.TB) error {
 	if len(d.requests) == 0 {
 		return fmt.Errorf("smtest: none of %d commands that were drawn is valid", checkCommands)
+	}
+	if err := d.checkReads(t, d.onDisk); err != nil {
+		return err
 	}
 	whole, err := d.open("a copy that was never killed", filepath.Join(d.dir, "whole"))
 	if err != nil {
@@ -90,7 +94,7 @@ func (d *durability) run(ctx context.Context) error {
 		return err
 	}
 	l.Answers = whole.answers
-	if err := d.runChildren(ctx, &l); err != nil {
+	if err := d.runChildren(t.Context(), &l); err != nil {
 		return err
 	}
 	killed, err := l.open(d.check)
@@ -99,6 +103,23 @@ func (d *durability) run(ctx context.Context) error {
 	}
 	defer killed.close()
 	return killed.compare(&whole.replica)
+}
+
+// onDisk calls use with a new copy in a directory of its own.
+func (d *durability) onDisk(use func(*replica) error) error {
+	dir, err := os.MkdirTemp(d.dir, "reads")
+	if err != nil {
+		return err
+	}
+	k, err := d.open(readsCopy, dir)
+	if err != nil {
+		return err
+	}
+	defer k.close()
+	if err := k.durable.Commit(nil); err != nil { // as for every copy, before its first command
+		return fmt.Errorf("%s does not commit: %w", k.name, err)
+	}
+	return use(&k.replica)
 }
 
 // runChildren starts one child process after another on the same state, until one has applied all commands.
@@ -200,7 +221,7 @@ func (k *durableReplica) checkViews() (ended <-chan error, err error) {
 	}
 	var reads []read
 	for _, r := range k.requests {
-		if r.IsRead && len(reads) < 5 {
+		if r.IsRead && !isVolatile(r) && len(reads) < 5 {
 			want, err := k.machine.Query(r.Command)
 			if err != nil {
 				return nil, err

@@ -1,6 +1,7 @@
 package smtest
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -16,7 +17,8 @@ const (
 
 // Simulate runs the state machine of a service in simulated clusters, in virtual time: nodes crash, lose power, are
 // partitioned, fill their disks, get snapshots from each other, and have wrong clocks. The replicas must have equal
-// states all the time, and the cluster must serve again in the end. draw returns commands of the service.
+// states all the time, and the cluster must serve again in the end. draw returns commands of the service. Typed reads are
+// checked as in [Check].
 //
 // For a service whose state is on disk, use [CheckDurable] and [NewCluster] instead.
 //
@@ -27,10 +29,15 @@ func Simulate(t *testing.T, service server.Service, draw Draw) {
 		t.Fatal("smtest: the state of this service is on disk, and the simulated one is in memory: use CheckDurable and NewCluster")
 	}
 	subject := sim.Subject{New: service.NewMachine, Draw: draw}
+	newMachine := func([]statemachine.Request) (statemachine.Machine, error) { return service.NewMachine() }
 	for _, seed := range seeds(t, simulateSeeds) {
+		c := newCheck(seed, newMachine, draw)
+		if err := c.checkReads(t, c.inMemory); err != nil {
+			fail(t, seed, err)
+			return
+		}
 		if err := sim.Run(t, seed, simulateTime, subject); err != nil {
-			t.Errorf("the simulated cluster has gone wrong: %v\nseed %d repeats it: %s=%d go test -run '^%s$'", err, seed,
-				seedVariable, seed, t.Name())
+			fail(t, seed, fmt.Errorf("the simulated cluster has gone wrong: %w", err))
 			return
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -20,12 +21,17 @@ func TestMistake(t *testing.T) {
 	if mistake == "" {
 		t.Skip("it is run by TestSimulate")
 	}
+	if mistake == "clock in a read" {
+		read := overdue(time.Hour)
+		smtest.Simulate(t, server.Typed(newLoans, lend, read), drawFrom(lend, read))
+		return
+	}
 	smtest.Simulate(t, server.Typed(newQueue(mistake), put, take, has), drawQueue)
 }
 
 // TestSimulate runs a test that has to fail.
 func TestSimulate(t *testing.T) {
-	for _, mistake := range []string{"clock", "map", "snapshot"} {
+	for _, mistake := range []string{"clock", "map", "snapshot", "clock in a read"} {
 		command := exec.Command(os.Args[0], "-test.run", "^TestMistake$")
 		command.Env = append(os.Environ(), mistakeVariable+"="+mistake)
 		out, err := command.CombinedOutput()

@@ -1,0 +1,211 @@
+package smtest
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+// A node tells the subscribers of a typed read only about changes that writes make. The code here finds the reads whose
+// answers change in other ways.
+
+const (
+	// snapshotEvery is the share of the reads, one in so many, around which the state is compared. Snapshots are slow.
+	snapshotEvery = 32
+	// clockRepeats is how often the answers at other times have to repeat before the clock is blamed for them.
+	clockRepeats = 20
+)
+
+// mustBeStable reports whether only a write may change the answer to a request. Reads of server.RESP have no declaration.
+func mustBeStable(r statemachine.Request) bool {
+	return r.IsRead && r.Declaration() != nil && !isVolatile(r)
+}
+
+func isVolatile(r statemachine.Request) bool {
+	return r.Declaration() != nil && r.Declaration().IsVolatile
+}
+
+// checkReads applies the commands to a copy of its own, and asks each typed read several times. withCopy calls its
+// argument with a new copy.
+func (c *check) checkReads(t testing.TB, withCopy func(use func(*replica) error) error) error {
+	if !slices.ContainsFunc(c.requests, mustBeStable) {
+		return nil
+	}
+	err := withCopy(func(r *replica) error { return r.askAll(t, snapshotEvery) })
+	if err == nil {
+		return nil
+	}
+	// A read that changes the state may be the cause, also an earlier one. A run with snapshots around every read finds it.
+	return cmp.Or(withCopy(func(r *replica) error { return r.askAll(t, 1) }), err)
+}
+
+// readsCopy is the name of the copy of checkReads.
+const readsCopy = "a copy that answers each read several times"
+
+// inMemory calls use with a new copy in memory.
+func (c *check) inMemory(use func(*replica) error) error {
+	r, err := c.copyOf(readsCopy)
+	if err != nil {
+		return err
+	}
+	return use(r)
+}
+
+// askAll applies all commands and checks each typed read. It compares the state around one read in every.
+func (r *replica) askAll(t testing.TB, every int) error {
+	reads := 0
+	for i, request := range r.requests {
+		if !mustBeStable(request) {
+			continue
+		}
+		if err := r.apply(i, nil); err != nil {
+			return err
+		}
+		q := question{replica: r, t: t, request: request}
+		ask := q.checkAnswers
+		if reads++; reads%every == 0 {
+			ask = q.checkState
+		}
+		if err := ask(); err != nil {
+			return err
+		}
+		r.applied++
+	}
+	return nil
+}
+
+// question is a read that a copy is asked several times, with no write in between.
+type question struct {
+	*replica
+	t       testing.TB
+	request statemachine.Request
+}
+
+// reply is one answer to a question.
+type reply struct {
+	answer []byte
+	clock  time.Time // what time.Now returned
+	err    error
+}
+
+func (a reply) equals(b reply) bool { return bytes.Equal(a.answer, b.answer) }
+
+func (q question) ask() reply {
+	answer, err := q.machine.Query(q.request.Command)
+	return reply{answer, time.Now(), err}
+}
+
+func (q question) askAtOtherTimes() (replies []reply) {
+	atOtherTimes(q.t, q.times[q.applied], func() { replies = append(replies, q.ask()) })
+	return replies
+}
+
+// askOften returns two replies by the real clock, and then those at other times. The real clock comes first, so that a
+// channel or a timer that the read creates on first use does not belong to a virtual clock.
+func (q question) askOften() (replies []reply, err error) {
+	replies = append(replies, q.ask(), q.ask())
+	replies = append(replies, q.askAtOtherTimes()...)
+	for _, a := range replies {
+		if a.err != nil {
+			return nil, q.stopped(q.applied, a.err)
+		}
+	}
+	return replies, nil
+}
+
+// firstChange returns the first two consecutive replies that differ.
+func firstChange(replies []reply) (a, b reply, found bool) {
+	for i := 1; i < len(replies); i++ {
+		if !replies[i-1].equals(replies[i]) {
+			return replies[i-1], replies[i], true
+		}
+	}
+	return a, b, false
+}
+
+// checkAnswers fails if the answers differ.
+func (q question) checkAnswers() error {
+	replies, err := q.askOften()
+	if err != nil {
+		return err
+	}
+	return q.explain(replies)
+}
+
+// checkState fails if the answers differ, or if the read changes the snapshot of the state.
+func (q question) checkState() error {
+	before, err := q.write()
+	if err != nil {
+		return err
+	}
+	replies, err := q.askOften()
+	if err != nil {
+		return err
+	}
+	isChanged, err := q.differsFrom(before)
+	if err != nil || !isChanged {
+		return cmp.Or(err, q.explain(replies))
+	}
+	answers := q.show(replies[0])
+	if a, b, found := firstChange(replies); found {
+		answers = q.show(a) + " and then " + q.show(b)
+	}
+	return fmt.Errorf("the read %s (command %d) changes the state: it answers %s, and the snapshot is different afterwards.\n"+
+		"Only the node that is asked runs a read, so the nodes would diverge. Make the change in a write",
+		describe(q.request), q.applied+1, answers)
+}
+
+// explain returns an error with the likely cause if the replies differ.
+func (q question) explain(replies []reply) error {
+	a, b, found := firstChange(replies)
+	if !found {
+		return nil
+	}
+	answers := q.show(a) + " and then " + q.show(b)
+	cause := otherCause
+	if early, late, ok := q.blameClock(); ok {
+		answers = fmt.Sprintf("%s when the clock shows %s, and %s when it shows %s (Meta.Time is %s)", q.show(early),
+			showTime(early.clock), q.show(late), showTime(late.clock), showTime(q.times[q.applied]))
+		cause = clockCause
+	} else if isPermutation(a.answer, b.answer) {
+		cause = orderCause
+	} else if len(q.askAtOtherTimes()) == 0 {
+		cause += " It may also be time.Now, which this test cannot set."
+	}
+	return fmt.Errorf("the read %s (command %d) changes its answer without a write: it answers %s.\n%s\n"+
+		"A client that follows the read is not told of such a change. If no client follows it, declare it with Read(…).Volatile()",
+		describe(q.request), q.applied+1, answers, cause)
+}
+
+const (
+	clockCause = "The likely cause is time.Now, time.Since or time.Until. Answer with the deadline and let the client compare it, " +
+		"or keep the time in the state: a statemachine.Waker changes the state when a deadline has passed."
+	orderCause = "The likely cause is the order of a Go map, or a shuffle. Sort the answer, or use a statemachine.Map."
+	otherCause = "The likely cause is a random number, a loop over a Go map, or a variable that the read changes, such as a " +
+		"package-level counter. Take random numbers as arguments, sort the keys or use a statemachine.Map, and count in a write."
+)
+
+// blameClock returns two replies that differ, if the answer depends on the clock and on nothing else.
+func (q question) blameClock() (early, late reply, ok bool) {
+	replies := q.askAtOtherTimes()
+	for range clockRepeats {
+		if !slices.EqualFunc(replies, q.askAtOtherTimes(), reply.equals) {
+			return early, late, false
+		}
+	}
+	return firstChange(replies)
+}
+
+// isPermutation reports whether two answers have the same bytes in any order. Small answers may do so by chance.
+func isPermutation(a, b []byte) bool {
+	return bytes.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+func (q question) show(a reply) string { return describeAnswer(q.request, a.answer) }
+
+func showTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
