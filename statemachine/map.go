@@ -95,7 +95,7 @@ func (m *Map[K, V]) walk(scan func(func(K, V) bool), noted footprint.Scan, yield
 	visit := func(key K, elem V) bool {
 		before := m.changes
 		if !yield(key, elem) {
-			if noted != 0 {
+			if noted != 0 && m.notes != nil {
 				m.notes.Stop(noted, key)
 			}
 			return false
@@ -139,9 +139,10 @@ func (m *Map[K, V]) UnmarshalJSON(src []byte) error {
 	return nil
 }
 
-// clear removes all keys. It reports none of them, so a followed state takes it for a change of everything.
+// clear removes all keys. It reports none of them and drops its notes, so a followed state takes it for a change of everything.
 func (m *Map[K, V]) clear() {
 	m.changes++
+	m.notes = nil
 	m.tree.Clear()
 }
 
