@@ -40,17 +40,8 @@ func (p point[K]) compare(q point[K]) int {
 // interval includes both ends.
 type interval[K cmp.Ordered] struct{ from, to point[K] }
 
-// isNaN reports whether a key is outside the order. The tree of a Map may take it for any other key.
-func isNaN[K cmp.Ordered](key K) bool { return key != key }
-
 // Key notes a look at one key, whether the map has it or not.
-func (n *Notes[K]) Key(key K) {
-	if isNaN(key) {
-		n.All()
-		return
-	}
-	n.look(point[K]{key: key}, point[K]{key: key})
-}
+func (n *Notes[K]) Key(key K) { n.look(point[K]{key: key}, point[K]{key: key}) }
 
 // Length notes a look at the number of keys.
 func (n *Notes[K]) Length() { n.look(point[K]{place: atLength}, point[K]{place: atLength}) }
@@ -62,16 +53,11 @@ type Scan int
 func (n *Notes[K]) All() Scan { return n.look(point[K]{place: beforeAll}, point[K]{place: afterAll}) }
 
 // From notes a loop over the keys that are not less than first.
-func (n *Notes[K]) From(first K) Scan {
-	if isNaN(first) {
-		return n.All()
-	}
-	return n.look(point[K]{key: first}, point[K]{place: afterAll})
-}
+func (n *Notes[K]) From(first K) Scan { return n.look(point[K]{key: first}, point[K]{place: afterAll}) }
 
 // Stop notes that a loop has ended at a key, so that later keys are not in the footprint.
 func (n *Notes[K]) Stop(s Scan, last K) {
-	if s == 0 || isNaN(last) {
+	if s == 0 {
 		return
 	}
 	n.tracker.mu.Lock()
@@ -122,10 +108,6 @@ func (n *Notes[K]) place(r *Read) {
 func (n *Notes[K]) Changed(key K, isResized bool) {
 	t := n.tracker
 	if t.count.Load() == 0 {
-		return
-	}
-	if isNaN(key) {
-		t.staleAll()
 		return
 	}
 	t.mu.Lock()

@@ -8,6 +8,7 @@ package footprint
 
 import (
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -66,13 +67,23 @@ const plainBytesMax = 4 << 10
 
 // New returns a Tracker for the states of a type, with v as the present one. It returns nil if changes cannot be tracked.
 func New(state *value.Type, v reflect.Value) *Tracker {
-	if !state.CanFreeze() || v.Type().Size() > plainBytesMax {
+	if !state.CanFreeze() || v.Type().Size() > plainBytesMax || hasFloatKeys(state, v) {
 		return nil
 	}
 	t := &Tracker{state: state}
 	t.mu.fresh = map[*Read]struct{}{}
 	t.SetState(v)
 	return t
+}
+
+// hasFloatKeys reports whether a Map may have NaN as a key, which is possible for a float type with MarshalText. The tree of a Map
+// takes NaN for any other key, so a change of one key could change the answer for another.
+func hasFloatKeys(state *value.Type, v reflect.Value) bool {
+	maps, _ := state.Parts(v)
+	return slices.ContainsFunc(maps, func(m value.Sorted) bool {
+		_, key, _ := m.Types()
+		return key.Kind() == reflect.Float32 || key.Kind() == reflect.Float64
+	})
 }
 
 // SetState makes v, which is addressable, the state. All reads become stale.
