@@ -1,0 +1,17 @@
+package footprint
+
+import "reflect"
+
+// IsEmpty reports whether the tracker and the trees of its Maps have forgotten all reads.
+func (t *Tracker) IsEmpty() bool {
+	for _, l := range t.links {
+		notes := reflect.ValueOf(l).FieldByName("notes").Elem()
+		if !notes.FieldByName("root").IsNil() || notes.FieldByName("looks").Len() > 0 {
+			return false
+		}
+	}
+	return len(t.mu.fresh) == 0 && len(t.mu.looked) == 0 && t.count.Load() == 0
+}
+
+// SpansMax is the number of looks at one Map that are noted exactly.
+const SpansMax = spansMax

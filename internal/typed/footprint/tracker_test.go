@@ -1,0 +1,321 @@
+package footprint_test
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/statemachine"
+)
+
+func trackerOf(m statemachine.Machine) *footprint.Tracker {
+	return m.(interface{ Tracker() *footprint.Tracker }).Tracker()
+}
+
+// TestAgainstBruteForce runs every read after every command. A read whose answer has changed must be stale, and a read whose
+// footprint the command has not touched must not be.
+func TestAgainstBruteForce(t *testing.T) {
+	t.Run("int", runSeeds[int])
+	t.Run("string", runSeeds[string])
+}
+
+func runSeeds[K cmp.Ordered](t *testing.T) {
+	for seed := range uint64(12) {
+		w := &world[K]{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)),
+			read: statemachine.Read("read", (*state[K]).read), write: statemachine.Write("write", (*state[K]).write)}
+		w.machine = must(statemachine.NewMachine(func() *state[K] { return new(state[K]) }, w.read, w.write))
+		w.tracker = trackerOf(w.machine)
+		// With few reads there are often none that are fresh, and the tracker then stops to look at commands.
+		w.run([]int{1, 3, 16}[seed%3])
+	}
+}
+
+// world is the run of one seed.
+type world[K cmp.Ordered] struct {
+	t       *testing.T
+	seed    uint64
+	random  *rand.Rand
+	read    *statemachine.Command[*state[K], []look, answer[K]]
+	write   *statemachine.Command[*state[K], change, bool]
+	machine statemachine.Machine
+	tracker *footprint.Tracker
+
+	step     int64
+	reads    []*followed
+	snapshot []byte
+	others   sync.WaitGroup
+}
+
+// followed is a read, and what it did when it last ran.
+type followed struct {
+	footprint.Read
+	looks     []look
+	query     []byte
+	answer    string
+	record    record
+	isStale   bool
+	isDropped atomic.Bool // Drop has returned
+}
+
+func (w *world[K]) run(reads int) {
+	defer w.others.Wait()
+	for range reads {
+		w.reads = append(w.reads, w.newRead())
+	}
+	for w.step = 1; w.step <= 300; w.step++ {
+		for i, r := range w.reads {
+			switch n := w.random.IntN(40); {
+			case n == 0:
+				w.drop(r)
+				w.reads[i] = w.newRead()
+			case n < 3, r.isStale && n < 25:
+				w.track(r, nil)
+			}
+		}
+		if w.random.IntN(20) == 0 {
+			w.freeze()
+		}
+		w.checkCommand()
+	}
+	for _, r := range w.reads {
+		w.drop(r)
+	}
+	if w.others.Wait(); !w.tracker.IsEmpty() {
+		w.t.Fatalf("seed %d: the tracker keeps something after all reads were dropped", w.seed)
+	}
+}
+
+func (w *world[K]) newRead() *followed {
+	r := &followed{looks: drawLooks(w.random, 1), isStale: true}
+	r.query = must(w.read.With(r.looks)).Command
+	r.OnStale = func() {
+		if r.isStale || r.isDropped.Load() {
+			w.t.Errorf("seed %d, step %d: OnStale of a read that is stale or dropped", w.seed, w.step)
+		}
+		r.isStale = true
+	}
+	return r
+}
+
+// drop drops a read on another goroutine: before it runs once more, during that run, or at any time.
+func (w *world[K]) drop(r *followed) {
+	done := make(chan struct{})
+	begin := func() {
+		w.others.Go(func() {
+			defer close(done)
+			r.Drop()
+			r.isDropped.Store(true)
+		})
+	}
+	switch w.random.IntN(4) {
+	case 0:
+		begin()
+		<-done
+		w.track(r, nil)
+	case 1:
+		w.track(r, func() { begin(); <-done })
+	case 2:
+		begin()
+		w.track(r, nil)
+	default:
+		begin()
+	}
+}
+
+// track runs a read and notes its footprint. meanwhile, if not nil, is called during the run.
+func (w *world[K]) track(r *followed, meanwhile func()) {
+	model = record{}
+	r.answer = recovered(func() (answer []byte) {
+		w.tracker.Run(&r.Read, func() {
+			if meanwhile != nil {
+				meanwhile()
+			}
+			answer = must(w.machine.Query(r.query))
+		})
+		return answer
+	})
+	r.record, r.isStale = model, false
+}
+
+func recovered(query func() []byte) (answer string) {
+	defer func() {
+		if v := recover(); v != nil {
+			answer = fmt.Sprint("panic: ", v)
+		}
+	}()
+	return string(query())
+}
+
+// freeze writes a frozen state on another goroutine, during one read or during the next steps. Its loops belong to no footprint.
+func (w *world[K]) freeze() {
+	var want bytes.Buffer
+	check(w.machine.Snapshot(&want))
+	w.snapshot = want.Bytes()
+	write, done := statemachine.FreezeOf(w.machine), make(chan struct{})
+	begin := func() {
+		w.others.Go(func() {
+			defer close(done)
+			var got bytes.Buffer
+			if err := write(&got); err != nil || !bytes.Equal(got.Bytes(), want.Bytes()) {
+				w.t.Errorf("seed %d: the frozen state has changed: %v", w.seed, err)
+			}
+		})
+	}
+	if w.random.IntN(2) == 0 {
+		begin()
+	} else {
+		w.track(w.reads[0], func() { begin(); <-done })
+	}
+}
+
+// checkCommand changes the state, and compares the reads that have become stale with the answers and with the model.
+func (w *world[K]) checkCommand() {
+	var fresh []*followed
+	for _, r := range w.reads {
+		if !r.isStale {
+			fresh = append(fresh, r)
+		}
+	}
+	model = record{}
+	what := w.command()
+	changed := model
+	for _, r := range fresh {
+		if r.isStale && !r.record.overlaps(changed) {
+			w.t.Fatalf("seed %d, step %d: %s has made a read stale that it does not concern: %+v", w.seed, w.step, what, r.looks)
+		}
+		if !r.isStale && r.answer != recovered(func() []byte { return must(w.machine.Query(r.query)) }) {
+			w.t.Fatalf("seed %d, step %d: %s has changed the answer of a read that is not stale: %+v", w.seed, w.step, what, r.looks)
+		}
+	}
+}
+
+// command applies a write, a transaction or a tick, or restores a snapshot, and describes what it did.
+func (w *world[K]) command() string {
+	meta := statemachine.Meta{Index: uint64(w.step), Time: time.Unix(w.step, 0)}
+	switch n := w.random.IntN(40); {
+	case n == 0 && w.snapshot != nil:
+		model.isAll = true
+		check(w.machine.Restore(bytes.NewReader(w.snapshot)))
+		return "Restore"
+	case n < 5:
+		must(w.machine.Apply(meta, typed.Tick()))
+		return "a tick"
+	case n < 10:
+		first, second := drawChange(w.random, w.step), drawChange(w.random, w.step)
+		transaction := block.Block{Parts: []block.Part{
+			{Command: must(w.write.With(first)).Command},
+			{Command: must(w.read.With([]look{{Kind: "plain"}})).Command, IsRead: true},
+			{Command: must(w.write.With(second)).Command},
+		}}
+		must(w.machine.Apply(meta, transaction.Append(nil)))
+		return fmt.Sprintf("a transaction of %+v and %+v", first, second)
+	}
+	c := drawChange(w.random, w.step)
+	must(w.machine.Apply(meta, must(w.write.With(c)).Command))
+	return fmt.Sprintf("%+v", c)
+}
+
+// ownSnapshots could have fields that the tracker does not know.
+type ownSnapshots struct{ Count int }
+
+func (*ownSnapshots) Snapshot(io.Writer) error { return nil }
+func (*ownSnapshots) Restore(io.Reader) error  { return nil }
+
+// score is a float that can be the key of a stored Map. It may be NaN.
+type score float64
+
+func (s score) MarshalText() ([]byte, error) { return fmt.Append(nil, float64(s)), nil }
+
+func (s *score) UnmarshalText(text []byte) error {
+	_, err := fmt.Sscan(string(text), (*float64)(s))
+	return err
+}
+
+func hasTracker[S any]() bool {
+	read := statemachine.Read("read", func(*S, int) (int, error) { return 0, nil })
+	return trackerOf(must(statemachine.NewMachine(func() *S { return new(S) }, read))) != nil
+}
+
+func TestStatesWithoutATracker(t *testing.T) {
+	for name, has := range map[string]bool{
+		"a pointer":          hasTracker[struct{ P *int }](),
+		"a list":             hasTracker[struct{ L []int }](),
+		"a Go map":           hasTracker[struct{ M map[int]int }](),
+		"lists in a Map":     hasTracker[struct{ M statemachine.Map[int, []byte] }](),
+		"an array of Maps":   hasTracker[struct{ M [2]statemachine.Map[int, int] }](),
+		"large plain fields": hasTracker[struct{ A [1000]int64 }](),
+		"float keys":         hasTracker[struct{ M statemachine.Map[score, int] }](),
+		"its own snapshots":  hasTracker[ownSnapshots](),
+	} {
+		if has {
+			t.Errorf("a state with %s has a tracker", name)
+		}
+	}
+}
+
+// BenchmarkSet applies a Map.Set that concerns none of the tracked reads, or one of them, which then runs again.
+func BenchmarkSet(b *testing.B) {
+	for _, c := range []struct {
+		name                string
+		reads, each, offset int // read i loops over each keys from 10*i, or gets that key; the writes set 10*i+offset
+	}{
+		{"no reads", 0, 0, 5},
+		{"1000 keys/miss", 1000, 0, 5}, {"1000 keys/hit", 1000, 0, 0},
+		{"1000 ranges/miss", 1000, 4, 5}, {"1000 ranges/hit", 1000, 4, 2},
+	} {
+		b.Run(c.name, func(b *testing.B) { benchmarkSet(b, c.reads, c.each, c.offset) })
+	}
+}
+
+func benchmarkSet(b *testing.B, reads, each, offset int) {
+	type numbers struct{ M statemachine.Map[int, int] }
+	s := new(numbers)
+	for key := range 10_000 {
+		s.M.Set(key, 0)
+	}
+	set := statemachine.Write("set", func(s *numbers, m statemachine.Meta, key int) (bool, error) {
+		s.M.Set(key, int(m.Index))
+		return true, nil
+	})
+	m := must(statemachine.NewMachine(func() *numbers { return s }, set))
+	var stale []func()
+	for i := range reads {
+		r := new(footprint.Read)
+		run := func() { trackerOf(m).Run(r, func() { lookAt(&s.M, 10*i, each) }) }
+		r.OnStale = func() { stale = append(stale, run) }
+		run()
+	}
+	var commands [1000][]byte
+	for i := range commands {
+		commands[i] = must(set.With(10*i + offset)).Command
+	}
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		must(m.Apply(statemachine.Meta{Index: uint64(i + 1)}, commands[i*7%len(commands)]))
+		for _, run := range stale {
+			run()
+		}
+		stale = stale[:0]
+	}
+}
+
+func lookAt(m *statemachine.Map[int, int], first, count int) {
+	if count == 0 {
+		m.Get(first)
+		return
+	}
+	for key := range m.From(first) {
+		if key == first+count-1 {
+			break
+		}
+	}
+}
