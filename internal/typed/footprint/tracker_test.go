@@ -224,6 +224,31 @@ func (w *world[K]) command() string {
 	return fmt.Sprintf("%+v", c)
 }
 
+// TestEarlierCopyOfAMap assigns a copy whose root the tree has split meanwhile. That loses keys which no command has deleted.
+func TestEarlierCopyOfAMap(t *testing.T) {
+	s := new(numbers)
+	for key := range 10 {
+		s.M.Set(key, key)
+	}
+	undo := statemachine.Write("undo", func(s *numbers, _ statemachine.Meta, count int) (bool, error) {
+		earlier := s.M
+		for key := range count {
+			s.M.Set(-1-key, 0)
+		}
+		s.M = earlier
+		return true, nil
+	})
+	m := must(statemachine.NewMachine(func() *numbers { return s }, undo))
+	isStale := false
+	trackerOf(m).Run(&footprint.Read{OnStale: func() { isStale = true }}, func() { s.M.Get(9) })
+	must(m.Apply(statemachine.Meta{Index: 1}, must(undo.With(1000)).Command))
+	if !isStale {
+		t.Errorf("the read is not stale, and now finds %d", s.M.At(9))
+	}
+}
+
+type numbers struct{ M statemachine.Map[int, int] }
+
 // ownSnapshots could have fields that the tracker does not know.
 type ownSnapshots struct{ Count int }
 
@@ -277,7 +302,6 @@ func BenchmarkSet(b *testing.B) {
 }
 
 func benchmarkSet(b *testing.B, reads, each, offset int) {
-	type numbers struct{ M statemachine.Map[int, int] }
 	s := new(numbers)
 	for key := range 10_000 {
 		s.M.Set(key, 0)
