@@ -45,16 +45,22 @@ func (m *Map[K, V]) At(key K) V {
 
 // Set stores an element under a key.
 func (m *Map[K, V]) Set(key K, elem V) {
+	m.changes++
 	keys := m.tree.Len()
 	m.tree.Set(key, elem)
-	m.changed(key, keys)
+	if m.notes != nil {
+		m.report(key, keys)
+	}
 }
 
 // Delete removes a key and its element if they are there.
 func (m *Map[K, V]) Delete(key K) {
+	m.changes++
 	keys := m.tree.Len()
 	m.tree.Delete(key)
-	m.changed(key, keys)
+	if m.notes != nil {
+		m.report(key, keys)
+	}
 }
 
 // Len returns the number of keys.

@@ -11,13 +11,10 @@ import (
 // Tracker returns what knows the reads that cannot have changed, or nil if the state does not allow that. It is for package server.
 func (m *machine[S]) Tracker() *footprint.Tracker { return m.tracker }
 
-// changed counts and reports a change of a key. keys is how many the map had before.
-func (m *Map[K, V]) changed(key K, keys int) {
-	m.changes++
-	if n := m.notes; n != nil {
-		n.Changes++
-		n.Changed(key, m.tree.Len() != keys)
-	}
+// report tells the notes of a change of a key. keys is how many the map had before.
+func (m *Map[K, V]) report(key K, keys int) {
+	m.notes.Changes++
+	m.notes.Changed(key, m.tree.Len() != keys)
 }
 
 // Notes implements footprint.Map.
