@@ -51,7 +51,7 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //   - a typed read changes its answer without a write, which its subscribers would miss: it depends on a clock, a random
 //     number or the order of a map. [statemachine.Command.Volatile] exempts a read.
 //
-// To find a clock, Check repeats each typed read on the virtual clock of testing/synctest, at times before and after
+// To find a clock, Check repeats typed reads on the virtual clock of testing/synctest, at times before and after
 // [statemachine.Meta.Time]. It cannot do so in a benchmark, or in a test that already runs on that clock.
 func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	t.Helper()
@@ -140,6 +140,10 @@ func (c *check) run(t testing.TB) error {
 	if err := c.checkReads(t, c.inMemory); err != nil {
 		return err
 	}
+	return blameRead(t, c.inMemory, c.compareCopies(first))
+}
+
+func (c *check) compareCopies(first *replica) error {
 	if err := c.repeat(first); err != nil {
 		return err
 	}

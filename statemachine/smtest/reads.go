@@ -15,8 +15,10 @@ import (
 // answers change in other ways.
 
 const (
-	// snapshotEvery is the share of the reads, one in so many, around which the state is compared. Snapshots are slow.
-	snapshotEvery = 32
+	// askEvery is the share of the reads, one in so many, that are asked again. Asking all would double the time of Check.
+	askEvery = 4
+	// snapshotEvery is the share of the reads around which the state is compared too. It is a multiple of askEvery.
+	snapshotEvery = 8 * askEvery
 	// clockRepeats is how often the answers at other times have to repeat before the clock is blamed for them.
 	clockRepeats = 20
 )
@@ -30,22 +32,27 @@ func isVolatile(r statemachine.Request) bool {
 	return r.Declaration() != nil && r.Declaration().IsVolatile
 }
 
-// checkReads applies the commands to a copy of its own, and asks each typed read several times. withCopy calls its
-// argument with a new copy.
-func (c *check) checkReads(t testing.TB, withCopy func(use func(*replica) error) error) error {
+// copies calls use with a new copy of the state machine, and closes the copy afterwards.
+type copies func(use func(*replica) error) error
+
+// checkReads applies the commands to a copy of its own, and asks typed reads several times.
+func (c *check) checkReads(t testing.TB, withCopy copies) error {
 	if !slices.ContainsFunc(c.requests, mustBeStable) {
 		return nil
 	}
-	err := withCopy(func(r *replica) error { return r.askAll(t, snapshotEvery) })
-	if err == nil {
+	return blameRead(t, withCopy, withCopy(func(r *replica) error { return r.askAgain(t, askEvery, snapshotEvery) }))
+}
+
+// blameRead replaces a failure by that of a read, if there is one that explains it better. It checks every read, with snapshots.
+func blameRead(t testing.TB, withCopy copies, failure error) error {
+	if failure == nil {
 		return nil
 	}
-	// A read that changes the state may be the cause, also an earlier one. A run with snapshots around every read finds it.
-	return cmp.Or(withCopy(func(r *replica) error { return r.askAll(t, 1) }), err)
+	return cmp.Or(withCopy(func(r *replica) error { return r.askAgain(t, 1, 1) }), failure)
 }
 
 // readsCopy is the name of the copy of checkReads.
-const readsCopy = "a copy that answers each read several times"
+const readsCopy = "a copy that answers reads several times"
 
 // inMemory calls use with a new copy in memory.
 func (c *check) inMemory(use func(*replica) error) error {
@@ -56,11 +63,14 @@ func (c *check) inMemory(use func(*replica) error) error {
 	return use(r)
 }
 
-// askAll applies all commands and checks each typed read. It compares the state around one read in every.
-func (r *replica) askAll(t testing.TB, every int) error {
-	reads := 0
+// askAgain applies the commands. It checks the answers of one typed read in answersEvery, and the state around one in stateEvery.
+func (r *replica) askAgain(t testing.TB, answersEvery, stateEvery int) error {
+	reads := -1 // so that the first read is checked
 	for i, request := range r.requests {
 		if !mustBeStable(request) {
+			continue
+		}
+		if reads++; reads%answersEvery != 0 {
 			continue
 		}
 		if err := r.apply(i, nil); err != nil {
@@ -68,7 +78,7 @@ func (r *replica) askAll(t testing.TB, every int) error {
 		}
 		q := question{replica: r, t: t, request: request}
 		ask := q.checkAnswers
-		if reads++; reads%every == 0 {
+		if reads%stateEvery == 0 {
 			ask = q.checkState
 		}
 		if err := ask(); err != nil {

@@ -87,7 +87,13 @@ func TestReadsThatChange(t *testing.T) {
 			return age > time.Minute && age < 5*time.Minute
 		}), clock},
 		"random":      {ask(func(*loans, string) bool { return rand.IntN(2) == 0 }), []string{"a random number", "Volatile"}},
-		"rare random": {ask(func(*loans, string) bool { return rand.IntN(500) == 0 }), []string{"a random number"}},
+		"rare random": {ask(func(*loans, string) bool { return rand.IntN(20) == 0 }), []string{"a random number"}},
+		"random in one state": {ask(func(l *loans, _ string) int {
+			if len(l.Since) == 2 { // for a few commands only
+				return rand.Int()
+			}
+			return 0
+		}), []string{"a random number"}},
 		"order": {ask(func(l *loans, _ string) []string { return slices.Collect(maps.Keys(l.Since)) }),
 			[]string{"the order of a Go map", "Sort", `"] and then ["`}},
 		"any key": {ask(func(l *loans, _ string) string {
