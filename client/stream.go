@@ -178,6 +178,7 @@ func (s *stream) visit(ctx context.Context, p *peer) visit {
 		}
 	}
 	if err != nil {
+		v.cause = notNow // the node is not silent, or its connection would have ended
 		return v.failed(err)
 	}
 	v.isStale = time.Since(end.at) > movePauseMax
@@ -230,9 +231,9 @@ type cause uint8
 
 const (
 	unreachable cause = iota
-	notNow            // the node stops, has failed, or is overloaded
+	notNow            // the node stops, has failed, or is overloaded or slow
 	noLeader
-	// These last. A stream that ends for several of them reports the last one in this list.
+	// Waiting does not help against the causes below. A stream that has met several of them ends with the one listed last.
 	tooOld
 	noGroup
 	noRoom
