@@ -46,3 +46,6 @@ func (s *Server) Stopping() <-chan struct{} { return s.clients.Stopping() }
 
 // ReplayLog is what -replay does.
 var ReplayLog = replayLog
+
+// Subscribers returns how many subscribers the server has.
+func (s *Server) Subscribers() int { return s.backend.Follow.Stats().Subscribers }

@@ -2,27 +2,584 @@ package server_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
 )
 
-func TestClientFollows(t *testing.T) {
+// clientAddresses returns the client addresses of the nodes, beginning with the one at an index.
+func clientAddresses(configs []*config.Config, first int) (addresses []string) {
+	for i := range configs {
+		addresses = append(addresses, configs[(first+i)%len(configs)].Self().Client)
+	}
+	return addresses
+}
+
+// expectSubscribers waits until a server has so many subscribers.
+func expectSubscribers(t *testing.T, s *server.Server, want int) {
+	t.Helper()
+	await(t, fmt.Sprintf("the node has %d subscribers", want), func() bool { return s.Subscribers() == want })
+}
+
+func TestClientFollowsReads(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
-		configs := threeConfigs(t)
-		serveAll(t, configs, b.service)
-		c, _ := client.Open(client.Options{Addresses: []string{configs[0].Members[0].Client}, Dialer: nettest.Dialer(t)})
-		defer c.Close()
+		s := openTyped(t, b.service(), server.Options{})
+		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, Inflight: 1, Timeout: time.Second})
+		session, err := c.OpenSession(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		f := startFollowing(t, b.note.Follow(ctx, c, "a"))
+		f, ofSession := startFollowing(t, b.note.Follow(ctx, c, "a")), startFollowing(t, b.note.Follow(t.Context(), session, "a"))
 		f.expect("", errBlank)
-		b.set(t, c, "a", "one")
-		f.expect("one", nil)
+		ofSession.expect("", errBlank)
+		time.Sleep(20 * time.Second) // of the virtual clock: neither Options.Timeout nor silence ends a subscriber
+		for _, text := range []string{"one", strings.Repeat("large", 40<<10), ""} {
+			b.set(t, c, "a", text) // the window of one request is free
+			f.expect(text, nil)
+			ofSession.expect(text, nil)
+		}
 		cancel()
 		f.expectLast(context.Canceled)
+		expectSubscribers(t, s, 1)
+		for range b.note.Follow(t.Context(), c.Group(1), "b") {
+			expectSubscribers(t, s, 2)
+			break
+		}
+		expectSubscribers(t, s, 1)
+		if err := c.Close(); err != nil {
+			t.Fatal(err)
+		}
+		ofSession.expectLast(client.ErrClosed)
+		expectSubscribers(t, s, 0)
 	})
+}
+
+// A loop that is busy delays no other one, and then gets the newest answer, although confirmations have come after it.
+func TestBusyLoopOfAClientGetsTheNewestAnswer(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		s := openTyped(t, b.service(), server.Options{})
+		c := openClient(t, s.ClientAddr().String())
+		b.set(t, c, "a", "0")
+		busy, quick := startFollowing(t, b.note.Updates(t.Context(), c, "a")), startFollowing(t, b.note.Follow(t.Context(), c, "a"))
+		quick.expect("0", nil)
+		settle()
+		for _, text := range []string{"1", "2", "3"} {
+			b.set(t, c, "a", text)
+			quick.expect(text, nil)
+		}
+		time.Sleep(10 * time.Second) // of the virtual clock
+		var index uint64
+		for _, want := range []statemachine.Update[string]{{Answer: "0", IsChanged: true}, {Answer: "3", IsChanged: true}, {Answer: "3"}} {
+			u, err := busy.next()
+			if want.Index = u.Index; u != want || u.Index < index || err != nil {
+				t.Fatalf("got %+v, %v after index %d, want %+v", u, err, index, want)
+			}
+			index = u.Index
+		}
+	})
+}
+
+func TestLastErrorsOfAClientsSubscribers(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		s := openTyped(t, b.service(), server.Options{})
+		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, ReplyBytes: 1 << 10, CommandBytes: 1 << 10})
+		follow := func(key string) followed[string] { return startFollowing(t, b.note.Follow(t.Context(), c, key)) }
+		grows, panics, stays := follow("a"), follow("b"), follow("c")
+		for _, f := range []followed[string]{grows, panics, stays} {
+			f.expect("", errBlank)
+		}
+		b.set(t, s, "a", strings.Repeat("x", 2<<10))
+		grows.expectLast(client.ErrTooLarge)
+		b.set(t, s, "b", "panic")
+		panics.expectLast(client.ErrRefused)
+		follow(strings.Repeat("k", 2<<10)).expectLast(client.ErrTooLarge)
+		unknown := statemachine.Read("unknown", func(*board, string) (string, error) { return "", nil })
+		startFollowing(t, unknown.Follow(t.Context(), c, "a")).expectLast(client.ErrRefused)
+		startFollowing(t, c.Stream(t.Context(), statemachine.Request{Command: client.Command("pin")}, false)).expectLast(client.ErrRefused)
+		startFollowing(t, b.note.Follow(t.Context(), c.Group(7), "a")).expectLast(client.ErrUnavailable)
+		b.set(t, s, "c", "still")
+		stays.expect("still", nil)
+		expectSubscribers(t, s, 1)
+	})
+}
+
+// Words are answered in RESP, by a service of words and by a typed one.
+func TestClientFollowsWords(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		follow := func(streamer statemachine.Streamer, query []byte) followed[statemachine.Notice] {
+			return startFollowing(t, streamer.Stream(t.Context(), statemachine.Request{Command: query, IsRead: true}, false))
+		}
+		expect := func(f followed[statemachine.Notice], want string) {
+			t.Helper()
+			if notice, err := f.next(); string(notice.Answer) != want || err != nil {
+				t.Fatalf("got %q, %v, want %q", notice.Answer, err, want)
+			}
+		}
+		s, cfg := open(t, groupsService, "")
+		g := createGroup(t, s, openClient(t, cfg.Self().Client), 2)
+		count := follow(g, client.Command("get"))
+		expect(count, ":0\r\n")
+		if _, err := g.Write(t.Context(), client.Command("incr")); err != nil {
+			t.Fatal(err)
+		}
+		expect(count, ":1\r\n")
+		if err := s.RemoveGroup(t.Context(), 2); err != nil {
+			t.Fatal(err)
+		}
+		count.expectLast(client.ErrUnavailable)
+
+		b := newBoardService()
+		c := openClient(t, openTyped(t, b.service(), server.Options{}).ClientAddr().String())
+		b.set(t, c, "a", "one")
+		b.set(t, c, "b", "two")
+		first, second, other := follow(c, client.Command("note", "a")), follow(c, client.Command("note", "a")), follow(c, client.Command("note", "b"))
+		typed := startFollowing(t, b.note.Follow(t.Context(), c, "a"))
+		expect(first, "$3\r\none\r\n")
+		expect(second, "$3\r\none\r\n")
+		expect(other, "$3\r\ntwo\r\n")
+		typed.expect("one", nil)
+	})
+}
+
+// The node of a subscriber ends, or the leader does. The subscriber hears of that only if the election takes unusually long.
+func TestSubscriberOfAClientOutlivesANode(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct{ talksTo, ends int }{ // counted from the leader
+		"its node": {1, 1}, "the leader": {1, 0}, "its node, which leads": {0, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nettest.Virtual(t, func(t *testing.T) {
+				b, configs := newBoardService(), threeConfigs(t)
+				servers := serveAll(t, configs, b.service)
+				b.set(t, servers[0], "a", "one")
+				leader := int(servers[0].Node().Group(1).Leader()) - 1
+				c := openClient(t, clientAddresses(configs, leader+test.talksTo)...)
+				f := startFollowing(t, b.note.Follow(t.Context(), c, "a"))
+				f.expect("one", nil)
+				expectSubscribers(t, servers[(leader+test.talksTo)%3], 1)
+				writer, err := openClient(t, configs[(leader+2)%3].Self().Client).OpenSession(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				begun, raft := time.Now(), configs[0].Raft
+				kill(t, servers[(leader+test.ends)%3])
+				b.set(t, writer, "a", "two")
+				took := time.Since(begun) // by the virtual clock
+				got, err := f.next()
+				// After a split vote the nodes rightly say that they have no leader.
+				if errors.Is(err, statemachine.ErrUnconfirmed) && took >= 2*time.Duration(raft.ElectionTicks)*raft.Tick {
+					t.Logf("the election took %v: %v", took, err)
+					if got, err = f.next(); got == "one" {
+						got, err = f.next()
+					}
+				}
+				if got != "two" || err != nil {
+					t.Fatalf("after an outage of %v: %q, %v", took, got, err)
+				}
+			})
+		})
+	}
+}
+
+// mutingDialer counts dials, and loses what one node sends.
+type mutingDialer struct {
+	network client.Dialer
+	dials   atomic.Int64
+	address string
+	isMuted atomic.Bool
+}
+
+func (d *mutingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	d.dials.Add(1)
+	conn, err := d.network.DialContext(ctx, network, address)
+	if err != nil || address != d.address {
+		return conn, err
+	}
+	return mutedConn{conn, &d.isMuted}, nil
+}
+
+type mutedConn struct {
+	net.Conn
+	isMuted *atomic.Bool
+}
+
+func (c mutedConn) Read(b []byte) (int, error) {
+	for {
+		if n, err := c.Conn.Read(b); err != nil || !c.isMuted.Load() {
+			return n, err
+		}
+	}
+}
+
+func TestSubscribersLeaveASilentNodeWithOneDial(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b, configs := newBoardService(), threeConfigs(t)
+		servers := serveAll(t, configs, b.service)
+		dialer := &mutingDialer{network: nettest.Dialer(t), address: configs[0].Self().Client}
+		c := openClientWith(t, client.Options{Addresses: clientAddresses(configs, 0), Dialer: dialer})
+		var all []followed[string]
+		for range 100 {
+			all = append(all, startFollowing(t, b.note.Follow(t.Context(), c, "a")))
+		}
+		for _, f := range all {
+			f.expect("", errBlank)
+		}
+		time.Sleep(5 * time.Second) // of the virtual clock
+		dialer.isMuted.Store(true)
+		begun := time.Now()
+		b.set(t, servers[1], "a", "one")
+		for _, f := range all {
+			f.expect("one", nil)
+		}
+		if took, dials := time.Since(begun), dialer.dials.Load(); took > 2*time.Second || dials != 2 {
+			t.Errorf("moved after %v, with %d dials in all", took, dials)
+		}
+	})
+}
+
+func TestSubscriberOfAClientHearsOfEachOutageOnce(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b, configs := newBoardService(), threeConfigs(t)
+		servers := serveAll(t, configs, b.service)
+		b.set(t, servers[0], "a", "one")
+		f := startFollowing(t, b.note.Follow(t.Context(), openClient(t, clientAddresses(configs, 0)...), "a"))
+		f.expect("one", nil)
+		raft := configs[0].Raft
+		for _, outage := range []struct {
+			ends        []int
+			least, most time.Duration // by the virtual clock
+		}{
+			{[]int{1, 2}, 0, 3*time.Duration(raft.ElectionTicks)*raft.Tick + 2*raft.Tick + 50*time.Millisecond}, // the node says so
+			{[]int{0, 1, 2}, 3 * time.Second, 5 * time.Second},
+		} {
+			begun := time.Now()
+			for _, i := range outage.ends {
+				kill(t, servers[i])
+			}
+			f.expect("", statemachine.ErrUnconfirmed)
+			if took := time.Since(begun); took < outage.least || took > outage.most {
+				t.Errorf("without the nodes %v: told after %v, want %v to %v", outage.ends, took, outage.least, outage.most)
+			}
+			time.Sleep(15 * time.Second)
+			for _, i := range outage.ends {
+				servers[i] = serve(t, configs[i], b.service)
+			}
+			f.expect("one", nil)
+			for _, s := range servers {
+				awaitReady(t, s)
+			}
+		}
+	})
+}
+
+func TestSubscribersOfAClientFillTheNodes(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b, configs := newBoardService(), threeConfigs(t)
+		for _, cfg := range configs {
+			cfg.Limits.Subscribers = 1
+		}
+		serveAll(t, configs, b.service)
+		c := openClient(t, clientAddresses(configs, 0)...)
+		for range configs {
+			startFollowing(t, b.note.Follow(t.Context(), c, "a")).expect("", errBlank)
+		}
+		startFollowing(t, b.note.Follow(t.Context(), c, "a")).expectLast(statemachine.ErrFollowLimit)
+	})
+}
+
+func TestRemovedUserLosesIdleSubscribers(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b, cfg := newBoardService(), anyPort(t)
+		cfg.Access.Users = filepath.Join(t.TempDir(), "users.toml")
+		writeUsers(t, cfg.Access.Users, "reader", "web", "ops")
+		s := openWith(t, cfg, b.service(), server.Options{})
+		follow := func(user, password, key string) followed[string] {
+			c := openClientWith(t, client.Options{Addresses: []string{cfg.Self().Client}, User: user, Password: password})
+			return startFollowing(t, b.note.Follow(t.Context(), c, key))
+		}
+		follow("", "", "a").expectLast(client.ErrRefused)
+		follow("web", "wrong", "a").expectLast(client.ErrRefused)
+		idle, stays := follow("web", "pass of web", "a"), follow("reader", "pass of reader", "b")
+		idle.expect("", errBlank)
+		stays.expect("", errBlank)
+		writeUsers(t, cfg.Access.Users, "reader", "ops")
+		begun := time.Now()
+		idle.expectLast(client.ErrRefused)
+		if took := time.Since(begun); took > usersTime+1100*time.Millisecond { // by the virtual clock
+			t.Errorf("ended after %v", took)
+		}
+		b.set(t, s, "b", "one")
+		stays.expect("one", nil)
+		expectSubscribers(t, s, 1)
+	})
+}
+
+// mockNode listens for the binary protocol until the test ends. It sends what answer returns for each request, and closes the
+// connection if that is nil.
+func mockNode(t *testing.T, answer func(wire.Frame) []byte) (address string) {
+	listener := nettest.Listen(t)
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			serving.Go(func() {
+				defer conn.Close()
+				for err := wire.ReadPreamble(conn); err == nil; {
+					var request wire.Frame
+					if request, err = wire.ReadFrame(conn, 1<<20); err != nil {
+						return
+					}
+					reply := answer(request)
+					if reply == nil {
+						return
+					}
+					_, err = conn.Write(reply)
+				}
+			})
+		}
+	})
+	t.Cleanup(func() {
+		listener.Close()
+		serving.Wait()
+	})
+	return listener.Addr().String()
+}
+
+func TestSubscribersSkipOldNodes(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		var asked atomic.Int64
+		old := mockNode(t, func(request wire.Frame) []byte {
+			if request.Kind > wire.CloseSession {
+				t.Errorf("an old node got a request of kind %d", request.Kind)
+				return nil
+			}
+			asked.Add(1)
+			return wire.AppendFrame(nil, wire.Frame{ID: request.ID, Kind: wire.Reply, Status: wire.NoGroup})
+		})
+		b := newBoardService()
+		c := openClient(t, old, openTyped(t, b.service(), server.Options{}).ClientAddr().String())
+		for range 3 {
+			startFollowing(t, b.note.Follow(t.Context(), c.Group(1), "a")).expect("", errBlank)
+		}
+		if n := asked.Load(); n != 1 {
+			t.Errorf("the old node was asked %d times on one connection", n)
+		}
+		for _, addresses := range [][]string{{old}, {old, nettest.Address(t)}} {
+			_, err := startFollowing(t, b.note.Follow(t.Context(), openClient(t, addresses...), "a")).next()
+			if !errors.Is(err, client.ErrRefused) || !strings.Contains(err.Error(), "upgrade") {
+				t.Errorf("with %d addresses: %v", len(addresses), err)
+			}
+		}
+	})
+}
+
+// A node comes back with another generation, as after a restore.
+func TestSubscriberOfAClientBeginsAnew(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b, cfg := newBoardService(), anyPort(t)
+		s := openWith(t, cfg, b.service(), server.Options{})
+		b.set(t, s, "a", "one")
+		request, _ := b.note.With("a")
+		answer, err := s.Call(t.Context(), request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		restored := mockNode(t, func(request wire.Frame) []byte {
+			if request.Kind != wire.Follow {
+				return wire.AppendFrame(nil, wire.Frame{ID: request.ID, Kind: wire.Reply})
+			}
+			return append(wire.AppendNoticeHead(nil, request.ID, wire.Notice{Generation: "later", Index: 1000, Answer: answer}), answer...)
+		})
+		f := startFollowing(t, b.note.Follow(t.Context(), openClient(t, cfg.Self().Client, restored), "a"))
+		f.expect("one", nil)
+		closeServer(t, s)
+		f.expect("", statemachine.ErrBegunAnew)
+		f.expect("one", nil)
+	})
+}
+
+// follow sends a request to follow a note.
+func (b *boardService) follow(c *frameClient, id uint64, key string) {
+	request, _ := b.note.With(key)
+	c.send(wire.Frame{ID: id, Kind: wire.Follow, Payload: request.Command})
+}
+
+// expectNote receives the next frame, which has to be an answer of a followed note.
+func (b *boardService) expectNote(c *frameClient, id uint64) string {
+	c.t.Helper()
+	reply := c.receive()
+	notice, ok := wire.ParseNotice(&reply)
+	text, err := b.note.Answer(notice.Answer)
+	if reply.ID != id || reply.Status != wire.OK || !ok || err != nil {
+		c.t.Fatalf("request %d: %v, %.100q, %v; want an answer to request %d", reply.ID, reply.Status, reply.Payload, err, id)
+	}
+	return text
+}
+
+func TestFramesOfSubscribers(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		s := openTyped(t, b.service(), server.Options{})
+		b.set(t, s, "a", "one")
+		c := frames(t, s.ClientAddr().String())
+		c.send(wire.Frame{ID: 99, Kind: wire.Unfollow}) // of nothing
+		if reply := c.do(wire.CanFollow(0)); reply.Status != wire.OK {
+			t.Fatalf("asked whether it can follow: %v", reply.Status)
+		}
+		write, _ := b.pin.With(pin{"a", "never"})
+		if reply := c.do(wire.Frame{Kind: wire.Follow, Payload: write.Command}); reply.Status != wire.Refused {
+			t.Fatalf("a write: %v", reply.Status)
+		}
+		for _, id := range []uint64{100, 101, 101} { // the last replaces the one before it
+			b.follow(c, id, "a")
+			b.expectNote(c, id)
+		}
+		c.send(wire.Frame{ID: 100, Kind: wire.Unfollow})
+		expectSubscribers(t, s, 1)
+		b.set(t, s, "a", "two")
+		if text := b.expectNote(c, 101); text != "two" {
+			t.Errorf("got %q", text)
+		}
+		closeServer(t, s)
+		if reply := c.receive(); reply.ID != 101 || reply.Status != wire.Closed {
+			t.Errorf("of a server that stops: request %d, %v", reply.ID, reply.Status)
+		}
+	})
+}
+
+// A client that reads late skips answers. One that never reads loses its connection.
+func TestSubscribersThatDoNotRead(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b, cfg := newBoardService(), anyPort(t)
+		cfg.Limits.RequestTimeout = 5 * time.Second
+		s := openWith(t, cfg, b.service(), server.Options{})
+		const changes, subscribers = 20, 16 // the answers of one change fill the network's buffer
+		note := func(i int) string { return fmt.Sprint(i, strings.Repeat(".", 100<<10)) }
+		b.set(t, s, "a", note(0))
+		late, never := frames(t, cfg.Self().Client), frames(t, cfg.Self().Client)
+		for id := range uint64(subscribers) {
+			b.follow(late, id, "a")
+			b.follow(never, id, "a")
+		}
+		expectSubscribers(t, s, 2*subscribers)
+		for i := range changes {
+			settle()
+			b.set(t, s, "a", note(i+1))
+		}
+		received := 0
+		for current := 0; current < subscribers; received++ {
+			if reply := late.receive(); strings.HasSuffix(string(reply.Payload), note(changes)) {
+				current++
+			}
+		}
+		if received > 2*subscribers {
+			t.Errorf("%d subscribers got %d answers", subscribers, received)
+		}
+		expectSubscribers(t, s, subscribers)
+	})
+}
+
+func TestFollowThroughAProxy(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		servers, configs := loseLog(t, -1)
+		await(t, "the node waits for an operator", func() bool { return strings.Contains(statusOf(t, configs[2]).NotReady, "replace") })
+		get := statemachine.Request{Command: client.Command("get"), IsRead: true}
+		f := startFollowing(t, openClient(t, configs[2].Self().Client).Stream(t.Context(), get, false))
+		if notice, err := f.next(); string(notice.Answer) != ":1\r\n" || err != nil || servers[2].Subscribers() != 0 {
+			t.Fatalf("got %q, %v", notice.Answer, err)
+		}
+	})
+}
+
+// BenchmarkMemoryOfSubscribers reports what 10,000 subscribers of 1,000 answers hold on one connection: on the node, and then on the
+// node and in a client, with the stacks of its loops.
+func BenchmarkMemoryOfSubscribers(b *testing.B) {
+	const subscribers, answers = 10_000, 1000
+	inUse := func() int64 {
+		heap := heapInUse()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return heap + int64(m.StackInuse)
+	}
+	for b.Loop() {
+		board := newBoardService()
+		cfg := config.Default()
+		cfg.Cluster.ID, cfg.Node = "test", config.Node{ID: 1, Data: b.TempDir()}
+		cfg.Members = []config.Member{{ID: 1, Peer: "127.0.0.1:0", Client: "127.0.0.1:0", Admin: "127.0.0.1:0"}}
+		cfg.Limits.Subscribers = 2 * subscribers
+		s := serveWith(b, cfg, board.service(), server.Options{})
+		await(b, "the node leads", s.Leading)
+
+		before, raw := inUse(), dialAt(b, s.ClientAddr().String())
+		_, err := raw.conn.Write(wire.AppendPreamble(nil))
+		for i := 0; i < subscribers && err == nil; i++ {
+			request, _ := board.note.With(fmt.Sprint(i % answers))
+			_, err = raw.conn.Write(wire.AppendFrame(nil, wire.Frame{ID: uint64(i), Kind: wire.Follow, Payload: request.Command}))
+		}
+		for i := 0; i < subscribers && err == nil; i++ {
+			_, err = wire.ReadFrame(raw.in, 1<<10)
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.ReportMetric(float64(inUse()-before)/subscribers, "node-B/subscriber")
+		raw.conn.Close()
+		await(b, "the subscribers have ended", func() bool { return s.Subscribers() == 0 })
+
+		c, err := client.Open(client.Options{Addresses: []string{s.ClientAddr().String()}})
+		if err != nil {
+			b.Fatal(err)
+		}
+		before = inUse()
+		var served, ended sync.WaitGroup
+		served.Add(subscribers)
+		for i := range subscribers {
+			ended.Go(func() {
+				isServed := false
+				for range board.note.Follow(b.Context(), c, fmt.Sprint(i%answers)) {
+					if !isServed {
+						isServed = true
+						served.Done()
+					}
+				}
+			})
+		}
+		served.Wait()
+		b.ReportMetric(float64(inUse()-before)/subscribers, "both-B/subscriber")
+		c.Close()
+		ended.Wait()
+		closeServer(b, s)
+	}
 }

@@ -30,6 +30,9 @@ func TestFramesComeBackAsTheyWere(t *testing.T) {
 		{ID: 5, Kind: wire.OpenSession, Request: wire.Request{Group: 9}, Payload: []byte{}},
 		{ID: 6, Kind: wire.CloseSession, Request: wire.Request{Group: 9, Session: 300},
 			Payload: []byte{}},
+		{ID: 9, Kind: wire.Follow, Request: wire.Request{Group: 300, Confirms: true}, Payload: []byte("q")},
+		{ID: 10, Kind: wire.Follow, Payload: []byte{}},
+		{ID: 9, Kind: wire.Unfollow, Payload: []byte{}},
 		{ID: 7, Kind: wire.Reply, Status: wire.NotLeader, Leader: "127.0.0.1:7001",
 			Payload: []byte("text")},
 		{ID: 8, Kind: wire.Reply, Index: 1 << 60, Payload: bytes.Repeat([]byte("x"), 300_000)},
@@ -119,6 +122,9 @@ func TestMalformedRequests(t *testing.T) {
 		"no session to close":         frameOf(wire.CloseSession, 1),
 		"payload of a closed session": frameOf(wire.CloseSession, 1, 2, 3),
 		"a kind that nobody knows":    frameOf(8, 1),
+		"follow without confirms":     frameOf(wire.Follow, 1),
+		"confirms of 2":               frameOf(wire.Follow, 1, 2, 'q'),
+		"payload of an unfollow":      frameOf(wire.Unfollow, 0, 'q'),
 		"kind 0":                      frameOf(0, 1),
 	} {
 		f, err := wire.ReadFrame(bytes.NewReader(frame), limit)
