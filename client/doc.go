@@ -8,4 +8,6 @@
 // whose connection broke after it was sent is not retried: it may have been applied, and only the caller knows whether
 // applying it twice is safe. Its error matches [ErrUnknown]. A write in a [Session] is retried in that case too, and is
 // applied once.
+//
+// A read can also be followed: see [Group.Stream].
 package client

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/seats/seats"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // A typed command is called with its types. An error of the service is what the service has declared.
@@ -115,4 +116,25 @@ func ExampleSession() {
 		log.Fatal(err)
 	}
 	fmt.Printf("incremented to %s, read %s", result.Answer, read.Answer)
+}
+
+// A read is followed until its context ends, whichever nodes fail meanwhile.
+func ExampleClient_Stream() {
+	ctx := context.Background()
+	c, err := client.Open(client.Options{Addresses: []string{"127.0.0.1:7001", "127.0.0.1:7002"}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	for hold, err := range seats.Holder.Follow(ctx, c, "1A") {
+		switch {
+		case err == nil:
+			fmt.Println("held by", hold.Who)
+		case errors.Is(err, statemachine.ErrUnconfirmed):
+			fmt.Println("the last answer may be out of date")
+		default:
+			fmt.Println(err) // the loop ends by itself if the error is final
+		}
+	}
 }
