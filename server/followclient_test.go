@@ -494,8 +494,8 @@ func TestSubscribersThatDoNotRead(t *testing.T) {
 		}
 		expectSubscribers(t, s, 2*subscribers)
 		for i := range changes {
-			settle()
 			b.set(t, s, "a", note(i+1))
+			settle() // the read runs again
 		}
 		received := 0
 		for current := 0; current < subscribers; received++ {
