@@ -255,7 +255,11 @@ func TestBadRequestsToFollow(t *testing.T) {
 		_, s := openBoard(t, nil)
 		u := newWebUser(t, s, nil)
 		for _, header := range []string{acceptEvents, "Connect-Wait: 1s", "Connect-After: " + u.get().id()} {
-			u.start("POST", "/pin", `{"key":"a","text":"x"}`, header)().expect(400, "'pin' is a write")
+			if header == acceptEvents { // as in the releases
+				u.start("POST", "/pin", `{"key":"other","text":"x"}`, header)().expect(200, "true")
+			} else {
+				u.start("POST", "/pin", `{"key":"a","text":"x"}`, header)().expect(400, "'pin' is a write")
+			}
 			u.start("GET", "/note?key=a&key=b", "", header)().expect(400, "2 times")
 			u.get(header, "Connect-Group: 7").expect(404, "NOGROUP")
 			u.get(header, "Origin: http://localhost").expect(403, "web pages")

@@ -46,13 +46,13 @@ func (f following) isPlain() bool { return !f.isStream && f.after == answerID{} 
 func parseFollowing(h http.Header, spec *commands.Spec) (f following, err error) {
 	valueOf := func(name string) string { return strings.Join(h[name], ", ") } // a repeated header is then malformed
 	from, after, wait := afterHeader, valueOf(afterHeader), valueOf(waitHeader)
-	f.isStream = prefersStream(valueOf("Accept"))
+	f.isStream = spec.Kind == commands.Read && prefersStream(valueOf("Accept")) // a write is answered in JSON, whatever is accepted
 	switch {
 	case !f.isStream && after == "" && wait == "":
 		return f, nil
 	case spec.Kind != commands.Read:
-		return f, fmt.Errorf("'%s' is a write, and only a read can be followed: want it without %s, %s and Accept: %s; not applied",
-			spec.Name, afterHeader, waitHeader, eventStreamType)
+		return f, fmt.Errorf("'%s' is a write, and only a read can be followed: want it without %s and %s; not applied",
+			spec.Name, afterHeader, waitHeader)
 	case f.isStream && wait != "":
 		return f, errors.New("a stream of events has no time limit: want " + waitHeader + " or Accept: " + eventStreamType + ", not both")
 	}
