@@ -1,0 +1,34 @@
+// Worker waits for the jobs of example/queue, and pretends to do them.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/example/queue/queue"
+)
+
+func main() {
+	nodes := flag.String("nodes", "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003", "client `addresses` of the nodes")
+	leaseTime := flag.Duration("lease", 10*time.Second, "how long a worker that has died keeps its job")
+	jobTime := flag.Duration("takes", time.Second, "how long a job takes")
+	flag.Parse()
+	c, err := client.Open(client.Options{Addresses: strings.Split(*nodes, ",")})
+	if err != nil {
+		log.Fatal(err)
+	}
+	log.Fatal(queue.Work(context.Background(), c, *leaseTime, func(ctx context.Context, lease queue.Lease) error {
+		fmt.Printf("job %d, token %d: %s\n", lease.ID, lease.Token, lease.Job)
+		select {
+		case <-time.After(*jobTime): // your work goes here
+			return nil
+		case <-ctx.Done(): // another worker may have the job now
+			return context.Cause(ctx)
+		}
+	}))
+}

@@ -1,0 +1,11 @@
+// Settings is a store of settings with versions. The program in the directory watch prints their changes.
+package main
+
+import (
+	"github.com/connectraft/connect/example/settings/settings"
+	"github.com/connectraft/connect/server"
+)
+
+func main() {
+	server.Main(server.Typed(settings.New, settings.Set, settings.Delete, settings.Get, settings.List, settings.Changes, settings.Latest))
+}

@@ -1,0 +1,102 @@
+// Package settings is a store of settings with versions. A client that wants the present settings follows [List]. A client that wants
+// every change calls [EachChange].
+package settings
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+// State is the settings and their last changes. It has only Maps, so a write runs only the followed reads that it concerns.
+type State struct {
+	Settings statemachine.Map[string, Setting]
+	History  statemachine.Map[uint64, Change] // the last Kept changes, by version
+	Counters statemachine.Map[string, uint64] // as a plain field, the latest version would make each write run all followed reads
+}
+
+// Setting is a key and its value.
+type Setting struct {
+	Key, Value string
+	// Version is the number of the change that has set the value. The changes of all keys are numbered 1, 2, 3 and so on, so a key that
+	// is deleted and set again never repeats a version.
+	Version uint64
+}
+
+// New returns a store without settings.
+func New() *State { return new(State) }
+
+// The commands of the service, and its errors.
+var (
+	Set     = statemachine.Write("set", (*State).set)
+	Delete  = statemachine.Write("delete", (*State).delete)
+	Get     = statemachine.Read("get", (*State).get)
+	List    = statemachine.Read("list", (*State).list)
+	Changes = statemachine.Read("changes", (*State).changes)
+	Latest  = statemachine.Read("latest", (*State).latest)
+
+	ErrNotSet   = statemachine.NewError("NOTSET", "there is no such setting")
+	ErrConflict = statemachine.NewError("CONFLICT", "the setting has another version")
+	ErrMissed   = statemachine.NewError("MISSED", "the changes after that version are not kept")
+)
+
+// SetArgs have a key and its new value.
+type SetArgs struct {
+	Key, Value string
+	// IfVersion makes it a compare-and-set: the setting must have this version, or not exist if it is 0.
+	IfVersion *uint64
+}
+
+// Validate refuses invalid arguments before they enter the log.
+func (a SetArgs) Validate() error {
+	if a.Key == "" || len(a.Key)+len(a.Value) > 4<<10 {
+		return errors.New("want a key, and at most 4 KiB for key and value")
+	}
+	return nil
+}
+
+// set returns the new setting, or the present one with ErrConflict.
+func (s *State) set(_ statemachine.Meta, a SetArgs) (Setting, error) {
+	if present := s.Settings.At(a.Key); a.IfVersion != nil && *a.IfVersion != present.Version {
+		return present, ErrConflict
+	}
+	setting := Setting{Key: a.Key, Value: a.Value, Version: s.record(Change{Key: a.Key, Value: a.Value})}
+	s.Settings.Set(a.Key, setting)
+	return setting, nil
+}
+
+// KeyArgs name a setting.
+type KeyArgs struct{ Key string }
+
+// delete returns the version of the change.
+func (s *State) delete(_ statemachine.Meta, a KeyArgs) (uint64, error) {
+	if _, err := s.get(a); err != nil {
+		return 0, err
+	}
+	s.Settings.Delete(a.Key)
+	return s.record(Change{Key: a.Key, IsDeleted: true}), nil
+}
+
+func (s *State) get(a KeyArgs) (Setting, error) {
+	setting, ok := s.Settings.Get(a.Key)
+	if !ok {
+		return Setting{}, ErrNotSet
+	}
+	return setting, nil
+}
+
+// ListArgs select the settings whose keys begin with Prefix.
+type ListArgs struct{ Prefix string }
+
+// list looks at the keys from the prefix to the first one without it. A write of any other key does not run it for its subscribers.
+func (s *State) list(a ListArgs) ([]Setting, error) {
+	found := []Setting{}
+	for key, setting := range s.Settings.From(a.Prefix) {
+		if !strings.HasPrefix(key, a.Prefix) {
+			break
+		}
+		found = append(found, setting)
+	}
+	return found, nil
+}

@@ -1,0 +1,163 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/statemachine/smtest"
+)
+
+func service() server.Service { return server.Typed(New, Set, Delete, Get, List, Changes, Latest) }
+
+func draw(r *rand.Rand) (statemachine.Request, error) {
+	key, version := strconv.Itoa(r.IntN(12)), r.Uint64N(4)
+	switch r.IntN(7) {
+	case 0:
+		return Set.With(SetArgs{Key: key, Value: strconv.Itoa(r.IntN(100))})
+	case 1:
+		return Set.With(SetArgs{Key: key, IfVersion: &version})
+	case 2:
+		return Delete.With(KeyArgs{Key: key})
+	case 3:
+		return Get.With(KeyArgs{Key: key})
+	case 4:
+		return List.With(ListArgs{Prefix: key[:1]})
+	case 5:
+		return Changes.With(ChangesArgs{After: 30 * version})
+	}
+	return Latest.With(struct{}{})
+}
+
+func TestState(t *testing.T) { smtest.Check(t, New, draw) }
+
+func TestVersions(t *testing.T) {
+	s := New()
+	set := func(ifVersion *uint64, want uint64, wantErr error) {
+		t.Helper()
+		if got, err := s.set(statemachine.Meta{}, SetArgs{Key: "a", IfVersion: ifVersion}); got.Version != want || err != wantErr {
+			t.Fatalf("got %+v, %v, want version %d, %v", got, err, want, wantErr)
+		}
+	}
+	set(new(uint64(1)), 0, ErrConflict)
+	set(new(uint64(0)), 1, nil)
+	set(new(uint64(0)), 1, ErrConflict)
+	set(new(uint64(1)), 2, nil)
+	for _, want := range []error{nil, ErrNotSet} {
+		if _, err := s.delete(statemachine.Meta{}, KeyArgs{Key: "a"}); err != want {
+			t.Fatalf("delete: got %v, want %v", err, want)
+		}
+	}
+	set(nil, 4, nil)
+	set(new(uint64(1)), 4, ErrConflict)
+	if page, err := s.changes(ChangesArgs{After: 2}); err != nil || !slices.Equal(page, []Change{{3, "a", "", true}, {4, "a", "", false}}) {
+		t.Errorf("changes: %+v, %v", page, err)
+	}
+}
+
+func TestHistoryIsBounded(t *testing.T) {
+	s := New()
+	for range Kept + 5 {
+		s.record(Change{Key: "a"})
+	}
+	if s.History.Len() != Kept {
+		t.Errorf("%d changes are kept", s.History.Len())
+	}
+	if page, err := s.changes(ChangesArgs{After: 5}); err != nil || len(page) != pageSize || page[0].Version != 6 {
+		t.Errorf("the oldest changes: %+v, %v", page, err)
+	}
+	for after, want := range map[uint64]error{0: ErrMissed, 4: ErrMissed, Kept + 5: nil, Kept + 6: ErrMissed} {
+		if page, err := s.changes(ChangesArgs{After: after}); err != want || len(page) > 0 {
+			t.Errorf("after %d: %d changes, %v, want %v", after, len(page), err, want)
+		}
+	}
+}
+
+func mustSet(t *testing.T, c statemachine.Caller, key, value string) {
+	t.Helper()
+	if _, err := Set.Call(t.Context(), c, SetArgs{Key: key, Value: value}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestWriteElsewhereRunsNoRead(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		var runs atomic.Int64
+		counted := statemachine.Read("list", func(s *State, a ListArgs) ([]Setting, error) {
+			runs.Add(1)
+			return s.list(a)
+		})
+		s := servertest.Start(t, server.Typed(New, Set, counted), 1).Servers[0]
+		mustSet(t, s, "db/host", "one")
+		mustSet(t, s, "log/level", "info") // the key that ends the loop
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		next, stop := iter.Pull2(counted.Follow(ctx, s, ListArgs{Prefix: "db/"}))
+		defer stop()
+		expect := func(want ...Setting) {
+			t.Helper()
+			if got, err, _ := next(); err != nil || !slices.Equal(got, want) {
+				t.Fatalf("got %+v, %v, want %+v", got, err, want)
+			}
+		}
+		expect(Setting{"db/host", "one", 1})
+		runs.Store(0)
+		for _, key := range []string{"app/name", "mail/host"} {
+			mustSet(t, s, key, "x")
+			time.Sleep(time.Second) // of the virtual clock
+		}
+		mustSet(t, s, "db/port", "5432")
+		expect(Setting{"db/host", "one", 1}, Setting{"db/port", "5432", 5})
+		if n := runs.Load(); n != 1 {
+			t.Errorf("the read has run %d times after one write under its prefix", n)
+		}
+	})
+}
+
+func TestEachChangeArrivesWhileLeadersDie(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		const writes = 120
+		cluster := servertest.Start(t, service(), 3)
+		c := cluster.Client(nettest.Dialer(t))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		var got, want []Change
+		ended := make(chan error, 1)
+		go func() {
+			ended <- EachChange(ctx, c, 0, func(change Change) {
+				if got = append(got, change); len(got) == writes {
+					cancel()
+				}
+			})
+		}()
+		session, err := c.OpenSession(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for n := range uint64(writes) {
+			want = append(want, Change{Version: n + 1, Key: "light", Value: strconv.FormatBool(n%2 == 0)})
+			mustSet(t, session, "light", want[n].Value)
+			if i := slices.IndexFunc(cluster.Servers, (*server.Server).Leading); n%40 == 20 && i >= 0 {
+				cluster.Kill(i)
+				cluster.Restart(i)
+			}
+		}
+		if err := <-ended; !errors.Is(err, context.Canceled) || !slices.Equal(got, want) {
+			t.Errorf("%v after %+v", err, got)
+		}
+		err = EachChange(t.Context(), c, writes+1, func(Change) { t.Error("a change has come") })
+		if !errors.Is(err, ErrMissed) {
+			t.Errorf("got %v, want %v", err, ErrMissed)
+		}
+	})
+}

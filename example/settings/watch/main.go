@@ -1,0 +1,57 @@
+// Watch prints the settings of example/settings that have a prefix, now and whenever they change. With -every it prints each change
+// instead, and leaves none out.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"strings"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/example/settings/settings"
+	"github.com/connectraft/connect/statemachine"
+)
+
+func main() {
+	nodes := flag.String("nodes", "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003", "client `addresses` of the nodes")
+	prefix := flag.String("prefix", "", "print only the keys that begin with this `text`")
+	every := flag.Bool("every", false, "print each change from now on")
+	flag.Parse()
+	c, err := client.Open(client.Options{Addresses: strings.Split(*nodes, ",")})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if *every {
+		log.Fatal(printChanges(context.Background(), c, *prefix))
+	}
+	log.Fatal(printSettings(context.Background(), c, *prefix))
+}
+
+func printSettings(ctx context.Context, c *client.Client, prefix string) error {
+	for list, err := range settings.List.Follow(ctx, c, settings.ListArgs{Prefix: prefix}) {
+		switch {
+		case err == nil:
+			fmt.Printf("%+v\n", list)
+		case errors.Is(err, statemachine.ErrUnconfirmed), errors.Is(err, statemachine.ErrBegunAnew):
+			log.Print(err) // keep the last settings: an answer comes when the cluster is back
+		default:
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+func printChanges(ctx context.Context, c *client.Client, prefix string) error {
+	latest, err := settings.Latest.Call(ctx, c, struct{}{})
+	if err != nil {
+		return err
+	}
+	return settings.EachChange(ctx, c, latest, func(change settings.Change) {
+		if strings.HasPrefix(change.Key, prefix) {
+			fmt.Printf("%+v\n", change)
+		}
+	})
+}

@@ -1,0 +1,87 @@
+// Package servertest runs a cluster of a service inside of nettest.Virtual. Tests on real sockets use smtest.NewCluster.
+package servertest
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+)
+
+// Cluster is a cluster that runs until the test ends. Call its methods only from the test's goroutine.
+type Cluster struct {
+	// Servers has the nodes, by id minus one. A node that is down is nil.
+	Servers []*server.Server
+
+	t       *testing.T
+	service server.Service
+	members []config.Member
+	dirs    []string
+}
+
+// Start starts a cluster, and waits until all its nodes serve.
+func Start(t *testing.T, service server.Service, nodes int) *Cluster {
+	t.Helper()
+	c := &Cluster{Servers: make([]*server.Server, nodes), t: t, service: service}
+	for i := range nodes {
+		c.members = append(c.members, config.Member{ID: uint64(i + 1), Peer: nettest.Address(t), Client: nettest.Address(t),
+			Admin: nettest.Address(t)})
+		c.dirs = append(c.dirs, t.TempDir())
+	}
+	t.Cleanup(func() {
+		for i := range nodes {
+			c.Kill(i)
+		}
+	})
+	for i := range nodes {
+		c.Restart(i)
+	}
+	for _, s := range c.Servers {
+		if err := s.WaitReady(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return c
+}
+
+// Restart starts the node at an index of Servers, which is down.
+func (c *Cluster) Restart(i int) {
+	t, self, cfg := c.t, c.members[i], config.Default()
+	t.Helper()
+	cfg.Cluster.ID, cfg.Members, cfg.Node = "test", c.members, config.Node{ID: self.ID, Data: c.dirs[i]}
+	cfg.Log.Segment = 2 << 20
+	s, err := server.OpenWith(cfg, c.service, server.Options{Dialer: nettest.Dialer(t), PeerListener: nettest.ListenAt(t, self.Peer),
+		ClientListener: nettest.ListenAt(t, self.Client), AdminListener: nettest.ListenAt(t, self.Admin)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Servers[i] = s
+}
+
+// Kill ends the node at an index of Servers, if it runs. The node hands over no leadership.
+func (c *Cluster) Kill(i int) {
+	if s := c.Servers[i]; s != nil {
+		c.Servers[i] = nil
+		if err := errors.Join(s.Node().Close(), s.Close()); err != nil {
+			c.t.Error(err)
+		}
+	}
+}
+
+// Client opens a client until the test ends. Its dialer is nettest.Dialer, or wraps it.
+func (c *Cluster) Client(dialer client.Dialer) *client.Client {
+	c.t.Helper()
+	options := client.Options{Dialer: dialer}
+	for _, m := range c.members {
+		options.Addresses = append(options.Addresses, m.Client)
+	}
+	opened, err := client.Open(options)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { _ = opened.Close() })
+	return opened
+}
