@@ -27,8 +27,9 @@ const modulePath = "github.com/connectraft/connect"
 
 func newNew() *cobra.Command {
 	return &cobra.Command{Use: "new NAME", Short: "Write a new service that builds and runs",
-		Long: `Write a new service into the directory NAME: a module with a typed state machine, its tests, and a cluster file for
-three nodes on this machine. NAME may be the path of a module, such as example.com/queue; the directory is then queue.
+		Long: `Write a new service into the directory NAME: a module with a queue of jobs as a typed state machine, a worker that waits
+for jobs, tests, and a cluster file for three nodes on this machine. NAME may be the path of a module, such as
+example.com/queue; the directory is then queue.
 
   connect new queue && cd queue && go test ./... && connect dev
 
@@ -82,12 +83,16 @@ func writeService(c *cobra.Command, module string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Join(dir, s.Package), 0o755); err != nil {
-		return bad("%w", err)
+	for _, sub := range []string{s.Package, "cmd/worker"} {
+		if err := os.MkdirAll(filepath.Join(dir, filepath.FromSlash(sub)), 0o755); err != nil {
+			return bad("%w", err)
+		}
 	}
 	files := map[string]string{"cluster.toml": cluster, "go.mod": goMod(module), ".gitignore": ignored}
 	for name, from := range map[string]string{
 		"main.go":                                "main.go.tmpl",
+		"cmd/worker/main.go":                     "worker.go.tmpl",
+		s.Package + "/" + s.Package + "_work.go": "work.go.tmpl",
 		s.Package + "/" + s.Package + ".go":      "service.go.tmpl",
 		s.Package + "/" + s.Package + "_test.go": "service_test.go.tmpl",
 	} {
