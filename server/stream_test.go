@@ -335,3 +335,15 @@ func TestFollowAMachineThatTheServiceWraps(t *testing.T) {
 		}
 	})
 }
+
+func TestVolatileReadRunsWithoutAWrite(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		due := time.Now().Add(5 * time.Second)
+		isDue := statemachine.Read("due", func(*board, struct{}) (bool, error) { return time.Now().After(due), nil }).Volatile()
+		s := openTyped(t, server.Typed(func() *board { return new(board) }, isDue), server.Options{})
+		f := startFollowing(t, isDue.Follow(t.Context(), s, struct{}{}))
+		f.expect(false, nil)
+		f.expect(true, nil)
+	})
+}

@@ -76,8 +76,8 @@ func (c *Command[S, A, R]) Doc(summary string) *Command[S, A, R] {
 }
 
 // Volatile declares that the answer of a read may change without a write, because it uses a clock or a random number, and
-// returns the command. Package smtest then does not compare its answers. Nodes serve it like any other read, so a client
-// that follows it misses such changes: use Volatile only for reads that no client follows.
+// returns the command. Package smtest then does not compare its answers. While a client follows it, nodes also run it once
+// in an election timeout, and its answers on different nodes need not be in order.
 func (c *Command[S, A, R]) Volatile() *Command[S, A, R] {
 	d := c.declaration
 	if d.IsVolatile = d.IsRead; !d.IsRead {

@@ -83,7 +83,7 @@ func New(cfg *config.Config, table commands.Table, databases int, logger *slog.L
 		Subscribers:     cmp.Or(cfg.Limits.Subscribers, limits.Subscribers),
 		Bytes:           cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes),
 		ElectionTimeout: b.ElectionTimeout(),
-		UsesClock:       !table.AreTyped(),
+		IsVolatile:      table.IsVolatile,
 		Generation:      func() string { return b.Node.Generation() },
 	})
 	b.Metrics.AddSubscribers(b.Subscribers)

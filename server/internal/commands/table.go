@@ -57,6 +57,14 @@ func (t Table) AreTyped() bool {
 	return true
 }
 
+// IsVolatile reports whether the answer to an admitted read may change without a write: it is a read of words, or a typed one that is
+// declared so.
+func (t Table) IsVolatile(query []byte) bool {
+	name, _, err := typed.Split(query)
+	spec := t[string(name)]
+	return err != nil || spec == nil || spec.Declaration == nil || spec.Declaration.IsVolatile
+}
+
 // extend links a command to the older command that it extends.
 func (t Table) extend(spec *Spec) error {
 	if spec.Extends == "" {

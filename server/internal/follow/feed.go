@@ -158,9 +158,11 @@ func (f *feed) openRound() {
 	for _, r := range stale {
 		add(r)
 	}
-	if f.news.isAllStale.Swap(false) || f.round.confirms && h.options.UsesClock {
+	if isAll := f.news.isAllStale.Swap(false); isAll || f.round.confirms {
 		for _, r := range f.reads {
-			add(r)
+			if isAll || r.isVolatile {
+				add(r)
+			}
 		}
 	}
 	f.round.level = f.level()

@@ -29,8 +29,8 @@ type Options struct {
 	Subscribers     int   // how many there may be
 	Bytes           int64 // bounds the memory of subscribers, reads and answers
 	ElectionTimeout time.Duration
-	// UsesClock says that a read may change without a command, as those of words may. All reads then run at each confirmation too.
-	UsesClock bool
+	// IsVolatile reports whether a read may change without a command. Such a read runs at each confirmation too.
+	IsVolatile func(query []byte) bool
 	// Generation returns the generation of the node. It is called only for a group that has a leader.
 	Generation func() string
 }

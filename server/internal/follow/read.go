@@ -10,13 +10,14 @@ import (
 
 // read is a distinct read of a group that is followed.
 type read struct {
-	feed      *feed
-	id        uint64
-	query     []byte
-	asked     []byte // what the node is asked: the query, or its ticket
-	footprint footprint.Read
-	took      atomic.Int64 // how long its last run took, in ns; 0 = it has not run
-	spans     atomic.Int64 // of its footprint
+	feed       *feed
+	id         uint64
+	query      []byte
+	asked      []byte // what the node is asked: the query, or its ticket
+	isVolatile bool
+	footprint  footprint.Read
+	took       atomic.Int64 // how long its last run took, in ns; 0 = it has not run
+	spans      atomic.Int64 // of its footprint
 
 	// Guarded by the lock of the hub:
 	subscribers []*subscriber // none = the read is not followed any more
@@ -34,7 +35,7 @@ func bytesOfRead(query []byte) int64 { return readBytes + 2*int64(len(query)) }
 func (f *feed) addReadLocked(query []byte) *read {
 	h := f.hub
 	h.mu.lastRead++
-	r := &read{feed: f, id: h.mu.lastRead, query: bytes.Clone(query), asked: ticket(h.mu.lastRead)}
+	r := &read{feed: f, id: h.mu.lastRead, query: bytes.Clone(query), asked: ticket(h.mu.lastRead), isVolatile: h.options.IsVolatile(query)}
 	if h.isOnDisk.Load() { // the node may answer from a view of the state, and then does not call machine.Query
 		r.asked = r.query
 		r.took.Store(int64(diskRun))
