@@ -24,6 +24,12 @@ type Set []any
 // scores.
 type Pairs []any
 
+// NullArray is the null with which Redis answers in place of an array, as when the time of BLPOP is up. It differs from nil only in
+// version 2 of the protocol.
+const NullArray = nullArray(0)
+
+type nullArray uint8
+
 // appendReply appends an answer, or an error if the answer has no RESP form.
 func appendReply(dst []byte, v resp.Version, answer any) []byte {
 	start := len(dst)
@@ -40,6 +46,8 @@ func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 	switch a := answer.(type) {
 	case nil:
 		return v.AppendNull(dst), true
+	case nullArray:
+		return v.AppendNullArray(dst), true
 	case int:
 		return resp.AppendInt(dst, int64(a)), true
 	case int64:

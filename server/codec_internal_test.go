@@ -17,7 +17,7 @@ func testCodec(t *testing.T) respCodec[any] {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return respCodec[any]{table}
+	return respCodec[any]{table: table}
 }
 
 func TestCommandsPassTheLogUnchanged(t *testing.T) {

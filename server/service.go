@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/waiting"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -17,7 +18,10 @@ import (
 // own.
 type Service struct {
 	// machines makes the state machine of a group.
-	machines  func(group uint64) (statemachine.Machine, error)
+	machines func(group uint64) (statemachine.Machine, error)
+	// served is used in place of machines for the groups of a server; nil = no command waits. Only its machines answer with a
+	// commands.Wait, so tests and tools never see one.
+	served    func(group uint64) (statemachine.Machine, error)
 	commands  commands.Table
 	databases int   // that SELECT chooses from; 0 = it chooses groups
 	err       error // why it cannot be served; reported when a server is opened with it
@@ -29,6 +33,14 @@ func (s Service) NewMachine() (statemachine.Machine, error) {
 		return nil, errors.Join(errors.New("server: the service cannot be served"), s.err)
 	}
 	return s.machines(backend.FirstGroup)
+}
+
+// servedMachines returns the constructor of the machines that a server runs.
+func (s Service) servedMachines() func(group uint64) (statemachine.Machine, error) {
+	if s.served != nil {
+		return s.served
+	}
+	return s.machines
 }
 
 // checkGroup returns an error if the service has no state machine for a group.
@@ -71,6 +83,7 @@ func (s Service) WithDatabases(count int) Service {
 //	Map, Set                     map, set, as they are    array
 //	Pairs                        array of arrays of two   array
 //	nil, nil pointers            null                     null
+//	NullArray                    null                     null array
 //
 // What implements encoding.TextMarshaler is a bulk string. An error of Apply or Query becomes an error with the code of
 // a [statemachine.Error]; any other gets the prefix "ERR " unless its text begins with a word in capitals.
@@ -108,18 +121,26 @@ func RESPGroups[R any](
 			err = errors.Join(err, fmt.Errorf("server: answers of type %v have no RESP form: %s", answer, problem))
 		}
 	}
-	codec := respCodec[R]{table}
-	machines := func(group uint64) (statemachine.Machine, error) {
-		machine, err := newMachine(group)
-		if err != nil {
-			return nil, err
+	machines := func(areServed bool) func(uint64) (statemachine.Machine, error) {
+		return func(group uint64) (statemachine.Machine, error) {
+			machine, err := newMachine(group)
+			if err != nil {
+				return nil, err
+			}
+			if err := fits(machine, table); err != nil {
+				return nil, err
+			}
+			if areServed {
+				return waiting.Watch(statemachine.Typed[Command, R](machine, respCodec[R]{table, machine})), nil
+			}
+			return statemachine.Typed[Command, R](machine, respCodec[R]{table: table}), nil
 		}
-		if err := fits(machine, table); err != nil {
-			return nil, err
-		}
-		return statemachine.Typed[Command, R](machine, codec), nil
 	}
-	return Service{machines: machines, commands: table, err: err}
+	service := Service{machines: machines(false), commands: table, err: err}
+	if table.HasWaits() {
+		service.served = machines(true)
+	}
+	return service
 }
 
 // fits refuses a machine that is nil, or lacks Query although a command reads.
@@ -141,7 +162,10 @@ func fits[R any](machine statemachine.StateMachine[Command, R], table commands.T
 
 // respCodec encodes commands for the log as package wire does, and answers in RESP, so that the node that a client
 // asked can send them on unchanged.
-type respCodec[R any] struct{ table commands.Table }
+type respCodec[R any] struct {
+	table   commands.Table
+	waitsOn any // the state machine, if its commands may wait
+}
 
 var _ statemachine.Codec[Command, any] = respCodec[any]{}
 
@@ -161,7 +185,7 @@ func (c respCodec[R]) AppendAnswer(dst []byte, answer R, err error) []byte {
 // AppendReply appends an answer in the version of the protocol that the command asks for.
 func (c respCodec[R]) AppendReply(dst []byte, command Command, answer R, err error) []byte {
 	if err != nil {
-		return commands.AppendError(dst, err)
+		return c.appendFailure(dst, command, err)
 	}
 	return appendReply(dst, versionOf(command.words.Setting), answer)
 }

@@ -96,10 +96,12 @@ func edges() []edge {
 		{"server", "server/internal/process", "Main sets up the process"},
 		{"server", "server/internal/redis", "the client port speaks the protocol of Redis"},
 		{"server", "server/internal/socket", "a server opens the listeners of its ports"},
+		{"server", "server/internal/waiting", "the machines of a service whose commands wait are wrapped"},
 		{"server", "statemachine", "a service is made of a typed machine"},
 
 		{"server/internal/commands", "internal/protocol/resp", "answers and errors have a RESP form"},
 		{"server/internal/commands", "internal/protocol/wire", "commands of words are encoded as clients send them"},
+		{"server/internal/commands", "internal/system/codec", "the answer of a command that has nothing yet is encoded"},
 		{"server/internal/commands", "internal/typed", "a typed command has a declaration"},
 		{"server/internal/commands", "internal/value", "a typed answer is a tree of values"},
 		{"server/internal/commands", "statemachine", "errors of a service have codes"},
@@ -165,6 +167,14 @@ func edges() []edge {
 		{"server/internal/redis", "server/internal/guard", "clients authenticate"},
 		{"server/internal/redis", "server/internal/metrics", "refusals are counted by port"},
 		{"server/internal/redis", "server/internal/socket", "connections have buffers"},
+		{"server/internal/redis", "server/internal/waiting", "commands may wait"},
+
+		{"server/internal/waiting", "internal/typed/block", "the version of a key is a read"},
+		{"server/internal/waiting", "node", "commands wait for a group"},
+		{"server/internal/waiting", "server/internal/commands", "a failed attempt tells what it has seen"},
+		{"server/internal/waiting", "server/internal/follow", "keys are followed"},
+		{"server/internal/waiting", "server/internal/wrap", "a machine is wrapped to learn of its last change"},
+		{"server/internal/waiting", "statemachine", "failed attempts are no changes of a machine"},
 
 		{"server/internal/frames", "internal/protocol/wire", "server and client meet in the frames alone"},
 		{"server/internal/frames", "internal/security/access", "a connection holds the grant of its user"},

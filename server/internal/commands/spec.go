@@ -53,6 +53,8 @@ type Spec struct {
 
 	IsQuick *atomic.Bool // the last read of this command, and those pipelined with it, took little time
 
+	Waits bool // its answer may be a Wait
+
 	IsLater   bool   // the first release of the service did not have the command
 	Extends   string // the older command by whose name clients call this one; "" = none
 	Extension *Spec  // the command that extends this one; nil = none
@@ -112,6 +114,9 @@ func (s *Spec) validate() error {
 	}
 	if s.Arity == 0 {
 		return fmt.Errorf("server: command %s: arity 0: want at least 1, the name counts", s.Name)
+	}
+	if s.Waits && s.Change != nil {
+		return fmt.Errorf("server: command %s sets the state of a connection, and cannot wait", s.Name)
 	}
 	if k := s.Keys; k != (KeyPositions{}) && (k.First < 1 || k.Step < 1 || k.Last >= 0 && k.Last < k.First) {
 		return fmt.Errorf("server: command %s: keys %d to %d by %d: want a first one of 1 or more, and a step",

@@ -65,6 +65,16 @@ func (t Table) IsVolatile(query []byte) bool {
 	return err != nil || spec == nil || spec.Declaration == nil || spec.Declaration.IsVolatile
 }
 
+// HasWaits reports whether any command may wait.
+func (t Table) HasWaits() bool {
+	for _, spec := range t {
+		if spec.Waits {
+			return true
+		}
+	}
+	return false
+}
+
 // extend links a command to the older command that it extends.
 func (t Table) extend(spec *Spec) error {
 	if spec.Extends == "" {
@@ -129,14 +139,19 @@ type Admitted struct {
 
 // Answer returns the answer in the form that the sender of the command wants.
 func (a *Admitted) Answer(b []byte) []byte {
-	if a.ConvertsAnswer() {
-		return AppendTypedAnswer(nil, resp.V2, a.Spec.Declaration, b)
+	switch {
+	case !a.ConvertsAnswer():
+		return b
+	case a.Spec.Waits:
+		return a.Spec.Final(b)
 	}
-	return b
+	return AppendTypedAnswer(nil, resp.V2, a.Spec.Declaration, b)
 }
 
-// ConvertsAnswer reports whether Answer makes another form: a typed command was called with words.
-func (a *Admitted) ConvertsAnswer() bool { return a.asWords && a.Spec.Declaration != nil }
+// ConvertsAnswer reports whether Answer may make another form: a typed command was called with words, or the answer may be a Wait.
+func (a *Admitted) ConvertsAnswer() bool {
+	return a.asWords && (a.Spec.Declaration != nil || a.Spec.Waits)
+}
 
 // CheckWords checks an encoded command of words, for a service with so many databases. Words that call a typed command
 // are converted to it. The error is in RESP form.

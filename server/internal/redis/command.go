@@ -80,13 +80,16 @@ func (c *connection) appendCommands(dst []byte, known map[string]*commands.Spec,
 // appendCommandInfo appends the ten fields that Redis has: name, arity, flags, first key, last key, step, categories,
 // tips, key specifications and subcommands.
 func appendCommandInfo(dst []byte, v resp.Version, s *commands.Spec) []byte {
-	flag := "write"
+	flags := []string{"write"}
 	if s.Kind == commands.Read {
-		flag = "readonly"
+		flags[0] = "readonly"
+	}
+	if s.Waits {
+		flags = append(flags, "blocking")
 	}
 	dst = resp.AppendBulk(resp.AppendArray(dst, 10), s.Name)
 	dst = resp.AppendInt(dst, int64(s.Arity))
-	dst = appendFlags(dst, v, flag)
+	dst = appendFlags(dst, v, flags...)
 	for _, n := range [...]int{s.Keys.First, s.Keys.Last, s.Keys.Step} {
 		dst = resp.AppendInt(dst, int64(n))
 	}

@@ -150,8 +150,8 @@ func (c *connection) answerBatch() {
 			c.refuseSkipped(err)
 		case len(words) > 0:
 			count++
-			keeps := c.client.caching == cachingNext
-			if c.dispatch(words); keeps && !is(words[0], "client") { // as in Redis, CLIENT is not the next command
+			keeps := c.client.caching == cachingNext && !is(words[0], "client") // as in Redis, CLIENT is not the next command
+			if c.dispatch(words); keeps {
 				c.invalidate()
 			}
 		}

@@ -74,7 +74,7 @@ func (f *replyForm) append(dst []byte, c *connection, answer []byte) []byte {
 	case f.spec.Declaration != nil:
 		return commands.AppendTypedAnswer(dst, f.version, f.spec.Declaration, answer)
 	}
-	return append(dst, answer...)
+	return append(dst, f.spec.Final(answer)...) // a part of a transaction does not wait
 }
 
 // dispatch starts one command, or queues its reply if there is nothing to wait for.
@@ -103,6 +103,10 @@ func (c *connection) dispatch(words [][]byte) {
 	payload, err := c.admit(spec, words)
 	if err != nil {
 		c.refuse(err.Error())
+		return
+	}
+	if spec.Waits {
+		c.answerWaiting(spec, payload)
 		return
 	}
 	c.submit(blockPart{spec: spec, command: payload})

@@ -2,13 +2,14 @@
 // every server answers itself. docs/redis.md is the manual.
 //
 // One goroutine serves a connection. conn.go reads and writes, and pipeline.go starts the commands and turns their answers
-// into replies. subscribe.go and push.go let a client follow reads.
+// into replies. subscribe.go and push.go let a client follow reads, and waiter.go has the commands that wait.
 package redis
 
 import (
 	"github.com/connectraft/connect/internal/system/deadline"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/clientport"
+	"github.com/connectraft/connect/server/internal/waiting"
 )
 
 // Protocol serves the Redis clients of one server.
@@ -16,6 +17,7 @@ type Protocol struct {
 	backend  *backend.Backend
 	builtins builtinTable
 	timeout  *deadline.Shared // for the answers to one batch
+	waiters  *waiting.Room
 }
 
 var _ clientport.Protocol = (*Protocol)(nil)
@@ -25,7 +27,8 @@ func New(b *backend.Backend) *Protocol {
 	timeout := clientport.ShortTimeout(&b.Config.Limits) // never longer: client libraries give up soon after it
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
-	return &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout)}
+	return &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
+		waiters: waiting.New(b.Follow, b.ElectionTimeout())}
 }
 
 // Serve answers a client until it leaves, breaks the protocol, or the server stops.

@@ -1,0 +1,137 @@
+package waiting
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/follow"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// key is a key that waiters wait for, or the whole state. It is one subscriber of the hub.
+type key struct {
+	query string
+	tag   uint64
+
+	told      sighting // by the hub
+	tried     sighting // by the latest failed attempt
+	changedAt moment   // of the whole state, which has no sightings
+
+	state   subscription
+	askedAt time.Time // since when the key lacks a first answer
+	retryAt time.Time // of an unsubscribed key
+	err     error     // ends its waiters
+
+	usedIn, claimedIn uint64 // the last pass in which a waiter had the key, and in which one kept others from it
+}
+
+type subscription uint8
+
+const (
+	unsubscribed subscription = iota
+	asked                     // the first answer has not come
+	served
+)
+
+// sighting is the version of a key at a moment.
+type sighting struct {
+	at      moment
+	version uint64
+}
+
+// contradicts reports whether s has found another version after the earlier sighting.
+func (s sighting) contradicts(earlier sighting) bool {
+	return s.at > earlier.at && s.version != earlier.version
+}
+
+// hasChangedSince reports whether the newest sighting contradicts that of a waiter.
+func (k *key) hasChangedSince(seen sighting) bool {
+	if k.tried.at > k.told.at {
+		return k.tried.contradicts(seen)
+	}
+	return k.told.contradicts(seen)
+}
+
+// checkAgainstHub has the key subscribed to anew if an attempt has seen a version that the hub has not told. The hub sends only answers
+// that differ from its last one. So if a lock is taken and released between two runs of the read, the hub stays silent, and a command
+// that has failed in between would wait for ever. The first answer of a new subscriber is linearizable, so it is newer than the attempt.
+func (k *key) checkAgainstHub(seen sighting) {
+	if k.state == served && (seen.contradicts(k.told) || k.tried.contradicts(k.told)) {
+		k.state, k.askedAt = unsubscribed, time.Now()
+	}
+}
+
+func versionQuery(name string) string { return string(block.AppendVersionsOf(nil, []string{name})) }
+
+// key returns the key that a read stands for, and adds it if it is new.
+func (q *queue) key(query string) *key {
+	k := q.byQuery[query]
+	if k == nil {
+		q.lastTag++
+		k = &key{query: query, tag: q.lastTag, askedAt: time.Now()}
+		q.byQuery[query], q.byTag[k.tag] = k, k
+	}
+	return k
+}
+
+func (q *queue) drop(k *key) {
+	q.outbox.Cancel(k.tag)
+	delete(q.byQuery, k.query)
+	delete(q.byTag, k.tag)
+}
+
+// follow subscribes to a key that needs it, and reports whether that has to be done after a pause.
+func (q *queue) follow(k *key) (hasPaused bool) {
+	if k.state != unsubscribed {
+		return false
+	}
+	if time.Now().Before(k.retryAt) {
+		return true
+	}
+	k.state = asked
+	if err := q.outbox.Subscribe(follow.Subscription{Tag: k.tag, Group: q.group, Query: []byte(k.query)}); err != nil {
+		q.fail(k, err)
+	}
+	return k.state == unsubscribed
+}
+
+// receive takes a message about a key.
+func (q *queue) receive(k *key, m follow.Message) {
+	switch {
+	case m.Err != nil:
+		q.fail(k, m.Err)
+	case k.query == lastChangeQuery:
+		k.state, k.changedAt = served, after(lastChange(m.Answer.Bytes, m.Index))
+	default:
+		// The answer has a version: a Wait has keys only if the state is a Versioner.
+		if versions, _ := block.ParseVersions(m.Answer.Bytes, 1); len(versions) == 1 {
+			k.told = sighting{after(m.Index), versions[0]}
+		}
+		k.state = served
+	}
+}
+
+// patienceTimeouts is for how many election timeouts a key may lack its first answer. The hub has the same patience with a subscriber
+// that it has served, but may refuse a new one during an election.
+const patienceTimeouts = 3
+
+// pause is the time between two tries to subscribe to a key.
+func (r *Room) pause() time.Duration { return r.electionTimeout / 10 }
+
+// fail handles the end or the refusal of a key's subscriber. It tries again later, or ends the waiters of the key.
+func (q *queue) fail(k *key, err error) {
+	if ask := node.AdviceOf(err).Ask; (ask == node.AskAnyone || ask == node.AskLeader) && !errors.Is(err, statemachine.ErrFollowLimit) {
+		if k.state == asked && time.Since(k.askedAt) < patienceTimeouts*q.room.electionTimeout {
+			k.state, k.retryAt = unsubscribed, time.Now().Add(q.room.pause())
+			return
+		}
+		// Only the text of err: no attempt is in flight, so the outcome is not unknown.
+		err = fmt.Errorf("%w: %v", node.ErrNoLeader, err)
+	}
+	k.err = err
+	q.drop(k)
+	q.signal()
+}
