@@ -76,6 +76,21 @@ func change[C collection](r *request, key string) (c C, err error) {
 	return c, nil
 }
 
+// firstOf is change for the first key that is there, among the arguments from first to before end. c is nil if there is none, and with
+// an error.
+func firstOf[C collection](r *request, first, end int) (key string, c C, err error) {
+	for i := first; i < end; i++ {
+		found, err := change[C](r, r.Arg(i))
+		if err != nil {
+			return "", c, err
+		}
+		if found.size() > 0 {
+			return r.Arg(i), found, nil
+		}
+	}
+	return "", c, nil
+}
+
 // keep stores what change has returned, after the command has changed it.
 func (r *request) keep(key string, c collection) {
 	if c.size() == 0 {

@@ -13,6 +13,7 @@ type command struct {
 	syntax string // its arguments, as people read them
 	arity  int    // counts as in package server
 	isRead bool
+	waits  bool
 	run    func(*request) (any, error)
 }
 
@@ -49,7 +50,7 @@ var commands = func() map[string]*command {
 	table := map[string]*command{}
 	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, hashCommands,
 		listCommands, listEndCommands, setCommands, setAlgebraCommands, sortedSetCommands,
-		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands) {
+		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands, waitingCommands) {
 		table[c.name] = &c
 	}
 	return table
@@ -79,6 +80,8 @@ func (c *command) spec() server.CommandSpec {
 	switch {
 	case c.name == setWithOptions:
 		return spec.Extends("set")
+	case c.waits:
+		return spec.Waits()
 	case c.isRead || slices.Contains(firstRelease, c.name):
 		return spec
 	}
@@ -90,6 +93,8 @@ func (c *command) spec() server.CommandSpec {
 func (c *command) keys() (first, last, step int) {
 	begins := func(with string) bool { return strings.HasPrefix(c.syntax, with) }
 	switch {
+	case begins("key... timeout"):
+		return 1, -2, 1
 	case begins("key..."), begins("destination key..."):
 		return 1, -1, 1
 	case begins("key value [key value...]"):

@@ -42,6 +42,12 @@ var forms = map[string]string{
 		llen K; lindex K I; lrange K I I; lrange K 0 -1; lrange K 0 -1
 		lpos K F [rank (1|x|0)] [count N] [maxlen N]; lpos K F [rank (1|-1|2|-2)] [count (0|2)] [maxlen 3]
 		set K V; del K; type K; rename K K; copy K K; dbsize`,
+	"waits": `
+		rpush K F+; rpush K F+; rpush K F+; zadd K (S F)+; zadd K (S F)+; (blpop|brpop) K+ 0.01; (bzpopmin|bzpopmax) K+ 0.01
+		blmove K K (left|right|x) (left|right) 0.01; brpoplpush K K 0.01; (blpop|bzpopmin) K (-1|x|0.01)
+		blmpop 0.01 (1|2|0|x) K+ (left|right) [count N]; blmpop (0.01|x|-1) 2 K K (left|right) [count 2]
+		bzmpop 0.01 (1|2|0|x) K+ (min|max|x) [count N]; bzmpop (0.01|x|-1) 2 K K (min|max) [count 2]
+		lrange K 0 -1; zrange K 0 -1; set K V; del K; del K; rename K K`,
 	"sortedsets": `
 		zadd K (S F)+; zadd K (S F)+; zadd K (S F)+; zadd K (S F)+
 		zadd K [(nx|xx)] [(gt|lt)] [ch] [incr] S F; zadd K (nx|xx|gt|lt|ch) (S F)+; zadd K F; zincrby K S F; zrem K F+
@@ -67,6 +73,7 @@ var drawn = map[string]string{
 	"hashes":     "hrandfield K [(N|N withvalues|2 withvalues|-3 withvalues)]; hscan K 0 count 2",
 	"sets":       "spop K; spop K [(1|2|3)]; srandmember K [N]; srandmember K [(2|-3)]; sscan K 0 count 2",
 	"lists":      "randomkey",
+	"waits":      "randomkey",
 	"sortedsets": "zrandmember K [N]; zrandmember K (2|-3) [withscores]; zscan K 0 count 2; zadd K 0.1 F",
 }
 

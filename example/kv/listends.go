@@ -16,7 +16,7 @@ var listEndCommands = []command{
 	write("rpop key [count]", pop(right)),
 	write("lmove source destination LEFT|RIGHT LEFT|RIGHT", moveItem),
 	write("rpoplpush source destination", func(r *request) (any, error) { return r.moveItem(right, left) }),
-	write("lmpop numkeys key... LEFT|RIGHT [COUNT count]", popFirst),
+	write("lmpop numkeys key... LEFT|RIGHT [COUNT count]", takeAtOnce(popFirst)),
 }
 
 func push(at end, onlyIfThere bool) func(*request) (any, error) {
@@ -91,16 +91,22 @@ func (r *request) endOf(arg int) (end, error) {
 	return left, errSyntax
 }
 
+// move has the ends of LMOVE.
+type move struct{ from, to end }
+
+func (r *request) ends() (m move, err error) {
+	if m.from, err = r.endOf(2); err == nil {
+		m.to, err = r.endOf(3)
+	}
+	return m, err
+}
+
 func moveItem(r *request) (any, error) {
-	from, err := r.endOf(2)
+	m, err := r.ends()
 	if err != nil {
 		return nil, err
 	}
-	to, err := r.endOf(3)
-	if err != nil {
-		return nil, err
-	}
-	return r.moveItem(from, to)
+	return r.moveItem(m.from, m.to)
 }
 
 func (r *request) moveItem(from, to end) (any, error) {
@@ -121,34 +127,51 @@ func (r *request) moveItem(from, to end) (any, error) {
 	return text, nil
 }
 
-// popFirst is LMPOP: it takes elements from the first list that is there.
-func popFirst(r *request) (any, error) {
-	keys, err := r.keyCount(0)
-	if err == errFewKeys || err == nil && r.Len() < keys+2 {
-		return nil, errSyntax
-	}
-	if err != nil {
-		return nil, err
-	}
-	at, err := r.endOf(keys + 1)
-	if err != nil {
-		return nil, err
-	}
-	count, err := r.popCount(keys + 2)
-	if err != nil {
-		return nil, err
-	}
-	for i := 1; i <= keys; i++ {
-		l, err := change[*list](r, r.Arg(i))
+// multiPop is a call of LMPOP or ZMPOP whose arguments are checked.
+type multiPop struct {
+	first, end int                 // the arguments that are keys
+	take       func() (any, error) // answers with nil if none of the keys is there
+}
+
+func takeAtOnce(parse func(r *request, from int) (multiPop, error)) func(*request) (any, error) {
+	return func(r *request) (any, error) {
+		p, err := parse(r, 0)
 		if err != nil {
 			return nil, err
 		}
-		if l.size() > 0 {
-			items, err := r.popItems(r.Arg(i), l, at, count)
-			return []any{r.Arg(i), items}, err
-		}
+		return p.take()
 	}
-	return nil, nil
+}
+
+// popKeys reads the count of keys in an argument. Another argument has to follow the keys.
+func (r *request) popKeys(from int) (multiPop, error) {
+	keys, err := r.keyCount(from)
+	if err == errFewKeys || err == nil && r.Len() < from+keys+2 {
+		err = errSyntax
+	}
+	return multiPop{first: from + 1, end: from + 1 + keys}, err
+}
+
+// popFirst is LMPOP, with its arguments from one on: it takes elements from the first list that is there.
+func popFirst(r *request, from int) (multiPop, error) {
+	p, err := r.popKeys(from)
+	if err != nil {
+		return p, err
+	}
+	at, err := r.endOf(p.end)
+	if err != nil {
+		return p, err
+	}
+	count, err := r.popCount(p.end + 1)
+	p.take = func() (any, error) {
+		key, l, err := firstOf[*list](r, p.first, p.end)
+		if l == nil {
+			return nil, err
+		}
+		items, err := r.popItems(key, l, at, count)
+		return []any{key, items}, err
+	}
+	return p, err
 }
 
 // popCount reads the option COUNT of LMPOP and ZMPOP from an argument on.

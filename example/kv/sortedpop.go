@@ -5,7 +5,7 @@ import "strings"
 var sortedPopCommands = []command{
 	write("zpopmin key [count]", popScored(false)),
 	write("zpopmax key [count]", popScored(true)),
-	write("zmpop numkeys key... MIN|MAX [COUNT count]", popFirstScored),
+	write("zmpop numkeys key... MIN|MAX [COUNT count]", takeAtOnce(popFirstScored)),
 }
 
 func popScored(isHighest bool) func(*request) (any, error) {
@@ -46,32 +46,23 @@ func (r *request) popScored(key string, s *sortedSet, isHighest bool, count int6
 	return popped, nil
 }
 
-// popFirstScored is ZMPOP: it takes members from the first sorted set that is there.
-func popFirstScored(r *request) (any, error) {
-	keys, err := r.keyCount(0)
-	if err == errFewKeys || err == nil && r.Len() < keys+2 {
-		return nil, errSyntax
-	}
+// popFirstScored is ZMPOP, with its arguments from one on: it takes members from the first sorted set that is there.
+func popFirstScored(r *request, from int) (multiPop, error) {
+	p, err := r.popKeys(from)
 	if err != nil {
-		return nil, err
+		return p, err
 	}
-	isHighest := strings.EqualFold(r.Arg(keys+1), "max")
-	if !isHighest && !strings.EqualFold(r.Arg(keys+1), "min") {
-		return nil, errSyntax
+	isHighest := strings.EqualFold(r.Arg(p.end), "max")
+	if !isHighest && !strings.EqualFold(r.Arg(p.end), "min") {
+		return p, errSyntax
 	}
-	count, err := r.popCount(keys + 2)
-	if err != nil {
-		return nil, err
-	}
-	for i := 1; i <= keys; i++ {
-		s, err := change[*sortedSet](r, r.Arg(i))
-		if err != nil {
+	count, err := r.popCount(p.end + 1)
+	p.take = func() (any, error) {
+		key, s, err := firstOf[*sortedSet](r, p.first, p.end)
+		if s == nil {
 			return nil, err
 		}
-		if s.size() == 0 {
-			continue
-		}
-		popped, err := r.popScored(r.Arg(i), s, isHighest, count)
+		popped, err := r.popScored(key, s, isHighest, count)
 		if err != nil {
 			return nil, err
 		}
@@ -79,7 +70,7 @@ func popFirstScored(r *request) (any, error) {
 		for i := 0; i < len(popped.items); i += 2 {
 			pairs = append(pairs, []any{popped.items[i], popped.items[i+1]})
 		}
-		return []any{r.Arg(i), pairs}, nil
+		return []any{key, pairs}, nil
 	}
-	return nil, nil
+	return p, err
 }

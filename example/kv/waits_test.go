@@ -1,0 +1,85 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/statemachine/smtest"
+)
+
+// A command that waits for a key is tried again only if the key's version changes. So each way to fill a key has to change it.
+func TestFilledKeysGetAVersion(t *testing.T) {
+	for _, fill := range []string{"lpush k x", "rename list k", "copy list k", "rpoplpush list k", "blmove list k left left 0",
+		"zadd k 1 x", "zunionstore k 1 sorted", "zrangestore k sorted 0 -1"} {
+		s := newStore()
+		run(s, "rpush list x")
+		run(s, "zadd sorted 1 x")
+		missing := s.Version("k")
+		if run(s, fill); s.Version("k") == missing {
+			t.Errorf("%s leaves the version of a missing key", fill)
+		}
+		if run(s, "flushall"); s.Version("k") != missing {
+			t.Errorf("after %s and FLUSHALL the key has not the version of a missing one", fill)
+		}
+	}
+}
+
+func TestLongTimeouts(t *testing.T) {
+	for timeout, want := range map[string]string{"1e15": "(nil)", "1e100": "(error) ERR timeout is out of range"} {
+		if got := ask(t, newMachine(t), recorded, []string{"blpop", "k", timeout}); got != want {
+			t.Errorf("%s: got %s, want %s", timeout, got, want)
+		}
+	}
+}
+
+// BenchmarkWaiter measures the time from sending LPUSH to one node of three until BLPOP has its reply on another. Neither leads.
+func BenchmarkWaiter(b *testing.B) {
+	cluster := smtest.NewCluster(b, service(), 3)
+	leader := cluster.Leader()
+	connect := func(id uint64) (net.Conn, *bufio.Reader) {
+		cluster.WaitReady(id)
+		conn, err := net.Dial("tcp", cluster.Server(id).ClientAddr().String())
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.Cleanup(func() { _ = conn.Close() })
+		return conn, bufio.NewReader(conn)
+	}
+	send := func(conn net.Conn, command string) {
+		if _, err := fmt.Fprintf(conn, "%s\r\n", command); err != nil {
+			b.Fatal(err)
+		}
+	}
+	expect := func(in io.Reader, lines ...string) {
+		want := strings.Join(lines, "\r\n") + "\r\n"
+		got := make([]byte, len(want))
+		if _, err := io.ReadFull(in, got); err != nil || string(got) != want {
+			b.Fatalf("got %q, %v, want %q", got, err, want)
+		}
+	}
+	pusher, pushed := connect(leader%3 + 1)
+	waiter, popped := connect((leader+1)%3 + 1)
+	var pushes, pops []time.Duration
+	for b.Loop() {
+		send(waiter, "blpop jobs 0")
+		time.Sleep(20 * time.Millisecond) // so that the command waits
+		begun := time.Now()
+		send(pusher, "lpush jobs x")
+		expect(pushed, ":1")
+		pushes = append(pushes, time.Since(begun))
+		expect(popped, "*2", "$4", "jobs", "$1", "x")
+		pops = append(pops, time.Since(begun))
+	}
+	slices.Sort(pushes)
+	slices.Sort(pops)
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(pushes[len(pushes)/2].Seconds()*1000, "lpush-p50-ms")
+	b.ReportMetric(pops[len(pops)/2].Seconds()*1000, "p50-ms")
+	b.ReportMetric(pops[len(pops)*99/100].Seconds()*1000, "p99-ms")
+}
