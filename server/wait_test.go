@@ -373,36 +373,12 @@ func TestEachItemIsTakenOnce(t *testing.T) {
 	}
 }
 
-// locks is a service whose command "lock name owner" waits until the lock is free.
-type locks struct {
-	answering[any]
-	holders map[string]string
-}
-
-func (l locks) Apply(_ statemachine.Meta, c server.Command) (any, error) {
-	name := c.Arg(0)
-	switch {
-	case c.Name() == "unlock":
-		delete(l.holders, name)
-	case l.holders[name] != "":
-		return nil, server.NothingYet(0, false, name)
-	default:
-		l.holders[name] = c.Arg(1)
-	}
-	return true, nil
-}
-
-func (l locks) Version(name string) uint64 { return min(1, uint64(len(l.holders[name]))) }
-
 // The lock changes hands faster than the hub runs its reads, and has only two versions. No waiter may be forgotten.
 func TestLockThatWaits(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		service := func() server.Service {
-			return server.RESP(locks{holders: map[string]string{}}, server.Write("lock", 3).Waits(), server.Write("unlock", 2))
-		}
 		configs := threeConfigs(t)
-		serveAll(t, configs, service)
+		serveAll(t, configs, doorsService)
 		var clients sync.WaitGroup
 		var holders atomic.Int32
 		for i := range 6 {
@@ -415,7 +391,7 @@ func TestLockThatWaits(t *testing.T) {
 					}
 					time.Sleep(time.Duration(i) * 100 * time.Microsecond)
 					holders.Add(-1)
-					c.expect("unlock door\r\n", ":1")
+					c.expect(fmt.Sprintf("unlock door %d\r\n", i), ":1")
 				}
 			})
 		}

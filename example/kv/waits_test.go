@@ -38,10 +38,16 @@ func TestLongTimeouts(t *testing.T) {
 	}
 }
 
-// BenchmarkWaiter measures the time from sending LPUSH to one node of three until BLPOP has its reply on another. Neither leads.
+// BenchmarkWaiter measures the time from sending LPUSH to a follower until BLPOP has its reply on another node of three. A follower
+// learns of the push later than the leader, which defers a commit index in case the next entry can carry it.
 func BenchmarkWaiter(b *testing.B) {
 	cluster := smtest.NewCluster(b, service(), 3)
 	leader := cluster.Leader()
+	b.Run("on the leader", func(b *testing.B) { measureWaiter(b, cluster, leader%3+1, leader) })
+	b.Run("on a follower", func(b *testing.B) { measureWaiter(b, cluster, leader%3+1, (leader+1)%3+1) })
+}
+
+func measureWaiter(b *testing.B, cluster *smtest.Cluster, pushesOn, waitsOn uint64) {
 	connect := func(id uint64) (net.Conn, *bufio.Reader) {
 		cluster.WaitReady(id)
 		conn, err := net.Dial("tcp", cluster.Server(id).ClientAddr().String())
@@ -63,8 +69,8 @@ func BenchmarkWaiter(b *testing.B) {
 			b.Fatalf("got %q, %v, want %q", got, err, want)
 		}
 	}
-	pusher, pushed := connect(leader%3 + 1)
-	waiter, popped := connect((leader+1)%3 + 1)
+	pusher, pushed := connect(pushesOn)
+	waiter, popped := connect(waitsOn)
 	var pushes, pops []time.Duration
 	for b.Loop() {
 		send(waiter, "blpop jobs 0")
