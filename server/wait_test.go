@@ -200,8 +200,8 @@ func TestWaitEndsInTime(t *testing.T) {
 	withAndWithoutVersions(t, func(t *testing.T, cfg *config.Config, _ *atomic.Int64) {
 		c, begun := waitWith(t, cfg, "ping"), time.Now()
 		c.expect("take 5s a\r\n", "+PONG")
-		time.Sleep(3 * time.Second)
-		dial(t, cfg).expect("put a x\r\ntake 0 a\r\n", "+OK", "+x") // another attempt does not prolong the wait
+		time.Sleep(3 * time.Second) // without versions, this change causes an attempt, which must not prolong the wait
+		dial(t, cfg).expect("multi\r\nput a x\r\ntake 0 a\r\nexec\r\n", "+OK", "+QUEUED", "+QUEUED", "*2", "+OK", "+x")
 		c.expect("", "*-1")
 		if took := time.Since(begun); took < 5*time.Second || took > 5100*time.Millisecond {
 			t.Errorf("the wait took %v", took)
@@ -329,6 +329,11 @@ func TestWaitersOutliveTheLeader(t *testing.T) {
 		first.expect("", "+x")
 		settle()
 		kill(t, servers[leader])
+		killed := time.Now()
+		await(t, "a new leader", func() bool { return servers[one].Leading() || servers[two].Leading() })
+		if took := time.Since(killed); took > 4500*time.Millisecond {
+			t.Skipf("several split votes took %v, and waiters need not outlast that", took)
+		}
 		time.Sleep(10 * time.Second)
 		c.expect("put a y\r\n", "+OK")
 		second.expect("", "+y")

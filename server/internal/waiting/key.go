@@ -21,7 +21,7 @@ type key struct {
 	changedAt moment   // of the whole state, which has no sightings
 
 	state   subscription
-	askedAt time.Time // since when the key lacks a first answer
+	askedAt time.Time // since when the hub has not served the key
 	retryAt time.Time // of an unsubscribed key
 	err     error     // ends its waiters
 
@@ -114,9 +114,12 @@ func (q *queue) receive(k *key, m follow.Message) {
 	}
 }
 
-// patienceTimeouts is for how many election timeouts a key may lack its first answer. The hub has the same patience with a subscriber
-// that it has served, but may refuse a new one during an election.
-const patienceTimeouts = 3
+// Waiters end when their node has had no leader for patienceTimeouts election timeouts. The hub ends a subscriber after hubTimeouts
+// already, because its answer may be stale. But an election with a split vote takes longer, and a waiter has no answer that could be.
+const (
+	patienceTimeouts = 6
+	hubTimeouts      = 3
+)
 
 // pause is the time between two tries to subscribe to a key.
 func (r *Room) pause() time.Duration { return r.electionTimeout / 10 }
@@ -124,7 +127,10 @@ func (r *Room) pause() time.Duration { return r.electionTimeout / 10 }
 // fail handles the end or the refusal of a key's subscriber. It tries again later, or ends the waiters of the key.
 func (q *queue) fail(k *key, err error) {
 	if ask := node.AdviceOf(err).Ask; (ask == node.AskAnyone || ask == node.AskLeader) && !errors.Is(err, statemachine.ErrFollowLimit) {
-		if k.state == asked && time.Since(k.askedAt) < patienceTimeouts*q.room.electionTimeout {
+		if k.state == served {
+			k.askedAt = time.Now().Add(-hubTimeouts * q.room.electionTimeout)
+		}
+		if time.Since(k.askedAt) < patienceTimeouts*q.room.electionTimeout {
 			k.state, k.retryAt = unsubscribed, time.Now().Add(q.room.pause())
 			return
 		}
