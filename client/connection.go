@@ -216,6 +216,9 @@ func (c *connection) enqueue(ctx context.Context, request wire.Frame, o unanswer
 	if err := c.lockWithRoom(ctx); err != nil {
 		return 0, err
 	}
+	if len(c.mu.waiting) == 0 {
+		c.mu.silence = 0 // a write gets its whole time, however long subscribers have heard nothing
+	}
 	id, o.bytes = c.appendLocked(&request)
 	c.mu.waiting[id] = o
 	c.mu.Unlock()

@@ -35,10 +35,10 @@ type peer struct {
 		retired []*connection
 		closed  bool
 		// failures counts the dials that failed, failure is why the last one did.
-		failures int
-		failure  error
-		failedAt time.Time
-		silent   time.Time // when the node last failed to respond to a dial or on a connection
+		failures  int
+		failure   error
+		dialledAt time.Time // when the last dial ended, in whichever way
+		silent    time.Time // when the node last failed to respond to a dial or on a connection
 	}
 }
 
@@ -170,7 +170,7 @@ func (p *peer) connect(ctx context.Context) (*connection, error) {
 	conn := newConnection(socket, p.options, latency)
 	p.mu.Lock()
 	closed, old := p.mu.closed, p.mu.conn
-	p.mu.conn = conn
+	p.mu.conn, p.mu.failure, p.mu.dialledAt = conn, errJustClosed, time.Now()
 	p.mu.Unlock()
 	if old != nil {
 		old.close()
@@ -187,7 +187,7 @@ func (p *peer) recordDialFailure(ctx context.Context, err error, took time.Durat
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ctx.Err() == nil {
-		p.mu.failures, p.mu.failure, p.mu.failedAt = p.mu.failures+1, err, time.Now()
+		p.mu.failures, p.mu.failure, p.mu.dialledAt = p.mu.failures+1, err, time.Now()
 	}
 	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() && took >= silentTime {
 		p.mu.silent = time.Now()
@@ -213,14 +213,17 @@ func (p *peer) dialFailures() (times int, last error) {
 	return p.mu.failures, p.mu.failure
 }
 
-// redialTime is for how long after a failed dial the streams do not dial that node: thousands of them may be looking for a node.
+// redialTime is for how long after a dial the streams do not dial that node again: thousands of them may be looking for a node.
 const redialTime = 100 * time.Millisecond
 
-// recentDialFailure returns the error of a dial that has failed within redialTime, unless a connection was made since.
+// errJustClosed stands for the failure of a dial whose connection has not lasted.
+var errJustClosed = errors.New("the node has just ended a new connection")
+
+// recentDialFailure returns an error if there is no connection, although there was a dial within redialTime.
 func (p *peer) recentDialFailure() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if time.Since(p.mu.failedAt) >= redialTime || p.mu.conn != nil && !p.mu.conn.broken() {
+	if time.Since(p.mu.dialledAt) >= redialTime || p.mu.conn != nil && !p.mu.conn.broken() {
 		return nil
 	}
 	return p.mu.failure

@@ -13,10 +13,11 @@ import (
 // search is the time in which a stream has no node: before its first answer, and after its node has failed. It makes passes over
 // the nodes, and decides after each pass what the caller is told.
 type search struct {
-	since   time.Time
-	pass    []visit // of the nodes that this pass has tried in vain
-	lastErr error
-	isTold  bool // ErrUnconfirmed was yielded
+	since        time.Time
+	refusedSince time.Time // the first of the latest passes in a row that met only lasting refusals; zero = the last one did not
+	pass         []visit   // of the nodes that this pass has tried in vain
+	lastErr      error
+	isTold       bool // ErrUnconfirmed was yielded
 }
 
 // patience is how long a search goes on in silence, unless a node says that it has no leader. An election or a restart fits.
@@ -50,18 +51,23 @@ func (s *search) endPass(o *Options) (doubt, final error) {
 		}
 	}
 	s.pass = nil
-	isLate := time.Since(s.since) >= min(patience, o.Timeout)
-	if worst.cause >= tooOld && count[notNow]+count[noLeader] == 0 { // all nodes that answer refuse for a reason that lasts
+	isLate := func(since time.Time) bool { return time.Since(since) >= min(patience, o.Timeout) }
+	if worst.cause < tooOld || count[notNow]+count[noLeader] > 0 {
+		s.refusedSince = time.Time{}
+	} else { // all nodes that answer refuse for a reason that lasts
+		if s.refusedSince.IsZero() {
+			s.refusedSince = time.Now() // an outage before does not count: the other nodes may be just starting
+		}
 		switch down := count[unreachable]; {
 		case worst.cause == noGroup: // a new group, and the groups of a new member, take a moment to start
-			if isLate && count[noGroup] > down {
+			if isLate(s.refusedSince) && count[noGroup] > down {
 				return nil, worst.err
 			}
-		case isLate || down == 0:
+		case isLate(s.refusedSince) || down == 0:
 			return nil, worst.err
 		}
 	}
-	if s.isTold || !isLate && count[noLeader] == 0 {
+	if s.isTold || !s.refusedSince.IsZero() && !isLate(s.refusedSince) || !isLate(s.since) && count[noLeader] == 0 {
 		return nil, nil
 	}
 	s.isTold = true

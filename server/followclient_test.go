@@ -583,3 +583,92 @@ func BenchmarkMemoryOfSubscribers(b *testing.B) {
 		closeServer(b, s)
 	}
 }
+
+// A node opens its port before it has started its further groups.
+func TestSubscriberWaitsForItsGroupToStart(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		s, cfg := open(t, groupsService, "")
+		g := createGroup(t, s, openClient(t, cfg.Self().Client), 2)
+		f := startFollowing(t, g.Stream(t.Context(), statemachine.Request{Command: client.Command("get"), IsRead: true}, false))
+		for _, want := range []error{nil, statemachine.ErrUnconfirmed} {
+			if _, err := f.next(); !errors.Is(err, want) {
+				t.Fatalf("%v, want %v", err, want)
+			}
+			closeServer(t, s)
+		}
+		serve(t, cfg, func() server.Service {
+			return server.RESPGroups(func(id uint64) (statemachine.StateMachine[server.Command, any], error) {
+				if id == 2 {
+					time.Sleep(10 * time.Second) // of the virtual clock
+				}
+				return new(counter), nil
+			}, server.Write("incr", 1), server.Read("get", 1))
+		})
+		if n, err := f.next(); err != nil {
+			t.Errorf("%q, %v", n.Answer, err)
+		}
+	})
+}
+
+func TestSubscribersDoNotStormANodeThatEndsConnections(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		dialer := &mutingDialer{network: nettest.Dialer(t)}
+		address := mockNode(t, func(wire.Frame) []byte { return nil })
+		c, b := openClientWith(t, client.Options{Addresses: []string{address}, Dialer: dialer}), newBoardService()
+		var all []followed[string]
+		for range 200 {
+			all = append(all, startFollowing(t, b.note.Follow(t.Context(), c, "a")))
+		}
+		begun := time.Now()
+		for _, f := range all {
+			f.expect("", statemachine.ErrUnconfirmed)
+		}
+		if dials, most := int(dialer.dials.Load()), int(time.Since(begun)/(50*time.Millisecond)); dials > most {
+			t.Errorf("%d dials in %v", dials, time.Since(begun))
+		}
+	})
+}
+
+// delayingDialer makes connections whose bytes arrive no sooner than until.
+type delayingDialer struct {
+	client.Dialer
+	until atomic.Pointer[time.Time]
+}
+
+type delayedConn struct {
+	net.Conn
+	dialer *delayingDialer
+}
+
+func (d *delayingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := d.Dialer.DialContext(ctx, network, address)
+	return delayedConn{conn, d}, err
+}
+
+func (c delayedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if until := c.dialer.until.Load(); until != nil {
+		time.Sleep(time.Until(*until))
+	}
+	return n, err
+}
+
+// The probes for a subscriber may have been unanswered for a while when a write is sent.
+func TestIdleSubscriberCostsAWriteNoTime(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		s, dialer := openTyped(t, b.service(), server.Options{}), &delayingDialer{Dialer: nettest.Dialer(t)}
+		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, Dialer: dialer})
+		startFollowing(t, b.note.Follow(t.Context(), c, "a")).expect("", errBlank)
+		for phase := range time.Duration(10) {
+			b.set(t, c, "b", "before")
+			time.Sleep(phase * 100 * time.Millisecond) // of the virtual clock
+			dialer.until.Store(new(time.Now().Add(1100 * time.Millisecond)))
+			time.Sleep(700 * time.Millisecond)
+			b.set(t, c, "b", "in the stall")
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -102,6 +103,11 @@ func (b *Backend) Group(id uint64) *node.Group {
 		return b.First
 	}
 	return b.Node.Group(id)
+}
+
+// MayStart reports whether a group that does not run on this node may be about to: the catalog has it, or may be out of date.
+func (b *Backend) MayStart(id uint64) bool {
+	return b.First.Ready() != nil || slices.Contains(b.Node.KnownGroups(), id)
 }
 
 // NoGroup returns the error, in RESP form, for a group that does not run on this node.

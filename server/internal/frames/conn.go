@@ -165,7 +165,7 @@ func (c *connection) readRequests() error {
 			continue
 		}
 		if f.IsCanFollow() {
-			c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Leader: c.backend.LeaderHint(c.backend.First)}}
+			c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Leader: c.leaderIfLoggedIn()}}
 			continue
 		}
 		if status, text := c.startRequest(f); status != wire.OK {
@@ -219,6 +219,9 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 	group := c.backend.Group(f.Group)
 	if group == nil {
 		c.mayProxy.Store(true)
+		if f.Kind == wire.Follow && c.backend.MayStart(f.Group) { // a subscriber takes NoGroup for final
+			return wire.Behind, "BEHIND this node has not started the group yet; not applied, ask another node"
+		}
 		return wire.NoGroup, backend.NoGroup(f.Group)
 	}
 	if needsLeader(f) && group.LeaderIsOverdue() {

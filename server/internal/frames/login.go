@@ -75,3 +75,11 @@ func (c *connection) sizeLimit(most int) int {
 	}
 	return most
 }
+
+// leaderIfLoggedIn returns the leader hint for a request that is answered without a login.
+func (c *connection) leaderIfLoggedIn() string {
+	if c.backend.Guard.Role(&c.login.grant) == access.None {
+		return ""
+	}
+	return c.backend.LeaderHint(c.backend.First)
+}
