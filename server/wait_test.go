@@ -405,17 +405,17 @@ func TestLockThatWaits(t *testing.T) {
 }
 
 // blinking is a service whose key has another version only while the first attempt of "once" looks at it, like a lock that is taken
-// and released between two runs of a read.
+// and released between two runs of a read. All attempts after that one succeed.
 type blinking struct {
 	answering[any]
 	hasFailed, isHeld bool
 }
 
 func (b *blinking) Apply(_ statemachine.Meta, c server.Command) (any, error) {
+	if b.hasFailed {
+		return true, nil
+	}
 	if c.Name() == "once" {
-		if b.hasFailed {
-			return true, nil
-		}
 		b.hasFailed, b.isHeld = true, true
 	}
 	return nil, server.NothingYet(0, false, "door")
@@ -433,10 +433,10 @@ func TestWaiterIsWokenByAChangeThatTheHubMisses(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, func() server.Service {
-			return server.RESP(new(blinking), server.Write("never", 1).Waits(), server.Write("once", 1).Waits())
+			return server.RESP(new(blinking), server.Write("early", 1).Waits(), server.Write("once", 1).Waits())
 		}, "")
 		awaitReady(t, s)
-		waitWith(t, cfg, "never") // so the key is followed already
+		waitWith(t, cfg, "early") // so the key is followed already
 		dial(t, cfg).expect("once\r\n", ":1")
 	})
 }
