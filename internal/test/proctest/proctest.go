@@ -42,6 +42,7 @@ type Cluster struct {
 type Node struct {
 	ID                  uint64
 	Client, Peer, Admin string // addresses
+	HTTP                string // where it accepts typed commands as JSON; "" = nowhere
 	ListenPeer          string // where it listens for peers, if that is not Peer
 	Join                bool   // not an initial member
 	Dir                 string // data directory
@@ -74,7 +75,7 @@ func NewWith(t testing.TB, binary, id string, members []*Node, extra string) *Cl
 		starter: children.New()}
 	c.Config = filepath.Join(c.Dir, "cluster.toml")
 	for _, m := range members {
-		c.append(&Node{Client: m.Client, Peer: m.Peer, Admin: m.Admin, ListenPeer: m.ListenPeer, Join: m.Join})
+		c.append(&Node{Client: m.Client, Peer: m.Peer, Admin: m.Admin, HTTP: m.HTTP, ListenPeer: m.ListenPeer, Join: m.Join})
 	}
 	c.write()
 	t.Cleanup(func() {
@@ -147,6 +148,9 @@ func (c *Cluster) write() {
 	for _, n := range c.Nodes {
 		fmt.Fprintf(&b, "[[member]]\nid = %d\npeer = %q\nclient = %q\nadmin = %q\njoin = %t\n", n.ID,
 			n.Peer, n.Client, n.Admin, n.Join)
+		if n.HTTP != "" {
+			fmt.Fprintf(&b, "http = %q\n", n.HTTP)
+		}
 		if n.ListenPeer != "" {
 			fmt.Fprintf(&b, "listen_peer = %q\n", n.ListenPeer)
 		}
