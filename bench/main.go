@@ -3,7 +3,7 @@
 //
 //	go run . -quick
 //
-// With -growth, -endure and -overload it measures Connect alone.
+// With -growth, -endure, -overload, -follow, -workers and -unread it measures Connect alone.
 package main
 
 import (
@@ -57,6 +57,9 @@ func parse() (*options, error) {
 	grows := flag.Bool("growth", false, "measure how Connect grows, instead of comparing it")
 	endures := flag.Duration("endure", 0, "have Connect endure a load for so long, instead of comparing it")
 	overloads := flag.Bool("overload", false, "offer Connect more than it can do, instead of comparing it")
+	follows := flag.Bool("follow", false, "measure what 10,000 subscribers get and cost, instead of comparing Connect")
+	waits := flag.Bool("workers", false, "measure how soon a waiting worker has a job, instead of comparing Connect")
+	unreadFor := flag.Duration("unread", 0, "watch the memory for so long while subscribers never read, instead of comparing Connect")
 	names := new(regexp.Regexp)
 	flag.TextVar(names, "rows", regexp.MustCompile(""), "measure only rows whose names match this `expression`")
 	pages := flag.String("update", "", "`pages`, separated by commas, that get the figures in their sections")
@@ -88,12 +91,21 @@ func parse() (*options, error) {
 		return nil, fmt.Errorf("-duration %v: want more than 0, such as 5s", o.duration)
 	case *endures < 0:
 		return nil, fmt.Errorf("-endure %v: want more than 0, such as 30m", *endures)
+	case *unreadFor < 0:
+		return nil, fmt.Errorf("-unread %v: want more than 0, such as 1h", *unreadFor)
 	}
 	switch {
 	case *grows:
 		o.study = growth()
 	case *overloads:
 		o.study = overload()
+	case *follows:
+		o.study = following()
+	case *waits:
+		o.study = workers()
+	case *unreadFor > 0:
+		o.study = unread(*unreadFor)
+		o.repetitions, o.duration = 1, *unreadFor/time.Duration(len(o.study.turns[0].rows))
 	case *endures > 0:
 		o.study = endurance(*endures)
 		o.repetitions, o.duration = 1, *endures/time.Duration(len(o.study.turns[0].rows))

@@ -26,7 +26,7 @@ import (
 func (o *options) measureAll(ctx context.Context) (_ *report.Report, err error) {
 	for _, s := range o.study.turns {
 		if _, err := exec.LookPath(s.needs); s.needs != "" && err != nil {
-			return nil, fmt.Errorf("install %s, or choose others with -systems", s.needs)
+			return nil, fmt.Errorf("install %s, or choose others with -systems or -rows", s.needs)
 		}
 	}
 	parent, err := filepath.Abs(o.directory) // each server runs in its own working directory
@@ -74,7 +74,7 @@ func (o *options) build(ctx context.Context, programs string) error {
 	if err := os.Mkdir(programs, 0o755); err != nil {
 		return err
 	}
-	packages := []string{"github.com/connectraft/connect/example/kv"}
+	packages := []string{"github.com/connectraft/connect/example/kv", "github.com/connectraft/connect/example/queue"}
 	for _, t := range o.study.turns {
 		if name := "./systems/" + t.program; !slices.Contains(packages, name) {
 			packages = append(packages, name)
@@ -139,7 +139,7 @@ func read(out io.Reader, name string) (runs []report.Run, err error) {
 			}
 			return nil, err
 		}
-		fmt.Fprintf(os.Stderr, "%-15s %-35s %9.0f/s\n", name, run.Row, run.PerSecond)
+		fmt.Fprintf(os.Stderr, "%-15s %-35s %9.0f/s%s\n", name, run.Row, run.PerSecond, run.Details())
 		runs = append(runs, run)
 	}
 }

@@ -11,7 +11,8 @@ import (
 
 // Outcomes are told apart by the names of their rows, and every study has its place in the manual.
 func TestStudies(t *testing.T) {
-	for _, s := range []*study{comparison(systems()[:1]), growth(), endurance(3 * time.Minute), overload()} {
+	for _, s := range []*study{comparison(systems()[:1]), growth(), endurance(3 * time.Minute), overload(),
+		following(), workers(), unread(3 * time.Minute)} {
 		seen := make(map[[2]string]bool)
 		for _, turn := range s.turns {
 			for _, row := range turn.rows {

@@ -37,6 +37,9 @@ benchmarks() {
 	(cd bench && go run . -systems bound,connect,hashicorp,connect-native -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -growth -rows '^(4 clients|10 groups|100,000 commands)$' -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -overload -repetitions 1 -duration 100ms) || return 1
+	(cd bench && go run . -follow -repetitions 1 -duration 100ms) || return 1
+	(cd bench && go run . -workers -repetitions 1 -duration 100ms) || return 1
+	(cd bench && go run . -unread 1s) || return 1
 	(cd bench && go run . -endure 1s)
 }
 

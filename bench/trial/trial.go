@@ -54,6 +54,9 @@ type Outcome struct {
 	Footprint Footprint    `json:"footprint,omitzero"`
 	Recovery  *Recovery    `json:"recovery,omitempty"`
 	Overload  *load.Result `json:"overload,omitempty"`
+	Following *Following   `json:"following,omitempty"`
+	Jobs      *Jobs        `json:"jobs,omitempty"`
+	Unread    *Unread      `json:"unread,omitempty"`
 }
 
 // Recovery is how long a node took to restart from its log, in seconds.

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"strings"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+// state is a Map of plain elements, so a write runs only the followed reads of its key.
+type state struct{ statemachine.Map[int, cell] }
+
+type cell struct {
+	Change int // the highest number of a timed change
+	Bumps  int // writes of the saturating writer
+}
+
+type changeArgs struct{ Key, Number int }
+
+type getArgs struct{ Key, Padding int }
+
+type answer struct {
+	Cell    cell
+	Padding string
+}
+
+var (
+	change = statemachine.Write("change", func(s *state, _ statemachine.Meta, a changeArgs) (bool, error) {
+		c := s.At(a.Key)
+		c.Change = max(c.Change, a.Number) // concurrent changes may be applied in any order
+		s.Set(a.Key, c)
+		return true, nil
+	})
+	bump = statemachine.Write("bump", func(s *state, _ statemachine.Meta, key int) (bool, error) {
+		c := s.At(key)
+		c.Bumps++
+		s.Set(key, c)
+		return true, nil
+	})
+	get = statemachine.Read("get", func(s *state, a getArgs) (answer, error) {
+		return answer{s.At(a.Key), strings.Repeat("x", a.Padding)}, nil
+	})
+)

@@ -1,0 +1,28 @@
+package trial
+
+import "github.com/connectraft/connect/internal/operate/load"
+
+// Following is one round with subscribers. The rate of its [Outcome] is the writer's while they follow, or 0 without a writer.
+type Following struct {
+	Delays  load.Latencies `json:"delays"`  // from sending a change until a subscriber has it
+	Missing int            `json:"missing"` // how often a change has not reached one of its subscribers
+	// Without is the writer's rate without subscribers.
+	Without float64 `json:"per_second_without,omitzero"`
+	// NodeBytes and ClientBytes are live heap and stacks for each subscriber. They are measured only without a writer.
+	NodeBytes   int64 `json:"node_bytes,omitzero"`
+	ClientBytes int64 `json:"client_bytes,omitzero"`
+}
+
+// Jobs are the times from submitting a job until a waiting worker is told, and until it has claimed the job.
+type Jobs struct {
+	Told    load.Latencies `json:"told"`
+	Claimed load.Latencies `json:"claimed"`
+}
+
+// Unread is a sample of a cluster whose subscribers never read. The bytes are live heap and stacks.
+type Unread struct {
+	NodeBytes   []int64 `json:"node_bytes"`
+	ClientBytes int64   `json:"client_bytes"`
+	Subscribers int     `json:"subscribers"` // that the nodes have now
+	Opened      int     `json:"opened"`      // connections that never read, since the start
+}
