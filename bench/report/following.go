@@ -19,6 +19,11 @@ func (r *Report) Following() string {
 	for _, row := range r.Rows {
 		r.rowOfFollowing(b, row.Name)
 	}
+	for _, run := range r.Runs {
+		if f := run.Following; f != nil && f.Setbacks > 0 {
+			fmt.Fprintf(b, "\nIn a round of %q, %d changes were sent again or answers were unconfirmed.\n", run.Row, f.Setbacks)
+		}
+	}
 	return b.String()
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/operate/load"
+	"github.com/connectraft/connect/statemachine"
 )
 
 const (
@@ -44,6 +45,7 @@ func measureSubscribers(ctx context.Context, t *trial.Task, emit func(any) error
 				return err
 			}
 		}
+		o.Following.Setbacks = setbacks.Swap(0)
 		if err := emit(o); err != nil {
 			return err
 		}
@@ -180,6 +182,10 @@ func (s *subscriber) follow(ctx context.Context, c *client.Client, begun func())
 	ctx, cancel := context.WithCancel(ctx) // so that the loops do not contend for one context
 	defer cancel()
 	for a, err := range get.Follow(ctx, c, getArgs{Key: s.key}) {
+		if errors.Is(err, statemachine.ErrUnconfirmed) {
+			setbacks.Add(1)
+			continue
+		}
 		if err != nil {
 			return err
 		}

@@ -23,6 +23,9 @@ const (
 	otherKeys    = 10_000
 )
 
+// setbacks counts changes that were sent again, and subscribers that were told ErrUnconfirmed. Both happen on a starved machine.
+var setbacks atomic.Int64
+
 // changes are timed writes with consecutive numbers. Change n goes to the key n % *answers.
 type changes struct {
 	first int
@@ -44,7 +47,12 @@ func changeDuring(ctx context.Context, c *client.Client, first int, during func(
 		args := changeArgs{Key: made.next() % *answers, Number: made.next()}
 		made.sent = append(made.sent, time.Now())
 		calls.Go(func() {
-			if _, err := change.Call(ctx, c, args); err != nil {
+			_, err := change.Call(ctx, c, args)
+			for errors.Is(err, client.ErrUnknown) && ctx.Err() == nil { // a change may be applied twice
+				setbacks.Add(1)
+				_, err = change.Call(ctx, c, args)
+			}
+			if err != nil {
 				fail(err)
 			}
 		})
