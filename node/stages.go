@@ -21,13 +21,14 @@ import (
 // worker runs an event loop. Only it calls the cores of its groups. It never touches a disk or user code, and waits only for
 // its next event.
 type worker struct {
-	node   *Node
-	loop   *drive.Loop
-	first  bool // the first worker also does the work of a tick that concerns the whole node
-	wake   chan struct{}
-	flush  *time.Timer
-	stop   chan struct{}
-	exited chan struct{}
+	node    *Node
+	loop    *drive.Loop
+	first   bool // the first worker also does the work of a tick that concerns the whole node
+	wake    chan struct{}
+	flush   *time.Timer
+	flushed time.Time // when flush fired last
+	stop    chan struct{}
+	exited  chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -143,6 +144,7 @@ func (w *worker) run() {
 		case <-ticker.C:
 			ticked = true
 		case <-w.flush.C:
+			w.flushed = time.Now()
 			w.loop.Flush()
 		case <-w.stop:
 			return
@@ -217,8 +219,14 @@ func (w *worker) Persist(r drive.Ready) {
 	w.node.ready <- r
 }
 
-// FlushAfter has the cores send their deferred messages after d.
-func (w *worker) FlushAfter(d time.Duration) { w.flush.Reset(d) }
+// FlushAfter has the cores send their deferred messages after d, or at once if nothing was deferred for that long. A lone write has no
+// next entry to carry its commit index, and clients that follow a read on another member wait for that index.
+func (w *worker) FlushAfter(d time.Duration) {
+	if time.Since(w.flushed) > d {
+		d = 0
+	}
+	w.flush.Reset(d)
+}
 
 // appender is the log writer: one goroutine that takes everything waiting in the Ready channel,
 // writes it with one write and one sync, and then delivers the responses in order.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -345,5 +347,28 @@ func TestVolatileReadRunsWithoutAWrite(t *testing.T) {
 		f := startFollowing(t, isDue.Follow(t.Context(), s, struct{}{}))
 		f.expect(false, nil)
 		f.expect(true, nil)
+	})
+}
+
+// A leader holds a commit index back for the next entry, but not after a quiet time.
+func TestLoneWriteReachesASubscriberOnAFollowerAtOnce(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		servers := serveAll(t, threeConfigs(t), b.service)
+		leader := int(servers[0].Node().Group(1).Leader()) - 1
+		f := startFollowing(t, b.note.Follow(t.Context(), servers[(leader+1)%3], "a"))
+		f.expect("", errBlank)
+		var delays []time.Duration
+		for i := range 9 {
+			time.Sleep(37 * time.Millisecond) // of the virtual clock
+			b.set(t, servers[leader], "a", fmt.Sprint(i))
+			acknowledged := time.Now()
+			f.expect(fmt.Sprint(i), nil)
+			delays = append(delays, time.Since(acknowledged))
+		}
+		if slices.Sort(delays); delays[4] > 2*memnet.Latency { // the median: a confirmation may have used the quiet time up
+			t.Errorf("the subscriber is told %v after the writer", delays)
+		}
 	})
 }

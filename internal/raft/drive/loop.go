@@ -31,7 +31,7 @@ type Loop struct {
 type LoopEnvironment interface {
 	// Persist puts a Ready into the Ready channel.
 	Persist(Ready)
-	// FlushAfter schedules a call of Flush.
+	// FlushAfter schedules a call of Flush, which may also come sooner.
 	FlushAfter(time.Duration)
 	// Kick schedules a pass. It may be called from any goroutine.
 	Kick()
