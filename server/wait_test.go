@@ -440,3 +440,40 @@ func TestWaiterIsWokenByAChangeThatTheHubMisses(t *testing.T) {
 		dial(t, cfg).expect("once\r\n", ":1")
 	})
 }
+
+// Without versions every write makes all waiters due, and one turn takes as long as a write.
+func TestLastWaiterGetsItsTurnWhileTheStateKeepsChanging(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service, _ := pilesService(false)
+		configs := threeConfigs(t)
+		cfg := configs[slices.IndexFunc(serveAll(t, configs, service), (*server.Server).Leading)]
+		for i := range 40 {
+			waitWith(t, cfg, fmt.Sprint("take 0 empty", i))
+		}
+		last, writer := waitWith(t, cfg, "take 1s mine"), dial(t, cfg)
+		for i := range 200 {
+			if i == 20 {
+				writer.expect("put mine x\r\n", "+OK")
+			}
+			writer.expect("put other x\r\n", "+OK")
+			time.Sleep(5 * time.Millisecond) // of the virtual clock
+		}
+		expectPrefix(t, last, "+x")
+	})
+}
+
+// A large request followed by a wait for its reply is a common pattern.
+func TestWaitersHoldNoMemoryOfOtherClients(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service, _ := pilesService(true)
+		s, cfg := open(t, service, "[limits]\ncommand = \"256KiB\"\ninflight_bytes = \"1MiB\"\n")
+		awaitReady(t, s)
+		put := fmt.Sprintf("*3\r\n$3\r\nput\r\n$1\r\nb\r\n$%d\r\n%s\r\n", 150<<10, strings.Repeat("x", 150<<10))
+		for range 12 { // 8 buffers of 256 KiB fit
+			dial(t, cfg).expect(put+"take 0 reply\r\n", "+OK")
+			settle()
+		}
+	})
+}

@@ -20,7 +20,10 @@ import (
 // watchClient cannot reach.
 const waiterCheckPeriod = time.Second
 
-var errLeft = errors.New("CLOSED the client has ended its side of the connection; not applied")
+var (
+	errLeft        = errors.New("CLOSED the client has ended its side of the connection; not applied")
+	errHoldsMemory = errors.New("OVERLOADED a command cannot wait so long with large input after it; not applied")
+)
 
 // answerWaiting runs a command that may wait, and appends its reply.
 func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
@@ -29,8 +32,12 @@ func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 		c.closing = true
 		return
 	}
+	var mustEnd <-chan time.Time
+	if !c.in.Shrink() { // the input after the command holds memory that other clients need
+		mustEnd = time.After(c.backend.Config.Limits.RequestTimeout)
+	}
 	present, stop := c.watchClient()
-	reply, err := c.tryUntilAnswered(present, spec, command)
+	reply, err := c.tryUntilAnswered(present, spec, command, mustEnd)
 	stop()
 	if err != nil {
 		reply = resp.AppendError(nil, err.Error())
@@ -40,7 +47,8 @@ func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 }
 
 // tryUntilAnswered makes attempts until one has an answer, or the wait ends. The error is in RESP form.
-func (c *connection) tryUntilAnswered(present context.Context, spec *commands.Spec, command []byte) ([]byte, error) {
+func (c *connection) tryUntilAnswered(present context.Context, spec *commands.Spec, command []byte,
+	mustEnd <-chan time.Time) ([]byte, error) {
 	arrived, waiter := time.Now(), c.waiters.Arrive(c.client.group, command, spec.Kind)
 	defer waiter.Leave()
 	var deadline time.Time // zero = none
@@ -56,7 +64,7 @@ func (c *connection) tryUntilAnswered(present context.Context, spec *commands.Sp
 		if !deadline.IsZero() && !time.Now().Before(deadline) {
 			return wait.Final, nil
 		}
-		if hasTurn, err := c.awaitTurn(present, spec, waiter.Wait(result.Index, wait.Keys), deadline); !hasTurn {
+		if hasTurn, err := c.awaitTurn(present, spec, waiter.Wait(result.Index, wait.Keys), deadline, mustEnd); !hasTurn {
 			return wait.Final, err
 		}
 	}
@@ -85,7 +93,8 @@ func (c *connection) attempt(present context.Context, spec *commands.Spec, comma
 }
 
 // awaitTurn waits until the next attempt is due. Without a turn and without an error, the time is up.
-func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, turn <-chan error, deadline time.Time) (bool, error) {
+func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, turn <-chan error, deadline time.Time,
+	mustEnd <-chan time.Time) (bool, error) {
 	var timeIsUp <-chan time.Time
 	if !deadline.IsZero() {
 		timeIsUp = time.After(time.Until(deadline))
@@ -101,6 +110,8 @@ func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, tur
 			return true, nil
 		case <-timeIsUp:
 			return false, nil
+		case <-mustEnd:
+			return false, errHoldsMemory
 		case <-c.port.Stopping():
 			return false, c.failure(node.ErrClosed, spec)
 		case <-present.Done():

@@ -50,6 +50,17 @@ func (in *Buffer) IsLarge() bool {
 	return n > LargeBytes/2 || n > 0 && in.reserved > 0
 }
 
+// Shrink returns the memory to the budget if the unused bytes need none of it, and reports whether the buffer holds none now. Earlier
+// results of Unused stay valid.
+func (in *Buffer) Shrink() bool {
+	if rest := in.Unused(); in.reserved > 0 && len(rest) <= LargeBytes {
+		in.Release()
+		in.b = make([]byte, max(firstBytes, len(rest)))
+		in.start, in.end = 0, copy(in.b, rest)
+	}
+	return in.reserved == 0
+}
+
 // ErrNoMemory means that the budget for large commands is used up at the moment.
 var ErrNoMemory = errors.New("OVERLOADED too many large commands are arriving; not applied, try again later")
 

@@ -1,6 +1,8 @@
 package waiting
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/connectraft/connect/node"
@@ -96,15 +98,32 @@ func (q *queue) record(command string, a *attempt) {
 		a.keys = []*key{q.key(lastChangeQuery)}
 	}
 	for _, w := range q.waiters {
-		if !w.hasTurn && w.seen.at < a.at && w.command == command {
-			w.seen = a
+		switch {
+		case w.hasTurn || w.seen.at >= a.at:
+		case w.command == command:
+			w.seen, w.dueSince = a, 0
+		case w.seen.isRepeated():
+			w.dueSince = 0
 		}
 	}
+}
+
+// isRepeated reports whether later attempts have found all keys of a as a did, so that its waiter has missed nothing up to then.
+func (a *attempt) isRepeated() bool {
+	for i, v := range a.versions {
+		if tried := a.keys[i].tried; tried.at <= a.at || tried.version != v.Number {
+			return false
+		}
+	}
+	return len(a.versions) > 0
 }
 
 // giveTurns gives the turn to each waiter that is due, unless it shares a key with a waiter that has the turn, or with an earlier one
 // that is due. So the attempts for one key run one at a time, in the order of arrival. The first that fails tells the key's new version,
 // and the waiters after it are no longer due.
+//
+// A waiter that has failed, and is due again, comes after those that still wait for their turn. Otherwise a state that keeps changing
+// would give all turns to the first waiters.
 func (q *queue) giveTurns() {
 	q.passes++
 	for _, w := range q.waiters {
@@ -112,18 +131,27 @@ func (q *queue) giveTurns() {
 			q.claim(w)
 		}
 	}
+	var due []*Waiter
 	for _, w := range q.waiters {
-		isDue, isFree, err := q.examine(w.seen)
-		if w.hasTurn {
-			continue
-		}
-		if err != nil || isDue && isFree {
+		switch isDue, err := q.examine(w.seen); {
+		case w.hasTurn:
+		case err != nil:
 			w.hasTurn = true
 			w.turn <- err
+		case isDue:
+			w.dueSince = cmp.Or(w.dueSince, q.passes)
+			due = append(due, w)
+		default:
+			w.dueSince = 0
 		}
-		if isDue {
-			q.claim(w)
+	}
+	slices.SortStableFunc(due, func(a, b *Waiter) int { return cmp.Compare(a.dueSince, b.dueSince) })
+	for _, w := range due {
+		if !slices.ContainsFunc(w.seen.keys, func(k *key) bool { return k.claimedIn == q.passes }) {
+			w.hasTurn = true
+			w.turn <- nil
 		}
+		q.claim(w)
 	}
 }
 
@@ -133,12 +161,10 @@ func (q *queue) claim(w *Waiter) {
 	}
 }
 
-// examine marks the keys of an attempt as used. It reports whether one of them has changed since, and whether none is claimed.
-func (q *queue) examine(a *attempt) (isDue, isFree bool, err error) {
-	isFree = true
+// examine marks the keys of an attempt as used. It reports whether one of them has changed since.
+func (q *queue) examine(a *attempt) (isDue bool, err error) {
 	for i, k := range a.keys {
 		k.usedIn = q.passes
-		isFree = isFree && k.claimedIn != q.passes
 		if k.err != nil {
 			err = k.err
 		}
@@ -150,5 +176,5 @@ func (q *queue) examine(a *attempt) (isDue, isFree bool, err error) {
 		k.checkAgainstHub(seen)
 		isDue = isDue || k.hasChangedSince(seen)
 	}
-	return isDue, isFree, err
+	return isDue, err
 }

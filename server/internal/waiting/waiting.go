@@ -43,9 +43,10 @@ type Waiter struct {
 	arrival uint64
 	turn    chan error
 
-	queue   *queue   // nil until an attempt has failed
-	seen    *attempt // the last failed attempt of this command, by any waiter
-	hasTurn bool     // turn has delivered, or is about to
+	queue    *queue   // nil until an attempt has failed
+	seen     *attempt // the last failed attempt of this command, by any waiter
+	hasTurn  bool     // turn has delivered, or is about to
+	dueSince uint64   // the pass of the queue since which an attempt is due; 0 = none is
 }
 
 // attempt is what a failed attempt has seen.
@@ -75,7 +76,7 @@ func (w *Waiter) Wait(index uint64, versions []commands.Version) <-chan error {
 	if w.kind == commands.Write {
 		seen.at = within(index)
 	}
-	w.seen, w.hasTurn = seen, false
+	w.seen, w.hasTurn, w.dueSince = seen, false, 0
 	w.queue.record(w.command, seen)
 	w.queue.signal()
 	return w.turn
