@@ -1,7 +1,7 @@
 package server_test
 
 import (
-	"encoding/json"
+	"encoding/gob"
 	"io"
 	"time"
 
@@ -36,11 +36,11 @@ func (d *doors) Version(name string) uint64 {
 	return 0
 }
 
-func (d *doors) Snapshot(w io.Writer) error { return json.NewEncoder(w).Encode(d) }
+func (d *doors) Snapshot(w io.Writer) error { return gob.NewEncoder(w).Encode(d) }
 
 func (d *doors) Restore(r io.Reader) error {
 	clear(d.Holders)
-	return json.NewDecoder(r).Decode(d)
+	return gob.NewDecoder(r).Decode(d)
 }
 
 func doorsService() server.Service {

@@ -21,7 +21,7 @@ type State struct {
 // Lease is a job that a worker has for a while.
 type Lease struct {
 	// Token grows with each claim. Pass it to the resource that the job changes, which should refuse a token smaller than one it has
-	// seen for that job: a worker that was paused may not know that its lease has ended.
+	// seen for that job: a worker that was paused may not know that its lease has ended. A restore from a backup sets it back.
 	Token uint64
 	ID    uint64
 	Job   string

@@ -52,7 +52,9 @@ func (w *worker) takeJob(ctx context.Context) error {
 	stop(nil)
 	renewing.Wait()
 	if err == nil {
-		_, err = Finish.Call(ctx, w.session, FinishArgs{Token: lease.Token})
+		leased, cancel := context.WithTimeout(ctx, w.leaseTime) // later the token is worthless, or after a restore another worker's
+		defer cancel()
+		_, err = Finish.Call(leased, w.session, FinishArgs{Token: lease.Token})
 	}
 	if err != nil {
 		log.Printf("job %d is not finished: %v", lease.ID, err)
