@@ -30,6 +30,7 @@ type programs struct {
 // program, which announces nothing.
 type announcement struct {
 	run      uint64            // identifies the run; see Peers.Run
+	tick     int64             // when it came, as Peers.Ticks
 	commands map[string]string // as in Options.Commands
 }
 
@@ -68,7 +69,7 @@ func (p *programs) announce(peer uint64) {
 func (p *programs) hear(peer uint64, commands map[string]string) {
 	p.mu.Lock()
 	run, _ := p.node.drive.Peers.Run(peer)
-	p.mu.announced[peer] = announcement{run, commands}
+	p.mu.announced[peer] = announcement{run, p.node.drive.Peers.Ticks(), commands}
 	isLast, tellers := true, lifeid.Members(slices.Collect(maps.Keys(p.mu.announced)))
 	for _, m := range p.node.options.Members {
 		isLast = isLast && (slices.Contains(tellers, m.ID) || m.ID == p.node.options.ID)
@@ -81,10 +82,12 @@ func (p *programs) hear(peer uint64, commands map[string]string) {
 }
 
 // isObsolete reports whether a peer has restarted since an announcement, and has had time to send a new
-// one.
+// one. The release 5b328008 announces on another lane than that of the beats, so an announcement that
+// came just before the first beat of a run belongs to that run.
 func (p *programs) isObsolete(peer uint64, t announcement) bool {
-	run, ticks := p.node.drive.Peers.Run(peer)
-	return t.run != run && ticks >= int64(p.node.options.ElectionTicks)
+	peers, timeout := p.node.drive.Peers, int64(p.node.options.ElectionTicks)
+	run, ticks := peers.Run(peer)
+	return t.run != run && ticks >= timeout && peers.Ticks()-ticks-t.tick > timeout/4+1
 }
 
 // update recomputes which commands the members know in different forms. The membership loop calls it

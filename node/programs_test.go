@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/transport"
@@ -91,10 +92,34 @@ func TestMemberGoesBackToAnOldVersion(t *testing.T) {
 		if lacking := n.KnownElsewhere(t.Context(), "pay"); len(lacking) != 0 {
 			t.Fatalf("the member does not know the command: %+v", lacking)
 		}
+		time.Sleep(10 * tick) // of the virtual clock
 		p.restart(t)
 		eventually(t, "the member counts as old", func() bool {
 			_ = beat(2) // fails until it is connected
 			return len(n.KnownElsewhere(t.Context(), "pay")) == 1
 		})
+	})
+}
+
+func TestAnnouncementOvertakesTheFirstBeat(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		n, p := besideFakeLeader(t, func(o *node.Options) {
+			o.Commands, o.ElectionTicks = map[string]string{"pay": "int"}, 10
+		})
+		if _, err := n.StartGroup(1, &scripted{}); err != nil {
+			t.Fatal(err)
+		}
+		if err := p.SendUrgent(1, 0, 7, append(make([]byte, 8), `{"ask":"knows","commands":{"pay":"int"}}`...)); err != nil {
+			t.Fatal(err)
+		}
+		for range 30 {
+			if err := p.SendUrgent(1, 0, 11, []byte{1, 0, 0, 0, 0, 0, 0, 0}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(tick) // of the virtual clock
+		}
+		if lacking := n.KnownElsewhere(t.Context(), "pay"); len(lacking) != 0 {
+			t.Errorf("the member does not know the command: %+v", lacking)
+		}
 	})
 }
