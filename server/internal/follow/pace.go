@@ -12,7 +12,7 @@ const (
 	share = 10
 	// sendTime is the work that each answer to a subscriber counts as. The writers of the connections do it, and it takes about as
 	// long when each answer needs a system call.
-	sendTime = 3 * time.Microsecond
+	sendTime = 6 * time.Microsecond
 	// burstTime is how much a budget saves up.
 	burstTime = 50 * time.Millisecond
 	// pauseMax bounds the debt of a budget. A process that is stopped during a read measures a long time that was no work.
