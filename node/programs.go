@@ -83,7 +83,8 @@ func (p *programs) hear(peer uint64, commands map[string]string) {
 
 // isObsolete reports whether a peer has restarted since an announcement, and has had time to send a new
 // one. The release 5b328008 announces on another lane than that of the beats, so an announcement that
-// came just before the first beat of a run belongs to that run.
+// came just before the first beat of a run belongs to that run. The price: a restart with an even older
+// program goes unnoticed if it takes less than those few ticks after an announcement.
 func (p *programs) isObsolete(peer uint64, t announcement) bool {
 	peers, timeout := p.node.drive.Peers, int64(p.node.options.ElectionTicks)
 	run, ticks := peers.Run(peer)

@@ -22,7 +22,7 @@ const waiterCheckPeriod = time.Second
 
 var (
 	errLeft        = errors.New("CLOSED the client has ended its side of the connection; not applied")
-	errHoldsMemory = errors.New("OVERLOADED a command cannot wait so long with large input after it; not applied")
+	errHoldsMemory = errors.New("OVERLOADED a command cannot wait so long if it is large, or has large input after it; not applied")
 )
 
 // answerWaiting runs a command that may wait, and appends its reply.
@@ -33,7 +33,7 @@ func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 		return
 	}
 	var mustEnd <-chan time.Time
-	if !c.in.Shrink() { // the input after the command holds memory that other clients need
+	if !c.in.Shrink() { // the command or the input after it holds memory that other clients need
 		mustEnd = time.After(c.backend.Config.Limits.RequestTimeout)
 	}
 	present, stop := c.watchClient()

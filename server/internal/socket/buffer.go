@@ -55,7 +55,11 @@ func (in *Buffer) IsLarge() bool {
 func (in *Buffer) Shrink() bool {
 	if rest := in.Unused(); in.reserved > 0 && len(rest) <= LargeBytes {
 		in.Release()
-		in.b = make([]byte, max(firstBytes, len(rest)))
+		size := firstBytes
+		for size < len(rest) { // by doubling, as makeRoom expects
+			size *= 2
+		}
+		in.b = make([]byte, size)
 		in.start, in.end = 0, copy(in.b, rest)
 	}
 	return in.reserved == 0
