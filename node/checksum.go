@@ -15,7 +15,7 @@ import (
 )
 
 // Replicas that apply the same command differently have diverged, and raft does not notice. So each replica keeps checksums of
-// its recent answers and of its state, and compare.go exchanges them. The log alone decides what is checksummed, so the replicas
+// its recent answers and of its state, and compare.go exchanges them. What is checksummed depends only on the log, so the replicas
 // choose alike without a message. Each checksum names what it covers, and is compared only with one that covers the same.
 
 const (

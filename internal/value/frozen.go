@@ -31,7 +31,7 @@ func (f *Freezer) Freeze(v reflect.Value) *Frozen {
 	if z.fields.isFull {
 		z.Close()
 		f.giveUp(z.fields.largest, "the slices, maps and pointers outside Maps take more than "+mebibytes(fieldBytesMax),
-			"keep this data in a statemachine.Map that is not behind a pointer or in a slice")
+			"keep this data in a statemachine.Map that is not reached through a pointer or a slice")
 		return nil
 	}
 	if len(z.guards) > 0 { // the state refers to the guards and not to z, so the collector finds a z that was abandoned

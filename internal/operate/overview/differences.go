@@ -39,7 +39,7 @@ func differencesOf(answers []Answer, group uint64, membership *admin.Membership)
 }
 
 // hasMajority reports whether more than half of the members agree: each differs from less than a majority, and from none of the
-// others. A single difference among three members does not tell which of the two is the odd one.
+// others. A single difference among three members does not tell which of the two differs from the third.
 func (all differences) hasMajority(members int) bool {
 	agreeing := members
 	for member, others := range all {
@@ -151,16 +151,16 @@ func aboutDifferences(rows []Row, group uint64, ask string) (list []Advice) {
 	const guide = " See \"Nodes that differ\" in docs/services.md."
 	all, odd := differing(rows, group)
 	for _, id := range odd {
-		list = append(list, Advice{Member: id, Text: fmt.Sprintf("Member %d is the odd one, and still answers clients.%s If it "+
+		list = append(list, Advice{Member: id, Text: fmt.Sprintf("Member %d differs from the majority, and still answers clients.%s If it "+
 			"differs after that, stop it, put its data directory aside, and start it on an empty one.%s", id, cause, guide)})
 	}
 	if len(all) > 0 && len(odd) == 0 {
-		list = append(list, Advice{Text: "No majority is known to agree, so no member is the odd one. All still answer clients." +
+		list = append(list, Advice{Text: "No majority is known to agree, so no single member can be named. All still answer clients." +
 			cause + guide})
 	}
 	if i := slices.IndexFunc(rows, func(r Row) bool { return r.member && r.Differs != "" && r.differsIn != group }); i >= 0 {
 		other := rows[i].differsIn
-		list = append(list, Advice{Text: fmt.Sprintf("Members differ in group %d. To see which is the odd one:", other),
+		list = append(list, Advice{Text: fmt.Sprintf("Members differ in group %d. To see which of them:", other),
 			Command: fmt.Sprintf("connect status --group %d%s", other, ask)})
 	}
 	return list

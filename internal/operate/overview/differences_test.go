@@ -27,14 +27,14 @@ func TestMembersThatDiffer(t *testing.T) {
 		verdict, advice string
 		onlyDiffer      bool
 	}{
-		"the leader is the odd one": {func(a []overview.Answer) { differ(a, 1, 2, 3); differ(a, 2, 1) },
+		"the leader differs": {func(a []overview.Answer) { differ(a, 1, 2, 3); differ(a, 2, 1) },
 			`1: differs from members 2 3 in the answer to "book" at index 7; found at 2026-01-02T03:04:05Z`,
-			"a leader serves, but member 1 differs from the majority", "Member 1 is the odd one", true},
+			"a leader serves, but member 1 differs from the majority", "Member 1 differs from the majority", true},
 		"all differ": {func(a []overview.Answer) { differ(a, 1, 2, 3); differ(a, 2, 1, 3) },
-			"3: differs from members 1 2", "a leader serves, but members 1 2 3 differ", "no member is the odd one", true},
+			"3: differs from members 1 2", "a leader serves, but members 1 2 3 differ", "no single member can be named", true},
 		"the third is not compared": {func(a []overview.Answer) { differ(a, 3, 1) },
-			"1: differs from member 3", "a leader serves, but members 1 3 differ", "no member is the odd one", true},
-		"the odd one was stopped": {func(a []overview.Answer) { differ(a, 1, 3); differ(a, 2, 3); silence(a, 3) },
+			"1: differs from member 3", "a leader serves, but members 1 3 differ", "no single member can be named", true},
+		"the one that differs was stopped": {func(a []overview.Answer) { differ(a, 1, 3); differ(a, 2, 3); silence(a, 3) },
 			"3: no answer", "a leader serves, but 1 of 3 members are not healthy", "Member 3 does not answer", false},
 		"an earlier release": {func(a []overview.Answer) { differ(a, 1) },
 			"1: it differs", "a leader serves, but member 1 differs from another", "Nodes that differ", true},
