@@ -145,3 +145,36 @@ func TestTimePassesBetweenTwoSnapshots(t *testing.T) {
 	add := statemachine.Write("add", func(s *stamped, _ meta, _ int) (int, error) { s.N++; return s.N, nil })
 	smtest.Check(t, func() *stamped { return &stamped{clock: clock} }, func(*rand.Rand) (statemachine.Request, error) { return add.With(0) })
 }
+
+// timed is a correct state whose snapshots have the time of a clock that all copies share.
+type timed struct {
+	now   *int
+	asked []int // since the last snapshot
+}
+
+func (s *timed) Snapshot(w io.Writer) error {
+	s.asked = []int{}
+	_, err := fmt.Fprintln(w, *s.now)
+	return err
+}
+
+func (s *timed) Restore(io.Reader) error { return nil }
+
+func TestTimePassesDuringARead(t *testing.T) {
+	t.Setenv("CONNECT_SEED", "1")
+	smtest.RealClock(t)
+	now := 0
+	look := statemachine.Read("look", func(s *timed, n int) (int, error) {
+		if s.asked != nil {
+			s.asked = append(s.asked, n)
+		}
+		if len(s.asked) == 2 && s.asked[0] == n { // the first read that is repeated between two snapshots
+			now = 1
+		}
+		return 0, nil
+	})
+	smtest.Check(t, func() *timed { return &timed{now: &now} }, func(r *rand.Rand) (statemachine.Request, error) { return look.With(r.Int()) })
+	if now == 0 {
+		t.Error("no time has passed")
+	}
+}

@@ -3,6 +3,7 @@ package smtest
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -40,7 +41,7 @@ func (c *check) checkReads(t testing.TB, withCopy copies) error {
 	if !slices.ContainsFunc(c.requests, mustBeStable) {
 		return nil
 	}
-	return blameRead(t, withCopy, withCopy(func(r *replica) error { return r.askAgain(t, askEvery, snapshotEvery) }))
+	return blameRead(t, withCopy, withCopy.ask(t, askEvery, snapshotEvery))
 }
 
 // blameRead replaces a failure by that of a read, if there is one that explains it better. It checks every read, with snapshots.
@@ -48,7 +49,29 @@ func blameRead(t testing.TB, withCopy copies, failure error) error {
 	if failure == nil {
 		return nil
 	}
-	return cmp.Or(withCopy(func(r *replica) error { return r.askAgain(t, 1, 1) }), failure)
+	return cmp.Or(withCopy.ask(t, 1, 1), failure)
+}
+
+// stateChange says that the snapshot was another one after a read.
+type stateChange struct {
+	error
+	at int // the position of the read among the requests
+}
+
+// ask runs askAgain on a new copy. A snapshot may say when it was written, and the second may end during a read. So a
+// change of the state counts only if the same read causes it in a second copy.
+func (withCopy copies) ask(t testing.TB, answersEvery, stateEvery int) error {
+	run := func(r *replica) error { return r.askAgain(t, answersEvery, stateEvery) }
+	err := withCopy(run)
+	first, ok := errors.AsType[stateChange](err)
+	if !ok {
+		return err
+	}
+	err = withCopy(run)
+	if second, ok := errors.AsType[stateChange](err); ok && second.at != first.at {
+		return nil
+	}
+	return err
 }
 
 // readsCopy is the name of the copy of checkReads.
@@ -165,9 +188,9 @@ func (q question) checkState() error {
 	if a, b, found := firstChange(replies); found {
 		answers = q.show(a) + " and then " + q.show(b)
 	}
-	return fmt.Errorf("the read %s changes the state: it answers %s, and afterwards %s.\n"+
+	return stateChange{fmt.Errorf("the read %s changes the state: it answers %s, and afterwards %s.\n"+
 		"Only the node that is asked runs a read, so the nodes would diverge. Make the change in a write",
-		q.read(), answers, q.changeSince(before))
+		q.read(), answers, q.changeSince(before)), q.applied}
 }
 
 // explain returns an error with the likely cause if the replies differ.
