@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
@@ -177,7 +178,7 @@ func (m *checkedMachine) sumState() stateSum {
 	if sum := m.hash(); sum != 0 {
 		return stateSum{Sums: []uint64{sum}, ByHash: true}
 	}
-	inner, ok := innermost(m.Machine).(interface{ Digest() value.Digest })
+	inner, ok := apply.Innermost(m.Machine).(interface{ Digest() value.Digest })
 	if !ok {
 		return stateSum{}
 	}
@@ -223,19 +224,9 @@ func (m *checkedMachine) Unwrap() statemachine.Machine { return m.Machine }
 
 // stateTypeOf returns the type that holds a machine's state.
 func stateTypeOf(machine statemachine.Machine) reflect.Type {
-	machine = innermost(machine)
+	machine = apply.Innermost(machine)
 	if m, ok := machine.(interface{ StateType() reflect.Type }); ok {
 		return m.StateType()
 	}
 	return reflect.TypeOf(machine)
-}
-
-func innermost(machine statemachine.Machine) statemachine.Machine {
-	for {
-		outer, ok := machine.(interface{ Unwrap() statemachine.Machine })
-		if !ok {
-			return machine
-		}
-		machine = outer.Unwrap()
-	}
 }

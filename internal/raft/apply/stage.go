@@ -67,15 +67,20 @@ func (s *Stage) Index() uint64 { return s.at.Index }
 
 // Running returns the name of the command in which Entry has panicked, "" if the state machine does not tell.
 func (s *Stage) Running() string {
-	for machine := s.machine; ; {
-		switch m := machine.(type) {
-		case interface{ Running() string }:
-			return m.Running()
-		case interface{ Unwrap() statemachine.Machine }:
-			machine = m.Unwrap()
-		default:
-			return ""
+	if m, ok := Innermost(s.machine).(interface{ Running() string }); ok {
+		return m.Running()
+	}
+	return ""
+}
+
+// Innermost returns the machine inside all wrappers that have an Unwrap method.
+func Innermost(machine statemachine.Machine) statemachine.Machine {
+	for {
+		outer, ok := machine.(interface{ Unwrap() statemachine.Machine })
+		if !ok {
+			return machine
 		}
+		machine = outer.Unwrap()
 	}
 }
 
