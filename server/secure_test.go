@@ -222,3 +222,26 @@ func (d stallingDialer) DialContext(ctx context.Context, network, address string
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
+
+func TestTheEndOfEachCertificateIsAMetric(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg := anyPort(t)
+		var known identities
+		cfg.TLS, known = writeCertificates(t)
+		s := openWith(t, cfg, seatsService(), server.Options{})
+		response, err := webClient(t, known["operator"]).Get("https://" + s.AdminAddr().String() + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		text, _ := io.ReadAll(response.Body)
+		chain := response.TLS.VerifiedChains[0]
+		for name, c := range map[string]*x509.Certificate{"node": chain[0], "ca": chain[1], "operator": known["operator"].Certificates[0].Leaf} {
+			want := fmt.Sprintf("connect_certificate_expires_timestamp_seconds{certificate=%q} %g\n", name, float64(c.NotAfter.Unix()))
+			if !strings.Contains(string(text), want) {
+				t.Errorf("/metrics lacks %s", want)
+			}
+		}
+	})
+}

@@ -12,14 +12,26 @@ groups:
           summary: "Node {{ $labels.instance }} does not answer"
           description: "The others go on while they are a majority. Start the node, or replace it if its machine is lost."
 
-      # Without any node there are no figures, so ConnectNoLeader is silent.
+      # Without any node there are no figures, so ConnectNoLeader is silent. Service discovery drops the targets of nodes
+      # that are gone, and their series "up" with them: the second part remembers a cluster for a day.
       - alert: ConnectClusterDown
-        expr: max by (job) (up{job=~"connect.*"}) == 0
+        expr: >
+          max by (job) (up{job=~"connect.*"}) == 0
+          or (max by (job) (last_over_time(connect_groups[1d])) unless max by (job) (connect_groups))
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No node of {{ $labels.job }} answers"
-          description: "It serves nobody. Start the nodes. If they run, look at the network between them and Prometheus."
+          summary: "No node of {{ $labels.job }} is running or reachable"
+          description: "Start the nodes. If they run, connect status says whether they serve, and the targets page of Prometheus why it has no figures."
+
+      # For a Prometheus that has no history, as after a power cut that it shared with the nodes.
+      - alert: ConnectNoTargets
+        expr: absent(up{job=~"connect.*"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no target in a job whose name begins with connect"
+          description: "No other alert of Connect can fire. Start the nodes, or correct the service discovery or the name of the job."
 
       - alert: ConnectNoLeader
         expr: max by (job) (connect_groups) - sum by (job) (connect_raft_is_leader) > 0
@@ -146,11 +158,19 @@ groups:
           description: "Look at NTP on both machines. A clock that is more than a second off is not believed."
 
       - alert: ConnectCertificateExpires
-        expr: connect_certificate_expires_timestamp_seconds - time() < 14 * 24 * 3600
+        expr: connect_certificate_expires_timestamp_seconds{certificate!="ca"} - time() < 14 * 24 * 3600
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Other nodes and clients refuse it then. connect cert --renew makes new ones."
+          summary: "The {{ $labels.certificate }} certificate at {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "It is refused from then on. connect cert --renew makes new ones; copy them to the nodes, operators and clients."
+
+      # Every client needs the new CA, which takes longer than a renewal.
+      - alert: ConnectCAExpires
+        expr: min by (job) (connect_certificate_expires_timestamp_seconds{certificate="ca"}) - time() < 30 * 24 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "A CA of {{ $labels.job }} expires in {{ $value | humanizeDuration }}"
+          description: "All certificates that it has signed are refused from then on, renewed ones too. Replace it: docs/security.md has the steps."
 
       - alert: ConnectPeerLost
         expr: connect_peer_connected == 0

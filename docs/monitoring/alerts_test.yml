@@ -6,7 +6,7 @@ tests:
   - name: a healthy cluster has no alerts
     interval: 1m
     input_series:
-      - {series: 'up{job="connect", instance="a"}', values: "1x150"}
+      - &up {series: 'up{job="connect", instance="a"}', values: "1x400"} # without it ConnectNoTargets fires
       - {series: 'connect_groups{job="connect", instance="a"}', values: "2x150"}
       - {series: 'connect_groups{job="connect", instance="b"}', values: "2x150"}
       - {series: 'connect_raft_is_leader{job="connect", instance="a", group="1"}', values: "1x150"}
@@ -27,7 +27,8 @@ tests:
       - {series: 'connect_log_full{job="connect", instance="a"}', values: "0x150"}
       - {series: 'connect_peer_clock_offset_seconds{job="connect", instance="a", peer="2"}', values: "-0.002x150"}
       - {series: 'connect_peer_connected{job="connect", instance="a", peer="2"}', values: "1x150"}
-      - {series: 'connect_certificate_expires_timestamp_seconds{job="connect", instance="a"}', values: "2000000x150"}
+      - {series: 'connect_certificate_expires_timestamp_seconds{job="connect", instance="a", certificate="node"}', values: "2000000x150"}
+      - {series: 'connect_certificate_expires_timestamp_seconds{job="connect", instance="a", certificate="ca"}', values: "3000000x150"}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 2h}
 
@@ -62,13 +63,16 @@ tests:
       - {series: 'connect_log_full{job="connect", instance="a"}', values: "1x150"}
       - {series: 'connect_peer_clock_offset_seconds{job="connect", instance="a", peer="2"}', values: "-1.5x150"}
       - {series: 'connect_peer_connected{job="connect", instance="a", peer="2"}', values: "0x150"}
-      - {series: 'connect_certificate_expires_timestamp_seconds{job="connect", instance="a"}', values: "1000000x150"}
+      - {series: 'connect_certificate_expires_timestamp_seconds{job="connect", instance="a", certificate="node"}', values: "1000000x150"}
+      - {series: 'connect_certificate_expires_timestamp_seconds{job="connect", instance="a", certificate="operator"}', values: "1000000x150"}
+      - {series: 'connect_certificate_expires_timestamp_seconds{job="connect", instance="a", certificate="ca"}', values: "1000000x150"}
       - {series: 'connect_connections_refused_total{job="connect", instance="a"}', values: "0+10x150"}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 130m
         exp_samples:
-          - {labels: '{alertname="ConnectCertificateExpires"}', value: 1}
+          - {labels: '{alertname="ConnectCAExpires"}', value: 1}
+          - {labels: '{alertname="ConnectCertificateExpires"}', value: 2}
           - {labels: '{alertname="ConnectClientsRefused"}', value: 1}
           - {labels: '{alertname="ConnectClockWrong"}', value: 1}
           - {labels: '{alertname="ConnectClusterDown"}', value: 1}
@@ -89,10 +93,41 @@ tests:
           - {labels: '{alertname="ConnectSnapshotPauses"}', value: 1}
           - {labels: '{alertname="ConnectWritesSlow"}', value: 1}
 
+  # The targets of one cluster vanish, as the pods of a deleted namespace do. Those of another are replaced one by one.
+  - name: a cluster that service discovery has dropped is down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="connect-gone", instance="a"}', values: "1x10 stale"}
+      - {series: 'connect_groups{job="connect-gone", instance="a"}', values: "1x10 stale"}
+      - {series: 'up{job="connect", instance="old"}', values: "1x10 stale"}
+      - {series: 'connect_groups{job="connect", instance="old"}', values: "1x10 stale"}
+      - {series: 'up{job="connect", instance="new"}', values: "_x10 1x200"}
+      - {series: 'connect_groups{job="connect", instance="new"}', values: "_x10 1x200"}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 10m}
+      - expr: count by (alertname, job, severity) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples: &gone
+          - {labels: '{alertname="ConnectClusterDown", job="connect-gone", severity="critical"}', value: 1}
+      - expr: count by (alertname, job, severity) (ALERTS{alertstate="firing"})
+        eval_time: 3h
+        exp_samples: *gone
+
+  - name: Prometheus starts without history and finds no node
+    interval: 1m
+    input_series:
+      - {series: 'up{job="prometheus", instance="a"}', values: "1x10"}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="ConnectNoTargets", severity="critical"}', value: 1}
+
   # Node b is scraped 50 s before node a.
   - name: a busy cluster whose nodes are scraped at different moments has no alerts
     interval: 1m
     input_series:
+      - *up
       - {series: 'connect_raft_commit_index{job="connect", instance="a", group="1"}', values: "1000000+60000x60"}
       - {series: 'connect_raft_applied_index{job="connect", instance="a", group="1"}', values: "1000000+60000x60"}
       - {series: 'connect_raft_commit_index{job="connect", instance="b", group="1"}', values: "950000+60000x60"}
@@ -104,6 +139,7 @@ tests:
   - name: a rolling restart and a new node raise no alerts
     interval: 1m
     input_series:
+      - *up
       - {series: 'connect_groups{job="connect", instance="a"}', values: "1x60"}
       - {series: 'connect_raft_is_leader{job="connect", instance="a", group="1"}', values: "1x60"}
       - {series: 'connect_raft_term{job="connect", instance="a", group="1"}', values: "40x29 41 42 43x29"}
@@ -115,6 +151,7 @@ tests:
   - name: a node finds damage when it starts, and had found some before
     interval: 1m
     input_series:
+      - *up
       - {series: 'process_start_time_seconds{job="connect", instance="a"}', values: "0x99 6000x100"}
       - {series: 'connect_events_total{job="connect", instance="a", kind="damage_found"}', values: "1x200"}
     promql_expr_test:
@@ -128,6 +165,7 @@ tests:
   - name: a disk hangs for half an hour
     interval: 1m
     input_series:
+      - *up
       - {series: 'connect_events_total{job="connect", instance="a", kind="disk_hung"}', values: "0x9 1x90"}
       - {series: 'connect_events_total{job="connect", instance="a", kind="disk_returned"}', values: "0x39 1x60"}
     promql_expr_test:
@@ -140,6 +178,7 @@ tests:
   - name: a new node that takes a tenth of its disk at first has no alerts
     interval: 1m
     input_series:
+      - *up
       - {series: 'connect_disk_free_bytes{job="connect", instance="a"}', values: "20000000000-200000000x10 18000000000x400"}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 65m}
@@ -150,6 +189,7 @@ tests:
   - name: subscribers near each limit, and refused ones
     interval: 1m
     input_series:
+      - *up
       - {series: 'connect_subscribers{job="connect", instance="a"}', values: "90x30"}
       - {series: 'connect_subscribers_limit{job="connect", instance="a"}', values: "100x30"}
       - {series: 'connect_subscribed_bytes{job="connect", instance="a"}', values: "100x30"}

@@ -121,13 +121,19 @@ func (k *Keeper) poll() {
 	k.logger.Info("certificates read again", "cert", k.files.Cert, "expires", set.Expires())
 }
 
-// warn logs a warning if this node's certificate expires soon.
+// warn logs a warning if this node's certificate or its CA expires soon.
 func (k *Keeper) warn(now time.Time) {
-	ends := k.Set().Expires()
-	if ends.Sub(now) > expirySoon || now.Sub(k.warned) < expiryPeriod {
+	if now.Sub(k.warned) < expiryPeriod {
 		return
 	}
-	k.warned = now
-	k.logger.Warn("the certificate of this node expires soon, and other nodes refuse it then: replace the file",
-		"cert", k.files.Cert, "expires", ends)
+	switch set := k.Set(); {
+	case set.CAExpires().Sub(now) <= expirySoon:
+		k.warned = now
+		k.logger.Warn("the CA of this node expires soon, and renewed certificates expire with it: replace the CA, see docs/security.md",
+			"ca", k.files.CA, "expires", set.CAExpires())
+	case set.Expires().Sub(now) <= expirySoon:
+		k.warned = now
+		k.logger.Warn("the certificate of this node expires soon, and other nodes refuse it then: replace the file",
+			"cert", k.files.Cert, "expires", set.Expires())
+	}
 }

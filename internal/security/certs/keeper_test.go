@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/x509/pkix"
 	"log/slog"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -119,6 +120,26 @@ func TestCertificatesOfAClockAhead(t *testing.T) {
 		time.Sleep(time.Minute) // on the fake clock of synctest
 		if k.poll(); k.Set() == before {
 			t.Error("not taken when it counts")
+		}
+	})
+}
+
+// While a CA is replaced, the file has two. Only the one that has signed the node's certificate counts.
+func TestTheEndOfTheCA(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t)
+		old, _ := os.ReadFile(s.CA)
+		time.Sleep(authorityValidity - expirySoon) // of the virtual clock
+		next, pair, _ := NewAuthority("main")
+		write(t, s.CA, append(pair.Cert, old...))
+		for _, signer := range []*Authority{s.ca, next} {
+			s.ca = signer
+			s.issue(t, NodeName("main", 1))
+			k, log := newTestKeeper(t, s)
+			k.warn(time.Now())
+			if end := k.Set().CAExpires(); !end.Equal(signer.cert.NotAfter) || strings.Contains(log.String(), "replace the CA") == (signer == next) {
+				t.Errorf("the CA ends on %v, want %v; the log has %q", end, signer.cert.NotAfter, log)
+			}
 		}
 	})
 }

@@ -100,14 +100,19 @@ func check(chain []*x509.Certificate, roots Roots, want string, isNamed func([]s
 	return fmt.Errorf("the certificate is for %s; want %s", strings.Join(found, " and "), want)
 }
 
-// verify checks signatures and times. What a certificate may be used for is said by its names.
-func verify(chain []*x509.Certificate, roots Roots) error {
+// pathsToRoots checks signatures and times. What a certificate may be used for is said by its names.
+func pathsToRoots(chain []*x509.Certificate, roots Roots) ([][]*x509.Certificate, error) {
 	between := x509.NewCertPool()
 	for _, c := range chain[1:] {
 		between.AddCert(c)
 	}
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between,
+	return chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+}
+
+// verify says why a chain has no path to a trusted CA.
+func verify(chain []*x509.Certificate, roots Roots) error {
+	_, err := pathsToRoots(chain, roots)
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return errors.New("the certificate is not signed by a CA that is trusted here")
 	}

@@ -42,6 +42,7 @@ type Set struct {
 	own    tls.Certificate
 	roots  Roots
 	config *tls.Config
+	caEnds time.Time
 }
 
 // Load reads the certificates of a node, or of someone else when name is empty. The error is a *Problem.
@@ -58,6 +59,10 @@ func (s *Set) Roots() Roots { return s.roots }
 
 // Expires returns when the process's own certificate expires.
 func (s *Set) Expires() time.Time { return s.own.Leaf.NotAfter }
+
+// CAExpires returns when the process's own certificate loses its last chain to a trusted CA, because a CA in that chain
+// expires. Other CAs in the file do not count: one that is being replaced may expire without harm.
+func (s *Set) CAExpires() time.Time { return s.caEnds }
 
 // Cluster returns the cluster that the process's own certificate names, or "".
 func (s *Set) Cluster() string {
@@ -132,8 +137,26 @@ func (f Files) parse(c content, name string) (*Set, error) {
 		return nil, &Problem{Key: "cert", File: f.Cert, Reason: reason,
 			Want: cmp.Or(want, "one that a CA in tls.ca has signed")}
 	}
+	s.caEnds = authorityEnd(chain, s.roots)
 	s.config = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.own}, RootCAs: s.roots}
 	return s, nil
+}
+
+// authorityEnd returns until when the CAs vouch for a valid chain.
+func authorityEnd(chain []*x509.Certificate, roots Roots) (end time.Time) {
+	paths, _ := pathsToRoots(chain, roots)
+	for _, path := range paths {
+		first := path[len(path)-1].NotAfter
+		for _, c := range path[1:] {
+			if c.NotAfter.Before(first) {
+				first = c.NotAfter
+			}
+		}
+		if first.After(end) {
+			end = first
+		}
+	}
+	return end
 }
 
 // parseChain returns the certificates in a PEM file, of which there is at least one.

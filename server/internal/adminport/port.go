@@ -153,6 +153,9 @@ func (a *Port) getMetrics(w http.ResponseWriter, r *http.Request) {
 	var ofNode *metrics.NodeCollector
 	if a.backend.EarlyNode() != nil {
 		ofNode = a.backend.NodeCollector(groups)
+		if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+			ofNode.OperatorExpires = r.TLS.PeerCertificates[0].NotAfter
+		}
 	}
 	a.backend.Metrics.Handler(ofNode).ServeHTTP(w, r)
 }

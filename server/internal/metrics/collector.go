@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -21,6 +22,8 @@ type NodeCollector struct {
 	Certificates *certs.Keeper // nil = no TLS
 	Dir          string        // of its data
 	Groups       []uint64      // that were asked for; nil = all, summed if there are many
+	// OperatorExpires is the end of the certificate that came with the scrape; zero = there was none.
+	OperatorExpires time.Time
 }
 
 var _ prometheus.Collector = NodeCollector{}
@@ -34,9 +37,20 @@ func (c NodeCollector) Collect(metrics chan<- prometheus.Metric) {
 	c.collectLog(metrics)
 	c.collectPeers(metrics)
 	c.collectClocks(metrics)
-	if keeper := c.Certificates; keeper != nil {
-		sample{metrics: metrics}.gauge("connect_certificate_expires_timestamp_seconds",
-			"When the certificate of this node expires, in seconds since 1970.", float64(keeper.Set().Expires().Unix()))
+	c.collectCertificates(metrics)
+}
+
+func (c NodeCollector) collectCertificates(metrics chan<- prometheus.Metric) {
+	if c.Certificates == nil {
+		return
+	}
+	set := c.Certificates.Set()
+	desc := prometheus.NewDesc("connect_certificate_expires_timestamp_seconds",
+		"When a certificate expires, in seconds since 1970.", []string{"certificate"}, nil)
+	for certificate, end := range map[string]time.Time{"node": set.Expires(), "ca": set.CAExpires(), "operator": c.OperatorExpires} {
+		if !end.IsZero() {
+			metrics <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(end.Unix()), certificate)
+		}
 	}
 }
 
