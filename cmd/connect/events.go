@@ -28,12 +28,12 @@ func newEvents() *cobra.Command {
 		Long: `Print a line for each thing that happens on any member from now on, until it is
 interrupted: changes of leaders and of members, snapshots, damage, trouble with disks, slow
 stages, groups that start, stop or fail, and peers that come and go. Members that come later, or
-come back, are followed too.`}
+come back, are followed too. It ends with exit code 1 when all members refuse its token.`}
 	return newAsk(command, 0, func(ctx context.Context, c *cluster, _ []string) error {
 		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
 		f := &follower{cluster: c, streams: make(map[string]bool), end: cancel}
 		defer f.running.Wait()
+		defer cancel()
 		first := c.survey(ctx, firstGroup)
 		if f.follow(ctx, first) == 0 && ctx.Err() == nil {
 			return noAnswer(first)
@@ -45,13 +45,28 @@ come back, are followed too.`}
 			case <-ctx.Done():
 				return nil
 			case <-ticker.C:
-				f.follow(ctx, c.survey(ctx, firstGroup))
+				answers := c.survey(ctx, firstGroup)
+				if err := denialOf(answers); err != nil {
+					return bad("the members no longer accept the token: %w", err)
+				}
+				f.follow(ctx, answers)
 			}
 		}
 	})
 }
 
-var errEnded = errors.New("it stops, or has too many readers")
+var errEnded = errors.New("it stops, has too many readers, or no longer accepts the token")
+
+// denialOf returns an error if every member has refused the token. One that is down may still accept it when it is back.
+func denialOf(answers []answer) (err error) {
+	for _, a := range answers {
+		if e, ok := errors.AsType[*admin.Error](a.Err); !ok || e.Kind != admin.KindDenied {
+			return nil
+		}
+		err = a.Err
+	}
+	return err
+}
 
 // follower prints the events of several members.
 type follower struct {

@@ -1,5 +1,7 @@
 package access
 
+import "context"
+
 // Grant is the result of a client's login. The zero value is an unauthenticated client. Only one goroutine may use it.
 type Grant struct {
 	in     *table // the table that user was last checked against
@@ -21,6 +23,18 @@ func (u *Users) Role(g *Grant) Role {
 		}
 	}
 	return g.user.Role
+}
+
+// AwaitLoss waits until a grant no longer has a role. It reports false if ctx ends first.
+func (u *Users) AwaitLoss(ctx context.Context, g Grant, role Role) bool {
+	for u.Role(&g) >= role {
+		select {
+		case <-g.in.replaced:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
 }
 
 // User returns the name of the client's user, or "" if the client is not authenticated.

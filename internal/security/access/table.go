@@ -14,6 +14,8 @@ type table struct {
 	users  map[string]*user
 	tokens []*user
 	decoy  *password // checked for unknown users, so that timing does not reveal who exists
+
+	replaced chan struct{} // closed when another table is current
 }
 
 type user struct {
@@ -29,7 +31,7 @@ func (u *Users) load(text []byte) (*table, error) {
 		return nil, err
 	}
 	before, cost := u.current.Load(), costOf(entries)
-	next := &table{users: make(map[string]*user, len(entries)), decoy: unknownPassword(cost)}
+	next := &table{users: make(map[string]*user, len(entries)), decoy: unknownPassword(cost), replaced: make(chan struct{})}
 	for i, e := range entries {
 		v, path := &user{Entry: e}, positions.Element(userTable, i)
 		next.users[e.Name] = v

@@ -96,7 +96,7 @@ func (u *Users) Refresh() {
 		u.logger.Error("the file of users cannot be used; the users stay as they were", "error", err)
 		return
 	}
-	u.current.Store(next)
+	close(u.current.Swap(next).replaced)
 	u.logger.Info("users read", "file", u.file, "users", len(next.users))
 }
 

@@ -33,7 +33,7 @@ func adminRules() guard.Rules {
 		answerErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Message: text})
 	}
 	return guard.Rules{Port: metrics.PortAdmin, Needs: needs, Refuse: refuse,
-		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath}
+		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath, Revokes: true}
 }
 
 // requireCertificate refuses operators without the certificate that the port demands. Probes need none.

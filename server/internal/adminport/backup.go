@@ -36,7 +36,7 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 		answerError(w, err)
 		return
 	}
-	s, release, err := a.openStreamOf(w, "application/octet-stream")
+	s, release, err := a.openStreamOf(w, r, "application/octet-stream")
 	if err != nil {
 		answerError(w, err)
 		return
@@ -85,7 +85,7 @@ func (a *Port) incarnations() map[uint64]uint64 {
 type backupWriter struct{ *stream }
 
 func (w backupWriter) Write(p []byte) (int, error) {
-	if err := w.controller.SetWriteDeadline(time.Now().Add(backupWriteTime)); err != nil {
+	if err := w.beginWrite(backupWriteTime); err != nil {
 		return 0, err
 	}
 	n, err := w.w.Write(p)

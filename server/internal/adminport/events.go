@@ -13,7 +13,7 @@ const eventsBuffered = 1024
 
 // getEvents streams what happens on this node from now on.
 func (a *Port) getEvents(w http.ResponseWriter, r *http.Request) {
-	s, release, err := a.openStream(w)
+	s, release, err := a.openStream(w, r)
 	if err != nil {
 		answerError(w, err)
 		return

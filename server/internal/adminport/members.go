@@ -69,7 +69,7 @@ func (a *Port) postMembers(w http.ResponseWriter, r *http.Request) {
 		answerError(w, err)
 		return
 	}
-	s, release, err := a.openStream(w)
+	s, release, err := a.openStream(w, r)
 	if err != nil {
 		answerError(w, err)
 		return

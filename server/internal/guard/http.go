@@ -2,6 +2,7 @@ package guard
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"time"
@@ -29,6 +30,9 @@ type Rules struct {
 	Unlogged string
 	// Rechecks says that the handler may call [Guard.Recheck].
 	Rechecks bool
+	// Revokes ends the context of a request, with the cause [ErrRevoked], when its sender loses the role that it needs. It
+	// costs a goroutine for each request.
+	Revokes bool
 }
 
 // passwordTime is how long a request waits for its password to be checked.
@@ -68,9 +72,23 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 		if a.Rechecks {
 			r = r.WithContext(context.WithValue(r.Context(), grantKey{}, new(grant)))
 		}
+		if a.Revokes {
+			ctx, cancel := context.WithCancelCause(r.Context())
+			defer cancel(nil)
+			r = r.WithContext(ctx)
+			go func(from httpAddr) {
+				if g.users.AwaitLoss(ctx, grant, needed) {
+					cancel(ErrRevoked)
+					g.Deny(a.Port, from, grant.User(), metrics.DeniedRole)
+				}
+			}(httpAddr(r.RemoteAddr))
+		}
 		next.ServeHTTP(w, r)
 	})
 }
+
+// ErrRevoked is why a request has ended whose sender may no longer make it.
+var ErrRevoked = errors.New("the user was removed, or has another password, token or role")
 
 // grantKey is the key of the *access.Grant in the context of a request.
 type grantKey struct{}

@@ -1,0 +1,108 @@
+package server_test
+
+import (
+	"encoding/base64"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/test/memnet"
+	"github.com/connectraft/connect/internal/test/nettest"
+)
+
+// TestOpenStreamsEndWithTheirRights changes the user ops while it has streams open on all ports. All times are those of the
+// virtual clock.
+func TestOpenStreamsEndWithTheirRights(t *testing.T) {
+	t.Parallel()
+	for _, change := range []struct {
+		name, users      string
+		reads, isAnAdmin bool
+	}{
+		{"another user is added", testUsers["ops"] + testUsers["web"], true, true},
+		{"its role is lowered", strings.Replace(testUsers["ops"], `"admin"`, `"read"`, 1), true, false},
+		{"its password is changed", strings.Replace(testUsers["web"], `"web"`, `"ops"`, 1), false, false},
+		{"it is removed", testUsers["web"], false, false},
+	} {
+		t.Run(change.name, func(t *testing.T) {
+			t.Parallel()
+			nettest.Virtual(t, func(t *testing.T) {
+				path := filepath.Join(t.TempDir(), "users.toml")
+				writeUsers(t, path, "ops")
+				b, s := openBoard(t, func(c *config.Config) { c.Access.Users = path })
+				for i := range 4 { // so that the connection cannot buffer the backup
+					b.set(t, s, fmt.Sprint(i), strings.Repeat("x", memnet.BufferBytes/2))
+				}
+				web := newWebUser(t, s, nil, "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte("ops:pass of ops")))
+				operator := web
+				operator.url = "http://" + s.AdminAddr().String()
+
+				overHTTP := web.get(acceptEvents)
+				overHTTP.expectAnswer(blankJSON)
+				overRESP := dialAt(t, s.ClientAddr().String())
+				overRESP.expectFlat(`auth ops "pass of ops"`, "+OK")
+				overRESP.subscribeToBlank("a")
+				c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, User: "ops", Password: "pass of ops"})
+				inGo := startFollowing(t, b.note.Follow(t.Context(), c, "a"))
+				inGo.expect("", errBlank)
+				saved := operator.start("POST", "/v1/backup", "{}", "Content-Type: application/json")()
+				events := operator.start("GET", "/v1/events", "")()
+				eventsEnded := make(chan struct{})
+				go func() {
+					defer close(eventsEnded)
+					_, _ = io.Copy(io.Discard, events.lines)
+				}()
+				settle()
+
+				if err := os.WriteFile(path, []byte(change.users), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(usersTime)
+				b.set(t, s, "a", "one")
+				if change.reads {
+					overHTTP.expectAnswer(`"one"`)
+					inGo.expect("one", nil)
+					expectSubscribers(t, s, 3)
+				} else {
+					overHTTP.expectEnd("NOAUTH")
+					overRESP.expectFlat("", failureMessage("note a", "NOAUTH"))
+					inGo.expectLast(client.ErrRefused)
+				}
+				if _, err := backup.Verify(saved.lines, nil); (err == nil) != change.isAnAdmin {
+					t.Errorf("the backup ends with %v", err)
+				}
+				select {
+				case <-eventsEnded:
+					if change.reads {
+						t.Error("the events have ended")
+					}
+				case <-time.After(time.Second):
+					if !change.reads {
+						t.Error("the events go on")
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestAWaitingWriteEndsWithALowerRole(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service, _ := pilesService(true)
+		cfg, path := guarded(t, service)
+		c := dial(t, cfg)
+		c.expect("auth web \"pass of web\"\r\ntake 0 a\r\n", "+OK")
+		settle()
+		if err := os.WriteFile(path, []byte(strings.Replace(testUsers["web"], `"write"`, `"read"`, 1)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		expectPrefix(t, c, "-NOPERM")
+	})
+}
