@@ -37,9 +37,11 @@ type HTTPServer struct {
 
 const (
 	httpHeaderBytes = 16 << 10
-	HTTPReadTime    = 10 * time.Second // for a header, and at least for a body
-	httpIdleTime    = time.Minute
+	HTTPReadTime    = 10 * time.Second       // for a header, and at least for a body
 	httpCloseTime   = 250 * time.Millisecond // for answers under way when the server closes
+	// httpIdleTime is longer than the 1 to 10 minutes for which most load balancers keep an idle connection. If the server
+	// closed it first, a request that was on its way would be lost.
+	httpIdleTime = 11 * time.Minute
 )
 
 // NewHTTPServer makes a server for at most so many connections. name appears in the log. bodyTime bounds reading the
