@@ -1,4 +1,5 @@
 # From the top of the repository: docker build -f example/deploy/Dockerfile -t kv .
+# Run it with --restart unless-stopped: a node that has waited in vain for a port, a file or a disk exits.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .

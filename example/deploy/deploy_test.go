@@ -43,6 +43,15 @@ func TestKubernetes(t *testing.T) {
 	}
 }
 
+// TestSystemdNeverGivesUp checks the settings with which systemd would leave a node down for good.
+func TestSystemdNeverGivesUp(t *testing.T) {
+	unit, service, _ := strings.Cut(read(t, "kv.service"), "[Service]")
+	if !strings.Contains(unit, "\nStartLimitIntervalSec=0\n") || !strings.Contains(service, "\nRestart=always\n") ||
+		strings.Contains(service, "\nRestartPreventExitStatus=") {
+		t.Error("want StartLimitIntervalSec=0, Restart=always and no RestartPreventExitStatus")
+	}
+}
+
 func TestSystemd(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Skip("no systemd: ", err)
