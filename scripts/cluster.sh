@@ -160,9 +160,10 @@ pid_of() {
 }
 
 # launch starts a node. It waits until the new process has become the node: before that it has the
-# command line of this script, and would be taken for a node that has ended.
+# command line of this script, and would be taken for a node that has ended. A node whose port is in use
+# ends at once, so that the callers can say so.
 launch() {
-	nohup "$dir/bin/${app##*/}" -config "$dir/cluster.toml" -id "$1" -data "$dir/$1" \
+	CONNECT_START_WAIT=0 nohup "$dir/bin/${app##*/}" -config "$dir/cluster.toml" -id "$1" -data "$dir/$1" \
 		>>"$dir/$1.log" 2>&1 </dev/null &
 	local pid=$! deadline=$((SECONDS + 10))
 	echo "$pid" >"$dir/$1.pid"
@@ -376,8 +377,15 @@ kill_node() {
 restart() {
 	end "$1" TERM
 	launch "$1"
+	local told=
 	begin_wait
 	until ready "$1"; do
+		# A node with a new log waits for raft.replace_after, a minute by default, in which nothing moves.
+		if [[ $(http "$1" /readyz) == *"it is let in when"* ]]; then
+			[[ -n $told ]] || echo "node $1 rejoins: $(http "$1" /readyz | tail -n 1)"
+			told=1 wait_moved=$SECONDS
+			sleep 0.5
+		fi
 		if ! moves || ! pid_of "$1" >/dev/null; then
 			show_logs "$1"
 			pid_of "$1" >/dev/null || fail "node $1 has ended"

@@ -34,3 +34,28 @@ func TestJoinLeavesAFileThatHasTheMember(t *testing.T) {
 		t.Errorf("the file is now %q, %v", got, err)
 	}
 }
+
+// TestRestartWaitsForARejoiningNode runs restart on a virtual clock, with a node that is not ready for 70 s.
+func TestRestartWaitsForARejoiningNode(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skipf("cluster.sh needs bash, which this machine does not have: %v", err)
+	}
+	const script = `source cluster.sh help >/dev/null
+		unset SECONDS; SECONDS=0
+		sleep() { SECONDS=$((SECONDS + 5)); }
+		end() { :; }; launch() { :; }; pid_of() { :; }; status() { :; }; show_logs() { :; }
+		ready() { ((SECONDS >= 70)); }
+		http() { echo "$READYZ"; }
+		restart 3`
+	for readyz, waits := range map[string]bool{
+		"node: new disk: group 1: it is let in when the member's former disk has been away for 1m0s": true,
+		"node: no leader": false,
+	} {
+		restart := exec.CommandContext(t.Context(), "bash", "-c", script)
+		restart.Env = append(os.Environ(), "READYZ="+readyz)
+		if out, err := restart.CombinedOutput(); (err == nil) != waits || strings.Count(string(out), readyz) != 1 {
+			t.Errorf("/readyz says %q: restart ends with %v and says %q", readyz, err, out)
+		}
+	}
+}
