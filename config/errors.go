@@ -45,7 +45,7 @@ type Problem struct {
 	Reason string
 	// Want says what is allowed.
 	Want string
-	// Err is the cause for a file that cannot be read, else nil.
+	// Err is the cause for a file that cannot be read or a certificate that cannot be used, else nil.
 	Err error
 }
 

@@ -71,6 +71,7 @@ func (l *loader) checkCertificates() {
 	_, err := certs.Load(certs.Files{Cert: t.Cert, Key: t.Key, CA: t.CA}, certs.NodeName(l.config.Cluster.ID, id))
 	if p, ok := errors.AsType[*certs.Problem](err); ok {
 		l.report(child(tlsTable, p.Key), p.Reason, p.Want)
+		l.problems[len(l.problems)-1].Err = p
 	}
 }
 

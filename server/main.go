@@ -13,6 +13,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/boot"
 	"github.com/connectraft/connect/server/internal/process"
 )
 
@@ -29,6 +30,8 @@ const (
 //	-data DIR     its data directory; else $CONNECT_NODE_DATA, else the file's
 //	-format FORM  text or json, of the log; else $CONNECT_OUTPUT_FORMAT, else the file's
 //	-level LEVEL  the least level logged: debug, info, warn or error; else $CONNECT_OUTPUT_LEVEL, else the file's
+//	-wait TIME    how long to wait at the start for each thing that is not ready, such as a port in use, a
+//	              certificate or a disk; else $CONNECT_START_WAIT, else 90s. 0 = do not wait
 //	-version      prints the version and exits
 //	-types        prints the stored types of the service, for connect upgrade check, and exits
 //	-replay N     applies the log of a stopped node, in the directory of -data, up to index N, prints
@@ -39,7 +42,8 @@ const (
 // and serves until SIGTERM or SIGINT, when it finishes what is in flight; a second signal ends it at once
 // if it comes more than a second later. SIGHUP does nothing. It logs to stderr and does not return: it exits
 // with 0 after a signal, 1 after a failure, and 2, having started nothing, when the flags or the
-// configuration are wrong, with every problem of them on stderr.
+// configuration are wrong, with every problem of them on stderr. When a wait runs out, the exit code is
+// that of the error: 2 for the files of certificates and users, else 1.
 //
 // A reader of stdout or stderr that hangs does not block the process, and one that exits does not end it. The log
 // tells how many lines were dropped meanwhile. On Linux this also holds for what the service prints itself, which
@@ -60,6 +64,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	data := flags.String("data", "", "data `directory` (default $CONNECT_NODE_DATA or the file's)")
 	format := flags.String("format", "", "`form` of the log, text or json (default $CONNECT_OUTPUT_FORMAT or the file's)")
 	level := flags.String("level", "", "least `level` of the log (default $CONNECT_OUTPUT_LEVEL or the file's)")
+	wait := flags.String("wait", "", "longest `time` to wait for a port, file or disk (default $CONNECT_START_WAIT or "+defaultWait+")")
 	version := flags.Bool("version", false, "print the version and exit")
 	types := flags.Bool("types", false, "print the stored types, for connect upgrade check, and exit")
 	replayTo := flags.String("replay", "", "apply the log in the data directory up to `index` and show the state; 0 = all")
@@ -90,10 +95,18 @@ func run(ctx context.Context, name string, args []string, service Service,
 		}
 		return 0
 	}
-	cfg, err := loadConfig(*file, config.Overrides{ID: *id, Data: *data, Format: *format, Level: *level})
+	limit, err := startWait(*wait)
+	if err != nil {
+		_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
+		return exitConfig
+	}
+	cfg, err := awaitConfig(ctx, *file, config.Overrides{ID: *id, Data: *data, Format: *format, Level: *level}, limit, log)
+	if errors.Is(err, boot.ErrStopped) {
+		return 0
+	}
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, err)
-		if *file == "" && errors.Is(err, fs.ErrNotExist) {
+		if p, ok := errors.AsType[*config.Problem](err); ok && *file == "" && p.Key == "" && errors.Is(p, fs.ErrNotExist) {
 			_, _ = fmt.Fprintf(stderr, "%s: name the cluster file with -config or $CONNECT_CONFIG\n", name)
 		}
 		return exitConfig
@@ -102,7 +115,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	logger, endLog := logqueue.Protect(slog.New(process.NewLogHandler(log, cfg.Output, from)))
 	defer endLog()
 	go process.BoundGarbage(ctx)
-	err = runWith(ctx, cfg, service, Options{Logger: logger, Level: from})
+	err = runWith(ctx, cfg, service, Options{Logger: logger, Level: from, waiter: &boot.Waiter{Limit: limit, Logger: logger}})
 	if wrong, ok := errors.AsType[*config.Error](err); ok { // in the file of users
 		_, _ = fmt.Fprintln(stderr, wrong)
 		return exitConfig

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/server/internal/boot"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -28,6 +29,8 @@ type Options struct {
 	// Dialer opens the connections to the peer, client and admin ports of other members; nil = TCP. TLS is spoken over what
 	// it returns.
 	Dialer Dialer
+
+	waiter *boot.Waiter // of Main; nil = every error ends the start
 }
 
 // Dialer opens connections, as a [net.Dialer] does. With a Dialer and the listeners of [Options], a server can run on
@@ -48,14 +51,6 @@ func (o *Options) closeListeners() {
 			_ = l.Close() // it may be closed already
 		}
 	}
-}
-
-// listenOr returns a listener of the options, or listens where the configuration says.
-func (s *Server) listenOr(given net.Listener, name, address, instead string) (net.Listener, error) {
-	if given != nil {
-		return given, nil
-	}
-	return socket.Listen(name, address, instead, s.backend.Logger)
 }
 
 // checkConfig refuses a configuration that Load would refuse.

@@ -270,8 +270,8 @@ func TestAnAddressOfAnotherMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said bytes.Buffer
-	p := startProgram(t, path, nil, &said)
-	if code := p.end(waitMax); code != 1 || !strings.Contains(said.String(), "listen_client") {
+	p := startProgram(t, path, nil, &said, "CONNECT_START_WAIT=0")
+	if code := p.end(waitMax); code != 1 || !strings.Contains(said.String(), "listen_admin") {
 		t.Errorf("exit code %d, want 1 and the key that helps in %s", code, &said)
 	}
 	mapped = strings.Replace(mapped, "[raft]", fmt.Sprintf(

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/connectraft/connect/server/internal/alarms"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/balance"
+	"github.com/connectraft/connect/server/internal/boot"
 	"github.com/connectraft/connect/server/internal/clientport"
 	"github.com/connectraft/connect/server/internal/frames"
 	"github.com/connectraft/connect/server/internal/guard"
@@ -57,6 +59,7 @@ type Server struct {
 // Open starts the node that cfg describes and serves the service: it checks that the ports are free, locks the data
 // directory, recovers its contents and begins to accept clients. It returns before the cluster has a leader; /readyz
 // says when it has one. On an error nothing is left running. The service must not be used for another server.
+// Unlike [Main], Open does not wait for a port, a file or a disk that is not ready.
 //
 // The admin port answers from the first moment: /healthz says that the process runs, and /readyz how far the recovery
 // is. The client port refuses connections until the recovery has ended, so that clients and load balancers go to
@@ -89,6 +92,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	}
 	logger, endLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
 	b := backend.New(cfg, service.commands, service.databases, logger)
+	b.WaitsFor = o.waiter.Reason
 	s := &Server{backend: b, service: service, options: o, endLog: endLog}
 	s.alarms = alarms.New(b)
 	s.balancer = balance.NewBalancer(b)
@@ -101,45 +105,37 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 }
 
 // open starts the parts of the server in order. It checks the ports first, so that a port in use is found before the
-// data directory is touched.
+// data directory is touched. The admin port comes before the others, so that /readyz can say what the server waits for.
 func (s *Server) open(ctx context.Context) error {
 	b := s.backend
 	self := b.Config.Self()
-	var err error
-	if b.Guard, err = guard.Open(b.Config.Access.Users, b.Logger, b.Metrics); err != nil {
+	if err := s.options.waiter.Do(ctx, s.openGuards); err != nil {
 		return err
 	}
-	if b.TLS, err = guard.OpenTLS(b.Config, s.options.Dialer, b.Logger); err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	if s.options.ClientListener == nil {
-		client, err := socket.Listen("client", self.Client, self.ListenClient, b.Logger)
-		if err != nil {
-			return err
-		}
-		// Only a check: if the port stayed open, clients would hang in its backlog until the recovery has ended.
-		if err := client.Close(); err != nil {
-			return err
-		}
-	}
-	admin, err := s.listenOr(s.options.AdminListener, "admin", self.Admin, self.ListenAdmin)
+	admin, err := s.awaitListener(ctx, s.options.AdminListener, "admin", self.Admin, self.ListenAdmin)
 	if err != nil {
 		return err
 	}
 	s.admin = adminport.New(b, admin,
 		adminport.Options{CheckGroup: s.service.checkGroup, CheckProgram: s.checkProgram, OnDrain: s.balancer.Pause, Level: s.options.Level})
 	s.admin.Start()
+	if err := s.awaitFreePort(ctx, s.options.ClientListener, "client", self.Client, self.ListenClient); err != nil {
+		return err
+	}
+	if err := s.awaitFreePort(ctx, s.options.HTTPListener, "http", self.HTTP, ""); err != nil {
+		return err
+	}
 	if err := s.recover(ctx); err != nil {
 		return err
 	}
-	client, err := s.listenOr(s.options.ClientListener, "client", self.Client, self.ListenClient)
+	client, err := s.awaitListener(ctx, s.options.ClientListener, "client", self.Client, self.ListenClient)
 	if err != nil {
 		return err
 	}
 	s.clients = clientport.New(b, client, s.connectionsOfPort(socket.OpenFiles()),
 		frames.New(b), redis.New(b))
 	s.clients.Start()
-	if err := s.serveHTTP(self.HTTP); err != nil {
+	if err := s.serveHTTP(ctx, self.HTTP); err != nil {
 		return err
 	}
 	if r := s.options.Registry; r != nil {
@@ -153,8 +149,22 @@ func (s *Server) open(ctx context.Context) error {
 	return nil
 }
 
+// openGuards reads the users and the certificates. After an error it may be called again.
+func (s *Server) openGuards() (err error) {
+	b := s.backend
+	if b.Guard == nil {
+		if b.Guard, err = guard.Open(b.Config.Access.Users, b.Logger, b.Metrics); err != nil {
+			return err
+		}
+	}
+	if b.TLS, err = guard.OpenTLS(b.Config, s.options.Dialer, b.Logger); err != nil {
+		return fmt.Errorf("server: %w", err)
+	}
+	return nil
+}
+
 // serveHTTP starts the HTTP port for typed commands, if the server has one.
-func (s *Server) serveHTTP(address string) error {
+func (s *Server) serveHTTP(ctx context.Context, address string) error {
 	if address == "" && s.options.HTTPListener == nil {
 		return nil
 	}
@@ -162,7 +172,7 @@ func (s *Server) serveHTTP(address string) error {
 		return errors.New("server: there is an address for HTTP, and the commands of the service are not typed: " +
 			"make the service with Typed, or leave out http in [[member]]")
 	}
-	l, err := s.listenOr(s.options.HTTPListener, "http", address, "")
+	l, err := s.awaitListener(ctx, s.options.HTTPListener, "http", address, "")
 	if err != nil {
 		return err
 	}
@@ -181,12 +191,19 @@ func (s *Server) recover(ctx context.Context) error {
 	if d := s.options.Dialer; d != nil {
 		options.PeerDial = func(ctx context.Context, address string) (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }
 	}
-	var err error
-	options.PeerListener, err = s.listenOr(s.options.PeerListener, "peer", self.Peer, self.ListenPeer)
-	if err != nil {
+	var n *node.Node
+	err := s.options.waiter.Do(ctx, func() (err error) {
+		if s.options.waiter != nil { // a program that embeds a server decides where its data is
+			if err := boot.CheckMounted(os.DirFS("/"), options.Dir); err != nil {
+				return err
+			}
+		}
+		if options.PeerListener, err = s.listenOr(ctx, s.options.PeerListener, "peer", self.Peer, self.ListenPeer); err != nil {
+			return err
+		}
+		n, err = node.Open(options) // which closes the listener
 		return err
-	}
-	n, err := node.Open(options) // which closes the listener
+	})
 	if err != nil {
 		return err
 	}
@@ -288,6 +305,9 @@ func runWith(ctx context.Context, cfg *config.Config, service Service, o Options
 	o.Logger = logger
 	s, err := open(ctx, cfg, service, o)
 	switch {
+	case ctx.Err() != nil && (errors.Is(err, boot.ErrStopped) || errors.Is(err, ctx.Err())):
+		logger.Info("stopped before it could start", "reason", context.Cause(ctx))
+		return nil
 	case err != nil && ctx.Err() != nil && errors.Is(err, node.ErrClosed):
 		logger.Info("stopped before the recovery had ended", "reason", context.Cause(ctx))
 		return nil

@@ -154,7 +154,7 @@ func refusal(t *testing.T, c *proctest.Cluster, n *proctest.Node, want int) stri
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Patience)
 	defer cancel()
-	args := c.Command(n).Args
+	args := append(c.Command(n).Args, "-wait", "0")
 	out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()
 	if err == nil {
 		t.Fatalf("the node ran:\n%s", out)

@@ -92,6 +92,7 @@ func edges() []edge {
 		{"server", "server/internal/alarms", "state machines are woken at the time that they ask for"},
 		{"server", "server/internal/backend", "the ports share one node"},
 		{"server", "server/internal/balance", "a server takes over the leaderships that it should have"},
+		{"server", "server/internal/boot", "Main waits for what the machine does not have ready"},
 		{"server", "server/internal/clientport", "a server has a port for clients"},
 		{"server", "server/internal/commands", "a service declares its commands"},
 		{"server", "server/internal/follow", "a program follows reads in its own process"},
@@ -115,6 +116,11 @@ func edges() []edge {
 		{"server/internal/metrics", "internal/security/certs", "the expiry of the certificate is a metric"},
 		{"server/internal/metrics", "node", "the node counts what raft, the log and the transport do"},
 		{"server/internal/metrics", "server/internal/commands", "commands are counted by kind and name"},
+
+		{"server/internal/boot", "config", "a file that the configuration names may be missing"},
+		{"server/internal/boot", "internal/security/certs", "a certificate may not be valid yet"},
+		{"server/internal/boot", "server/internal/guard", "the token of the node may be missing"},
+		{"server/internal/boot", "wal", "the previous process may still hold the lock"},
 
 		{"server/internal/guard", "config", "[tls] says what each port demands"},
 		{"server/internal/guard", "internal/operate/overview", "admin ports are dialled as the command line dials them"},

@@ -28,6 +28,8 @@ type Problem struct {
 	Reason string
 	Want   string
 	Err    error // why it cannot be read; nil = it can
+	// WrongName says that the certificate is valid, but not for this node.
+	WrongName bool
 }
 
 func (p *Problem) Error() string {
@@ -106,7 +108,7 @@ func (f Files) read() (c content, err error) {
 			err = e.Err // the problem names the file already
 		}
 		if err != nil {
-			return content{}, &Problem{file.key, file.path, err.Error(), file.want, err}
+			return content{}, &Problem{Key: file.key, File: file.path, Reason: err.Error(), Want: file.want, Err: err}
 		}
 		*file.text = string(text)
 	}
@@ -135,7 +137,7 @@ func (f Files) parse(c content, name string) (*Set, error) {
 	}); err != nil {
 		reason, want, _ := strings.Cut(err.Error(), "; want ")
 		return nil, &Problem{Key: "cert", File: f.Cert, Reason: reason,
-			Want: cmp.Or(want, "one that a CA in tls.ca has signed")}
+			Want: cmp.Or(want, "one that a CA in tls.ca has signed"), WrongName: verify(chain, s.roots) == nil}
 	}
 	s.caEnds = authorityEnd(chain, s.roots)
 	s.config = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.own}, RootCAs: s.roots}

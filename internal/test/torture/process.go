@@ -52,6 +52,7 @@ func (p *process) start() error {
 		return errRuns
 	}
 	command := exec.Command(p.binary, "-config", p.config, "-id", fmt.Sprint(p.id()), "-data", p.dir)
+	command.Env = append(os.Environ(), "CONNECT_START_WAIT=0") // wait tells a port that was taken from a fault
 	command.Stdout, command.Stderr = log, log
 	shield(command)
 	if err := p.starter.Start(command); err != nil {

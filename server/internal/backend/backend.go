@@ -45,6 +45,8 @@ type Backend struct {
 	// These are set before any port starts.
 	Guard *guard.Guard // nil = everybody may do everything
 	TLS   *guard.TLS
+	// WaitsFor returns the error that holds up the start, such as a port in use, or nil.
+	WaitsFor func() error
 
 	// These are set before the ports for clients start. The admin port starts earlier, and uses them once IsOpen is true.
 	Node  *node.Node // see SetNode
@@ -70,6 +72,7 @@ func New(cfg *config.Config, table commands.Table, databases int, logger *slog.L
 		Metrics:   metrics.New(table),
 		Version:   BuildVersion(),
 		Started:   time.Now(),
+		WaitsFor:  func() error { return nil },
 		// A growing buffer may be twice as large as its command, so one command always fits.
 		Memory:  semaphore.NewWeighted(cfg.Limits.InflightBytes + 4*cfg.Limits.Command),
 		members: make(map[uint64]config.Member),

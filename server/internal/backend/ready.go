@@ -64,6 +64,9 @@ func (b *Backend) Ready(only uint64) error {
 
 // Recovery describes the progress of a server that has not finished opening.
 func (b *Backend) Recovery() error {
+	if err := b.WaitsFor(); err != nil {
+		return fmt.Errorf("cannot start yet: %w", err)
+	}
 	n := b.EarlyNode()
 	if n == nil {
 		return errors.New("starting: reading the log")

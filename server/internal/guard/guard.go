@@ -47,6 +47,9 @@ type accessError string
 
 func (e accessError) Error() string { return string(e) }
 
+// ErrOwnToken is matched by the error of Open when the file with this node's token cannot be used.
+var ErrOwnToken = errors.New("server: the token of this node")
+
 // Open reads the file of users and follows its changes until Close. It returns nil if file is "".
 func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) {
 	if file == "" {
@@ -58,7 +61,7 @@ func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) 
 	}
 	token, err := access.OwnToken(os.Getenv)
 	if err != nil {
-		return nil, fmt.Errorf("server: the token of this node: %w", err)
+		return nil, fmt.Errorf("%w: %w", ErrOwnToken, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	g := &Guard{users: users, logger: logger, metrics: m, token: token, cancel: cancel}

@@ -15,9 +15,10 @@ import (
 	"time"
 )
 
-// Listen listens at address, or at instead if that is not "". name is the port's name in errors and in the log.
-func Listen(name, address, instead string, logger *slog.Logger) (net.Listener, error) {
-	l, err := listenAt(name, cmp.Or(instead, address), logger, net.DefaultResolver.LookupNetIP)
+// Listen listens at address, or at instead if that is not "". name is the port's name in errors and in the log. ctx
+// ends only the first lookup of a host name.
+func Listen(ctx context.Context, name, address, instead string, logger *slog.Logger) (net.Listener, error) {
+	l, err := listenAt(ctx, name, cmp.Or(instead, address), logger, net.DefaultResolver.LookupNetIP)
 	switch {
 	case !errors.Is(err, syscall.EADDRNOTAVAIL) || instead != "":
 	case name == "http": // there is no listen_http
@@ -41,8 +42,8 @@ func portOf(address string) string {
 // lookup finds the addresses of a host, as net.Resolver does.
 type lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-func listenAt(name, address string, logger *slog.Logger, find lookup) (net.Listener, error) {
-	first, err := net.Listen("tcp", address)
+func listenAt(ctx context.Context, name, address string, logger *slog.Logger, find lookup) (net.Listener, error) {
+	first, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
@@ -53,8 +54,7 @@ func listenAt(name, address string, logger *slog.Logger, find lookup) (net.Liste
 	}
 	l := &namedListener{name: name, host: host, port: port, logger: logger, find: find}
 	l.mu.listener = first
-	ctx, cancel := context.WithCancel(context.Background())
-	l.cancel = cancel
+	ctx, l.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	l.following.Go(func() { l.followName(ctx) })
 	return l, nil
 }

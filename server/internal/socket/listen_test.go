@@ -17,7 +17,7 @@ import (
 func TestNoKeyIsNamedThatIsNotThere(t *testing.T) {
 	logger := slog.New(slog.DiscardHandler)
 	for name, want := range map[string]string{"client": `listen_client in [[member]]`, "http": `"0.0.0.0:7301" for all`} {
-		if _, err := Listen(name, "192.0.2.1:7301", "", logger); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Listen(t.Context(), name, "192.0.2.1:7301", "", logger); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", name, err, want)
 		}
 	}

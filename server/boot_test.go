@@ -1,0 +1,199 @@
+package server_test
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+// booting is a directory with a cluster file, and the log of the program that runs there.
+type booting struct {
+	t   *testing.T
+	dir string
+	cfg *config.Config
+}
+
+// newBooting writes a cluster file with more at its end, in which DIR stands for the directory.
+func newBooting(t *testing.T, more string) *booting {
+	b := &booting{t: t, dir: t.TempDir()}
+	text, err := os.ReadFile(writeConfig(t, b.dir, strings.ReplaceAll(more, "DIR", filepath.ToSlash(b.dir))))
+	b.must(err)
+	b.cfg, err = config.Parse("cluster.toml", text, config.Overrides{})
+	b.must(err)
+	return b
+}
+
+func (b *booting) must(err error) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b *booting) path(name string) string { return filepath.Join(b.dir, name) }
+
+// deliver replaces a file in one step.
+func (b *booting) deliver(name string, text []byte) {
+	b.must(os.WriteFile(b.path("next"), text, 0o600))
+	b.must(os.Rename(b.path("next"), b.path(name)))
+}
+
+func (b *booting) log() string {
+	text, _ := os.ReadFile(b.path("log"))
+	return string(text)
+}
+
+func (b *booting) start(args ...string) *program {
+	log, err := os.Create(b.path("log"))
+	b.must(err)
+	defer log.Close()
+	self, err := os.Executable()
+	b.must(err)
+	cmd := exec.Command(self, append([]string{"-config", b.path("cluster.toml"), "-wait", "1h"}, args...)...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), asProgram+"=1", access.TokenFileVariable+"="+b.path("token")), log
+	b.must(cmd.Start())
+	p := &program{t: b.t, cfg: b.cfg, cmd: cmd, ended: make(chan struct{})}
+	go func() {
+		p.err = cmd.Wait()
+		close(p.ended)
+	}()
+	b.t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		<-p.ended
+	})
+	return p
+}
+
+func (b *booting) awaitLog(p *program, words string) {
+	b.t.Helper()
+	p.within("the log has "+words, func() bool { return strings.Contains(b.log(), words) })
+}
+
+// TestBootWaitsForPortsAndDirectory releases what a predecessor holds, one thing after the other.
+func TestBootWaitsForPortsAndDirectory(t *testing.T) {
+	t.Parallel()
+	b := newBooting(t, "")
+	self := b.cfg.Self()
+	held := map[string]net.Listener{}
+	for _, address := range []string{self.Admin, self.Client, self.Peer} {
+		l, err := net.Listen("tcp", address)
+		b.must(err)
+		defer l.Close()
+		held[address] = l
+	}
+	b.must(os.Symlink(b.path("disk"), b.cfg.Node.Data))
+	p := b.start("-level", "error")
+	awaitCause := func(words string) {
+		t.Helper()
+		p.within("/readyz says "+words, func() bool {
+			code, text := p.get("/readyz")
+			return code == http.StatusServiceUnavailable && strings.HasPrefix(text, "cannot start yet: ") && strings.Contains(text, words)
+		})
+		if code, text := p.get("/healthz"); code != http.StatusOK {
+			t.Errorf("/healthz answers %d: %s", code, text)
+		}
+	}
+	b.awaitLog(p, self.Admin)
+	b.must(held[self.Admin].Close())
+	for _, address := range []string{self.Client, self.Peer} {
+		awaitCause(address)
+		b.must(held[address].Close())
+	}
+	awaitCause("no such file")
+	b.must(os.MkdirAll(b.path("late/wal"), 0o700))
+	lock, err := wal.Lock(vfs.OS{}, b.path("late/wal"))
+	b.must(err)
+	b.must(os.Rename(b.path("late"), b.path("disk")))
+	awaitCause("locked")
+	b.must(lock.Close())
+	p.awaitReady()
+	if got := p.do("incr", waitMax); got != ":1" {
+		t.Errorf("incr answers %s", got)
+	}
+}
+
+func TestBootWaitsForCredentials(t *testing.T) {
+	t.Parallel()
+	b := newBooting(t, "[tls]\ncert = \"DIR/cert\"\nkey = \"DIR/key\"\nca = \"DIR/ca\"\noperators = \"optional\"\n"+
+		"[access]\nusers = \"DIR/users\"\n")
+	authority, ca, err := certs.NewAuthority("test")
+	b.must(err)
+	own, err := authority.Issue(certs.NodeName("test", 1), nil)
+	b.must(err)
+	other, err := authority.Issue(certs.NodeName("test", 2), nil)
+	b.must(err)
+	token := access.NewToken()
+	users := fmt.Appendf(nil, "[[user]]\nname = \"ops\"\nrole = \"admin\"\ntoken = %q\n", access.HashToken(token))
+	good := map[string][]byte{"ca": ca.Cert, "cert": own.Cert, "key": own.Key, "users": users, "token": []byte(token)}
+	for name, text := range good {
+		b.deliver(name, text)
+	}
+	for _, c := range []struct {
+		file string
+		text []byte // nil = the file is missing
+		code int    // when the wait runs out
+	}{
+		{"cert", nil, 2}, {"key", other.Key, 2}, {"ca", ca.Cert[:100], 2},
+		{"users", nil, 2}, {"users", []byte{}, 2}, {"token", nil, 1}, {"token", []byte{}, 1},
+	} {
+		if b.deliver(c.file, c.text); c.text == nil {
+			b.must(os.Remove(b.path(c.file)))
+		}
+		if code := b.start("-wait", "1ms").end(waitMax); code != c.code {
+			t.Errorf("%s: exit code %d when the wait runs out, want %d: %s", c.file, code, c.code, b.log())
+		}
+		p := b.start("-format", "json")
+		b.awaitLog(p, `"msg":"cannot start yet`)
+		b.deliver(c.file, good[c.file])
+		p.awaitReady()
+		p.signal(syscall.SIGKILL)
+		p.end(waitMax)
+	}
+
+	b.deliver("cert", other.Cert)
+	b.deliver("key", other.Key)
+	if code := b.start().end(waitMax); code != 2 || strings.Contains(b.log(), "cannot start yet") {
+		t.Errorf("the certificate of another node: exit code %d, want 2 at once: %s", code, b.log())
+	}
+}
+
+func TestSignalEndsTheWaitAtBoot(t *testing.T) {
+	t.Parallel()
+	for _, missing := range []string{"[tls]\ncert = \"DIR/cert\"\nkey = \"DIR/key\"\nca = \"DIR/ca\"\n", "[access]\nusers = \"DIR/users\"\n"} {
+		b := newBooting(t, missing)
+		p := b.start()
+		b.awaitLog(p, "cannot start yet")
+		p.signal(syscall.SIGTERM)
+		if code := p.end(waitMax); code != 0 {
+			t.Errorf("exit code %d, want 0: %s", code, b.log())
+		}
+	}
+}
+
+func TestBootDoesNotWaitForMistakes(t *testing.T) {
+	t.Parallel()
+	b := newBooting(t, "")
+	for _, c := range []struct {
+		flag, value string
+		code        int
+	}{
+		{"-wait", "soon", 2}, {"-wait", "-1s", 2}, {"-id", "7", 2}, {"-config", b.path("missing.toml"), 2},
+		{"-data", b.path("cluster.toml"), 1},
+	} {
+		if code := b.start(c.flag, c.value).end(waitMax); code != c.code || strings.Contains(b.log(), "cannot start yet") {
+			t.Errorf("%s %s: exit code %d, want %d at once: %s", c.flag, c.value, code, c.code, b.log())
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package boot
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func TestCheckMounted(t *testing.T) {
+	top := resolve(t.TempDir())
+	for _, err := range []error{
+		os.MkdirAll(filepath.Join(top, "disk/old/wal"), 0o700),
+		os.WriteFile(filepath.Join(top, "disk/old/wal/superblock.a"), nil, 0o600),
+		os.Symlink("disk", filepath.Join(top, "link")),
+	} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Chdir(top)
+	const (
+		root = "/dev/a / ext4 rw 0 0\n"
+		disk = "/dev/b TOP/disk ext4 nofail 0 0\n"
+	)
+	for _, c := range []struct {
+		name, data, fstab, unit, mounted string
+		waits                            bool
+	}{
+		{name: "not mounted", data: "TOP/disk/a/b", fstab: root + disk, mounted: root, waits: true},
+		{name: "the mount point itself", data: "TOP/disk", fstab: "/dev/b\tTOP/disk/\text4", mounted: root, waits: true},
+		{name: "a relative path", data: "disk/a", fstab: disk, mounted: root, waits: true},
+		{name: "through a link", data: "TOP/link/a", fstab: disk, mounted: root, waits: true},
+		{name: "a disk for the log", data: "TOP/disk", fstab: "/dev/c TOP/disk/wal xfs", mounted: root + disk, waits: true},
+		{name: "a space", data: "TOP/a b/c", fstab: `/dev/b TOP/a\040b ext4`, mounted: root, waits: true},
+		{name: "a mount unit", data: "TOP/disk/a", unit: "[Mount]\nWhere=TOP/disk\n", mounted: root, waits: true},
+		{name: "mounted", data: "TOP/disk/a", fstab: root + disk, mounted: root + disk},
+		{name: "mounted through a link", data: "TOP/disk/a", fstab: "/dev/b TOP/link ext4", mounted: root + disk},
+		{name: "a volume further down", data: "TOP/disk/a", fstab: disk, mounted: root + "/dev/c TOP/disk/a xfs"},
+		{name: "a log is there", data: "TOP/disk/old", fstab: disk, mounted: root},
+		{name: "a similar name", data: "TOP/disk2", fstab: disk, mounted: root},
+		{name: "a comment, and swap", data: "TOP/disk", fstab: " #" + disk + "/dev/c none swap", mounted: root},
+		{name: "no /proc", data: "TOP/disk", fstab: disk},
+	} {
+		file := func(text string) *fstest.MapFile {
+			return &fstest.MapFile{Data: []byte(strings.ReplaceAll(text, "TOP", strings.ReplaceAll(top, " ", `\040`)))}
+		}
+		machine := fstest.MapFS{"etc/fstab": file(c.fstab), "proc/self/mounts": file(c.mounted),
+			"etc/systemd/system/local-fs.target.wants/disk.mount": file(c.unit)}
+		if err := CheckMounted(machine, strings.ReplaceAll(c.data, "TOP", top)); (err != nil) != c.waits || isTemporary(err) != c.waits {
+			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package boot
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/wal"
+)
+
+func TestWaitEnds(t *testing.T) {
+	bind := func(errno syscall.Errno) error {
+		return &net.OpError{Op: "listen", Err: os.NewSyscallError("bind", errno)}
+	}
+	const limit = time.Minute
+	for _, c := range []struct {
+		err  error
+		want time.Duration
+	}{
+		{bind(syscall.EADDRINUSE), limit},
+		{bind(syscall.EADDRNOTAVAIL), limit},
+		{&net.OpError{Op: "listen", Err: &net.DNSError{IsNotFound: true}}, limit},
+		{&fs.PathError{Op: "mkdir", Err: syscall.EROFS}, limit},
+		{&fs.PathError{Op: "mkdir", Err: syscall.EACCES}, limit},
+		{bind(syscall.EACCES), 0},
+		{&fs.PathError{Op: "sync", Err: syscall.EIO}, 0},
+		{&wal.IdentityError{}, 0},
+		{wal.ErrMissing, 0},
+		{&config.Error{Problems: []config.Problem{{Err: fs.ErrNotExist}, {Reason: "unknown key"}}}, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log bytes.Buffer
+			w := Waiter{Limit: limit, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+			begun := time.Now()
+			err := w.Do(t.Context(), func() error { return fmt.Errorf("step: %w", c.err) })
+			if took := time.Since(begun); !errors.Is(err, c.err) || took != c.want || w.Reason() != nil {
+				t.Errorf("%v: Do returns %v after %v, want %v; the reason is still %v", c.err, err, took, c.want, w.Reason())
+			}
+			if lines, want := strings.Count(log.String(), "\n"), int(c.want/logPeriod); lines != want {
+				t.Errorf("%v: %d lines in the log, want %d", c.err, lines, want)
+			}
+		})
+	}
+}
+
+func TestStopEndsTheWaitAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const stopAfter = time.Second + time.Millisecond
+		ctx, cancel := context.WithTimeout(t.Context(), stopAfter)
+		defer cancel()
+		w, begun := Waiter{Limit: time.Hour, Logger: slog.New(slog.DiscardHandler)}, time.Now()
+		if err := w.Do(ctx, func() error { return wal.ErrLocked }); !errors.Is(err, ErrStopped) || time.Since(begun) != stopAfter {
+			t.Errorf("Do returns %v after %v", err, time.Since(begun))
+		}
+	})
+}
+
+// The virtual clock begins in the year 2000, as that of a machine without a battery does.
+func TestCertificateIsAcceptedWhenTheClockReachesIt(t *testing.T) {
+	authority, ca, err := certs.NewAuthority("test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, err := authority.Issue(certs.NodeName("test", 1), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write := func(text []byte) string {
+		path := filepath.Join(t.TempDir(), "pem")
+		if err := os.WriteFile(path, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	files, now := certs.Files{Cert: write(own.Cert), Key: write(own.Key), CA: write(ca.Cert)}, time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		w := Waiter{Limit: 100 * 365 * 24 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
+		tries := 0
+		err := w.Do(t.Context(), func() error {
+			if tries++; tries == 3 {
+				time.Sleep(time.Until(now))
+			}
+			_, err := certs.Load(files, certs.NodeName("test", 1))
+			return err
+		})
+		if err != nil || tries != 3 {
+			t.Errorf("Do returns %v after %d tries, want nil after 3", err, tries)
+		}
+	})
+}
