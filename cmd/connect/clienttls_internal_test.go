@@ -23,8 +23,9 @@ func TestAdviceNamesTheCertificates(t *testing.T) {
 	if err := c.locate(); err != nil {
 		t.Fatal(err)
 	}
-	got := c.adviceText([]overview.Advice{{Text: "a", Command: "connect member add B --admin C"}, {Text: "d", Command: "connect status"}})
-	want := "\n  a\n    connect member add B --admin C --certs certs\n  d\n    connect status --config cluster.toml"
+	got := c.adviceText([]overview.Advice{{Situation: "s", Text: "a", Command: "connect member add B --admin C"},
+		{Situation: "t", Text: "d", Command: "connect status"}})
+	want := "\n  [s] a\n    connect member add B --admin C --certs certs\n  [t] d\n    connect status --config cluster.toml"
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -169,19 +169,10 @@ func toAsk(members []config.Member) (list []admin.Member) {
 	return list
 }
 
-// reachedBy returns the flags that let a suggested command reach the same cluster. With namesMember that command has
-// its own --admin and does not read the cluster file, so it needs --certs.
-func (c *cluster) reachedBy(namesMember bool) (words []string) {
-	asked, file, certs := strings.Join(c.admin, ","), c.file, c.certs
-	if namesMember {
-		asked, file, certs = "", "", c.way.certs
-	}
-	for _, f := range [][2]string{{"--admin", asked}, {"--config", file}, {"--token-file", c.self.file}, {"--certs", certs}} {
-		if f[1] != "" {
-			words = append(words, f[0], word(f[1]))
-		}
-	}
-	return words
+// reach returns how this command reaches the cluster, for the commands that it suggests.
+func (c *cluster) reach() overview.Reach {
+	return overview.Reach{Admin: strings.Join(c.admin, ","), Config: c.file, TokenFile: c.self.file, Certs: c.certs,
+		CertsInUse: c.way.certs}
 }
 
 // another returns a cluster for another goroutine, which asks the same members.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/recovery"
 )
 
@@ -103,11 +103,11 @@ func (r *rescue) propose(v *recovery.Verdict, abandon bool) error {
 	if r.json {
 		return nil
 	}
-	words := []string{"connect", "recover", "--apply"}
+	command := "connect recover --apply"
 	if abandon {
-		words = append(words, "--abandon-living")
+		command += " --abandon-living"
 	}
-	words = append(words, r.reachedBy(false)...)
+	words := []string{r.reach().Complete(command)}
 	for _, s := range r.stopped {
 		words = append(words, word(s.Dir))
 	}
@@ -124,13 +124,8 @@ func (r *rescue) propose(v *recovery.Verdict, abandon bool) error {
 	return nil
 }
 
-// word quotes a path for the shell if that is needed.
-func word(path string) string {
-	if strings.ContainsAny(path, " \t'\"$&;|<>()*?[]#~`\\") {
-		return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-	}
-	return path
-}
+// word quotes a path or an address for the shell if that is needed.
+func word(text string) string { return overview.Word(text) }
 
 // report says what was done, and what is left to do.
 func (r *rescue) report(v *recovery.Verdict, result *recovery.Result) error {
@@ -142,12 +137,23 @@ func (r *rescue) report(v *recovery.Verdict, result *recovery.Result) error {
 	for _, dir := range slices.Sorted(maps.Keys(result.Aside)) {
 		r.printf("%s was renamed to %s\n", dir, result.Aside[dir])
 	}
-	address := "HOST:PORT"
-	if i := slices.IndexFunc(r.asked, func(m admin.Member) bool { return m.ID == v.Target.ID }); i >= 0 {
-		address = r.asked[i].Admin
-	}
-	r.printf("next:\n  start member %d on %s\n  start each other node on an empty directory, and "+
-		"run:\n    connect member add HOST:PORT... --admin %s\n", v.Target.ID, v.Target.Dir,
-		strings.Join(append([]string{address}, r.reachedBy(true)...), " "))
+	r.printf("next:\n  start member %d on %s\n  start each other node on an empty directory, and run:\n    %s\n", v.Target.ID,
+		v.Target.Dir, r.addCommand(v.Target.ID))
 	return nil
+}
+
+// addCommand adds the other nodes to the member that goes on alone. Only the cluster file still names them.
+func (r *rescue) addCommand(alone uint64) string {
+	address, others := "HOST:PORT", []string{}
+	for _, m := range r.asked {
+		if m.ID == alone {
+			address = word(m.Admin)
+		}
+	}
+	for _, m := range toAsk(r.configured) {
+		if m.ID != alone {
+			others = append(others, word(m.Admin))
+		}
+	}
+	return r.reach().Complete("connect member add " + cmp.Or(strings.Join(others, " "), "HOST:PORT...") + " --admin " + address)
 }

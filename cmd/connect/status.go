@@ -59,11 +59,8 @@ that a rolling restart can bring them a corrected program.`}
 func (c *cluster) adviceText(list []overview.Advice) string {
 	var b strings.Builder
 	for _, a := range list {
-		b.WriteString("\n  " + a.Text)
-		if a.Command != "" {
-			names := strings.Contains(a.Command, " --admin ")
-			b.WriteString("\n    " + strings.Join(append([]string{a.Command}, c.reachedBy(names)...), " "))
-		}
+		a.Command = c.reach().Complete(a.Command)
+		b.WriteString("\n" + a.Lines("  "))
 	}
 	return b.String()
 }

@@ -88,7 +88,7 @@ func TestStatusOfAllMembers(t *testing.T) {
 	if got[1].Role != "unreachable" || !strings.Contains(got[1].Error, "refused") {
 		t.Errorf("status gives %v", got)
 	}
-	next := "connect member replace 2=HOST:PORT --admin " + f.address(1)
+	next := "connect status --wait --timeout 10m --admin " + f.address(1)
 	if r := expect(t, 1, "status", one); !strings.Contains(r.stderr, next) {
 		t.Errorf("status says %q, want %q", r.stderr, next)
 	}
@@ -110,7 +110,7 @@ func TestAdviceShowsTheSameToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := expect(t, 1, "status", "--token-file", token, "--admin", f.address(2))
-	want := "connect member replace 3=HOST:PORT --admin " + f.address(1) + " --token-file '" + token + "'\n"
+	want := "connect status --wait --timeout 10m --admin " + f.address(1) + " --token-file '" + token + "'\n"
 	if !strings.HasSuffix(r.stderr, want) {
 		t.Errorf("status says %q, want %q at the end", r.stderr, want)
 	}

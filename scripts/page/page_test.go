@@ -35,7 +35,7 @@ func TestPageTellsWhoIsGone(t *testing.T) {
 	c.Kill(c.Nodes[2])
 	b.shows("header", "1 of 3 members are not healthy.")
 	b.shows("#members", "No answer for")
-	b.shows("#next", "connect member replace 3=HOST:PORT --admin 127.0.0.1:")
+	b.shows("#next", "connect status --wait --timeout 10m --admin 127.0.0.1:")
 	b.fits()
 	b.resize(1280, 800)
 	b.fits()

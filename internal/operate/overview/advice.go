@@ -5,18 +5,33 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// Advice tells an operator what to do about a problem.
-type Advice struct {
-	Member uint64 `json:"member,omitempty"` // 0 = it is about the cluster
-	Text   string `json:"text"`
-	// Command is what to run, "" for none. Words in capitals are to be filled in.
-	Command string `json:"command,omitempty"`
-	waits   bool   // nothing needs to be done but to wait
-}
+// The situations of a cluster as a whole.
+const (
+	TwoClusters       Situation = "two-clusters"
+	NoAnswer          Situation = "no-answer"
+	NoMajority        Situation = "no-majority"
+	NoLeader          Situation = "no-leader"
+	GenerationsDiffer Situation = "generations-differ"
+)
+
+// The situations of one member.
+const (
+	LoginNeeded       Situation = "login-needed"
+	OtherCluster      Situation = "other-cluster"
+	MemberDown        Situation = "member-down"
+	NotAdded          Situation = "not-added"
+	NeedsNewID        Situation = "needs-new-id"
+	Removed           Situation = "removed"
+	DiskFull          Situation = "disk-full"
+	EarlierGeneration Situation = "earlier-generation"
+	LaterGeneration   Situation = "later-generation"
+	NotReady          Situation = "not-ready"
+)
 
 // Next says what to do about the members of a group, the most urgent first; nothing when all is well. The commands name
 // a responding member, so they can be run from any machine.
@@ -27,7 +42,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	ask := ""
 	for _, r := range rows {
 		if r.Term != 0 && (ask == "" || r.serves) {
-			ask = " --admin " + r.Admin
+			ask = " --admin " + Word(r.Admin)
 		}
 	}
 	list, hasStopped := aboutStops(rows), len(stoppedMembers(rows)) > 0
@@ -39,20 +54,20 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		return a
 	}
 	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isSilent() }) {
-		return []Advice{{Text: "No member answers: " + majorityAdvice + "."}}
+		return []Advice{{Situation: NoAnswer, Text: "No member answers: " + majorityAdvice + "."}}
 	}
 	if m != nil && !serves && !slices.ContainsFunc(rows, isFull) {
 		if e, ok := errors.AsType[*MajorityError](Majority(m, ofVoters(m, answers))); ok && !e.Stopped {
-			list = append(list, Advice{Text: fmt.Sprintf("No majority: nothing can be changed without %d of the voters %s. Now "+
-				"%s.", len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)})
+			list = append(list, Advice{Situation: NoMajority, Text: fmt.Sprintf("No majority: nothing can be changed without %d of the "+
+				"voters %s. Now %s.", len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)})
 			rows = slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.cause != causeTLS }) // the others are not to be replaced
 		} else if current == severalGenerations {
-			list = append(list, Advice{Text: "No leader serves, because the members have data of several generations, and these do " +
-				"not talk to each other. Stop them, put their data directories aside, and restore all of them from the same backup: see " +
-				"docs/backup.md."})
+			list = append(list, Advice{Situation: GenerationsDiffer, Text: "No leader serves, because the members have data of " +
+				"several generations, and these do not talk to each other. Stop them, put their data directories aside, and restore all " +
+				"of them from the same backup: see docs/backup.md."})
 			rows = slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
 		} else if !hasStopped {
-			list = append(list, Advice{Text: "A majority answers, and no leader serves yet. An election takes about a " +
+			list = append(list, Advice{Situation: NoLeader, Text: "A majority answers, and no leader serves yet. An election takes about a " +
 				"second; if there is none for longer, the events tell why.", Command: "connect events" + ask})
 		}
 	}
@@ -63,6 +78,11 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		}
 	}
 	list = append(list, aboutDifferences(rows, group, ask)...)
+	for i := range list {
+		if group != firstGroup && strings.HasPrefix(list[i].Command, waitCommand) {
+			list[i].Command += fmt.Sprintf(" --group %d", group)
+		}
+	}
 	slices.SortStableFunc(list, func(a, b Advice) int {
 		switch {
 		case a.waits == b.waits:
@@ -80,9 +100,9 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 func aboutNamesakes(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if r.namesake {
-			list = append(list, Advice{Member: r.ID, Text: fmt.Sprintf("The cluster file of node %d seems to name nodes of two clusters "+
-				"with the same id. Check its addresses before you change any member: see \"Two clusters with one id\" in "+
-				"docs/incidents.md.", r.ID)})
+			list = append(list, Advice{Situation: TwoClusters, Member: r.ID, Text: fmt.Sprintf("The cluster file of node %d seems to "+
+				"name nodes of two clusters with the same id. Check its addresses before you change any member: see \"Two clusters "+
+				"with one id\" in docs/incidents.md.", r.ID)})
 		}
 	}
 	return list
@@ -141,48 +161,51 @@ func (r *Row) advice(ask string, known bool, current string) *Advice {
 	case r.Healthy, r.onlyDiffers, r.ID == 0:
 		return nil
 	case r.cause == causeDenied:
-		return &Advice{Text: fmt.Sprintf("Member %d runs, and does not tell whoever asks how it is: show it a token or a "+
-			"certificate that it takes (docs/security.md).", r.ID)}
+		return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d runs, and does not tell whoever asks how it is: show it a "+
+			"token or a certificate that it takes (docs/security.md).", r.ID)}
 	case r.cause == causeOtherCluster:
-		return &Advice{Text: fmt.Sprintf("At the address of member %d there is a node of another cluster: check the "+
-			"cluster id and the addresses in the cluster file.", r.ID)}
+		return &Advice{Situation: OtherCluster, Text: fmt.Sprintf("At the address of member %d there is a node of another cluster: "+
+			"check the cluster id and the addresses in the cluster file.", r.ID)}
 	case r.cause == causeTLS:
-		return &Advice{Text: fmt.Sprintf("Member %d runs, and TLS with it fails: check [tls] in the cluster file and the "+
-			"certificates of both sides (docs/security.md). `connect cert --renew` replaces those that have expired.", r.ID)}
+		return r.tlsAdvice()
 	case r.isSilent() && !known:
-		return &Advice{Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, unless it was removed.",
-			r.ID)}
+		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, unless "+
+			"it was removed.", r.ID)}
 	case r.isSilent():
-		return &Advice{Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, or on an empty one if that is "+
-			"lost. If it cannot come back at its address, start a new node with join = true and an id that was never used, and put it in its place.", r.ID),
-			Command: fmt.Sprintf("connect member replace %d=HOST:PORT%s", r.ID, ask)}
+		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, or on an "+
+			"empty one if that is lost. If it runs, check the network. Only if its machine is gone for good, see \"Replace a machine\" "+
+			"in docs/members.md. To wait until all serve:", r.ID), Command: waitCommand + ask}
 	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member:
-		return &Advice{Text: fmt.Sprintf("Node %d waits to be added.", r.ID),
-			Command: fmt.Sprintf("connect member add %s%s", r.Admin, ask)}
+		return &Advice{Situation: NotAdded, Text: fmt.Sprintf("Node %d waits to be added.", r.ID),
+			Command: "connect member add " + Word(r.Admin) + ask}
 	case r.NewDisk != "" && !r.full && r.Role != "failed":
 		return r.newDiskAdvice(ask)
 	case r.Role == admin.StateRefused:
-		return &Advice{Text: fmt.Sprintf("Node %d has come back with another data directory, and takes part in "+
-			"nothing. Stop it, start it with an empty directory, with join = true and an id that was never used, and put "+
-			"it in the place of member %d.", r.ID, r.ID),
-			Command: fmt.Sprintf("connect member replace %d=%s%s", r.ID, r.Admin, ask)}
+		return r.newIDAdvice("has come back with another data directory, and takes part in nothing", ask)
 	case r.Role == admin.StateRemoved:
-		return &Advice{Text: fmt.Sprintf("Node %d is no member any more: stop it, and delete its directory.", r.ID)}
+		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d is no member any more: stop it, and delete its directory.", r.ID)}
 	case !r.member: // it has left only this group
 		return nil
 	case r.full:
-		return &Advice{Text: fmt.Sprintf("The disk of member %d is full: make room for at least one log segment "+
+		return &Advice{Situation: DiskFull, Text: fmt.Sprintf("The disk of member %d is full: make room for at least one log segment "+
 			"(log.segment). The member resumes by itself.", r.ID)}
 	case r.Role == RoleNone, r.Stop != nil: // see aboutStops
 		return nil
 	case r.hasData() && r.Generation < current:
-		return &Advice{Text: fmt.Sprintf("Member %d has the data of an earlier generation, and takes part in nothing: the cluster "+
-			"was restored or recovered without it. Stop it, put its data directory aside, and start it on an empty one.", r.ID)}
+		return &Advice{Situation: EarlierGeneration, Text: fmt.Sprintf("Member %d has the data of an earlier generation, and takes "+
+			"part in nothing: the cluster was restored or recovered without it. Stop it, put its data directory aside, and start it on an "+
+			"empty one.", r.ID)}
 	case r.hasData() && r.Generation > current:
-		return &Advice{Text: fmt.Sprintf("Member %d was restored or recovered, and the members that serve were not, or from another "+
-			"backup. Either stop these and restore them from the same backup, or stop member %d and put its data directory aside.",
-			r.ID, r.ID)}
+		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, and the members that serve "+
+			"were not, or from another backup. Either stop these and restore them from the same backup, or stop member %d, put its data "+
+			"directory aside, and start it on an empty one.", r.ID, r.ID)}
 	}
-	return &Advice{Text: fmt.Sprintf("Member %d does not serve yet, and says what it waits for. To wait until all "+
-		"serve:", r.ID), Command: "connect status --wait" + ask, waits: true}
+	return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d does not serve yet, and says what it waits for. To wait until "+
+		"all serve:", r.ID), Command: waitCommand + ask, waits: true}
+}
+
+// newIDAdvice is for a node that cannot come back under the id of its member.
+func (r *Row) newIDAdvice(why, ask string) *Advice {
+	return &Advice{Situation: NeedsNewID, Text: fmt.Sprintf("Node %d %s. Stop it, start it with an empty directory, with join = true "+
+		"and an id that was never used, and put it in the place of member %d.", r.ID, why, r.ID), Command: r.replaceCommand(ask)}
 }

@@ -118,10 +118,10 @@ func TestNext(t *testing.T) {
 	}{
 		{"all is well", func([]overview.Answer) {}, nil},
 		{"a member is dead", func(a []overview.Answer) { silence(a, 3) },
-			[]string{"start it on its data directory", "connect member replace 3=HOST:PORT --admin 127.0.0.1:7201"}},
+			[]string{"start it on its data directory", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"the leader is dead, and none is elected yet", func(a []overview.Answer) { silence(a, 1); leaderless(a) },
 			[]string{"A majority answers", "connect events --admin 127.0.0.1:7202",
-				"Member 1 does not answer", "connect member replace 1=HOST:PORT"}},
+				"Member 1 does not answer", "connect status --wait"}},
 		{"the cluster file has another name for the cluster", func(a []overview.Answer) {
 			for i := range a {
 				a[i].Err, a[i].Status = overview.Check(&admin.Status{Cluster: "main", Self: a[i].Member}, a[i].Member.ID, "mian"), nil
@@ -135,7 +135,7 @@ func TestNext(t *testing.T) {
 			[]string{"nothing can be changed without 2 of the voters 1 2 3", "",
 				"Member 2 runs, and TLS with it fails", "", "Member 3 runs, and TLS with it fails", ""}},
 		{"a member is starting", func(a []overview.Answer) { start(a, 3) },
-			[]string{"Member 3 does not serve yet", "connect status --wait --admin 127.0.0.1:7201"}},
+			[]string{"Member 3 does not serve yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"two of three members are starting", func(a []overview.Answer) { start(a, 1, 2); leaderless(a) },
 			[]string{"A majority answers", "connect events --admin 127.0.0.1:7203",
 				"Member 1 does not serve yet", "connect status --wait", "Member 2 does not serve yet", "connect status --wait"}},
@@ -168,13 +168,13 @@ func TestNext(t *testing.T) {
 				m.Voters = []admin.Member{m.Voters[0], m.Voters[2]}
 			}
 			a[1].Status.Groups[0].Role, a[1].Status.Groups[0].NotReady = "absent", "node: removed"
-		}, []string{"Member 3 does not answer", "connect member replace 3="}},
+		}, []string{"Member 3 does not answer", "connect status --wait"}},
 		{"another data directory", func(a []overview.Answer) {
 			a[2].Status.State, a[2].Status.NotReady = admin.StateRefused, "refused by the others"
 			a[2].Status.Groups = nil
 		}, []string{"another data directory", "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
 		{"a new disk", func(a []overview.Answer) { loseLog(a, 3) },
-			[]string{"Member 3 has lost its log, and rejoins by itself", "connect status --wait --admin 127.0.0.1:7201"}},
+			[]string{"Member 3 has lost its log, and rejoins by itself", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"a new disk that waits for an operator", func(a []overview.Answer) { loseLog(a, 3); a[2].Status.Manual = true },
 			[]string{`replace_after is "never"`, "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
 		{"a new disk that no member dials", func(a []overview.Answer) {
@@ -207,13 +207,13 @@ func TestNext(t *testing.T) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a[2:])
 			silence(a, 1)
-		}, []string{"A majority answers", "connect events", "Member 1 does not answer", "connect member replace 1=",
+		}, []string{"A majority answers", "connect events", "Member 1 does not answer", "connect status --wait",
 			"Member 3 has the data of an earlier generation", ""}},
 		{"one catches up, and another one is dead", func(a []overview.Answer) {
 			silence(a, 3)
 			a[1].Status.State, a[1].Status.NotReady = admin.StateNotReady, "catching up"
-		}, []string{"Member 3 does not answer", "connect member replace 3=",
-			"Member 2 does not serve yet", "connect status --wait --admin 127.0.0.1:7201"}},
+		}, []string{"Member 3 does not answer", "connect status --wait",
+			"Member 2 does not serve yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 	} {
 		answers := three()
 		test.change(answers)

@@ -10,6 +10,9 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
+// MembersDiffer is the situation of members whose replicas have different states.
+const MembersDiffer Situation = "members-differ"
+
 // differences has, for each member that differs from another, the other members and how. It is symmetric: the report of one of
 // the two is enough.
 type differences map[uint64]map[uint64]admin.Difference
@@ -151,16 +154,17 @@ func aboutDifferences(rows []Row, group uint64, ask string) (list []Advice) {
 	const guide = " See \"Nodes that differ\" in docs/services.md."
 	all, odd := differing(rows, group)
 	for _, id := range odd {
-		list = append(list, Advice{Member: id, Text: fmt.Sprintf("Member %d differs from the majority, and still answers clients.%s If it "+
-			"differs after that, stop it, put its data directory aside, and start it on an empty one.%s", id, cause, guide)})
+		list = append(list, Advice{Situation: MembersDiffer, Member: id, Text: fmt.Sprintf("Member %d differs from the majority, and "+
+			"still answers clients.%s If it differs after that, stop it, put its data directory aside, and start it on an empty one.%s",
+			id, cause, guide)})
 	}
 	if len(all) > 0 && len(odd) == 0 {
-		list = append(list, Advice{Text: "No majority is known to agree, so no single member can be named. All still answer clients." +
-			cause + guide})
+		list = append(list, Advice{Situation: MembersDiffer, Text: "No majority is known to agree, so no single member can be named. " +
+			"All still answer clients." + cause + guide})
 	}
 	if i := slices.IndexFunc(rows, func(r Row) bool { return r.member && r.Differs != "" && r.differsIn != group }); i >= 0 {
 		other := rows[i].differsIn
-		list = append(list, Advice{Text: fmt.Sprintf("Members differ in group %d. To see which of them:", other),
+		list = append(list, Advice{Situation: MembersDiffer, Text: fmt.Sprintf("Members differ in group %d. To see which of them:", other),
 			Command: fmt.Sprintf("connect status --group %d%s", other, ask)})
 	}
 	return list

@@ -8,6 +8,13 @@ import (
 	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
+// The situations of members that have lost their logs.
+const (
+	LogsLost     Situation = "logs-lost"
+	NewDisk      Situation = "new-disk"
+	NewDiskWaits Situation = "new-disk-waits"
+)
+
 // hasLostLog reports whether a node has lost its log of a group, and has no vote there yet.
 func (a *Answer) hasLostLog(group uint64) bool {
 	if g := a.Group(group); g != nil {
@@ -95,9 +102,9 @@ func aboutLostLogs(rows []Row, m *admin.Membership) []Advice {
 	if len(lost) == 0 || voters-len(lost) > voters/2 {
 		return nil
 	}
-	return []Advice{{Text: fmt.Sprintf("No majority, and waiting does not help: %d of the %d voters have lost their log or its end "+
-		"(%s). If a disk is only not mounted, start the node on it. Otherwise stop all nodes and go on with what is left in their "+
-		"data directories, or restore a backup: see \"A lost majority\" in docs/incidents.md.", len(lost), voters, IDs(lost)),
+	return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No majority, and waiting does not help: %d of the %d voters have lost "+
+		"their log or its end (%s). If a disk is only not mounted, start the node on it. Otherwise stop all nodes and go on with what is "+
+		"left in their data directories, or restore a backup: see \"A lost majority\" in docs/incidents.md.", len(lost), voters, IDs(lost)),
 		Command: "connect recover DIR..."}}
 }
 
@@ -105,17 +112,14 @@ func aboutLostLogs(rows []Row, m *admin.Membership) []Advice {
 func (r *Row) newDiskAdvice(ask string) *Advice {
 	switch {
 	case r.ID > lifeid.RenewableMax:
-		return &Advice{Text: fmt.Sprintf("Member %d has lost its log, and its id is too high to rejoin by itself. Stop it, start it "+
-			"with an empty directory, with join = true and an id that was never used, and put it in its place.", r.ID),
-			Command: fmt.Sprintf("connect member replace %d=%s%s", r.ID, r.Admin, ask)}
+		return r.newIDAdvice("has lost its log, and its id is too high to rejoin by itself", ask)
 	case r.Role == admin.StateWaiting: // no member dials it
-		return &Advice{Text: fmt.Sprintf("Node %d has lost its log, and the members have not looked for it at its address yet. If "+
-			"that lasts, check the addresses in its cluster file.", r.ID), Command: "connect status --wait" + ask, waits: true}
+		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has lost its log, and the members have not looked for it at its "+
+			"address yet. If that lasts, check the addresses in its cluster file.", r.ID), Command: waitCommand + ask, waits: true}
 	case r.needsReplace:
-		return &Advice{Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". Make sure that its former "+
-			"disk is gone, and put the new one in its place.", r.ID),
-			Command: fmt.Sprintf("connect member replace %d=%s%s", r.ID, r.Admin, ask)}
+		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". Make "+
+			"sure that its former disk is gone, and put the new one in its place.", r.ID), Command: r.replaceCommand(ask)}
 	}
-	return &Advice{Text: fmt.Sprintf("Member %d has lost its log, and rejoins by itself; it says what it waits for. To wait until "+
-		"all serve:", r.ID), Command: "connect status --wait" + ask, waits: true}
+	return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d has lost its log, and rejoins by itself; it says what it waits "+
+		"for. To wait until all serve:", r.ID), Command: waitCommand + ask, waits: true}
 }

@@ -8,6 +8,9 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
+// ServiceStopped is the situation of members on which a group has stopped.
+const ServiceStopped Situation = "service-stopped"
+
 // Stop says why a group has stopped on a member, and what helps.
 type Stop struct {
 	admin.Stop
@@ -85,7 +88,7 @@ func aboutStops(rows []Row) (list []Advice) {
 		members[*r.Stop] = append(members[*r.Stop], r.ID)
 	}
 	for _, s := range stops {
-		a, what, ids := Advice{}, "The service", members[s]
+		a, what, ids := Advice{Situation: ServiceStopped}, "The service", members[s]
 		if s.Group > firstGroup {
 			what = fmt.Sprintf("The service of group %d", s.Group)
 		}

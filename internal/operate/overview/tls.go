@@ -5,10 +5,20 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 
 	"github.com/connectraft/connect/internal/system/dial"
 )
+
+// TLSFails is the situation of a member with which no TLS connection can be made.
+const TLSFails Situation = "tls-fails"
+
+// tlsAdvice says what to do about a member with which TLS fails.
+func (r *Row) tlsAdvice() *Advice {
+	return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs, and TLS with it fails: check [tls] in the cluster file and "+
+		"the certificates of both sides (docs/security.md). `connect cert --renew` replaces those that have expired.", r.ID)}
+}
 
 // TLSError says that a node runs, but the TLS handshake with it fails.
 type TLSError struct{ Err error }

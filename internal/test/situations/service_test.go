@@ -1,0 +1,58 @@
+package situations
+
+import (
+	"encoding/binary"
+	"io"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// TestMain makes the test binary the program of the nodes.
+func TestMain(m *testing.M) {
+	proctest.AsProgram(func() {
+		server.Main(server.RESP(new(counter), server.Write("incr", 1), server.Read("get", 1)))
+	})
+	if err := os.Setenv("CONNECT_TOKEN", secret); err != nil { // for the nodes; the operator's shell does not get it
+		panic(err)
+	}
+	proctest.Main(m)
+}
+
+// The only user of a secure cluster has secret as password and as token.
+const (
+	secret = "a-secret-of-these-tests"
+	users  = "[[user]]\nname = \"ann\"\nrole = \"admin\"\npassword = \"env:CONNECT_TOKEN\"\ntoken = \"env:CONNECT_TOKEN\"\n"
+)
+
+// The mistakes that a node's program can have. Each is turned on by a file: the path of the data directory with this suffix.
+const (
+	panics    = ".panics"
+	miscounts = ".miscounts"
+)
+
+func has(mistake string) bool {
+	_, err := os.Stat(os.Args[slices.Index(os.Args, "-data")+1] + mistake)
+	return err == nil
+}
+
+type counter struct{ n int64 }
+
+func (c *counter) Apply(statemachine.Meta, server.Command) (int64, error) {
+	if has(panics) {
+		panic("a mistake")
+	}
+	if has(miscounts) {
+		c.n++
+	}
+	c.n++
+	return c.n, nil
+}
+
+func (c *counter) Query(server.Command) (int64, error) { return c.n, nil }
+func (c *counter) Snapshot(w io.Writer) error          { return binary.Write(w, binary.BigEndian, c.n) }
+func (c *counter) Restore(r io.Reader) error           { return binary.Read(r, binary.BigEndian, &c.n) }

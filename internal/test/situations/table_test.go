@@ -1,0 +1,63 @@
+package situations
+
+import (
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+// row brings a situation about in a healthy cluster, and gets out of it by doing what connect status says and nothing else.
+type row struct {
+	situation overview.Situation
+	variant   string // tells the rows of one situation apart
+
+	nodes        int    // 0 = three
+	replaceAfter string // "" = a second
+	config       string // more of the cluster file, beginning in the table [raft]
+	secure       bool   // TLS and users. The methods of proctest that ask an admin port do not work then
+
+	cause   func(*drill)
+	says    string       // a part of the advice
+	byHand  func(*drill) // what the words ask for; nil = nothing
+	command string       // how the printed command begins; "" = there is none. It is pasted after byHand, and must succeed
+	then    func(*drill) // the steps that the command, or connect status, names next; nil = none
+}
+
+func table() []row {
+	return slices.Concat(
+		memberRows(),
+
+		newDiskRows(),
+	)
+}
+
+func TestNextStepHelps(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("commands are printed for a POSIX shell")
+	}
+	t.Parallel()
+	for _, r := range table() {
+		t.Run(strings.TrimSpace(string(r.situation)+" "+r.variant), func(t *testing.T) {
+			t.Parallel()
+			d := newDrill(t, &r)
+			r.cause(d)
+			command := d.advised(r.situation, r.says)
+			if !strings.HasPrefix(command, r.command) || (command == "") != (r.command == "") {
+				t.Fatalf("the command is %q, want %q", command, r.command)
+			}
+			if r.byHand != nil {
+				r.byHand(d)
+			}
+			if command != "" {
+				d.paste(command)
+			}
+			if r.then != nil {
+				r.then(d)
+			}
+			d.awaitWell()
+		})
+	}
+}
