@@ -5,9 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,7 +17,8 @@ import (
 // Options say which nodes a client talks to. In every field but Addresses, the zero value selects the default.
 type Options struct {
 	// Addresses are the client addresses (host:port) of members; one running member is enough. Reads that any node can
-	// answer go to the first address that works, so list the nearest first.
+	// answer go to the first address that works, so list the nearest first. White space and quotes around an
+	// address are ignored.
 	Addresses []string
 	// TLS is for clusters with [tls]; nil = plain TCP. RootCAs holds the cluster's authority, and Certificates holds
 	// the client's certificate if the cluster asks for one. A node's certificate must match the host in its address.
@@ -88,19 +87,13 @@ func Open(o Options) (*Client, error) {
 	if len(o.Addresses) == 0 {
 		return nil, errors.New("client: Options.Addresses is empty: want at least one host:port")
 	}
-	var errs []error
-	for _, a := range o.Addresses {
-		if _, _, err := net.SplitHostPort(a); err != nil {
-			errs = append(errs, fmt.Errorf("client: Options.Addresses: %q: want host:port", a))
-		}
-	}
+	errs := []error{o.trimAddresses()}
 	if o.Timeout < 0 || o.CommandBytes < 0 || o.Inflight < 0 || o.ReplyBytes < 0 {
 		errs = append(errs, errors.New("client: a number in Options is negative"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	o.Addresses = slices.Clone(o.Addresses) // the caller may change the slice after Open
 	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	o.CommandBytes = cmp.Or(o.CommandBytes, 1<<20)
 	o.Inflight = cmp.Or(o.Inflight, 1024)

@@ -3,16 +3,44 @@ package client
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/connectraft/connect/internal/system/dial"
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // secureSocket is a TLS connection that closes without sending close_notify, which would block on a hung node.
 type secureSocket struct{ *tls.Conn }
 
 func (s secureSocket) Close() error { return s.NetConn().Close() }
+
+// trimAddresses replaces the addresses by a copy without the quotes and white space that splitting a variable leaves, and checks
+// them. An address that has a port but looks spoiled is an error only if all do: to the client it is a node that is down.
+func (o *Options) trimAddresses() error {
+	var malformed, spoiled []error
+	o.Addresses = slices.Clone(o.Addresses)
+	for i, a := range o.Addresses {
+		a = input.Trim(a)
+		o.Addresses[i] = a
+		problem, flaw := fmt.Errorf("client: Options.Addresses: %q: want host:port", a), input.AddressFlaw(a)
+		if flaw != "" {
+			problem = fmt.Errorf("%w, and it %s", problem, flaw)
+		}
+		if _, _, err := net.SplitHostPort(a); err != nil {
+			malformed = append(malformed, problem)
+		} else if flaw != "" && o.Dialer == nil { // another Dialer may have its own kind of addresses
+			spoiled = append(spoiled, problem)
+		}
+	}
+	if len(spoiled) == len(o.Addresses) {
+		return errors.Join(spoiled...)
+	}
+	return errors.Join(malformed...)
+}
 
 // dial connects to a node, with TLS if the options say so.
 func (o *Options) dial(ctx context.Context, address string, limit time.Duration) (net.Conn, error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // defaultUser is the user when Options has a password but no user name.
@@ -21,6 +22,17 @@ const loginBytesMax = 64 << 10
 func (o *Options) hasLogin() bool { return o.User != "" || o.Password != "" }
 
 func (o *Options) login() wire.Frame { return wire.Login(0, cmp.Or(o.User, defaultUser), o.Password) }
+
+// loginFlaw returns what to add to a refusal if the user or the password looks spoiled. They are sent as they are.
+func (o *Options) loginFlaw() string {
+	if flaw := input.Flaw(o.User); flaw != "" {
+		return " Options.User " + flaw + "."
+	}
+	if flaw := input.SecretFlaw(o.Password); flaw != "" {
+		return " Options.Password " + flaw + "."
+	}
+	return ""
+}
 
 // needsLogin reports whether a node wants a new login. It may do so after its users have changed.
 func needsLogin(reply *wire.Frame) bool {
@@ -68,7 +80,7 @@ func (o *Options) logIn(ctx context.Context, socket net.Conn) error {
 	switch reply.Status {
 	case wire.OK, wire.NoGroup: // a node without users answers NoGroup
 	case wire.Refused:
-		return &refusedError{socket.RemoteAddr().String(), string(reply.Payload)}
+		return &refusedError{socket.RemoteAddr().String(), string(reply.Payload) + o.loginFlaw()}
 	default:
 		return fmt.Errorf("%s: %s", socket.RemoteAddr(), reply.Payload)
 	}

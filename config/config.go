@@ -14,9 +14,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // Config is a valid configuration. Load makes one from a file, and Parse from bytes; Validate checks one that a program
@@ -162,17 +163,13 @@ func Default() *Config {
 func Load(path string, over Overrides) (*Config, error) {
 	data, err := read(path)
 	if err != nil {
-		reason := err.Error()
-		if e, ok := errors.AsType[*fs.PathError](err); ok {
-			reason = e.Err.Error() // the problem names the file already
-		}
-		return nil, &Error{Problems: []Problem{{File: path, Reason: reason,
+		return nil, &Error{Problems: []Problem{{File: path, Reason: input.WhyUnreadable(path, err),
 			Want: "a readable file of at most 1 MiB", Err: err}}}
 	}
 	if over.NoNode {
 		return Parse(path, data, over)
 	}
-	return parse(path, data, over, (*loader).checkCertificates)
+	return parse(path, data, over, (*loader).checkPaths, (*loader).checkCertificates)
 }
 
 // read reads at most fileBytesMax bytes. It does not trust the file's size, because a device has none.

@@ -207,7 +207,7 @@ func TestProblems(t *testing.T) {
 		{"bad level", valid + "[output]\nlevel = \"loud\"\n", config.Overrides{}, []string{
 			`cluster.toml:12: output.level = "loud": want "debug", "info", "warn" or "error"`}},
 		{"bad data directory", valid, config.Overrides{Data: "a\x00"}, []string{
-			`command line: -data = "a\u0000": want a directory of this node alone, such as "data/1"`}},
+			`command line: -data = "a\u0000": it has an invisible character; want a directory of this node alone, such as "data/1"`}},
 		{"no node", strings.Replace(valid, "[node]\nid = 1\ndata = \"data\"\n", "", 1),
 			config.Overrides{}, []string{
 				`cluster.toml:1: node.id: missing; want a number of 1 or more, below 2^62 here, by --id or by ` +

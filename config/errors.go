@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"strings"
+	"unicode"
 )
 
 // Error lists every problem of a configuration, ordered by line. Load and Parse return it; nothing has been started or
@@ -52,7 +53,11 @@ type Problem struct {
 // Error returns the problem as one line: file:line: key = value: reason; want what is allowed.
 func (p *Problem) Error() string {
 	var b strings.Builder
-	b.WriteString(p.File)
+	if strings.ContainsFunc(p.File, unicode.IsControl) {
+		b.WriteString(quote(p.File))
+	} else {
+		b.WriteString(p.File)
+	}
 	if p.Line > 0 {
 		fmt.Fprintf(&b, ":%d", p.Line)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
+	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/positions"
 )
 
@@ -21,10 +22,10 @@ func Parse(file string, data []byte, over Overrides) (*Config, error) {
 
 // parse reads a configuration and checks it, and then runs the caller's additional checks.
 func parse(file string, data []byte, over Overrides, checks ...func(*loader)) (*Config, error) {
-	text := string(data)
+	text := input.Text(data)
 	tree, err := decode(text)
 	if err != nil {
-		return nil, &Error{Problems: []Problem{syntaxProblem(file, err)}}
+		return nil, &Error{Problems: []Problem{syntaxProblem(file, text, err)}}
 	}
 	l := &loader{file: file, places: positions.Of(text), config: Default(),
 		overridden: make(map[string]Problem), good: make(map[string]bool)}
@@ -53,10 +54,13 @@ func decode(text string) (tree map[string]any, err error) {
 }
 
 // syntaxProblem describes a syntax error. The library stops at the first one.
-func syntaxProblem(file string, err error) Problem {
+func syntaxProblem(file, text string, err error) Problem {
 	p := Problem{File: file, Line: 1, Reason: err.Error(), Want: "valid TOML"}
 	if e, ok := errors.AsType[toml.ParseError](err); ok {
 		p.Line, p.Key, p.Reason = max(e.Position.Line, 1), e.LastKey, e.Message
+	}
+	if strings.Contains(text, "\x00") {
+		p.Reason = "the file has zero bytes, as when >> of Windows PowerShell appends UTF-16"
 	}
 	return p
 }
@@ -152,7 +156,7 @@ func (l *loader) table(path string, table map[string]any, settings []setting) {
 			continue
 		}
 		if l.good[child(path, s.key)] = s.value.set(v); !l.good[child(path, s.key)] {
-			l.report(child(path, s.key), "", s.value.want())
+			l.report(child(path, s.key), flawOf(s.value, v), s.value.want())
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(table)) {

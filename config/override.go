@@ -1,6 +1,10 @@
 package config
 
-import "strconv"
+import (
+	"strconv"
+
+	"github.com/connectraft/connect/internal/system/input"
+)
 
 // Overrides are the settings of a node that do not come from the file. A flag beats the
 // environment, and the environment beats the file.
@@ -46,13 +50,17 @@ func (l *loader) override(over Overrides) {
 		l.overridden[path] = origin
 		s := l.setting(path)
 		if l.good[path] = s.value.set(tomlValue(s.value, given)); !l.good[path] {
-			l.report(path, "", s.value.want())
+			l.report(path, flawOf(s.value, given), s.value.want())
 		}
 	}
 }
 
-// tomlValue converts the text of a flag or variable to the type that the TOML library would produce for v.
+// tomlValue converts the text of a flag or variable to the type that the TOML library would produce for v. It drops the
+// quotes and white space that tools leave around a value, except around a path: see checkPaths.
 func tomlValue(v value, given string) any {
+	if _, ok := v.(path); !ok {
+		given = input.Trim(given)
+	}
 	if _, ok := v.(number[uint64]); ok {
 		if id, err := strconv.ParseInt(given, 10, 64); err == nil {
 			return id

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/server/internal/boot"
 	"github.com/connectraft/connect/server/internal/process"
@@ -25,7 +26,7 @@ const (
 // startWait returns how long Main waits for each thing that the machine does not have ready. flag is the value of -wait.
 func startWait(flag string) (time.Duration, error) {
 	text := cmp.Or(flag, os.Getenv(waitVariable), defaultWait)
-	limit, err := time.ParseDuration(text)
+	limit, err := time.ParseDuration(input.Trim(text))
 	if err != nil || limit < 0 {
 		return 0, fmt.Errorf("-wait or $%s = %q: want a duration such as %s, or 0 for no wait", waitVariable, text, defaultWait)
 	}

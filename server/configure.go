@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"log/slog"
 	"os"
+	"path/filepath"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
 )
@@ -17,6 +19,20 @@ const defaultFile = "cluster.toml"
 func loadConfig(file string, over config.Overrides) (*config.Config, error) {
 	over.Environ = os.Getenv
 	return config.Load(cmp.Or(file, os.Getenv("CONNECT_CONFIG"), defaultFile), over)
+}
+
+// dataDir returns the absolute path of the data directory, for the log. It warns of a name that was probably not meant, which
+// config.Load accepts once the directory exists.
+func dataDir(c *config.Config, logger *slog.Logger) string {
+	dir, err := filepath.Abs(c.Node.Data)
+	if err != nil {
+		dir = c.Node.Data
+	}
+	if flaw := input.Flaw(c.Node.Data); flaw != "" {
+		logger.Warn("the path of the data directory "+flaw+": if the data was meant to be elsewhere, stop the node, move the "+
+			"directory and correct the path", "data", dir)
+	}
+	return dir
 }
 
 // nodeOptions converts the configuration to the options of the node.

@@ -100,7 +100,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 		return nil, errors.Join(err, s.Close())
 	}
 	logger.Info("serving", "node", cfg.Node.ID, "cluster", cfg.Cluster.ID, "version", s.backend.Version,
-		"client", s.clients.Addr(), "admin", s.admin.Addr())
+		"client", s.clients.Addr(), "admin", s.admin.Addr(), "data", dataDir(cfg, logger))
 	return s, nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 	"github.com/connectraft/connect/internal/operate/load/caller"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // benchmark is what the flags of connect bench say. It is printed with the result.
@@ -129,6 +130,11 @@ func (b *benchmark) prepare(ctx context.Context, c *cluster, dial load.Dial) err
 		switch {
 		case accessRefused.MatchString(err.Error()):
 			help = "; $" + userVariable + " and $" + passwordVariable + " say who sends the load"
+			for _, name := range []string{userVariable, passwordVariable} {
+				if flaw := input.SecretFlaw(os.Getenv(name)); flaw != "" {
+					help += ", and $" + name + " " + flaw
+				}
+			}
 		case commandRefused.MatchString(err.Error()):
 			help = "; if the service has no such command, give its own with --write and --read"
 		}

@@ -26,7 +26,7 @@ type certMaker struct {
 	cluster string
 	ca      *certs.Authority
 	made    int // files with certificates
-	alone   int // those that were there without their keys
+	unfit   int // those that were there and cannot be used
 	tell    io.Writer
 }
 
@@ -53,10 +53,13 @@ Exit codes: 0 done; 1 something cannot be written, or cannot be used as it is; 2
 				m.dir = filepath.Dir(cfg.TLS.CA)
 			}
 			m.dir, m.cluster, m.tell = cmp.Or(m.dir, "certs"), cfg.Cluster.ID, c.ErrOrStderr()
+			if err := checkPath("the directory", m.dir); err != nil {
+				return err
+			}
 			if err := m.make(cfg); err != nil {
 				return bad("%w", err)
 			}
-			if m.made+m.alone == 0 {
+			if m.made+m.unfit == 0 {
 				_, _ = fmt.Fprintf(m.tell, "%s has them all already\n", m.dir)
 			}
 			if cfg.TLS.Enabled() {
@@ -113,10 +116,9 @@ func (m *certMaker) openAuthority() error {
 // issue makes the certificate for a name unless it is there.
 func (m *certMaker) issue(file, name string, hosts []string) error {
 	if _, err := os.Stat(certFile(m.dir, file)); err == nil && !m.renews {
-		if _, err := os.Stat(keyFile(m.dir, file)); errors.Is(err, fs.ErrNotExist) {
-			m.alone++
-			_, _ = fmt.Fprintf(m.tell, "%s stays, and its key is not here; to have both made again, remove it first\n",
-				certFile(m.dir, file))
+		if lack := m.lackOf(file, name, hosts); lack != "" {
+			m.unfit++
+			_, _ = fmt.Fprintf(m.tell, "%s stays, and %s; to have it made again with a new key, remove it first\n", certFile(m.dir, file), lack)
 		}
 		return nil
 	}
@@ -125,6 +127,18 @@ func (m *certMaker) issue(file, name string, hosts []string) error {
 		return err
 	}
 	return m.write(file, pair)
+}
+
+// lackOf says what is wrong with a certificate that is there, or "" if nothing is.
+func (m *certMaker) lackOf(file, name string, hosts []string) string {
+	if _, err := os.Stat(keyFile(m.dir, file)); errors.Is(err, fs.ErrNotExist) {
+		return "its key is not here"
+	}
+	text, err := os.ReadFile(certFile(m.dir, file))
+	if err != nil {
+		return err.Error()
+	}
+	return certs.Misfit(text, name, hosts)
 }
 
 // write writes the key before the certificate, so that a crash leaves no certificate without its key.

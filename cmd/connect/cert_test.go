@@ -142,7 +142,7 @@ func TestCertWithoutItsKey(t *testing.T) {
 	if err := os.Remove(keyFile("certs", "node-1")); err != nil {
 		t.Fatal(err)
 	}
-	want := certFile("certs", "node-1") + " stays, and its key is not here; to have both made again, remove it first\n"
+	want := certFile("certs", "node-1") + " stays, and its key is not here; to have it made again with a new key, remove it first\n"
 	if code, _, stderr := runIn(t, dir, "cert"); code != exitGood || stderr != want {
 		t.Errorf("exit code %d; it says %q, want %q", code, stderr, want)
 	}

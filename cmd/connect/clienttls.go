@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/security/certs"
 )
 
 // clientCerts returns the directory with the certificates for the client ports of a cluster: the one that is named, or
@@ -34,15 +34,19 @@ func (c *cluster) clientTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the client ports speak TLS: %w", err)
 	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s: no certificate in PEM", certFile(dir, caFile))
+	roots, err := certs.ParseRoots(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", certFile(dir, caFile), err)
 	}
-	own, err := tls.LoadX509KeyPair(certFile(dir, clientFile), keyFile(dir, clientFile))
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	cert, certErr := os.ReadFile(certFile(dir, clientFile))
+	key, keyErr := os.ReadFile(keyFile(dir, clientFile))
+	if err := cmp.Or(certErr, keyErr); errors.Is(err, fs.ErrNotExist) {
 		return &tls.Config{RootCAs: roots}, nil
-	case err != nil:
+	} else if err != nil {
+		return nil, err
+	}
+	own, err := certs.Pair{Cert: cert, Key: key}.Certificate()
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", certFile(dir, clientFile), err)
 	}
 	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{own}}, nil

@@ -14,13 +14,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // cluster is one run of a command that talks to the members of a cluster. Any goroutine may call say and send requests;
@@ -181,9 +181,11 @@ func (c *cluster) another() *cluster {
 }
 
 func checkAddress(address string) error {
+	if flaw := input.AddressFlaw(address); flaw != "" {
+		return fmt.Errorf("%q: want host:port, and it %s", address, flaw)
+	}
 	host, port, err := net.SplitHostPort(address)
-	if number, wrong := strconv.ParseUint(port, 10, 16); err != nil || host == "" || wrong != nil || number == 0 ||
-		strings.ContainsFunc(host, unicode.IsSpace) {
+	if number, wrong := strconv.ParseUint(port, 10, 16); err != nil || host == "" || wrong != nil || number == 0 {
 		return fmt.Errorf("%q: want host:port", address)
 	}
 	return nil

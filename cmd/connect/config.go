@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -87,6 +88,9 @@ func clusterFile(cluster string, hosts []string, http bool) (string, error) {
 	b.WriteString("# Each node is started with its own -id, and on one machine with its own -data.\n[node]\nid = 1\ndata = \"data\"\n")
 	isPublic, before := false, map[string]int{}
 	for i, host := range hosts {
+		if flaw := input.AddressFlaw(host); flaw != "" {
+			return "", fmt.Errorf("host %q: want a name or an IP address, and it %s", host, flaw)
+		}
 		if strings.ContainsAny(host, "[]/ \t\"") {
 			return "", fmt.Errorf("host %q: want a name or an IP address", host)
 		}

@@ -108,7 +108,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case errors.Is(err, errBad):
 		return exitBad
 	}
-	_, _ = fmt.Fprintf(stderr, "%s: %v\n", command.CommandPath(), err)
+	_, _ = fmt.Fprintf(stderr, "%s: %v%s\n", command.CommandPath(), err, whyMissing(err))
 	if e, ok := errors.AsType[*exitError](err); ok {
 		return e.code
 	}
@@ -138,6 +138,7 @@ Exit codes: 0 done, or healthy, or whole; 1 not done, or not healthy, or damaged
 is wrong, or what it names cannot be read; 3 it is not known whether it was done, or the output could
 not be written.`
 	root.SilenceErrors, root.SilenceUsage = true, true
+	root.PersistentPreRunE = checkPathFlags
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.AddCommand(newNew(), newInit(), newCert(), newDev(), newVet(), newStatus(), newMember(), newTransfer(), newDrain(), newSnapshot(),
 		newUpgrade(), newBackup(), newRestore(), newGroup(), newUser(), newEvents(), newLog(), newBench(),

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // passwordBytesMax bounds the line that is read for a password.
@@ -73,11 +76,14 @@ func typeTwice(t *term.Terminal, user string) (string, error) {
 
 // firstLine reads a password that another program has piped in.
 func firstLine(r io.Reader) (string, error) {
-	line, err := bufio.NewReader(io.LimitReader(r, passwordBytesMax)).ReadString('\n')
+	line, err := bufio.NewReader(io.LimitReader(r, passwordBytesMax)).ReadBytes('\n')
 	if err != nil && err != io.EOF {
 		return "", err
 	}
-	return checkPassword(strings.TrimRight(line, "\r\n"))
+	if bytes.IndexByte(line, 0) >= 0 {
+		return "", errors.New("the password has zero bytes, as text in UTF-16 has; want UTF-8")
+	}
+	return checkPassword(strings.TrimRight(input.Text(line), "\r\n"))
 }
 
 func checkPassword(text string) (string, error) {

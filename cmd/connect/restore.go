@@ -129,6 +129,9 @@ func restored(file, id, data string) ([]restore.Target, error) {
 	if cfg.Node.Data == "" {
 		return nil, fmt.Errorf("%s names no data directory: do so with --data", file)
 	}
+	if err := checkPath("the data directory", cfg.Node.Data); err != nil {
+		return nil, err
+	}
 	var voters []uint64
 	for _, m := range cfg.Members {
 		if !m.Join {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // Variables of the environment that say who a client is.
@@ -40,5 +41,8 @@ func (i *identity) sign(request *http.Request) {
 func (i *identity) explain(e *admin.Error) {
 	if e.Kind == admin.KindDenied && i.token == "" {
 		e.Message += " Name a token with --token-file, $" + access.TokenFileVariable + " or $" + access.TokenVariable
+	}
+	if flaw := input.SecretFlaw(i.token); e.Kind == admin.KindDenied && flaw != "" {
+		e.Message += " The token " + flaw + "."
 	}
 }

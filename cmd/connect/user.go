@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // defaultUsers is the file of users when no flag names one.
@@ -96,6 +97,9 @@ func change(c *cobra.Command, users *access.File, entry access.Entry, password b
 		text, err := askPassword(c, entry.Name)
 		if err != nil {
 			return bad("%w", err)
+		}
+		if flaw := input.SecretFlaw(text); flaw != "" {
+			c.PrintErrf("the password %s, and clients have to send it exactly so\n", flaw)
 		}
 		entry.Password = access.HashPassword(text)
 	}

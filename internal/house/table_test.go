@@ -10,10 +10,16 @@ type edge struct{ from, to, reason string }
 // At the bottom, without a line of their own, are the packages that import nothing of the module:
 // internal/operate/admin, server/internal/balance, internal/system/children, internal/raft/clocks, internal/operate/load, internal/system/logqueue,
 // internal/system/deadline, internal/operate/page, internal/test/porttest, internal/test/memnet, internal/test/disktest, internal/system/codec, internal/system/positions,
-// internal/system/dial, internal/protocol/resp, internal/stop, internal/vfs and internal/test/waittest.
+// internal/system/input, internal/system/dial, internal/protocol/resp, internal/stop, internal/vfs and internal/test/waittest.
 func edges() []edge {
 	return []edge{
 		{"config", "internal/system/positions", "a problem of the file names its line"},
+		{"config", "internal/system/input", "values arrive as tools deliver them"},
+		{"internal/security/access", "internal/system/input", "and so do passwords and tokens"},
+		{"internal/security/certs", "internal/system/input", "and certificates"},
+		{"client", "internal/system/input", "and addresses"},
+		{"cmd/connect", "internal/system/input", "and flags"},
+		{"server", "internal/system/input", "a data directory with a strange name gets a warning"},
 		{"config", "internal/raft/lifeid", "the ids of later lives are no numbers of members"},
 		{"internal/security/access", "internal/system/positions", "a problem of the file names its line"},
 		{"internal/security/access", "internal/vfs", "one place knows how a name is made durable"},

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/positions"
 	"github.com/connectraft/connect/internal/vfs"
 )
@@ -41,7 +42,7 @@ func Edit(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{path: path, saved: text, text: string(text)}
+	f := &File{path: path, saved: text, text: input.Text(text)}
 	if tree, line := decode(f.text); line == 0 && len(tree) == 0 { // nothing but comments
 		return f, nil
 	}

@@ -5,16 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/BurntSushi/toml"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/positions"
 )
 
@@ -59,10 +60,11 @@ func Parse(file string, data []byte) ([]Entry, error) {
 }
 
 func parse(file string, data []byte) ([]Entry, *reader, error) {
-	r := &reader{file: file, places: positions.Of(string(data)), seen: make(map[string]string)}
-	tree, line := decode(string(data))
+	text := input.Text(data)
+	r := &reader{file: file, places: positions.Of(text), seen: make(map[string]string)}
+	tree, line := decode(text)
 	if line > 0 {
-		r.problems = []config.Problem{{File: file, Line: line, Reason: "not TOML from here on", Want: "valid TOML"}}
+		r.problems = []config.Problem{{File: file, Line: line, Reason: syntaxReason(text, line), Want: "valid TOML"}}
 		return nil, r, r.err()
 	}
 	entries := r.users(tree[userTable])
@@ -71,6 +73,19 @@ func parse(file string, data []byte) ([]Entry, *reader, error) {
 		r.report(positions.Child("", key), "", "unknown key", "[[user]]")
 	}
 	return entries, r, r.err()
+}
+
+// syntaxReason describes a syntax error in a line. The message of the library is not used, because it may quote a secret.
+func syntaxReason(text string, line int) string {
+	const reason = "not TOML from here on"
+	if lines := strings.Split(text, "\n"); line <= len(lines) {
+		for _, r := range strings.TrimSuffix(lines[line-1], "\r") {
+			if r != '\t' && !unicode.IsPrint(r) || unicode.In(r, unicode.Pi, unicode.Pf) { // invisible, or typographic quotes
+				return fmt.Sprintf("%s (the line has the character %U)", reason, r)
+			}
+		}
+	}
+	return reason
 }
 
 // decode reads TOML into Go's general types, or returns the line of the first syntax error. A panic in the library
@@ -175,7 +190,11 @@ func (r *reader) user(path string, table map[string]any) (e Entry) {
 			if key != "name" && key != "role" || len(shown) > 100 {
 				shown = ""
 			}
-			r.report(where, shown, "", want)
+			reason := ""
+			if flaw := input.SecretFlaw(text); flaw != "" {
+				reason = "it " + flaw
+			}
+			r.report(where, shown, reason, want)
 		case key == "name" || key == "token":
 			r.checkUnique(where, key, text)
 		}
@@ -217,11 +236,7 @@ func read(path string) ([]byte, error) {
 	if err == nil {
 		return data, nil
 	}
-	reason := err.Error()
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		reason = e.Err.Error() // the problem names the file already
-	}
-	return nil, &config.Error{Problems: []config.Problem{{File: path, Reason: reason,
+	return nil, &config.Error{Problems: []config.Problem{{File: path, Reason: input.WhyUnreadable(path, err),
 		Want: "a readable file of users of at most 1 MiB", Err: err}}}
 }
 

@@ -35,6 +35,7 @@ type password struct {
 	iterations int
 	salt, hash []byte
 	known      atomic.Pointer[digest] // keyed hash of the right password; nil = no successful login yet
+	trimmed    *digest                // of another form that is right too; see fromEnviron
 }
 
 // HashPassword returns the form in which a file of users stores a password.
@@ -80,7 +81,7 @@ func (p *password) matches(text string) bool { return hmac.Equal(p.derive(text),
 // knows reports whether a password with this digest was right before.
 func (p *password) knows(shown *digest) bool {
 	known := p.known.Load()
-	return known != nil && hmac.Equal(known[:], shown[:])
+	return known != nil && hmac.Equal(known[:], shown[:]) || p.trimmed != nil && hmac.Equal(p.trimmed[:], shown[:])
 }
 
 // NewToken returns a token that nobody can guess.

@@ -2,17 +2,20 @@ package access
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/positions"
 )
 
 // table is the content of a file of users. It is immutable, except for password.known.
 type table struct {
 	users  map[string]*user
-	tokens []*user
+	tokens []token
 	decoy  *password // checked for unknown users, so that timing does not reveal who exists
 
 	replaced chan struct{} // closed when another table is current
@@ -21,7 +24,12 @@ type table struct {
 type user struct {
 	Entry
 	password *password // nil = the user has none
-	token    *digest   // likewise
+}
+
+// token is the hash of a token, and its user.
+type token struct {
+	hash digest
+	user *user
 }
 
 // load parses a table. Unchanged passwords keep their fast hash.
@@ -38,20 +46,22 @@ func (u *Users) load(text []byte) (*table, error) {
 		switch old := before.find(e.Name); {
 		case isEnviron(e.Password):
 			v.password = unknownPassword(cost)
-			v.password.known.Store(u.digest(u.fromEnviron(r, positions.Child(path, "password"), e.Password, 1)))
+			exact, trimmed := u.fromEnviron(r, positions.Child(path, "password"), e.Password, 1)
+			v.password.known.Store(u.digest(exact))
+			v.password.trimmed = u.digest(trimmed)
 		case old != nil && old.Password == e.Password:
 			v.password = old.password
 		case e.Password != "":
 			v.password, _ = parsePassword(e.Password)
 		}
-		if e.Token == "" {
-			continue
-		}
-		next.tokens = append(next.tokens, v)
 		if isEnviron(e.Token) {
-			e.Token = HashToken(u.fromEnviron(r, positions.Child(path, "token"), e.Token, environTokenMin))
+			exact, trimmed := u.fromEnviron(r, positions.Child(path, "token"), e.Token, environTokenMin)
+			// Of equal tokens the last counts, so a trimmed one never takes the place of another user's.
+			next.tokens = slices.Insert(next.tokens, 0, token{sha256.Sum256([]byte(trimmed)), v})
+			next.tokens = append(next.tokens, token{sha256.Sum256([]byte(exact)), v})
+		} else if hash, ok := parseToken(e.Token); ok {
+			next.tokens = append(next.tokens, token{*hash, v})
 		}
-		v.token, _ = parseToken(e.Token)
 	}
 	return next, r.err()
 }
@@ -68,16 +78,25 @@ func costOf(entries []Entry) int {
 	return cmp.Or(most, iterations)
 }
 
-// fromEnviron returns the value of an environment variable, and reports a problem if it has fewer than least
-// characters.
-func (u *Users) fromEnviron(r *reader, path, stored string, least int) string {
+// fromEnviron returns the secret in an environment variable, and reports a problem if it has fewer than least characters.
+// Clients may have got the secret through the same tool as this node, or through another. So both forms are right: the exact
+// one, and the one without the quotes or white space that the tool has left.
+func (u *Users) fromEnviron(r *reader, path, stored string, least int) (exact, trimmed string) {
 	name := strings.TrimPrefix(stored, environPrefix)
 	text := u.environ(name)
 	if len(text) < least {
 		r.report(path, strconv.Quote(stored), "too short, or not set",
 			fmt.Sprintf("the environment of this process to have %s with at least %d characters", name, least))
 	}
-	return text
+	flaw := input.SecretFlaw(text)
+	if flaw == "" {
+		return text, text
+	}
+	if trimmed = input.Trim(text); trimmed == text || len(trimmed) < least {
+		u.logger.Warn("a secret in the environment "+flaw+", and clients have to send it exactly so", "variable", name)
+		return text, text
+	}
+	return text, trimmed
 }
 
 func (t *table) find(name string) *user {

@@ -1,9 +1,12 @@
 package access
 
 import (
-	"bytes"
 	"fmt"
 	"os"
+	"strings"
+	"unicode"
+
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // The environment variables from which client programs read their token.
@@ -15,9 +18,9 @@ const (
 const tokenBytesMax = 4 << 10
 
 // OwnToken returns the token of this process, "" if it has none. It is never an argument of a command, because
-// every user of a machine sees those.
+// every user of a machine sees those. Quotes stay: the nodes may have been given the token with them.
 func OwnToken(environ func(string) string) (string, error) {
-	if token := environ(TokenVariable); token != "" {
+	if token := input.TrimSpace(environ(TokenVariable)); token != "" {
 		return token, nil
 	}
 	if path := environ(TokenFileVariable); path != "" {
@@ -30,11 +33,14 @@ func OwnToken(environ func(string) string) (string, error) {
 func ReadToken(path string) (string, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("the token file %q: %s", path, input.WhyUnreadable(path, err))
 	}
-	token := bytes.TrimSpace(data)
-	if len(token) == 0 || len(token) > tokenBytesMax || bytes.ContainsAny(token, " \t\r\n\x00") {
-		return "", fmt.Errorf("%s: want a token and nothing else", path)
+	switch token := input.TrimSpace(input.Text(data)); {
+	case token == "":
+		return "", fmt.Errorf("%s is empty: want a token", path)
+	case len(token) > tokenBytesMax || strings.ContainsFunc(token, unicode.IsControl) || strings.Contains(token, " "):
+		return "", fmt.Errorf("%s: want a token and nothing else, in one line", path)
+	default:
+		return token, nil
 	}
-	return string(token), nil
 }

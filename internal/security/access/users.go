@@ -145,9 +145,9 @@ func (u *Users) Password(ctx context.Context, from, name, text string) (Grant, e
 func (u *Users) Token(text string) (Grant, error) {
 	now, shown := u.current.Load(), sha256.Sum256([]byte(text))
 	var found *user
-	for _, v := range now.tokens {
-		if subtle.ConstantTimeCompare(v.token[:], shown[:]) == 1 {
-			found = v
+	for _, t := range now.tokens {
+		if subtle.ConstantTimeCompare(t.hash[:], shown[:]) == 1 {
+			found = t.user
 		}
 	}
 	if found == nil {

@@ -69,6 +69,23 @@ func entry(name string, role Role, password string) string {
 	return fmt.Sprintf("[[user]]\nname = %q\nrole = %q\npassword = %q\n", name, role, stored)
 }
 
+// A client that gets its secret through the same tool as the node sends it with the same quotes.
+func TestSecretsInTheEnvironmentCountAsTheyAre(t *testing.T) {
+	const secret = `"sixteen characters"`
+	file := filepath.Join(t.TempDir(), "users.toml")
+	if err := os.WriteFile(file, []byte("[[user]]\nname = 'a'\nrole = 'read'\npassword = 'env:S'\ntoken = 'env:S'\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	u, err := Open(file, func(string) string { return secret }, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, isKnown := u.Known("a", secret)
+	if _, err := u.Token(secret); err != nil || !isKnown {
+		t.Errorf("the token: %v; the password is known: %v", err, isKnown)
+	}
+}
+
 func TestWhoIsRecognized(t *testing.T) {
 	token := NewToken()
 	u := open(t, entry("web", Write, "pass")+entry("ops", Admin, "word")+"token = \""+HashToken(token)+"\"\n"+

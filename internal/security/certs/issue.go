@@ -12,6 +12,7 @@ import (
 	"math/big"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 )
@@ -111,6 +112,23 @@ func (a *Authority) Issue(name string, hosts []string) (Pair, error) {
 	return sign(template, a.cert, key, a.key)
 }
 
+// Misfit says why a certificate that was issued earlier no longer serves the holder of a name at these hosts, or "" if it does.
+func Misfit(file []byte, name string, hosts []string) string {
+	chain, err := parseChain(file)
+	if err != nil {
+		return err.Error()
+	}
+	i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return slices.Contains(names(c), name) })
+	if i < 0 {
+		return "it is not for " + name
+	}
+	lacking := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return chain[i].VerifyHostname(host) == nil })
+	if len(lacking) > 0 {
+		return "it lacks " + strings.Join(lacking, " and ") + ", so clients that dial this will refuse it"
+	}
+	return timeProblem(chain[i], time.Now())
+}
+
 func template(subject pkix.Name, validity time.Duration) (*x509.Certificate, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
@@ -137,9 +155,12 @@ func sign(template, parent *x509.Certificate, key, parentKey *ecdsa.PrivateKey) 
 }
 
 func parseKey(text []byte) (*ecdsa.PrivateKey, error) {
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return nil, errors.New("there is no key in it")
+	block, err := keyBlock(text)
+	if err != nil {
+		return nil, err
+	}
+	if block.Type == "EC PRIVATE KEY" {
+		return x509.ParseECPrivateKey(block.Bytes)
 	}
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // Files are where the certificates of a process are. All are in PEM.
@@ -97,7 +98,9 @@ func (f Files) read() (c content, err error) {
 		text            *string
 	}{{"cert", f.Cert, wantCert, &c.cert}, {"key", f.Key, wantKey, &c.key}, {"ca", f.CA, wantCA, &c.ca}} {
 		info, err := os.Stat(file.path)
-		if err == nil && (!info.Mode().IsRegular() || info.Size() > fileBytesMax) {
+		if err == nil && info.IsDir() {
+			err = errors.New("not a file but a directory, which Docker creates when a file to mount is missing")
+		} else if err == nil && (!info.Mode().IsRegular() || info.Size() > fileBytesMax) {
 			err = errors.New("not a file of at most 1 MiB")
 		}
 		var text []byte
@@ -108,7 +111,7 @@ func (f Files) read() (c content, err error) {
 			err = e.Err // the problem names the file already
 		}
 		if err != nil {
-			return content{}, &Problem{Key: file.key, File: file.path, Reason: err.Error(), Want: file.want, Err: err}
+			return content{}, &Problem{Key: file.key, File: file.path, Reason: input.WhyUnreadable(file.path, err), Want: file.want, Err: err}
 		}
 		*file.text = string(text)
 	}
@@ -117,27 +120,29 @@ func (f Files) read() (c content, err error) {
 
 // parse builds a Set, and rejects certificates that peers would refuse later.
 func (f Files) parse(c content, name string) (*Set, error) {
-	s := &Set{roots: x509.NewCertPool()}
-	if !s.roots.AppendCertsFromPEM([]byte(c.ca)) {
-		return nil, &Problem{Key: "ca", File: f.CA, Reason: "there is no certificate in it", Want: wantCA}
+	roots, err := ParseRoots([]byte(c.ca))
+	if err != nil {
+		return nil, &Problem{Key: "ca", File: f.CA, Reason: err.Error(), Want: wantCA}
 	}
+	s := &Set{roots: roots}
 	chain, err := parseChain([]byte(c.cert))
 	if err != nil {
 		return nil, &Problem{Key: "cert", File: f.Cert, Reason: err.Error(), Want: wantCert}
+	}
+	if s.own, err = withKey(chain, []byte(c.key)); err != nil {
+		return nil, &Problem{Key: "key", File: f.Key, Reason: err.Error(), Want: wantKey}
 	}
 	if reason := timeProblem(chain[0], time.Now()); reason != "" {
 		return nil, &Problem{Key: "cert", File: f.Cert, Reason: reason,
 			Want: "one that counts now; `connect cert --renew` makes it"}
 	}
-	if s.own, err = tls.X509KeyPair([]byte(c.cert), []byte(c.key)); err != nil {
-		return nil, &Problem{Key: "key", File: f.Key, Reason: strings.TrimPrefix(err.Error(), "tls: "), Want: wantKey}
-	}
 	if err := check(chain, s.roots, name, func(names []string) bool {
 		return name == "" || slices.Contains(names, name)
 	}); err != nil {
 		reason, want, _ := strings.Cut(err.Error(), "; want ")
+		signed := fmt.Sprintf("one that a CA in tls.ca has signed (this one needs %q, in tls.ca or tls.cert)", chain[len(chain)-1].Issuer)
 		return nil, &Problem{Key: "cert", File: f.Cert, Reason: reason,
-			Want: cmp.Or(want, "one that a CA in tls.ca has signed"), WrongName: verify(chain, s.roots) == nil}
+			Want: cmp.Or(want, signed), WrongName: verify(chain, s.roots) == nil}
 	}
 	s.caEnds = authorityEnd(chain, s.roots)
 	s.config = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.own}, RootCAs: s.roots}
@@ -159,27 +164,4 @@ func authorityEnd(chain []*x509.Certificate, roots Roots) (end time.Time) {
 		}
 	}
 	return end
-}
-
-// parseChain returns the certificates in a PEM file, of which there is at least one.
-func parseChain(text []byte) (chain []*x509.Certificate, err error) {
-	for {
-		var block *pem.Block
-		block, text = pem.Decode(text)
-		if block == nil {
-			break
-		}
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, err
-		}
-		chain = append(chain, c)
-	}
-	if len(chain) == 0 {
-		return nil, errors.New("there is no certificate in it")
-	}
-	return chain, nil
 }

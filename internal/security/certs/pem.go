@@ -1,0 +1,134 @@
+package certs
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"regexp"
+	"strings"
+
+	"github.com/connectraft/connect/internal/system/input"
+)
+
+var (
+	beginLine = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]+-----`)
+	endLine   = regexp.MustCompile(`-----END [A-Z0-9 ]+-----`)
+)
+
+// tidy restores the lines of a PEM file. Package pem silently skips blocks that were joined without a newline, were indented
+// for YAML, or have had their newlines replaced by spaces or by \n. A block that is commented out stays so.
+func tidy(file []byte) []byte {
+	text := strings.NewReplacer(`\n`, "\n", `\r`, "").Replace(input.Text(file))
+	var tidied bytes.Buffer
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(input.Trim(line), "#") {
+			continue
+		}
+		line = endLine.ReplaceAllString(beginLine.ReplaceAllString(line, "$0\n"), "\n$0\n")
+		for part := range strings.Lines(line) {
+			if part = input.Trim(part); part != "" {
+				tidied.WriteString(part + "\n")
+			}
+		}
+	}
+	return tidied.Bytes()
+}
+
+// blocks returns the blocks of a PEM file whose type ends with kind.
+func blocks(file []byte, kind string) (found []*pem.Block) {
+	for block, rest := pem.Decode(tidy(file)); block != nil; block, rest = pem.Decode(rest) {
+		if strings.HasSuffix(block.Type, kind) {
+			found = append(found, block)
+		}
+	}
+	return found
+}
+
+// errNone says why a file has no PEM block of a kind.
+func errNone(file []byte, kind string) error {
+	text := "there is no " + strings.ToLower(kind) + " in it"
+	decoded, _ := base64.StdEncoding.DecodeString(input.Trim(input.Text(file)))
+	switch {
+	case len(bytes.TrimSpace(file)) == 0:
+		text += ": it is empty"
+	case bytes.Contains(tidy(file), []byte(kind+"-----")):
+		text += ": its text is cut off or damaged"
+	case beginLine.Match(decoded):
+		text += ": it is encoded in base64 once more"
+	case file[0] == 0x30 && len(file) > 1 && file[1] > 0x80: // an ASN.1 sequence
+		text += ": it is binary, DER or PKCS #12"
+	}
+	return errors.New(text)
+}
+
+// parseChain returns the certificates in a PEM file, of which there is at least one.
+func parseChain(file []byte) (chain []*x509.Certificate, err error) {
+	for _, block := range blocks(file, "CERTIFICATE") {
+		if block.Type != "CERTIFICATE" {
+			continue
+		}
+		c, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, err
+		}
+		chain = append(chain, c)
+	}
+	if len(chain) == 0 {
+		return nil, errNone(file, "CERTIFICATE")
+	}
+	return chain, nil
+}
+
+// ParseRoots returns the CAs in a PEM file. It skips those that it cannot parse, as a system's bundle may have some.
+func ParseRoots(file []byte) (Roots, error) {
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(tidy(file)) {
+		return nil, errNone(file, "CERTIFICATE")
+	}
+	return roots, nil
+}
+
+// keyBlock returns the first private key in a PEM file.
+func keyBlock(file []byte) (*pem.Block, error) {
+	keys := blocks(file, "PRIVATE KEY")
+	if len(keys) == 0 {
+		return nil, errNone(file, "PRIVATE KEY")
+	}
+	if strings.HasPrefix(keys[0].Type, "ENCRYPTED") || keys[0].Headers["DEK-Info"] != "" {
+		return nil, errors.New("the key is encrypted with a passphrase, which `openssl pkey` removes")
+	}
+	return keys[0], nil
+}
+
+// withKey joins a chain with its key. It moves the certificate of the key to the front: some CAs deliver the root first.
+func withKey(chain []*x509.Certificate, keyFile []byte) (own tls.Certificate, err error) {
+	key, err := keyBlock(keyFile)
+	if err != nil {
+		return own, err
+	}
+	for i, leaf := range chain {
+		own, err = tls.X509KeyPair(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf.Raw}), pem.EncodeToMemory(key))
+		if err != nil {
+			continue
+		}
+		copy(chain[1:], chain[:i])
+		chain[0], own.Leaf = leaf, leaf
+		for _, c := range chain[1:] {
+			own.Certificate = append(own.Certificate, c.Raw)
+		}
+		return own, nil
+	}
+	return own, errors.New(strings.TrimPrefix(err.Error(), "tls: "))
+}
+
+// Certificate parses the pair for crypto/tls.
+func (p Pair) Certificate() (tls.Certificate, error) {
+	chain, err := parseChain(p.Cert)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return withKey(chain, p.Key)
+}

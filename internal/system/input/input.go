@@ -1,0 +1,108 @@
+// Package input recognizes what tools do to a value on its way to a process. docker --env-file keeps quotes, a secret made
+// with echo ends with a newline, Windows writes byte order marks, and only a shell expands $NAME and ~.
+//
+// Callers remove these additions where they cannot be meant, as around a number or an address. A path or a password may have
+// any character, so it is never changed: the caller reports its flaw instead.
+package input
+
+import (
+	"bytes"
+	"encoding/binary"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+)
+
+const (
+	byteOrderMark = "\ufeff"
+	quotes        = "\"'“”‘’"
+)
+
+// Text returns the content of a text file in UTF-8, without a byte order mark. Windows PowerShell writes UTF-16.
+func Text(file []byte) string {
+	var order binary.ByteOrder
+	switch {
+	case bytes.HasPrefix(file, []byte{0xff, 0xfe}):
+		order = binary.LittleEndian
+	case bytes.HasPrefix(file, []byte{0xfe, 0xff}):
+		order = binary.BigEndian
+	}
+	if order == nil || len(file)%2 != 0 || bytes.IndexByte(file, 0) < 0 { // the TOML library accepts these marks before UTF-8
+		return strings.TrimPrefix(string(file), byteOrderMark)
+	}
+	units := make([]uint16, len(file)/2)
+	for i := range units {
+		units[i] = order.Uint16(file[2*i:])
+	}
+	return string(utf16.Decode(units[1:]))
+}
+
+// TrimSpace removes white space and byte order marks around a value.
+func TrimSpace(value string) string { return strings.TrimFunc(value, isSpace) }
+
+// Trim is TrimSpace that also removes quotes. They need not be a pair: the value may be a part of a quoted list.
+func Trim(value string) string {
+	return strings.TrimFunc(value, func(r rune) bool { return isSpace(r) || strings.ContainsRune(quotes, r) })
+}
+
+func isSpace(r rune) bool { return unicode.IsSpace(r) || string(r) == byteOrderMark }
+
+// flaw is a trace of a tool. Its description has no part of the value, which may be secret.
+type flaw struct {
+	pattern     *regexp.Regexp
+	description string
+}
+
+const unexpanded = "has a variable that was not expanded"
+
+// secretFlaws are unlikely even in a password.
+var secretFlaws = []flaw{
+	{regexp.MustCompile(byteOrderMark), "has a byte order mark"},
+	{regexp.MustCompile(`\r`), "has a carriage return, as from a file with Windows line endings"},
+	{regexp.MustCompile(`\n`), "has a newline"},
+	{regexp.MustCompile(`^[\s\pZ]|[\s\pZ]$`), "begins or ends with a space"},
+	{regexp.MustCompile(`^[` + quotes + `].*[` + quotes + `]$`), "has quotes as a part of the value"},
+	{regexp.MustCompile(`^\$(\{\w+\}|\(\w+\))$`), unexpanded},
+}
+
+// otherFlaws are unlikely in all other values.
+var otherFlaws = []flaw{
+	{regexp.MustCompile(`\s#`), "has a comment as a part of the value"},
+	{regexp.MustCompile(`^[` + quotes + `]|[` + quotes + `]$`), "has quotes as a part of the value"},
+	{regexp.MustCompile(`\s[/\\]`), "has a space at the end of a name"},
+	{regexp.MustCompile(`\$[{(A-Za-z_]|%[A-Za-z_]\w*%|\{\{|\{id\}`), unexpanded},
+	{regexp.MustCompile(`^~`), "begins with a ~ that was not expanded"},
+	{regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+]+:/`), "is a URL"}, // filepath.Join leaves one slash,
+	{regexp.MustCompile(`^--?[a-z]+(=|$)`), "is a flag, so the value before it may be missing"},
+	{regexp.MustCompile(`^\pC|\pC$`), "has an invisible character"},
+}
+
+// Flaw describes what a tool seems to have done to a value, in words that follow its name: "has a newline". It returns "" for a
+// clean value.
+func Flaw(value string) string {
+	if f := SecretFlaw(value); f != "" {
+		return f
+	}
+	return firstOf(otherFlaws, value)
+}
+
+// SecretFlaw is Flaw for a password or a token.
+func SecretFlaw(value string) string { return firstOf(secretFlaws, value) }
+
+func firstOf(flaws []flaw, value string) string {
+	for _, f := range flaws {
+		if f.pattern.MatchString(value) {
+			return f.description
+		}
+	}
+	return ""
+}
+
+// AddressFlaw is Flaw for host:port.
+func AddressFlaw(address string) string {
+	if f := Flaw(address); f != "" || !strings.ContainsAny(address, ", \t") {
+		return f
+	}
+	return "is a list"
+}

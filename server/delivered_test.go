@@ -1,0 +1,54 @@
+package server_test
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+)
+
+// Earlier releases created a data directory under any name. A node that has its data there must still find it.
+func TestADataDirectoryWithAStrangeNameStaysInUse(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg, file := anyPort(t), filepath.Join(t.TempDir(), "cluster.toml")
+		cfg.Node.Data = filepath.Join(t.TempDir(), "${HOSTNAME}")
+		if err := os.WriteFile(file, []byte(cfg.String()), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := config.Load(file, config.Overrides{}); err == nil {
+			t.Error("a new directory may have this name")
+		}
+		log := new(logBuffer)
+		s := openWith(t, cfg, seatsService(), server.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
+		closeServer(t, s)
+		if !strings.Contains(log.String(), "the path of the data directory has a variable") {
+			t.Errorf("no warning:\n%s", log)
+		}
+		if loaded, err := config.Load(file, config.Overrides{}); err != nil || loaded.Node.Data != cfg.Node.Data {
+			t.Errorf("with data there: %+v, %v", loaded, err)
+		}
+	})
+}
+
+func TestClientsWithSpoiledOptions(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg, _ := guarded(t, counterService)
+		for password, want := range map[string]string{"pass of web": "", "pass of web\n": "Options.Password has a newline"} {
+			c := openClientWith(t, client.Options{Addresses: []string{strconv.Quote(cfg.Self().Client) + "\r\n"}, User: "web", Password: password})
+			_, err := c.Read(t.Context(), client.Command("get"))
+			if want == "" && err != nil || want != "" && (!errors.Is(err, client.ErrRefused) || !strings.Contains(err.Error(), want)) {
+				t.Errorf("with the password %q: %v", password, err)
+			}
+		}
+	})
+}
