@@ -36,6 +36,9 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Message }
 
+// CannotStartYet begins the message of a node that waits at its start for a port, an address or its data directory.
+const CannotStartYet = "cannot start yet: "
+
 // Failure is the object around an Error.
 type Failure struct {
 	Error *Error `json:"error"`

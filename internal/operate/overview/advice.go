@@ -166,6 +166,8 @@ func (r *Row) advice(ask string, known bool, current string) *Advice {
 	case r.cause == causeOtherCluster:
 		return &Advice{Situation: OtherCluster, Text: fmt.Sprintf("At the address of member %d there is a node of another cluster: "+
 			"check the cluster id and the addresses in the cluster file.", r.ID)}
+	case r.cannotStart():
+		return r.cannotStartAdvice(ask)
 	case r.cause == causeTLS:
 		return r.tlsAdvice()
 	case r.isSilent() && !known:

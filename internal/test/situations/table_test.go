@@ -28,6 +28,8 @@ type row struct {
 
 func table() []row {
 	return slices.Concat(
+		bootRows(),
+
 		memberRows(),
 
 		newDiskRows(),

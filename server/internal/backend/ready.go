@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
 )
 
@@ -65,7 +66,7 @@ func (b *Backend) Ready(only uint64) error {
 // Recovery describes the progress of a server that has not finished opening.
 func (b *Backend) Recovery() error {
 	if err := b.WaitsFor(); err != nil {
-		return fmt.Errorf("cannot start yet: %w", err)
+		return fmt.Errorf("%s%w", admin.CannotStartYet, err)
 	}
 	n := b.EarlyNode()
 	if n == nil {

@@ -1,0 +1,22 @@
+package situations
+
+import (
+	"io"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+func bootRows() []row {
+	var lock io.Closer
+	lockDirectory := func(d *drill) {
+		d.Kill(d.Nodes[2])
+		var err error
+		lock, err = wal.Lock(vfs.OS{}, d.Nodes[2].Dir+"/wal")
+		d.must(err)
+		d.StartAll()
+	}
+	return []row{{situation: overview.CannotStart, secure: true, cause: lockDirectory, says: "correct that there",
+		byHand: func(d *drill) { d.must(lock.Close()); d.StartAll() }, command: waits}}
+}
