@@ -410,3 +410,35 @@ func TestUpgradeCheckDoesNotPassAStateThatIsOnlyInMemory(t *testing.T) {
 		})
 	})
 }
+
+// The snapshots are damaged while the node runs, so nothing has noticed it before the check.
+func TestUpgradeCheckDoesNotPassDamagedSnapshots(t *testing.T) {
+	for name, next := range map[string]server.Service{
+		"the same types": racks[rack, putArgs](stock),
+		"another state":  racks[rackSwapped, putArgs](ignored[rackSwapped, putArgs]("stock")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			onDirectory(t, func(d directory) {
+				d.runs(racks[rack, putArgs](stock), sent(stock, putArgs{"color", "red"}), snapshotted, snapshotted,
+					func(t *testing.T, s *server.Server) {
+						files, err := filepath.Glob(filepath.Join(d.cfg.Node.Data, "snap", "*.snap"))
+						d.must(err)
+						for _, file := range files {
+							content, err := os.ReadFile(file)
+							d.must(err)
+							d.must(os.WriteFile(file, bytes.ReplaceAll(content, []byte("color"), []byte("colon")), 0o600))
+						}
+						for range 3 { // a snapshot that was found damaged is no longer listed
+							if refusals, err := s.Refusals(t.Context(), next); err == nil || !strings.Contains(err.Error(), "connect snapshot") {
+								t.Errorf("on damaged snapshots: %q, %v", refusals, err)
+							}
+						}
+						snapshotted(t, s)
+						if _, err := s.Refusals(t.Context(), next); err != nil {
+							t.Errorf("after the step that the error names: %v", err)
+						}
+					})
+			})
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package stored
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -19,6 +20,11 @@ type check struct {
 	removed map[string]bool              // commands that the program lacks; true = a log has one
 	found   map[finding]string           // the texts for people
 	order   []finding
+	// unread is the first error of reading the data. A node that starts ignores it: it reports and repairs damage when it
+	// starts its groups.
+	unread error
+	// verifies makes run read the snapshots even if no difference can affect them.
+	verifies bool
 }
 
 // finding is a difference that affects a stored value.
@@ -50,7 +56,7 @@ func newCheck(r *Record, program *Types) *check {
 	return c
 }
 
-// run reads only what may be affected: nothing at all if the program has only added or renamed something.
+// run reads only what may be affected. If the program has only added or renamed something, that is nothing at all.
 func (c *check) run(ctx context.Context, data Data) error {
 	readsState := len(c.state.Differences) > 0 || len(c.program.Initial.Renewed(c.record.Dropped)) > 0
 	readsLog := len(c.removed) > 0
@@ -69,14 +75,20 @@ func (c *check) run(ctx context.Context, data Data) error {
 				oldest = index
 			}
 			if readsState {
-				data.readState(ctx, group, index, func(r io.Reader) { c.checkState(r, group, index, i == 0) })
+				c.unread = cmp.Or(c.unread, data.readState(ctx, group, index, func(r io.Reader) { c.checkState(r, group, index, i == 0) }))
+			} else if c.verifies {
+				c.unread = cmp.Or(c.unread, data.readState(ctx, group, index, func(io.Reader) {}))
 			}
 		}
+		// The store does not list a snapshot that it knows to be damaged. The log of a new group begins after index 1.
+		if begins := data.Log.Group(group).Mark().Index; c.verifies && len(snapshots) == 0 && begins > 1 {
+			c.unread = cmp.Or(c.unread, fmt.Errorf("the log of group %d begins after index %d, and no snapshot leads there", group, begins))
+		}
 		if readsLog {
-			data.readCommands(ctx, group, oldest, func(index uint64, name, args []byte) {
+			c.unread = cmp.Or(c.unread, data.readCommands(ctx, group, oldest, func(index uint64, name, args []byte) {
 				// A state on disk may have applied any part of its log.
 				c.checkCommand(name, args, group, index, index > newest && !c.program.IsOnDisk)
-			})
+			}))
 		}
 	}
 	return ctx.Err()

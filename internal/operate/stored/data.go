@@ -2,6 +2,7 @@ package stored
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Data is the storage of a node. What cannot be read is skipped: the node reports and repairs damage when it starts its groups.
+// Data is the storage of a node.
 type Data struct {
 	Log       *wal.Log
 	Snapshots *snap.Store
@@ -48,16 +49,19 @@ func (d Data) snapshots(group uint64) (indexes []uint64) {
 }
 
 // readState calls read with the encoded state in a snapshot. For a state in a format of its own, the reader may be empty.
-func (d Data) readState(ctx context.Context, group, index uint64, read func(io.Reader)) {
+func (d Data) readState(ctx context.Context, group, index uint64, read func(io.Reader)) error {
 	if ctx.Err() != nil {
-		return
+		return nil // the caller looks at ctx
 	}
-	r, err := d.Snapshots.Load(group, index)
+	r, err := d.Snapshots.Load(group, index) // which verifies the whole file
+	if err == nil {
+		defer func() { _ = r.Close() }() // it was only read
+		err = apply.New(stateReader{read: read}).Restore(apply.Position{Index: index, Members: r.Meta().ConfState}, r)
+	}
 	if err != nil {
-		return
+		return fmt.Errorf("snapshot %d of group %d: %w", index, group, err)
 	}
-	defer func() { _ = r.Close() }() // it was only read
-	_ = apply.New(stateReader{read: read}).Restore(apply.Position{Index: index, Members: r.Meta().ConfState}, r)
+	return nil
 }
 
 // stateReader is a machine that only looks at the state that it is to restore.
@@ -78,13 +82,13 @@ func (s stateReader) Restore(r io.Reader) error {
 const entryBytes = 4 << 20 // read at once
 
 // readCommands calls read for each typed write in the log after an index.
-func (d Data) readCommands(ctx context.Context, group, after uint64, read func(index uint64, name, args []byte)) {
+func (d Data) readCommands(ctx context.Context, group, after uint64, read func(index uint64, name, args []byte)) error {
 	log := d.Log.Group(group)
 	for next, last := max(after+1, log.FirstIndex()), log.LastIndex(); next <= last && ctx.Err() == nil; {
 		entries, err := log.Entries(next, last+1, entryBytes)
 		if err != nil {
 			if log.FirstIndex() <= next {
-				return
+				return fmt.Errorf("the log of group %d from index %d: %w", group, next, err)
 			}
 			next = log.FirstIndex() // a running node has truncated its log meanwhile
 		}
@@ -97,6 +101,7 @@ func (d Data) readCommands(ctx context.Context, group, after uint64, read func(i
 			next++
 		}
 	}
+	return nil
 }
 
 // commandsOf returns the writes of the service in an entry, including those in transactions.

@@ -1,6 +1,7 @@
 package stored
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 // CheckUpgrade says what would happen if the program next took the place of the running one, on the data as it is now.
 func (r *Record) CheckUpgrade(ctx context.Context, running, next *Types, data Data) (admin.ProgramCheck, error) {
 	c := newCheck(r, next)
+	c.verifies = !running.IsOnDisk // a state on disk does not start from its snapshots
 	if err := c.run(ctx, data); err != nil {
 		return admin.ProgramCheck{}, err
 	}
@@ -21,6 +23,9 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Types, data Da
 		answer.Advice = c.advice()
 	} else if err := c.needSnapshots(ctx, data); err != nil {
 		return admin.ProgramCheck{}, err
+	} else if c.unread != nil {
+		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("a part of "+
+			"the data cannot be read: %v; after the next write to that group run connect snapshot on this member, and check again", c.unread)}
 	}
 	eachDifference(running, next, func(subject string, _ *value.Difference) {
 		answer.MustNotBeUsed = append(answer.MustNotBeUsed, subject)
@@ -50,7 +55,7 @@ func (c *check) needSnapshots(ctx context.Context, data Data) error {
 	for _, group := range data.groups() {
 		hasWrites := false
 		if len(data.snapshots(group)) == 0 {
-			data.readCommands(ctx, group, 0, func(uint64, []byte, []byte) { hasWrites = true })
+			c.unread = cmp.Or(c.unread, data.readCommands(ctx, group, 0, func(uint64, []byte, []byte) { hasWrites = true }))
 		}
 		if d := c.state.Differences[i]; hasWrites {
 			return &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("in the state, %s (stored: %s, "+
