@@ -21,7 +21,7 @@ import (
 )
 
 func newBackup() *cobra.Command {
-	var output, rate, dir string
+	var output, rate, dir, keep string
 	var every time.Duration
 	command := &cobra.Command{Use: "backup", Short: "Take a backup of a running cluster, or look at one",
 		Args: cobra.NoArgs,
@@ -30,13 +30,16 @@ It has everything that was acknowledged before. It comes from the member that le
 groups. The file gets its name when all of it is written and checked.
 
 With --follow it goes on: every second what was written since is added to a directory, and now and then
-the whole state again. A restore from the directory then lacks the last seconds at most.
+the whole state again. A restore from the directory then lacks the last seconds at most. With --keep
+the directory also has every moment of that period, for connect restore --until.
 
 Exit codes: 0 the backup is whole, 1 there is none, 2 wrong command line.`}
 	command.Flags().StringVarP(&output, "output", "o", "-", "the `file` to write, - for standard output")
 	command.Flags().StringVar(&rate, "rate", "64MiB", "take at most so many `bytes` a second; 0B = no limit")
 	command.Flags().StringVar(&dir, "follow", "", "keep a `directory` up to date with the cluster, until interrupted")
 	command.Flags().DurationVar(&every, "whole", time.Hour, "with --follow: how often to take a whole backup again")
+	command.Flags().StringVar(&keep, "keep", "", "with --follow: for how `long` every moment can be restored, such as 36h or 7d "+
+		"(default as the last time, or only since the last whole backup)")
 	command.MarkFlagsMutuallyExclusive("output", "follow")
 	newAsk(command, 0, func(ctx context.Context, c *cluster, _ []string) error {
 		bytes, err := config.ParseSize(rate)
@@ -46,16 +49,27 @@ Exit codes: 0 the backup is whole, 1 there is none, 2 wrong command line.`}
 		if every <= 0 {
 			return fmt.Errorf("--whole %v: want a time longer than 0s, such as 1h", every)
 		}
+		var kept *time.Duration
+		if command.Flags().Changed("keep") {
+			period, err := parsePeriod(keep)
+			if err != nil {
+				return fmt.Errorf("--keep %q: %w", keep, err)
+			}
+			if dir == "" {
+				return errors.New("--keep needs --follow DIR")
+			}
+			kept = &period
+		}
 		t := &backupClient{cluster: c, rate: bytes}
 		if dir != "" {
-			return follow(ctx, t, dir, every)
+			return follow(ctx, t, dir, every, kept)
 		}
 		if output == "-" {
 			return t.toOutput(ctx)
 		}
 		return t.toFile(ctx, output)
 	})
-	command.AddCommand(newBackupVerify())
+	command.AddCommand(newBackupVerify(), newBackupLog())
 	return command
 }
 
@@ -123,7 +137,7 @@ func checkReplaces(path string) error {
 // checkAnew refuses to overwrite a backup with one of the same cluster after that has lost everything and begun anew:
 // the old file may be all that is left. A backup of another cluster, or of a restored one, may overwrite it.
 func checkAnew(path string, h *backup.Header) error {
-	before, err := headerOf(path)
+	before, err := backup.ReadHeader(path)
 	if err != nil {
 		return nil // there is none, or it is damaged
 	}

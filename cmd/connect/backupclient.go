@@ -30,6 +30,8 @@ type backupClient struct {
 	// source is the member that gave the last backup. backup --follow sets it, so that it is asked first, without a
 	// survey.
 	source admin.Member
+	// lagged says when backup --follow has last left a member because it lagged. Such members are asked last.
+	lagged map[uint64]time.Time
 }
 
 // take gets a backup from the first member that can deliver it completely. Each attempt writes to a new writer from
@@ -50,6 +52,7 @@ func (t *backupClient) take(ctx context.Context, wanted *admin.Backup,
 	if len(sources) == 0 {
 		return nil, noAnswer(answers)
 	}
+	slices.SortStableFunc(sources, func(a, b admin.Member) int { return t.lagged[a.ID].Compare(t.lagged[b.ID]) })
 	for _, m := range sources {
 		s, err := t.takeOnce(ctx, m, wanted, begin)
 		if err == nil {

@@ -8,24 +8,34 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/operate/timeline"
 )
 
 func newBackupVerify() *cobra.Command {
 	var asJSON bool
+	var maxAge string
 	command := &cobra.Command{Use: "verify FILE|DIR", Short: "Say whether a backup is whole, and what it has",
 		Args: cobra.ExactArgs(1),
 		Long: `Read a backup to its end and compare every checksum. It needs no cluster. Of a directory that was
-written with --follow it reads the files that a restore would.
+written with --follow it reads all files, and says which moments connect restore --until can restore.
 
-Exit codes: 0 it is whole, 1 it is damaged, 2 it is no backup or cannot be read.`}
+Exit codes: 0 it is whole, 1 it is damaged or too old, 2 it is no backup or cannot be read.`}
 	command.Flags().BoolVar(&asJSON, "json", false, "print JSON, one object")
+	command.Flags().StringVar(&maxAge, "max-age", "0s", "fail if the newest state is older than this `time`, such as 5m or 2d; 0s = no limit")
 	command.RunE = func(c *cobra.Command, args []string) error {
+		limit, err := parsePeriod(maxAge)
+		if err != nil {
+			return fmt.Errorf("--max-age %q: %w", maxAge, err)
+		}
+		begun := time.Now() // reading takes time, in which a followed directory goes on
 		info, err := os.Stat(args[0])
 		if err != nil {
 			return err
@@ -38,15 +48,37 @@ Exit codes: 0 it is whole, 1 it is damaged, 2 it is no backup or cannot be read.
 			if err != nil {
 				return err
 			}
-			return printBackup(c.OutOrStdout(), s, asJSON, args[0])
+			if err = printBackup(c.OutOrStdout(), s, asJSON, args[0]); err == nil && !asJSON {
+				_, err = io.WriteString(c.OutOrStdout(), fileAgeText(args[0], s))
+			}
+			return cmp.Or(err, checkAge(args[0], begun, s.Taken, limit))
 		}
-		v, err := verifyBackup(args[0])
+		v, err := verifyDirectory(args[0])
 		if err != nil {
 			return err
 		}
-		return v.print(c.OutOrStdout(), asJSON, args[0])
+		return cmp.Or(v.print(c.OutOrStdout(), asJSON, args[0], begun), checkAge(args[0], begun, v.asOf(), limit))
 	}
 	return command
+}
+
+// verifyDirectory reads the files of the newest state, and the history before them.
+func verifyDirectory(dir string) (*verifiedBackup, error) {
+	v, err := verifyBackup(dir)
+	kept, unread := timeline.Survey(dir)
+	switch {
+	case unread != nil:
+		return nil, cmp.Or(err, unread)
+	case err != nil:
+		return nil, fmt.Errorf("%w\n%s", err, strings.TrimSpace(rangesText(kept.Ranges, time.UTC)))
+	}
+	// connect backup --follow may have removed expired files meanwhile.
+	if damage := slices.DeleteFunc(kept.Damage, func(err error) bool { return errors.Is(err, os.ErrNotExist) }); len(damage) > 0 {
+		return nil, bad("the history in %s is DAMAGED, but the newest state is whole: %w\n%s", dir, errors.Join(damage...),
+			strings.TrimSpace(rangesText(kept.Ranges, time.UTC)))
+	}
+	v.ranges = kept.Ranges
+	return v, nil
 }
 
 func verifyFile(name string) (*backup.Summary, error) {
@@ -65,21 +97,6 @@ func verifyFile(name string) (*backup.Summary, error) {
 	return s, nil
 }
 
-// headerOf reads only the header of a backup file.
-func headerOf(name string) (*backup.Header, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }()
-	b, err := backup.NewReader(f)
-	if err != nil {
-		return nil, err
-	}
-	h := b.Header()
-	return &h, nil
-}
-
 // verifiedBackup is a whole backup, and the parts of the log that follow it in a directory.
 type verifiedBackup struct {
 	files       []string
@@ -89,6 +106,9 @@ type verifiedBackup struct {
 	ends        backup.Ends
 	taken       map[uint64]time.Time // by group: when the last file was begun that leads to its end
 	digests     []byte               // of all files
+	isDirectory bool
+	checked     time.Time        // when a member that did not lag has last said that there is nothing more
+	ranges      []timeline.Range // only from verifyDirectory
 }
 
 // verifyBackup reads the files that have the newest state.
@@ -113,6 +133,12 @@ func verifyBackup(path string) (*verifiedBackup, error) {
 			return nil, err
 		}
 	}
+	if v.isDirectory = files[0] != path; v.isDirectory {
+		last, _, _ := backup.ParseFileName(filepath.Base(files[len(files)-1]))
+		if h := backup.ReadChecked(path, last, &v.history); h != nil && h.Taken.After(v.checked) {
+			v.checked = h.Taken
+		}
+	}
 	return v, nil
 }
 
@@ -130,9 +156,12 @@ func (v *verifiedBackup) add(s *backup.Summary) error {
 		if _, err := v.ends.Add(g); err != nil {
 			return err
 		}
-		if !v.ends[g.ID].IsLost {
+		if !v.ends[g.ID].IsLost && !s.Lags {
 			v.taken[g.ID] = s.Taken
 		}
+	}
+	if !s.Lags || v.checked.IsZero() {
+		v.checked = s.Taken
 	}
 	v.last, v.digests = s, append(v.digests, s.Digest[:]...)
 	return nil
@@ -150,7 +179,7 @@ func (v *verifiedBackup) lostSince(group uint64) time.Time {
 
 // asOf returns the time up to which the files have all writes of all groups.
 func (v *verifiedBackup) asOf() time.Time {
-	at := v.last.Taken
+	at := v.checked
 	for _, group := range v.lost() {
 		if since := v.lostSince(group); since.Before(at) {
 			at = since
@@ -161,13 +190,14 @@ func (v *verifiedBackup) asOf() time.Time {
 
 // followedShown is what --json prints of a directory.
 type followedShown struct {
-	Directory string    `json:"directory"`
-	Whole     bool      `json:"whole"`
-	Files     int       `json:"files"`
-	Bytes     int64     `json:"bytes"`
-	Last      time.Time `json:"last"`  // when the last file was begun
-	AsOf      time.Time `json:"as_of"` // up to when no group lacks a write
-	Groups    []endOf   `json:"groups"`
+	Directory string           `json:"directory"`
+	Whole     bool             `json:"whole"`
+	Files     int              `json:"files"`
+	Bytes     int64            `json:"bytes"`
+	Last      time.Time        `json:"last"`  // when the last file was begun
+	AsOf      time.Time        `json:"as_of"` // up to when no group lacks a write
+	Groups    []endOf          `json:"groups"`
+	Ranges    []timeline.Range `json:"ranges"` // of the moments for restore --until
 	backup.Header
 }
 
@@ -178,9 +208,9 @@ type endOf struct {
 }
 
 // print says up to which point a directory restores each group.
-func (v *verifiedBackup) print(w io.Writer, asJSON bool, dir string) error {
+func (v *verifiedBackup) print(w io.Writer, asJSON bool, dir string, now time.Time) error {
 	shown := followedShown{Directory: dir, Whole: true, Files: len(v.files), Bytes: v.whole.Bytes + v.logBytes,
-		Last: v.last.Taken, AsOf: v.asOf(), Header: v.whole.Header}
+		Last: v.last.Taken, AsOf: v.asOf(), Ranges: v.ranges, Header: v.whole.Header}
 	for _, id := range slices.Sorted(maps.Keys(v.ends)) {
 		shown.Groups = append(shown.Groups, endOf{id, v.ends[id].Position, v.ends[id].IsLost})
 	}
@@ -199,9 +229,9 @@ func (v *verifiedBackup) print(w io.Writer, asJSON bool, dir string) error {
 	if err := t.flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%s is whole: cluster %q as of %s, in a backup of %s and %d parts of the log with %s\n",
+	_, err := fmt.Fprintf(w, "%s is whole: cluster %q as of %s, in a backup of %s and %d parts of the log with %s\n%s%s",
 		dir, v.whole.Cluster, shown.AsOf.Format(time.RFC3339), bytesText(v.whole.Bytes), len(v.files)-1,
-		bytesText(v.logBytes))
+		bytesText(v.logBytes), rangesText(v.ranges, time.UTC), v.ageText(dir, now))
 	return err
 }
 

@@ -177,7 +177,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			_ = json.NewEncoder(w).Encode(admin.Event{Node: n.self.ID, Kind: "leader_changed", Group: 1,
 				Peer: i + 1, Term: 7, Detail: "as told"})
 		}
-	case "POST /v1/backup":
+	case "POST /v1/backup", "POST /v1/backup/log":
 		n.fake.backup(n.self.ID, w)
 	case "POST /v1/members":
 		var c admin.ChangeRequest

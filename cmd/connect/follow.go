@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
@@ -29,7 +30,12 @@ type chain struct {
 	*backupClient
 	dir    string
 	every  time.Duration
-	number uint64 // of the last file
+	keep   time.Duration // for how long every moment can be restored; 0 = since the last whole backup
+	number uint64        // of the last file that was begun
+	newest uint64        // the highest number of a complete file
+
+	asOf time.Time // when a member that did not lag has last answered
+	lags int       // answers since then, from the present source
 
 	whole *backup.Summary // the last whole backup in the directory, nil = there is none
 	at    time.Time       // when that was begun
@@ -50,11 +56,12 @@ type chain struct {
 type wholeTaken struct {
 	number uint64
 	*backup.Summary
-	err error
+	err      error
+	unpruned error // why older files were not removed
 }
 
-// follow keeps a directory up to date until ctx ends.
-func follow(ctx context.Context, t *backupClient, dir string, every time.Duration) error {
+// follow keeps a directory up to date until ctx ends. keep is nil if --keep is not given.
+func follow(ctx context.Context, t *backupClient, dir string, every time.Duration, keep *time.Duration) error {
 	if err := (vfs.OS{}).MkdirAll(dir); err != nil {
 		return bad("%w", err)
 	}
@@ -64,9 +71,12 @@ func follow(ctx context.Context, t *backupClient, dir string, every time.Duratio
 	}
 	defer func() { _ = lock.Close() }()
 	c := &chain{backupClient: t, dir: dir, every: every}
-	t.accepts = c.check
+	t.accepts, t.lagged = c.check, make(map[uint64]time.Time)
 	c.mu.have, c.mu.lost = make(map[uint64]backup.Position), make(map[uint64]bool)
 	if err := c.resume(); err != nil {
+		return err
+	}
+	if err := c.settleKeep(keep); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -109,13 +119,14 @@ func (c *chain) resume() error {
 	if c.number == 0 {
 		return nil
 	}
+	c.newest = c.number
 	c.recall()
 	v, err := verifyBackup(c.dir)
 	if err != nil {
 		c.say("taking a whole backup, because what is there cannot be gone on with: %v", err)
 		return nil
 	}
-	c.whole, c.at, c.since = v.whole, v.whole.Taken, v.logBytes
+	c.whole, c.at, c.since, c.asOf = v.whole, v.whole.Taken, v.logBytes, v.asOf()
 	for group, end := range v.ends {
 		if end.IsLost {
 			c.mu.lost[group], c.wants = true, true
@@ -129,12 +140,21 @@ func (c *chain) resume() error {
 // recall reads the history of the directory from the headers of its files. It skips damaged files, because the intact
 // ones may be all that is left of the cluster and must not be overwritten by another history.
 func (c *chain) recall() {
-	files, err := backup.Chain(c.dir)
+	files, err := backup.List(c.dir)
 	if err != nil {
 		return // resume reports the error
 	}
-	for _, name := range files {
-		if h, err := headerOf(name); err == nil {
+	last := 0 // the newest whole backup; before it the whole backups are enough
+	for i, f := range files {
+		if f.IsWhole {
+			last = i
+		}
+	}
+	for i, f := range files {
+		if i < last && !f.IsWhole {
+			continue
+		}
+		if h, err := backup.ReadHeader(f.Path); err == nil {
 			_ = c.mu.history.Add(h) // a file of another history was about to be removed
 		}
 	}
@@ -172,7 +192,9 @@ func (c *chain) beginWhole(ctx context.Context) {
 	t := &backupClient{cluster: c.another(), rate: c.rate, accepts: c.check, begins: func(g *backup.Group) { c.beginGroup(g, isFirst) }}
 	go func() {
 		s, err := t.save(ctx, &admin.Backup{}, filepath.Join(c.dir, backup.FileName(number, true)))
-		taken <- wholeTaken{number, s, err}
+		w := wholeTaken{number: number, Summary: s, err: err}
+		w.unpruned = c.prune(&w) // here, because it reads a whole backup
+		taken <- w
 	}()
 }
 
@@ -188,26 +210,20 @@ func (c *chain) beginGroup(g *backup.Group, isFirst bool) {
 	}
 }
 
-// endWhole handles the result of a whole backup, and removes the files that it replaces.
+// endWhole handles the result of a whole backup.
 func (c *chain) endWhole(w *wholeTaken) error {
 	if errors.Is(w.err, errOtherHistory) {
 		return w.err
+	}
+	if w.unpruned != nil {
+		return bad("%w", w.unpruned)
 	}
 	if w.err != nil {
 		c.wants, c.rests = true, time.Now().Add(wholePause)
 		c.say("no whole backup yet: %v", w.err)
 		return nil
 	}
-	c.whole = w.Summary
-	entries, err := os.ReadDir(c.dir)
-	for _, e := range entries {
-		if number, _, ok := backup.ParseFileName(e.Name()); ok && number < w.number {
-			err = errors.Join(err, os.Remove(filepath.Join(c.dir, e.Name())))
-		}
-	}
-	if err != nil {
-		return bad("%w", err)
-	}
+	c.whole, c.newest = w.Summary, max(c.newest, w.number)
 	return c.report(backup.FileName(w.number, true), w.Summary)
 }
 
@@ -242,14 +258,16 @@ func (c *chain) followLog(ctx context.Context) error {
 		return err
 	}
 	if err != nil {
-		c.say("the log is not followed: %v", err)
+		c.say("the log is not followed%s: %v", c.asOfText(), err)
+		c.wants = c.wants || c.keep > 0 && errors.Is(err, syscall.ENOSPC) // the attempt removes what has expired
 		return nil
 	}
-	c.source = admin.Member{ID: s.Member, Admin: c.addressOf(s.Member)}
+	c.noteAnswer(s)
 	if len(s.Groups) == 0 {
 		return nil
 	}
 	c.number++
+	c.newest = c.number
 	c.since += s.Bytes
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,6 +13,7 @@
 //	connect snapshot ID...     has members write a snapshot now
 //	connect upgrade check      whether a program will start, and the way back stays open
 //	connect backup             a backup of all groups, while the cluster goes on
+//	connect backup log DIR     the writes in a followed directory, with their times
 //	connect restore FILE       the data directories of a new cluster, from a backup
 //	connect group list         and create, remove
 //	connect user add NAME      and set, remove, list: who may do what

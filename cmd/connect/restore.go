@@ -13,12 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/operate/restore"
 )
 
 func newRestore() *cobra.Command {
-	var file, id, data, after string
+	var file, id, data, after, until string
 	var attempt uint
 	command := &cobra.Command{Use: "restore FILE|DIR", Short: "Begin a new cluster with the state in a backup",
 		Args: cobra.ExactArgs(1),
@@ -28,7 +29,11 @@ join, with the same backup and the same file: with --id on the machine of each m
 all of them, each in a directory of its own under --data. Then start the nodes as usual. A directory that
 has something in it stays as it is. So does the backup.
 
-Exit codes: 0 written; 1 not written, or the backup is damaged; 2 wrong command line, or no backup.`}
+With --until the state is that of just before a moment: it has every write that was acknowledged before,
+and none that was sent later. Give every member the same time. connect backup log lists the writes with
+their times, and connect backup verify the moments that a directory has.
+
+Exit codes: 0 written; 1 not written, the backup is damaged, or it lacks the moment; 2 wrong command line, or no backup.`}
 	f := command.Flags()
 	f.StringVar(&file, "config", "", "the `file` of the new cluster (default $CONNECT_CONFIG or cluster.toml)")
 	f.StringVar(&id, "id", "",
@@ -38,7 +43,13 @@ Exit codes: 0 written; 1 not written, or the backup is damaged; 2 wrong command 
 		"a `number` that is new when the same backup is restored again: the members of the attempts before are refused")
 	f.StringVar(&after, "after", "",
 		"the `generation` of a cluster that was recovered after the backup, as connect status shows it: its members are refused")
+	f.StringVar(&until, "until", "",
+		"restore the state of just before this `time`, such as 2026-12-22T14:03:00+01:00 (default the newest state)")
 	command.RunE = func(c *cobra.Command, args []string) error {
+		moment, err := momentFlag(c, "until", until)
+		if err != nil {
+			return err
+		}
 		members, err := restored(cmp.Or(file, os.Getenv("CONNECT_CONFIG"), "cluster.toml"), id, data)
 		if err != nil {
 			return err
@@ -56,19 +67,19 @@ Exit codes: 0 written; 1 not written, or the backup is damaged; 2 wrong command 
 				}
 			}()
 		}
-		v, err := verifyBackup(args[0])
+		source, err := sourceOf(args[0], moment)
 		if err != nil {
 			return err
 		}
 		// Only members of the same generation accept each other. So it must be the same on every machine, and differ for
-		// another attempt or another backup.
+		// another attempt, another backup or another moment.
 		content := fmt.Appendf(nil, "attempt %d of %s with %v: %x", attempt, members[0].Cluster, members[0].Voters,
-			v.digests)
-		g := generation.Of(max(earlier, generation.ID(v.whole.Generation)),
-			v.last.Taken.Add(time.Duration(max(attempt, 1)-1)*time.Second), content)
+			source.identity)
+		g := generation.Of(max(earlier, generation.ID(source.before)),
+			source.at.Add(time.Duration(max(attempt, 1)-1)*time.Second), content)
 		for i := range members { // before any of them is written
 			m := &members[i]
-			m.Generation = g
+			m.Generation, m.Cuts = g, source.cuts
 			if restore.IsWritten(*m) {
 				continue
 			}
@@ -77,13 +88,37 @@ Exit codes: 0 written; 1 not written, or the backup is damaged; 2 wrong command 
 			}
 		}
 		isWriting = true // from now on, repeating the command resumes it
-		if err := writeMembers(c.OutOrStdout(), members, v.files); err != nil {
+		if err := writeMembers(c.OutOrStdout(), members, source.files); err != nil {
 			return err
 		}
-		_, err = io.WriteString(c.OutOrStdout(), restoredState(v))
+		_, err = fmt.Fprintf(c.OutOrStdout(), "generation %s, which must be the same for all members\n%s", g, source.report)
 		return err
 	}
 	return command
+}
+
+// restoreSource is the state that a restore writes.
+type restoreSource struct {
+	files    []string
+	cuts     map[uint64]backup.Cut // nil = everything in the files
+	before   string                // the generation of the cluster that it comes from
+	at       time.Time             // the time for the new generation
+	identity []byte                // tells it from every other state
+	report   string                // for people
+}
+
+// sourceOf verifies a backup. It returns the state just before a moment, or the newest state if until is zero.
+func sourceOf(path string, until time.Time) (*restoreSource, error) {
+	if !until.IsZero() {
+		return sourceUntil(path, until)
+	}
+	now := time.Now()
+	v, err := verifyBackup(path)
+	if err != nil {
+		return nil, err
+	}
+	return &restoreSource{files: v.files, before: v.whole.Generation, at: v.last.Taken, identity: v.digests,
+		report: restoredState(v) + v.ageText(path, now)}, nil
 }
 
 // restoredState says how old the state in a backup is, and which groups lack more than the others.
@@ -94,7 +129,7 @@ func restoredState(v *verifiedBackup) string {
 			"later writes are missing\n", group, v.ends[group].Index, v.lostSince(group).Format(time.RFC3339))
 	}
 	if len(lost) > 0 && len(lost) < len(v.ends) {
-		text += fmt.Sprintf("the other groups are as of %s\n", v.last.Taken.Format(time.RFC3339))
+		text += fmt.Sprintf("the other groups are as of %s\n", v.checked.Format(time.RFC3339))
 	}
 	return text
 }

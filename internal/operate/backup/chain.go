@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -41,33 +42,57 @@ func Chain(path string) ([]string, error) {
 	if !info.IsDir() {
 		return []string{path}, nil
 	}
-	entries, err := os.ReadDir(path)
+	files, err := List(path)
 	if err != nil {
 		return nil, err
 	}
-	files := map[uint64]string{}
-	var numbers []uint64
-	newest := uint64(0)
-	for _, e := range entries {
-		if number, isWhole, ok := ParseFileName(e.Name()); ok {
-			files[number] = filepath.Join(path, e.Name())
-			numbers = append(numbers, number)
-			if isWhole {
-				newest = max(newest, number)
-			}
-		}
-	}
-	if newest == 0 {
-		return nil, fmt.Errorf("%w: %s has no whole backup", ErrForeign, path)
-	}
-	slices.Sort(numbers)
 	var chain []string
-	for _, number := range numbers {
-		if number >= newest {
-			chain = append(chain, files[number])
+	for _, f := range files {
+		if f.IsWhole {
+			chain = nil
 		}
+		chain = append(chain, f.Path)
 	}
 	return chain, nil
+}
+
+// File is a numbered file of a directory.
+type File struct {
+	Path    string
+	Number  uint64
+	IsWhole bool
+}
+
+// List returns the oldest whole backup of a directory and all files after it, in order.
+func List(dir string) ([]File, error) {
+	files, err := ListAll(dir)
+	if err != nil {
+		return nil, err
+	}
+	first := slices.IndexFunc(files, func(f File) bool { return f.IsWhole })
+	if first < 0 {
+		return nil, fmt.Errorf("%w: %s has no whole backup", ErrForeign, dir)
+	}
+	return files[first:], nil
+}
+
+// ListAll is like List, but includes the parts of the log before the oldest whole backup, which restore nothing.
+func ListAll(dir string) ([]File, error) {
+	entries, err := os.ReadDir(dir)
+	var files []File
+	for _, e := range entries {
+		if number, isWhole, ok := ParseFileName(e.Name()); ok {
+			files = append(files, File{filepath.Join(dir, e.Name()), number, isWhole})
+		}
+	}
+	slices.SortStableFunc(files, func(a, b File) int { return cmp.Compare(a.Number, b.Number) })
+	return files, err
+}
+
+// Cut selects a part of a group from a sequence of backups: one state, and the log after it up to an entry.
+type Cut struct {
+	State uint64 // the index of the state
+	Last  Position
 }
 
 // Ends tracks how far each group reaches in a sequence of backups.

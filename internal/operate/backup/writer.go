@@ -43,6 +43,13 @@ type Header struct {
 	Applied uint64 `json:"applied,omitempty"`
 	// MembersChanged is the index in that log of the last change of the members.
 	MembersChanged uint64 `json:"members_changed,omitempty"`
+	// Lags says that the member could not catch up with the leaders in time. The entries that it sends are committed, but
+	// writes that were acknowledged before Taken may be missing.
+	Lags bool `json:"lags,omitempty"`
+	// Only says that the caller has asked for some groups only, so the absence of a group does not mean that it has no news.
+	Only bool `json:"only,omitempty"`
+	// Follows is set only in the file [CheckedName]: the number of the last file of the directory at that time.
+	Follows uint64 `json:"follows,omitempty"`
 }
 
 // Position identifies an entry in the log of a group.

@@ -46,6 +46,8 @@ type Target struct {
 	Voters       []uint64 // of the new cluster, this one among them; they are the same for all members
 	Dir          string   // empty, or not there
 	SegmentBytes int64    // of the log, 0 = its default
+	// Cuts has the groups to restore, and how much of each; nil = everything in the backups.
+	Cuts map[uint64]backup.Cut
 }
 
 // Write writes the data directory of a member from backups, each of which continues the previous ones. The caller must
@@ -228,6 +230,11 @@ func write(m Target, dir string, backups []string) (err error) {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
+	for group, c := range m.Cuts {
+		if end := w.ends[group]; end.Position != c.Last {
+			return fmt.Errorf("group %d ends at index %d, want %d: the backups have changed meanwhile", group, end.Index, c.Last.Index)
+		}
+	}
 	if w.ends[apply.FirstGroup].Index == 0 { // also if the backup only says that its log was lost
 		return errors.New("the backup lacks the first group")
 	}
@@ -269,13 +276,16 @@ func (w *writer) writeBackup(name string) error {
 		if err != nil {
 			return err
 		}
+		if w.Cuts != nil && !w.cut(g) {
+			continue
+		}
 		end := w.ends[g.ID].Position
 		isNew, err := w.ends.Add(g)
 		switch {
 		case err != nil:
 			return err
 		case isNew && g.IsLog():
-			err = w.writeEntries(g.ID, g.After.Index, end, b)
+			err = w.writeEntries(g, end, b)
 		case isNew:
 			err = w.writeState(g, b)
 		}
@@ -283,6 +293,19 @@ func (w *writer) writeBackup(name string) error {
 			return fmt.Errorf("group %d: %w", g.ID, err)
 		}
 	}
+}
+
+// cut reports whether a group of a backup has anything that Cuts selects, and moves the end of its log back to the cut.
+func (w *writer) cut(g *backup.Group) bool {
+	c, isWanted := w.Cuts[g.ID]
+	end, isBegun := w.ends[g.ID]
+	if !g.IsLog() {
+		return isWanted && !isBegun && g.Index == c.State
+	}
+	if g.Index > c.Last.Index {
+		g.Position = c.Last
+	}
+	return isBegun && end.Index < c.Last.Index
 }
 
 // writeState writes a whole state as the snapshot that a group's log begins after.
@@ -308,21 +331,24 @@ func (w *writer) writeState(g *backup.Group, r io.Reader) error {
 // updateBytes is how much of the log is written at once.
 const updateBytes = 1 << 20
 
-// writeEntries appends a backup's entries of a group, which begin after index after. It skips those up to end: they
-// overlap a whole backup that was made while the log was being received.
-func (w *writer) writeEntries(group, after uint64, end backup.Position, r *backup.Reader) error {
-	u, bytes := wal.Update{Group: group}, 0
-	for index := after + 1; ; index++ {
+// writeEntries appends a backup's entries of a group, up to the position of g. It skips those up to end: they overlap a
+// whole backup that was made while the log was being received.
+func (w *writer) writeEntries(g *backup.Group, end backup.Position, r *backup.Reader) error {
+	u, bytes := wal.Update{Group: g.ID}, 0
+	for index := g.After.Index + 1; ; index++ {
 		term, data, err := r.Entry()
 		if err != nil && err != io.EOF {
 			return err
+		}
+		if index > g.Index {
+			err = io.EOF
 		}
 		if len(u.Entries) > 0 && (err == io.EOF || bytes >= updateBytes) {
 			u.State = w.hardState(end)
 			if err := w.log.Append([]wal.Update{u}, false); err != nil {
 				return err
 			}
-			u, bytes = wal.Update{Group: group}, 0
+			u, bytes = wal.Update{Group: g.ID}, 0
 		}
 		if err == io.EOF {
 			return nil

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/node"
@@ -20,6 +22,7 @@ const (
 	backupWriteTime = time.Minute     // for the caller to take a frame, at whatever rate it reads
 	backupAlive     = 5 * time.Second // between two keep-alive frames while a snapshot is written
 	backupLogBytes  = 256 << 10       // of the log, read at once
+	backupReadsMax  = 256             // groups that catch up at the same time
 	backupGroupWait = 10 * time.Second
 	backupGroupPoll = 100 * time.Millisecond
 )
@@ -50,6 +53,7 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 	h := backup.Header{Cluster: a.backend.Config.Cluster.ID, Generation: a.backend.Node.Generation(),
 		Member: a.backend.Config.Node.ID, Taken: time.Now().UTC().Truncate(time.Millisecond), Program: a.backend.Version,
 		Incarnations: a.incarnations()}
+	h.Lags, h.Only = !b.catchUp(r.Context()), wanted.Only
 	if first := a.backend.Node.Group(backend.FirstGroup); first != nil {
 		h.MembersChanged, h.Applied = first.Membership().Version, first.Applied()
 	}
@@ -103,6 +107,29 @@ type backupStream struct {
 	only          bool
 	have          map[uint64]admin.Have
 	done          map[uint64]bool
+}
+
+// catchUp waits a moment until this node has applied what the leaders have acknowledged, and reports whether it has. It
+// covers the groups whose log is requested; a state is always up to date. A group without a sign of news is skipped,
+// because a read every second could keep it from quiescing. The first group stands in for those.
+func (b *backupStream) catchUp(ctx context.Context) bool {
+	timing := b.backend.Config.Raft
+	ctx, cancel := context.WithTimeout(ctx, min(timing.Tick*time.Duration(timing.ElectionTicks)/2, backupAlive))
+	defer cancel()
+	var reads errgroup.Group
+	reads.SetLimit(backupReadsMax)
+	for id, have := range b.have {
+		g := b.backend.Node.Group(id)
+		if g == nil {
+			continue
+		}
+		s := g.Status()
+		if s.Resting || id != backend.FirstGroup && s.LastIndex == have.Index && s.Leader != 0 && len(g.Transfers()) == 0 {
+			continue
+		}
+		reads.Go(func() error { return g.CatchUp(ctx) })
+	}
+	return reads.Wait() == nil
 }
 
 // send sends all groups. The first group holds the catalog of the others, so it comes last: a group that is removed

@@ -1,0 +1,80 @@
+package main_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
+)
+
+func TestOldBackupsSaySo(t *testing.T) {
+	t.Parallel()
+	dir, config := t.TempDir(), filepath.Join(t.TempDir(), "cluster.toml")
+	expect(t, 0, "init", "127.0.0.1", "-o", config)
+	file := followedFile(t, dir, 1, map[uint64]uint64{1: 10})
+	for path, want := range map[string]string{file: "days old, although the file is dated", dir: "--follow has not kept this directory"} {
+		for _, command := range [][]string{{"backup", "verify", path}, {"restore", path, "--config", config, "--data", t.TempDir()}} {
+			if said := expect(t, 0, command...).stdout; !strings.Contains(said, want) {
+				t.Errorf("%v: want %q in:\n%s", command, want, said)
+			}
+		}
+		if said := expect(t, 1, "backup", "verify", path, "--max-age", "2d").stderr; !strings.Contains(said, "TOO OLD") {
+			t.Errorf("with --max-age: %s", said)
+		}
+	}
+	restorable(t, file)
+	if said := expect(t, 0, "backup", "verify", file, "--max-age", "2d").stdout; strings.Contains(said, " old") {
+		t.Errorf("a new backup: %s", said)
+	}
+	expect(t, 2, "restore", file, "--config", config, "--data", t.TempDir(), "--until", "2026-03-01T01:00Z")
+	expect(t, 2, "restore", dir, "--config", config, "--data", t.TempDir(), "--until", "")
+}
+
+// The member that is asked first lags and has no news. Its answers must not date the directory.
+func TestFollowLeavesAMemberThatLags(t *testing.T) {
+	proctest.Long(t)
+	t.Parallel()
+	f, dir := newFake(t, 2, 1), t.TempDir()
+	followedFile(t, dir, 1, map[uint64]uint64{1: 10})
+	f.set(func() {
+		f.backup = func(member uint64, w io.Writer) {
+			b, _ := backup.NewWriter(w, backup.Header{Cluster: "test", Member: member, Taken: time.Now(), Lags: member != 1})
+			_ = b.Close() // the caller may have ended
+		}
+	})
+	var said bytes.Buffer
+	follower := exec.Command(proctest.Self(t), "backup", "--follow", dir, "--whole", "1000000h", "--admin", f.address(1))
+	follower.Stderr = &said
+	if err := follower.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = follower.Process.Kill() })
+	var checked *backup.Header
+	proctest.Within(t, waittest.Max, "the directory is checked", func() bool {
+		checked, _ = backup.ReadHeader(filepath.Join(dir, backup.CheckedName))
+		return checked != nil
+	})
+	if err := errors.Join(follower.Process.Signal(os.Interrupt), follower.Wait()); err != nil {
+		t.Fatal(err)
+	}
+	if want := "member 2 lags or is cut off, so writes after 2026-03-01T01:00:00Z may be missing"; checked.Member != 1 ||
+		!strings.Contains(said.String(), want) {
+		t.Errorf("checked with member %d, want 1, and %q in: %s", checked.Member, want, &said)
+	}
+	var shown struct {
+		AsOf time.Time `json:"as_of"`
+	}
+	if err := json.Unmarshal([]byte(expect(t, 0, "backup", "verify", dir, "--json").stdout), &shown); err != nil || shown.AsOf.Before(checked.Taken) {
+		t.Errorf("the directory is as of %v, %v: want %v", shown.AsOf, err, checked.Taken)
+	}
+}

@@ -1,0 +1,53 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+)
+
+// CheckedName is the file that tells an idle cluster from one that is no longer followed. A request for the log that
+// brings nothing adds no numbered file, but replaces this one. It is a backup without groups.
+const CheckedName = "checked"
+
+// Checked returns the content of that file. h is the header of the empty answer, and last is the highest number of a
+// file in the directory.
+func Checked(h Header, last uint64) ([]byte, error) {
+	var file bytes.Buffer
+	h.Follows = last
+	w, err := NewWriter(&file, h)
+	if err != nil {
+		return nil, err
+	}
+	err = w.Close()
+	return file.Bytes(), err
+}
+
+// ReadChecked returns the header in that file if it applies to the files up to number last, and otherwise nil. A copy of
+// a directory may lack the newest files. Without the file a directory only seems older than it is, so no error is
+// reported.
+func ReadChecked(dir string, last uint64, history *History) *Header {
+	content, err := os.ReadFile(filepath.Join(dir, CheckedName))
+	if err != nil {
+		return nil
+	}
+	s, err := Verify(bytes.NewReader(content), nil)
+	if err != nil || s.Follows > last || history.Add(&s.Header) != nil {
+		return nil
+	}
+	return &s.Header
+}
+
+// ReadHeader reads only the header of a backup file.
+func ReadHeader(name string) (*Header, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	b, err := NewReader(f)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return nil, err
+	}
+	return &b.header, nil
+}

@@ -1,0 +1,112 @@
+package timeline
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/block"
+)
+
+// Command is a write in the log.
+type Command struct {
+	// Time is the replicated time of its entry. The state at that moment has neither the entry nor a later one.
+	Time         time.Time
+	Group, Index uint64
+	Name         string   // "?" if the service has its own encoding
+	Args         [][]byte // nil for a typed command, whose arguments only the service can read
+}
+
+// Commands calls visit for each write in the log of a directory, in the order of the files. It stops at the first error of
+// visit. It skips the rest of a file that cannot be read, and returns the errors of the first few such files.
+func Commands(dir string, visit func(*Command) error) (damage []error, err error) {
+	files, err := backup.List(dir)
+	if err != nil {
+		return nil, err
+	}
+	clocks := map[uint64]int64{} // the replicated time, by group
+	for _, f := range files {
+		if f.IsWhole {
+			continue
+		}
+		_, unread := eachGroup(f.Path, func(g *backup.Group, b *backup.Reader) error {
+			if !g.IsLog() {
+				return nil
+			}
+			return eachEntry(g, b, func(at backup.Position, e replica.Unpacked) error {
+				clocks[g.ID] = max(clocks[g.ID], e.Clock)
+				return eachWrite(e, func(name string, args [][]byte) error {
+					err = visit(&Command{time.Unix(0, clocks[g.ID]).UTC(), g.ID, at.Index, name, args})
+					return err
+				})
+			})
+		})
+		if err != nil {
+			return damage, err
+		}
+		if unread != nil && len(damage) < damageMax {
+			damage = append(damage, unread)
+		}
+	}
+	return damage, nil
+}
+
+// eachWrite visits the writes in an entry: those of the service, also in transactions, and changes of the list of groups.
+func eachWrite(e replica.Unpacked, visit func(name string, args [][]byte) error) error {
+	for range e.Commands {
+		c, err := e.Next()
+		if err != nil {
+			return fmt.Errorf("a command: %w", err)
+		}
+		if !c.System {
+			err = visitCommand(c.Data, visit)
+		} else if group, removes, ok := apply.ParseCatalogCommand(c.Data); ok {
+			verb := "create"
+			if removes {
+				verb = "remove"
+			}
+			err = visit("group", [][]byte{[]byte(verb), strconv.AppendUint(nil, group, 10)})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func visitCommand(command []byte, visit func(name string, args [][]byte) error) error {
+	if typed.IsTick(command) {
+		return nil // no client has sent it
+	}
+	if !block.Is(command) {
+		return visit(split(command))
+	}
+	b, err := block.Parse(command)
+	if err != nil {
+		return visit("?", nil)
+	}
+	for _, part := range b.Parts {
+		if part.IsRead {
+			continue
+		}
+		if err := visit(split(part.Command)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func split(command []byte) (string, [][]byte) {
+	if name, _, err := typed.Split(command); err == nil {
+		return string(name), nil
+	}
+	if _, name, args, err := wire.ParseCommand(command); err == nil {
+		return string(name), args
+	}
+	return "?", nil
+}

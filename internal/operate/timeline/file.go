@@ -1,0 +1,118 @@
+package timeline
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// Times are in nanoseconds since 1970 throughout.
+
+// content is what a timeline needs of an intact file.
+type content struct {
+	backup.Header
+	digest [32]byte
+	parts  []part
+}
+
+// part is the data of one group in a file. Clock is the latest time in it, also for a part of the log.
+type part struct {
+	backup.Group
+	cut     backup.Position // the last entry of the log that belongs to the wanted moment; zero = none
+	catalog *apply.Catalog  // in a state of the first group
+	changes []change        // in the log of the first group
+}
+
+// change is a command that creates or removes a group. The catalog may refuse it.
+type change struct {
+	index, group uint64
+	clock        int64
+	command      []byte
+}
+
+// readContent reads and verifies a file. until is the wanted moment.
+func readContent(name string, until int64) (*content, error) {
+	c := &content{}
+	b, err := eachGroup(name, func(g *backup.Group, b *backup.Reader) (err error) {
+		p := part{Group: *g}
+		switch {
+		case g.IsLog():
+			err = eachEntry(g, b, func(at backup.Position, e replica.Unpacked) error { return p.add(at, e, until) })
+		case g.ID == apply.FirstGroup && !g.IsLost():
+			p.catalog, err = apply.ReadCatalog(b)
+		}
+		c.parts = append(c.parts, p)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.Header, c.digest = b.Header(), b.Digest()
+	return c, nil
+}
+
+func (p *part) add(at backup.Position, e replica.Unpacked, until int64) error {
+	if p.Clock = max(p.Clock, e.Clock); p.Clock < until {
+		p.cut = at
+	}
+	for i := 0; i < e.Commands && p.ID == apply.FirstGroup; i++ {
+		c, err := e.Next()
+		if err != nil {
+			return err
+		}
+		if group, _, ok := apply.ParseCatalogCommand(c.Data); ok && c.System {
+			p.changes = append(p.changes, change{at.Index, group, p.Clock, bytes.Clone(c.Data)})
+		}
+	}
+	return nil
+}
+
+// begins returns the first moment that a whole backup can be the base of.
+func (c *content) begins() int64 {
+	at := c.Taken.UnixNano()
+	for _, p := range c.parts {
+		at = max(at, p.Clock+1)
+	}
+	return at
+}
+
+// eachGroup calls visit for each group of a file, and reads the file to its end.
+func eachGroup(name string, visit func(*backup.Group, *backup.Reader) error) (*backup.Reader, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // it was only read
+	b, err := backup.NewReader(f)
+	for err == nil {
+		var g *backup.Group
+		if g, err = b.Next(); err == io.EOF {
+			return b, nil
+		} else if err == nil {
+			err = visit(g, b)
+		}
+	}
+	return nil, fmt.Errorf("%s: %w", name, err)
+}
+
+// eachEntry calls visit for each entry with commands in a part of the log.
+func eachEntry(g *backup.Group, b *backup.Reader, visit func(backup.Position, replica.Unpacked) error) error {
+	for index := g.After.Index + 1; index <= g.Index; index++ {
+		term, data, err := b.Entry()
+		if err == nil && len(data) > 0 {
+			var e replica.Unpacked
+			if e, err = replica.Unpack(data); err == nil {
+				err = visit(backup.Position{Index: index, Term: term}, e)
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("group %d, entry %d: %w", g.ID, index, err)
+		}
+	}
+	return nil
+}

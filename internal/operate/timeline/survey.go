@@ -1,0 +1,82 @@
+package timeline
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/raft/apply"
+)
+
+// Range is a period in which every moment can be restored, both ends included.
+type Range struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+	// Lacking is a group whose log is missing right after To. It is 0 in the last range.
+	Lacking uint64 `json:"lacking_group,omitempty"`
+}
+
+// Kept is what a directory can restore.
+type Kept struct {
+	Ranges []Range // in order
+	Damage []error // of the first few files that cannot be used
+}
+
+// Survey reads and verifies all files of a directory.
+func Survey(dir string) (*Kept, error) {
+	files, err := backup.List(dir)
+	if err != nil {
+		return nil, err
+	}
+	s := newScan(never)
+	for _, f := range files {
+		s.read(f)
+	}
+	s.finish(dir)
+	return &Kept{Ranges: s.ranges(), Damage: s.damage}, nil
+}
+
+// gap is a period in which a group existed and no span covers it, both ends included.
+type gap struct {
+	group    uint64
+	from, to int64
+}
+
+func (s *scan) gaps() (gaps []gap) {
+	for id, g := range s.groups {
+		if g.created == never {
+			continue
+		}
+		next := g.created + 1
+		for _, sp := range slices.SortedFunc(slices.Values(g.spans), func(a, b *span) int { return cmp.Compare(a.from, b.from) }) {
+			gaps = append(gaps, gap{id, next, min(sp.from-1, g.removed)})
+			next = max(next, s.reach(g, sp)+1)
+		}
+		gaps = append(gaps, gap{id, next, g.removed})
+	}
+	gaps = slices.DeleteFunc(gaps, func(g gap) bool { return g.from > g.to })
+	slices.SortFunc(gaps, func(a, b gap) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.group, b.group)) })
+	return gaps
+}
+
+// ranges returns the periods between the gaps. The first group is never removed, so its last gap has no end.
+func (s *scan) ranges() (ranges []Range) {
+	if s.base == nil || s.group(apply.FirstGroup).created == never {
+		return nil
+	}
+	next := s.base.begins()
+	for _, g := range s.gaps() {
+		if next < g.from {
+			ranges = append(ranges, Range{time.Unix(0, next).UTC(), time.Unix(0, g.from-1).UTC(), g.group})
+		}
+		if g.to == never {
+			break
+		}
+		next = max(next, g.to+1)
+	}
+	if len(ranges) > 0 {
+		ranges[len(ranges)-1].Lacking = 0
+	}
+	return ranges
+}
