@@ -125,6 +125,36 @@ func TestRestoreUntil(t *testing.T) {
 	}
 }
 
+// The history is bounded: once a later whole backup is old enough, the first one goes.
+func TestKeptHistoryExpires(t *testing.T) {
+	proctest.Long(t)
+	t.Parallel()
+	o := proctest.NewOperator(t, "../../cmd/connect")
+	c := proctest.New(t, proctest.Self(t), 1, "")
+	c.StartAll()
+	c.Ready()
+	dir := filepath.Join(c.Dir, "backups")
+	follower := exec.Command(o.Binary, "backup", "--follow", dir, "--whole", "1s", "--keep", "2s", "--config", c.Config)
+	if err := follower.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = follower.Process.Kill() })
+	c.Await("the first whole backup is gone", func() bool {
+		files, err := backup.List(dir)
+		return err == nil && files[0].Number > 1
+	})
+	_, _ = follower.Process.Kill(), follower.Wait()
+	files, err := backup.List(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	newest, err := backup.ReadHeader(files[len(files)-1].Path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.Run("restore", dir, "--until", newest.Taken.Add(-2*time.Second).Format(time.RFC3339Nano), "--config", c.Config, "--data", t.TempDir())
+}
+
 // A member that is cut off still sends its log, and says that this may not be everything.
 func TestLogOfAMemberThatIsCutOff(t *testing.T) {
 	proctest.Long(t)
