@@ -28,7 +28,7 @@ func newEvents() *cobra.Command {
 		Long: `Print a line for each thing that happens on any member from now on, until it is
 interrupted: changes of leaders and of members, snapshots, damage, trouble with disks, slow
 stages, groups that start, stop or fail, and peers that come and go. Members that come later, or
-come back, are followed too. It ends with exit code 1 when all members refuse its token.`}
+come back, are followed too. It ends with exit code 1 when the members that answer refuse its token.`}
 	return newAsk(command, 0, func(ctx context.Context, c *cluster, _ []string) error {
 		ctx, cancel := context.WithCancel(ctx)
 		f := &follower{cluster: c, streams: make(map[string]bool), end: cancel}
@@ -57,13 +57,15 @@ come back, are followed too. It ends with exit code 1 when all members refuse it
 
 var errEnded = errors.New("it stops, has too many readers, or no longer accepts the token")
 
-// denialOf returns an error if every member has refused the token. One that is down may still accept it when it is back.
+// denialOf returns an error if a member has refused the token, and none has accepted it.
 func denialOf(answers []answer) (err error) {
 	for _, a := range answers {
-		if e, ok := errors.AsType[*admin.Error](a.Err); !ok || e.Kind != admin.KindDenied {
+		if a.Err == nil {
 			return nil
 		}
-		err = a.Err
+		if e, ok := errors.AsType[*admin.Error](a.Err); ok && e.Kind == admin.KindDenied {
+			err = e
+		}
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -113,5 +114,28 @@ func TestUserSetToNothing(t *testing.T) {
 		if r := expect(t, 2, "user", "set", "ann", "--users", users, flag, ""); !strings.Contains(r.stderr, flag) {
 			t.Errorf("with an empty %s it says %q", flag, r.stderr)
 		}
+	}
+}
+
+// connect events must not look alive when it can receive nothing more.
+func TestEventsEndWithTheirUser(t *testing.T) {
+	t.Parallel()
+	f, broken := newFake(t, 1), httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(broken.Close)
+	var removed atomic.Bool
+	guard := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case removed.Load():
+			http.Error(w, `{"error": {"kind": "denied", "outcome": "not done", "message": "WRONGPASS."}}`, http.StatusUnauthorized)
+		case r.URL.Path == "/v1/events":
+			removed.Store(true)
+		default:
+			f.nodes[1].ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(guard.Close)
+	members := guard.Listener.Addr().String() + "," + broken.Listener.Addr().String()
+	if r := expect(t, 1, "events", "--admin", members); !strings.Contains(r.stderr, "no longer accept the token") {
+		t.Errorf("it says %q", r.stderr)
 	}
 }
