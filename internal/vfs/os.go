@@ -118,15 +118,27 @@ func (OS) Lock(name string) (io.Closer, error) {
 	if err := lockFile(f); err != nil {
 		return nil, errors.Join(&fs.PathError{Op: "lock", Path: name, Err: err}, f.Close())
 	}
-	return heldLock{f}, nil
+	dir, err := lockDir(filepath.Dir(name))
+	if err != nil {
+		return nil, errors.Join(&fs.PathError{Op: "lock", Path: name, Err: err}, heldLock{File: f}.Close())
+	}
+	return heldLock{File: f, dir: dir}, nil
 }
 
-// heldLock is a file that is locked.
-type heldLock struct{ *os.File }
+// heldLock is a file that is locked, with its directory unless that is nil.
+type heldLock struct {
+	*os.File
+	dir *os.File
+}
 
 // Close unlocks before it closes. A child process that is just being started has a copy of the descriptor,
 // which would keep the lock.
-func (l heldLock) Close() error { return errors.Join(unlockFile(l.File), l.File.Close()) }
+func (l heldLock) Close() (err error) {
+	if l.dir != nil {
+		err = heldLock{File: l.dir}.Close()
+	}
+	return errors.Join(err, unlockFile(l.File), l.File.Close())
+}
 
 // osFile is a file of the host.
 type osFile struct{ f *os.File }

@@ -34,6 +34,31 @@ func lockFile(f *os.File) error {
 	}
 }
 
+// lockDir locks the directory of a lock file. Without that, deleting the file as "stale" would let a second process in.
+// It returns nil if the file system cannot lock directories, as on NFS.
+func lockDir(name string) (*os.File, error) {
+	dir, err := os.Open(name)
+	if err != nil {
+		return nil, mapError(err)
+	}
+	if err = lockFile(dir); err == nil {
+		return dir, nil
+	}
+	if !errors.Is(err, ErrLocked) {
+		err = nil
+	}
+	return nil, errors.Join(err, dir.Close())
+}
+
+// ownerOf returns the id of the user who owns a file.
+func ownerOf(info os.FileInfo) (user int, ok bool) {
+	s, ok := info.Sys().(*syscall.Stat_t)
+	if !ok {
+		return 0, false
+	}
+	return int(s.Uid), true
+}
+
 func unlockFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_UN) }
 
 // syncDir makes the names in a directory durable, if its file system supports that. Some, such as squashfs and

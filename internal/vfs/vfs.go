@@ -28,7 +28,7 @@ type FS interface {
 	SyncDir(dir string) error
 	// Lock takes an exclusive advisory lock on a file, creating the file if it is missing. It never waits: if
 	// the lock is held, the error matches ErrLocked. Closing the result releases the lock; so does the end of
-	// the process.
+	// the process. A directory has at most one lock file: OS also locks the directory where it can.
 	Lock(name string) (io.Closer, error)
 }
 

@@ -1,0 +1,63 @@
+//go:build unix
+
+package vfs
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+func TestRemedy(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "Ann's data")
+	log := filepath.Join(dir, "wal")
+	if err := errors.Join(os.Mkdir(dir, 0o700), os.Mkdir(log, 0o500)); err != nil {
+		t.Fatal(err)
+	}
+	denied := &fs.PathError{Op: "open", Path: filepath.Join(log, "new"), Err: syscall.EACCES}
+	if got := accessRemedy(denied.Path, dir, os.Geteuid()+1); !strings.Contains(got, "chown -R") {
+		t.Errorf("for another user: %q", got)
+	}
+	if got := Remedy(denied, filepath.Join(dir, "other")); got != "" {
+		t.Errorf("for a file outside of the directory: %q", got)
+	}
+	if got := Remedy(&fs.PathError{Path: log, Err: syscall.EROFS}, dir); !strings.Contains(got, "mount") {
+		t.Errorf("for a read-only file system: %q", got)
+	}
+	_, command, _ := strings.Cut(Remedy(denied, dir), "0500: ")
+	if out, err := exec.Command("/bin/sh", "-c", command).CombinedOutput(); command == "" || err != nil {
+		t.Fatalf("%q: %v: %s", command, err, out)
+	}
+	if got := Remedy(denied, dir); got != "" {
+		t.Errorf("after %q: %q", command, got)
+	}
+}
+
+func TestLockOutlivesItsFile(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "lock")
+	first, err := OS{}.Lock(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(name); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := (OS{}).Lock(name); !errors.Is(err, ErrLocked) {
+		t.Errorf("the second Lock returns %v, want ErrLocked", err)
+	}
+	if err := first.Close(); err != nil {
+		t.Fatal(err)
+	}
+	second, err := OS{}.Lock(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := second.Close(); err != nil {
+		t.Error(err)
+	}
+}
