@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -22,9 +23,12 @@ func (g *Group) OpenSnapshot(ctx context.Context) (*SnapshotReader, error) {
 	if err := g.catchUpSoon(ctx); err != nil {
 		return nil, err
 	}
+	if err := g.node.prepareRescue(); err != nil {
+		return nil, err
+	}
 	r, err := g.openNewest(ctx)
-	if _, damaged := errors.AsType[*snap.DamageError](err); damaged {
-		return g.openNewest(ctx) // the damaged snapshot is distrusted now, so this takes a new one
+	if _, damaged := errors.AsType[*snap.DamageError](err); damaged || errors.Is(err, fs.ErrNotExist) {
+		return g.openNewest(ctx) // the damaged or deleted snapshot is distrusted now, so this takes a new one
 	}
 	return r, err
 }

@@ -177,6 +177,9 @@ func (n *Node) emit(e Event) { n.events.emit(e) }
 // emit tells the subscribers what has happened to the group.
 func (g *Group) emit(e Event) {
 	e.Group = g.id
+	if e.Kind == SnapshotFailed {
+		g.node.files.suspect.Store(true)
+	}
 	g.node.events.emit(e)
 }
 

@@ -40,6 +40,7 @@ type Node struct {
 	reconciler   *groupReconciler
 	door         *door
 	renewal      renewal
+	files        fileWatch
 	events       events
 	groups       groupTable
 
@@ -128,7 +129,7 @@ func open(o Options) (*Node, error) {
 	log, err := n.openStorage()
 	if err != nil {
 		n.cancel()
-		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, err), o.closeListener())
+		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withRemedy(err)), o.closeListener())
 	}
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.forwarded.limit(o.NodeInflightCommands, o.NodeInflightBytes)
@@ -153,6 +154,7 @@ func open(o Options) (*Node, error) {
 	go n.reconciler.run()
 	n.background.Go(n.membershipLoop.run)
 	n.background.Go(n.comparer.run)
+	n.background.Go(n.watchFiles)
 	n.transport.Start()
 	n.starting.Go(n.door.run)
 	n.background.Go(func() { n.programs.wait(context.Background()) }) // start the timeout now, not at the first command
@@ -161,7 +163,7 @@ func open(o Options) (*Node, error) {
 
 func (n *Node) openTransport() error {
 	if err := n.openGeneration(); err != nil {
-		return errors.Join(fmt.Errorf("node %d: %w", n.options.ID, err), n.options.closeListener())
+		return errors.Join(fmt.Errorf("node %d: %w", n.options.ID, n.withRemedy(err)), n.options.closeListener())
 	}
 	self, _ := n.options.member(n.options.ID)
 	listener := n.options.PeerListener
@@ -223,7 +225,7 @@ func (n *Node) startNew(g *Group) error {
 		n.starting.Done()
 	}
 	if err != nil {
-		return fmt.Errorf("node %d: start group %d: %w", n.options.ID, g.id, err)
+		return fmt.Errorf("node %d: start group %d: %w", n.options.ID, g.id, n.withRemedy(err))
 	}
 	return nil
 }

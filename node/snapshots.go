@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -138,7 +139,7 @@ func (s *snapshots) distrust(index uint64, err error) {
 			err = r.Close()
 		}
 	}
-	if _, damaged := errors.AsType[*snap.DamageError](err); damaged || errors.Is(err, snap.ErrNotFound) {
+	if _, damaged := errors.AsType[*snap.DamageError](err); damaged || isAny(err, snap.ErrNotFound, fs.ErrNotExist) {
 		s.group.drive.Distrust(index)
 	}
 }

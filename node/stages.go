@@ -156,7 +156,7 @@ func (w *worker) run() {
 		if ticked {
 			if w.first {
 				w.node.checkLog()
-				w.node.drive.OnTick(w.node.wal().Full(), w.node.syncing())
+				w.node.drive.OnTick(w.node.logRefuses(), w.node.syncing())
 			}
 			w.loop.Tick()
 		}
@@ -267,7 +267,7 @@ func (a *appender) run() {
 			a.writer.Collect(r, a.next)
 			updates := a.writer.Updates()
 			if err := a.append(updates); err != nil {
-				a.node.fail(err)
+				a.node.fail(a.node.withRemedy(err))
 				a.drain()
 				return
 			}

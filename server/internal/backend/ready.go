@@ -47,6 +47,9 @@ func (b *Backend) Ready(only uint64) error {
 	if b.phase.Load() == stopping {
 		return node.ErrClosed
 	}
+	if err := b.Node.LogDeleted(); err != nil {
+		return err
+	}
 	if only != 0 {
 		g := b.Node.Group(only)
 		if g == nil {

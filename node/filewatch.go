@@ -1,0 +1,152 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/internal/vfs"
+)
+
+// A file that is deleted while it is open can still be written and synced, so a node whose data directory is deleted gets no
+// error until its next start. It therefore looks for the files of its log once per election timeout.
+//
+// If only older segments are missing, or snapshots, the node takes new snapshots. If the active segment is missing, the node
+// behaves as on a full disk: it hands over its leaderships, and refuses commands while it leads. It does not stop, because its
+// memory may hold the last copy of the data, and a backup can still save that.
+
+// repairPause is how long a node waits before it asks again for the snapshots that replace a deleted segment.
+const repairPause = time.Minute
+
+// The snapshots are looked for in every snapshotRounds-th round only, because that takes a system call for each group.
+const snapshotRounds = 10
+
+// fileWatch notices what other programs have done to the data directory of a running node.
+type fileWatch struct {
+	deleted atomic.Pointer[string] // the path of the active segment while it is missing
+	suspect atomic.Bool            // a snapshot has failed, and its directory has not been found writable since
+	denied  atomic.Pointer[error]  // why that directory cannot be written
+
+	// Only watchFiles uses these.
+	repairing string // the older segment for which snapshots were last requested
+	requested time.Time
+}
+
+// LogDeleted returns an error while the file that this node appends to is missing from its data directory.
+func (n *Node) LogDeleted() error {
+	if file := n.files.deleted.Load(); file != nil {
+		return fmt.Errorf("node: the log was deleted or moved while this node runs: %s is gone; before you stop the node, see: "+
+			"connect status", *file)
+	}
+	return nil
+}
+
+// watchFiles runs until the node closes.
+func (n *Node) watchFiles() {
+	ticker := time.NewTicker(n.options.Tick * time.Duration(n.options.ElectionTicks))
+	defer ticker.Stop()
+	for round := 1; ; round++ {
+		select {
+		case <-ticker.C:
+		case <-n.stopping:
+			return
+		}
+		if n.checkSegments(); n.LogDeleted() != nil {
+			continue
+		}
+		n.checkSnapshotDir()
+		if round%snapshotRounds == 0 {
+			n.checkSnapshots()
+		}
+	}
+}
+
+func (n *Node) checkSegments() {
+	w := &n.files
+	d, err := n.wal().Deleted()
+	switch {
+	case err != nil: // such as too many open files, which says nothing about the segments
+		return
+	case d.Active:
+		if w.deleted.Swap(&d.File) == nil {
+			n.log.Error("the log is gone: the node behaves as on a full disk", "err", n.LogDeleted())
+		}
+		return
+	case w.deleted.Swap(nil) != nil:
+		n.log.Info("the log is back")
+	}
+	if len(d.Groups) == 0 || d.File == w.repairing && time.Since(w.requested) < repairPause {
+		return
+	}
+	w.repairing, w.requested = d.File, time.Now()
+	n.log.Warn("a file of the log was deleted: taking snapshots to replace it", "file", d.File, "groups", len(d.Groups))
+	for _, id := range d.Groups {
+		if g := n.driven(id); g != nil {
+			g.GiveUpLog()
+		}
+	}
+}
+
+// logRefuses reports whether the log cannot store commands.
+func (n *Node) logRefuses() bool { return n.wal().Full() || n.files.deleted.Load() != nil }
+
+// prepareRescue creates the directory for the snapshot of a backup, if it was deleted together with the log. The node does
+// not create it earlier, so that a data directory that was only moved can be moved back.
+func (n *Node) prepareRescue() error {
+	if n.LogDeleted() == nil {
+		return nil
+	}
+	return vfs.OS{}.MkdirAll(n.path(snapDir))
+}
+
+// SnapshotsDenied returns an error if a snapshot has failed and the directory for snapshots still cannot be written.
+// The node serves meanwhile, but its log only grows.
+func (n *Node) SnapshotsDenied() error {
+	if err := n.files.denied.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// checkSnapshots replaces the newest snapshot of a group if it was deleted: the log may no longer have its entries. A state on
+// disk starts without snapshots.
+func (n *Node) checkSnapshots() {
+	for _, g := range n.Groups() {
+		s := &g.drive.Snapshots
+		if m := s.Newest(); g.state == nil && m != nil && n.snaps.IsGone(*m) && s.Newest() == m && !g.drive.GroupRemoved.Load() {
+			g.log.Warn("the newest snapshot was deleted: taking another", "index", m.Index)
+			g.drive.GiveUpLog()
+		}
+	}
+}
+
+// checkSnapshotDir tries to create a file among the snapshots, after a snapshot has failed and until that succeeds. It creates
+// their directory if that was deleted.
+func (n *Node) checkSnapshotDir() {
+	w, disk, dir := &n.files, vfs.OS{}, n.path(snapDir)
+	if !w.suspect.Swap(false) {
+		return
+	}
+	n.renewal.swap.RLock() // a renewal moves the directory
+	defer n.renewal.swap.RUnlock()
+	if os.Mkdir(dir, 0o700) == nil {
+		_ = disk.SyncName(dir)
+	}
+	name := filepath.Join(dir, "probe.tmp") // after a crash, the store removes it at the next start
+	f, err := disk.OpenFile(name, os.O_RDWR|os.O_CREATE)
+	if err == nil {
+		_ = errors.Join(f.Close(), disk.Remove(name))
+	}
+	if err == nil || isAny(err, vfs.ErrNoSpace, vfs.ErrNoHandles) { // these two pass by themselves
+		w.denied.Store(nil)
+		return
+	}
+	err = fmt.Errorf("snapshots cannot be written: %w", n.withRemedy(err))
+	w.suspect.Store(true)
+	if w.denied.Swap(&err) == nil {
+		n.log.Error("the log cannot be truncated", "err", err)
+	}
+}

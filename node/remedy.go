@@ -1,0 +1,26 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+// withRemedy adds what to do to an error that the wrong data directory, or wrong permissions in it, have caused. It returns
+// other errors unchanged.
+func (n *Node) withRemedy(err error) error {
+	remedy := vfs.Remedy(err, n.options.Dir)
+	if e, ok := errors.AsType[*wal.IdentityError](err); ok && e.Found.ClusterID != e.Want.ClusterID {
+		remedy = fmt.Sprintf("a cluster cannot be renamed: if id in [cluster] was changed, set it back to %q; "+
+			"otherwise start this node on its own data directory", e.Found.ClusterID)
+	} else if ok {
+		remedy = fmt.Sprintf("check the id of this node, and which volume is mounted there; node %d may need this directory, "+
+			"so keep it, and start each node on its own", e.Found.NodeID)
+	}
+	if remedy == "" {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, remedy)
+}

@@ -1,0 +1,14 @@
+package snap
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// IsGone reports whether the file of a snapshot does not exist. The store does not notice when another program deletes one.
+func (s *Store) IsGone(m Manifest) bool {
+	_, err := os.Stat(filepath.Join(s.dir, m.identity().name()))
+	return errors.Is(err, fs.ErrNotExist)
+}
