@@ -161,9 +161,13 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 			return nil, fmt.Errorf("%w; start it with the cluster file of this cluster", err)
 		}
 		before = err
+		step := "; start it " + start
+		if isOtherPort(err) {
+			err, step = fmt.Errorf("%w; is this its client or peer port? Name a node by its admin address", err), ""
+		}
 		c.say("waiting for the node at %s: %v", address, err)
 		if !pause(ctx) {
-			return nil, fmt.Errorf("%w; start it %s", err, start)
+			return nil, fmt.Errorf("%w%s", err, step)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
@@ -132,6 +133,16 @@ var errNoAnswer = errors.New("no answer in time")
 // errInterrupted: the command was interrupted, and the member may be healthy.
 var errInterrupted = errors.New("interrupted")
 
+// errHungUp says that the other side has closed the connection without an answer.
+var errHungUp = errors.New("the connection ended before the answer")
+
+// isOtherPort reports whether a request has reached something that does not speak HTTP, such as the client port of a node, or
+// its peer port, which hangs up. A node that is just stopping may look the same.
+func isOtherPort(err error) bool {
+	op, isSocket := errors.AsType[*net.OpError](err)
+	return errors.Is(err, errHungUp) || isSocket && op.Op == "read" || strings.Contains(err.Error(), "malformed HTTP")
+}
+
 // plainError shortens a network error for the operator: it drops the URL and the local port.
 func plainError(err error) error {
 	switch {
@@ -140,7 +151,7 @@ func plainError(err error) error {
 	case errors.Is(err, context.Canceled):
 		return errInterrupted
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("the connection ended before the answer")
+		return errHungUp
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		plain := *op
