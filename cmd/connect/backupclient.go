@@ -106,10 +106,10 @@ func (o *output) Write(p []byte) (int, error) {
 }
 
 // sourcesOf returns the serving members of the latest generation, those that lead the fewest groups first. Members of an earlier
-// generation may have come back after a recovery, and serve the old state.
+// generation may have come back after a recovery, and serve the old state. A member whose log was deleted still has its state.
 func sourcesOf(answers []answer) []admin.Member {
 	answers = slices.DeleteFunc(slices.Clone(answers), func(a answer) bool {
-		return a.Err != nil || a.Status.State != admin.StateServing
+		return a.Err != nil || a.Status.State != admin.StateServing && !a.Status.Files.LogDeleted
 	})
 	latest := ""
 	for _, a := range answers {

@@ -220,6 +220,7 @@ func edges() []edge {
 		{"server/internal/adminport", "internal/operate/overview", "the command line and the page say the same"},
 		{"server/internal/adminport", "internal/raft/lifeid", "the id of a later life is no number of a member"},
 		{"server/internal/adminport", "internal/security/access", "changes need another role than questions"},
+		{"server/internal/adminport", "internal/vfs", "the status tells when a disk has no inodes left"},
 		{"server/internal/adminport", "node", "operations are carried out by the node"},
 		{"server/internal/adminport", "server/internal/backend", "operators ask about the node and change it"},
 		{"server/internal/adminport", "server/internal/guard", "requests need a role"},

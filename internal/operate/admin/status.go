@@ -43,6 +43,7 @@ type Status struct {
 	Peers   []Peer  `json:"peers"`
 	Log     Log     `json:"log"`
 	Disk    Disk    `json:"disk"`
+	Files   Files   `json:"files,omitzero"`
 	// Differing has the first groups in which this node differs from another member, at most 16.
 	Differing []uint64 `json:"differing,omitempty"`
 	// Subscribers is nil from a node of a release that cannot follow reads.

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -45,6 +46,9 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 			ask = " --admin " + Word(r.Admin)
 		}
 	}
+	if a := aboutLastCopies(rows, ask); a != nil {
+		return a
+	}
 	list, hasStopped := aboutStops(rows), len(stoppedMembers(rows)) > 0
 	serves := slices.ContainsFunc(rows, func(r Row) bool { return r.serves })
 	current := currentGeneration(rows)
@@ -72,7 +76,8 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		}
 	}
 	for i := range rows {
-		if a := rows[i].advice(ask, m != nil, current); a != nil && (serves || !hasStopped || !a.waits) {
+		r := &rows[i]
+		if a := cmp.Or(r.filesAdvice(ask), r.learnerAdvice(m, ask), r.advice(ask, m != nil, current)); a != nil && (serves || !hasStopped || !a.waits) {
 			a.Member = rows[i].ID
 			list = append(list, *a)
 		}

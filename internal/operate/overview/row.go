@@ -50,6 +50,8 @@ type Row struct {
 	member bool // counts for the health of the cluster
 	serves bool // leads the group, whatever is wrong with others
 	full   bool // its log has no room
+	// files says what other programs have done to its data directory.
+	files admin.Files
 	// cause says why there is no status, if Role is RoleUnreachable.
 	cause cause
 	// namesake: the node does not serve because its cluster file names another cluster with the same id.
@@ -170,6 +172,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	if n := s.Summary.NotReady; n > 0 && r.Error == "" {
 		r.Error = fmt.Sprintf("%d of %d groups do not serve here", n, s.Summary.Groups)
 	}
+	r.files, r.Error = s.Files, cmp.Or(r.Error, s.Files.SnapshotsDenied)
 	r.Healthy = r.Error == "" && s.State == admin.StateServing
 	return r
 }

@@ -31,6 +31,7 @@ func table() []row {
 		bootRows(),
 
 		memberRows(),
+		fileRows(),
 
 		newDiskRows(),
 	)

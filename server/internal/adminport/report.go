@@ -75,6 +75,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	for _, m := range a.backend.Config.Members {
 		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))
 	}
+	st.Files = a.files(log.Full)
 	ready := a.backend.Ready(0)
 	st.State = stateOf(ready)
 	if errors.Is(ready, node.ErrNewDisk) && a.backend.First.Ready() == nil { // only other groups have not admitted this node yet

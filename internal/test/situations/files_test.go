@@ -1,0 +1,49 @@
+package situations
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+// deleteUnder deletes a part of the data directories of running nodes; "" = all of it.
+func deleteUnder(part string, ids ...int) func(*drill) {
+	return func(d *drill) {
+		for _, id := range ids {
+			d.must(os.RemoveAll(filepath.Join(d.Nodes[id-1].Dir, part)))
+		}
+	}
+}
+
+func restartThird(d *drill) {
+	kill(3)(d)
+	d.StartAll()
+}
+
+func fileRows() []row {
+	return []row{
+		{situation: overview.LogDeleted, cause: deleteUnder("", 3), says: "restart this one", byHand: restartThird, command: waits},
+		{situation: overview.AllLogsDeleted, cause: deleteUnder("", 1, 2, 3), says: "Do not stop", command: "connect backup",
+			then: func(d *drill) {
+				kill(1, 2, 3)(d)
+				deleteUnder("", 1, 2, 3)(d)
+				for _, n := range d.Nodes {
+					d.paste(fmt.Sprintf("connect restore rescue.backup --id %d --data %s%s", n.ID, overview.Word(n.Dir), d.flags))
+				}
+				d.StartAll()
+			}},
+		{situation: overview.SnapshotsDenied, says: "not a directory", byHand: deleteUnder("snap", 3), cause: func(d *drill) {
+			deleteUnder("snap", 3)(d)
+			d.must(os.WriteFile(filepath.Join(d.Nodes[2].Dir, "snap"), nil, 0o600)) // unlike a mode, this also stops root
+			d.try("connect snapshot 3" + d.flags)
+		}},
+		{situation: overview.LearnerDown, says: "remove it", command: "connect member remove 4", cause: func(d *drill) {
+			learner := d.Add(1)[0]
+			d.Start(learner)
+			d.connect("member add --learner " + learner.Admin)
+			d.Kill(learner)
+		}},
+	}
+}
