@@ -32,6 +32,9 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 	if _, err := generation.Read(n.options.Dir); err != nil {
 		return nil, err
 	}
+	if err := n.checkUnlocked(); err != nil {
+		return nil, fmt.Errorf("open the log: %w", err)
+	}
 	if n.snaps, err = snap.Open(n.path(snapDir), snap.Options{Logger: n.log}); err != nil {
 		return nil, fmt.Errorf("open the snapshots: %w", err)
 	}
@@ -66,6 +69,19 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 		return nil, errors.Join(err, n.renewal.unlock(), n.snaps.Close())
 	}
 	return log, nil
+}
+
+// checkUnlocked returns wal.ErrLocked while another process uses the data directory. The snapshots are listed before
+// the log is locked, so a list from before that process has ended could lack its last snapshot.
+func (n *Node) checkUnlocked() error {
+	lock, err := wal.Lock(vfs.OS{}, n.path(walDir))
+	switch {
+	case err == nil:
+		return lock.Close()
+	case errors.Is(err, wal.ErrLocked):
+		return err
+	}
+	return nil // there is no log yet, or wal.Open reports the error
 }
 
 // Storage returns the log and the snapshots of all groups, for reading only. The node goes on changing them.

@@ -117,6 +117,9 @@ func TestBootWaitsForPortsAndDirectory(t *testing.T) {
 	b.must(err)
 	b.must(os.Rename(b.path("late"), b.path("disk")))
 	awaitCause("locked")
+	if _, err := os.Stat(b.path("disk/snap")); err == nil {
+		t.Error("the node has opened the snapshots of a directory that another process has locked")
+	}
 	b.must(lock.Close())
 	p.awaitReady()
 	if got := p.do("incr", waitMax); got != ":1" {
