@@ -119,7 +119,7 @@ func TestPortInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	cmd, stderr := command(t, "-config", path)
+	cmd, stderr := command(t, "-config", path, "-wait", "1ms")
 	if code := exitCode(t, cmd.Run()); code != 1 || !strings.Contains(stderr.String(), client) {
 		t.Errorf("exit code %d, want 1 and %s in: %s", code, client, stderr)
 	}
