@@ -89,8 +89,6 @@ spec:
             - {name: client, containerPort: 7001}
             - {name: peer, containerPort: 7101}
             - {name: admin, containerPort: 7201}
-          # The admin port opens once the node has its certificates and users. It waits up to 90 s for each.
-          startupProbe: {httpGet: {path: /healthz, port: admin}, periodSeconds: 2, failureThreshold: 100}
           livenessProbe: {httpGet: {path: /healthz, port: admin}, periodSeconds: 10, failureThreshold: 6}
           readinessProbe: {httpGet: {path: /readyz, port: admin}, periodSeconds: 2}
           volumeMounts:
