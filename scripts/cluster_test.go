@@ -41,6 +41,10 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skipf("cluster.sh needs bash, which this machine does not have: %v", err)
 	}
+	const words = "it is let in when"
+	if door, err := os.ReadFile("../internal/raft/drive/door.go"); !strings.Contains(string(door), words) {
+		t.Errorf("cluster.sh looks for %q, which a node no longer says (%v)", words, err)
+	}
 	const script = `source cluster.sh help >/dev/null
 		unset SECONDS; SECONDS=0
 		sleep() { SECONDS=$((SECONDS + 5)); }
@@ -49,8 +53,8 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 		http() { echo "$READYZ"; }
 		restart 3`
 	for readyz, waits := range map[string]bool{
-		"node: new disk: group 1: it is let in when the member's former disk has been away for 1m0s": true,
-		"node: no leader": false,
+		"node: new disk: group 1: " + words: true,
+		"node: no leader":                   false,
 	} {
 		restart := exec.CommandContext(t.Context(), "bash", "-c", script)
 		restart.Env = append(os.Environ(), "READYZ="+readyz)
