@@ -31,7 +31,8 @@ const (
 //	-format FORM  text or json, of the log; else $CONNECT_OUTPUT_FORMAT, else the file's
 //	-level LEVEL  the least level logged: debug, info, warn or error; else $CONNECT_OUTPUT_LEVEL, else the file's
 //	-wait TIME    how long to wait at the start for each thing that is not ready, such as a port in use, a
-//	              certificate or a disk; else $CONNECT_START_WAIT, else 90s. 0 = do not wait
+//	              certificate or a disk; else $CONNECT_START_WAIT, else 90s. 0 = do not wait,
+//	              and do not check that the disk is mounted
 //	-version      prints the version and exits
 //	-types        prints the stored types of the service, for connect upgrade check, and exits
 //	-replay N     applies the log of a stopped node, in the directory of -data, up to index N, prints

@@ -193,10 +193,8 @@ func (s *Server) recover(ctx context.Context) error {
 	}
 	var n *node.Node
 	err := s.options.waiter.Do(ctx, func() (err error) {
-		if s.options.waiter != nil { // a program that embeds a server decides where its data is
-			if err := boot.CheckMounted(os.DirFS("/"), options.Dir); err != nil {
-				return err
-			}
+		if err := s.options.waiter.CheckMounted(os.DirFS("/"), options.Dir); err != nil {
+			return err
 		}
 		if options.PeerListener, err = s.listenOr(ctx, s.options.PeerListener, "peer", self.Peer, self.ListenPeer); err != nil {
 			return err

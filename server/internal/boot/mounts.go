@@ -17,8 +17,11 @@ var errNotMounted = errors.New("not mounted")
 // state if it is the only member, and the mount would later hide what it has written.
 //
 // An existing log is always accepted, because the machine's configuration may be out of date. So is everything on a
-// system without /proc. root is the root directory of the machine.
-func CheckMounted(root fs.FS, dataDir string) error {
+// system without /proc, and if w does not wait. root is the root directory of the machine.
+func (w *Waiter) CheckMounted(root fs.FS, dataDir string) error {
+	if w == nil || w.Limit == 0 {
+		return nil
+	}
 	logDir := filepath.Join(dataDir, "wal")
 	if files, _ := os.ReadDir(logDir); len(files) > 0 { // the node reports a directory that it cannot read
 		return nil
@@ -46,8 +49,8 @@ func CheckMounted(root fs.FS, dataDir string) error {
 	}
 	for _, m := range configuredMounts(root) {
 		if point := resolve(m.point); contains(point, logDir) && len(point) > len(nearest) {
-			return fmt.Errorf("server: data directory %s has no log, and %s is %w: mount it, or remove it from /%s",
-				dataDir, m.point, errNotMounted, m.file)
+			return fmt.Errorf("server: data directory %s has no log, and %s is %w, although /%s lists it: mount it; "+
+				"if this node is not meant to use that disk, start it once with -wait 0", dataDir, m.point, errNotMounted, m.file)
 		}
 	}
 	return nil
@@ -80,11 +83,14 @@ func configuredMounts(root fs.FS) (mounts []mount) {
 	return mounts
 }
 
-// mountPoints returns the second column of a file in the format of fstab.
+// mountPoints returns the second column of a file in the format of fstab, except for file systems that are only mounted
+// on request.
 func mountPoints(root fs.FS, file string) (points []string) {
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 	for _, line := range lines(root, file) {
-		if fields := strings.Fields(line); len(fields) > 1 {
+		fields := strings.Fields(line)
+		onRequest := len(fields) > 3 && slices.Contains(strings.Split(fields[3], ","), "noauto")
+		if len(fields) > 1 && !onRequest {
 			points = append(points, unescape.Replace(fields[1]))
 		}
 	}

@@ -39,6 +39,7 @@ func TestCheckMounted(t *testing.T) {
 		{name: "mounted through a link", data: "TOP/disk/a", fstab: "/dev/b TOP/link ext4", mounted: root + disk},
 		{name: "a volume further down", data: "TOP/disk/a", fstab: disk, mounted: root + "/dev/c TOP/disk/a xfs"},
 		{name: "a log is there", data: "TOP/disk/old", fstab: disk, mounted: root},
+		{name: "not to be mounted at boot", data: "TOP/disk/a", fstab: "/dev/b TOP/disk ext4 user,noauto 0 0", mounted: root},
 		{name: "a similar name", data: "TOP/disk2", fstab: disk, mounted: root},
 		{name: "a comment, and swap", data: "TOP/disk", fstab: " #" + disk + "/dev/c none swap", mounted: root},
 		{name: "no /proc", data: "TOP/disk", fstab: disk},
@@ -48,8 +49,23 @@ func TestCheckMounted(t *testing.T) {
 		}
 		machine := fstest.MapFS{"etc/fstab": file(c.fstab), "proc/self/mounts": file(c.mounted),
 			"etc/systemd/system/local-fs.target.wants/disk.mount": file(c.unit)}
-		if err := CheckMounted(machine, strings.ReplaceAll(c.data, "TOP", top)); (err != nil) != c.waits || isTemporary(err) != c.waits {
+		err := (&Waiter{Limit: 1}).CheckMounted(machine, strings.ReplaceAll(c.data, "TOP", top))
+		if (err != nil) != c.waits || isTemporary(err) != c.waits {
 			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}
+
+// A line of fstab may be out of date, and the user of the node may not be allowed to change it.
+func TestMountsAreIgnoredWithoutAWait(t *testing.T) {
+	top := resolve(t.TempDir())
+	machine := fstest.MapFS{
+		"etc/fstab":        {Data: []byte("/dev/b " + strings.ReplaceAll(top, " ", `\040`) + " ext4 nofail")},
+		"proc/self/mounts": {Data: []byte("/dev/a / ext4 rw")},
+	}
+	for w, refuses := range map[*Waiter]bool{nil: false, {Limit: 0}: false, {Limit: 1}: true} {
+		if err := w.CheckMounted(machine, top); (err != nil) != refuses {
+			t.Errorf("%+v: %v", w, err)
 		}
 	}
 }
