@@ -19,24 +19,20 @@ const keepName = "keep"
 // settleKeep records the given value of --keep, or recalls the last one if given is nil.
 func (c *chain) settleKeep(given *time.Duration) error {
 	path := filepath.Join(c.dir, keepName)
-	if given != nil {
-		c.keep = *given
-		if err := vfs.ReplaceFile(vfs.OS{}, path, []byte(c.keep.String()+"\n")); err != nil {
-			c.say("--keep is not recorded, so give it at the next start too: %v", err) // a shorter one may free the disk
-		}
-		return nil
-	}
 	text, err := os.ReadFile(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
 	if err == nil {
 		c.keep, err = parsePeriod(strings.TrimSpace(string(text)))
 	}
-	if err != nil {
+	switch {
+	case given != nil:
+		c.wants = c.wants || *given < c.keep // the attempt frees the space, which the operator may be waiting for
+		c.keep = *given
+		if err := vfs.ReplaceFile(vfs.OS{}, path, []byte(c.keep.String()+"\n")); err != nil {
+			c.say("--keep is not recorded, so give it at the next start too: %v", err)
+		}
+	case err != nil && !errors.Is(err, os.ErrNotExist):
 		return bad("%s does not say how long to keep the history (%w): give --keep", path, err)
-	}
-	if c.keep > 0 {
+	case c.keep > 0:
 		c.say("keeping %s of history, as --keep has said before", ageText(c.keep))
 	}
 	return nil
@@ -51,7 +47,7 @@ func (c *chain) prune(w *wholeTaken) error {
 		return timeline.RemoveBefore(c.dir, w.number)
 	case w.err == nil && w.Taken.Before(now): // one clock that is ahead must not delete the history
 		return timeline.Prune(c.dir, w.Taken.Add(-c.keep))
-	case w.err == nil, c.keep > 0 && errors.Is(w.err, syscall.ENOSPC):
+	case w.err == nil, errors.Is(w.err, syscall.ENOSPC):
 		return timeline.Prune(c.dir, now.Add(-c.keep))
 	}
 	return nil
