@@ -122,7 +122,7 @@ func (w *worker) betweenSteps() error {
 // not repeated until the log requests a segment. An inline log has no timer, and creates only one segment in
 // advance.
 func (w *worker) scheduleIdleCheckLocked() {
-	if w.log.o.Inline || w.mu.stopping || w.mu.idleTimer != nil || len(w.mu.prepared) >= preparedIdle {
+	if w.log.o.Inline || w.mu.stopping || w.mu.idleTimer != nil || len(w.mu.prepared) >= w.preparedLimitLocked(preparedIdle) {
 		return
 	}
 	before := w.log.accesses()
@@ -172,7 +172,7 @@ func (w *worker) recordPrepared(s *segment, id uint64, err error) {
 // retire recycles a segment without live entries as a prepared segment, or removes its file.
 func (w *worker) retire(s *segment) {
 	w.mu.Lock()
-	id, keep := w.mu.nextID, len(w.mu.prepared) < preparedMax
+	id, keep := w.mu.nextID, len(w.mu.prepared) < w.preparedLimitLocked(preparedMax)
 	w.mu.Unlock()
 	names := []string{segmentName(s.id)}
 	// A recycled file must have no reader, so the log's reference has to be the last one.

@@ -29,8 +29,8 @@ type worker struct {
 		fast bool
 		// prepared are segments ready for use, by ascending id, at most preparedMax.
 		prepared []*segment
-		// nextID is the id for the next prepared segment. It only grows, so a late request never recreates a
-		// file that is in use.
+		// nextID is the id for the next prepared segment. It is above that of every file, so a late request never
+		// recreates one that is in use.
 		nextID uint64
 		// prepareErr is the error of the last attempt to prepare a segment.
 		prepareErr error
@@ -43,6 +43,8 @@ type worker struct {
 		retryTimer *time.Timer
 		// idleTimer is the timer of scheduleIdleCheckLocked, or nil.
 		idleTimer *time.Timer
+		// saveSpace is set by Log.SaveSpace.
+		saveSpace bool
 		// checkBallast is set if the ballast file may be missing or have the wrong size.
 		checkBallast bool
 	}
@@ -127,7 +129,7 @@ func (w *worker) step() bool {
 	wanted, superblock, remove := w.mu.wantOne, w.mu.superblock != nil || w.mu.unsynced != nil, w.mu.remove
 	enough := 1
 	if w.mu.wantExtra {
-		wanted, enough = true, preparedIdle
+		wanted, enough = true, w.preparedLimitLocked(preparedIdle)
 	}
 	w.mu.wantOne, w.mu.wantExtra, w.mu.remove = false, false, nil
 	work := wanted || superblock || len(remove) > 0
@@ -142,6 +144,7 @@ func (w *worker) step() bool {
 	}
 	w.writeSuperblocks()
 	if wanted {
+		w.removeSpares()
 		w.prepareNow(enough)
 	}
 	w.mu.Lock()

@@ -1,0 +1,41 @@
+package wal_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+func TestSaveSpaceRemovesSpareSegments(t *testing.T) {
+	inTime(t, false, func(t *testing.T, fs *vfs.Mem, o wal.Options, l *wal.Log) {
+		wantPrepared := func(when string, want int64) {
+			t.Helper()
+			time.Sleep(time.Minute) // virtual: an idle log prepares segments
+			synctest.Wait()
+			if s := l.Stats(); s.DiskBytes/o.SegmentBytes-int64(s.Segments) != want {
+				t.Errorf("%s: %+v, want %d prepared segments", when, s, want)
+			}
+		}
+		wantPrepared("at first", 3)
+		before := fs.Used()
+		l.SaveSpace(true)
+		wantPrepared("while it saves space", 1)
+		if freed := before - fs.Used(); freed != 2*o.SegmentBytes {
+			t.Errorf("%d bytes were freed, want two segments", freed)
+		}
+		appendEach(t, l, 1, 1, 100, 1, int(o.SegmentBytes/16))
+		if err := l.Compact(1, 50); err != nil {
+			t.Fatal(err)
+		}
+		wantPrepared("after a compaction", 1)
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if g := open(t, o).Group(1); g.FirstIndex() != 51 || g.LastIndex() != 100 {
+			t.Errorf("the log has the entries %d to %d, want 51 to 100", g.FirstIndex(), g.LastIndex())
+		}
+	})
+}
