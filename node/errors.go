@@ -24,8 +24,8 @@ var (
 	ErrOverloaded = drive.ErrOverloaded
 	// ErrTooLarge: the command exceeds Options.CommandBytes. Not applied; it never will be.
 	ErrTooLarge = drive.ErrTooLarge
-	// ErrDiskFull: the leader's disk has no room for more commands. Not applied; reads go on, and writes
-	// resume by themselves when there is room.
+	// ErrDiskFull: the leader's disk has no room for the command, or this node's for a snapshot.
+	// Not applied; reads go on, and writes resume by themselves when there is room. See [DiskShortage].
 	ErrDiskFull = drive.ErrDiskFull
 	// ErrClosed: the node is shutting down. Not applied; ask another node.
 	ErrClosed = drive.ErrClosed

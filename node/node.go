@@ -39,6 +39,7 @@ type Node struct {
 	control      *control
 	reconciler   *groupReconciler
 	door         *door
+	space        *spaceKeeper
 	renewal      renewal
 	files        fileWatch
 	events       events
@@ -142,7 +143,7 @@ func open(o Options) (*Node, error) {
 	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
 	n.programs, n.door, n.comparer = newPrograms(n), newDoor(n), newComparer(n)
 	n.workers = newWorkers(n)
-	n.appender = newAppender(n)
+	n.appender, n.space = newAppender(n), newSpaceKeeper(n)
 	if err := n.openTransport(); err != nil {
 		return nil, errors.Join(err, n.wal().Close(), n.renewal.unlock(), n.snaps.Close())
 	}
@@ -155,6 +156,8 @@ func open(o Options) (*Node, error) {
 	n.background.Go(n.membershipLoop.run)
 	n.background.Go(n.comparer.run)
 	n.background.Go(n.watchFiles)
+	n.background.Go(n.space.run)
+	n.background.Go(n.space.relieve)
 	n.transport.Start()
 	n.starting.Go(n.door.run)
 	n.background.Go(func() { n.programs.wait(context.Background()) }) // start the timeout now, not at the first command
@@ -284,8 +287,8 @@ func (n *Node) wal() *wal.Log { return n.drive.Wal() }
 // LogStats returns statistics of the log.
 func (n *Node) LogStats() wal.Stats { return n.wal().Stats() }
 
-// DiskFull reports whether this node's disk is full. The node then accepts no commands, and leads a
-// group only if no other member can.
+// DiskFull reports whether this node's disk is full. The node then accepts no commands, or only small ones (see
+// [Node.DiskShortage]), and leads a group only if no other member can.
 func (n *Node) DiskFull() bool { return n.drive.Disk.Refuses() }
 
 // Done is closed when the node cannot go on; Err says why.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
@@ -122,7 +123,8 @@ type Options struct {
 	// bounded queue meanwhile are dropped, and a later line reports how many.
 	Logger *slog.Logger
 
-	readClocks func() clocks.Reading // reads this machine's clocks; tests replace it
+	readClocks func() clocks.Reading              // reads this machine's clocks; tests replace it
+	spaceOf    func(dir string) (vfs.Space, bool) // likewise for its disks
 }
 
 // commandBytesMax keeps an entry well within a frame of the transport.
@@ -150,6 +152,9 @@ func (o Options) withDefaults() Options {
 	o.NodeInflightCommands = cmp.Or(o.NodeInflightCommands, min(4*o.InflightCommands, inflightCommandsMax))
 	o.NodeInflightBytes = cmp.Or(o.NodeInflightBytes, min(4*o.InflightBytes, inflightBytesMax))
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if o.spaceOf == nil {
+		o.spaceOf = vfs.SpaceOf
+	}
 	if o.readClocks == nil {
 		o.readClocks = machineClocks()
 	}

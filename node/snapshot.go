@@ -9,6 +9,7 @@ import (
 // Snapshot has this node take a snapshot of the group now, with everything that is applied here. It returns the index of the
 // snapshot when that is on disk. Unless the state machine can be frozen, no command is applied while it writes. The call waits
 // if a snapshot is already being written, and on a node that has just started it waits until the node has caught up.
+// A snapshot that does not fit on the disk fails with ErrDiskFull.
 func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
 	if err = g.Ready(); errors.Is(err, errCatchingUp) {
 		err = g.CatchUp(ctx)
@@ -16,6 +17,11 @@ func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
 	if err != nil && !errors.Is(err, errStandsStill) {
 		return 0, err
 	}
+	return g.awaitSnapshot(ctx)
+}
+
+// awaitSnapshot is Snapshot for a group that has begun, whether it is ready or not.
+func (g *Group) awaitSnapshot(ctx context.Context) (index uint64, err error) {
 	type end struct {
 		index uint64
 		err   error

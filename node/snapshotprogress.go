@@ -96,6 +96,7 @@ func (o outgoing) Seek(offset int64, whence int) (int64, error) {
 type incoming struct {
 	io.Reader
 	progress *snapshotProgress
+	to       *snapshots
 }
 
 var _ snap.Resumer = incoming{}
@@ -109,8 +110,11 @@ func (i incoming) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Resume implements snap.Resumer.
+// Resume implements snap.Resumer. It refuses a snapshot whose rest does not fit.
 func (i incoming) Resume(have int64) (from int64, err error) {
+	if err := i.to.checkFits(i.progress.Bytes - have); err != nil {
+		return 0, err
+	}
 	if r, ok := i.Reader.(transport.Resumer); ok {
 		from, err = r.Resume(have)
 	}
@@ -156,16 +160,17 @@ func (l *loading) Close() error {
 // unstored is a snapshot that a peer has sent and that could not be made durable.
 type unstored struct {
 	from, index uint64
+	size        int64
 	err         error
 }
 
 // noteStored records whether the last snapshot from a peer could be stored.
-func (s *snapshots) noteStored(from, index uint64, err error) {
+func (s *snapshots) noteStored(from uint64, m *snap.Manifest, err error) {
 	if err == nil {
 		s.unstored.Store(nil)
 		return
 	}
-	s.unstored.Store(&unstored{from, index, err})
+	s.unstored.Store(&unstored{from, m.Index, m.Size, err})
 }
 
 // waitsFor returns why a snapshot keeps the group from serving, nil if none does. A snapshot that could not be stored no

@@ -25,6 +25,14 @@ type snapshots struct {
 	loading  atomic.Pointer[loading]  // the snapshot that the state machine is restoring
 	unstored atomic.Pointer[unstored] // the last snapshot from a peer, if it could not be stored
 	inFlight snapshotsInFlight
+
+	// See snapshotfit.go.
+	counted atomic.Pointer[counted] // the last count; nil = none
+	fits    atomic.Bool             // that count has found room, and the snapshot was not begun yet
+
+	seen     uint64    // the index of the newest snapshot at the last measurement of the disk
+	seenAt   time.Time // when a measurement first found it
+	verified uint64    // the index of the last snapshot that Group.shed has read whole
 }
 
 var _ drive.SnapshotStore = (*snapshots)(nil)
@@ -37,15 +45,6 @@ func (s *snapshots) List() []snap.Manifest { return s.store().List(s.group.id) }
 // RemoveBefore removes the snapshots before index, except the listed ones.
 func (s *snapshots) RemoveBefore(index uint64, except ...uint64) error {
 	return s.store().RemoveBeforeBut(s.group.id, index, except...)
-}
-
-// Create starts a new snapshot file.
-func (s *snapshots) Create(meta snap.Meta) (drive.SnapshotWriter, error) {
-	w, err := s.store().Create(meta)
-	if err != nil {
-		return nil, err
-	}
-	return w, nil
 }
 
 // Load opens a snapshot for the state machine to restore.
@@ -174,6 +173,9 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 		if !g.drive.Begun.Load() || g.drive.Failure() != nil {
 			return fmt.Errorf("node: group %d takes no snapshot now", g.id)
 		}
+		if err := g.node.awaitLog(ctx); err != nil {
+			return err
+		}
 		if err := s.keep(ctx, from, manifest, body); err != nil {
 			return err
 		}
@@ -194,9 +196,9 @@ func (s *snapshots) keep(ctx context.Context, from uint64, manifest snap.Manifes
 	g, begin := s.group, time.Now()
 	progress, end := s.inFlight.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
 		&g.drive.GroupRemoved)
-	err := s.store().ReceiveContext(ctx, manifest, incoming{body, progress})
+	err := s.store().ReceiveContext(ctx, manifest, incoming{body, progress, s})
 	end()
-	s.noteStored(from, manifest.Index, err)
+	s.noteStored(from, &manifest, err)
 	if g.drive.GroupRemoved.Load() { // the removal may have deleted the group's files before this one was stored
 		return errors.Join(ErrGroupRemoved, err, s.store().RemoveGroup(g.id))
 	}

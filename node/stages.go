@@ -272,6 +272,7 @@ func (a *appender) run() {
 				return
 			}
 			a.node.logged(updates)
+			a.node.space.logged(updates)
 			a.writer.Deliver()
 			a.node.transport.Flush()
 		case <-a.upkeep.wake:

@@ -15,7 +15,8 @@ func newSnapshot() *cobra.Command {
 	command := &cobra.Command{Use: "snapshot ID...", Short: "Have members write a snapshot now",
 		Args: cobra.MinimumNArgs(1),
 		Long: `Have members write a snapshot of a group now, one after the other, and wait until it is on their disks.
-A member whose newest snapshot has everything writes none.
+A member whose newest snapshot has everything writes none. A member that refuses commands for lack of disk space
+also lets them use half of the space that is left, so that you can delete data.
 
 Exit codes: 0 all have one, 1 one of them has not, 2 wrong command line, 3 it is not known.`}
 	command.Flags().Uint64Var(&group, "group", firstGroup, "the `id` of the group")

@@ -120,6 +120,7 @@ func edges() []edge {
 
 		{"server/internal/metrics", "internal/operate/admin", "the history is shown as JSON of the admin port"},
 		{"server/internal/metrics", "internal/security/certs", "the expiry of the certificate is a metric"},
+		{"server/internal/metrics", "internal/vfs", "one place knows how to ask a file system for its space"},
 		{"server/internal/metrics", "node", "the node counts what raft, the log and the transport do"},
 		{"server/internal/metrics", "server/internal/commands", "commands are counted by kind and name"},
 

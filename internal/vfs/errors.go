@@ -22,6 +22,9 @@ func (e *classError) Error() string        { return e.err.Error() }
 func (e *classError) Unwrap() error        { return e.err }
 func (e *classError) Is(target error) bool { return target == e.class }
 
+// IsNoSpace reports whether an error of the host, from whichever package, is caused by a full disk or an exhausted quota.
+func IsNoSpace(err error) bool { return isNoSpace(err) }
+
 // mapError makes an error of the host match ErrNoSpace or ErrNoHandles where that applies.
 func mapError(err error) error {
 	switch {

@@ -147,7 +147,20 @@ type Disk struct {
 	Directory  string `json:"directory"`
 	FreeBytes  int64  `json:"free_bytes"`  // for this process; -1 where the system does not tell
 	TotalBytes int64  `json:"total_bytes"` // -1 likewise
+	// Shortage is one of the constants below, or "" if the node has all the space that it would use.
+	Shortage string `json:"shortage,omitempty"`
+	// Ended are the directories with the files of a log that the node has given up, and EndedBytes is their size. They are
+	// reported only while space is short.
+	Ended      []string `json:"ended,omitempty"`
+	EndedBytes int64    `json:"ended_bytes,omitempty"`
 }
+
+// The values of Disk.Shortage: see node.DiskShortage.
+const (
+	ShortageTight      = "tight"
+	ShortageOnlySmall  = "only_small"
+	ShortageNoCommands = "no_commands"
+)
 
 // Subscribers are the figures of the followed reads on one node, over all its groups.
 type Subscribers struct {

@@ -31,6 +31,7 @@ type Task struct {
 	waiter   func(uint64, error) // take a snapshot now, and call this: see WantSnapshot
 	commit   bool                // commit the state on disk
 	drop     bool                // remove the snapshot that was taken for peers
+	shed     *uint64             // see Group.Shed
 	Inspect  func()              // call this and do nothing else, unless the group has stopped
 	stop     bool                // refuse this task and all later ones
 }
@@ -79,6 +80,7 @@ type Applier struct {
 	partlyRestored   bool // a restore has failed, and the state machine may hold a part of its snapshot
 	snapshotting     bool // a snapshot is being written or synced beside the stage
 	neededForPeers   bool // a peer waits for a new snapshot
+	retake           bool // the last snapshot was only measured: see ErrSnapshotFits
 	snapshotFailures int  // consecutive snapshots that could not be taken
 	snapshotWaiters  []snapshotWaiter
 	commits          commits // of a state on disk
@@ -188,6 +190,9 @@ func (a *Applier) perform(t *Task) error {
 	}
 	if err := a.tendState(t); err != nil {
 		return err
+	}
+	if t.shed != nil {
+		a.shed(*t.shed)
 	}
 	if t.waiter != nil {
 		a.snapshotWaiters = append(a.snapshotWaiters, snapshotWaiter{a.Applied(), t.waiter})

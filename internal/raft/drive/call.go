@@ -63,9 +63,9 @@ var (
 
 // Check returns why a call cannot be accepted. It does not check for room; Env.Reserve does. A leader accepts no commands while its
 // log has no room for the next segment: the rest of the current one is reserved for commands that were admitted before, for votes, and
-// for truncation. A follower in that state still forwards commands.
+// for truncation. A follower in that state still forwards commands. A Shortage refuses commands before it comes to that.
 func (g *Group) Check(c *Call, command bool) error {
-	if command && g.Leads() && g.Node.Disk.Refuses() {
+	if command && g.Leads() && g.Node.Disk.refusesCommand(c) {
 		return ErrDiskFull
 	}
 	if g.GroupRemoved.Load() {

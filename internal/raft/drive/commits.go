@@ -71,7 +71,7 @@ func (a *Applier) noteEntry(bytes int) error {
 // commitCommandsMax, because a commit that finds no room would stop the group. It then truncates the log up to the last
 // commit, which may make room.
 func (a *Applier) commit() error {
-	if a.group.Node.Disk.Refuses() && a.stage.Uncommitted() < commitCommandsMax {
+	if a.group.Node.Disk.logIsFull() && a.stage.Uncommitted() < commitCommandsMax {
 		if c := &a.commits; c.tail < c.index.Load() {
 			c.tail = c.index.Load()
 			a.trimTo(c.tail)

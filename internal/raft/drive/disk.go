@@ -16,13 +16,18 @@ type Disk struct {
 	stopped atomic.Bool // an append waits for room; the log writer sets it
 	refused bool        // Refuses as of the last tick; only the first event loop uses it
 
+	shortage atomic.Int32 // a Shortage
+	received atomic.Int64 // bytes of entries from leaders since the log writer last finished a write
+
 	// syncing is for how long the current sync had run at the last tick, and slowest is its recent maximum; both in ns.
 	syncing, slowest atomic.Int64
 	slowUntil        int64 // the tick at which slowest is forgotten; only the first event loop uses it
 }
 
-// Refuses reports whether the leaders on this node refuse commands because the disk is full.
-func (d *Disk) Refuses() bool { return d.full.Load() || d.stopped.Load() }
+// Refuses reports whether the leaders on this node refuse commands, or the large ones, for lack of space.
+func (d *Disk) Refuses() bool { return d.logIsFull() || d.Shortage() >= OnlySmall }
+
+func (d *Disk) logIsFull() bool { return d.full.Load() || d.stopped.Load() }
 
 // Full reports whether the log has no room for its next segment, as of the last tick.
 func (d *Disk) Full() bool { return d.full.Load() }

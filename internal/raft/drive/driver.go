@@ -83,7 +83,7 @@ func (d *Driver) Turn(in *Input) {
 	d.wakeIfConcerned(in)
 	d.acknowledge(in)
 	for _, r := range in.messages {
-		if !d.declines(r.m) {
+		if !d.declines(r.m) && !d.Node.dropsAppend(r.m) {
 			d.handleStepError(r, d.core.Step(r.from, r.m))
 		}
 	}

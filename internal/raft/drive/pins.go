@@ -199,6 +199,9 @@ func (g *Group) removeUnneeded() {
 // retentions returns the requests of pins and log readers that can be met. When the log is over its budget, only the requests
 // for the oldest entries are left out: that may free enough.
 func (g *Group) retentions(oldest uint64) []retention {
+	if g.Node.Disk.Shortage() >= OnlySmall {
+		return nil
+	}
 	all := g.readerRetentions()
 	if published := g.Snapshots.pinned.Load(); published != nil {
 		all = append(all, *published...)

@@ -23,7 +23,7 @@ import (
 // snapshotsend.go describes how a snapshot reaches a follower.
 
 // snapshotsKept is how many snapshots of a group stay on disk. The log is truncated only up to the oldest of them, so a node
-// can recover from a damaged newest snapshot by applying more entries.
+// can recover from a damaged newest snapshot by applying more entries. A node that is short of space keeps one.
 const snapshotsKept = 2
 
 // SnapshotStore keeps the snapshots of a group.
@@ -100,7 +100,7 @@ func (a *Applier) maybeSnapshot(asked bool) {
 	}
 	// The snapshot that raft waits for may have been taken meanwhile.
 	a.neededForPeers = a.neededForPeers && g.Snapshots.forPeers(a.Membership().State) == nil
-	due := !onDisk && (a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes)
+	due := !onDisk && (a.retake || a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes)
 	called := a.neededForPeers || len(a.snapshotWaiters) > 0
 	if !due && !called {
 		g.standstill.cancel()
@@ -113,7 +113,7 @@ func (a *Applier) maybeSnapshot(asked bool) {
 	} else if !a.mayStandStill(called) {
 		return
 	}
-	a.neededForPeers = false // if this snapshot fails, raft asks again
+	a.neededForPeers, a.retake = false, false // if this snapshot fails, raft asks again
 	if !onDisk {
 		a.entriesSince, a.bytesSince = 0, 0 // also after an error: the next attempt waits for as much again
 	}
@@ -175,6 +175,9 @@ type takenSnapshot struct {
 func (a *Applier) finishSnapshot(c *takenSnapshot) {
 	a.snapshotting = false
 	err := c.err
+	if a.retake = errors.Is(err, ErrSnapshotFits); a.retake {
+		return // a peer that waits for the snapshot asks again
+	}
 	if err == nil {
 		err = a.adoptSnapshot(c.manifest.Index)
 	}
@@ -198,9 +201,13 @@ func (a *Applier) adoptSnapshot(index uint64) error {
 	if index < s.index() {
 		return nil // a newer snapshot was adopted meanwhile
 	}
+	keep := snapshotsKept
+	if g.Node.Disk.Shortage() >= Tight {
+		keep = 1
+	}
 	var kept []snap.Manifest
 	for _, m := range s.Store.List() {
-		if m.Index <= index && len(kept) < snapshotsKept {
+		if m.Index <= index && len(kept) < keep {
 			kept = append(kept, m)
 		}
 	}
@@ -214,7 +221,7 @@ func (a *Applier) adoptSnapshot(index uint64) error {
 		g.truncate(index)
 		return nil
 	}
-	if len(kept) < snapshotsKept || g.State != nil { // with a state on disk, its commits truncate the log
+	if len(kept) < keep || g.State != nil { // with a state on disk, its commits truncate the log
 		return nil
 	}
 	s.oldest.Store(kept[len(kept)-1].Index)

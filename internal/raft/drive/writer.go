@@ -96,6 +96,7 @@ func markOf(s *pb.Snapshot) *wal.Mark {
 
 // Deliver sends the responses of the batch, in order. Call it when the batch is durable.
 func (w *Writer) Deliver() {
+	w.node.Disk.received.Store(0)
 	for _, r := range w.batch {
 		if r.Append != nil {
 			r.Driver.Group.deliver(r.Append)

@@ -69,7 +69,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		Peers:         []admin.Peer{},
 		Log: admin.Log{Segments: log.Segments, DiskBytes: log.DiskBytes, LiveBytes: log.LiveBytes,
 			Syncs: log.Syncs, SyncSeconds: log.SyncTime.Seconds(), Full: log.Full},
-		Disk:        metrics.DiskOf(a.backend.Config.Node.Data),
+		Disk:        a.disk(),
 		Subscribers: new(a.backend.Subscribers()),
 	}
 	for _, m := range a.backend.Config.Members {
@@ -192,4 +192,14 @@ func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
 		report.NotReady, report.NewDisk = notReady.Error(), errors.Is(notReady, node.ErrNewDisk)
 	}
 	return report
+}
+
+// disk describes the file system of the data directory.
+func (a *Port) disk() admin.Disk {
+	d, n := metrics.DiskOf(a.backend.Config.Node.Data), a.backend.Node
+	if shortage := n.DiskShortage(); shortage != node.DiskAmple {
+		d.Shortage = shortage.String()
+		d.Ended, d.EndedBytes = n.EndedFiles()
+	}
+	return d
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // postSnapshot writes a snapshot of a group on this node, and answers when it is on disk. A large state takes long, so
-// there is no timeout.
+// there is no timeout. It is also the operator's step when the node refuses commands for lack of space.
 func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
 	var wanted admin.CutSnapshot
 	err := decode(w, r, &wanted)
@@ -23,6 +23,7 @@ func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
 	var index uint64
 	if err == nil {
 		index, err = g.Snapshot(r.Context())
+		a.backend.Node.ReleaseDiskReserve() // also if the snapshot does not fit: clients have to delete data then
 	}
 	if err != nil {
 		answerError(w, err)

@@ -171,6 +171,9 @@ func (c NodeCollector) collectLog(metrics chan<- prometheus.Metric) {
 		"Bytes of entries in the log that groups still need.", float64(s.LiveBytes))
 	plain.gauge("connect_log_full", "1 while the disk has no room for more of the log.",
 		zeroOrOne(s.Full))
+	plain.gauge("connect_disk_shortage",
+		"1 while the node keeps less to save space, 2 while it refuses large commands, 3 while it refuses all.",
+		float64(c.Node.DiskShortage()))
 	if disk := DiskOf(c.Dir); disk.FreeBytes >= 0 {
 		plain.gauge("connect_disk_free_bytes", "Room on the file system of the data directory.",
 			float64(disk.FreeBytes))

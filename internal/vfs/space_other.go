@@ -1,0 +1,6 @@
+//go:build !linux && !darwin
+
+package vfs
+
+// SpaceOf returns false: the space is measured only on Linux and macOS.
+func SpaceOf(string) (Space, bool) { return Space{}, false }

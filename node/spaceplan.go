@@ -1,0 +1,88 @@
+package node
+
+import "github.com/connectraft/connect/internal/raft/drive"
+
+// A node can truncate its log only after a snapshot, and can remove a snapshot only after the next one. So it must never let
+// its state outgrow the space for one more snapshot: deleting data would no longer free anything. This file decides how short
+// of that space a node is. space.go measures the disk and acts on the result.
+
+const (
+	// The reserve is 1/reserveShare of the space that the node has, at most reserveMax.
+	reserveShare = 8
+	reserveMax   = 256 << 20
+	// logSegmentsMin is how many segments a log needs besides its live entries: the rest of the oldest one, the rest of the
+	// active one, and a prepared one. logSegmentsSpare is how many more it prepares if it may.
+	logSegmentsMin   = 3
+	logSegmentsSpare = 3
+	// sharedFree is the free space with which a node refuses nothing on a disk that mostly holds other files.
+	sharedFree = 1 << 30
+)
+
+// usage is one measurement of the file system that holds the snapshots, in bytes. The fields for the log and the states are
+// 0 if those are on another file system.
+type usage struct {
+	free, total int64
+	// files is the size of the segments and of all snapshot files, including unfinished ones. The node can reuse this space.
+	files   int64
+	states  int64 // the states on disk
+	newest  int64 // the newest snapshots of all groups
+	largest int64 // the largest of them, or a larger one that a peer offers
+	growth  int64 // how much larger the next snapshots or commits of all groups may be
+	live    int64 // the entries in the log, without covered
+	covered int64 // the entries that a new snapshot has just made unnecessary
+	segment int64
+	logFull bool // the log cannot prepare its next segment, on whichever file system
+}
+
+// room is the space that is left while the groups replace their only snapshots, one after the other.
+func (u *usage) room() int64 {
+	return u.free + u.files - u.newest - u.largest - u.growth - u.live - logSegmentsMin*u.segment
+}
+
+func (u *usage) reserve() int64 { return min((u.free+u.files+u.states)/reserveShare, reserveMax) }
+
+// needsSnapshots reports whether the groups should take snapshots before they are due.
+func (u *usage) needsSnapshots() bool { return u.logFull || u.room() < 2*u.reserve() }
+
+// isTight reports whether there is no room for second snapshots and spare segments.
+func (u *usage) isTight() bool {
+	return u.logFull || u.room()-u.newest-u.covered-logSegmentsSpare*u.segment < 2*u.reserve()
+}
+
+// isOwnFault reports whether the data of the service is what makes the disk short, so that refusing commands helps.
+func (u *usage) isOwnFault() bool {
+	isShared := u.free >= sharedFree && u.files+u.states < u.total/4
+	return !isShared && u.newest+u.growth+u.states >= u.reserve()
+}
+
+// spacePlan turns measurements into a level of shortage.
+//
+// Large commands are refused when the room falls below the reserve. Small ones may then use half of what is left, so that
+// clients can delete data. Since small commands can also add data, the other half waits for the operator, whose release
+// resets the plan. Commands may then use half of the room again. If there is none, small ones get a quarter of the reserve.
+type spacePlan struct {
+	// best is the most room since the start or the last release. A node that never had twice the reserve keeps half of best.
+	best int64
+	// floor is the room below which small commands are refused too. It is set while refusing is.
+	floor    int64
+	refusing bool
+}
+
+func (p *spacePlan) shortage(u *usage) drive.Shortage {
+	room := u.room()
+	p.best = max(p.best, room)
+	if room >= min(u.reserve(), p.best/2) || !u.isOwnFault() {
+		p.refusing = false
+		if u.isTight() {
+			return drive.Tight
+		}
+		return drive.NoShortage
+	}
+	if !p.refusing {
+		p.refusing, p.floor = true, room-max(room/2, u.reserve()/4)
+	}
+	if room < p.floor {
+		return drive.NoCommands
+	}
+	return drive.OnlySmall
+}

@@ -1,0 +1,33 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+)
+
+func TestShortage(t *testing.T) {
+	const mib, gib, segment = 1 << 20, 1 << 30, 64 << 20
+	// state is a disk with one snapshot of a state, and a log of two segments.
+	state := func(size, free, total int64) usage {
+		return usage{free: free, total: total, files: size + 2*segment, newest: size, largest: size, segment: segment}
+	}
+	for name, test := range map[string]struct {
+		usage
+		want drive.Shortage
+	}{
+		"a large shared disk with 2 GiB free":        {state(100*mib, 2*gib, 4000*gib), drive.NoShortage},
+		"the same, and the snapshot does not fit":    {state(10*gib, 2*gib, 4000*gib), drive.Tight},
+		"a small state on a disk that others fill":   {state(mib, 10*mib, 100*gib), drive.Tight},
+		"room for two snapshots":                     {state(10*gib, 12*gib, 23*gib), drive.Tight},
+		"the state nears half of its own disk":       {state(10*gib, 10*gib+100*mib, 21*gib), drive.OnlySmall},
+		"a state on disk nears the end of its disk":  {usage{free: 200 * mib, total: 21 * gib, states: 20 * gib}, drive.OnlySmall},
+		"a file system that does not tell":           {usage{free: unlimited}, drive.NoShortage},
+		"the same, and the log cannot get a segment": {usage{free: unlimited, logFull: true}, drive.Tight},
+	} {
+		plan := spacePlan{best: 100 * gib}
+		if got := plan.shortage(&test.usage); got != test.want {
+			t.Errorf("%s: %v, want %v", name, DiskShortage(got), DiskShortage(test.want))
+		}
+	}
+}

@@ -1,0 +1,14 @@
+package metrics
+
+import (
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/vfs"
+)
+
+// DiskOf returns the size and the free space of the file system of a directory; -1 = unknown.
+func DiskOf(dir string) admin.Disk {
+	if s, ok := vfs.SpaceOf(dir); ok {
+		return admin.Disk{Directory: dir, FreeBytes: s.Free, TotalBytes: s.Total}
+	}
+	return admin.Disk{Directory: dir, FreeBytes: -1, TotalBytes: -1}
+}
