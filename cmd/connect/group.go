@@ -118,8 +118,8 @@ func addGroup(byID map[uint64]*groupRow, g *admin.Group, on *admin.Status) {
 	if leads && problem == "" { // a follower that is not ready does not keep the group from serving
 		problem = g.NotReady
 	}
-	if leads && problem == "" && on.Log.Full { // no other member has room, or it would lead
-		problem = overview.FullDisk
+	if leads && problem == "" { // no other member has room, or it would lead
+		problem = overview.DiskProblem(on)
 	}
 	if problem != "" && r.Error == "" {
 		r.Error = fmt.Sprintf("member %d: %s", on.Self.ID, problem)

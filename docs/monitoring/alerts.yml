@@ -136,7 +136,23 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} has no room for the log"
-          description: "Make room. The node goes on by itself."
+          description: "Remove other files or enlarge the disk. The node goes on by itself."
+
+      - alert: ConnectDiskShort
+        expr: connect_disk_shortage >= 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The data has outgrown the disk of {{ $labels.instance }}: it refuses writes when it leads"
+          description: "Enlarge the disk, or stop the clients that add data and delete some. connect status has the steps."
+
+      - alert: ConnectDiskTight
+        expr: connect_disk_shortage == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps only one snapshot to save disk space"
+          description: "Enlarge the disk or delete data, before the node has to refuse writes."
 
       # Most damage is found when a node starts, before Prometheus has seen its counter at 0.
       - alert: ConnectDamageFound

@@ -61,6 +61,8 @@ tests:
       - {series: 'connect_events_total{job="connect", instance="a", kind="damage_found"}', values: "0+1x150"}
       - {series: 'connect_disk_free_bytes{job="connect", instance="a"}', values: "1000000000-1000000x150"}
       - {series: 'connect_log_full{job="connect", instance="a"}', values: "1x150"}
+      - {series: 'connect_disk_shortage{job="connect", instance="a"}', values: "2x150"}
+      - {series: 'connect_disk_shortage{job="connect", instance="b"}', values: "1x150"}
       - {series: 'connect_peer_clock_offset_seconds{job="connect", instance="a", peer="2"}', values: "-1.5x150"}
       - {series: 'connect_peer_connected{job="connect", instance="a", peer="2"}', values: "0x150"}
       - {series: 'connect_certificate_expires_timestamp_seconds{job="connect", instance="a", certificate="node"}', values: "1000000x150"}
@@ -80,7 +82,9 @@ tests:
           - {labels: '{alertname="ConnectDiskFillsUp"}', value: 1}
           - {labels: '{alertname="ConnectDiskFull"}', value: 1}
           - {labels: '{alertname="ConnectDiskHung"}', value: 1}
+          - {labels: '{alertname="ConnectDiskShort"}', value: 1}
           - {labels: '{alertname="ConnectDiskSlow"}', value: 1}
+          - {labels: '{alertname="ConnectDiskTight"}', value: 1}
           - {labels: '{alertname="ConnectGroupFailed"}', value: 1}
           - {labels: '{alertname="ConnectLeaderChangesOften"}', value: 1}
           - {labels: '{alertname="ConnectMemberLags"}', value: 1}

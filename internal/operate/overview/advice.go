@@ -82,6 +82,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 			list = append(list, *a)
 		}
 	}
+	list = append(list, aboutDisks(answers, rows, ask)...)
 	list = append(list, aboutDifferences(rows, group, ask)...)
 	for i := range list {
 		if group != firstGroup && strings.HasPrefix(list[i].Command, waitCommand) {
@@ -193,9 +194,8 @@ func (r *Row) advice(ask string, known bool, current string) *Advice {
 		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d is no member any more: stop it, and delete its directory.", r.ID)}
 	case !r.member: // it has left only this group
 		return nil
-	case r.full:
-		return &Advice{Situation: DiskFull, Text: fmt.Sprintf("The disk of member %d is full: make room for at least one log segment "+
-			"(log.segment). The member resumes by itself.", r.ID)}
+	case r.full: // see aboutDisks
+		return nil
 	case r.Role == RoleNone, r.Stop != nil: // see aboutStops
 		return nil
 	case r.hasData() && r.Generation < current:

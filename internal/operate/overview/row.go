@@ -49,7 +49,7 @@ type Row struct {
 
 	member bool // counts for the health of the cluster
 	serves bool // leads the group, whatever is wrong with others
-	full   bool // its log has no room
+	full   bool // refuses commands for lack of space
 	// files says what other programs have done to its data directory.
 	files admin.Files
 	// cause says why there is no status, if Role is RoleUnreachable.
@@ -162,8 +162,8 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 			r.Role = g.Role
 		}
 		r.Error = cmp.Or(g.Failed, g.NotReady, s.NotReady)
-		if r.full = s.Log.Full; r.full && r.Error == "" {
-			r.Error = FullDisk
+		if r.full = DiskProblem(s) != ""; r.Error == "" {
+			r.Error = DiskProblem(s)
 		}
 		r.serves = r.Role == "leader" && r.Error == ""
 	} else if s.State == admin.StateServing {

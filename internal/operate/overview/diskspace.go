@@ -1,0 +1,73 @@
+package overview
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// DiskShort is a member whose data has outgrown its disk.
+const DiskShort Situation = "disk-short"
+
+// DiskProblem says why a member refuses commands for lack of space when it leads; "" if it refuses none.
+func DiskProblem(s *admin.Status) string {
+	switch {
+	case s.Log.Full:
+		return FullDisk
+	case s.Disk.Shortage == admin.ShortageOnlySmall:
+		return "the disk is nearly full: no room for commands above 1 KiB"
+	case s.Disk.Shortage == admin.ShortageNoCommands:
+		return "the disk is nearly full: no room for commands"
+	}
+	return ""
+}
+
+// aboutDisks advises on the members that refuse commands for lack of space. Those that do so before their log is full get one
+// advice together, because members with equal disks get there together.
+func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
+	var short []uint64
+	var ended string
+	refusesAll, serves := false, false
+	for _, r := range rows {
+		serves = serves || r.serves
+		for i := range answers {
+			switch s := answers[i].Status; {
+			case !r.full || !r.member || s == nil || answers[i].Member.Admin != r.Admin:
+			case s.Log.Full:
+				list = append(list, Advice{Situation: DiskFull, Member: r.ID, Text: fmt.Sprintf("The disk of member %d is full: make "+
+					"room for at least one log segment (log.segment), by removing other files or enlarging the disk. The member "+
+					"resumes by itself.%s", r.ID, aboutEnded(r.ID, &s.Disk))})
+			default:
+				short, ended = append(short, r.ID), ended+aboutEnded(r.ID, &s.Disk)
+				refusesAll = refusesAll || s.Disk.Shortage == admin.ShortageNoCommands
+			}
+		}
+	}
+	if len(short) == 0 {
+		return list
+	}
+	text := fmt.Sprintf("The data has outgrown the disk of member %s", IDs(short))
+	if len(short) > 1 {
+		text = fmt.Sprintf("The data has outgrown the disks of members %s", IDs(short))
+	}
+	switch add := "." + ended + " Add disk space, or "; {
+	case serves:
+		text += "; another member leads" + add + "delete data and then run:"
+	case refusesAll:
+		text += ", and writes are refused" + add + "stop the clients that add data, let writes in again with this " +
+			"command, and then delete data:"
+	default:
+		text += ", and commands above 1 KiB are refused" + add + "stop the clients that add data, delete data, and then run:"
+	}
+	return append(list, Advice{Situation: DiskShort, Text: text, Command: "connect snapshot " + IDs(short) + ask})
+}
+
+// aboutEnded names the files that a member no longer reads; "" if there are none.
+func aboutEnded(id uint64, d *admin.Disk) string {
+	if len(d.Ended) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" Member %d keeps %s of a former log in %s, which you can move to another disk.", id, Bytes(d.EndedBytes),
+		strings.Join(d.Ended, " and "))
+}

@@ -1,0 +1,37 @@
+package overview_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+func TestAdviceAboutShortDisks(t *testing.T) {
+	const tight, small, none = admin.ShortageTight, admin.ShortageOnlySmall, admin.ShortageNoCommands
+	for _, test := range []struct {
+		shortages     [3]string
+		says, command string
+	}{
+		{[3]string{tight, tight, tight}, "", ""},
+		{[3]string{"", small, ""}, "member 2; another member leads. Member 2 keeps 1.0 MiB of a former log in data/wal.ended", "connect snapshot 2 "},
+		{[3]string{small, small, small}, "above 1 KiB are refused", "connect snapshot 1 2 3 "},
+		{[3]string{none, small, none}, "let writes in again", "connect snapshot 1 2 3 "},
+	} {
+		answers := three()
+		answers[1].Status.Disk = admin.Disk{Ended: []string{"data/wal.ended"}, EndedBytes: 1 << 20}
+		for i, s := range test.shortages {
+			answers[i].Status.Disk.Shortage = s
+		}
+		rows := overview.Rows(answers, 1)
+		list, verdict := overview.Next(answers, rows, 1), overview.Verdict(rows)
+		if test.says == "" {
+			if len(list) != 0 || verdict != nil {
+				t.Errorf("%v: advice %v, verdict %v, want none", test.shortages, list, verdict)
+			}
+		} else if len(list) != 1 || !strings.Contains(list[0].Text, test.says) || !strings.HasPrefix(list[0].Command, test.command) || verdict == nil {
+			t.Errorf("%v: advice %v, verdict %v, want %q and %q", test.shortages, list, verdict, test.says, test.command)
+		}
+	}
+}
