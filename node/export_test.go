@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -43,6 +44,13 @@ func (s *Skew) Distort(o *Options) {
 		r, passed := read(), s.Passed.Load()
 		return clocks.Reading{Wall: r.Wall + passed + s.Suspended.Load() + s.Ahead.Load(), Mono: r.Mono + passed}
 	}
+}
+
+// DelaySyncs makes each sync of a node's log seem to take the time that delay returns, by advancing the log's clock with each
+// reading. A sync cannot really wait on the virtual clock, which stands still while another goroutine waits for the log's mutex.
+func DelaySyncs(o *Options, delay func() time.Duration) {
+	var ahead atomic.Int64
+	o.logClock = func() time.Time { return time.Now().Add(time.Duration(ahead.Add(int64(delay())))) }
 }
 
 // OpenWithDirectLog is Open, but a step that logs waits until the logger returns.

@@ -47,6 +47,7 @@ type Node struct {
 
 	generation  atomic.Pointer[generation.ID] // of the cluster that the data directory belongs to
 	observation observation
+	slowWatch   *slowWatch
 
 	stages
 	budgets
@@ -143,7 +144,7 @@ func open(o Options) (*Node, error) {
 	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
 	n.programs, n.door, n.comparer = newPrograms(n), newDoor(n), newComparer(n)
 	n.workers = newWorkers(n)
-	n.appender, n.space = newAppender(n), newSpaceKeeper(n)
+	n.appender, n.space, n.slowWatch = newAppender(n), newSpaceKeeper(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {
 		return nil, errors.Join(err, n.wal().Close(), n.renewal.unlock(), n.snaps.Close())
 	}
@@ -158,6 +159,7 @@ func open(o Options) (*Node, error) {
 	n.background.Go(n.watchFiles)
 	n.background.Go(n.space.run)
 	n.background.Go(n.space.relieve)
+	n.background.Go(n.slowWatch.run)
 	n.transport.Start()
 	n.starting.Go(n.door.run)
 	n.background.Go(func() { n.programs.wait(context.Background()) }) // start the timeout now, not at the first command

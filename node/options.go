@@ -125,6 +125,7 @@ type Options struct {
 
 	readClocks func() clocks.Reading              // reads this machine's clocks; tests replace it
 	spaceOf    func(dir string) (vfs.Space, bool) // likewise for its disks
+	logClock   func() time.Time                   // times the syncs of the log; nil, except in tests
 }
 
 // commandBytesMax keeps an entry well within a frame of the transport.

@@ -123,6 +123,7 @@ func (n *Node) openLog() (*wal.Log, error) {
 func (n *Node) logOptions(id, incarnation uint64) wal.Options {
 	return wal.Options{
 		FS:           vfs.OS{},
+		Now:          n.options.logClock,
 		Dir:          n.path(walDir),
 		Identity:     wal.Identity{ClusterID: n.options.ClusterID, NodeID: id, Incarnation: incarnation},
 		SegmentBytes: n.options.SegmentBytes,

@@ -74,3 +74,8 @@ func (g *Group) stats() (GroupStats, uint32, bool) {
 	return GroupStats{Group: g.id, FirstIndex: g.mark.Index + 1, LastIndex: g.visible,
 		Bytes: g.bytes.Load(), Fenced: g.fenced}, first, g.sequence != 0
 }
+
+// Syncs returns Stats.Syncs and Stats.SyncTime. Unlike Stats it takes no lock, and its cost does not grow with the groups.
+func (l *Log) Syncs() (count uint64, took time.Duration) {
+	return l.syncs.Load(), time.Duration(l.syncNanos.Load())
+}

@@ -69,6 +69,9 @@ func edges() []edge {
 		{"internal/raft/drive", "internal/raft/replica", "the driver calls the cores"},
 		{"internal/raft/drive", "internal/raft/apply", "the driver gives entries to the apply stages"},
 		{"internal/raft/drive", "statemachine", "a damaged state on disk is an error of its own"},
+		{"internal/raft/drive", "internal/raft/slow", "beats tell how slow a node is"},
+		{"internal/raft/slow", "internal/system/codec", "reports are read from bytes"},
+		{"node", "internal/raft/slow", "a slow node hands its leaderships over"},
 		{"internal/raft/drive", "internal/raft/clocks", "the time that passes is told to the driver"},
 
 		{"internal/test/sim", "internal/raft/drive", "the driver that ships is simulated"},

@@ -37,6 +37,8 @@ type Status struct {
 	// Stop is about the group that was asked for if that has stopped, else about the first one that has. Older releases
 	// leave it out.
 	Stop *Stop `json:"stop,omitempty"`
+	// Slow is set while the node is much slower than a majority of the members. Older releases leave it out.
+	Slow *Slow `json:"slow,omitempty"`
 	// Summary covers all groups. Groups has those asked for with ?group=N, or all without that query.
 	Summary Summary `json:"summary"`
 	Groups  []Group `json:"groups"`
@@ -65,6 +67,17 @@ type Stop struct {
 	Index    uint64 `json:"index,omitempty"`    // of the log entry or the snapshot
 	Place    string `json:"place,omitempty"`    // file and line
 	Message  string `json:"message,omitempty"`  // the value of the panic, or the text of the error
+}
+
+// Slow says why a node is much slower than a majority of the members.
+type Slow struct {
+	Cause string `json:"cause"` // "disk" or "processor"
+	// Seconds is how long a sync of the log takes on the node, or how long it waits for a processor. OthersSeconds is the same
+	// for the members that are better off.
+	Seconds       float64 `json:"seconds"`
+	OthersSeconds float64 `json:"others_seconds"`
+	Leads         bool    `json:"leads,omitempty"` // it still leads a group
+	Stays         bool    `json:"stays,omitempty"` // it does not hand over, because too many other members avoid leading
 }
 
 // Summary counts groups on one node.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/slow"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
@@ -89,6 +90,8 @@ type Node struct {
 	Forwards Forwards
 	Closing  atomic.Bool
 	Failed   atomic.Bool
+	// Report is sent with each beat; nil = none yet.
+	Report atomic.Pointer[slow.Report]
 	// ExtraSessions holds a Support: whether the other members can apply apply.OpenExtraSession.
 	ExtraSessions atomic.Int32
 	// Namesake is set if the node is in another cluster than its options describe. It has the reason why no group serves.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/slow"
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
@@ -25,6 +26,7 @@ type peer struct {
 	alive atomic.Bool
 	// slowest is Disk.slowest of the peer; 0 if its release does not send it.
 	slowest atomic.Int64
+	report  atomic.Pointer[slow.Report] // nil if its last beat had none
 }
 
 // NewPeers returns the Peers of one run of a node. run must differ from that of the node's other runs.
@@ -51,6 +53,17 @@ func (p *Peers) Run(id uint64) (run uint64, ticks int64) {
 		return 0, 0
 	}
 	return known.run.Load(), p.now.Load() - known.begun.Load()
+}
+
+// Reports returns what the live peers have last reported of their speed.
+func (p *Peers) Reports() map[uint64]slow.Report {
+	reports := map[uint64]slow.Report{}
+	for id, known := range *p.known.Load() {
+		if r := known.report.Load(); r != nil && known.alive.Load() {
+			reports[id] = *r
+		}
+	}
+	return reports
 }
 
 // silence returns for how many ticks a peer has not been heard; 0 for a peer that was never heard.
@@ -127,12 +140,13 @@ func (n *Node) beatPeers() {
 	}
 }
 
-// Beat tells peers that this node is alive, what its wall clock shows, and how slow its disk is. Errors are ignored:
+// Beat tells peers that this node is alive, what its wall clock shows, and how slow it is. Errors are ignored:
 // a peer that gets no beats marks this node silent, which is correct.
 func (n *Node) Beat(peers ...uint64) {
 	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.run)
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Disk.slowest.Load()))
+	beat = n.Report.Load().Append(beat)
 	for _, peer := range peers {
 		_ = n.Network.SendUrgent(peer, 0, KindBeat, beat)
 	}
@@ -154,7 +168,9 @@ func (n *Node) hearBeat(from uint64, payload []byte) error {
 	}
 	n.Clock.Hear(from, clock)
 	news := n.Peers.recordBeat(from, run)
-	(*n.Peers.known.Load())[from].slowest.Store(slowest)
+	known := (*n.Peers.known.Load())[from]
+	known.slowest.Store(slowest)
+	known.report.Store(slow.ParseReport(d.Rest()))
 	if news {
 		n.wakeFor(from)
 	}

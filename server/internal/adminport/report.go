@@ -76,6 +76,9 @@ func (a *Port) report(only uint64) *admin.Status {
 		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))
 	}
 	st.Files = a.files(log.Full)
+	if s := a.backend.Node.Slowness(); s != nil {
+		st.Slow = &admin.Slow{Cause: s.Cause, Seconds: s.Own.Seconds(), OthersSeconds: s.Others.Seconds(), Leads: s.Leads, Stays: s.Stays}
+	}
 	ready := a.backend.Ready(0)
 	st.State = stateOf(ready)
 	if errors.Is(ready, node.ErrNewDisk) && a.backend.First.Ready() == nil { // only other groups have not admitted this node yet

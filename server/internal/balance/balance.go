@@ -28,7 +28,7 @@ type Group struct {
 	Voters []uint64
 }
 
-// Members has the rank of each member, and says whether it is reachable now.
+// Members has the rank of each member, and says whether it can take a leadership now: it is reachable, and not slow.
 type Members struct {
 	Rank map[uint64]Rank // of those that are not Normal
 	Up   func(id uint64) bool

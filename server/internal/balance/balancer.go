@@ -101,9 +101,10 @@ func (b *Balancer) groups() (groups []Group) {
 }
 
 func (b *Balancer) members() Members {
-	up := map[uint64]bool{b.backend.Config.Node.ID: true}
-	for _, p := range b.backend.Node.Peers() {
-		up[p.ID] = p.Connected && p.Heard
+	n, self := b.backend.Node, b.backend.Config.Node.ID
+	up := map[uint64]bool{self: !n.AvoidsLeading(self)}
+	for _, p := range n.Peers() {
+		up[p.ID] = p.Connected && p.Heard && !n.AvoidsLeading(p.ID)
 	}
 	ranks := map[uint64]Rank{}
 	for _, m := range b.backend.Config.Members {

@@ -37,6 +37,7 @@ func (c NodeCollector) Collect(metrics chan<- prometheus.Metric) {
 	c.collectLog(metrics)
 	c.collectPeers(metrics)
 	c.collectClocks(metrics)
+	c.collectSlowness(metrics)
 	c.collectCertificates(metrics)
 }
 
@@ -205,6 +206,15 @@ func (c NodeCollector) collectPeers(metrics chan<- prometheus.Metric) {
 			float64(s.Drops))
 		label.counter("connect_peer_damaged_total",
 			"Connections from the peer that ended with a damaged frame.", float64(s.Damaged))
+	}
+}
+
+func (c NodeCollector) collectSlowness(metrics chan<- prometheus.Metric) {
+	s := c.Node.Slowness()
+	for _, cause := range []string{node.SlowDisk, node.SlowProcessor} {
+		sample{metrics, "cause", cause}.gauge("connect_slow",
+			"1 while this node waits much longer for its disk or a processor than a majority of the members.",
+			zeroOrOne(s != nil && s.Cause == cause))
 	}
 }
 

@@ -1,0 +1,199 @@
+package slow
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+const ms = time.Millisecond
+
+var (
+	well     = Sample{Sync: ms, Late: ms / 10}
+	badDisk  = Sample{Sync: 400 * ms, Late: ms / 10}
+	starved  = Sample{Sync: ms, Late: 40 * ms}
+	idle     = Sample{Late: ms / 10}
+	noReport = Sample{Late: -1} // the member is down, or runs an earlier release
+)
+
+// moment is what the sample of a member may depend on.
+type moment struct {
+	second int
+	id     uint64
+	leads  bool
+}
+
+// scenario is one group that member 1 leads at first. Every member has a judge, and hears the others one period late.
+type scenario struct {
+	members   int // default 3
+	seconds   int // default 600
+	sample    func(moment) Sample
+	preferred uint64 // takes the leadership whenever it does not avoid leading, as the balancer does
+	full      uint64
+	declines  bool           // every transfer fails
+	given     map[int]uint64 // the transfers of an operator, by second
+
+	want  string // the hand-overs, as second:from>to
+	named string // the members that are slow in the end
+	never bool   // no member is slow at any time
+}
+
+func (s scenario) run() (moves []string, named []string, ever bool) {
+	g := Group{ID: 1, Leader: 1}
+	for id := range uint64(max(3, s.members)) {
+		g.Voters = append(g.Voters, id+1)
+	}
+	judges, began := make([]Judge, len(g.Voters)+1), make([][]uint64, len(g.Voters)+1)
+	heard := map[uint64]Report{}
+	for second := 1; second <= max(600, s.seconds); second++ {
+		if to := s.given[second]; to != 0 {
+			g.Leader = to
+		}
+		if s.preferred != 0 && !heard[s.preferred].Avoids && second%10 == 0 {
+			g.Leader = s.preferred
+		}
+		sent, now := map[uint64]Report{}, g
+		named = nil
+		for _, id := range g.Voters {
+			sample := s.sample(moment{second, id, id == now.Leader})
+			if sample == noReport {
+				continue
+			}
+			peers := map[uint64]Report{}
+			for peer, r := range heard {
+				if peer != id {
+					peers[peer] = r
+				}
+			}
+			v := judges[id].Step(Input{Self: id, Sample: sample, Peers: peers, Began: began[id], Full: id == s.full,
+				Groups: func() []Group { return []Group{now} }})
+			if r := ParseReport(v.Report.Append(nil)); r != nil {
+				sent[id] = *r
+			}
+			if began[id] = v.Moves; len(v.Moves) > 0 {
+				moves = append(moves, fmt.Sprintf("%d:%d>%d", second, id, v.Heirs[0]))
+				if !s.declines {
+					g.Leader = v.Heirs[0]
+				}
+			}
+			if v.Slow {
+				ever, named = true, append(named, fmt.Sprint(id, map[bool]string{true: "stays"}[v.Stays]))
+			}
+		}
+		heard = sent
+	}
+	return moves, named, ever
+}
+
+// when gives a member the sample bad while is reports true, from second 21 on.
+func when(bad Sample, is func(moment) bool) func(moment) Sample {
+	return func(m moment) Sample {
+		if m.second > 20 && is(m) {
+			return bad
+		}
+		return well
+	}
+}
+
+// each gives every member its own sample from second 21 on.
+func each(samples ...Sample) func(moment) Sample {
+	return func(m moment) Sample { return when(samples[m.id-1], func(moment) bool { return true })(m) }
+}
+
+func TestWhoHandsOver(t *testing.T) {
+	leads := func(m moment) bool { return m.leads }
+	for name, s := range map[string]scenario{
+		"a slow disk":             {sample: each(badDisk, well, well), want: "26:1>2", named: "1"},
+		"a starved processor":     {sample: each(starved, well, well), want: "26:1>2", named: "1"},
+		"starved without writes":  {sample: each(Sample{Late: 40 * ms}, idle, idle), want: "26:1>2", named: "1"},
+		"a slow follower":         {sample: each(well, badDisk, well), named: "2"},
+		"a slow member of five":   {members: 5, sample: each(badDisk, badDisk, well, well, well), want: "26:1>3", named: "1 2"},
+		"a leader that is busy":   {sample: each(Sample{Sync: ms, Late: 80 * ms, Busy: true}, well, well), never: true},
+		"busy on a slow disk":     {sample: each(Sample{Sync: 400 * ms, Busy: true}, well, well), want: "26:1>2", named: "1"},
+		"the others are busy":     {sample: each(starved, Sample{Late: 40 * ms, Busy: true}, Sample{Late: 40 * ms, Busy: true}), never: true},
+		"a disk of another kind":  {sample: each(Sample{Sync: 15 * ms}, well, well), never: true},
+		"three times as slow":     {sample: each(Sample{Sync: 300 * ms}, Sample{Sync: 100 * ms}, Sample{Sync: 100 * ms}), never: true},
+		"no majority is better":   {sample: each(badDisk, badDisk, well), never: true},
+		"slow in another way":     {sample: each(Sample{Sync: 100 * ms}, starved, starved), never: true},
+		"a peer does not report":  {sample: each(badDisk, noReport, well), never: true},
+		"a peer's disk is full":   {sample: each(badDisk, well, well), full: 2, named: "1stays"},
+		"a pause of five seconds": {sample: when(badDisk, func(m moment) bool { return m.leads && m.second%60 < 5 }), never: true},
+		"all slow down and recover, the leader first and last": {never: true,
+			sample: when(badDisk, func(m moment) bool {
+				return m.second >= 32 && m.second < 100 || m.leads && m.second >= 30 && m.second < 101
+			})},
+		"the peers do not write": {never: true, sample: func(m moment) Sample {
+			return map[bool]Sample{true: badDisk, false: idle}[m.leads]
+		}},
+		"a write every four seconds": {want: "44:1>2", named: "1", sample: func(m moment) Sample {
+			if m.second%4 != 0 {
+				return idle
+			}
+			return each(badDisk, well, well)(m)
+		}},
+		"the disk recovers": {sample: when(badDisk, func(m moment) bool { return m.id == 1 && m.second < 100 }), want: "26:1>2"},
+		"one disk after the other": {want: "26:1>2 205:2>1", named: "2",
+			sample: when(badDisk, func(m moment) bool { return m.id == 1 && m.second < 100 || m.id == 2 && m.second >= 200 })},
+
+		"load follows the leadership": {seconds: 10_000, sample: when(starved, leads), want: "26:1>2", named: "2stays"},
+		"the same with five members":  {members: 5, seconds: 10_000, sample: when(starved, leads), want: "26:1>2 32:2>3", named: "3stays"},
+		"the same with a preferred leader": {seconds: 10_000, preferred: 1, sample: when(starved, leads),
+			want: "26:1>2", named: "2stays"},
+		"load comes and goes": {seconds: 10_000, want: "26:1>2 305:2>1 605:1>2",
+			sample: when(starved, func(m moment) bool { return m.leads && m.second%300 < 60 })},
+		"a preferred leader with a slow disk": {preferred: 1, sample: each(badDisk, well, well), want: "26:1>2", named: "1"},
+		"a preferred leader that is slow only while it leads": {seconds: 5000, preferred: 1,
+			sample: when(starved, func(m moment) bool { return m.leads && m.id == 1 }), want: "26:1>2 105:1>2 595:1>2 4445:1>2"},
+
+		"an operator chooses the slow member": {sample: each(badDisk, well, well), given: map[int]uint64{100: 1},
+			want: "26:1>2 159:1>2", named: "1"},
+		"no member takes over": {declines: true, sample: when(badDisk, func(m moment) bool { return m.id == 1 && m.second < 150 }),
+			want: "26:1>2 87:1>2 148:1>2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			moves, named, ever := s.run()
+			if got, want := fmt.Sprint(moves, named), fmt.Sprintf("[%s] [%s]", s.want, s.named); got != want {
+				t.Errorf("the hand-overs and the slow members are %s, want %s", got, want)
+			}
+			if ever && s.never {
+				t.Error("a member was slow")
+			}
+		})
+	}
+}
+
+// A node hands over a bounded number of groups at a time, and only those whose own voters are better off.
+func TestManyGroups(t *testing.T) {
+	groups := []Group{{ID: 0, Leader: 1, Voters: []uint64{1, 2, 4}}}
+	for id := range uint64(2*MovesMax + 1) {
+		groups = append(groups, Group{ID: id + 1, Leader: 1, Voters: []uint64{1, 2, 3}})
+	}
+	fast := Report{Delays: Delays{Sync: ms}}
+	in := Input{Self: 1, Sample: badDisk, Peers: map[uint64]Report{2: fast, 3: fast}, Groups: func() []Group { return groups }}
+	var j Judge
+	var counts []int
+	for range samplesBad + 3 {
+		in.Began = j.Step(in).Moves
+		if slices.Contains(in.Began, 0) {
+			t.Error("it hands over a group in which no majority is better off")
+		}
+		counts = append(counts, len(in.Began))
+	}
+	if got, want := counts[samplesBad-1:], []int{MovesMax, MovesMax, 1, 0}; !slices.Equal(got, want) {
+		t.Errorf("it hands over %v groups in each period, want %v", got, want)
+	}
+}
+
+func TestReportOfAnotherRelease(t *testing.T) {
+	want := Report{Delays: Delays{Sync: 400 * ms, Late: ms}, Avoids: true}
+	b := want.Append(nil)
+	if got := ParseReport(append(b, "a later field"...)); got == nil || *got != want {
+		t.Errorf("with a further field it is %+v, want %+v", got, want)
+	}
+	for n := range len(b) {
+		if got := ParseReport(b[:n]); got != nil {
+			t.Errorf("%d of %d bytes are the report %+v", n, len(b), got)
+		}
+	}
+}

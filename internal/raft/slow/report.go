@@ -1,0 +1,54 @@
+package slow
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/connectraft/connect/internal/system/codec"
+)
+
+// Report is what a node tells its peers about itself, at the end of each beat:
+//
+//	uvarint sync, ns │ uvarint late, ns │ uvarint flags: 1 slow, 2 avoids leading
+type Report struct {
+	Delays
+	Slow   bool // a majority is clearly better off now
+	Avoids bool // it is to get no leadership: it is slow, or was not long ago
+}
+
+const (
+	flagSlow = 1 << iota
+	flagAvoids
+)
+
+// delayMax keeps the arithmetic on the figures of a peer from overflowing.
+const delayMax = uint64(time.Hour)
+
+// Append appends the encoded report to b. A nil report appends nothing.
+func (r *Report) Append(b []byte) []byte {
+	if r == nil {
+		return b
+	}
+	var flags uint64
+	if r.Slow {
+		flags |= flagSlow
+	}
+	if r.Avoids {
+		flags |= flagAvoids
+	}
+	b = binary.AppendUvarint(b, uint64(r.Sync))
+	b = binary.AppendUvarint(b, uint64(r.Late))
+	return binary.AppendUvarint(b, flags)
+}
+
+// ParseReport reads a report from the beginning of b. It returns nil if there is none: the peer has just started, or runs an
+// earlier release.
+func ParseReport(b []byte) *Report {
+	d := codec.NewReader(b)
+	sync, late, flags := d.Uvarint(), d.Uvarint(), d.Uvarint()
+	if d.Failed() {
+		return nil
+	}
+	return &Report{Delays: Delays{Sync: time.Duration(min(sync, delayMax)), Late: time.Duration(min(late, delayMax))},
+		Slow: flags&flagSlow != 0, Avoids: flags&flagAvoids != 0}
+}

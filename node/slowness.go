@@ -1,0 +1,162 @@
+package node
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/slow"
+)
+
+// The values of Slowness.Cause.
+const (
+	SlowDisk      = "disk"
+	SlowProcessor = "processor"
+)
+
+// Slowness says why a node is much slower than a majority of the members.
+type Slowness struct {
+	Cause string // SlowDisk or SlowProcessor
+	// Own is how long a sync of the log takes on this node, or how long it waits for a processor. Others is the same for the
+	// members that are better off.
+	Own, Others time.Duration
+	Leads       bool // it still leads a group, and so slows it down
+	Stays       bool // it does not hand that group over, because too many other members avoid leading
+}
+
+// Slowness returns why this node is slow, or nil if it is not. A slow node hands its leaderships over by itself.
+func (n *Node) Slowness() *Slowness {
+	if s := n.slowWatch.slowness.Load(); s != nil {
+		return new(*s)
+	}
+	return nil
+}
+
+// AvoidsLeading reports whether a member, which may be this one, should get no leadership: it is slow, it was not long ago,
+// or its disk is full. [Group.Transfer] does not check this.
+func (n *Node) AvoidsLeading(member uint64) bool {
+	if member == n.options.ID {
+		own := n.drive.Report.Load()
+		return own != nil && own.Avoids
+	}
+	for id, report := range n.drive.Peers.Reports() {
+		if lifeid.Member(id) == member && report.Avoids {
+			return true
+		}
+	}
+	return false
+}
+
+// slowWatch measures how long this node waits for its disk and for a processor, and carries out the verdicts of package slow.
+// It runs on a goroutine of its own and reads counters that the log keeps anyway, so it adds nothing to the cost of a command.
+type slowWatch struct {
+	node     *Node
+	judge    slow.Judge
+	began    *queue[uint64] // groups whose hand-over an event loop has begun
+	slowness atomic.Pointer[Slowness]
+}
+
+func newSlowWatch(n *Node) *slowWatch { return &slowWatch{node: n, began: newQueue[uint64]()} }
+
+// run ends when the node closes.
+func (w *slowWatch) run() {
+	n := w.node
+	for {
+		sample, ok := w.measure()
+		if !ok {
+			return
+		}
+		began := w.began.take()
+		if len(began) > 0 {
+			n.log.Warn("this node is slow: handing leaderships over", "groups", len(began))
+		}
+		v := w.judge.Step(slow.Input{Self: n.id(), Sample: sample, Peers: n.drive.Peers.Reports(), Groups: w.groups,
+			Began: began, Full: n.DiskFull()})
+		n.drive.Report.Store(v.Report)
+		w.publish(&v)
+		for _, id := range v.Moves {
+			w.handOver(id, v.Heirs)
+		}
+	}
+}
+
+// napMax is the longest sleep of measure. The sleeps are random because a container's quota of processor time is
+// granted in fixed periods, usually of 100 ms, and regular sleeps would always end at the same point of those.
+const napMax = 200 * time.Millisecond
+
+// measure takes one period. It reports false if the node closes meanwhile.
+func (w *slowWatch) measure() (s slow.Sample, ok bool) {
+	log := w.node.wal()
+	syncs, syncTime := log.Syncs()
+	begun, used := time.Now(), processorTime()
+	var naps, napped time.Duration
+	for time.Since(begun) < slow.Period {
+		nap := rand.N(napMax)
+		select {
+		case <-time.After(nap):
+		case <-w.node.stopping:
+			return s, false
+		}
+		naps, napped = naps+1, napped+nap
+	}
+	took := time.Since(begun)
+	s.Late, s.Busy = max(0, took-napped)/max(1, naps), processorTime()-used > took/2
+	if count, total := log.Syncs(); count > syncs {
+		s.Sync = max(1, (total-syncTime)/time.Duration(count-syncs))
+	} else if since := w.node.syncing(); since > slow.Period {
+		s.Sync = since
+	}
+	return s, true
+}
+
+func (w *slowWatch) groups() (list []slow.Group) {
+	w.node.groups.each(func(g *Group) {
+		if d := g.drive; d.Begun.Load() && d.Failure() == nil {
+			list = append(list, slow.Group{ID: g.id, Leader: g.leader(), Voters: d.Applier.Membership().State.GetVoters()})
+		}
+	})
+	return list
+}
+
+// publish stores the verdict for Node.Slowness, and logs changes.
+func (w *slowWatch) publish(v *slow.Verdict) {
+	log := w.node.log
+	if !v.Slow {
+		if w.slowness.Swap(nil) != nil {
+			log.Info("this node is no longer slower than the other members")
+		}
+		return
+	}
+	s := &Slowness{Cause: SlowDisk, Own: v.Own.Sync, Others: v.Others.Sync, Leads: v.Leads, Stays: v.Stays}
+	if v.Own.Sync < syncWakes*v.Own.Late {
+		s.Cause, s.Own, s.Others = SlowProcessor, v.Own.Late, v.Others.Late
+	}
+	if w.slowness.Swap(s) == nil {
+		log.Warn("this node is slow: it waits much longer than the other members", "for", s.Cause, "here", s.Own, "others", s.Others)
+	}
+}
+
+// syncWakes is how many waits for a processor may be part of the measured time of a sync. Up to that, the disk is not to blame.
+const syncWakes = 3
+
+// handOver has the event loop transfer the leadership of a group to the heir that lags least.
+func (w *slowWatch) handOver(group uint64, heirs []uint64) {
+	g := w.node.Group(group)
+	if g == nil {
+		return
+	}
+	rank := func(id uint64) uint64 {
+		if slices.Contains(heirs, id) {
+			return 1
+		}
+		return 0
+	}
+	g.drive.Do(func(r *replica.Replica) {
+		if r.HandOverTo(rank) != 0 {
+			w.began.put(group)
+		}
+	})
+}

@@ -1,0 +1,129 @@
+package node_test
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/node"
+)
+
+// slowCluster is three nodes whose disks a test can slow down. A slow sync takes far less than SyncTimeout.
+type slowCluster struct {
+	*testCluster
+	isSlow [4]atomic.Bool // by id
+}
+
+const slowSync = 300 * time.Millisecond
+
+func newSlowCluster(t *testing.T) *slowCluster {
+	c := &slowCluster{testCluster: newTestCluster(t, 0, func(o *node.Options) {
+		o.Tick = 200 * time.Millisecond
+		for id := range uint64(3) {
+			o.Members = append(o.Members, node.Member{ID: id + 1, Address: network.Address()})
+		}
+	})}
+	for _, m := range c.options.Members {
+		node.DelaySyncs(&c.options, func() time.Duration {
+			if c.isSlow[m.ID].Load() {
+				return slowSync
+			}
+			return 0
+		})
+		c.start(m.ID)
+	}
+	c.ready()
+	c.write(10, nil)
+	return c
+}
+
+// write sends one command a second, until done reports true or for so many seconds.
+func (c *slowCluster) write(seconds int, done func() bool) bool {
+	c.t.Helper()
+	for range seconds {
+		if done != nil && done() {
+			return true
+		}
+		c.add(1, 1)
+		time.Sleep(time.Second)
+	}
+	return false
+}
+
+func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newSlowCluster(t)
+		slow := c.leader()
+		hasHandedOver := func() bool { return c.leader() != slow }
+		c.isSlow[slow].Store(true)
+		if !c.write(15, hasHandedOver) {
+			t.Fatal("the member with the slow disk still leads")
+		}
+		c.write(3, nil)
+		if s := c.nodes[slow].Slowness(); s == nil || s.Cause != node.SlowDisk || s.Own < slowSync || s.Leads {
+			t.Errorf("the slow follower says %+v", s)
+		}
+		for id, n := range c.nodes {
+			if !n.AvoidsLeading(slow) || n.AvoidsLeading(slow%3+1) || id != slow && n.Slowness() != nil {
+				t.Errorf("node %d is wrong about which member is slow", id)
+			}
+		}
+
+		if err := c.groups[1].Transfer(background(t), slow); err != nil {
+			t.Fatal(err)
+		}
+		if c.write(20, hasHandedOver) {
+			t.Fatal("the transfer of an operator was undone at once")
+		}
+		if s := c.nodes[slow].Slowness(); s == nil || !s.Leads || s.Stays {
+			t.Errorf("the slow leader says %+v", s)
+		}
+		if !c.write(45, hasHandedOver) {
+			t.Fatal("the slow member keeps the leadership that it was given")
+		}
+
+		time.Sleep(2 * time.Minute) // without writes there is nothing to hold against its disk
+		if s := c.nodes[slow].Slowness(); s != nil || c.nodes[slow%3+1].AvoidsLeading(slow) {
+			t.Errorf("long after its last slow sync it avoids leading, and says %+v", s)
+		}
+	})
+}
+
+func TestSlownessThatFollowsTheLeadershipMovesItOnce(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newSlowCluster(t)
+		term := c.groups[c.leader()].Status().Term
+		c.write(90, func() bool {
+			for id := range c.nodes {
+				c.isSlow[id].Store(id == c.leader())
+			}
+			return false
+		})
+		if moves := c.groups[c.leader()].Status().Term - term; moves != 1 {
+			t.Errorf("the leadership has moved %d times", moves)
+		}
+		if s := c.nodes[c.leader()].Slowness(); s == nil || !s.Leads || !s.Stays {
+			t.Errorf("the leader says %+v", s)
+		}
+	})
+}
+
+func TestEquallySlowDisksKeepTheirLeader(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newSlowCluster(t)
+		leader := c.leader()
+		for _, isSlow := range []bool{true, false} {
+			for id := range c.nodes {
+				c.isSlow[id].Store(isSlow)
+			}
+			c.write(15, func() bool {
+				for id, n := range c.nodes {
+					if s := n.Slowness(); s != nil || c.leader() != leader {
+						t.Fatalf("node %d says %+v, and node %d leads instead of node %d", id, s, c.leader(), leader)
+					}
+				}
+				return false
+			})
+		}
+	})
+}
