@@ -12,14 +12,21 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Drain transfers every leadership of this node, each to the voter that lags least, and returns when none is left. Call it
-// before Close, so that the other nodes need not wait for an election timeout. If ctx ends first, the error says how many
-// groups this node still leads, and names the first. If the node closes meanwhile, Drain returns ErrClosed.
+// Drain transfers every leadership of this node, each to the voter that lags least and, if possible, is not slow. It returns when
+// none is left. Call it before Close, so that the other nodes need not wait for an election timeout. If ctx ends first, the error
+// says how many groups this node still leads, and names the first. If the node closes meanwhile, Drain returns ErrClosed.
 func (n *Node) Drain(ctx context.Context) error {
 	ticker := time.NewTicker(n.options.Tick)
 	defer ticker.Stop()
-	for {
+	for round := 0; ; round++ {
 		led, first := 0, uint64(0)
+		reports := n.drive.Peers.Reports()
+		rank := func(id uint64) uint64 {
+			if reports[id].Avoids && round < n.options.ElectionTicks { // not for longer: the others may decline
+				return 1
+			}
+			return 2
+		}
 		n.groups.each(func(g *Group) {
 			if !g.drive.Leads() {
 				return
@@ -28,7 +35,7 @@ func (n *Node) Drain(ctx context.Context) error {
 			if first == 0 || g.id < first {
 				first = g.id
 			}
-			g.drive.Do(func(r *replica.Replica) { r.HandOver() }) // ignored while a transfer is under way
+			g.drive.Do(func(r *replica.Replica) { r.HandOverTo(rank) }) // ignored while a transfer is under way
 		})
 		if led == 0 {
 			return nil

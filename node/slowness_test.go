@@ -89,6 +89,21 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 	})
 }
 
+func TestDrainPassesOverASlowMember(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newSlowCluster(t)
+		leader := c.leader()
+		slow := leader%3 + 1 // the first one to be asked among equals
+		c.isSlow[slow].Store(true)
+		if !c.write(15, func() bool { return c.nodes[leader].AvoidsLeading(slow) }) {
+			t.Fatal("the leader does not learn that a follower is slow")
+		}
+		if err := c.nodes[leader].Drain(background(t)); err != nil || c.leader() == slow {
+			t.Errorf("node %d leads, and node %d is slow: %v", c.leader(), slow, err)
+		}
+	})
+}
+
 func TestSlownessThatFollowsTheLeadershipMovesItOnce(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newSlowCluster(t)

@@ -102,6 +102,14 @@ groups:
           summary: "Clients of {{ $labels.instance }} do not learn whether their writes are applied"
           description: "Leaders change, or writes take longer than limits.request_timeout."
 
+      - alert: ConnectMemberSlow
+        expr: connect_slow > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} waits much longer for its {{ $labels.cause }} than the other members"
+          description: "connect status has the figures, and says whether it still leads."
+
       - alert: ConnectDiskSlow
         expr: >
           histogram_quantile(0.99, sum by (job, instance, le)

@@ -25,6 +25,7 @@ tests:
       - {series: 'connect_raft_term{job="connect", instance="a", group="1"}', values: "7x150"}
       - {series: 'connect_disk_free_bytes{job="connect", instance="a"}', values: "1000000000000-1000000x150"}
       - {series: 'connect_log_full{job="connect", instance="a"}', values: "0x150"}
+      - {series: 'connect_slow{job="connect", instance="a", cause="disk"}', values: "0x150"}
       - {series: 'connect_peer_clock_offset_seconds{job="connect", instance="a", peer="2"}', values: "-0.002x150"}
       - {series: 'connect_peer_connected{job="connect", instance="a", peer="2"}', values: "1x150"}
       - {series: 'connect_certificate_expires_timestamp_seconds{job="connect", instance="a", certificate="node"}', values: "2000000x150"}
@@ -63,6 +64,7 @@ tests:
       - {series: 'connect_log_full{job="connect", instance="a"}', values: "1x150"}
       - {series: 'connect_disk_shortage{job="connect", instance="a"}', values: "2x150"}
       - {series: 'connect_disk_shortage{job="connect", instance="b"}', values: "1x150"}
+      - {series: 'connect_slow{job="connect", instance="a", cause="disk"}', values: "1x150"}
       - {series: 'connect_peer_clock_offset_seconds{job="connect", instance="a", peer="2"}', values: "-1.5x150"}
       - {series: 'connect_peer_connected{job="connect", instance="a", peer="2"}', values: "0x150"}
       - {series: 'connect_certificate_expires_timestamp_seconds{job="connect", instance="a", certificate="node"}', values: "1000000x150"}
@@ -88,6 +90,7 @@ tests:
           - {labels: '{alertname="ConnectGroupFailed"}', value: 1}
           - {labels: '{alertname="ConnectLeaderChangesOften"}', value: 1}
           - {labels: '{alertname="ConnectMemberLags"}', value: 1}
+          - {labels: '{alertname="ConnectMemberSlow"}', value: 1}
           - {labels: '{alertname="ConnectNoLeader"}', value: 1}
           - {labels: '{alertname="ConnectNodeDown"}', value: 1}
           - {labels: '{alertname="ConnectNodeNotReady"}', value: 1}

@@ -84,6 +84,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	}
 	list = append(list, aboutDisks(answers, rows, ask)...)
 	list = append(list, aboutDifferences(rows, group, ask)...)
+	list = append(list, aboutSlowMembers(rows, ask)...)
 	for i := range list {
 		if group != firstGroup && strings.HasPrefix(list[i].Command, waitCommand) {
 			list[i].Command += fmt.Sprintf(" --group %d", group)
@@ -164,7 +165,7 @@ func (r *Row) isSilent() bool {
 // removed member that is still in the cluster file.
 func (r *Row) advice(ask string, known bool, current string) *Advice {
 	switch {
-	case r.Healthy, r.onlyDiffers, r.ID == 0:
+	case r.Healthy, r.onlyDiffers, r.onlySlow, r.ID == 0:
 		return nil
 	case r.cause == causeDenied:
 		return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d runs, and does not tell whoever asks how it is: show it a "+

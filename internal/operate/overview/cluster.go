@@ -109,7 +109,7 @@ func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster
 		if membership != nil {
 			_, m.Votes = membership.Find(m.ID)
 		}
-		if m.Votes && (m.Healthy || m.onlyDiffers) { // one that catches up does not help a majority yet
+		if m.Votes && (m.Healthy || m.onlyDiffers || m.onlySlow) { // one that catches up does not help a majority yet
 			able++
 		}
 		c.Serves = c.Serves || m.serves

@@ -43,9 +43,12 @@ type Row struct {
 	// Differs says how the member's replica differs from others. Odd says that a majority agrees, and this member is not in it.
 	Differs string `json:"differs,omitempty"`
 	Odd     bool   `json:"odd,omitempty"`
+	// Slow is set while the member is much slower than a majority. It is not healthy then if it leads.
+	Slow *admin.Slow `json:"slow,omitempty"`
 
 	differsIn   uint64 // the group that Differs is about
 	onlyDiffers bool   // the member would be healthy otherwise
+	onlySlow    bool   // likewise
 
 	member bool // counts for the health of the cluster
 	serves bool // leads the group, whatever is wrong with others
@@ -126,6 +129,7 @@ func Rows(answers []Answer, group uint64) []Row {
 	}
 	addHelp(rows, membership)
 	markDifferences(rows, answers, group, membership)
+	markSlow(rows)
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.ID-1, b.ID-1) })
 	return rows
 }
@@ -152,6 +156,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	s := a.Status
 	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
 	r.namesake, r.needsReplace = s.Namesake, s.Manual
+	r.Slow = s.Slow
 	if g := a.Group(group); g != nil {
 		r.Term, r.Leader, r.Commit, r.Applied = g.Term, g.Leader, g.Commit, g.Applied
 		r.Lag = commits[s.Generation] - min(g.Applied, commits[s.Generation])

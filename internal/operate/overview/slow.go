@@ -1,0 +1,62 @@
+package overview
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// MemberSlow is the situation of a member that waits much longer for its disk or a processor than a majority does.
+const MemberSlow Situation = "member-slow"
+
+// markSlow makes the members unhealthy that are slow and lead. A slow follower stays healthy and only gets advice: commits do not
+// wait for it, and a cluster may have a weaker machine on purpose.
+func markSlow(rows []Row) {
+	for i := range rows {
+		if r := &rows[i]; r.Healthy && r.Slow != nil && r.Slow.Leads {
+			r.Healthy, r.Error, r.onlySlow = false, "slow: "+slowText(r.Slow), true
+		}
+	}
+}
+
+func slowText(s *admin.Slow) string {
+	rounded := func(seconds float64) time.Duration {
+		return time.Duration(seconds * float64(time.Second)).Round(100 * time.Microsecond)
+	}
+	own, others := rounded(s.Seconds), rounded(s.OthersSeconds)
+	if s.Cause == "disk" {
+		return fmt.Sprintf("a sync of its log takes %v, and %v on other members", own, others)
+	}
+	return fmt.Sprintf("it waits %v for a processor, and other members %v", own, others)
+}
+
+// aboutSlowMembers says what to do about slow members. It leaves out those that have another problem, which is more urgent and
+// may be the cause.
+func aboutSlowMembers(rows []Row, ask string) (list []Advice) {
+	for _, r := range rows {
+		if r.Slow == nil || !r.member || !r.Healthy && !r.onlySlow {
+			continue
+		}
+		a := Advice{Situation: MemberSlow, Member: r.ID, Text: fmt.Sprintf("Member %d is slow: %s. ", r.ID, slowText(r.Slow))}
+		if r.Slow.Cause == "disk" {
+			a.Text += "Check its disk, and what else writes to it. "
+		} else {
+			a.Text += "Check its quota of processor time, and what else runs on its machine. "
+		}
+		switch {
+		case !r.Slow.Leads:
+			a.Text += "Commits do not wait for it while the other members are well, but its own clients do."
+		case r.Slow.Stays:
+			a.Text += "It keeps leading because other members were slow not long ago, or have a full disk. If every leader " +
+				"becomes slow, all machines are too weak for the load. Otherwise take its leaderships away:"
+		default:
+			a.Text += "It still leads, and tries to hand over within a minute. To do that now:"
+		}
+		if r.Slow.Leads {
+			a.Command = fmt.Sprintf("connect drain %d%s", r.ID, ask)
+		}
+		list = append(list, a)
+	}
+	return list
+}

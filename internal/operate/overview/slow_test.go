@@ -1,0 +1,40 @@
+package overview_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+func TestSlowMembers(t *testing.T) {
+	for name, test := range map[string]struct {
+		slow                    admin.Slow
+		health, advice, command string
+	}{
+		"a follower": {slow: admin.Slow{Cause: "disk", Seconds: 0.40012, OthersSeconds: 0.0012},
+			advice: "Member 1 is slow: a sync of its log takes 400.1ms, and 1.2ms on other members. Check its disk"},
+		"a leader": {admin.Slow{Cause: "processor", Seconds: 0.04, OthersSeconds: 0.0001, Leads: true},
+			"slow: it waits 40ms for a processor, and other members 100µs", "within a minute", "connect drain 1 --admin "},
+		"a leader that stays": {admin.Slow{Cause: "disk", Seconds: 1, OthersSeconds: 0.001, Leads: true, Stays: true},
+			"slow: a sync of its log takes 1s, and 1ms on other members", "too weak for the load", "connect drain 1 --admin "},
+	} {
+		answers := three()
+		answers[0].Status.Slow = &test.slow
+		c := overview.Of(answers, nil, "")
+		if m := c.Members[0]; m.Error != test.health || m.Healthy != (test.health == "") || m.Healthy != (c.Verdict == "") {
+			t.Errorf("%s: its health is %q, and the verdict %q", name, m.Error, c.Verdict)
+		}
+		if !c.Serves || c.Spare != 1 {
+			t.Errorf("%s: the cluster serves: %v, and can lose %d voters", name, c.Serves, c.Spare)
+		}
+		if len(c.Advice) != 1 {
+			t.Fatalf("%s: the advice is %+v", name, c.Advice)
+		}
+		if a := c.Advice[0]; !strings.Contains(a.Text, test.advice) || !strings.HasPrefix(a.Command, test.command) ||
+			(a.Command == "") != (test.command == "") {
+			t.Errorf("%s: the advice is %+v", name, a)
+		}
+	}
+}
