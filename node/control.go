@@ -89,6 +89,8 @@ type controlAnswer struct {
 	// Applied is the applied index of the node that answers. Earlier releases leave it 0.
 	Applied   uint64 `json:"applied,omitempty"`
 	Restoring bool   `json:"restoring,omitempty"` // it is reading a snapshot
+	// Dials is the address at which the node that answers is connected to the one that asks. Earlier releases leave it empty.
+	Dials string `json:"dials,omitempty"`
 	// GroupRemoved says that the catalog has removed the group. Earlier releases never set it.
 	GroupRemoved bool `json:"group_removed,omitempty"`
 	// Sums answers askCompare.
@@ -277,7 +279,7 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 	switch r.Ask {
 	case askMembers:
 		now := g.membership()
-		return controlAnswer{Now: &now, Leader: g.leader(), Unplaced: g.unplaced(),
+		return controlAnswer{Now: &now, Leader: g.leader(), Unplaced: g.unplaced(), Dials: c.node.dials(r.from),
 			Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
 	case askCompare:
 		return g.serveCompare(r)

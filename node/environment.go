@@ -30,6 +30,7 @@ func (s groupEnvironment) Answered() { signal(s.startupWake) }
 
 func (s groupEnvironment) CaughtUp() {
 	signal(s.node.comparer.wake)
+	s.node.mover.check(s.Group)
 	if s.id == apply.FirstGroup {
 		s.node.reconciler.kick()
 	}

@@ -80,6 +80,11 @@ func (m *Membership) String() string {
 // added knows of none.
 func (g *Group) Membership() Membership {
 	m := g.membership()
+	for _, list := range [][]Member{m.Voters, m.Learners, m.Leaving} {
+		for i := range list {
+			list[i] = g.node.registry.present(list[i])
+		}
+	}
 	return m.public()
 }
 
@@ -109,7 +114,7 @@ func (g *Group) Member(id uint64) (Member, bool) {
 	for _, part := range [][]uint64{s.GetVoters(), s.GetVotersOutgoing(), s.GetLearners()} {
 		if i := slices.IndexFunc(part, func(life uint64) bool { return lifeid.Member(life) == id }); i >= 0 {
 			stored, _ := d.Member(part[i])
-			m := g.node.registry.fill(stored, part[i])
+			m := g.node.registry.present(g.node.registry.fill(stored, part[i]))
 			m.ID = id
 			return m, true
 		}

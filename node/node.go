@@ -74,6 +74,7 @@ type budgets struct {
 type others struct {
 	registry       *registry       // their addresses
 	membershipLoop *membershipLoop // keeps the registry up to date
+	mover          *mover          // tells them this node's new addresses
 	refusals       refusals        // why they refuse this node
 	programs       *programs       // which commands they know
 	comparer       *comparer       // whether they have the same states
@@ -142,7 +143,7 @@ func open(o Options) (*Node, error) {
 		_ = n.drive.EndLife(0, lost)
 	}
 	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
-	n.programs, n.door, n.comparer = newPrograms(n), newDoor(n), newComparer(n)
+	n.programs, n.door, n.comparer, n.mover = newPrograms(n), newDoor(n), newComparer(n), newMover(n)
 	n.workers = newWorkers(n)
 	n.appender, n.space, n.slowWatch = newAppender(n), newSpaceKeeper(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {
@@ -154,6 +155,7 @@ func open(o Options) (*Node, error) {
 	}
 	go n.appender.run()
 	go n.reconciler.run()
+	n.background.Go(n.mover.run)
 	n.background.Go(n.membershipLoop.run)
 	n.background.Go(n.comparer.run)
 	n.background.Go(n.watchFiles)

@@ -21,15 +21,19 @@ import (
 //
 // A member's address comes from the membership of the lowest group. The first members have no address there until a
 // change stores one; until then this node's options count, or else the member's own handshake. A peer that has applied
-// more of the lowest group may report newer addresses.
+// more of the lowest group may report newer addresses. moved.go says when the options count for more.
 type registry struct {
 	node *Node
 	// known has the members of the lowest group by id. It is read without the mutex.
 	known atomic.Pointer[map[uint64]apply.Member]
-	mu    struct {
+	// renumbered is Node.isRenumbered for the lowest group: only the addresses in the options count.
+	renumbered atomic.Bool
+	mu         struct {
 		sync.Mutex
+		moved  bool                         // Node.hasMoved for the lowest group
 		lowest uint64                       // group; 0 = none yet
 		groups map[uint64]*apply.Membership // of every group that has begun
+		placed map[uint64]bool              // members whose address the transport has from here
 		counts map[uint64]int               // how many groups have the member
 		// removedUntil has the members that no group has any more, each with the time until which its connections stay open
 		// so that messages on their way still arrive. An id stays here until a group has it again, or has another life of its
@@ -49,6 +53,7 @@ func newRegistry(n *Node) *registry {
 	r := &registry{node: n}
 	r.known.Store(&map[uint64]apply.Member{})
 	r.mu.groups = map[uint64]*apply.Membership{}
+	r.mu.placed = map[uint64]bool{}
 	r.mu.counts = map[uint64]int{}
 	r.mu.removedUntil = map[uint64]time.Time{}
 	r.mu.refused = map[uint64]uint64{}
@@ -94,18 +99,42 @@ func (r *registry) placeLocked(d *apply.Membership) {
 		return // d is from the previous life: with its old addresses this life might never find the leader
 	}
 	for _, id := range drive.AllIDs(d.State) {
-		m, _ := d.Member(id)
-		address := cmp.Or(r.mu.heard[id], (*r.known.Load())[id].Address, r.fill(m, id).Address)
-		if address != "" {
-			r.node.transport.SetPeer(id, address)
-			r.node.transport.SetFallback(id, r.fallback(id, address))
-		} else {
-			r.node.transport.Readmit(id) // it may have been removed from another group before this one began
-		}
+		r.placeMemberLocked(d, id)
 		if first := lifeid.Member(id); r.mu.counts[first] == 0 && r.mu.removedUntil[first].IsZero() {
 			r.node.transport.ForgetPeer(first) // the first life is a peer only because the options name it
 		}
 	}
+}
+
+// placeMemberLocked tells the transport where to dial a member of d.
+func (r *registry) placeMemberLocked(d *apply.Membership, id uint64) {
+	m, _ := d.Member(id)
+	t, named := r.node.transport, r.node.options.named(id).Address
+	known, isKnown := (*r.known.Load())[id]
+	stored := cmp.Or(r.mu.heard[id], known.Address)
+	if !isKnown || named != "" { // else a renumbering may have cleared the address, so far only in the lowest group
+		stored = cmp.Or(stored, m.Address)
+	}
+	address, search := cmp.Or(stored, named), ""
+	isRenumbered := r.renumbered.Load() || !isKnown && r.node.isRenumbered(d) // the lowest group may not have replayed its log yet
+	if address != named && (r.mu.moved || isRenumbered) {
+		search = named
+	}
+	if isRenumbered {
+		address = named
+	}
+	if address == "" {
+		if r.mu.placed[id] && (isKnown || isRenumbered) {
+			t.ForgetPeer(id) // its previous address no longer counts
+			delete(r.mu.placed, id)
+		}
+		t.Readmit(id) // it may have been removed from another group before this one began
+		return
+	}
+	r.mu.placed[id] = true
+	t.SetPeer(id, address)
+	t.SetFallback(id, r.fallback(id, address))
+	t.SetSearch(id, search)
 }
 
 // fallback returns the address to try if another node answers at a member's address. That is the address in the
@@ -114,7 +143,7 @@ func (r *registry) placeLocked(d *apply.Membership) {
 func (r *registry) fallback(id uint64, address string) string {
 	o := &r.node.options
 	named := o.named(id).Address
-	if (named == "" || named == address) && address == o.named(o.ID).Address {
+	if (named == "" || named == address) && address == o.named(o.ID).Address && !r.renumbered.Load() {
 		return (*r.known.Load())[r.node.drive.ID()].Address
 	}
 	return named
@@ -163,6 +192,7 @@ func (r *registry) replaceLocked(group uint64, d *apply.Membership) (removed []u
 		removed = append(removed, id)
 		if r.mu.counts[id]--; r.mu.counts[id] == 0 {
 			delete(r.mu.counts, id)
+			delete(r.mu.placed, id)
 			r.mu.removedUntil[id] = time.Now().Add(r.node.drive.ElectionTimeout())
 		}
 	}
@@ -177,6 +207,8 @@ func (r *registry) learnLocked(d *apply.Membership) {
 		known[m.ID] = m
 	}
 	r.known.Store(&known)
+	r.mu.moved = r.node.hasMoved(d)
+	r.renumbered.Store(r.node.isRenumbered(d))
 	for _, s := range r.node.transport.Stats() {
 		m := known[s.ID]
 		news := m.Incarnation != 0 && m.Incarnation != before[s.ID].Incarnation
@@ -383,6 +415,17 @@ func (r *registry) fill(m apply.Member, id uint64) Member {
 		Admin:       cmp.Or(m.Admin, known.Admin, own.Admin),
 		Incarnation: cmp.Or(m.Incarnation, known.Incarnation),
 	}
+}
+
+// present returns a completed member as callers of this package see it: while a renumbering is not stored yet, with the
+// addresses of the options.
+func (r *registry) present(m Member) Member {
+	if !r.renumbered.Load() {
+		return m
+	}
+	named := r.node.options.named(m.ID)
+	named.ID, named.Incarnation = m.ID, m.Incarnation
+	return named
 }
 
 // membership converts the stored membership of a group, with each member completed by fill.

@@ -24,6 +24,7 @@ const (
 // used: a peer that dials again has abandoned its previous connection, even if this node has not noticed yet.
 type inbound struct {
 	conn   net.Conn
+	hello  hello
 	number uint64        // order of acceptance; hellos may be read in another order
 	done   chan struct{} // closed when nothing more is delivered from conn
 }
@@ -93,7 +94,7 @@ func (t *Transport) serveAccepted(conn net.Conn, number uint64) {
 		t.receiveSnapshot(welcomed, p)
 		return
 	}
-	t.receiveLane(&inbound{conn: welcomed, number: number, done: make(chan struct{})}, p, h)
+	t.receiveLane(&inbound{conn: welcomed, hello: h, number: number, done: make(chan struct{})}, p)
 }
 
 // acceptHello is the acceptor's side of the TLS and peer handshakes, up to the decision. It sends a refusal
@@ -181,8 +182,9 @@ func (t *Transport) sendWelcome(conn net.Conn) error {
 }
 
 // receiveLane replaces the lane's previous connection, and delivers frames until the connection breaks.
-func (t *Transport) receiveLane(in *inbound, p *peer, h hello) {
-	conn, key := in.conn, inboundKey{peer: p.id, lane: h.lane}
+func (t *Transport) receiveLane(in *inbound, p *peer) {
+	conn, h := in.conn, in.hello
+	key := inboundKey{peer: p.id, lane: h.lane}
 	defer close(in.done)
 	older, isNewest := t.replaceInbound(key, in)
 	if !isNewest {

@@ -136,7 +136,7 @@ func (t *Transport) checkHello(h hello) (refusalReason, string) {
 	if err := t.admit(h.node, h.incarnation, h.address); err != nil {
 		return notAdmitted, err.Error()
 	}
-	return accepted, ""
+	return t.checkCopy(h)
 }
 
 // admit asks the handler, if it is an Admitter.

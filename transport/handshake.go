@@ -81,13 +81,16 @@ const (
 	removedNode        refusalReason = 6
 	tooMany            refusalReason = 7
 	malformedHello     refusalReason = 8
-	unproven           refusalReason = 9 // no valid certificate for the node id
+	unproven           refusalReason = 9  // no valid certificate for the node id
+	maybeCopy          refusalReason = 10 // see copy.go
+	provenCopy         refusalReason = 11
 )
 
 func (r refusalReason) String() string {
 	names := [...]string{
 		"accepted", "unsupported version", "wrong cluster", "wrong node", "own id",
 		"not admitted", "removed node", "too many connections", "malformed hello", "unproven",
+		"connected elsewhere", "copy of a member",
 	}
 	if int(r) < len(names) {
 		return names[r]

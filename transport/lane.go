@@ -152,6 +152,9 @@ var errAbandoned = errors.New("given up by this node for a new one")
 // connect opens a connection to p for a lane. The name is resolved anew by each dial.
 func (t *Transport) connect(ctx context.Context, p *peer, address string, lane uint8) (net.Conn,
 	welcome, error) {
+	if err := p.barredAt(address); err != nil {
+		return nil, welcome{}, err
+	}
 	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := t.dial(dialCtx, address, p.id)
@@ -165,6 +168,7 @@ func (t *Transport) connect(ctx context.Context, p *peer, address string, lane u
 		err = t.admit(w.node, w.incarnation, address)
 	}
 	if err != nil {
+		p.barIfCopy(address, err)
 		conn.Close()
 		return nil, welcome{}, err
 	}

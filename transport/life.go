@@ -51,6 +51,9 @@ func (t *Transport) learnFromOtherLife(h hello) *peer {
 	if h.node == 0 || h.address == "" || t.admit(h.node, h.incarnation, h.address) != nil {
 		return nil
 	}
+	if reason, _ := t.checkCopy(h); reason != accepted {
+		return nil
+	}
 	p, _, _ := t.learn(h)
 	if l, ok := t.options.Handler.(LifeHandler); ok && p != nil {
 		l.PeerSeeks(h.node, h.incarnation, h.target)

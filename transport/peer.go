@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,10 +38,12 @@ type peer struct {
 		// fallback is the address from SetFallback, or one at which the peer has answered a dial for another
 		// node.
 		fallback string
+		// search is the address from SetSearch.
+		search string
 		// alternate is a second address to dial, or empty. It is set when the peer changes its announced
 		// address to one that differs from configured, or when another node answers at configured. A peer
 		// behind a relay always announces another address than configured, but never changes it, so it gets no
-		// alternate.
+		// alternate unless mayBeAtLocked says so.
 		alternate    string
 		useAlternate bool // the next dial goes to alternate
 		laneUp       [laneCount]bool
@@ -51,6 +54,10 @@ type peer struct {
 		failures    map[string][laneCount]string
 		lastError   string
 		lastErrorAt time.Time
+		// suspect may be a copy of the peer. barred is an address that has refused this node as a copy. See copy.go.
+		suspect   suspect
+		barred    string
+		barredWhy error
 	}
 }
 
@@ -99,7 +106,7 @@ func (p *peer) setAnnounced(address string) {
 	switch {
 	case address == p.mu.configured:
 		p.mu.alternate, p.mu.useAlternate = "", false
-	case before != "" && before != address:
+	case before != "" && before != address, p.mayBeAtLocked(address):
 		p.mu.alternate = address // dialled only if configured fails: a copy of the peer may run elsewhere
 	}
 	isDown := p.mu.laneUp == [laneCount]bool{}
@@ -118,9 +125,14 @@ func (p *peer) setAnnounced(address string) {
 	}
 }
 
+// mayBeAtLocked reports whether this node has a reason of its own to believe that the peer has moved to an address.
+func (p *peer) mayBeAtLocked(address string) bool {
+	return address != "" && address != p.mu.configured && (p.mu.search != "" || address == p.mu.fallback)
+}
+
 // dialFailed alternates between the peer's two addresses, if it has two. isTaken means that another node
 // answered at address. If that is the configured address, the peer has moved: the alternate becomes its
-// announced address, or else its fallback.
+// announced address, or else its fallback. After any other failure it takes a reason to try another address.
 func (p *peer) dialFailed(address string, isTaken bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -131,6 +143,9 @@ func (p *peer) dialFailed(address string, isTaken bool) {
 				break
 			}
 		}
+	}
+	if other := cmp.Or(p.mu.announced, p.mu.search); p.mu.alternate == "" && p.mayBeAtLocked(other) {
+		p.mu.alternate = other
 	}
 	if p.mu.alternate != "" {
 		p.mu.useAlternate = address == p.mu.configured

@@ -114,12 +114,24 @@ func (t *Transport) SetPeer(id uint64, address string) {
 }
 
 // SetFallback sets a second address for a peer; "" means none. It is dialled if another node of the cluster
-// answers at the peer's address and the peer has not announced a new one. It has no effect on an unknown peer.
+// answers at the peer's address and the peer has not announced a new one, or if the peer announces this address.
+// It has no effect on an unknown peer.
 func (t *Transport) SetFallback(id uint64, address string) {
 	if p := (*t.peers.Load())[id]; p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.mu.fallback = address
+	}
+}
+
+// SetSearch says that a peer may have moved; "" says that it has not. Whenever a dial of the peer's address fails, the
+// next one goes to the address in its newest handshake, or to this address if there was none. It has no effect on an
+// unknown peer.
+func (t *Transport) SetSearch(id uint64, address string) {
+	if p := (*t.peers.Load())[id]; p != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.mu.search = address
 	}
 }
 

@@ -135,7 +135,8 @@ func newMemberReaddress() *cobra.Command {
 	command := &cobra.Command{Use: "readdress HOST:PORT...", Args: wantSome(checkAddresses),
 		Short: "Tell the others the new addresses of members",
 		Long: `Tell the others the addresses of the members at these admin addresses. Each runs already,
-on its old data directory and with its new addresses, and tells its id and addresses itself.`}
+on its old data directory and with its new addresses, and tells its id and addresses itself.
+A member that starts with a new peer address does this by itself, if the others can find it.`}
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		const start = "on its old directory, with its new addresses in the cluster file"
 		nodes, err := c.arrivals(ctx, distinct(args), start, func(*admin.Status) error { return nil })

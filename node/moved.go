@@ -1,0 +1,223 @@
+package node
+
+import (
+	"cmp"
+	"net"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+)
+
+// Members that start at new addresses
+//
+// The options of a node are right about the node itself, and may be out of date about the others. So a node compares
+// its own entry with the membership, and believes the other entries only if it has moved itself:
+//
+//   - It has not moved. The membership counts, so stale options undo nothing.
+//   - It has moved, and the options agree with the membership about another member. The node looks for each peer at
+//     both addresses, and stores its own new addresses once a member has reached it there.
+//   - It has moved, and so has every member that the options name: the cluster is renumbered. The node uses only the
+//     addresses in the options, and stores all of them in one entry. The directories may be copies whose originals
+//     still run, so it never dials a previous address and never tells one to a client. For the same reason that entry
+//     clears the addresses of members that the options do not name; they dial this node, and store their own.
+//
+// A node stores addresses at most once in each group and run, so options that disagree cannot take turns.
+
+// placesElsewhere reports whether the options have other addresses for a member than the stored ones. A first member
+// has no stored peer address, so the client and admin addresses from its registration are compared.
+func (o *Options) placesElsewhere(stored apply.Member) bool {
+	named := o.named(stored.ID)
+	differs := func(a, b string) bool { return a != "" && b != "" && a != b }
+	if stored.Address != "" {
+		return differs(stored.Address, named.Address) && isDialable(named.Address)
+	}
+	return differs(stored.Client, named.Client) || differs(stored.Admin, named.Admin)
+}
+
+// isDialable reports whether an address is more than an instruction for a listener, such as ":7101" or "localhost:0".
+func isDialable(address string) bool {
+	host, port, err := net.SplitHostPort(address)
+	return err != nil || host != "" && port != "0" && !net.ParseIP(host).IsUnspecified()
+}
+
+// hasMoved reports whether this node runs at other addresses than a membership has for it.
+func (n *Node) hasMoved(d *apply.Membership) bool {
+	self, ok := d.Member(n.id())
+	return ok && n.options.placesElsewhere(self)
+}
+
+// isRenumbered reports whether the options name other members, and place all of them and this node elsewhere than a
+// membership does. First members that are not registered yet do not count: a node that replays its log passes through
+// such memberships.
+func (n *Node) isRenumbered(d *apply.Membership) bool {
+	isAnyNamed := false
+	for _, m := range d.Members {
+		if m == (apply.Member{ID: m.ID}) || n.options.named(m.ID).Address == "" {
+			continue
+		}
+		if !n.options.placesElsewhere(m) {
+			return false
+		}
+		isAnyNamed = isAnyNamed || m.ID != n.id()
+	}
+	return isAnyNamed && drive.IsMember(d.State, n.id())
+}
+
+// relocated returns a stored member with the addresses of the options, which are empty if these do not name it. A first
+// member stays without a peer address, so that each node keeps using its own options.
+func (o *Options) relocated(stored apply.Member) Member {
+	m := o.named(stored.ID)
+	m.ID, m.Incarnation = stored.ID, stored.Incarnation
+	if stored.Address == "" {
+		m.Address = ""
+	}
+	return m
+}
+
+// ownUpdate returns this node as a membership should have it, and whether that has to be stored.
+func (n *Node) ownUpdate(d *apply.Membership) (Member, bool) {
+	stored, ok := d.Member(n.id())
+	own := n.options.relocated(stored)
+	isCleared := ok && stored.Incarnation != 0 && stored.Address+stored.Client+stored.Admin == ""
+	if isCleared && own.Client+own.Admin != "" { // without these two, every first member looks cleared
+		own.Address = n.options.named(own.ID).Address
+		return own, isDialable(own.Address)
+	}
+	own.Client, own.Admin = cmp.Or(own.Client, stored.Client), cmp.Or(own.Admin, stored.Admin)
+	return own, n.hasMoved(d)
+}
+
+// mover stores the new addresses of this node in its groups.
+type mover struct {
+	node *Node
+	wake chan struct{}
+	mu   struct {
+		sync.Mutex
+		groups []*Group // that have other addresses for this node
+	}
+}
+
+func newMover(n *Node) *mover { return &mover{node: n, wake: make(chan struct{}, 1)} }
+
+// check is called once, when a group has caught up. An address that is changed later is the caller's intention: the
+// node may be about to move there.
+func (m *mover) check(g *Group) {
+	if _, differs := m.node.ownUpdate(g.drive.Applier.Membership()); differs {
+		m.add(g)
+		signal(m.wake)
+	}
+}
+
+func (m *mover) add(g *Group) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.groups = append(m.mu.groups, g)
+}
+
+func (m *mover) take() (groups []*Group) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	groups, m.mu.groups = m.mu.groups, nil
+	return groups
+}
+
+func (m *mover) run() {
+	for {
+		select {
+		case <-m.wake:
+		case <-m.node.stopping:
+			return
+		}
+		for groups := m.take(); len(groups) > 0; groups = m.take() {
+			m.round(groups)
+			if !m.node.rest() {
+				return
+			}
+		}
+	}
+}
+
+// round makes one attempt in each group, and keeps the groups that need another.
+func (m *mover) round(groups []*Group) {
+	n, isReached := m.node, m.isReached()
+	var attempts errgroup.Group
+	attempts.SetLimit(groupsAtOnce)
+	for _, g := range groups {
+		attempts.Go(func() error {
+			if n.Group(g.id) == g && !g.drive.NodeRemoved() && !m.store(g, isReached) {
+				m.add(g)
+			}
+			return nil
+		})
+	}
+	_ = attempts.Wait()
+}
+
+// store asks the leader of a group to store the new addresses, and reports whether nothing is left to do.
+func (m *mover) store(g *Group, isReached bool) (done bool) {
+	n, d := m.node, g.drive.Applier.Membership()
+	own, differs := n.ownUpdate(d)
+	if !differs {
+		return true
+	}
+	members := m.renumbering(d)
+	if members == nil {
+		if own.Address != "" && len(drive.AllIDs(d.State)) > 1 && !isReached {
+			return false
+		}
+		members = []Member{own}
+	}
+	r := controlRequest{Ask: askChange, Version: d.Version, Members: members, Steps: []memberStep{{own.ID, becomesKnown}}}
+	if _, _, err := g.askLeader(n.ctx, r); err != nil {
+		g.log.Debug("new addresses not stored yet", "err", err)
+		return false
+	}
+	g.log.Info("new addresses stored", "members", listed(idsOf(members)))
+	return true
+}
+
+// renumbering returns the members with their new addresses if the cluster is renumbered, else nil. A peer that is
+// connected at its stored address shows that the options are merely out of date.
+func (m *mover) renumbering(d *apply.Membership) (members []Member) {
+	n := m.node
+	if !n.isRenumbered(d) {
+		return nil
+	}
+	for _, stored := range d.Members {
+		to := n.options.relocated(stored)
+		lowest := n.registry.present(n.registry.fill(apply.Member{}, stored.ID))
+		if stored.ID != n.id() && lowest.Address != n.options.named(stored.ID).Address {
+			continue // the lowest group contradicts the options
+		}
+		if p := n.peer(stored.ID); p.Connected && stored.Address != "" && p.Address != to.Address {
+			if p.Address == stored.Address {
+				return nil
+			}
+			to = Member{ID: to.ID, Incarnation: to.Incarnation} // the options are wrong about it, so it stores its own
+		}
+		members = append(members, to)
+	}
+	return members
+}
+
+// isReached reports whether another member is connected to this node at the address in its options. If all members
+// reach it at the stored address, that is a relay or another name for this machine, and stays.
+func (m *mover) isReached() bool {
+	n, g := m.node, m.node.registry.lowest()
+	return g != nil && slices.ContainsFunc(n.transport.Peers(), func(peer uint64) bool {
+		a, ok := g.membersAt(peer)
+		return ok && a.Dials == n.options.named(n.options.ID).Address
+	})
+}
+
+// dials returns the address at which a peer is connected, or "".
+func (n *Node) dials(peer uint64) string {
+	if p := n.peer(peer); p.Connected {
+		return p.Address
+	}
+	return ""
+}
