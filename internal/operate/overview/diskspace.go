@@ -51,7 +51,7 @@ func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
 	if len(short) > 1 {
 		text = fmt.Sprintf("The data has outgrown the disks of members %s", IDs(short))
 	}
-	switch add := "." + ended + " Add disk space, or "; {
+	switch add := "." + ended + " Enlarge the disk, remove other files from it, or "; {
 	case serves:
 		text += "; another member leads" + add + "delete data and then run:"
 	case refusesAll:

@@ -33,6 +33,7 @@ const (
 const (
 	panics    = ".panics"
 	miscounts = ".miscounts"
+	bloats    = ".bloats" // its snapshots have 3.5 MiB more
 )
 
 func has(mistake string) bool {
@@ -54,5 +55,13 @@ func (c *counter) Apply(statemachine.Meta, server.Command) (int64, error) {
 }
 
 func (c *counter) Query(server.Command) (int64, error) { return c.n, nil }
-func (c *counter) Snapshot(w io.Writer) error          { return binary.Write(w, binary.BigEndian, c.n) }
 func (c *counter) Restore(r io.Reader) error           { return binary.Read(r, binary.BigEndian, &c.n) }
+
+func (c *counter) Snapshot(w io.Writer) error {
+	state := binary.BigEndian.AppendUint64(nil, uint64(c.n))
+	if has(bloats) {
+		state = append(state, make([]byte, 7<<19)...)
+	}
+	_, err := w.Write(state)
+	return err
+}

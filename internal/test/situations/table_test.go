@@ -29,6 +29,7 @@ type row struct {
 func table() []row {
 	return slices.Concat(
 		bootRows(),
+		shortDiskRows(),
 
 		memberRows(),
 		fileRows(),
