@@ -211,9 +211,8 @@ func (c *Change) contradicts(now *Membership, seen map[uint64]bool) error {
 		for _, other := range now.all() {
 			if other.ID != m.ID && other.Address == m.Address &&
 				!slices.Contains(c.Remove, other.ID) {
-				return fmt.Errorf("%w: node %d is at %s already; to put node %d in its place: connect member "+
-					"replace %d=%s", ErrInvalidChange, lifeid.Member(other.ID), m.Address, lifeid.Member(m.ID), lifeid.Member(other.ID),
-					cmp.Or(m.adminAddress(), "HOST:PORT"))
+				return fmt.Errorf("%w: node %d is at %s already, so node %d can only replace it", ErrInvalidChange,
+					lifeid.Member(other.ID), m.Address, lifeid.Member(m.ID))
 			}
 		}
 	}

@@ -389,7 +389,7 @@ func TestPersonLetsANewDiskIn(t *testing.T) {
 		before := c.registered()
 		c.wipe(3)
 		c.start(3)
-		c.says(3, "connect member replace 3=")
+		c.says(3, "waits for an operator")
 		time.Sleep(10 * time.Minute)
 		if now := c.groups[1].Membership(); now.Version != before.Version {
 			t.Errorf("without a person: %s", &now)
@@ -443,7 +443,7 @@ func TestLifeWithoutAPromiseIsForgotten(t *testing.T) {
 		o.Members = append(slices.Clone(o.Members), node.Member{ID: 2, Address: network.Address()})
 		n := openNode(t, o)
 		g := startGroup(t, n)
-		eventually(t, "the node waits to be added", func() bool { return strings.Contains(fmt.Sprint(g.Ready()), "connect member add") })
+		eventually(t, "the node waits to be added", func() bool { return strings.Contains(fmt.Sprint(g.Ready()), "does not have node") })
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
 		}

@@ -102,11 +102,10 @@ const fetchesAtOnce = 2
 // driveOptions converts the node's options to those of package drive.
 func (n *Node) driveOptions() drive.Options {
 	o := &n.options
-	own, _ := o.member(o.ID)
 	d := drive.Options{ReplaceAfter: o.ReplaceAfter, Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
 		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
 		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
-		AdminAddress: own.adminAddress(), NamesOthers: n.namesOthers(), JoinTimeouts: joinTimeouts}
+		NamesOthers: n.namesOthers(), JoinTimeouts: joinTimeouts}
 	for _, m := range o.Others {
 		if m.ID != o.ID {
 			d.Joining = append(d.Joining, m.ID)

@@ -89,10 +89,9 @@ func (l *peerGenerations) forget(peer uint64) {
 	delete(l.of, peer)
 }
 
-// advice says what to do when peers of another generation may be the reason why this node has no leader,
-// "" if there are no such peers. The node cannot know which generation is meant to go on, so the text
-// covers both cases.
-func (l *peerGenerations) advice(own generation.ID) string {
+// difference names the peers of another generation, which may be the reason why this node has no leader. It returns "" if there
+// are none.
+func (l *peerGenerations) difference(own generation.ID) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var latest generation.ID
@@ -105,11 +104,7 @@ func (l *peerGenerations) advice(own generation.ID) string {
 		return ""
 	case latest > own:
 		return fmt.Sprintf("; the cluster was restored or recovered without this node: its data is of generation %s, that of "+
-			"others (%s) of %s; stop this node and put its data directory aside, then restore it from the same backup as the "+
-			"others, or, if they serve, start it with an empty directory, with join = true and an id that was never used", own,
-			listed(peers), latest)
+			"others (%s) of %s", own, listed(peers), latest)
 	}
-	return fmt.Sprintf("; the data of others (%s) is of generation %s, and that of this node of a later one, %s: restore them from "+
-		"the same backup as this node, or, if they are to go on as they are, stop this node and put its data directory aside",
-		listed(peers), latest, own)
+	return fmt.Sprintf("; the data of others (%s) is of generation %s, and that of this node of a later one, %s", listed(peers), latest, own)
 }

@@ -40,12 +40,12 @@ func TestNodesOfAnotherGenerationAreRefused(t *testing.T) {
 			return false
 		}
 		c.within("both sides know why", func() bool { return refused(c.nodes[1], 3) && refused(c.nodes[3], 2) })
-		c.within("the node of the generation before says what to do", func() bool {
+		c.within("the node of the generation before says why", func() bool {
 			err := c.groups[3].Ready()
 			if err == nil {
 				t.Fatal("it serves")
 			}
-			return strings.Contains(err.Error(), "put its data directory aside")
+			return strings.Contains(err.Error(), "restored or recovered without this node")
 		})
 	})
 }

@@ -133,8 +133,7 @@ func (r *refusals) best() (why refusal) {
 // appended to an error, and is "" if no reason is known.
 func (n *Node) apart() string {
 	if ids := n.registry.refusing(); len(ids) > 0 {
-		return fmt.Sprintf("; this node refuses others (%s), whose data directories are not those that it knows: if they were restored "+
-			"again, stop all nodes, put their directories aside, and restore each with the same, new --attempt", listed(ids))
+		return fmt.Sprintf("; this node refuses others (%s), whose data directories are not those that it knows", listed(ids))
 	}
-	return n.generations.advice(*n.generation.Load())
+	return n.generations.difference(*n.generation.Load())
 }

@@ -389,13 +389,13 @@ func TestWipedNodeIsReplacedUnderAnotherId(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(lost)
-		const want = "connect recover"
+		const want = "looking for the leader"
 		c.within("the wiped node says that it finds no leader", func() bool {
 			err := c.groups[lost].Ready()
 			return errors.Is(err, node.ErrNewDisk) && errors.Is(err, node.ErrNotAdded) && strings.Contains(err.Error(), want)
 		})
 		if s := c.groups[lost].Status(); s.Role != "absent" || !strings.Contains(s.Absent, want) {
-			t.Errorf("status %+v does not name the command", s)
+			t.Errorf("status %+v does not say so", s)
 		}
 		c.within("the member that is left does not speak of a restore", func() bool {
 			err := c.groups[leader].Ready()

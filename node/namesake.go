@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -50,11 +49,10 @@ func (n *Node) refusalBy(peer uint64, text string) refusal {
 	if p.DialledBy != 0 && p.DialledBy == p.RefusedBy {
 		return refusal{text: text, dials: true}
 	}
-	self, named := n.options.ID, n.options.named(peer)
+	self := n.options.ID
 	return refusal{text: fmt.Sprintf("node %d at %s is in a cluster %q that knows member %d with another data directory, and has "+
-		"not dialled this node: if that is another cluster, correct the addresses in the cluster file and give this cluster an id "+
-		"of its own; if it is this one, and member %d has moved without its data, see: connect status --admin %s",
-		lifeid.Member(peer), p.Address, n.options.ClusterID, self, self, cmp.Or(named.adminAddress(), "HOST:PORT"))}
+		"not dialled this node: that is another cluster with the same id, or member %d has moved without its data",
+		lifeid.Member(peer), p.Address, n.options.ClusterID, self, self)}
 }
 
 // findNamesakes asks the nodes that the options name, and that this cluster has never had, whether they are in another
@@ -73,8 +71,8 @@ func (s *membershipLoop) findNamesakes() {
 		switch {
 		case why == "":
 		case !g.isDescribed(&own):
-			why = fmt.Sprintf("there are two clusters named %q: this node is in one with the voters %s, and %s; %s",
-				n.options.ClusterID, listed(idsOf(own.Voters)), why, namesakeAdvice)
+			why = fmt.Sprintf("there are two clusters named %q: this node is in one with the voters %s, and %s",
+				n.options.ClusterID, listed(idsOf(own.Voters)), why)
 			n.log.Error("this node serves no more", "reason", why)
 			n.emit(Event{Kind: PeerRefused, Peer: m.ID, Detail: why})
 			n.drive.Namesake.Store(&why)
@@ -85,10 +83,6 @@ func (s *membershipLoop) findNamesakes() {
 		}
 	}
 }
-
-const namesakeAdvice = "their data cannot be merged: to keep both, give each a cluster file with its own members only; to keep one, " +
-	"stop the nodes of the other, put their data directories aside, give them join = true and ids that were never used, start all " +
-	"nodes again with that file, and run: connect member add"
 
 // namesakeAt returns the evidence that m, which the options name and own does not have, is in another cluster, or "".
 func (g *Group) namesakeAt(m Member, own *Membership) string {

@@ -153,7 +153,7 @@ func TestOneOfTwoClustersIsKept(t *testing.T) {
 		time.Sleep(longEnough)
 		s.stop(2)
 		time.Sleep(longEnough)
-		s.refuse("connect member add", 1)
+		s.refuse("there are two clusters", 1)
 
 		s.addresses[3] = s.addresses[2]
 		s.start(1, []uint64{1}, 3)

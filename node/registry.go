@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -346,7 +344,8 @@ func (r *registry) admit(peer, incarnation uint64) error {
 	err := fmt.Errorf("the data directory of node %d is not the one that the cluster knows: that one was lost, and its promises with "+
 		"it, or this one is a copy's; a node with an empty directory takes the member's place by itself", member)
 	if member > lifeid.RenewableMax {
-		err = fmt.Errorf("the data directory of node %d is not the one that the cluster knows: %s", member, r.replacing(member))
+		err = fmt.Errorf("the data directory of node %d is not the one that the cluster knows, and its id is too high to "+
+			"rejoin by itself", member)
 	}
 	if p := r.node.peer(peer); p.Connected && p.Incarnation == m.Incarnation {
 		err = fmt.Errorf("member %d runs at %s, and a second node (incarnation %x, not %x) has its id: if that one is of another "+
@@ -375,29 +374,6 @@ func (r *registry) refusing() (ids []uint64) {
 		}
 	}
 	return ids
-}
-
-// replacing returns the instructions for an operator to replace a member that cannot rejoin by itself.
-func (r *registry) replacing(member uint64) string {
-	at := r.fill(apply.Member{}, member)
-	return fmt.Sprintf("stop the node, start it with an empty directory, with join = true and an id that was never used, and run: "+
-		"connect member replace %d=%s --admin HOST:PORT of a member", member, cmp.Or(at.adminAddress(), "HOST:PORT"))
-}
-
-// adminAddress returns where operators reach a member, or "" if that is not known. If the admin listener is bound to
-// all addresses, the host of the peer address is used.
-func (m *Member) adminAddress() string {
-	host, port, err := net.SplitHostPort(m.Admin)
-	if err != nil {
-		return ""
-	}
-	if ip, err := netip.ParseAddr(host); host != "" && (err != nil || !ip.IsUnspecified()) {
-		return m.Admin
-	}
-	if host, _, err = net.SplitHostPort(m.Address); err != nil {
-		return ""
-	}
-	return net.JoinHostPort(host, port)
 }
 
 // fill completes a member from the lowest group, and then from the options.

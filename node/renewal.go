@@ -128,8 +128,7 @@ func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
 	} else if isUnused {
 		who = "no member that answers runs it: to give up this node's copy of it, start the node with an empty data directory"
 	}
-	n.setRenewalWait(fmt.Sprintf("nothing is changed until a majority of group %d goes on without this node (%s); if no majority "+
-		"comes back, see: connect recover", group, who))
+	n.setRenewalWait(fmt.Sprintf("nothing is changed until a majority of group %d goes on without this node (%s)", group, who))
 	return now, false
 }
 
@@ -175,7 +174,7 @@ func (n *Node) renewalError() error {
 		return nil
 	}
 	if e.Next == 0 {
-		waits = fmt.Sprintf("only members up to %d come back by themselves: %s", lifeid.RenewableMax, n.registry.replacing(n.options.ID))
+		waits = fmt.Sprintf("only members up to %d come back by themselves", lifeid.RenewableMax)
 	} else if w := n.renewal.waits.Load(); w != nil {
 		waits = *w
 	}

@@ -94,7 +94,7 @@ func (g *Group) waitsForMembers(w drive.Awaited, patience int64) string {
 	case len(w.Missing) > 0 && g.drive.New.Load():
 		return " (no answer from " + listed(w.Missing) + "; a new cluster begins when all its first members run)"
 	case len(w.Missing) > 0:
-		return " (no answer from " + listed(w.Missing) + "; if no majority comes back, see: connect recover)"
+		return " (no answer from " + listed(w.Missing) + ")"
 	}
 	return " (if the others do not have what is missing, see \"What to do about damage\" in docs/incidents.md)"
 }

@@ -132,13 +132,13 @@ func TestOperations(t *testing.T) {
 		dial(t, cfg).expect("incr\r\nincr\r\n", ":1", ":2")
 		two := statusOf(t, joining)
 		if two.State != admin.StateWaiting || two.Self.Peer != joining.Self().Peer ||
-			two.Self.Incarnation == 0 || !strings.Contains(two.NotReady, "connect member add") {
+			two.Self.Incarnation == 0 || !strings.Contains(two.NotReady, "waits to be added") {
 			t.Errorf("the node that waits says %+v", two)
 		}
-		if code, body := get(t, joining, "/readyz"); code != http.StatusServiceUnavailable ||
-			!strings.Contains(body, "connect member add") {
-			t.Errorf("/readyz of the node that waits: %d %s", code, body)
-		}
+		await(t, "/readyz of the node that waits has the command", func() bool {
+			code, body := get(t, joining, "/readyz")
+			return code == http.StatusServiceUnavailable && strings.Contains(body, "connect member add")
+		})
 
 		add, err := json.Marshal(admin.ChangeRequest{Add: []admin.Member{two.Self}})
 		if err != nil {

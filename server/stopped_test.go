@@ -116,7 +116,11 @@ func TestAServiceThatStopsSaysWhy(t *testing.T) {
 				s, cfg := open(t, func() server.Service { return c.service(&m) }, "")
 				waitReady(t, cfg)
 				dial(t, cfg).send(c.send + "\r\n")
-				ready := awaitStop(t, cfg)
+				var ready string
+				await(t, "/readyz has the next step", func() bool {
+					ready = awaitStop(t, cfg)
+					return strings.Contains(ready, "[service-stopped]")
+				})
 				_, page := get(t, cfg, "/v1/cluster")
 				var cluster overview.Cluster
 				if err := json.Unmarshal([]byte(page), &cluster); err != nil || cluster.Members[0].Stop == nil {

@@ -77,17 +77,17 @@ for a few seconds only.`}
 			if err := c.checkFirst(group, nodes); err != nil {
 				return err
 			}
-			add := addRequest(nodes, learner)
+			add := c.addRequest(nodes, learner)
 			return c.changeGroups(ctx, group, groupOrder{first: add, rest: add})
 		})
 	})
 }
 
 // addRequest asks for nodes to be voters, or with learner for them to be members at least.
-func addRequest(nodes []admin.Member, learner bool) groupRequest {
+func (c *cluster) addRequest(nodes []admin.Member, learner bool) groupRequest {
 	return func(m *admin.Membership) (r admin.ChangeRequest, err error) {
 		for _, n := range nodes {
-			if err := requestMember(&r, m, n, learner); err != nil {
+			if err := c.requestMember(&r, m, n, learner); err != nil {
 				return r, err
 			}
 		}
@@ -97,7 +97,7 @@ func addRequest(nodes []admin.Member, learner bool) groupRequest {
 
 // requestMember adds one node to a request. A node that is a member already keeps the addresses that the group knows, and
 // never loses its vote.
-func requestMember(r *admin.ChangeRequest, m *admin.Membership, n admin.Member, learner bool) error {
+func (c *cluster) requestMember(r *admin.ChangeRequest, m *admin.Membership, n admin.Member, learner bool) error {
 	switch found, _ := m.Find(n.ID); {
 	case found == nil && learner:
 		r.Learn = append(r.Learn, n)
@@ -105,7 +105,7 @@ func requestMember(r *admin.ChangeRequest, m *admin.Membership, n admin.Member, 
 		r.Add = append(r.Add, n)
 	case found.Incarnation != 0 && n.Incarnation != 0 && found.Incarnation != n.Incarnation:
 		return fmt.Errorf("member %d is another node, or the same with another data directory: to put this node in "+
-			"its place: connect member replace %d=%s", n.ID, n.ID, n.Admin)
+			"its place: %s", n.ID, c.reach().Complete(fmt.Sprintf("connect member replace %d=%s", n.ID, word(n.Admin))))
 	case !learner:
 		r.Promote = append(r.Promote, n.ID)
 	}

@@ -43,7 +43,7 @@ With several groups, the first group has both the old and the new voter until th
 		if err != nil {
 			return err
 		}
-		replace := replaceRequest(old, nodes)
+		replace := c.replaceRequest(old, nodes)
 		return c.changeGroups(ctx, group, groupOrder{first: keepingOld(replace, nodes), rest: replace, last: replace,
 			named: idsOf(nodes)})
 	})
@@ -51,14 +51,14 @@ With several groups, the first group has both the old and the new voter until th
 
 // replaceRequest asks to remove each old member, and to give its role to the node at the same index. It leaves out the
 // pairs whose old member is not in the group.
-func replaceRequest(old []uint64, nodes []admin.Member) groupRequest {
+func (c *cluster) replaceRequest(old []uint64, nodes []admin.Member) groupRequest {
 	return func(m *admin.Membership) (r admin.ChangeRequest, err error) {
 		for i, id := range old {
 			found, votes := m.Find(id)
 			switch n := nodes[i]; {
 			case found == nil:
 			case n.ID != id:
-				if err := requestMember(&r, m, n, !votes); err != nil {
+				if err := c.requestMember(&r, m, n, !votes); err != nil {
 					return r, err
 				}
 				r.Remove = append(r.Remove, id)
@@ -114,7 +114,7 @@ func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.
 	for i, id := range old {
 		if err == nil && votes[i] && !lacks[i] && !begun[i] {
 			return bad("the node in the place of member %d is member %d already, and would replace nobody; "+
-				"to take member %d out: connect member remove %d", id, nodes[i].ID, id, id)
+				"to take member %d out: %s", id, nodes[i].ID, id, c.reach().Complete(fmt.Sprint("connect member remove ", id)))
 		}
 	}
 	return err

@@ -48,8 +48,15 @@ that a rolling restart can bring them a corrected program.`}
 		if err := c.printRows(rows); err != nil {
 			return err
 		}
-		if err := overview.Verdict(rows); err != nil && !(mayDiffer && overview.OnlyDiffer(rows)) {
-			return bad("%w%s", err, c.adviceText(overview.Next(answers, rows, group)))
+		verdict, advice := overview.Verdict(rows), c.adviceText(overview.Next(answers, rows, group))
+		if verdict != nil && !(mayDiffer && overview.OnlyDiffer(rows)) {
+			return bad("%w%s", verdict, advice)
+		}
+		if verdict == nil && advice != "" { // about nodes that are no members
+			if err := flush(c.OutOrStdout()); err != nil {
+				return err
+			}
+			c.say("all members are healthy%s", advice)
 		}
 		return nil
 	})

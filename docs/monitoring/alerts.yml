@@ -10,7 +10,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.instance }} does not answer"
-          description: "The others go on while they are a majority. Start the node, or replace it if its machine is lost."
+          description: "The others go on while they are a majority. connect status says what to do."
 
       # Without any node there are no figures, so ConnectNoLeader is silent. Service discovery drops the targets of nodes
       # that are gone, and their series "up" with them: the second part remembers a cluster for a day.
@@ -39,7 +39,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} groups of {{ $labels.job }} have no leader"
-          description: "They take no writes. Start the members that are missing: connect status names them."
+          description: "They take no writes. connect status says why, and what to do."
 
       - alert: ConnectGroupFailed
         expr: connect_raft_failed > 0
@@ -61,7 +61,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} groups do not serve on {{ $labels.instance }}"
-          description: "/readyz of the node says what it waits for."
+          description: "connect status says what it waits for, and what to do."
 
       # Members are scraped at different moments, and a busy cluster commits more than 10000 entries between them.
       - alert: ConnectMemberLags

@@ -45,7 +45,8 @@ func TestNodeWithoutTheEndOfItsLogWaits(t *testing.T) {
 			c.Start(damaged)
 			c.Start(behind)
 			// It names the members that it waits for once the third one has answered.
-			mustSay(t, damaged.AwaitNotReady("without this node (no answer"), "nothing is changed", "connect recover")
+			mustSay(t, damaged.AwaitNotReady("without this node (no answer"), "nothing is changed")
+			damaged.AwaitNotReady("connect recover")
 			if hasEndedLog(t, damaged) {
 				t.Error("the node has put its log aside while no majority goes on without it")
 			}

@@ -17,10 +17,6 @@ const (
 	Fatal = "fatal error" // made by statemachine.Fatal
 )
 
-// Help is what an operator can do who knows only that one node has stopped a group.
-const Help = "If the other members go on, restart this node. If they stop too, or this one stops again, correct the program and " +
-	"start the nodes with it; no acknowledged write is lost. See \"A service that has stopped\" in docs/incidents.md."
-
 // Reason is a panic or a fatal error of a state machine.
 type Reason struct {
 	Cause    string // Panic or Fatal

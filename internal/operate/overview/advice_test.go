@@ -83,6 +83,12 @@ func loseLog(answers []overview.Answer, ids ...int) {
 	}
 }
 
+// move has node 3 wait at another peer address than its member has.
+func move(answers []overview.Answer) {
+	answers[0].Status.Groups[0].Membership.Voters[2].Peer = "old:7103"
+	answers[2].Status.State, answers[2].Status.Self.Peer = admin.StateWaiting, "new:7103"
+}
+
 func TestRowOfANewDisk(t *testing.T) {
 	t.Parallel()
 	answers := three()
@@ -120,7 +126,7 @@ func TestNext(t *testing.T) {
 		{"a member is dead", func(a []overview.Answer) { silence(a, 3) },
 			[]string{"start it on its data directory", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"the leader is dead, and none is elected yet", func(a []overview.Answer) { silence(a, 1); leaderless(a) },
-			[]string{"A majority answers", "connect events --admin 127.0.0.1:7202",
+			[]string{"A majority answers", "connect status --wait --timeout 10m --admin 127.0.0.1:7202",
 				"Member 1 does not answer", "connect status --wait"}},
 		{"the cluster file has another name for the cluster", func(a []overview.Answer) {
 			for i := range a {
@@ -130,14 +136,26 @@ func TestNext(t *testing.T) {
 			"address of member 2 there is a node of another cluster", "",
 			"address of member 3 there is a node of another cluster", ""}},
 		{"the certificate of a member has expired", func(a []overview.Answer) { expire(a, 3) },
-			[]string{"Member 3 runs, and TLS with it fails", ""}},
+			[]string{"Member 3 runs, and its certificate has expired", "connect cert --renew"}},
 		{"the certificates of two of three members have expired", func(a []overview.Answer) { expire(a, 2, 3); leaderless(a) },
-			[]string{"nothing can be changed without 2 of the voters 1 2 3", "",
-				"Member 2 runs, and TLS with it fails", "", "Member 3 runs, and TLS with it fails", ""}},
+			[]string{"Member 2 runs, and its", "connect cert --renew", "Member 3 runs, and its", "connect cert --renew"}},
+		{"this node has not heard of the leader", func(a []overview.Answer) { a[0].Status, a[0].Err = nil, overview.ErrNotAsked },
+			[]string{"has not heard of member 1", "connect status --wait"}},
+		{"a new disk at another address", func(a []overview.Answer) { loseLog(a, 3); move(a) },
+			[]string{"is not at the address of member 3", "connect member replace 3=127.0.0.1:7203"}},
+		{"a new disk at another address, and the member still runs", func(a []overview.Answer) {
+			loseLog(a, 3)
+			move(a)
+			a[0].Status.Peers, a[2].Status.Self.Incarnation = []admin.Peer{{ID: 3, Connected: true, Incarnation: 7}}, 8
+		}, []string{"still connected to another node with its id", "connect status --wait"}},
+		{"an address that a shell would read", func(a []overview.Answer) {
+			loseLog(a, 3)
+			a[2].Status.Manual, a[2].Member.Admin = true, "[::1]:7203"
+		}, []string{"former disk", "connect member replace 3='[::1]:7203' --admin"}},
 		{"a member is starting", func(a []overview.Answer) { start(a, 3) },
 			[]string{"Member 3 does not serve yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"two of three members are starting", func(a []overview.Answer) { start(a, 1, 2); leaderless(a) },
-			[]string{"A majority answers", "connect events --admin 127.0.0.1:7203",
+			[]string{"A majority answers", "connect status --wait",
 				"Member 1 does not serve yet", "connect status --wait", "Member 2 does not serve yet", "connect status --wait"}},
 		{"no majority", func(a []overview.Answer) { silence(a, 1, 2); leaderless(a) },
 			[]string{"nothing can be changed without 2 of the voters 1 2 3", ""}},
@@ -146,14 +164,14 @@ func TestNext(t *testing.T) {
 		{"the group does not exist, and a member is dead", func(a []overview.Answer) {
 			silence(a, 3)
 			a[0].Status.Groups, a[1].Status.Groups = nil, nil
-		}, []string{"Member 3 does not answer: start it on its data directory, unless it was removed", ""}},
+		}, []string{"Member 3 does not answer: start it on its data directory, unless it was removed", "connect status --wait"}},
 		{"the members want a token, and one is dead", func(a []overview.Answer) {
 			silence(a, 3)
 			for i := range 2 {
 				a[i].Status, a[i].Err = nil, &admin.Error{Kind: admin.KindDenied, Message: "NOAUTH"}
 			}
 		}, []string{"Member 1 runs, and does not tell", "", "Member 2 runs, and does not tell", "",
-			"Member 3 does not answer: start it on its data directory, unless it was removed", ""}},
+			"Member 3 does not answer: start it on its data directory, unless it was removed", "connect status --wait"}},
 		{"the disk is full", func(a []overview.Answer) { a[1].Status.Log.Full = true },
 			[]string{"The disk of member 2 is full", ""}},
 		{"the disk of the leader is full", func(a []overview.Answer) { a[0].Status.Log.Full = true },
@@ -207,8 +225,12 @@ func TestNext(t *testing.T) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a[2:])
 			silence(a, 1)
-		}, []string{"A majority answers", "connect events", "Member 1 does not answer", "connect status --wait",
+		}, []string{"Member 1 does not answer", "connect status --wait",
 			"Member 3 has the data of an earlier generation", ""}},
+		{"one is cut off, and remembers that it has refused a node", func(a []overview.Answer) {
+			stray(a[2:])
+			a[2].Status.NotReady += "; this node refuses others (2)"
+		}, []string{"Member 3 runs, and does not hear from the leader", "connect status --wait"}},
 		{"one catches up, and another one is dead", func(a []overview.Answer) {
 			silence(a, 3)
 			a[1].Status.State, a[1].Status.NotReady = admin.StateNotReady, "catching up"

@@ -58,8 +58,10 @@ func Majority(m *admin.Membership, answers []Answer) error {
 }
 
 // majorityAdvice is what to do about members without which there is no majority.
-const majorityAdvice = "start the missing ones on their data directories; when that is not possible, see " +
-	"\"A lost majority\" in docs/incidents.md"
+const majorityAdvice = "start the missing ones on their data directories, or check the network if they run. " + lastResort
+
+// lastResort follows the harmless steps wherever a cluster has no leader.
+const lastResort = "Only if no majority comes back, see connect recover and \"A lost majority\" in docs/incidents.md"
 
 func idsOf(members []admin.Member) (list []uint64) {
 	for _, m := range members {

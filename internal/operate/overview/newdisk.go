@@ -2,7 +2,10 @@ package overview
 
 import (
 	"fmt"
+	"net"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/lifeid"
@@ -105,7 +108,41 @@ func aboutLostLogs(rows []Row, m *admin.Membership) []Advice {
 	return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No majority, and waiting does not help: %d of the %d voters have lost "+
 		"their log or its end (%s). If a disk is only not mounted, start the node on it. Otherwise stop all nodes and go on with what is "+
 		"left in their data directories, or restore a backup: see \"A lost majority\" in docs/incidents.md.", len(lost), voters, IDs(lost)),
-		Command: "connect recover DIR..."}}
+		Command: "connect recover " + directories(rows)}}
+}
+
+// directories returns the data directories of all nodes for a command line. If they are not all known, or not on one machine,
+// the operator has to bring them together and name them.
+func directories(rows []Row) string {
+	var words []string
+	hosts := map[string]bool{}
+	for _, r := range rows {
+		host, _, _ := net.SplitHostPort(r.Admin) // "" is a host too
+		if hosts[host] = true; len(hosts) > 1 || !path.IsAbs(r.dir) || slices.Contains(words, Word(r.dir)) {
+			return "DIR..."
+		}
+		words = append(words, Word(r.dir))
+	}
+	return strings.Join(words, " ")
+}
+
+// hasMoved reports whether a node has another peer address than its member has in m, which may be nil.
+func hasMoved(a *Answer, m *admin.Membership) bool {
+	if a.Status == nil || m == nil {
+		return false
+	}
+	known, _ := m.Find(a.Status.Self.ID)
+	return known != nil && known.Peer != "" && known.Peer != a.Status.Self.Peer
+}
+
+// hasTwin reports whether some member is connected to a node with the id of this one, and another data directory.
+func hasTwin(a *Answer, answers []Answer) bool {
+	isTwin := func(p admin.Peer) bool {
+		return p.ID == a.Status.Self.ID && p.Connected && p.Incarnation != 0 && p.Incarnation != a.Status.Self.Incarnation
+	}
+	return a.Status != nil && a.Status.Self.Incarnation != 0 && slices.ContainsFunc(answers, func(other Answer) bool {
+		return other.Status != nil && slices.ContainsFunc(other.Status.Peers, isTwin)
+	})
 }
 
 // newDiskAdvice says what to do about a node that has lost its log.
@@ -113,6 +150,13 @@ func (r *Row) newDiskAdvice(ask string) *Advice {
 	switch {
 	case r.ID > lifeid.RenewableMax:
 		return r.newIDAdvice("has lost its log, and its id is too high to rejoin by itself", ask)
+	case r.hasTwin:
+		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has a new log, and the members are still connected to another "+
+			"node with its id. If that lasts, the other one is the member: stop this one.", r.ID), Command: waitCommand + ask, waits: true}
+	case r.Role == admin.StateWaiting && r.moved:
+		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Node %d has lost its log, and is not at the address of member %d. "+
+			"If it belongs to another cluster, correct its cluster file. If the member has moved and its former disk is gone, put the "+
+			"node in its place.", r.ID, r.ID), Command: r.replaceCommand(ask)}
 	case r.Role == admin.StateWaiting: // no member dials it
 		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has lost its log, and the members have not looked for it at its "+
 			"address yet. If that lasts, check the addresses in its cluster file.", r.ID), Command: waitCommand + ask, waits: true}

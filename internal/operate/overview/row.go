@@ -62,6 +62,11 @@ type Row struct {
 	lostLog  bool // has lost its log of the group, and does not vote yet
 	// needsReplace: has lost its log, and only an operator gets it admitted.
 	needsReplace bool
+	moved        bool   // the node listens for peers at another address than the membership has
+	missesLeader bool   // has data and knows no leader, while another member leads
+	unknownDir   bool   // that leader does not know this member with this data directory
+	hasTwin      bool   // a member is connected to another node with this id
+	dir          string // the data directory, as the node names it
 }
 
 // cause is the reason why a member has given no status.
@@ -73,7 +78,11 @@ const (
 	causeOtherCluster              // a node of another cluster answers at the address
 	causeTLS                       // the TLS handshake fails
 	causeStarting                  // the node is still reading its data
+	causeNotAsked                  // see ErrNotAsked
 )
+
+// ErrNotAsked stands for the answer of a member whose address the asking node does not trust.
+var ErrNotAsked = errors.New("this node has not heard of it yet; ask another one")
 
 func causeOf(a *Answer) cause {
 	if e, ok := errors.AsType[*admin.Error](a.Err); ok && (e.Kind == admin.KindDenied || e.Kind == admin.KindForbidden) {
@@ -84,6 +93,9 @@ func causeOf(a *Answer) cause {
 	}
 	if _, ok := errors.AsType[*TLSError](a.Err); ok {
 		return causeTLS
+	}
+	if errors.Is(a.Err, ErrNotAsked) {
+		return causeNotAsked
 	}
 	if a.isStarting() {
 		return causeStarting
@@ -115,6 +127,8 @@ func Rows(answers []Answer, group uint64) []Row {
 		r := rowOf(&answers[i], group, commits)
 		r.member = membership == nil || r.namesake || isMember(membership, r.ID)
 		r.lostLog = answers[i].hasLostLog(group)
+		r.moved, r.hasTwin = hasMoved(&answers[i], membership), hasTwin(&answers[i], answers)
+		r.compareWithLeader(&answers[i], answers, group)
 		r.NewDisk = newDiskOf(&answers[i], &r, membership)
 		r.Stop = stopOf(&answers[i], &r, group)
 		if g := answers[i].Group(group); r.Stop != nil && r.Role == "leader" && g.NotReady == "" && !r.full {
@@ -132,6 +146,19 @@ func Rows(answers []Answer, group uint64) []Row {
 	markSlow(rows)
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.ID-1, b.ID-1) })
 	return rows
+}
+
+// compareWithLeader notes whether the member of answer a misses a leader that another answer shows.
+func (r *Row) compareWithLeader(a *Answer, answers []Answer, group uint64) {
+	if !r.hasData() || r.Leader != 0 {
+		return
+	}
+	for i := range answers {
+		if g := answers[i].Group(group); g != nil && g.Role == "leader" {
+			known, _ := g.Membership.Find(r.ID)
+			r.missesLeader, r.unknownDir = true, known != nil && known.Incarnation != a.Status.Self.Incarnation
+		}
+	}
 }
 
 var errDisplaced = errors.New("another node answers at this address")
@@ -155,7 +182,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	}
 	s := a.Status
 	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
-	r.namesake, r.needsReplace = s.Namesake, s.Manual
+	r.namesake, r.needsReplace, r.dir = s.Namesake, s.Manual, s.Disk.Directory
 	r.Slow = s.Slow
 	if g := a.Group(group); g != nil {
 		r.Term, r.Leader, r.Commit, r.Applied = g.Term, g.Leader, g.Commit, g.Applied

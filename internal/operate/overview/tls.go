@@ -7,17 +7,26 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/connectraft/connect/internal/system/dial"
 )
 
-// TLSFails is the situation of a member with which no TLS connection can be made.
-const TLSFails Situation = "tls-fails"
+// The situations of a member with which no TLS connection can be made.
+const (
+	CertificateExpired Situation = "certificate-expired"
+	TLSFails           Situation = "tls-fails"
+)
 
 // tlsAdvice says what to do about a member with which TLS fails.
 func (r *Row) tlsAdvice() *Advice {
+	if strings.Contains(r.Error, "the certificate expired") { // in the words of package certs
+		return &Advice{Situation: CertificateExpired, Text: fmt.Sprintf("Member %d runs, and its certificate has expired. Do not "+
+			"restart it. Make new certificates where the key of the CA is, and copy them to the nodes, which read them within seconds.",
+			r.ID), Command: "connect cert --renew"}
+	}
 	return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs, and TLS with it fails: check [tls] in the cluster file and "+
-		"the certificates of both sides (docs/security.md). `connect cert --renew` replaces those that have expired.", r.ID)}
+		"the certificates of both sides (docs/security.md).", r.ID)}
 }
 
 // TLSError says that a node runs, but the TLS handshake with it fails.

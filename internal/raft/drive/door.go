@@ -114,23 +114,16 @@ func (d *Door) reasonToWait(l LeaderReport, others []uint64, dialled bool) strin
 	case len(others) == 0:
 		return ""
 	case slices.ContainsFunc(others, l.Connected):
-		return fmt.Sprintf("member %d also runs with another data directory: two machines have one id; "+
-			"if this node is of another cluster, correct the addresses in its cluster file", member)
+		return fmt.Sprintf("member %d also runs with another data directory: two machines have one id", member)
 	case !dialled:
-		return fmt.Sprintf("the cluster does not look for member %d at this address: if this node is of another cluster, correct "+
-			"the addresses in its cluster file; if the member has moved, run: %s", member, n.replaceCommand())
+		return fmt.Sprintf("the cluster does not look for member %d at this address: it has moved, or this node is of another "+
+			"cluster", member)
 	case n.ReplaceAfter < 0:
-		return "replace_after is \"never\", so run: " + n.replaceCommand()
+		return "replace_after is \"never\", so it waits for an operator"
 	case silence < n.ReplaceAfter:
 		return fmt.Sprintf("it is let in when the member's former disk has been away for %v", n.ReplaceAfter)
 	}
 	return ""
-}
-
-// replaceCommand is the command that lets this node in at once.
-func (n *Node) replaceCommand() string {
-	return fmt.Sprintf("connect member replace %d=%s --admin HOST:PORT of a member", lifeid.Member(n.ID()),
-		cmp.Or(n.AdminAddress, "HOST:PORT"))
 }
 
 func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
@@ -161,7 +154,7 @@ func (g *Group) AtDoor() error {
 	if isIn := IsMember(members, self); isIn && !otherVotes || !isIn && g.HasNoPart() {
 		return nil
 	}
-	waits := "looking for the leader; if a majority of the members is lost for good, see: connect recover"
+	waits := "looking for the leader"
 	if k := g.door.Load(); g.Leader.Load() != 0 && (k == nil || k.waits == "") {
 		waits = catchingUp
 	} else if k != nil {
@@ -175,8 +168,7 @@ func (g *Group) notAdded() error {
 	err, k := g.AtDoor(), g.door.Load()
 	switch {
 	case err == nil:
-		return fmt.Errorf("%w: group %d does not have node %d yet: connect member add %s --admin HOST:PORT of a member",
-			ErrNotAdded, g.ID, lifeid.Member(g.Node.ID()), cmp.Or(g.Node.AdminAddress, "HOST:PORT"))
+		return fmt.Errorf("%w: group %d does not have node %d yet", ErrNotAdded, g.ID, lifeid.Member(g.Node.ID()))
 	case k != nil && k.dialled:
 		return alsoError{err, ErrRefused}
 	}

@@ -24,7 +24,7 @@ type knocker struct {
 func newKnocker(t *testing.T, id uint64) knocker {
 	t.Helper()
 	_, d := newLife(t, id, 1, 2, 3)
-	d.Node.ReplaceAfter, d.Node.AdminAddress = replaceTicks*d.Node.Tick, "one:7101"
+	d.Node.ReplaceAfter = replaceTicks * d.Node.Tick
 	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
@@ -105,8 +105,8 @@ func TestWhatKeepsTheDoorShut(t *testing.T) {
 		class              error
 	}{
 		"the other life runs":       {all, all, time.Second, "two machines have one id", ErrRefused},
-		"nobody dials this address": {none, none, time.Second, "connect member replace 1=one:7101", ErrNotAdded},
-		"never":                     {none, all, -1, "connect member replace 1=one:7101", ErrRefused},
+		"nobody dials this address": {none, none, time.Second, "does not look for member 1", ErrNotAdded},
+		"never":                     {none, all, -1, "waits for an operator", ErrRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newKnocker(t, newDisk)

@@ -176,11 +176,7 @@ func (g *Group) Fail(err error) {
 	if leads {
 		g.wakeFollowers()
 	}
-	attributes := []any{"err", err}
-	if reason != nil {
-		attributes = append(attributes, "help", stop.Help)
-	}
-	g.Log.Error("group stopped on this node", attributes...)
+	g.Log.Error("group stopped on this node", "err", err)
 	g.Env.Emit(Event{Kind: GroupFailed, Detail: f.text})
 }
 

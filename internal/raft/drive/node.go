@@ -28,8 +28,7 @@ type Options struct {
 	BusyGroups      int // an event loop is busy when this many of its groups write at once; see Replica.Busy
 	SnapshotEntries uint64
 	SnapshotBytes   int64
-	AdminAddress    string // of this node, as other machines reach it; "" = not known
-	NamesOthers     bool   // the options name other nodes than this one
+	NamesOthers     bool // the options name other nodes than this one
 	// Joining has the nodes that are not first members, and so may know of an existing cluster (founding.go).
 	// JoinTimeouts is for how many election timeouts a new cluster waits for those of them that are unreachable.
 	Joining      []uint64

@@ -95,6 +95,18 @@ func (d *drill) connect(words string) {
 	d.paste("connect " + words + d.flags)
 }
 
+// printed returns the line of the last output that begins with some words.
+func (d *drill) printed(begin string) string {
+	d.t.Helper()
+	for line := range strings.Lines(d.shown) {
+		if line = strings.TrimSpace(line); strings.HasPrefix(line, begin) {
+			return line
+		}
+	}
+	d.t.Fatalf("no line begins with %q:\n%s", begin, d.shown)
+	return ""
+}
+
 // await waits for a condition, and shows the output of the last command if that is in vain.
 func (d *drill) await(what string, condition func() bool) {
 	d.t.Helper()

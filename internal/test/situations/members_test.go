@@ -1,6 +1,14 @@
 package situations
 
-import "github.com/connectraft/connect/internal/operate/overview"
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
+)
 
 const waits = "connect status --wait"
 
@@ -21,5 +29,72 @@ func memberRows() []row {
 			command: waits},
 		{situation: overview.NoMajority, cause: kill(2, 3), says: "start the missing ones", byHand: startAll},
 		{situation: overview.NoAnswer, cause: kill(1, 2, 3), says: "start the missing ones", byHand: startAll},
+		{situation: overview.NoLeader, cause: deafen(1, 2, 3), says: "reach each other", byHand: restoreFiles, command: waits},
+		{situation: overview.CutOff, cause: cutOff, says: "check the network", byHand: restoreFiles, command: waits},
+		{situation: overview.NotAdded, says: "Node 4 waits to be added", command: "connect member add ",
+			cause: func(d *drill) { d.Start(d.Add(1)[0]) }},
+		{situation: overview.Removed, says: "stop it", byHand: func(d *drill) { d.Forget(d.Nodes[2]) },
+			cause: func(d *drill) { d.connect("member remove 3") }},
+		{situation: overview.OtherCluster, says: "check the cluster id", byHand: restoreFiles,
+			cause: func(d *drill) { d.restartEmpty(d.Nodes[2], `id = "test"`, `id = "other"`) }},
+		{situation: overview.TwoClusters, cause: copyFile, says: "Check its addresses", byHand: func(d *drill) {
+			d.flags = " --admin " + d.Nodes[0].Admin
+			restoreFiles(d)
+		}},
 	}
+}
+
+// edit gives a node a cluster file of its own, in which some texts are replaced. It counts from the node's next start.
+func (d *drill) edit(n *proctest.Node, oldAndNew ...string) {
+	text, err := os.ReadFile(d.Config)
+	d.must(err)
+	n.Config = d.file(fmt.Sprintf("node-%d.toml", n.ID))
+	d.must(os.WriteFile(n.Config, []byte(strings.NewReplacer(oldAndNew...).Replace(string(text))), 0o600))
+}
+
+// restartEmpty starts a node with an edited file on another, empty directory.
+func (d *drill) restartEmpty(n *proctest.Node, oldAndNew ...string) {
+	d.Kill(n)
+	d.edit(n, oldAndNew...)
+	n.Dir += otherDir
+	d.Start(n)
+}
+
+const otherDir = "-other"
+
+// restoreFiles restarts the nodes that have edited files, with the common one and on their own directories.
+func restoreFiles(d *drill) {
+	for _, n := range d.Nodes {
+		if n.Config != "" {
+			d.Kill(n)
+			n.Config, n.Dir = "", strings.TrimSuffix(n.Dir, otherDir)
+		}
+	}
+	d.StartAll()
+}
+
+// deafen restarts the nodes with some ids so that they listen for peers at ports that no member dials.
+func deafen(ids ...int) func(*drill) {
+	return func(d *drill) {
+		for _, id := range ids {
+			n := d.Nodes[id-1]
+			d.Kill(n)
+			peer := fmt.Sprintf("peer = %q\n", n.Peer)
+			d.edit(n, peer, fmt.Sprintf("%slisten_peer = %q\n", peer, porttest.Address(d.t)))
+		}
+		d.StartAll()
+	}
+}
+
+// cutOff deafens the third node, and waits until it has given up on a leader.
+func cutOff(d *drill) {
+	deafen(3)(d)
+	d.Nodes[2].AwaitNotReady("no leader")
+}
+
+// copyFile starts an empty node 3 at other addresses, with a file that still names the first two members, and asks that node.
+func copyFile(d *drill) {
+	n, a := d.Nodes[2], porttest.Addresses(d.t, 3)
+	d.restartEmpty(n, n.Peer, a[0], n.Client, a[1], n.Admin, a[2])
+	d.flags = " --admin " + a[2]
 }

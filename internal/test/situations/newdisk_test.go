@@ -1,6 +1,10 @@
 package situations
 
-import "github.com/connectraft/connect/internal/operate/overview"
+import (
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+)
 
 // emptyDisk restarts the nodes with some ids on empty directories.
 func emptyDisk(ids ...int) func(*drill) {
@@ -14,7 +18,48 @@ func emptyDisk(ids ...int) func(*drill) {
 
 func newDiskRows() []row {
 	return []row{
+		{situation: overview.NewDisk, replaceAfter: "3s", cause: emptyDisk(3), says: "rejoins by itself", command: waits},
 		{situation: overview.NewDiskWaits, secure: true, replaceAfter: "never", cause: emptyDisk(3),
 			says: "its former disk is gone", command: "connect member replace 3="},
+		{situation: overview.NeedsNewID, cause: loseHighID, says: "an id that was never used", command: "connect member replace 70000=",
+			byHand: func(d *drill) {
+				d.Kill(d.Nodes[3])
+				d.Become(d.Nodes[3], 5)
+				d.StartAll()
+			}},
+		{situation: overview.LogsLost, cause: loseTwoLogs, says: "stop all nodes", byHand: kill(1, 2, 3), command: "connect recover /",
+			then: func(d *drill) {
+				d.paste(d.printed("connect recover --apply"))
+				d.StartAll()
+				for _, n := range d.Nodes {
+					d.Await("the node has started", func() bool { return n.Report().Self.ID != 0 })
+				}
+				d.paste(d.printed("connect member add"))
+			}},
+	}
+}
+
+// loseHighID adds a member whose id has no room for later lives, and restarts it on an empty directory.
+func loseHighID(d *drill) {
+	n := d.Add(1)[0]
+	d.Become(n, 70000)
+	d.Start(n)
+	d.connect("member add " + n.Admin)
+	d.LoseDirectory(n)
+	d.Start(n)
+}
+
+// loseTwoLogs leaves one survivor, the leader, which has every acknowledged write.
+func loseTwoLogs(d *drill) {
+	survivor := d.AwaitLeader()
+	for _, n := range d.Nodes {
+		if n != survivor {
+			d.Wipe(n)
+		}
+	}
+	d.StartAll()
+	d.advised(overview.LogsLost, "")
+	if strings.Contains(d.shown, "--attempt") {
+		d.t.Errorf("a node gives advice of its own:\n%s", d.shown)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
@@ -15,7 +16,7 @@ import (
 // TestMain makes the test binary the program of the nodes.
 func TestMain(m *testing.M) {
 	proctest.AsProgram(func() {
-		server.Main(server.RESP(new(counter), server.Write("incr", 1), server.Read("get", 1)))
+		server.Main(server.RESP(new(counter), server.Write("incr", 1), server.Write("pad", 2), server.Read("get", 1)))
 	})
 	if err := os.Setenv("CONNECT_TOKEN", secret); err != nil { // for the nodes; the operator's shell does not get it
 		panic(err)
@@ -32,6 +33,7 @@ const (
 // The mistakes that a node's program can have. Each is turned on by a file: the path of the data directory with this suffix.
 const (
 	panics    = ".panics"
+	hangs     = ".hangs"
 	miscounts = ".miscounts"
 	bloats    = ".bloats" // its snapshots have 3.5 MiB more
 )
@@ -46,6 +48,9 @@ type counter struct{ n int64 }
 func (c *counter) Apply(statemachine.Meta, server.Command) (int64, error) {
 	if has(panics) {
 		panic("a mistake")
+	}
+	for has(hangs) {
+		time.Sleep(10 * time.Millisecond)
 	}
 	if has(miscounts) {
 		c.n++

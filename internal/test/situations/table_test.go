@@ -33,6 +33,10 @@ func table() []row {
 
 		memberRows(),
 		fileRows(),
+		accessRows(),
+		serviceRows(),
+		fullDiskRows(),
+		generationRows(),
 
 		newDiskRows(),
 	)

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -63,25 +62,13 @@ func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) {
 	seen := got.(view)
 	c := overview.Of(seen.answers, seen.silent, r.URL.Query().Get("find"))
 	c.Cluster, c.Self, c.Time = a.backend.Config.Cluster.ID, a.backend.Config.Node.ID, time.Now()
-	if a.backend.TLS.OperatorsNeedTLS() {
-		addCertsFlag(c.Advice)
-	}
+	a.completeCommands(c.Advice)
 	answerJSON(w, c)
 }
 
-// addCertsFlag completes the suggested commands that name a member, for admin ports that take TLS only. Those commands
-// do not read the cluster file, which says where the certificates are.
-func addCertsFlag(list []overview.Advice) {
-	for i := range list {
-		if strings.Contains(list[i].Command, " --admin ") {
-			list[i].Command += " --certs DIR"
-		}
-	}
-}
-
-// ask asks all members at once, on behalf of the sender of r.
-func (v *clusterView) ask(r *http.Request) []overview.Answer {
-	self := v.port.reportWithHistory(backend.FirstGroup)
+// gather asks all other members at once for the status at path, on behalf of the sender of r, which may be nil. The first answer
+// is self. Any goroutine may call it.
+func (v *clusterView) gather(ctx context.Context, self *admin.Status, path string, r *http.Request) []overview.Answer {
 	members := []admin.Member{self.Self}
 	for _, m := range v.members(self) {
 		if m.ID != self.Self.ID && len(members) < viewMembers {
@@ -92,15 +79,21 @@ func (v *clusterView) ask(r *http.Request) []overview.Answer {
 	answers := make([]overview.Answer, len(members))
 	answers[0] = overview.Answer{Member: self.Self, Status: self}
 	answers[0].Member.Admin = admin.Dialable(self.Self.Admin, self.Self.Peer)
-	ctx, cancel := context.WithTimeout(context.Background(), viewTime)
+	ctx, cancel := context.WithTimeout(ctx, viewTime)
 	defer cancel()
 	var asked sync.WaitGroup
 	for i, m := range members[1:] {
 		a := &answers[i+1]
 		a.Member = m
-		asked.Go(func() { a.Status, a.Err = v.port.askMember(ctx, m, r) })
+		asked.Go(func() { a.Status, a.Err = v.port.askMember(ctx, m, path, r) })
 	}
 	asked.Wait()
+	return answers
+}
+
+// ask gathers the answers for the page, and notes which members are silent.
+func (v *clusterView) ask(r *http.Request) []overview.Answer {
+	answers := v.gather(context.Background(), v.port.reportWithHistory(backend.FirstGroup), "/v1/status?group=1&recent=true", r)
 	now := time.Now()
 	for _, a := range answers {
 		id, was := a.Member.ID, v.silent[a.Member.ID]
@@ -126,8 +119,7 @@ func unknownMembers(answers []overview.Answer) (missing []overview.Answer) {
 	for _, m := range slices.Concat(newest.Voters, newest.Learners) {
 		if !slices.ContainsFunc(answers, func(a overview.Answer) bool { return a.Member.ID == m.ID }) {
 			m.Admin = admin.Dialable(m.Admin, m.Peer)
-			missing = append(missing, overview.Answer{Member: m,
-				Err: errors.New("this node has not heard of it yet; ask another one")})
+			missing = append(missing, overview.Answer{Member: m, Err: overview.ErrNotAsked})
 		}
 	}
 	return missing
@@ -156,9 +148,9 @@ func (v *clusterView) silences() map[uint64]time.Duration {
 	return silent
 }
 
-// askMember asks another node for its status and history, on behalf of the sender of r.
-func (a *Port) askMember(ctx context.Context, m admin.Member, r *http.Request) (*admin.Status, error) {
-	response, err := a.backend.AskAdmin(ctx, m.ID, m.Admin, "/v1/status?group=1&recent=true", r)
+// askMember asks another node for its status, on behalf of the sender of r.
+func (a *Port) askMember(ctx context.Context, m admin.Member, path string, r *http.Request) (*admin.Status, error) {
+	response, err := a.backend.AskAdmin(ctx, m.ID, m.Admin, path, r)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, errors.New("no answer in time")

@@ -28,13 +28,3 @@ func TestViewOfMembersThatOthersName(t *testing.T) {
 		t.Errorf("got %+v again", more)
 	}
 }
-
-func TestCommandsOfThePageNameCertificates(t *testing.T) {
-	t.Parallel()
-	list := []overview.Advice{{Command: "connect member add B --admin C"}, {Command: "connect status --wait"}, {}}
-	addCertsFlag(list)
-	if list[0].Command != "connect member add B --admin C --certs DIR" || list[1].Command != "connect status --wait" ||
-		list[2].Command != "" {
-		t.Errorf("got %+v", list)
-	}
-}

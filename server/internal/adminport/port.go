@@ -28,6 +28,7 @@ type Port struct {
 	// streams has a token for each long request, so that these cannot take all connections.
 	streams chan struct{}
 	view    *clusterView
+	advisor advisor
 }
 
 const (
@@ -51,7 +52,7 @@ type Options struct {
 // New makes the port. It may be started before the node is open.
 func New(b *backend.Backend, l net.Listener, options Options) *Port {
 	a := &Port{backend: b, options: options, streams: make(chan struct{}, streamsMax)}
-	a.view = newClusterView(a)
+	a.view, a.advisor.port = newClusterView(a), a
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", page.Handler())
 	mux.HandleFunc("GET /healthz", a.healthz)
@@ -70,14 +71,16 @@ func New(b *backend.Backend, l net.Listener, options Options) *Port {
 	return a
 }
 
-// StartRecording begins to record the recent history of the node, which is open.
+// StartRecording begins to record the recent history of the node, which is open, and to advise when it does not serve.
 func (a *Port) StartRecording() {
 	a.recorder = newRecorder(a.backend)
 	a.recorder.start()
+	a.advisor.start()
 }
 
 // Close ends the recording and the port, and waits for both.
 func (a *Port) Close() {
+	a.advisor.close()
 	if a.recorder != nil {
 		a.recorder.close()
 	}
@@ -113,7 +116,7 @@ func (a *Port) readyz(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	answerReady(w, a.explainStop(a.backend.Ready(only)))
+	answerReady(w, a.advisor.explain(a.hideStop(a.backend.Ready(only))))
 }
 
 func answerReady(w http.ResponseWriter, err error) {

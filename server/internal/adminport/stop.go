@@ -2,13 +2,11 @@ package adminport
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/stop"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/guard"
 )
 
 // stopOf returns why a group has stopped on this node, nil if it has not. notReady is the result of its Ready.
@@ -23,16 +21,12 @@ func stopOf(group *node.Status, notReady error) *admin.Stop {
 	return s
 }
 
-// explainStop adds what helps to the answer of /readyz, if the service has stopped. Probes need no login. So where the status
-// needs one, it leaves out the service's message, which may quote data.
-func (a *Port) explainStop(notReady error) error {
+// hideStop leaves the message of a service that has stopped out of the answer of /readyz, where the status needs a login. Probes
+// need none, and the message may quote data.
+func (a *Port) hideStop(notReady error) error {
 	r, ok := errors.AsType[*stop.Reason](notReady)
-	if !ok {
+	if !ok || !a.needsLogin() {
 		return notReady
 	}
-	text := notReady.Error()
-	if a.backend.Guard != nil || a.backend.TLS.Operators == guard.TLSMutual {
-		text = strings.ReplaceAll(text, r.Error(), r.Where()+"; connect status has the message")
-	}
-	return fmt.Errorf("%s\n%s", text, stop.Help)
+	return errors.New(strings.ReplaceAll(notReady.Error(), r.Error(), r.Where()+"; connect status has the message"))
 }

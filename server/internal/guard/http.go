@@ -140,6 +140,9 @@ func (g *Guard) identify(a *Rules, r *http.Request) (grant access.Grant, err err
 	return grant, nil
 }
 
+// CanSign reports whether other nodes answer a request that this node makes on its own behalf.
+func (g *Guard) CanSign() bool { return g == nil || g.token != "" }
+
 // Sign adds credentials to a request for another node: this node's token if it has one, or else those of the request
 // of, which may be nil. Users are the same on all nodes.
 func (g *Guard) Sign(request, of *http.Request) {

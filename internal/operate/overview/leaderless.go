@@ -1,0 +1,74 @@
+package overview
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// The situations of a group that no leader serves.
+const (
+	NoMajority Situation = "no-majority"
+	NoLeader   Situation = "no-leader"
+)
+
+// aboutLeader says what to do when no leader serves; nil if the advice about single members covers it. It also returns the rows
+// that still need advice of their own.
+func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) (*Advice, []Row) {
+	e, lacks := errors.AsType[*MajorityError](Majority(m, ofVoters(m, answers)))
+	switch {
+	case lacks && !e.Stopped:
+		hidden := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isHidden() })
+		if mayHaveMajority(m, answers, hidden) {
+			return nil, hidden
+		}
+		return &Advice{Situation: NoMajority, Text: fmt.Sprintf("No majority: nothing can be changed without %d of the voters %s. Now %s.",
+			len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)}, hidden
+	case currentGeneration(rows) == severalGenerations:
+		return aboutGenerations(), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
+	case len(stoppedMembers(rows)) > 0, isLedFromAfar(rows):
+		return nil, rows
+	}
+	return &Advice{Situation: NoLeader, Text: "A majority answers, and no leader serves yet. An election takes about a second. If there " +
+		"is none for longer, check that the members reach each other at their peer addresses; their logs say why not. " + lastResort +
+		". To wait until all serve:", Command: waitCommand + ask}, rows
+}
+
+// isHidden reports whether the member's state is not known, although nothing suggests that it is down.
+func (r *Row) isHidden() bool {
+	return r.cause == causeTLS || r.cause == causeDenied || r.cause == causeNotAsked
+}
+
+// mayHaveMajority reports whether the hidden voters are a majority together with those that have their logs.
+func mayHaveMajority(m *admin.Membership, answers []Answer, hidden []Row) bool {
+	able := 0
+	for _, a := range ofVoters(m, answers) {
+		isHidden := slices.ContainsFunc(hidden, func(r Row) bool { return r.ID == a.Member.ID })
+		if g := a.Group(m.Group); isHidden || g != nil && g.Term != 0 && !g.NewDisk && g.Failed == "" {
+			able++
+		}
+	}
+	return len(hidden) > 0 && able > len(m.Voters)/2
+}
+
+// isLedFromAfar reports whether members follow a leader that cannot be asked from here. Its own advice says what to do.
+func isLedFromAfar(rows []Row) bool {
+	return slices.ContainsFunc(rows, func(leader Row) bool {
+		return leader.ID != 0 && leader.Role == RoleUnreachable && slices.ContainsFunc(rows, func(r Row) bool { return r.Leader == leader.ID })
+	})
+}
+
+// ofVoters returns an answer for each voter.
+func ofVoters(m *admin.Membership, answers []Answer) (voters []Answer) {
+	for _, v := range m.Voters {
+		i := slices.IndexFunc(answers, func(a Answer) bool { return a.Member.ID == v.ID })
+		if i < 0 {
+			voters = append(voters, Answer{Member: v, Err: errDisplaced})
+			continue
+		}
+		voters = append(voters, answers[i])
+	}
+	return voters
+}

@@ -1,0 +1,66 @@
+package situations
+
+import (
+	"os"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/test/proctest"
+)
+
+func serviceRows() []row {
+	return []row{
+		{situation: overview.ServiceStopped, variant: "on one", says: "Restart the node", byHand: correct(panics), cause: func(d *drill) {
+			d.spoil(d.Nodes[2], panics)
+			d.write()
+		}},
+		{situation: overview.ServiceStopped, variant: "on all", says: "correct the program", byHand: correct(panics), cause: func(d *drill) {
+			for _, n := range d.Nodes {
+				d.spoil(n, panics)
+			}
+			d.await("a write has stopped two nodes", func() bool {
+				stopped := 0
+				for _, n := range d.Nodes {
+					if n.Report().Stop != nil {
+						stopped++
+					} else if conn, err := proctest.Dial(n.Client); err == nil {
+						_, _ = conn.Write([]byte("incr\r\n")) // there will be no answer
+						d.t.Cleanup(func() { _ = conn.Close() })
+					}
+				}
+				return stopped >= 2
+			})
+		}},
+		{situation: overview.NotReady, says: "says what it waits for", command: waits,
+			cause: func(d *drill) {
+				d.Kill(d.Nodes[2])
+				d.spoil(d.Nodes[2], hangs)
+				d.write()
+				d.StartAll()
+			},
+			byHand: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + hangs)) }},
+		{situation: overview.MembersDiffer, says: "Member 3 differs from the majority", byHand: correct(miscounts), cause: func(d *drill) {
+			d.spoil(d.Nodes[2], miscounts)
+			d.await("the members notice", func() bool {
+				d.write()
+				return len(d.Nodes[2].Report().Differing) > 0
+			})
+		}},
+	}
+}
+
+// spoil gives the program of a node a mistake.
+func (d *drill) spoil(n *proctest.Node, mistake string) {
+	d.must(os.WriteFile(n.Dir+mistake, nil, 0o600))
+}
+
+// correct restarts the nodes that have a mistake with a program without it.
+func correct(mistake string) func(*drill) {
+	return func(d *drill) {
+		for _, n := range d.Nodes {
+			if os.Remove(n.Dir+mistake) == nil {
+				d.Kill(n)
+			}
+		}
+		d.StartAll()
+	}
+}

@@ -1,0 +1,54 @@
+package situations
+
+import (
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// The command at /readyz of a node that waits is the one of connect status, and can be pasted.
+func TestReadyzHasTheNextStep(t *testing.T) {
+	t.Parallel()
+	d := newDrill(t, &row{replaceAfter: "never"})
+	emptyDisk(3)(d)
+	d.shown = d.Nodes[2].AwaitNotReady("[new-disk-waits] Member 3 has lost its log")
+	d.paste(d.printed("connect member replace 3="))
+	d.awaitWell()
+	d.await("/readyz has forgotten it", func() bool {
+		code, body := d.Nodes[2].Get("/readyz")
+		return code == http.StatusOK && string(body) == "ok\n"
+	})
+}
+
+// With TLS the command in the log names the certificates. The token is the operator's own.
+func TestLogHasTheNextStep(t *testing.T) {
+	t.Parallel()
+	d := newDrill(t, &row{replaceAfter: "never", secure: true})
+	emptyDisk(3)(d)
+	step := regexp.MustCompile(`msg="next step" .*situation=new-disk-waits .* command=(".*")`)
+	d.await("the log has the next step", func() bool { return step.MatchString(read(t, d.Nodes[2].Log)) })
+	command, err := strconv.Unquote(step.FindStringSubmatch(read(t, d.Nodes[2].Log))[1])
+	d.must(err)
+	d.paste("CONNECT_TOKEN=" + secret + " " + command)
+	d.awaitWell()
+}
+
+// Probes need no login, so they are told nothing about other members where the status needs one.
+func TestReadyzKeepsTheClusterToItself(t *testing.T) {
+	t.Parallel()
+	d := newDrill(t, &row{secure: true})
+	kill(1, 2, 3)(d)
+	n := d.Nodes[0]
+	d.edit(n, "[tls]\n", "[tls]\noperators = \"off\"\n")
+	d.Start(n)
+	var body []byte
+	d.await("/readyz points to connect status", func() bool {
+		_, body = n.Get("/readyz")
+		return strings.Contains(string(body), "connect status says")
+	})
+	if strings.Contains(string(body), "majority") || !strings.Contains(read(t, n.Log), "situation=no-majority") {
+		t.Errorf("the advice belongs in the log only, and /readyz says: %s", body)
+	}
+}
