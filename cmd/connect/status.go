@@ -52,7 +52,7 @@ that a rolling restart can bring them a corrected program.`}
 		if verdict != nil && !(mayDiffer && overview.OnlyDiffer(rows)) {
 			return bad("%w%s", verdict, advice)
 		}
-		if verdict == nil && advice != "" { // about nodes that are no members
+		if verdict == nil && advice != "" { // about slow followers, and nodes that are no members
 			if err := flush(c.OutOrStdout()); err != nil {
 				return err
 			}

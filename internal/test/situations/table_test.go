@@ -32,6 +32,7 @@ func table() []row {
 		shortDiskRows(),
 
 		memberRows(),
+		slowRows(),
 		fileRows(),
 		accessRows(),
 		serviceRows(),

@@ -1,0 +1,40 @@
+//go:build unix
+
+package situations
+
+import (
+	"context"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+// slowRows starves a follower. A leader is named only for the moment before it hands over.
+func slowRows() []row {
+	var lift func()
+	return []row{{situation: overview.MemberSlow, cause: func(d *drill) { lift = throttle(d, d.Nodes[d.AwaitLeader().ID%3].PID()) },
+		says: "for a processor", byHand: func(*drill) { lift() }}}
+}
+
+// throttle gives a process a tenth of the time, as the quota of a container does. The periods are far longer than those of a
+// quota, so that the process is clearly slower than the others on a loaded machine too.
+func throttle(d *drill, pid int) (lift func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ctx.Err() == nil {
+			_ = syscall.Kill(pid, syscall.SIGSTOP) // the test fails anyway if the process is gone
+			time.Sleep(450 * time.Millisecond)
+			_ = syscall.Kill(pid, syscall.SIGCONT)
+			time.Sleep(50 * time.Millisecond)
+		}
+	})
+	lift = func() {
+		cancel()
+		running.Wait()
+	}
+	d.t.Cleanup(lift)
+	return lift
+}
