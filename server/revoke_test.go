@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -90,6 +91,32 @@ func TestOpenStreamsEndWithTheirRights(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAChangeOfMembersAndAProfileEndWithTheirUser(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "users.toml")
+		writeUsers(t, path, "ops")
+		_, s := openBoard(t, func(c *config.Config) { c.Access.Users = path })
+		operator := newWebUser(t, s, nil, "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte("ops:pass of ops")))
+		operator.url = "http://" + s.AdminAddr().String()
+		const absent = `{"add": [{"id": 2, "peer": "127.0.0.1:1", "client": "127.0.0.1:2", "admin": "127.0.0.1:3"}]}`
+		change := operator.start("POST", "/v1/members", absent, "Content-Type: application/json")()
+		profile := operator.start("GET", "/debug/pprof/mutex?seconds=60", "")
+		settle()
+
+		writeUsers(t, path, "web")
+		removed := time.Now()
+		defer time.AfterFunc(time.Minute, func() { _ = change.Body.Close() }).Stop()
+		lines, _ := io.ReadAll(change.lines)
+		if change.StatusCode != http.StatusOK || !strings.Contains(string(lines), "progress") || strings.Contains(string(lines), `"error"`) {
+			t.Errorf("the change has the status %d and the lines %s", change.StatusCode, lines)
+		}
+		if status, took := profile().StatusCode, time.Since(removed); status == http.StatusOK || took > usersTime {
+			t.Errorf("both have ended after %v, the profile with the status %d", took, status)
+		}
+	})
 }
 
 func TestAWaitingWriteEndsWithALowerRole(t *testing.T) {

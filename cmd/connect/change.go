@@ -32,7 +32,7 @@ func (c *cluster) changeGroup(ctx context.Context, group uint64, request groupRe
 			return after, nil
 		}
 		if !g.again(err) {
-			return nil, &exitError{exitBad, fmt.Errorf("group %d: %w", group, err)}
+			return nil, g.refused(err)
 		}
 		if !errors.Is(err, errOutdated) {
 			c.sayAgain(group, err)

@@ -220,7 +220,7 @@ func (c *cluster) oneGroup(ctx context.Context, id uint64,
 		case answered && e.Kind == admin.KindNotFound:
 			return bad("group %d: %w; see connect group list", id, err)
 		case !r.again(err):
-			return bad("group %d: %w", id, err)
+			return r.refused(err)
 		}
 		r.unknown = r.unknown || unknownOutcome(err)
 		c.sayAgain(id, err)

@@ -30,6 +30,16 @@ func (r *retrier) again(err error) bool {
 	return true
 }
 
+// refused returns the error of a command whose last attempt has failed for good. A member ends a request when its user is
+// removed, so a refusal of the token does not mean that the earlier attempts had no effect.
+func (r *retrier) refused(err error) error {
+	if e, ok := errors.AsType[*admin.Error](err); ok && e.Kind == admin.KindDenied && r.unknown {
+		return &exitError{exitUnknown, fmt.Errorf("group %d: outcome unknown, the change may stand half-way: %w\n"+
+			"give the same command again with a valid token: it goes on where it stands", r.group, err)}
+	}
+	return bad("group %d: %w", r.group, err)
+}
+
 // end returns the error of a command that has timed out or was interrupted. last is the error of the last attempt, or
 // nil.
 func (r *retrier) end(ctx context.Context, last error) error {

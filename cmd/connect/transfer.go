@@ -63,7 +63,7 @@ func (c *cluster) transfer(ctx context.Context, group, to uint64) error {
 		case err == nil:
 			return c.done("group %d: member %d leads", group, to)
 		case !r.again(err):
-			return bad("group %d: %w", group, err)
+			return r.refused(err)
 		}
 		r.unknown = r.unknown || unknownOutcome(err)
 		c.sayAgain(group, err)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -136,6 +137,22 @@ func TestEventsEndWithTheirUser(t *testing.T) {
 	t.Cleanup(guard.Close)
 	members := guard.Listener.Addr().String() + "," + broken.Listener.Addr().String()
 	if r := expect(t, 1, "events", "--admin", members); !strings.Contains(r.stderr, "no longer accept the token") {
+		t.Errorf("it says %q", r.stderr)
+	}
+}
+
+// A member ends a change when its user is removed, and refuses the next attempt. That does not mean "not done".
+func TestAChangeThatEndsWithItsUserHasAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, 3, 1)
+	var removed atomic.Bool
+	f.disturb(func(string) *admin.Error {
+		if removed.Load() {
+			return &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Message: "WRONGPASS."}
+		}
+		return nil
+	}, func(string) (cut, done bool) { return !removed.Swap(true), false })
+	if r := expect(t, 3, "member", "remove", "3", "--admin", f.address(1)); !strings.Contains(r.stderr, "with a valid token") {
 		t.Errorf("it says %q", r.stderr)
 	}
 }
