@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -35,7 +36,7 @@ type password struct {
 	iterations int
 	salt, hash []byte
 	known      atomic.Pointer[digest] // keyed hash of the right password; nil = no successful login yet
-	trimmed    *digest                // of another form that is right too; see fromEnviron
+	given      []*digest              // keyed hashes of the forms of a password in the environment
 }
 
 // HashPassword returns the form in which a file of users stores a password.
@@ -78,10 +79,10 @@ func (p *password) derive(text string) []byte {
 // matches checks a password with the slow hash.
 func (p *password) matches(text string) bool { return hmac.Equal(p.derive(text), p.hash) }
 
-// knows reports whether a password with this digest was right before.
+// knows reports whether a password with this digest was right before, or is in the environment.
 func (p *password) knows(shown *digest) bool {
-	known := p.known.Load()
-	return known != nil && hmac.Equal(known[:], shown[:]) || p.trimmed != nil && hmac.Equal(p.trimmed[:], shown[:])
+	isShown := func(d *digest) bool { return d != nil && hmac.Equal(d[:], shown[:]) }
+	return isShown(p.known.Load()) || slices.ContainsFunc(p.given, isShown)
 }
 
 // NewToken returns a token that nobody can guess.

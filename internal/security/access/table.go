@@ -46,19 +46,20 @@ func (u *Users) load(text []byte) (*table, error) {
 		switch old := before.find(e.Name); {
 		case isEnviron(e.Password):
 			v.password = unknownPassword(cost)
-			exact, trimmed := u.fromEnviron(r, positions.Child(path, "password"), e.Password, 1)
-			v.password.known.Store(u.digest(exact))
-			v.password.trimmed = u.digest(trimmed)
+			for _, form := range u.fromEnviron(r, positions.Child(path, "password"), e.Password, 1) {
+				v.password.given = append(v.password.given, u.digest(form))
+			}
 		case old != nil && old.Password == e.Password:
 			v.password = old.password
 		case e.Password != "":
 			v.password, _ = parsePassword(e.Password)
 		}
 		if isEnviron(e.Token) {
-			exact, trimmed := u.fromEnviron(r, positions.Child(path, "token"), e.Token, environTokenMin)
-			// Of equal tokens the last counts, so a trimmed one never takes the place of another user's.
-			next.tokens = slices.Insert(next.tokens, 0, token{sha256.Sum256([]byte(trimmed)), v})
-			next.tokens = append(next.tokens, token{sha256.Sum256([]byte(exact)), v})
+			forms := u.fromEnviron(r, positions.Child(path, "token"), e.Token, environTokenMin)
+			next.tokens = append(next.tokens, token{sha256.Sum256([]byte(forms[0])), v})
+			for _, trimmed := range forms[1:] { // of equal tokens the last counts, so these never replace another user's
+				next.tokens = slices.Insert(next.tokens, 0, token{sha256.Sum256([]byte(trimmed)), v})
+			}
 		} else if hash, ok := parseToken(e.Token); ok {
 			next.tokens = append(next.tokens, token{*hash, v})
 		}
@@ -78,25 +79,27 @@ func costOf(entries []Entry) int {
 	return cmp.Or(most, iterations)
 }
 
-// fromEnviron returns the secret in an environment variable, and reports a problem if it has fewer than least characters.
-// Clients may have got the secret through the same tool as this node, or through another. So both forms are right: the exact
-// one, and the one without the quotes or white space that the tool has left.
-func (u *Users) fromEnviron(r *reader, path, stored string, least int) (exact, trimmed string) {
+// fromEnviron returns the right forms of the secret in an environment variable, and reports a problem if it has fewer than least
+// characters. The exact form is the first. Clients may have got the secret through another tool, so it is also right without
+// the white space around it, and without one pair of quotes, unless what remains is too short or is spoiled too.
+func (u *Users) fromEnviron(r *reader, path, stored string, least int) []string {
 	name := strings.TrimPrefix(stored, environPrefix)
 	text := u.environ(name)
 	if len(text) < least {
 		r.report(path, strconv.Quote(stored), "too short, or not set",
 			fmt.Sprintf("the environment of this process to have %s with at least %d characters", name, least))
 	}
-	flaw := input.SecretFlaw(text)
-	if flaw == "" {
-		return text, text
+	spaceless := input.TrimSpace(text)
+	bare := input.TrimSpace(input.Unquote(spaceless))
+	flaw := input.SecretFlaw(bare)
+	if len(bare) < least {
+		flaw = input.SecretFlaw(text)
 	}
-	if trimmed = input.Trim(text); trimmed == text || len(trimmed) < least {
+	if flaw != "" {
 		u.logger.Warn("a secret in the environment "+flaw+", and clients have to send it exactly so", "variable", name)
-		return text, text
+		return []string{text}
 	}
-	return text, trimmed
+	return slices.Compact([]string{text, spaceless, bare})
 }
 
 func (t *table) find(name string) *user {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -69,20 +70,48 @@ func entry(name string, role Role, password string) string {
 	return fmt.Sprintf("[[user]]\nname = %q\nrole = %q\npassword = %q\n", name, role, stored)
 }
 
-// A client that gets its secret through the same tool as the node sends it with the same quotes.
-func TestSecretsInTheEnvironmentCountAsTheyAre(t *testing.T) {
-	const secret = `"sixteen characters"`
+// A client may get its secret through the same tool as the node, or through another.
+func TestFormsOfASecretInTheEnvironment(t *testing.T) {
+	const s = "0123456789abcdef"
 	file := filepath.Join(t.TempDir(), "users.toml")
-	if err := os.WriteFile(file, []byte("[[user]]\nname = 'a'\nrole = 'read'\npassword = 'env:S'\ntoken = 'env:S'\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	u, err := Open(file, func(string) string { return secret }, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, isKnown := u.Known("a", secret)
-	if _, err := u.Token(secret); err != nil || !isKnown {
-		t.Errorf("the token: %v; the password is known: %v", err, isKnown)
+	for _, test := range []struct {
+		value        string
+		right, wrong []string
+		warning      string
+	}{
+		{value: `"` + s + `"`, right: []string{s}, wrong: []string{s + `"`, s + "\n"}},
+		{value: `"` + s + "\"\r", right: []string{s, `"` + s + `"`}},
+		{value: s + "'\n", right: []string{s + "'"}, wrong: []string{s}},
+		{value: `"'` + s + `"`, right: []string{"'" + s}, wrong: []string{s}},
+		{value: `"` + s + `'`, wrong: []string{s}},
+		{value: `""`, wrong: []string{`"`}, warning: "quotes"},
+		{value: "\n", warning: "newline"},
+		{value: "${SOME_VARIABLE_NAME}", warning: "not expanded"},
+		{value: `"${SOME_VARIABLE_NAME}"`, wrong: []string{"${SOME_VARIABLE_NAME}"}, warning: "not expanded"},
+	} {
+		text, hasToken := "[[user]]\nname = 'a'\nrole = 'read'\npassword = 'env:S'\n", len(test.value) >= environTokenMin
+		if hasToken {
+			text += "token = 'env:S'\n"
+		}
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var log strings.Builder
+		u, err := Open(file, func(string) string { return test.value }, slog.New(slog.NewTextHandler(&log, nil)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		right := append(test.right, test.value)
+		for _, shown := range slices.Concat(right, test.wrong, []string{""}) {
+			_, isKnown := u.Known("a", shown)
+			_, err := u.Token(shown)
+			if want := slices.Contains(right, shown); isKnown != want || (err == nil) != (want && hasToken) {
+				t.Errorf("%q for %q: as a password %v, as a token %v", shown, test.value, isKnown, err)
+			}
+		}
+		if said := log.String(); !strings.Contains(said, test.warning) || strings.Contains(said, s) {
+			t.Errorf("%q: the log has %q", test.value, said)
+		}
 	}
 }
 

@@ -46,6 +46,17 @@ func Trim(value string) string {
 	return strings.TrimFunc(value, func(r rune) bool { return isSpace(r) || strings.ContainsRune(quotes, r) })
 }
 
+// Unquote returns what is inside one pair of quotes, which may have white space around it. It returns any other value as it is.
+func Unquote(value string) string {
+	for _, pair := range [][2]string{{`"`, `"`}, {"'", "'"}, {"“", "”"}, {"‘", "’"}} {
+		rest, opens := strings.CutPrefix(TrimSpace(value), pair[0])
+		if inner, closes := strings.CutSuffix(rest, pair[1]); opens && closes {
+			return inner
+		}
+	}
+	return value
+}
+
 func isSpace(r rune) bool { return unicode.IsSpace(r) || string(r) == byteOrderMark }
 
 // flaw is a trace of a tool. Its description has no part of the value, which may be secret.
@@ -73,7 +84,7 @@ var otherFlaws = []flaw{
 	{regexp.MustCompile(`\s[/\\]`), "has a space at the end of a name"},
 	{regexp.MustCompile(`\$[{(A-Za-z_]|%[A-Za-z_]\w*%|\{\{|\{id\}`), unexpanded},
 	{regexp.MustCompile(`^~`), "begins with a ~ that was not expanded"},
-	{regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+]+:/`), "is a URL"}, // filepath.Join leaves one slash,
+	{regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+]+:/`), "is a URL"}, // filepath.Join leaves one slash
 	{regexp.MustCompile(`^--?[a-z]+(=|$)`), "is a flag, so the value before it may be missing"},
 	{regexp.MustCompile(`^\pC|\pC$`), "has an invisible character"},
 }
