@@ -126,12 +126,13 @@ func (k *Keeper) warn(now time.Time) {
 	if now.Sub(k.warned) < expiryPeriod {
 		return
 	}
-	switch set := k.Set(); {
-	case set.CAExpires().Sub(now) <= expirySoon:
+	set := k.Set()
+	if set.CAExpires().Sub(now) <= expirySoon {
 		k.warned = now
 		k.logger.Warn("the CA of this node expires soon, and renewed certificates expire with it: replace the CA, see docs/security.md",
 			"ca", k.files.CA, "expires", set.CAExpires())
-	case set.Expires().Sub(now) <= expirySoon:
+	}
+	if set.Expires().Sub(now) <= expirySoon && set.Expires().Before(set.CAExpires()) { // else a renewal does not help
 		k.warned = now
 		k.logger.Warn("the certificate of this node expires soon, and other nodes refuse it then: replace the file",
 			"cert", k.files.Cert, "expires", set.Expires())

@@ -143,3 +143,18 @@ func TestTheEndOfTheCA(t *testing.T) {
 		}
 	})
 }
+
+// Replacing a CA takes weeks, and the node's certificate may end sooner.
+func TestTheEndOfTheCADoesNotHideThatOfTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t)
+		time.Sleep(authorityValidity - expirySoon) // of the virtual clock
+		s.ca.validity = 48 * time.Hour
+		s.issue(t, NodeName("main", 1))
+		k, log := newTestKeeper(t, s)
+		k.warn(time.Now())
+		if said := log.String(); !strings.Contains(said, "the CA of this node") || !strings.Contains(said, "the certificate of this node") {
+			t.Errorf("the log has %q", said)
+		}
+	})
+}

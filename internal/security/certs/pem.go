@@ -14,27 +14,39 @@ import (
 )
 
 var (
-	beginLine = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]+-----`)
-	endLine   = regexp.MustCompile(`-----END [A-Z0-9 ]+-----`)
+	beginLine  = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]+-----`)
+	endLine    = regexp.MustCompile(`-----END [A-Z0-9 ]+-----`)
+	endOfBlock = regexp.MustCompile(`(?m)^` + endLine.String())
 )
 
-// tidy restores the lines of a PEM file. Package pem silently skips blocks that were joined without a newline, were indented
-// for YAML, or have had their newlines replaced by spaces or by \n. A block that is commented out stays so.
+// tidy repairs a PEM file, because package pem silently skips the blocks that it cannot read. Files that were joined without
+// a newline are always separated. Other lines are restored only if no block can be read: next to an intact block, one that
+// is indented or quoted may be a CA that the operator has disabled.
 func tidy(file []byte) []byte {
-	text := strings.NewReplacer(`\n`, "\n", `\r`, "").Replace(input.Text(file))
-	var tidied bytes.Buffer
-	for line := range strings.Lines(text) {
+	text := input.Unquote(strings.ReplaceAll(input.Text(file), "\ufeff", ""))
+	separated := []byte(endOfBlock.ReplaceAllString(text, "$0\n"))
+	if block, _ := pem.Decode(separated); block != nil {
+		return separated
+	}
+	return restoreLines(text)
+}
+
+// restoreLines repairs a text that was indented for YAML, or has had its newlines replaced by spaces or by \n. A block that is
+// commented out stays so.
+func restoreLines(text string) []byte {
+	var restored bytes.Buffer
+	for line := range strings.Lines(strings.NewReplacer(`\n`, "\n", `\r`, "").Replace(text)) {
 		if strings.HasPrefix(input.Trim(line), "#") {
 			continue
 		}
 		line = endLine.ReplaceAllString(beginLine.ReplaceAllString(line, "$0\n"), "\n$0\n")
 		for part := range strings.Lines(line) {
 			if part = input.Trim(part); part != "" {
-				tidied.WriteString(part + "\n")
+				restored.WriteString(part + "\n")
 			}
 		}
 	}
-	return tidied.Bytes()
+	return restored.Bytes()
 }
 
 // blocks returns the blocks of a PEM file whose type ends with kind.
