@@ -18,7 +18,23 @@ const defaultFile = "cluster.toml"
 // loadConfig reads the cluster file, and applies the flags and the environment.
 func loadConfig(file string, over config.Overrides) (*config.Config, error) {
 	over.Environ = os.Getenv
-	return config.Load(cmp.Or(file, os.Getenv("CONNECT_CONFIG"), defaultFile), over)
+	return config.Load(clusterFile(file), over)
+}
+
+// clusterFile returns the path of the cluster file. flag is the value of -config.
+func clusterFile(flag string) string { return cmp.Or(flag, os.Getenv("CONNECT_CONFIG"), defaultFile) }
+
+// warnOfOtherData warns if a relative data directory has no log, but would have one if it began at the cluster file. This is no
+// error, because that log may belong to another node.
+func warnOfOtherData(file, data string, logger *slog.Logger) {
+	hasLog := func(dir string) bool {
+		_, err := os.Stat(filepath.Join(dir, "wal"))
+		return err == nil
+	}
+	if other := filepath.Join(filepath.Dir(file), data); !filepath.IsAbs(data) && !hasLog(data) && hasLog(other) {
+		logger.Warn("the data directory is empty, and a relative path begins at the working directory: if the one next to the "+
+			"cluster file was meant, stop the node and give its absolute path", "data", data, "other", other)
+	}
 }
 
 // dataDir returns the absolute path of the data directory, for the log. It warns of a name that was probably not meant, which

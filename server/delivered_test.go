@@ -39,6 +39,23 @@ func TestADataDirectoryWithAStrangeNameStaysInUse(t *testing.T) {
 	})
 }
 
+// A supervisor starts the node in another directory than the operator did, who had the cluster file and the data in one place.
+func TestARelativeDataDirectoryFromAnotherWorkingDirectory(t *testing.T) {
+	home := t.TempDir()
+	file := writeConfig(t, home, "")
+	for _, work := range []string{home, t.TempDir()} {
+		t.Chdir(work)
+		log := new(logBuffer)
+		p := startProgram(t, file, nil, log, "CONNECT_NODE_DATA=data")
+		p.within("it serves", func() bool { return strings.Contains(log.String(), "serving") })
+		p.signal(os.Kill)
+		p.end(waitMax)
+		if strings.Contains(log.String(), "a relative path begins at the working directory") == (work == home) {
+			t.Errorf("with the cluster file in %s, the log in %s has:\n%s", home, work, log)
+		}
+	}
+}
+
 func TestClientsWithSpoiledOptions(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

@@ -115,6 +115,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	from := new(slog.LevelVar)
 	logger, endLog := logqueue.Protect(slog.New(process.NewLogHandler(log, cfg.Output, from)))
 	defer endLog()
+	warnOfOtherData(clusterFile(*file), cfg.Node.Data, logger)
 	go process.BoundGarbage(ctx)
 	err = runWith(ctx, cfg, service, Options{Logger: logger, Level: from, waiter: &boot.Waiter{Limit: limit, Logger: logger}})
 	if wrong, ok := errors.AsType[*config.Error](err); ok { // in the file of users
