@@ -8,8 +8,11 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// ServiceStopped is the situation of members on which a group has stopped.
-const ServiceStopped Situation = "service-stopped"
+// The situations of members on which a group has stopped.
+const (
+	ServiceStopped Situation = "service-stopped"
+	AheadOfLeader  Situation = "ahead-of-leader"
+)
 
 // Stop says why a group has stopped on a member, and what helps.
 type Stop struct {
@@ -48,6 +51,11 @@ func addHelp(rows []Row, m *admin.Membership) {
 		if r.Stop == nil {
 			continue
 		}
+		if r.Stop.isAhead() {
+			r.Stop.Help = "A restart does not help. Stop the node, put its data directory aside and keep that, and start it on an empty " +
+				"one. To save what only it has, see \"A node that has more than its leader\" in docs/incidents.md."
+			continue
+		}
 		stopped := 0
 		for _, v := range voters {
 			if v.Stop != nil && (v.Stop.Group == r.Stop.Group || v.Stop.Group == 0 || r.Stop.Group == 0) {
@@ -56,6 +64,11 @@ func addHelp(rows []Row, m *admin.Membership) {
 		}
 		r.Stop.Help = r.Stop.help(stopped > len(voters)/2) + " See \"A service that has stopped\" in docs/incidents.md."
 	}
+}
+
+// isAhead reports whether the member has stopped because it has committed entries that its leader lacks.
+func (s *Stop) isAhead() bool {
+	return s.Cause == "" && strings.Contains(s.Reason, "replica: the leader lacks entries")
 }
 
 // help goes by the text of the reason where an older release has the same cause.
@@ -91,6 +104,9 @@ func aboutStops(rows []Row) (list []Advice) {
 		a, what, ids := Advice{Situation: ServiceStopped}, "The service", members[s]
 		if s.Group > firstGroup {
 			what = fmt.Sprintf("The service of group %d", s.Group)
+		}
+		if s.isAhead() {
+			a.Situation = AheadOfLeader
 		}
 		if len(ids) == 1 {
 			a.Member = ids[0]

@@ -2,8 +2,10 @@ package situations
 
 import (
 	"fmt"
+	"os"
 
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 func generationRows() []row {
@@ -34,10 +36,39 @@ func generationRows() []row {
 			d.restore(1, 1, 2, 3)
 			d.StartAll()
 			d.AwaitVoters()
+			d.connect("snapshot 3") // so it knows the directories of the others from its start on, and never hears their leader
 			d.restore(1, 1, 2)
 			d.startMajorityFirst()
 		}},
+		{situation: overview.AheadOfLeader, cause: setBackMajority, says: "start it on an empty one", byHand: emptyDisk(3)},
 	}
+}
+
+// setBackMajority starts the first two nodes on older copies of their directories, and the third when they have a later term.
+func setBackMajority(d *drill) {
+	for _, n := range d.Nodes[:2] {
+		d.Kill(n)
+		d.must(os.CopyFS(n.Dir+otherDir, os.DirFS(n.Dir)))
+		d.Start(n)
+		d.Ready()
+	}
+	d.write()
+	d.write()
+	d.connect("snapshot 3") // so it still knows after a restart that entries are committed
+	kill(1, 2)(d)
+	own, _ := d.Nodes[2].Status()
+	kill(3)(d)
+	d.Nodes[0].Dir, d.Nodes[1].Dir = d.Nodes[0].Dir+otherDir, d.Nodes[1].Dir+otherDir
+	for s := (proctest.Status{}); s.Term <= own.Term; s, _ = d.Nodes[0].Status() {
+		kill(1, 2)(d)
+		d.Start(d.Nodes[0])
+		d.Start(d.Nodes[1])
+		d.Ready()
+	}
+	for s := (proctest.Status{}); s.LastIndex <= own.LastIndex; s, _ = d.Nodes[0].Status() {
+		d.write()
+	}
+	d.StartAll()
 }
 
 func (d *drill) backUp() { d.connect("backup --output " + overview.Word(d.file("backup"))) }
