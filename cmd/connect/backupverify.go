@@ -65,6 +65,9 @@ Exit codes: 0 it is whole, 1 it is damaged or too old, 2 it is no backup or cann
 // verifyDirectory reads the files of the newest state, and the history before them.
 func verifyDirectory(dir string) (*verifiedBackup, error) {
 	v, err := verifyBackup(dir)
+	if errors.Is(err, os.ErrNotExist) { // connect backup --follow has replaced the files with a new whole backup
+		v, err = verifyBackup(dir)
+	}
 	kept, unread := timeline.Survey(dir)
 	switch {
 	case unread != nil:
@@ -113,6 +116,7 @@ type verifiedBackup struct {
 
 // verifyBackup reads the files that have the newest state.
 func verifyBackup(path string) (*verifiedBackup, error) {
+	checked := backup.ReadChecked(path)
 	files, err := backup.Chain(path)
 	if err != nil {
 		return nil, err
@@ -135,8 +139,8 @@ func verifyBackup(path string) (*verifiedBackup, error) {
 	}
 	if v.isDirectory = files[0] != path; v.isDirectory {
 		last, _, _ := backup.ParseFileName(filepath.Base(files[len(files)-1]))
-		if h := backup.ReadChecked(path, last, &v.history); h != nil && h.Taken.After(v.checked) {
-			v.checked = h.Taken
+		if checked.Confirms(last, &v.history) && checked.Taken.After(v.checked) {
+			v.checked = checked.Taken
 		}
 	}
 	return v, nil

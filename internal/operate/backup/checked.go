@@ -24,19 +24,24 @@ func Checked(h Header, last uint64) ([]byte, error) {
 	return file.Bytes(), err
 }
 
-// ReadChecked returns the header in that file if it applies to the files up to number last, and otherwise nil. A copy of
-// a directory may lack the newest files. Without the file a directory only seems older than it is, so no error is
-// reported.
-func ReadChecked(dir string, last uint64, history *History) *Header {
+// ReadChecked returns the header in that file, or nil. Without the file a directory only seems older than it is, so no
+// error is reported. Call it before listing the directory: later it may refer to files that are not in the list.
+func ReadChecked(dir string) *Header {
 	content, err := os.ReadFile(filepath.Join(dir, CheckedName))
 	if err != nil {
 		return nil
 	}
 	s, err := Verify(bytes.NewReader(content), nil)
-	if err != nil || s.Follows > last || history.Add(&s.Header) != nil {
+	if err != nil {
 		return nil
 	}
 	return &s.Header
+}
+
+// Confirms reports whether a result of [ReadChecked] applies to the files up to number last. A copy of a directory may
+// lack the newest files.
+func (h *Header) Confirms(last uint64, history *History) bool {
+	return h != nil && h.Follows <= last && history.Add(h) == nil
 }
 
 // ReadHeader reads only the header of a backup file.

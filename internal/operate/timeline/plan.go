@@ -29,6 +29,7 @@ type Plan struct {
 // the moment, and the log from there to the next whole backup after the moment. It reads other whole backups only if a
 // group needs a state from them.
 func PlanFor(dir string, moment time.Time) (*Plan, error) {
+	checked := backup.ReadChecked(dir)
 	files, err := backup.List(dir)
 	if err != nil {
 		return nil, err
@@ -48,7 +49,7 @@ func PlanFor(dir string, moment time.Time) (*Plan, error) {
 		// So far only the clock of a member says that the moment has passed. It may be ahead, so the log is read further.
 		s.settleAll()
 	}
-	s.finish(dir)
+	s.finish(checked)
 	if spans := s.cover(); spans != nil {
 		return s.plan(spans), nil
 	}

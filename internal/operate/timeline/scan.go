@@ -116,13 +116,10 @@ func (s *scan) add(f backup.File, c *content) error {
 	return nil
 }
 
-// finish adds what is known after the last numbered file.
-func (s *scan) finish(dir string) {
-	if s.base == nil {
-		return
-	}
-	if h := backup.ReadChecked(dir, s.intact[len(s.intact)-1].Number, &s.history); h != nil {
-		s.checked = max(s.checked, h.Taken.UnixNano())
+// finish adds the result of [backup.ReadChecked], after the last numbered file.
+func (s *scan) finish(checked *backup.Header) {
+	if s.base != nil && checked.Confirms(s.intact[len(s.intact)-1].Number, &s.history) {
+		s.checked = max(s.checked, checked.Taken.UnixNano())
 	}
 }
 

@@ -25,6 +25,7 @@ type Kept struct {
 
 // Survey reads and verifies all files of a directory.
 func Survey(dir string) (*Kept, error) {
+	checked := backup.ReadChecked(dir)
 	files, err := backup.List(dir)
 	if err != nil {
 		return nil, err
@@ -33,7 +34,7 @@ func Survey(dir string) (*Kept, error) {
 	for _, f := range files {
 		s.read(f)
 	}
-	s.finish(dir)
+	s.finish(checked)
 	return &Kept{Ranges: s.ranges(), Damage: s.damage}, nil
 }
 
