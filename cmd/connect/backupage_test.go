@@ -78,3 +78,27 @@ func TestFollowLeavesAMemberThatLags(t *testing.T) {
 		t.Errorf("the directory is as of %v, %v: want %v", shown.AsOf, err, checked.Taken)
 	}
 }
+
+// After an interruption a whole backup is due. Its snapshots let the member truncate the log that the directory still lacks.
+func TestFollowFetchesTheLogBeforeAWholeBackup(t *testing.T) {
+	t.Parallel()
+	f, dir := newFake(t, 1, 1), t.TempDir()
+	content, err := os.ReadFile(followedFile(t, dir, 1, map[uint64]uint64{1: 10}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.set(func() { f.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(content) } })
+	follower := exec.Command(proctest.Self(t), "backup", "--follow", dir, "--keep", "100000d", "--admin", f.address(1))
+	if err := follower.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = follower.Process.Kill(), follower.Wait() })
+	var files []backup.File
+	proctest.Within(t, waittest.Max, "the directory grows", func() bool {
+		files, _ = backup.List(dir)
+		return len(files) > 1
+	})
+	if next := files[1]; next.Number != 2 || next.IsWhole {
+		t.Errorf("want the log first: %v", files)
+	}
+}

@@ -170,10 +170,14 @@ func (c *chain) step(ctx context.Context) error {
 		}
 	default:
 	}
+	// The log comes first: after an interruption, the snapshots for a whole backup would let the member truncate it.
+	if err := c.followLog(ctx); err != nil {
+		return err
+	}
 	if c.taken == nil && c.isDue() {
 		c.beginWhole(ctx)
 	}
-	return c.followLog(ctx)
+	return nil
 }
 
 func (c *chain) isDue() bool {
@@ -243,8 +247,8 @@ var errOtherHistory = errors.New("has a backup of another history")
 // followLog adds what was written since the last time.
 func (c *chain) followLog(ctx context.Context) error {
 	c.mu.Lock()
-	// The states that are lacking come with the whole backup that is under way.
-	wanted := &admin.Backup{Only: c.whole == nil || c.taken != nil && len(c.mu.lost) > 0}
+	// The states that are lacking come with the whole backup that is under way, or about to begin.
+	wanted := &admin.Backup{Only: c.whole == nil || (c.taken != nil || c.isDue()) && len(c.mu.lost) > 0}
 	for group, at := range c.mu.have {
 		wanted.Have = append(wanted.Have, admin.Have{Group: group, Index: at.Index, Term: at.Term})
 	}
