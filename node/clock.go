@@ -18,6 +18,10 @@ func machineClocks() func() clocks.Reading {
 	}
 }
 
+// Now returns the time of day: that of this machine, or that of the majority of the members if the two are far apart. Use it
+// for a time that is compared with the times of commands. Unlike those it may go back.
+func (n *Node) Now() time.Time { return time.Unix(0, n.drive.Clock.Now().Trusted()) }
+
 // ClockOffsets returns how far the wall clock of each other member is ahead of this node's, minus the
 // transit time of the member's last message. Members that have not been heard from yet are missing.
 func (n *Node) ClockOffsets() map[uint64]time.Duration {

@@ -61,6 +61,9 @@ func TestReplicatedTimeIsNotThatOfOneWrongClock(t *testing.T) {
 		for ticks := node.Ticks(c.nodes[wrong]); node.Ticks(c.nodes[wrong]) < ticks+20; {
 			right("the clock of the leader is ahead")
 		}
+		if off := time.Since(c.nodes[wrong].Now()); off.Abs() > time.Minute {
+			t.Errorf("the node would date a backup %v too late", -off)
+		}
 		c.stop(wrong)
 		right("another node leads")
 		c.start(wrong)

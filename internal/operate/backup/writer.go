@@ -35,7 +35,7 @@ type Header struct {
 	Cluster    string    `json:"cluster"`
 	Generation string    `json:"generation,omitempty"` // of the cluster
 	Member     uint64    `json:"member"`               // that it was taken from
-	Taken      time.Time `json:"taken"`                // when it was begun, by the clock of that member
+	Taken      time.Time `json:"taken"`                // when it was begun, by the clock that this member trusts
 	Program    string    `json:"program,omitempty"`
 	// Incarnations tells the data directories of the members apart, by member; see [History].
 	Incarnations map[uint64]uint64 `json:"incarnations,omitempty"`

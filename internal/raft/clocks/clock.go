@@ -25,6 +25,15 @@ type Moment struct {
 	trusted int64
 }
 
+// Trusted returns the time that the node trusts, in ns since 1970: see [Clock.Tick]. Until that is known, it is the wall
+// clock.
+func (m Moment) Trusted() int64 {
+	if m.trusted == 0 {
+		return m.Wall
+	}
+	return m.Mono + m.trusted
+}
+
 // Clock is the clock of one node. Its methods may be called from any goroutine.
 type Clock struct {
 	read    func() Reading

@@ -51,7 +51,7 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 		b.have[h.Group] = h
 	}
 	h := backup.Header{Cluster: a.backend.Config.Cluster.ID, Generation: a.backend.Node.Generation(),
-		Member: a.backend.Config.Node.ID, Taken: time.Now().UTC().Truncate(time.Millisecond), Program: a.backend.Version,
+		Member: a.backend.Config.Node.ID, Taken: a.backend.Node.Now().UTC().Truncate(time.Millisecond), Program: a.backend.Version,
 		Incarnations: a.incarnations()}
 	h.Lags, h.Only = !b.catchUp(r.Context()), wanted.Only
 	if first := a.backend.Node.Group(backend.FirstGroup); first != nil {
