@@ -42,7 +42,7 @@ Exit codes: 0 written; 1 not written, the backup is damaged, or it lacks the mom
 	f.UintVar(&attempt, "attempt", 1,
 		"a `number` that is new when the same backup is restored again: the members of the attempts before are refused")
 	f.StringVar(&after, "after", "",
-		"the `generation` of a cluster that was recovered after the backup, as connect status shows it: its members are refused")
+		"the `generation` of a cluster that was recovered or restored after the backup, as connect status shows it: its members are refused")
 	f.StringVar(&until, "until", "",
 		"restore the state of just before this `time`, such as 2026-12-22T14:03:00+01:00 (default the newest state)")
 	command.RunE = func(c *cobra.Command, args []string) error {
@@ -91,7 +91,8 @@ Exit codes: 0 written; 1 not written, the backup is damaged, or it lacks the mom
 		if err := writeMembers(c.OutOrStdout(), members, source.files); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "generation %s, which must be the same for all members\n%s", g, source.report)
+		_, err = fmt.Fprintf(c.OutOrStdout(), "generation %s, which must be the same for all members\n%s"+
+			"to replace this cluster later with another moment or backup, add --after %[1]s\n", g, source.report)
 		return err
 	}
 	return command

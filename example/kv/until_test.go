@@ -68,6 +68,7 @@ func TestRestoreUntil(t *testing.T) {
 	if strings.Count(found, "\n") != 1 || !strings.Contains(found, "group 1") {
 		t.Fatalf("the log has: %s", found)
 	}
+	var again string // the flag that a restore prints for the next try
 	restore := func(until string) (generation string) {
 		t.Helper()
 		for _, n := range c.Nodes {
@@ -77,9 +78,11 @@ func TestRestoreUntil(t *testing.T) {
 			}
 		}
 		at, err := time.Parse(time.RFC3339, until)
+		flag := again
 		for i, n := range c.Nodes { // each machine has its own zone
 			text := o.Run("restore", dir, "--until", at.In(time.FixedZone("", 3600*i)).Format(time.RFC3339Nano), "--config", c.Config,
-				"--id", fmt.Sprint(n.ID), "--data", n.Dir)
+				"--id", fmt.Sprint(n.ID), "--data", n.Dir, flag)
+			again = regexp.MustCompile(`--after \S+`).FindString(text)
 			own := regexp.MustCompile(`generation \S+`).FindString(text)
 			if err != nil || own == "" || i > 0 && own != generation {
 				t.Fatalf("%v; after %s: %s", err, generation, text)
@@ -107,8 +110,8 @@ func TestRestoreUntil(t *testing.T) {
 	if err := follower.Wait(); proctest.ExitCode(err) != 1 {
 		t.Errorf("the follower meets the restored cluster and ends with %v: %s", err, &said)
 	}
-	if second := restore(early.Format(time.RFC3339Nano)); second == first {
-		t.Errorf("both moments have %s", first)
+	if second := restore(early.Format(time.RFC3339Nano)); second <= first {
+		t.Errorf("the second try has %s, so a forgotten member of %s counts as the later one", second, first)
 	}
 	hasLength(":1")
 
