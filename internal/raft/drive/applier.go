@@ -64,6 +64,7 @@ type Applier struct {
 
 	// Any goroutine may read these fields.
 	applied        atomic.Uint64
+	lastChange     atomic.Uint64 // see LastChange
 	membership     atomic.Pointer[apply.Membership]
 	since          atomic.Uint64                 // see Since
 	removalApplied atomic.Bool                   // the membership is known, and this node is not in it
@@ -250,6 +251,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 		}
 	}
 	a.group.Wal().Applied(a.Applied(), task.Shared)
+	a.commits.shared = task.Shared
 	return nil
 }
 

@@ -31,6 +31,7 @@ type commits struct {
 	asked    atomic.Bool   // a task that asks for a commit is queued
 	bytes    int64         // applied since the last commit
 	tail     uint64        // the log is truncated up to here next
+	shared   uint64        // the last replica.Apply.Shared
 	snapshot uint64        // index of the snapshot that is being taken
 	failure  error         // why the state on disk could not be used at the start
 }
@@ -52,6 +53,9 @@ func (a *Applier) beginCommits(index uint64) {
 func (a *Applier) noteEntry(bytes int) error {
 	a.entriesSince++
 	a.bytesSince += int64(bytes)
+	if bytes > 0 {
+		a.lastChange.Store(a.Applied())
+	}
 	if a.group.State == nil {
 		return nil
 	}

@@ -18,9 +18,10 @@ type transferBackoffs struct{ full, hung transferBackoff }
 type transferBackoff struct{ until, pause int64 }
 
 // The backoff, in election timeouts, starts at retryTimeouts and doubles up to backoffMaxTimeouts. The leadership may
-// come back because the next leader is no better off: all disks may be full, and a command that hangs one state machine
-// may hang all. It must not circle then, because each election uses up more of the remaining space. After a transfer
-// that no node accepted the wait is retryTimeouts, which leaves time for a change of the membership.
+// come back because the next leader is no better off: earlier releases do not say that their disks are full, and a
+// command that hangs one state machine may hang all. It must not circle then, because each election uses up more of the
+// remaining space. After a transfer that no node accepted the wait is retryTimeouts, which leaves time for a change of
+// the membership.
 const (
 	backoffMaxTimeouts = 60
 	retryTimeouts      = 5
@@ -44,7 +45,7 @@ func (d *Driver) handOver(diskHangs bool) {
 	case diskHangs:
 		handOver = d.handOverToBetterDisk
 	case d.Node.Disk.Refuses() && now >= d.backoffs.full.until:
-		why, again = "the disk is full", &d.backoffs.full
+		why, again, handOver = "the disk is full", &d.backoffs.full, d.handOverToMoreSpace
 	case now >= d.backoffs.hung.until && d.Applier.Hangs() != 0:
 		why, again = "the state machine does not return", &d.backoffs.hung
 	default:

@@ -26,6 +26,7 @@ type peer struct {
 	alive atomic.Bool
 	// slowest is Disk.slowest of the peer; 0 if its release does not send it.
 	slowest atomic.Int64
+	refusal atomic.Uint32               // Disk.refusal of the peer; 0 likewise
 	report  atomic.Pointer[slow.Report] // nil if its last beat had none
 }
 
@@ -79,6 +80,14 @@ func (p *Peers) silence(id uint64) int64 {
 func (p *Peers) syncsWithin(id uint64, limit time.Duration) bool {
 	known := (*p.known.Load())[id]
 	return known != nil && known.alive.Load() && known.slowest.Load() <= int64(limit)
+}
+
+// refusal returns the Disk.refusal in the last beat of a peer; 0 if it is unknown.
+func (p *Peers) refusal(id uint64) uint8 {
+	if known := (*p.known.Load())[id]; known != nil {
+		return uint8(known.refusal.Load())
+	}
+	return 0
 }
 
 // recordBeat records a beat, and reports whether the peer was silent or has restarted.
@@ -140,13 +149,13 @@ func (n *Node) beatPeers() {
 	}
 }
 
-// Beat tells peers that this node is alive, what its wall clock shows, and how slow it is. Errors are ignored:
+// Beat tells peers that this node is alive, what its wall clock shows, and how slow or full it is. Errors are ignored:
 // a peer that gets no beats marks this node silent, which is correct.
 func (n *Node) Beat(peers ...uint64) {
 	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.run)
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Disk.slowest.Load()))
-	beat = n.Report.Load().Append(beat)
+	beat = n.Report.Load().Append(append(beat, n.Disk.refusal()))
 	for _, peer := range peers {
 		_ = n.Network.SendUrgent(peer, 0, KindBeat, beat)
 	}
@@ -166,10 +175,15 @@ func (n *Node) hearBeat(from uint64, payload []byte) error {
 	if len(d.Rest()) >= 8 {
 		slowest = int64(d.U64())
 	}
+	refusal := uint8(0)
+	if len(d.Rest()) > 0 {
+		refusal = d.U8()
+	}
 	n.Clock.Hear(from, clock)
 	news := n.Peers.recordBeat(from, run)
 	known := (*n.Peers.known.Load())[from]
 	known.slowest.Store(slowest)
+	known.refusal.Store(uint32(refusal))
 	known.report.Store(slow.ParseReport(d.Rest()))
 	if news {
 		n.wakeFor(from)

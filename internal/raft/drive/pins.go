@@ -73,6 +73,7 @@ type retention struct {
 	index    uint64 // the log keeps the entries after it
 	snapshot uint64 // the index of the snapshot whose file is kept too; 0 = none
 	budget   int64  // the request is ignored while the log has more bytes than this
+	advances bool   // it is for a peer that is catching up now
 }
 
 // budget returns how many bytes the log of a group may hold for a peer that is sent a snapshot of size bytes. A log as large
@@ -156,7 +157,7 @@ func (d *Driver) tickPins() {
 func (d *Driver) publishPins() {
 	var all []retention
 	for _, p := range d.pins {
-		h := retention{index: p.index}
+		h := retention{index: p.index, advances: p.state == pinSending || p.state == pinCatchingUp}
 		if p.state != pinCatchingUp && p.state != pinPeerLost {
 			h.snapshot = p.end()
 		}
@@ -199,15 +200,14 @@ func (g *Group) removeUnneeded() {
 // retentions returns the requests of pins and log readers that can be met. When the log is over its budget, only the requests
 // for the oldest entries are left out: that may free enough.
 func (g *Group) retentions(oldest uint64) []retention {
-	if g.Node.Disk.Shortage() >= OnlySmall {
-		return nil
-	}
 	all := g.readerRetentions()
 	if published := g.Snapshots.pinned.Load(); published != nil {
 		all = append(all, *published...)
 	}
-	first := g.Wal().FirstIndex()
-	all = slices.DeleteFunc(all, func(h retention) bool { return h.index+1 < first })
+	first, level := g.Wal().FirstIndex(), g.Node.Disk.Shortage()
+	all = slices.DeleteFunc(all, func(h retention) bool {
+		return h.index+1 < first || level == NoCommands || level == OnlySmall && !h.advances
+	})
 	slices.SortFunc(all, func(a, b retention) int { return cmp.Compare(a.index, b.index) })
 	if len(all) == 0 || all[0].index >= oldest {
 		return all

@@ -11,9 +11,10 @@ const (
 	NoShortage Shortage = iota
 	// Tight: a group keeps one snapshot, and only the log after it.
 	Tight
-	// OnlySmall: leaders refuse commands above SmallCommandBytes, and the log is not kept for peers or backups that lag.
+	// OnlySmall: leaders refuse commands above SmallCommandBytes, and the log is kept neither for backups nor for peers whose
+	// transfer has broken.
 	OnlySmall
-	// NoCommands: leaders refuse all commands for the state machine.
+	// NoCommands: leaders refuse all commands for the state machine, and no log is kept for peers.
 	NoCommands
 )
 
@@ -38,18 +39,60 @@ func (d *Disk) refusesCommand(c *Call) bool {
 	return d.logIsFull() || !c.System && (s == NoCommands || s == OnlySmall && len(c.Payload) > SmallCommandBytes)
 }
 
+// refusal ranks how much this node refuses as a leader: 0 is nothing. Beats carry it, so the values must not change.
+func (d *Disk) refusal() uint8 {
+	switch s := d.Shortage(); {
+	case d.Stopped():
+		return 4
+	case d.Full():
+		return 3
+	case s == NoCommands:
+		return 2
+	case s == OnlySmall:
+		return 1
+	}
+	return 0
+}
+
+// handOverToMoreSpace hands over to the member that refuses least, and returns it; 0 if none refuses less than this node.
+func (d *Driver) handOverToMoreSpace() (to uint64) {
+	own := d.Node.Disk.refusal()
+	return d.core.HandOverTo(func(id uint64) uint64 { return uint64(own - min(own, d.Node.Peers.refusal(id))) })
+}
+
 // Shed removes what the group keeps only as a precaution: the snapshots before the one at index, and the log up to there. The
-// caller has verified that snapshot. A group with a state on disk truncates its log up to its last commit instead.
+// caller has verified that snapshot. A group with a state on disk truncates its log instead: see shedLog.
 func (g *Group) Shed(index uint64) { g.Env.Apply(Task{shed: &index}) }
 
 func (a *Applier) shed(index uint64) {
 	g, s := a.group, &a.group.Snapshots
 	switch {
 	case g.State != nil:
-		a.commits.tail = a.commits.index.Load()
-		a.trimTo(a.commits.tail)
+		a.shedLog()
 	case index == s.index() && !s.stale.Load():
 		s.oldest.Store(index)
 		g.removeUnneeded()
 	}
 }
+
+// shedLog truncates the log of a state on disk, at most up to its last commit. A follower that lags behind the log needs a copy
+// of the state, for which this disk has no room. So a group with followers sheds its log only when commands are refused, and
+// the part that a follower lacks only when all are.
+func (a *Applier) shedLog() {
+	c := &a.commits
+	index := c.index.Load()
+	switch level := a.group.Node.Disk.Shortage(); {
+	case level == NoCommands || len(AllIDs(a.Membership().State)) == 1:
+	case level == OnlySmall:
+		index = min(index, c.shared)
+	default:
+		return
+	}
+	if index >= a.group.Snapshots.oldest.Load() {
+		c.tail = max(c.tail, index)
+		a.trimTo(index)
+	}
+}
+
+// LastChange returns the index of the last applied entry that was not empty; 0 if there was none since the start.
+func (a *Applier) LastChange() uint64 { return a.lastChange.Load() }

@@ -1,0 +1,93 @@
+package drive
+
+import (
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// A leader that is short of space hands over only to a member that refuses less, so the leadership does not circle.
+func TestLeaderHandsOverToMoreSpaceOnly(t *testing.T) {
+	for name, test := range map[string]struct {
+		levels [3]Shortage // of the leader, and of nodes 2 and 3
+		heir   uint64      // 0 = the leader stays
+	}{
+		"all refuse large commands": {levels: [3]Shortage{OnlySmall, OnlySmall, OnlySmall}},
+		"the others refuse more":    {levels: [3]Shortage{OnlySmall, NoCommands, NoCommands}},
+		"one refuses nothing":       {[3]Shortage{OnlySmall, OnlySmall, Tight}, 3},
+		"one refuses less":          {[3]Shortage{NoCommands, NoCommands, OnlySmall}, 3},
+		"one refuses least":         {[3]Shortage{NoCommands, OnlySmall, NoShortage}, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newTestMember(t)
+			c.lead()
+			status, own := c.core.Status(), &wire{fake: c.fake}
+			c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
+			c.Node.Network = own
+			for id := uint64(2); id <= 3; id++ {
+				f, d := newFake(t, 1, 2, 3)
+				w := &wire{fake: f}
+				d.Node.Network = w
+				d.Node.Disk.SetShortage(test.levels[id-1])
+				d.Node.Beat(1)
+				if err := c.Node.hearBeat(id, w.beat); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.Node.Disk.SetShortage(test.levels[0])
+			if c.Driver.tick(false); own.heir != test.heir {
+				t.Errorf("it has handed over to node %d, want %d", own.heir, test.heir)
+			}
+		})
+	}
+}
+
+// A peer can catch up from a snapshot while small commands go on. One whose transfers fail keeps no log.
+func TestShortageKeepsTheLogForAPeerThatCatchesUp(t *testing.T) {
+	for _, test := range []struct {
+		level Shortage
+		state pinState
+		first uint64
+	}{
+		{Tight, pinSendFailed, 41},
+		{OnlySmall, pinSending, 41},
+		{OnlySmall, pinCatchingUp, 41},
+		{OnlySmall, pinBackoff, 81},
+		{NoCommands, pinCatchingUp, 81},
+	} {
+		f, d := newFake(t, 1)
+		f.grow(100)
+		d.Node.Disk.SetShortage(test.level)
+		d.setPin(2, pin{state: test.state, index: 40})
+		d.Snapshots.oldest.Store(80)
+		if d.removeUnneeded(); d.Wal().FirstIndex() != test.first {
+			t.Errorf("%+v: the log begins at %d", test, d.Wal().FirstIndex())
+		}
+	}
+}
+
+// A short disk has no room for a copy of a state on disk, so a follower that lags behind the log could never catch up.
+func TestShortageKeepsTheLogOfAStateOnDiskForFollowers(t *testing.T) {
+	for _, test := range []struct {
+		level   Shortage
+		members []uint64
+		first   uint64
+	}{
+		{Tight, []uint64{1}, 101},
+		{Tight, []uint64{1, 2, 3}, 2},
+		{OnlySmall, []uint64{1, 2, 3}, 91},
+		{NoCommands, []uint64{1, 2, 3}, 101},
+	} {
+		d, _ := newCounted(t, test.members, 100)
+		d.Node.Disk.SetShortage(test.level)
+		if err := d.Applier.applyEntries(&replica.Apply{Shared: 90}); err != nil {
+			t.Fatal(err)
+		}
+		d.Applier.commits.index.Store(100)
+		if d.Applier.shed(100); d.Wal().FirstIndex() != test.first {
+			t.Errorf("%+v: the log begins at %d", test, d.Wal().FirstIndex())
+		}
+	}
+}
