@@ -37,7 +37,8 @@ func isTemporary(err error) bool {
 		return isAny(err, syscall.EADDRINUSE, syscall.EADDRNOTAVAIL, wsaAddressInUse, wsaAddressNotAvailable,
 			syscall.ENODEV) // the interface of a link-local address
 	}
-	return isAny(err, fs.ErrNotExist, fs.ErrPermission, syscall.EROFS, errNotMounted, wal.ErrLocked, guard.ErrOwnToken)
+	return isAny(err, fs.ErrNotExist, fs.ErrPermission, syscall.EROFS, syscall.ENOSPC, errNotMounted, wal.ErrLocked,
+		wal.ErrDiskFull, guard.ErrOwnToken)
 }
 
 func isAny(err error, targets ...error) bool {

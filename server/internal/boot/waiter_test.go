@@ -35,6 +35,8 @@ func TestWaitEnds(t *testing.T) {
 		{&net.OpError{Op: "listen", Err: &net.DNSError{IsNotFound: true}}, limit},
 		{&fs.PathError{Op: "mkdir", Err: syscall.EROFS}, limit},
 		{&fs.PathError{Op: "mkdir", Err: syscall.EACCES}, limit},
+		{&fs.PathError{Op: "mkdir", Err: syscall.ENOSPC}, limit},
+		{wal.ErrDiskFull, limit},
 		{bind(syscall.EACCES), 0},
 		{&fs.PathError{Op: "sync", Err: syscall.EIO}, 0},
 		{&wal.IdentityError{}, 0},
