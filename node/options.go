@@ -125,6 +125,7 @@ type Options struct {
 
 	readClocks func() clocks.Reading              // reads this machine's clocks; tests replace it
 	spaceOf    func(dir string) (vfs.Space, bool) // likewise for its disks
+	logFS      vfs.FS                             // holds the log; tests replace it
 	logClock   func() time.Time                   // times the syncs of the log; nil, except in tests
 }
 
@@ -153,6 +154,9 @@ func (o Options) withDefaults() Options {
 	o.NodeInflightCommands = cmp.Or(o.NodeInflightCommands, min(4*o.InflightCommands, inflightCommandsMax))
 	o.NodeInflightBytes = cmp.Or(o.NodeInflightBytes, min(4*o.InflightBytes, inflightBytesMax))
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if o.logFS == nil {
+		o.logFS = vfs.OS{}
+	}
 	if o.spaceOf == nil {
 		o.spaceOf = vfs.SpaceOf
 	}

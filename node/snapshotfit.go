@@ -45,9 +45,13 @@ func (s *snapshots) sizes() (z groupSizes) {
 	if c := s.counted.Load(); c != nil && c.index > z.index {
 		base, added = c.size, max(0, log-c.log)
 	}
-	z.next = base + added + added/7 // see snap.FileSize
+	z.next = base + added + added/7 // see snapshotFileSize
 	return z
 }
+
+// snapshotFileSize returns a little more than the size of the file for a stream of that many bytes. The file has about 13 % more
+// than the stream, mostly pages that bbolt has freed and cannot reuse.
+func snapshotFileSize(stream int64) int64 { return stream + stream/7 + min(stream, 512<<10) + 64<<10 }
 
 // logUpTo estimates the bytes of the group's log up to index from the number of entries.
 func (s *snapshots) logUpTo(index uint64) int64 {
@@ -108,7 +112,7 @@ func (c *counter) Abort() error { return nil }
 // Commit records the size, and returns an error that says whether the snapshot fits.
 func (c *counter) Commit() (snap.Manifest, error) {
 	s := c.snapshots
-	c.size = snap.FileSize(c.size)
+	c.size = snapshotFileSize(c.size)
 	s.counted.Store(&c.counted)
 	if err := s.checkFits(c.size); err != nil {
 		return snap.Manifest{}, err

@@ -11,13 +11,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-const (
-	// spaceInterval is how often the disk is measured while little is written.
-	spaceInterval = time.Second
-	// The disk is also measured whenever the log has grown by 1/roomShare of the room, or by measureBytesMin if that is more.
-	roomShare       = 16
-	measureBytesMin = 64 << 10
-)
+// spaceInterval is how often the disk is measured while little is written: see usage.measureAfter.
+const spaceInterval = time.Second
 
 // spaceKeeper keeps a node from filling its own disk. One goroutine measures the disk and sets the level of shortage
 // (spaceplan.go), and another frees space (spacerelief.go). Commands only read the level.
@@ -80,7 +75,7 @@ func (k *spaceKeeper) check(interval bool) {
 	u.files += max(0, missing)
 	level := k.plan.shortage(&u)
 	k.last.Store(&u)
-	k.measureAt.Store(k.written.Load() + max(u.room()/roomShare, measureBytesMin))
+	k.measureAt.Store(k.written.Load() + u.measureAfter())
 	n.wal().SaveSpace(level >= drive.Tight)
 	if before := n.drive.Disk.Shortage(); level != before {
 		n.drive.Disk.SetShortage(level)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"os"
 	"path/filepath"
 
 	"github.com/connectraft/connect/internal/vfs"
@@ -17,3 +18,18 @@ func OnDiskOf(o *Options, size func(dataDir string) int64) {
 
 // FilesSize returns the size of the files under dir.
 func FilesSize(dir string) int64 { return filesSize(dir) }
+
+// FullWhile has the log of a node find no room for a new segment while a file exists.
+func FullWhile(o *Options, file string) { o.logFS = fullWhile{file: file} }
+
+type fullWhile struct {
+	vfs.OS
+	file string
+}
+
+func (f fullWhile) OpenFile(name string, flag int) (vfs.File, error) {
+	if _, err := os.Stat(f.file); err == nil && filepath.Ext(name) == ".tmp" {
+		return nil, vfs.ErrNoSpace
+	}
+	return f.OS.OpenFile(name, flag)
+}

@@ -4,13 +4,16 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -211,5 +214,41 @@ func TestSnapshotFromTheLeaderWaitsForRoom(t *testing.T) {
 		c.within("the member says that the snapshot does not fit", func() bool { return errors.Is(c.groups[3].Ready(), node.ErrDiskFull) })
 		c.size[3].Store(1 << 30)
 		c.ready()
+	})
+}
+
+// A new leader's empty entry is no reason for a snapshot. With a slow one the leader would hand over again, and so on.
+func TestIdleClusterOnShortDisksComesToRest(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newSmallDisks(t, 3, smallDisk)
+		c.fill(largeCommand)
+		time.Sleep(5 * time.Second) // virtual
+		c.awaitShortage(node.DiskOnlySmall)
+		writes, next := c.writes.Load(), c.follower()
+		if err := c.groups[next].Transfer(background(t), next); err != nil {
+			t.Fatal(err)
+		}
+		term := c.groups[next].Status().Term
+		time.Sleep(5 * time.Second)
+		if more, terms := c.writes.Load()-writes, c.groups[next].Status().Term-term; more != 0 || terms != 0 {
+			t.Errorf("%d snapshots were written and %d leaders elected while no client wrote", more, terms)
+		}
+	})
+}
+
+// A node was killed when the snapshot that it wrote or received had taken the rest of its disk.
+func TestStartOnADiskFullOfAnUnfinishedSnapshot(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		for _, suffix := range []string{".1.tmp", "." + strings.Repeat("00", len(snap.Manifest{}.Digest)) + ".part"} {
+			c := newTestCluster(t, 0, func(o *node.Options) { o.Members = []node.Member{{ID: 1, Address: network.Address()}} })
+			dir := filepath.Join(c.nodeOptions(1).Dir, "snap")
+			file := filepath.Join(dir, firstGroup+"-0000000000000009-0000000000000002.snap"+suffix)
+			if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(file, []byte("unfinished"), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			node.FullWhile(&c.options, file)
+			c.start(1)
+			c.ready()
+		}
 	})
 }

@@ -41,6 +41,10 @@ func (u *usage) room() int64 {
 
 func (u *usage) reserve() int64 { return min((u.free+u.files+u.states)/reserveShare, reserveMax) }
 
+// measureAfter is by how many bytes the log may grow before the next measurement. One may read the size of every file, so they do
+// not become more frequent once the room is below the reserve: a shared disk may stay there at the full rate of commands.
+func (u *usage) measureAfter() int64 { return max(u.room()/16, u.reserve()/16, 64<<10) }
+
 // needsSnapshots reports whether the groups should take snapshots before they are due.
 func (u *usage) needsSnapshots() bool { return u.logFull || u.room() < 2*u.reserve() }
 

@@ -3,7 +3,10 @@ package node
 import (
 	"testing"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/snap"
 )
 
 func TestShortage(t *testing.T) {
@@ -28,6 +31,35 @@ func TestShortage(t *testing.T) {
 		plan := spacePlan{best: 100 * gib}
 		if got := plan.shortage(&test.usage); got != test.want {
 			t.Errorf("%s: %v, want %v", name, DiskShortage(got), DiskShortage(test.want))
+		}
+	}
+}
+
+func TestSharedDiskIsNotMeasuredAllTheTime(t *testing.T) {
+	const gib = 1 << 30
+	u := usage{free: 2 * gib, total: 4000 * gib, files: 10 * gib, newest: 10 * gib, largest: 10 * gib}
+	if after := u.measureAfter(); after < 8<<20 {
+		t.Errorf("the disk is measured after every %d bytes of commands", after)
+	}
+}
+
+func TestSnapshotFileSize(t *testing.T) {
+	store, err := snap.Open(t.TempDir(), snap.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	for i, stream := range []int64{0, 100 << 10, 1 << 20, 5 << 20, 21 << 20} {
+		w, err := store.Create(snap.Meta{Group: 1, Index: uint64(i + 1), Term: 1, ConfState: &pb.ConfState{Voters: []uint64{1}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := w.Write(make([]byte, stream)); err != nil {
+			t.Fatal(err)
+		}
+		m, err := w.Commit()
+		if bound := snapshotFileSize(stream); err != nil || m.Size > bound || bound > m.Size+2<<20 {
+			t.Errorf("a stream of %d bytes gives a file of %d, and the estimate is %d: %v", stream, m.Size, bound, err)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (k *spaceKeeper) relieve() {
 func (k *spaceKeeper) snapshotAll() bool {
 	ok := true
 	for _, g := range k.node.Groups() {
-		if !g.canFreeSpace() || max(g.snapshots.sizes().newest, g.drive.Wal().Bytes()) < earlyBytesMin {
+		if !g.canFreeSpace() || !g.snapshots.isWorthTaking() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(k.node.ctx, earlyPatience)
@@ -68,6 +68,22 @@ func (k *spaceKeeper) snapshotAll() bool {
 	return ok
 }
 
+// isWorthTaking reports whether an early snapshot may free space. It does not if only empty entries were applied since the last
+// one, or since a count that still does not fit. A leader hands over for a slow snapshot, so the empty entry of the next leader
+// must not cause another one.
+func (s *snapshots) isWorthTaking() bool {
+	d := s.group.drive
+	if max(s.sizes().newest, d.Wal().Bytes()) < earlyBytesMin {
+		return false
+	}
+	changed := d.Applier.LastChange()
+	if c := s.counted.Load(); c != nil && c.index >= changed && s.checkFits(c.size) != nil {
+		return false
+	}
+	intact := s.List()
+	return len(intact) == 0 || intact[0].Index < changed
+}
+
 // canFreeSpace reports whether the apply stage of g would take a task soon.
 func (g *Group) canFreeSpace() bool {
 	d := g.drive
@@ -75,8 +91,7 @@ func (g *Group) canFreeSpace() bool {
 }
 
 // shed has the group remove its older snapshot and the log before the newest one. Those are the fallback for a damaged newest
-// snapshot, so shed verifies that one first. A group with a state on disk sheds its log only when space is nearly gone, because
-// a peer that lags then needs a snapshot, which takes more space.
+// snapshot, so shed verifies that one first. A group with a state on disk sheds its log only when space is nearly gone.
 func (g *Group) shed(u *usage) {
 	s, first, newest := &g.snapshots, g.drive.Wal().FirstIndex(), g.drive.Snapshots.Newest()
 	switch {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,7 +39,9 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 	if n.snaps, err = snap.Open(n.path(snapDir), snap.Options{Logger: n.log}); err != nil {
 		return nil, fmt.Errorf("open the snapshots: %w", err)
 	}
-	log, err = n.openLog()
+	if log, err = n.openLog(); errors.Is(err, wal.ErrDiskFull) && n.removeUnfinished() {
+		log, err = n.openLog()
+	}
 	damage, isDamage := errors.AsType[*wal.DamageError](err)
 	switch isLost := errors.Is(err, wal.ErrMissing) || isDamage && damage.Group == 0; {
 	case err == nil:
@@ -69,6 +72,19 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 		return nil, errors.Join(err, n.renewal.unlock(), n.snaps.Close())
 	}
 	return log, nil
+}
+
+// removeUnfinished makes room for the log by removing the snapshots that an earlier process was writing or receiving. It reports
+// whether that has worked.
+func (n *Node) removeUnfinished() bool {
+	lock, err := wal.Lock(vfs.OS{}, n.path(walDir))
+	if err != nil {
+		return false
+	}
+	for _, group := range n.snaps.PartialGroups() {
+		n.snaps.RemovePartials(group, math.MaxUint64)
+	}
+	return errors.Join(n.snaps.RemoveUnfinished(), lock.Close()) == nil
 }
 
 // checkUnlocked returns wal.ErrLocked while another process uses the data directory. The snapshots are listed before
@@ -122,7 +138,7 @@ func (n *Node) openLog() (*wal.Log, error) {
 // random one is chosen.
 func (n *Node) logOptions(id, incarnation uint64) wal.Options {
 	return wal.Options{
-		FS:           vfs.OS{},
+		FS:           n.options.logFS,
 		Now:          n.options.logClock,
 		Dir:          n.path(walDir),
 		Identity:     wal.Identity{ClusterID: n.options.ClusterID, NodeID: id, Incarnation: incarnation},

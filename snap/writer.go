@@ -70,12 +70,6 @@ func (s *Store) Create(meta Meta) (*Writer, error) {
 	return &Writer{store: s, meta: meta, temp: temp, chunk: newChunk()}, nil
 }
 
-// FileSize returns a little more than the size of the file for a stream of that many bytes. The file has about 13 % more than the
-// stream, mostly pages that bbolt has freed and cannot reuse.
-func FileSize(stream int64) int64 {
-	return stream + stream/7 + min(stream, 2*chunkBytes) + 16*pageBytes
-}
-
 // newChunk makes a chunk without data; it grows with what is written to it.
 func newChunk() []byte { return make([]byte, chunkCRCBytes, 4<<10) }
 
