@@ -109,7 +109,8 @@ func (k *spaceKeeper) measure() usage {
 	}
 	u.files = filesSize(n.path(snapDir))
 	if isHere(walDir) {
-		u.files += max(0, filesSize(n.path(walDir))-u.segment) // without the ballast
+		segments := max(0, filesSize(n.path(walDir))-u.segment) // without the ballast
+		u.files, u.excess = u.files+segments, max(0, segments-u.live-u.covered-logSegmentsMin*u.segment)
 	} else {
 		u.live, u.covered, u.segment = 0, 0, 0
 	}

@@ -252,3 +252,26 @@ func TestStartOnADiskFullOfAnUnfinishedSnapshot(t *testing.T) {
 		}
 	})
 }
+
+// The few entries of a quiet group keep the segments that a busy group no longer needs. That space is not free.
+func TestQuietGroupDoesNotLetTheLogFillTheDisk(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newSmallDisks(t, 1, smallDisk)
+		quiet, err := c.nodes[1].StartGroup(2, &heap{writes: &c.writes})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.within("the second group is ready", func() bool { return quiet.Ready() == nil })
+		for i := range 60 {
+			if _, err := quiet.Propose(background(t), make([]byte, 12<<10)); err != nil {
+				t.Fatal(err)
+			}
+			if !c.accepts(make([]byte, 96<<10)) || !c.accepts([]byte("clear")) {
+				t.Fatalf("round %d: a command is refused", i)
+			}
+			if used := node.FilesSize(c.nodeOptions(1).Dir); used > smallDisk {
+				t.Fatalf("round %d: the node has %d bytes of files", i, used)
+			}
+		}
+	})
+}

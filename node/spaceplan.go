@@ -30,6 +30,9 @@ type usage struct {
 	growth  int64 // how much larger the next snapshots or commits of all groups may be
 	live    int64 // the entries in the log, without covered
 	covered int64 // the entries that a new snapshot has just made unnecessary
+	// excess is what the segments take beyond their entries and logSegmentsMin. Besides spare segments, that is the truncated
+	// entries of busy groups, in segments that a quiet group keeps. Early snapshots free it, so it is no reason to refuse commands.
+	excess  int64
 	segment int64
 	logFull bool // the log cannot prepare its next segment, on whichever file system
 }
@@ -46,11 +49,11 @@ func (u *usage) reserve() int64 { return min((u.free+u.files+u.states)/reserveSh
 func (u *usage) measureAfter() int64 { return max(u.room()/16, u.reserve()/16, 64<<10) }
 
 // needsSnapshots reports whether the groups should take snapshots before they are due.
-func (u *usage) needsSnapshots() bool { return u.logFull || u.room() < 2*u.reserve() }
+func (u *usage) needsSnapshots() bool { return u.logFull || u.room()-u.excess < 2*u.reserve() }
 
 // isTight reports whether there is no room for second snapshots and spare segments.
 func (u *usage) isTight() bool {
-	return u.logFull || u.room()-u.newest-u.covered-logSegmentsSpare*u.segment < 2*u.reserve()
+	return u.logFull || u.room()-u.newest-u.covered-max(u.excess, logSegmentsSpare*u.segment) < 2*u.reserve()
 }
 
 // isOwnFault reports whether the data of the service is what makes the disk short, so that refusing commands helps.
