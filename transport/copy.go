@@ -12,12 +12,13 @@ import (
 // hello looks like that of a node that has moved. The difference is that the original is still connected.
 //
 // So a hello from a new address is refused while a connection from the previous address is open. If the node has really
-// moved, that connection ends within hungTimeout. If it stays open for longer, there are two nodes. Both sides remember
-// that until they restart, so that the copy does not take the place of the original while the original is down. A hello
+// moved, nothing more arrives on that connection, and it ends within hungTimeout. If frames keep arriving, there are two
+// nodes. The refused one then stops dialling until it restarts, so that it does not take the place of the original while
+// the original is down. The refusing node draws no lasting conclusion: the original may move to that address next. A hello
 // from the address that SetPeer has given is never refused for this reason.
 
 const (
-	// copyProvenAfter is how long the connection of the original has to outlast the first hello of a copy.
+	// copyProvenAfter is how long frames of the original have to arrive after the first hello of a copy.
 	copyProvenAfter = hungTimeout + 2*pingInterval
 	// copyPauseMax is the longest pause between two hellos of one copy. It may try another address in between.
 	copyPauseMax = dialTimeout + 4*backoffMax
@@ -26,39 +27,33 @@ const (
 // suspect is a node that has sent hellos with the identity of a peer, while that peer was connected from another address.
 type suspect struct {
 	address     string
-	first, last time.Time // of its hellos
+	first, last time.Time // of its hellos; one counts only if a frame of the peer has arrived since the previous one
+	frames      uint64    // peer.receivedFrames at last
 }
-
-func (s *suspect) isCopy() bool { return s.last.Sub(s.first) > copyProvenAfter }
 
 // checkCopy refuses the hello of a node that is, or may be, a copy of a peer.
 func (t *Transport) checkCopy(h hello) (refusalReason, string) {
-	p := (*t.peers.Load())[h.node]
-	if p == nil {
+	p, original := (*t.peers.Load())[h.node], t.connectedElsewhere(h)
+	if p == nil || original == "" {
 		return accepted, ""
 	}
-	original := t.connectedElsewhere(h)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, now, member := &p.mu.suspect, time.Now(), lifeid.Member(h.node)
+	s, now, frames, member := &p.mu.suspect, time.Now(), p.receivedFrames.Load(), lifeid.Member(h.node)
 	switch {
 	case h.address == p.mu.configured:
 		return accepted, ""
-	case s.address == h.address && s.isCopy():
-	case original == "":
-		return accepted, ""
-	case s.address == h.address && now.Sub(s.last) <= copyPauseMax:
-		s.last = now
-	default:
-		*s = suspect{address: h.address, first: now, last: now}
+	case s.address != h.address || now.Sub(s.last) > copyPauseMax:
+		*s = suspect{address: h.address, first: now, last: now, frames: frames}
+	case frames != s.frames:
+		s.last, s.frames = now, frames
 	}
-	if !s.isCopy() {
+	if s.last.Sub(s.first) <= copyProvenAfter {
 		return maybeCopy, fmt.Sprintf("member %d is still connected from %s; it is admitted at %s when that connection has ended",
 			member, original, h.address)
 	}
-	return provenCopy, fmt.Sprintf("the node at %s runs on a copy of the data directory of member %d, while that member runs too: "+
-		"stop the copy, and remove the address of node %d (%s) from its cluster file", h.address, member, t.options.NodeID,
-		t.options.Address)
+	return provenCopy, fmt.Sprintf("the nodes at %s and %s both run on the data directory of member %d, so one has a copy: stop "+
+		"that one; the node at %[2]s stays out until it restarts", original, h.address, member)
 }
 
 // connectedElsewhere returns the address of a connected node that has the identity in h and another address, or "".

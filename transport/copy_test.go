@@ -1,13 +1,17 @@
 package transport_test
 
 import (
+	"io"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/transport"
 )
 
-// A second node with the identity of a peer is refused while the peer is connected. If that lasts, it stays refused.
+func sameDirectory(o *transport.Options) { o.Incarnation = 7 }
+
+// A second node with the identity of a peer is refused while the peer is connected. If that lasts, it gives up.
 func TestSecondNodeWithOneIdentity(t *testing.T) {
 	for name, test := range map[string]struct {
 		overlap    time.Duration
@@ -15,9 +19,8 @@ func TestSecondNodeWithOneIdentity(t *testing.T) {
 	}{"the peer has moved": {9 * time.Second, true}, "it is a copy": {20 * time.Second, false}} {
 		t.Run(name, func(t *testing.T) {
 			virtual(t, func(t *testing.T) {
-				same := func(o *transport.Options) { o.Incarnation = 7 }
-				a, original := startPair(t, same)
-				second := startNode(t, 2, same)
+				a, original := startPair(t, sameDirectory)
+				second := startNode(t, 2, sameDirectory)
 				second.SetPeer(1, a.address)
 				time.Sleep(test.overlap)
 				if s := statsOf(second, 1); s.Connected || a.losses(2) > 0 {
@@ -28,6 +31,58 @@ func TestSecondNodeWithOneIdentity(t *testing.T) {
 				if s := statsOf(second, 1); s.Connected != test.isAdmitted {
 					t.Errorf("after the first node has stopped: %+v", s)
 				}
+			})
+		})
+	}
+}
+
+// An operator tries a move with a copy, and then moves the member to the same address.
+func TestPeerMovesToWhereItsCopyWas(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		a, original := startPair(t, sameDirectory)
+		startThere := func() *testNode {
+			n := startNode(t, 2, sameDirectory, func(o *transport.Options) { o.Address = nowhere })
+			n.SetPeer(1, a.address)
+			return n
+		}
+		trial := startThere()
+		time.Sleep(20 * time.Second)
+		if s := statsOf(trial, 1); !strings.Contains(s.LastError, "copy of a member") {
+			t.Fatalf("the copy: %+v", s)
+		}
+		trial.Close()
+		original.Close()
+		waitConnected(t, startThere(), 1)
+	})
+}
+
+// The machine of a peer has lost power, and its connection stays open. A stalled handler keeps that unnoticed for longer.
+func TestSilentConnectionProvesNoCopy(t *testing.T) {
+	for _, stall := range []time.Duration{0, 20 * time.Second} {
+		t.Run(stall.String(), func(t *testing.T) {
+			virtual(t, func(t *testing.T) {
+				network := newMemoryNetwork()
+				a := startNodeOn(t, 1, network.listen("a"), onNetwork(network))
+				a.onRequest = func(uint64, uint64, transport.Kind, []byte) { time.Sleep(stall) }
+				a.SetPeer(2, nowhere)
+				old, err := network.dial(t.Context(), "a")
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer old.Close()
+				go io.Copy(io.Discard, old)
+				h := helloTo(a, 2, 1)
+				h.incarnation = 7
+				old.Write(h.bytes())
+				old.Write(rawFrame(2, 1, 1, nil))
+				time.Sleep(time.Second)
+				moved := startNodeOn(t, 2, network.listen("new"), onNetwork(network), sameDirectory)
+				moved.SetPeer(1, "a")
+				time.Sleep(stall + time.Second)
+				if s := statsOf(moved, 1); s.Connected {
+					t.Fatalf("admitted while the previous connection is open: %+v", s)
+				}
+				waitConnected(t, moved, 1)
 			})
 		})
 	}
