@@ -125,7 +125,11 @@ func (g *Group) Member(id uint64) (Member, bool) {
 // followMembers runs in the apply stage when the group begins, and after each change of the membership. It updates the
 // peer registry and notifies removed members. same says that only incarnations have changed.
 func (g *Group) followMembers(d *apply.Membership, same bool) {
+	hadAddress := g.node.registry.hasOwnAddress(g.id)
 	removed := g.node.registry.update(g.id, d)
+	if hadAddress && !g.node.registry.hasOwnAddress(g.id) && g.drive.CaughtUp.Load() {
+		g.node.mover.check(g)
+	}
 	g.checks.forget(removed)
 	g.node.programs.update()
 	m := g.node.registry.membership(d)

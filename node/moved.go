@@ -25,17 +25,26 @@ import (
 //     still run, so it never dials a previous address and never tells one to a client. For the same reason that entry
 //     clears the addresses of members that the options do not name; they dial this node, and store their own.
 //
-// A node stores addresses at most once in each group and run, so options that disagree cannot take turns.
+// A node stores addresses once in each group and run, and again only if its own were cleared, so options that disagree
+// cannot take turns.
 
 // placesElsewhere reports whether the options have other addresses for a member than the stored ones. A first member
-// has no stored peer address, so the client and admin addresses from its registration are compared.
+// has no stored peer address, so the client and admin addresses from its registration are compared. If one of these is
+// unchanged and on the host of the peer address, the member only has a new port for the other.
 func (o *Options) placesElsewhere(stored apply.Member) bool {
 	named := o.named(stored.ID)
 	differs := func(a, b string) bool { return a != "" && b != "" && a != b }
 	if stored.Address != "" {
 		return differs(stored.Address, named.Address) && isDialable(named.Address)
 	}
-	return differs(stored.Client, named.Client) || differs(stored.Admin, named.Admin)
+	stays := func(a, b string) bool { return a != "" && a == b && hostOf(a) == hostOf(named.Address) }
+	return (differs(stored.Client, named.Client) || differs(stored.Admin, named.Admin)) &&
+		!stays(stored.Client, named.Client) && !stays(stored.Admin, named.Admin)
+}
+
+func hostOf(address string) string {
+	host, _, _ := net.SplitHostPort(address)
+	return host
 }
 
 // isDialable reports whether an address is more than an instruction for a listener, such as ":7101" or "localhost:0".
@@ -82,14 +91,15 @@ func (o *Options) relocated(stored apply.Member) Member {
 func (n *Node) ownUpdate(d *apply.Membership) (Member, bool) {
 	stored, ok := d.Member(n.id())
 	own := n.options.relocated(stored)
-	isCleared := ok && stored.Incarnation != 0 && stored.Address+stored.Client+stored.Admin == ""
-	if isCleared && own.Client+own.Admin != "" { // without these two, every first member looks cleared
+	if ok && stored.Incarnation != 0 && !hasAddress(stored) && own.Client+own.Admin != "" { // without these two, every first member looks cleared
 		own.Address = n.options.named(own.ID).Address
 		return own, isDialable(own.Address)
 	}
 	own.Client, own.Admin = cmp.Or(own.Client, stored.Client), cmp.Or(own.Admin, stored.Admin)
 	return own, n.hasMoved(d)
 }
+
+func hasAddress(m apply.Member) bool { return m.Address+m.Client+m.Admin != "" }
 
 // mover stores the new addresses of this node in its groups.
 type mover struct {
@@ -103,8 +113,8 @@ type mover struct {
 
 func newMover(n *Node) *mover { return &mover{node: n, wake: make(chan struct{}, 1)} }
 
-// check is called once, when a group has caught up. An address that is changed later is the caller's intention: the
-// node may be about to move there.
+// check is called when a group has caught up, and when another node has cleared the addresses of this one. Any other later
+// change is the caller's intention: the node may be about to move there.
 func (m *mover) check(g *Group) {
 	if _, differs := m.node.ownUpdate(g.drive.Applier.Membership()); differs {
 		m.add(g)

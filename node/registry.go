@@ -229,6 +229,18 @@ func (r *registry) members() []uint64 {
 	return list
 }
 
+// hasOwnAddress reports whether the membership of a group has any address of this node.
+func (r *registry) hasOwnAddress(group uint64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	d := r.mu.groups[group]
+	if d == nil {
+		return false
+	}
+	self, _ := d.Member(r.node.id())
+	return hasAddress(self)
+}
+
 // hasOtherLife reports whether a group has another life of the same member.
 func (r *registry) hasOtherLife(id uint64) bool {
 	r.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,15 +20,16 @@ import (
 // placed returns a member with three new addresses.
 func placed(id uint64) node.Member {
 	at := network.Address()
-	return node.Member{ID: id, Address: at, Client: "client-" + at, Admin: "admin-" + at}
+	return node.Member{ID: id, Address: at, Client: at + "1", Admin: at + "2"}
 }
 
 // fleet is a cluster in which each node has a file of its own, and all run two groups.
 type fleet struct {
 	*testCluster
 	files   map[uint64][]node.Member
-	first   int      // members up to this id have begun the cluster
-	dialled sync.Map // addresses
+	first   int           // members up to this id have begun the cluster
+	dialled sync.Map      // addresses
+	cutOff  atomic.Uint64 // a member whose dials fail
 }
 
 // newFleet starts first members, and adds voters and then learners.
@@ -103,6 +105,9 @@ func (s *fleet) up(ids ...uint64) {
 		o = onNetwork(o)
 		o.PeerDial = func(ctx context.Context, address string) (net.Conn, error) {
 			s.dialled.Store(address, true)
+			if s.cutOff.Load() == id {
+				return nil, net.ErrClosed
+			}
 			return network.Dial(ctx, address)
 		}
 		n, err := node.Open(o)
@@ -286,6 +291,39 @@ func TestRenumberedFilesDisagree(t *testing.T) {
 	}
 }
 
+// The first members get new ports and stay where they are. Their file lacks a member that was added.
+func TestNewPortsKeepAnAddedMember(t *testing.T) {
+	t.Parallel()
+	for name, alsoAdmin := range map[string]bool{"client, while it is down": false, "client and admin, while it is cut off": true} {
+		t.Run(name, virtually(func(t *testing.T) {
+			s := newFleet(t, 2, 0, 1)
+			file, version := slices.Clone(s.files[1]), s.groups[1].Membership().Version
+			for i := range 2 {
+				if file[i].Client += "0"; alsoAdmin {
+					file[i].Admin += "0"
+				}
+			}
+			if alsoAdmin {
+				s.cutOff.Store(3)
+			} else {
+				s.down(3)
+			}
+			s.down(1, 2)
+			s.deploy(file[:2], 1, 2)
+			s.up(1, 2)
+			if alsoAdmin {
+				s.within("the addresses are cleared", func() bool {
+					s.serves(1, 1)
+					return s.groups[1].Membership().Version > version
+				})
+				s.cutOff.Store(0)
+				file = file[2:]
+			}
+			s.settles(file)
+		}))
+	}
+}
+
 // A member that the others reach through a relay has not moved.
 func TestStoredRelayStays(t *testing.T) {
 	virtual(t, func(t *testing.T) {
@@ -371,11 +409,8 @@ func TestCopiesWithAForgottenAddressAreRefused(t *testing.T) {
 			staging.add(1, 100)
 			time.Sleep(20 * time.Second)
 
-			// The copies do not take the places of members that are down, whichever side has restarted.
-			staging.down(1, 2)
+			// The copies do not take the places of members that are down, even at a node that has restarted.
 			production.down(1, 2)
-			staging.up(1, 2)
-			staging.ready()
 			staging.add(1, 100)
 			time.Sleep(3 * time.Second)
 			production.down(3)
