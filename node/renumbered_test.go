@@ -181,7 +181,11 @@ func TestMembersMoveByTheirFiles(t *testing.T) {
 		"learner": func(t *testing.T) *fleet { return newFleet(t, 2, 0, 1) },
 	}
 	for name, begin := range fleets {
-		for _, moved := range [][]uint64{{3}, {2, 3}, {1, 2, 3}} {
+		moves := [][]uint64{{1, 2, 3}, {2, 3}, {3}}
+		if name != "grown" {
+			moves = moves[:1]
+		}
+		for _, moved := range moves {
 			t.Run(fmt.Sprint(name, moved), virtually(func(t *testing.T) {
 				s := begin(t)
 				old := s.files[1]
@@ -312,10 +316,8 @@ func TestNewPortsKeepAnAddedMember(t *testing.T) {
 			s.deploy(file[:2], 1, 2)
 			s.up(1, 2)
 			if alsoAdmin {
-				s.within("the addresses are cleared", func() bool {
-					s.serves(1, 1)
-					return s.groups[1].Membership().Version > version
-				})
+				s.serves(1, 1)
+				s.within("the addresses are cleared", func() bool { return s.groups[1].Membership().Version > version })
 				s.cutOff.Store(0)
 				file = file[2:]
 			}

@@ -150,7 +150,7 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 	case r.Role == RoleNone, r.Stop != nil: // see aboutStops
 		return nil
 	}
-	if a := r.generationAdvice(current); a != nil {
+	if a := cmp.Or(r.generationAdvice(current), r.movedAdvice(ask)); a != nil {
 		return a
 	}
 	if r.missesLeader {

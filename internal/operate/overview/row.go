@@ -57,6 +57,8 @@ type Row struct {
 	files admin.Files
 	// cause says why there is no status, if Role is RoleUnreachable.
 	cause cause
+	// elsewhere says where the others expect a member that has no leader.
+	elsewhere elsewhere
 	// namesake: the node does not serve because its cluster file names another cluster with the same id.
 	namesake bool
 	lostLog  bool // has lost its log of the group, and does not vote yet
@@ -129,6 +131,7 @@ func Rows(answers []Answer, group uint64) []Row {
 		r.lostLog = answers[i].hasLostLog(group)
 		r.moved, r.hasTwin = hasMoved(&answers[i], membership), hasTwin(&answers[i], answers)
 		r.compareWithLeader(&answers[i], answers, group)
+		r.elsewhere = expectedElsewhere(&answers[i], answers, group)
 		r.NewDisk = newDiskOf(&answers[i], &r, membership)
 		r.Stop = stopOf(&answers[i], &r, group)
 		if g := answers[i].Group(group); r.Stop != nil && r.Role == "leader" && g.NotReady == "" && !r.full {

@@ -32,6 +32,7 @@ func table() []row {
 		shortDiskRows(),
 
 		memberRows(),
+		movedRows(),
 		slowRows(),
 		fileRows(),
 		accessRows(),

@@ -1,0 +1,62 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// The situations of a node that has the data directory of a member, and runs at other addresses.
+const (
+	MemberMoved     Situation = "member-moved"
+	DirectoryCopied Situation = "directory-copied"
+)
+
+// elsewhere is where the members that have a leader expect a member that has none.
+type elsewhere struct {
+	peer      string // "" = where it is
+	connected bool   // a node with its data directory answers there
+}
+
+// expectedElsewhere compares the addresses of a node that has no leader with what the other members know. The admin address has to
+// differ too: the peer address alone may be that of a relay.
+func expectedElsewhere(a *Answer, answers []Answer, group uint64) (e elsewhere) {
+	if g := a.Group(group); g == nil || g.Leader != 0 {
+		return e
+	}
+	self := a.Status.Self
+	for i := range answers {
+		g := answers[i].Group(group)
+		if g == nil || g.Leader == 0 {
+			continue
+		}
+		known, _ := g.Membership.Find(self.ID)
+		if known == nil || known.Incarnation != self.Incarnation || known.Peer == self.Peer || known.Admin == self.Admin {
+			continue
+		}
+		e.peer = known.Peer
+		if slices.ContainsFunc(answers[i].Status.Peers, func(p admin.Peer) bool {
+			return p.ID == self.ID && p.Connected && p.Address != self.Peer
+		}) {
+			e.connected = true
+			return e
+		}
+	}
+	return e
+}
+
+// movedAdvice says what to do about a node that the members expect elsewhere; nil if they do not.
+func (r *Row) movedAdvice(ask string) *Advice {
+	switch {
+	case r.elsewhere.peer == "":
+		return nil
+	case r.elsewhere.connected:
+		return &Advice{Situation: DirectoryCopied, Text: fmt.Sprintf("The node at %s has the data directory of member %d, and that "+
+			"member is still connected at %s. If that lasts for more than 10 s, two nodes run on copies of one directory: stop the "+
+			"one that is not the member, and restart the other if it does not serve.", r.Admin, r.ID, r.elsewhere.peer)}
+	}
+	return &Advice{Situation: MemberMoved, Text: fmt.Sprintf("Member %d runs at new addresses, and the others look for it at %s. If "+
+		"that lasts, and it runs on its own data directory and not on an older copy, tell them:", r.ID, r.elsewhere.peer),
+		Command: "connect member readdress " + Word(r.Admin) + ask}
+}
