@@ -18,15 +18,8 @@ import (
 func (n *Node) Drain(ctx context.Context) error {
 	ticker := time.NewTicker(n.options.Tick)
 	defer ticker.Stop()
-	for round := 0; ; round++ {
+	for {
 		led, first := 0, uint64(0)
-		reports := n.drive.Peers.Reports()
-		rank := func(id uint64) uint64 {
-			if reports[id].Avoids && round < n.options.ElectionTicks { // not for longer: the others may decline
-				return 1
-			}
-			return 2
-		}
 		n.groups.each(func(g *Group) {
 			if !g.drive.Leads() {
 				return
@@ -35,7 +28,8 @@ func (n *Node) Drain(ctx context.Context) error {
 			if first == 0 || g.id < first {
 				first = g.id
 			}
-			g.drive.Do(func(r *replica.Replica) { r.HandOverTo(rank) }) // ignored while a transfer is under way
+			// This is ignored while a transfer is under way.
+			g.drive.Do(func(r *replica.Replica) { r.HandOverAvoiding(n.drive.Peers.AvoidsLeading) })
 		})
 		if led == 0 {
 			return nil

@@ -40,7 +40,7 @@ func (s *transferBackoff) begin(now, timeout int64) {
 // accepts and answers commands, so another member may be able to keep the group serving.
 func (d *Driver) handOver(diskHangs bool) {
 	now, why, again := d.Node.Peers.Ticks(), "the disk hangs", (*transferBackoff)(nil)
-	handOver := d.core.HandOver
+	handOver := func() uint64 { return d.core.HandOverAvoiding(d.Node.Peers.AvoidsLeading) }
 	switch {
 	case diskHangs:
 		handOver = d.handOverToBetterDisk

@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/slow"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -113,6 +114,64 @@ func TestLeaderHandsOverToBetterDisksOnly(t *testing.T) {
 			}
 			if own.heir != test.heir || own.heir != 0 && now != test.at {
 				t.Errorf("after %d ticks it has handed over to node %d, want node %d after %d", now, own.heir, test.heir, test.at)
+			}
+		})
+	}
+}
+
+// A slow member keeps a leadership that it is given for a minute or longer. So a leader that hands over for a reason of its own
+// passes over it, unless commands would have to wait for the other member. Node 2 avoids leading, and is first among equals.
+func TestHandOverPassesOverAMemberThatAvoidsLeading(t *testing.T) {
+	full := func(c *testMember) { c.Node.Disk.SetShortage(OnlySmall) }
+	snapshot := func(c *testMember) {
+		for _, id := range []uint64{2, 3} {
+			c.HearPermitNote(id, PermitNote{Kind: permitRelease, Term: c.core.Status().Term, Since: 1})
+		}
+		c.work()
+		c.standstill.duration.Store(int64(c.Node.shortStandstill()))
+		c.standstill.phase.Store(phaseWriting)
+		c.Applier.Begin()
+		c.Driver.tickStandstill()
+	}
+	for name, test := range map[string]struct {
+		reason                 func(*testMember)
+		lags, avoids, declines bool // of node 3
+		heir                   uint64
+	}{
+		"a full disk":           {reason: full, heir: 3},
+		"a snapshot":            {reason: snapshot, heir: 3},
+		"the other one lags":    {reason: full, lags: true, heir: 2},
+		"the other one refuses": {reason: full, declines: true, heir: 2},
+		"both avoid leading":    {reason: full, avoids: true, heir: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newTestMember(t)
+			c.lead()
+			status := c.core.Status()
+			if !test.lags {
+				c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
+			}
+			own := &wire{fake: c.fake}
+			c.Node.Network = own
+			hearPeers := func() {
+				for id := uint64(2); id <= 3; id++ {
+					report := slow.Report{Avoids: id == 2 || test.avoids}
+					if err := c.Node.hearBeat(id, report.Append(make([]byte, 3*8))); err != nil {
+						t.Fatal(err)
+					}
+					c.hear(id, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
+				}
+			}
+			hearPeers()
+			test.reason(c)
+			for range 10 * c.Node.ElectionTicks {
+				if hearPeers(); own.heir == 3 && test.declines {
+					own.heir = 0
+				}
+				c.tick(1)
+			}
+			if own.heir != test.heir {
+				t.Errorf("it has handed over to node %d, want node %d", own.heir, test.heir)
 			}
 		})
 	}

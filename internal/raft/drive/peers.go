@@ -67,6 +67,16 @@ func (p *Peers) Reports() map[uint64]slow.Report {
 	return reports
 }
 
+// AvoidsLeading reports whether a peer has asked for no leadership in its last beat.
+func (p *Peers) AvoidsLeading(id uint64) bool {
+	known := (*p.known.Load())[id]
+	if known == nil {
+		return false
+	}
+	r := known.report.Load()
+	return r != nil && r.Avoids
+}
+
 // silence returns for how many ticks a peer has not been heard; 0 for a peer that was never heard.
 func (p *Peers) silence(id uint64) int64 {
 	known := (*p.known.Load())[id]

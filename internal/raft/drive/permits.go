@@ -302,5 +302,8 @@ func (d *Driver) successorRank(p *permitTable, id uint64, now int64) uint64 {
 	if !answers || now < p.expiresAt[id] || !d.Node.Peers.Alive(id) || reached+successorLagMax < d.Commit.Load() {
 		return 0
 	}
-	return last + 1
+	if d.Node.Peers.AvoidsLeading(id) {
+		return 1
+	}
+	return last + 2
 }
