@@ -2,6 +2,9 @@ package server_test
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -12,17 +15,19 @@ import (
 )
 
 // TestLeadershipsAreSpread has one member lead all groups, and the others take their part of them; but not the one that is
-// drained, and none from a member that is to lead if it can.
+// drained or avoids leading, and none from a member that is to lead if it can.
 func TestLeadershipsAreSpread(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		name    string
 		leads   map[int]config.Leads
-		drained int // number of a server, from 0
+		drained int  // number of a server, from 0
+		avoids  bool // the second server does
 		want    []int
 	}{
 		{name: "even", drained: -1, want: []int{2, 2, 2}},
 		{name: "drained", drained: 1, want: []int{4, 0, 2}},
+		{name: "preferred but unfit", drained: -1, avoids: true, leads: map[int]config.Leads{1: config.LeadsPreferred}, want: []int{3, 0, 3}},
 		{name: "preferred", drained: -1, leads: map[int]config.Leads{2: config.LeadsPreferred}, want: []int{0, 0, 6}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -49,6 +54,9 @@ func TestLeadershipsAreSpread(t *testing.T) {
 				if test.drained >= 0 {
 					drain(t, configs[test.drained])
 				}
+				if test.avoids {
+					hideLog(t, configs[1])
+				}
 				for range 2 { // they stay where they are
 					time.Sleep(server.BalancePeriod + time.Second)
 					if leading := []int{led(servers[0]), led(servers[1]), led(servers[2])}; !slices.Equal(leading, test.want) {
@@ -68,6 +76,23 @@ func led(s *server.Server) (n int) {
 		}
 	}
 	return n
+}
+
+// hideLog makes a node avoid leading, as a slow one does. No node is slow on the virtual clock.
+func hideLog(t *testing.T, cfg *config.Config) {
+	t.Helper()
+	if runtime.GOOS == "windows" {
+		t.Skip("a directory with open files cannot be renamed")
+	}
+	dir := filepath.Join(cfg.Node.Data, "wal")
+	if err := os.Rename(dir, dir+".hidden"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := os.Rename(dir+".hidden", dir); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func drain(t *testing.T, cfg *config.Config) {
