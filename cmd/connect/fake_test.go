@@ -45,6 +45,7 @@ type fakeNode struct {
 	state  string
 	reason string
 	differ []admin.Difference
+	slow   *admin.Slow
 	full   bool           // its log has no room
 	file   []admin.Member // who is in its cluster file
 	server *httptest.Server
@@ -237,7 +238,7 @@ func isIn(m *admin.Membership, id uint64) bool {
 
 func (n *fakeNode) status(group uint64) admin.Status {
 	s := admin.Status{Cluster: n.fake.cluster, Generation: n.generation, Self: n.self, State: n.state,
-		NotReady: n.reason, Log: admin.Log{Full: n.full}, Configured: n.file}
+		NotReady: n.reason, Log: admin.Log{Full: n.full}, Configured: n.file, Slow: n.slow}
 	s.Summary.Groups = n.groups
 	for id, m := range n.memberships() {
 		if n.own == nil {

@@ -23,7 +23,8 @@ each member is that rejoins with a new disk. One member that answers is enough t
 Exit codes: 0 every member is healthy and a leader serves; 1 not so; 2 wrong command line or cluster
 file. With --wait it waits until it is so, at most for --timeout. It does not wait for members
 that serve but differ from each other. With --may-differ these do not change the exit code, so
-that a rolling restart can bring them a corrected program.`}
+that a rolling restart can bring them a corrected program. With --wait a slow leader is named, but
+it is not waited for and does not change the exit code.`}
 	f := command.Flags()
 	f.Uint64Var(&group, "group", firstGroup, "the `id` of the group to show")
 	f.BoolVar(&wait, "wait", false, "wait until the cluster is healthy")
@@ -34,8 +35,14 @@ that a rolling restart can bring them a corrected program.`}
 			return err
 		}
 		rows := overview.Rows(answers, group)
-		for wait && (c.followDev() || overview.Verdict(rows) != nil && !overview.OnlyDiffer(rows)) {
-			if err := overview.Verdict(rows); err != nil {
+		judged := func() []overview.Row { // the rows that decide the exit code
+			if wait {
+				return overview.IgnoreSlowness(rows)
+			}
+			return rows
+		}
+		for wait && (c.followDev() || overview.Verdict(judged()) != nil && !overview.OnlyDiffer(judged())) {
+			if err := overview.Verdict(judged()); err != nil {
 				c.say("waiting: %v", err)
 			}
 			if !pause(ctx) {
@@ -48,15 +55,19 @@ that a rolling restart can bring them a corrected program.`}
 		if err := c.printRows(rows); err != nil {
 			return err
 		}
-		verdict, advice := overview.Verdict(rows), c.adviceText(overview.Next(answers, rows, group))
-		if verdict != nil && !(mayDiffer && overview.OnlyDiffer(rows)) {
+		verdict, advice := overview.Verdict(judged()), c.adviceText(overview.Next(answers, rows, group))
+		if verdict != nil && !(mayDiffer && overview.OnlyDiffer(judged())) {
 			return bad("%w%s", verdict, advice)
 		}
-		if verdict == nil && advice != "" { // about slow followers, and nodes that are no members
+		if verdict == nil && advice != "" { // about slow members, and nodes that are no members
 			if err := flush(c.OutOrStdout()); err != nil {
 				return err
 			}
-			c.say("all members are healthy%s", advice)
+			if overview.Verdict(rows) != nil {
+				c.say("all members serve%s", advice)
+			} else {
+				c.say("all members are healthy%s", advice)
+			}
 		}
 		return nil
 	})

@@ -159,6 +159,25 @@ func TestStatusOfMembersThatMayDiffer(t *testing.T) {
 	expect(t, 1, "status", "--may-differ", one)
 }
 
+// If every leader becomes slow, the remedy is a rolling restart onto stronger machines. So the slow leader must not stop one.
+func TestStatusDoesNotWaitForASlowLeader(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, 3, 1)
+	f.set(func() { f.nodes[1].slow = &admin.Slow{Cause: "processor", Seconds: 0.04, Leads: true, Stays: true} })
+	one := "--admin=" + f.address(1)
+	expect(t, 1, "status", one)
+	r := expect(t, 0, "status", "--wait", one)
+	if !strings.Contains(r.stdout, "slow: it waits 40ms") || !strings.Contains(r.stderr, "connect drain 1") ||
+		strings.Contains(r.stderr, "healthy") {
+		t.Errorf("status prints %q, and says %q", r.stdout, r.stderr)
+	}
+	f.set(func() {
+		f.nodes[3].differ = []admin.Difference{{Member: 1, What: "the state"}, {Member: 2, What: "the state"}}
+	})
+	expect(t, 1, "status", "--wait", one)
+	expect(t, 0, "status", "--wait", "--may-differ", one)
+}
+
 func TestStatusWaits(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
@@ -18,6 +19,16 @@ func markSlow(rows []Row) {
 			r.Healthy, r.Error, r.onlySlow = false, "slow: "+slowText(r.Slow), true
 		}
 	}
+}
+
+// IgnoreSlowness returns a copy of rows in which a leader that is only slow is healthy. Such a leader may stay for as long as the
+// load does, and another member can be stopped meanwhile.
+func IgnoreSlowness(rows []Row) []Row {
+	rows = slices.Clone(rows)
+	for i := range rows {
+		rows[i].Healthy = rows[i].Healthy || rows[i].onlySlow
+	}
+	return rows
 }
 
 func slowText(s *admin.Slow) string {
