@@ -56,7 +56,7 @@ func TestRestoreOfAllMembersOrNone(t *testing.T) {
 	restorable(t, file)
 	expect(t, 0, "init", "127.0.0.1", "127.0.0.1", "127.0.0.1", "-o", config)
 	old := filepath.Join(data, "3", "wal")
-	if err := os.MkdirAll(old, 0o700); err != nil {
+	if err := errors.Join(os.MkdirAll(old, 0o700), os.WriteFile(filepath.Join(old, "lock"), nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	r := expect(t, 1, "restore", file, "--config", config, "--data", data)

@@ -129,7 +129,13 @@ func isRestoring(dir string) bool {
 		_, err := os.Stat(filepath.Join(append([]string{dir}, path...)...))
 		return err == nil
 	}
-	return exists(Restoring) && (exists(Restoring, "wal") || !exists("wal"))
+	return exists(Restoring) && (exists(Restoring, "wal") || lacksLog(dir))
+}
+
+// lacksLog reports whether the directory of the log is missing, or is an empty volume.
+func lacksLog(dir string) bool {
+	entries, err := os.ReadDir(filepath.Join(dir, "wal"))
+	return errors.Is(err, fs.ErrNotExist) || err == nil && (len(entries) == 0 || len(entries) == 1 && entries[0].Name() == "lost+found")
 }
 
 // Read returns the generation of a data directory: zero if it has none, or does not exist.

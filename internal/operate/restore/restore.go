@@ -113,6 +113,9 @@ func isPublishing(temp string) bool {
 // discard removes an unfinished attempt, with the parts that are already in place. Temp itself stays: without it a node would start.
 func discard(dir, temp string) error {
 	if isPublishing(temp) {
+		if err := discardCopy(dir); err != nil {
+			return err
+		}
 		for _, part := range early {
 			if err := os.RemoveAll(filepath.Join(dir, part)); err != nil {
 				return err
@@ -144,7 +147,7 @@ func CheckEmpty(dir string) error {
 			return err
 		}
 		for _, e := range entries {
-			if level.dir == dir && unpublished && slices.Contains(early, e.Name()) {
+			if level.dir == dir && (unpublished && slices.Contains(early, e.Name()) || e.Name() == "wal" && isLogFree(dir, unpublished)) {
 				continue
 			}
 			if e.Name() != level.but && e.Name() != "lost+found" {
@@ -169,7 +172,7 @@ func removeEmpty(dir string) error {
 // publish moves the parts of the directory to their places.
 func publish(dir, temp string) error {
 	disk := vfs.OS{}
-	for _, part := range append(slices.Clone(early), "wal") {
+	for _, part := range early {
 		if err := disk.Rename(filepath.Join(temp, part), filepath.Join(dir, part)); err != nil {
 			return err
 		}
@@ -177,7 +180,7 @@ func publish(dir, temp string) error {
 			return err
 		}
 	}
-	return nil
+	return publishLog(dir, temp)
 }
 
 // IsWritten reports whether Write has written this member for a caller that was interrupted before Finish. Its node may have
