@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"net/http"
 	"slices"
 	"time"
@@ -106,7 +107,8 @@ func (o *output) Write(p []byte) (int, error) {
 }
 
 // sourcesOf returns the serving members of the latest generation, those that lead the fewest groups first. Members of an earlier
-// generation may have come back after a recovery, and serve the old state. A member whose log was deleted still has its state.
+// generation may have come back after a recovery, and serve the old state. A member whose log was deleted still has its state,
+// but comes last: for a backup it creates its data directory, and one that was only moved could not be moved back then.
 func sourcesOf(answers []answer) []admin.Member {
 	answers = slices.DeleteFunc(slices.Clone(answers), func(a answer) bool {
 		return a.Err != nil || a.Status.State != admin.StateServing && !a.Status.Files.LogDeleted
@@ -116,9 +118,13 @@ func sourcesOf(answers []answer) []admin.Member {
 		latest = max(latest, a.Status.Generation)
 	}
 	answers = slices.DeleteFunc(answers, func(a answer) bool { return a.Status.Generation != latest })
-	slices.SortStableFunc(answers, func(a, b answer) int {
-		return cmp.Compare(a.Status.Summary.Leading, b.Status.Summary.Leading)
-	})
+	rank := func(a answer) int {
+		if a.Status.Files.LogDeleted {
+			return math.MaxInt
+		}
+		return a.Status.Summary.Leading
+	}
+	slices.SortStableFunc(answers, func(a, b answer) int { return cmp.Compare(rank(a), rank(b)) })
 	members := make([]admin.Member, len(answers))
 	for i, a := range answers {
 		members[i] = a.Member
