@@ -17,6 +17,9 @@ import (
 // If only older segments are missing, or snapshots, the node takes new snapshots. If the active segment is missing, the node
 // behaves as on a full disk: it hands over its leaderships, and refuses commands while it leads. It does not stop, because its
 // memory may hold the last copy of the data, and a backup can still save that.
+//
+// As a follower it keeps acknowledging entries. To raft that is a disk that is lost at the next stop, after which the node begins
+// a new life. If two members of three have lost their logs, the acknowledgements of one are what lets the other rejoin.
 
 // repairPause is how long a node waits before it asks again for the snapshots that replace a deleted segment.
 const repairPause = time.Minute

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/node"
 )
@@ -161,6 +162,27 @@ func TestDirectoryOfAnotherNode(t *testing.T) {
 			if _, err := open(o); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("Open returns %v, want %q", err, want)
 			}
+		}
+	})
+}
+
+// A move to another file system and back leaves a copy at the old place. The node still writes to the deleted files.
+func TestCopyOfTheDirectoryIsPutBack(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.ready()
+		n, o := c.nodes[1], c.nodeOptions(1)
+		if err := os.Rename(o.Dir, o.Dir+".moved"); err != nil {
+			t.Fatal(err)
+		}
+		c.within("the node notices", func() bool { return n.LogDeleted() != nil })
+		if err := os.CopyFS(o.Dir, os.DirFS(o.Dir+".moved")); err != nil {
+			t.Fatal(err)
+		}
+		c.delete(o.Dir + ".moved")
+		time.Sleep(time.Minute) // of virtual time
+		if _, err := c.groups[1].Propose(background(t), number(1)); !errors.Is(err, node.ErrDiskFull) || n.LogDeleted() == nil {
+			t.Errorf("a write ends with %v, and LogDeleted returns %v", err, n.LogDeleted())
 		}
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 // Deletion describes segments that were deleted or moved while the log was open. The log keeps reading and writing them
@@ -15,45 +17,60 @@ type Deletion struct {
 	File string
 	// Active says that appends go to that segment, so they are not durable.
 	Active bool
-	// Groups have entries in that segment or an earlier one. Unless it is active, the log is whole again once these groups
-	// have compacted those entries.
+	// Groups have entries in that segment or an earlier one. The log is whole again once they have compacted those
+	// entries. It is nil if the segment is active.
 	Groups []uint64
 }
 
-// Deleted lists the directory of the log, and reports the segments that are missing there. It does not block appends.
+// Deleted lists the directory of the log, and reports the segments that are missing there. It does not wait for appends.
+//
+// Once a segment was missing, a copy under its name counts as missing too: a move to another file system and back leaves
+// copies, and appends still go to the deleted files. Until then names are enough, because some file systems do not keep the
+// identity of a file.
 func (l *Log) Deleted() (d Deletion, err error) {
-	before := l.segmentIDs()
+	before := l.chain()
 	names, err := l.o.FS.List(l.o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return d, fmt.Errorf("wal: list %s: %w", l.o.Dir, err)
 	}
 	// A segment gets its name before it joins the chain, and loses it after it has left. So the listing must have those
 	// that were in the chain both before and after it.
-	after, newest := l.segmentIDs(), uint64(0)
-	for _, id := range before {
-		_, isListed := slices.BinarySearch(names, segmentName(id))
-		if _, stays := slices.BinarySearch(after, id); stays && !isListed {
-			newest = id
+	after := l.chain()
+	for _, s := range slices.Backward(before) {
+		name := segmentName(s.id)
+		path := filepath.Join(l.o.Dir, name)
+		_, isListed := slices.BinarySearch(names, name)
+		if isListed && !(l.hadDeletion.Load() && vfs.IsReplaced(s.file, path)) || !slices.Contains(after, s) {
+			continue
 		}
-	}
-	if newest == 0 {
-		return d, nil
-	}
-	d.File, d.Active = filepath.Join(l.o.Dir, segmentName(newest)), newest == before[len(before)-1]
-	for _, g := range l.sortedGroups() {
-		if _, first, _ := g.stats(); first != 0 && uint64(first) <= newest {
-			d.Groups = append(d.Groups, g.id)
+		l.hadDeletion.Store(true)
+		d = Deletion{File: path, Active: s == before[len(before)-1]}
+		for _, g := range l.sortedGroups() {
+			if !d.Active && g.hasEntryUpTo(s.id) {
+				d.Groups = append(d.Groups, g.id)
+			}
 		}
+		break
 	}
 	return d, nil
 }
 
-// segmentIDs returns the ids of the chain in ascending order; none once the log is closed.
-func (l *Log) segmentIDs() (ids []uint64) {
+// chain returns the segments of the log, oldest first; none once the log is closed.
+func (l *Log) chain() []*segment {
 	l.segs.RLock()
 	defer l.segs.RUnlock()
-	for _, s := range l.segs.list {
-		ids = append(ids, s.id)
+	return slices.Clone(l.segs.list)
+}
+
+// hasEntryUpTo reports whether the group has an entry in a segment or an earlier one. That need not be its first entry, which
+// may have moved to the end of the log.
+func (g *Group) hasEntryUpTo(segment uint64) bool {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	for i := g.index.mark + 1; i <= g.index.last; i++ {
+		if p := g.index.at(i); !p.missing() && uint64(p.segment) <= segment {
+			return true
+		}
 	}
-	return ids
+	return false
 }

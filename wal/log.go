@@ -48,6 +48,7 @@ type Log struct {
 	rotations   atomic.Uint64
 	reads       atomic.Uint64 // reads of entries from segments
 	ahead       readAhead
+	hadDeletion atomic.Bool // Deleted has reported a segment
 
 	// Only the appender uses the fields below.
 

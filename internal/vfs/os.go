@@ -145,6 +145,17 @@ type osFile struct{ f *os.File }
 
 var _ File = (*osFile)(nil)
 
+// IsReplaced reports whether name certainly leads to another file than f. It may be called beside all methods of f.
+func IsReplaced(f File, name string) bool {
+	o, ok := f.(*osFile)
+	if !ok {
+		return false
+	}
+	open, openErr := o.f.Stat()
+	named, namedErr := os.Stat(name)
+	return openErr == nil && namedErr == nil && !os.SameFile(open, named)
+}
+
 func (o *osFile) ReadAt(p []byte, off int64) (int, error) { return o.f.ReadAt(p, off) }
 
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {

@@ -40,13 +40,13 @@ func lockFile(f *os.File) error {
 	return err
 }
 
-// unlockFile does nothing: no other process inherits the handle.
 // lockDir does nothing: Windows does not delete a lock file that is open.
 func lockDir(string) (*os.File, error) { return nil, nil }
 
 // ownerOf finds no owner: Windows has no numbers for its users.
 func ownerOf(os.FileInfo) (user int, ok bool) { return 0, false }
 
+// unlockFile does nothing: no other process inherits the handle.
 func unlockFile(*os.File) error { return nil }
 
 // syncDir only checks that the directory is there. Windows has no call that flushes the names in a

@@ -22,8 +22,9 @@ func aboutLastCopies(rows []Row, ask string) []Advice {
 		return nil
 	}
 	return []Advice{{Situation: AllLogsDeleted, Text: "Do not stop or restart any member: the logs of all that answer were deleted or " +
-		"moved, and their memory may hold the last copy of the data. If the directories were moved, move them back. Otherwise start " +
-		"the members that are down. If none of them has its data, take a backup now, and restore it as docs/backup.md says:",
+		"moved, and their memory may hold the last copy of the data. If the directories were renamed, rename them back; copies do not " +
+		"help. Otherwise start the members that are down. If none of them has its data, take a backup now, and restore it as " +
+		"docs/backup.md says:",
 		Command: "connect backup --output rescue.backup" + ask}}
 }
 
@@ -32,8 +33,9 @@ func (r *Row) filesAdvice(ask string) *Advice {
 	switch {
 	case r.files.LogDeleted:
 		return &Advice{Situation: LogDeleted, Text: fmt.Sprintf("The log of member %d was deleted or moved while it runs, so what it "+
-			"stores is not durable. If it was moved, move it back. Otherwise start the members that are down, and then restart this "+
-			"one: it copies the data from the others. Restart one member at a time, and wait in between:", r.ID),
+			"stores is not durable. If it was renamed, rename it back. If a copy was put in its place, delete that: it is out of date. "+
+			"Unless the log is back, start the members that are down, and then restart this one: it copies the data from the others. "+
+			"Restart one member at a time, and wait in between:", r.ID),
 			Command: waitCommand + ask}
 	case r.files.NoInodes:
 		return &Advice{Situation: NoInodes, Text: fmt.Sprintf("The disk of member %d has no inodes left (df -i): delete files of other "+

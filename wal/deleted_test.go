@@ -1,0 +1,36 @@
+package wal_test
+
+import (
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/connectraft/connect/internal/vfs"
+)
+
+// The log has moved the first entry of an idle group to its end. The second entry is in the oldest segment, which is deleted.
+func TestDeletedSegmentAfterAMove(t *testing.T) {
+	o := testOptions(vfs.NewMem())
+	l := open(t, o)
+	busy := uint64(0)
+	for idle := uint64(1); idle <= 2; idle++ {
+		appendEach(t, l, 9, idle, idle, 1, 40)
+		for l.Stats().Rotations < idle {
+			busy++
+			appendEach(t, l, 1, busy, busy, 1, 1000)
+		}
+	}
+	// The second segment keeps the entries of group 1, so only the first is freed.
+	for index := uint64(1); l.Stats().Segments == 3; index++ {
+		if err := l.Compact(1, index); err != nil {
+			t.Fatal(err)
+		}
+	}
+	name, _ := find(t, o, payload(9, 2, 1, 40))
+	if err := o.FS.Remove(filepath.Join(o.Dir, name)); err != nil {
+		t.Fatal(err)
+	}
+	if d, err := l.Deleted(); err != nil || d.Active || !slices.Contains(d.Groups, 9) {
+		t.Errorf("Deleted returns %+v, %v, want group 9 in an older segment", d, err)
+	}
+}
