@@ -33,7 +33,7 @@ func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
 		serves = serves || r.serves
 		for i := range answers {
 			switch s := answers[i].Status; {
-			case !r.full || !r.member || s == nil || answers[i].Member.Admin != r.Admin:
+			case !r.full || !r.member || r.files.NoInodes || s == nil || answers[i].Member.Admin != r.Admin:
 			case s.Log.Full:
 				list = append(list, Advice{Situation: DiskFull, Member: r.ID, Text: fmt.Sprintf("The disk of member %d is full: make "+
 					"room for at least one log segment (log.segment), by removing other files or enlarging the disk. The member "+
