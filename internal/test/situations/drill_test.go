@@ -26,6 +26,8 @@ type drill struct {
 	flags  string // with which the operator reaches the cluster
 	secure bool
 	shown  string // what the last command has printed
+	// meanwhile keeps up a cause that would pass, before each look for the advice; nil = none.
+	meanwhile func()
 }
 
 // newDrill starts a cluster, and returns when it has acknowledged one write and knows the directories of its members.
@@ -129,6 +131,9 @@ func (d *drill) advised(s overview.Situation, words string) (command string) {
 	d.t.Helper()
 	advice := regexp.MustCompile(`(?m)^  \[` + string(s) + `\] .*` + regexp.QuoteMeta(words) + `.*\n(?:    (.*)\n)?`)
 	d.await(fmt.Sprintf("connect status names %s with %q", s, words), func() bool {
+		if d.meanwhile != nil {
+			d.meanwhile()
+		}
 		d.try("connect status" + d.flags)
 		return advice.MatchString(d.shown)
 	})

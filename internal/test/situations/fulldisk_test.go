@@ -22,30 +22,40 @@ func fullDiskRows() []row {
 
 func fillerOf(n *proctest.Node) string { return filepath.Join(n.Dir, "..", "filler") }
 
-// fillDisk moves the third node to a small file system, fills that with files of a size, and writes until the log has no room.
+// fillDisk moves the third node to a small file system, and keeps filling that with files of a size and with writes.
 func fillDisk(size int) func(*drill) {
 	return func(d *drill) {
-		n, disk := d.Nodes[2], d.t.TempDir()
-		if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=64m,nr_inodes=256", "connect-test", disk).CombinedOutput(); err != nil {
-			d.t.Skipf("a small file system needs root on Linux to mount it: %v: %s", err, out)
-		}
-		d.t.Cleanup(func() { d.must(exec.Command("umount", "-l", disk).Run()) })
-		d.Kill(n)
-		d.must(os.CopyFS(filepath.Join(disk, "data"), os.DirFS(n.Dir)))
-		n.Dir = filepath.Join(disk, "data")
+		n := d.moveToSmallDisk("size=64m,nr_inodes=256")
 		d.Start(n)
 		d.Ready()
 		d.must(os.Mkdir(fillerOf(n), 0o700))
 		files := 0
-		d.Await("the log is full", func() bool {
-			for os.WriteFile(filepath.Join(fillerOf(n), fmt.Sprint(files)), make([]byte, size), 0o600) == nil {
-				files++
+		d.meanwhile = func() { // the node frees files of its own, which must not end the situation before it is seen
+			for end := files + 256; os.WriteFile(filepath.Join(fillerOf(n), fmt.Sprint(files)), make([]byte, size), 0o600) == nil; {
+				if files++; files > end {
+					d.t.Skip("this system ignores the limits of a tmpfs")
+				}
 			}
 			files++ // keep the part that was written
 			for _, to := range d.Nodes[:2] {
 				d.send(to, "pad "+strings.Repeat("x", 60<<10))
 			}
-			return n.Report().Log.Full
-		})
+		}
 	}
+}
+
+// moveToSmallDisk ends the third node, and moves its directory to a tmpfs. It skips the test where none can be mounted.
+func (d *drill) moveToSmallDisk(options string) *proctest.Node {
+	n, disk := d.Nodes[2], d.t.TempDir()
+	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", options, "connect-test", disk).CombinedOutput(); err != nil {
+		d.t.Skipf("a small file system needs root on Linux to mount it: %v: %s", err, out)
+	}
+	d.t.Cleanup(func() {
+		d.Kill(n) // or it could write below the mount point while that is removed
+		d.must(exec.Command("umount", "-l", disk).Run())
+	})
+	d.Kill(n)
+	d.must(os.CopyFS(filepath.Join(disk, "data"), os.DirFS(n.Dir)))
+	n.Dir = filepath.Join(disk, "data")
+	return n
 }
