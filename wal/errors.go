@@ -48,7 +48,8 @@ func (e *IdentityError) Error() string {
 // DamageError describes a part of the log that was durable and is now lost. Without Options.Repair, Open
 // returns it and changes nothing. Group.Damage returns it for a fenced group.
 type DamageError struct {
-	// File is the name of the file inside the log's directory, and Offset the first bad byte.
+	// File is the name of the file inside the log's directory, and Offset the first bad byte. File is
+	// empty if the log was lost as a whole, or the damage was found in an earlier run.
 	File   string `json:"file"`
 	Offset int64  `json:"offset"`
 	// Group is the affected raft group. 0 means that the whole log is unreadable.
@@ -72,15 +73,18 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
+	where := ""
+	if e.File != "" {
+		where = fmt.Sprintf(" in %s at offset %d", e.File, e.Offset)
+	}
 	if e.Group == 0 {
-		return fmt.Sprintf("wal: damage in %s at offset %d: the log is unreadable: expected %s,"+
-			" found %s", e.File, e.Offset, e.Expected, e.Found)
+		return fmt.Sprintf("wal: damage%s: the log is unreadable: expected %s, found %s", where, e.Expected, e.Found)
 	}
 	last := "?"
 	if e.LastIndex != 0 {
 		last = fmt.Sprint(e.LastIndex)
 	}
-	return fmt.Sprintf("wal: damage in %s at offset %d: group %d lost entries %d to %s (floor %d):"+
-		" expected %s, found %s", e.File, e.Offset, e.Group, e.FirstIndex, last, e.Floor,
+	return fmt.Sprintf("wal: damage%s: group %d lost entries %d to %s (floor %d):"+
+		" expected %s, found %s", where, e.Group, e.FirstIndex, last, e.Floor,
 		e.Expected, e.Found)
 }

@@ -2,6 +2,7 @@ package wal_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/vfs"
@@ -99,7 +100,7 @@ func TestFenceOfTheCallerNamesNoFile(t *testing.T) {
 	closeLog(t, l)
 	_, err := wal.Open(o)
 	damage, ok := errors.AsType[*wal.DamageError](err)
-	if !ok || damage.File != "" {
+	if !ok || damage.File != "" || strings.Contains(err.Error(), "at offset") {
 		t.Errorf("open says %v, want that the fence is from an earlier run", err)
 	}
 }

@@ -118,7 +118,7 @@ func verdict(r *wal.Report) error {
 // printDamage writes a line for everything that is wrong.
 func printDamage(w io.Writer, r *wal.Report) {
 	for _, d := range r.Damage {
-		_, _ = fmt.Fprintf(w, "DAMAGE: %s\n", strings.TrimPrefix(d.Error(), "wal: damage in "))
+		_, _ = fmt.Fprintf(w, "DAMAGE: %s\n", strings.TrimPrefix(strings.TrimPrefix(d.Error(), "wal: damage in "), "wal: damage: "))
 	}
 	for _, b := range r.BadPlaces {
 		if cited(r, b) {
