@@ -63,10 +63,16 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	}
 	for i := range rows {
 		r := &rows[i]
-		a := cmp.Or(r.filesAdvice(ask), r.learnerAdvice(m, ask), r.advice(ask, m != nil && (isLed || hasStopped), current))
+		if group != firstGroup && r.lostLog && !r.member { // it may be a member of other groups only
+			continue
+		}
+		a := cmp.Or(r.filesAdvice(rows, ask), r.learnerAdvice(m, ask), r.advice(ask, m != nil && (isLed || hasStopped), current))
 		if a != nil && (serves || !hasStopped || !a.waits) {
 			a.Member = rows[i].ID
 			list = append(list, *a)
+			if serves && a.Situation == NewDisk {
+				list = append(list, r.admitAdvice(ask)...)
+			}
 		}
 	}
 	list = append(list, aboutDisks(answers, rows, ask)...)
@@ -142,7 +148,8 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 	case r.Role == admin.StateRefused:
 		return r.newIDAdvice("has come back with another data directory, and takes part in nothing", ask)
 	case r.Role == admin.StateRemoved && r.Groups.Groups == 0:
-		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d is no member any more: stop it, and delete its directory.", r.ID)}
+		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d was removed, and never rejoins by itself: stop it, and put its data "+
+			"directory aside. To get it back, start it on an empty one; connect status then has the command that adds it.", r.ID)}
 	case !r.member: // it has left only this group
 		return nil
 	case r.full: // see aboutDisks

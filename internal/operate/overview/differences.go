@@ -155,8 +155,8 @@ func aboutDifferences(rows []Row, group uint64, ask string) (list []Advice) {
 	all, odd := differing(rows, group)
 	for _, id := range odd {
 		list = append(list, Advice{Situation: MembersDiffer, Member: id, Text: fmt.Sprintf("Member %d differs from the majority, and "+
-			"still answers clients.%s If it differs after that, stop it, put its data directory aside, and start it on an empty one.%s",
-			id, cause, guide)})
+			"still answers clients.%s If it differs after that, and all others are healthy, stop it, put its data directory aside, "+
+			"and start it on an empty one.%s", id, cause, guide)})
 	}
 	if len(all) > 0 && len(odd) == 0 {
 		list = append(list, Advice{Situation: MembersDiffer, Text: "No majority is known to agree, so no single member can be named. " +

@@ -29,14 +29,10 @@ func aboutLastCopies(rows []Row, ask string) []Advice {
 }
 
 // filesAdvice says what to do about the files of a member; nil = nothing is wrong with them.
-func (r *Row) filesAdvice(ask string) *Advice {
+func (r *Row) filesAdvice(rows []Row, ask string) *Advice {
 	switch {
 	case r.files.LogDeleted:
-		return &Advice{Situation: LogDeleted, Text: fmt.Sprintf("The log of member %d was deleted or moved while it runs, so what it "+
-			"stores is not durable. If it was renamed, rename it back. If a copy was put in its place, delete that: it is out of date. "+
-			"Unless the log is back, start the members that are down, and then restart this one: it copies the data from the others. "+
-			"Restart one member at a time, and wait in between:", r.ID),
-			Command: waitCommand + ask}
+		return r.deletedLogAdvice(rows, ask)
 	case r.files.NoInodes:
 		return &Advice{Situation: NoInodes, Text: fmt.Sprintf("The disk of member %d has no inodes left (df -i): delete files of other "+
 			"programs there, however small. The member resumes by itself.", r.ID)}
@@ -45,4 +41,33 @@ func (r *Row) filesAdvice(ask string) *Advice {
 			"member resumes by itself: %s", r.ID, r.files.SnapshotsDenied)}
 	}
 	return nil
+}
+
+// deletedLogAdvice is for a member that runs without its log. A restart costs its vote until a majority of the others has admitted
+// it again, so the advice is to restart only one such member, and only while no other vote is missing.
+func (r *Row) deletedLogAdvice(rows []Row, ask string) *Advice {
+	var first []uint64
+	isLast := true
+	for _, other := range rows {
+		if !other.member || other.ID == r.ID {
+			continue
+		}
+		if !other.hasData() || other.NewDisk != "" || other.hasStopped() || other.missesLeader || other.files.LogDeleted && other.ID < r.ID {
+			first = append(first, other.ID)
+		}
+		isLast = isLast && !other.files.LogDeleted
+	}
+	a := &Advice{Situation: LogDeleted, Text: fmt.Sprintf("The log of member %d was deleted or moved while it runs, so what it "+
+		"stores is not durable. If it was renamed, rename it back. If a copy was put in its place, delete that: it is out of date. ", r.ID)}
+	switch {
+	case len(first) > 0:
+		a.Text += fmt.Sprintf("Do not restart it yet, because the majority may depend on it: see to %s first.", membersText(first))
+	case isLast:
+		a.Text += "Unless the log is back, restart this one: it copies the data from the others. To wait until all serve:"
+		a.Command = waitCommand + ask
+	default: // waitCommand would not end
+		a.Text += "Unless the log is back, restart this one: it copies the data from the others. connect status then says when to " +
+			"restart the next."
+	}
+	return a
 }

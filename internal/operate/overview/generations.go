@@ -43,10 +43,15 @@ func currentGeneration(rows []Row) string {
 // the others.
 func (r *Row) hasData() bool { return r.Term != 0 }
 
-// aboutGenerations is the advice when currentGeneration cannot decide.
-func aboutGenerations() *Advice {
+// aboutGenerations is the advice when currentGeneration cannot decide. A member that does not answer may complete a majority of one
+// generation, whose writes a restore would lose.
+func aboutGenerations(rows []Row) *Advice {
+	step := "Stop them"
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.member && r.Role == RoleUnreachable }) {
+		step = "First bring back the members that do not answer: they may complete a majority. Only if they are gone for good, stop the others"
+	}
 	return &Advice{Situation: GenerationsDiffer, Text: "No leader serves, because the members have data of several generations, and " +
-		"these do not talk to each other. Stop them, put their data directories aside, and restore all of them from the same backup: " +
+		"these do not talk to each other. " + step + ", put their data directories aside, and restore all of them from the same backup: " +
 		"see docs/backup.md."}
 }
 
@@ -61,7 +66,7 @@ func (r *Row) generationAdvice(current string) *Advice {
 		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, and the members that serve "+
 			"were not, or from another backup. Either stop these and restore them from the same backup, or stop member %d, put its data "+
 			"directory aside, and start it on an empty one.", r.ID, r.ID)}
-	case r.missesLeader && r.unknownDir && strings.Contains(r.Error, "this node refuses others"): // in the words of package node
+	case r.missesLeader && r.newDir && strings.Contains(r.Error, "this node refuses others"): // in the words of package node
 		return &Advice{Situation: RestoredAgain, Text: fmt.Sprintf("Member %d knows the members that serve with other data directories. "+
 			"If they were restored again without it, it may have writes that they lack: stop it, put its data directory aside and keep "+
 			"that, and start it on an empty one.", r.ID)}

@@ -27,9 +27,11 @@ func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) 
 		return &Advice{Situation: NoMajority, Text: fmt.Sprintf("No majority: nothing can be changed without %d of the voters %s. Now %s.",
 			len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)}, hidden
 	case currentGeneration(rows) == severalGenerations:
-		return aboutGenerations(), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
+		return aboutGenerations(rows), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
 	case len(stoppedMembers(rows)) > 0, isLedFromAfar(rows):
 		return nil, rows
+	case slices.ContainsFunc(rows, func(r Row) bool { return r.member && (r.cannotStart() || r.logFull) }):
+		return nil, rows // a more likely cause than the network
 	}
 	return &Advice{Situation: NoLeader, Text: "A majority answers, and no leader serves yet. An election takes about a second. If there " +
 		"is none for longer, check that the members reach each other at their peer addresses; their logs say why not. " + lastResort +

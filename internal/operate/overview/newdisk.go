@@ -83,12 +83,13 @@ func partOf(done, all int64) string {
 }
 
 // aboutLostLogs returns the only advice when so many voters have lost their logs that the others are no majority, else nil.
-// Without a membership all rows count as voters.
+// Without a membership all rows count as voters. Every member has to answer: one that does not may serve under a membership that
+// the others do not know.
 func aboutLostLogs(rows []Row, m *admin.Membership) []Advice {
 	var lost []uint64
 	voters := 0
 	for _, r := range rows {
-		if r.Leader != 0 {
+		if r.Leader != 0 || r.Role == RoleUnreachable {
 			return nil
 		}
 		votes := r.ID != 0 && r.Role != admin.StateWaiting
@@ -166,4 +167,24 @@ func (r *Row) newDiskAdvice(ask string) *Advice {
 	}
 	return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d has lost its log, and rejoins by itself; it says what it waits "+
 		"for. To wait until all serve:", r.ID), Command: waitCommand + ask, waits: true}
+}
+
+// admitAdvice offers to end the wait of a node whose new log the membership does not have yet; nil for other nodes. The caller has
+// seen a leader that serves.
+func (r *Row) admitAdvice(ask string) []Advice {
+	if !r.lostLog || !r.newDir || r.Role != admin.StateRefused || r.hasTwin || r.moved {
+		return nil
+	}
+	return []Advice{{Situation: NewDisk, Member: r.ID, Text: fmt.Sprintf("If the former disk of member %d is only not mounted, restart "+
+		"the node on it. If it is gone for good, you need not wait for replace_after. To admit the new one at once:", r.ID),
+		Command: r.replaceCommand(ask), waits: true}}
+}
+
+// hasNewDirectory reports whether m, which may be nil, knows the member of a node with another data directory.
+func hasNewDirectory(a *Answer, m *admin.Membership) bool {
+	if a.Status == nil || m == nil {
+		return false
+	}
+	known, _ := m.Find(a.Status.Self.ID)
+	return known != nil && known.Incarnation != a.Status.Self.Incarnation
 }

@@ -53,6 +53,8 @@ type Row struct {
 	member bool // counts for the health of the cluster
 	serves bool // leads the group, whatever is wrong with others
 	full   bool // refuses commands for lack of space
+	// logFull: cannot even store a vote.
+	logFull bool
 	// files says what other programs have done to its data directory.
 	files admin.Files
 	// cause says why there is no status, if Role is RoleUnreachable.
@@ -66,7 +68,7 @@ type Row struct {
 	needsReplace bool
 	moved        bool   // the node listens for peers at another address than the membership has
 	missesLeader bool   // has data and knows no leader, while another member leads
-	unknownDir   bool   // that leader does not know this member with this data directory
+	newDir       bool   // the membership has this member with another data directory
 	hasTwin      bool   // a member is connected to another node with this id
 	dir          string // the data directory, as the node names it
 }
@@ -130,8 +132,9 @@ func Rows(answers []Answer, group uint64) []Row {
 		r.member = membership == nil || r.namesake || isMember(membership, r.ID)
 		r.lostLog = answers[i].hasLostLog(group)
 		r.moved, r.hasTwin = hasMoved(&answers[i], membership), hasTwin(&answers[i], answers)
-		r.compareWithLeader(&answers[i], answers, group)
 		r.elsewhere = expectedElsewhere(&answers[i], answers, group)
+		r.newDir = hasNewDirectory(&answers[i], membership)
+		r.missesLeader = r.hasData() && r.Leader == 0 && hasLeader(answers, group)
 		r.NewDisk = newDiskOf(&answers[i], &r, membership)
 		r.Stop = stopOf(&answers[i], &r, group)
 		if g := answers[i].Group(group); r.Stop != nil && r.Role == "leader" && g.NotReady == "" && !r.full {
@@ -151,17 +154,12 @@ func Rows(answers []Answer, group uint64) []Row {
 	return rows
 }
 
-// compareWithLeader notes whether the member of answer a misses a leader that another answer shows.
-func (r *Row) compareWithLeader(a *Answer, answers []Answer, group uint64) {
-	if !r.hasData() || r.Leader != 0 {
-		return
-	}
-	for i := range answers {
-		if g := answers[i].Group(group); g != nil && g.Role == "leader" {
-			known, _ := g.Membership.Find(r.ID)
-			r.missesLeader, r.unknownDir = true, known != nil && known.Incarnation != a.Status.Self.Incarnation
-		}
-	}
+// hasLeader reports whether a member says that it leads the group.
+func hasLeader(answers []Answer, group uint64) bool {
+	return slices.ContainsFunc(answers, func(a Answer) bool {
+		g := a.Group(group)
+		return g != nil && g.Role == "leader"
+	})
 }
 
 var errDisplaced = errors.New("another node answers at this address")
@@ -186,7 +184,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	s := a.Status
 	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
 	r.namesake, r.needsReplace, r.dir = s.Namesake, s.Manual, s.Disk.Directory
-	r.Slow = s.Slow
+	r.Slow, r.logFull = s.Slow, s.Log.Full
 	if g := a.Group(group); g != nil {
 		r.Term, r.Leader, r.Commit, r.Applied = g.Term, g.Leader, g.Commit, g.Applied
 		r.Lag = commits[s.Generation] - min(g.Applied, commits[s.Generation])

@@ -25,6 +25,16 @@ func restartThird(d *drill) {
 func fileRows() []row {
 	return []row{
 		{situation: overview.LogDeleted, cause: deleteUnder("", 3), says: "restart this one", byHand: restartThird, command: waits},
+		{situation: overview.LogDeleted, variant: "on two", says: "when to restart the next", cause: deleteUnder("", 2, 3),
+			byHand: func(d *drill) {
+				kill(2)(d)
+				d.StartAll()
+			},
+			then: func(d *drill) {
+				command := d.advised(overview.LogDeleted, "To wait until all serve")
+				restartThird(d)
+				d.paste(command)
+			}},
 		{situation: overview.AllLogsDeleted, cause: deleteUnder("", 1, 2, 3), says: "Do not stop", command: "connect backup",
 			then: func(d *drill) {
 				kill(1, 2, 3)(d)

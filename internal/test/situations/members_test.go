@@ -35,6 +35,13 @@ func memberRows() []row {
 			cause: func(d *drill) { d.Start(d.Add(1)[0]) }},
 		{situation: overview.Removed, says: "stop it", byHand: func(d *drill) { d.Forget(d.Nodes[2]) },
 			cause: func(d *drill) { d.connect("member remove 3") }},
+		{situation: overview.Removed, variant: "by mistake", says: "start it on an empty one", byHand: emptyDisk(3),
+			cause: func(d *drill) {
+				d.connect("member remove 3")
+				d.advised(overview.Removed, "")
+				restartThird(d)
+			},
+			then: func(d *drill) { d.paste(d.advised(overview.NotAdded, "Node 3")) }},
 		{situation: overview.OtherCluster, says: "check the cluster id", byHand: restoreFiles,
 			cause: func(d *drill) { d.restartEmpty(d.Nodes[2], `id = "test"`, `id = "other"`) }},
 		{situation: overview.TwoClusters, cause: copyFile, says: "Check its addresses", byHand: func(d *drill) {

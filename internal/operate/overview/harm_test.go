@@ -1,0 +1,63 @@
+package overview_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+// When members cannot be asked, or several things are wrong, a step that is right otherwise can lose data or the majority.
+func TestNextDoesNoHarm(t *testing.T) {
+	t.Parallel()
+	newDisk := func(a []overview.Answer) { loseLog(a, 3); a[2].Status.Self.Incarnation = 8 }
+	for _, test := range []struct {
+		name         string
+		group        uint64
+		change       func(a []overview.Answer)
+		says, avoids string
+	}{
+		{"member 1 was recovered, and serves beyond a partition", 1, func(a []overview.Answer) { loseLog(a, 2, 3); silence(a, 1) },
+			"Member 1 does not answer", "[logs-lost]"},
+		{"the member that is down may complete a generation", 1, func(a []overview.Answer) {
+			restored(a[:2], "20261222063105-0123456789abcdef")
+			stray(a)
+			silence(a, 1)
+		}, "First bring back the members", "Stop them"},
+		{"a log is deleted while another member has a new disk", 1, func(a []overview.Answer) {
+			loseLog(a, 3)
+			a[1].Status.Files.LogDeleted = true
+		}, "see to member 3 first", "restart this one"},
+		{"two logs are deleted", 1, func(a []overview.Answer) { a[1].Status.Files.LogDeleted, a[2].Status.Files.LogDeleted = true, true },
+			"see to member 2 first", "--wait"},
+		{"two full disks prevent an election", 1, func(a []overview.Answer) {
+			stray(a)
+			a[1].Status.Log.Full, a[2].Status.Log.Full = true, true
+		}, "[disk-full]", "recover"},
+		{"a new disk of a node that is not in this group", 2, func(a []overview.Answer) {
+			loseLog(a, 3)
+			for i := range 2 {
+				g := &a[i].Status.Groups[0]
+				g.Group, g.Membership.Group, g.Membership.Voters = 2, 2, g.Membership.Voters[:2]
+			}
+		}, "", "connect member"},
+		{"a new disk can be admitted at once", 1, newDisk, "connect member replace 3=", "recover"},
+		{"but not without a leader", 1, func(a []overview.Answer) { leaderless(a); newDisk(a) }, "rejoins by itself", "replace"},
+		{"nor while the member runs elsewhere", 1, func(a []overview.Answer) {
+			newDisk(a)
+			a[0].Status.Peers = []admin.Peer{{ID: 3, Connected: true, Incarnation: 7}}
+		}, "stop this one", "replace"},
+	} {
+		answers := three()
+		test.change(answers)
+		var text strings.Builder
+		for _, a := range overview.Next(answers, overview.Rows(answers, test.group), test.group) {
+			fmt.Fprintln(&text, a.Lines(""))
+		}
+		if !strings.Contains(text.String(), test.says) || strings.Contains(text.String(), test.avoids) {
+			t.Errorf("%s: want %q and not %q:\n%s", test.name, test.says, test.avoids, &text)
+		}
+	}
+}
