@@ -76,6 +76,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		}
 	}
 	list = append(list, aboutDisks(answers, rows, ask)...)
+	list = append(list, aboutOtherGroups(rows)...)
 	list = append(list, aboutDifferences(rows, group, ask)...)
 	list = append(list, aboutSlowMembers(rows, ask)...)
 	for i := range list {

@@ -43,6 +43,9 @@ func TestNextDoesNoHarm(t *testing.T) {
 				g.Group, g.Membership.Group, g.Membership.Voters = 2, 2, g.Membership.Voters[:2]
 			}
 		}, "", "connect member"},
+		{"another group has no leader", 1, func(a []overview.Answer) {
+			a[0].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
+		}, "connect status --group ID", "[logs-lost]"},
 		{"a new disk can be admitted at once", 1, newDisk, "connect member replace 3=", "recover"},
 		{"but not without a leader", 1, func(a []overview.Answer) { leaderless(a); newDisk(a) }, "rejoins by itself", "replace"},
 		{"nor while the member runs elsewhere", 1, func(a []overview.Answer) {

@@ -38,6 +38,17 @@ func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) 
 		". To wait until all serve:", Command: waitCommand + ask}, rows
 }
 
+// aboutOtherGroups points to the groups in which the leader of the rows' group knows no leader; nil if there are none. The rows do
+// not tell why, and the advice about single members would only be to wait.
+func aboutOtherGroups(rows []Row) []Advice {
+	i := slices.IndexFunc(rows, func(r Row) bool { return r.Role == "leader" && r.Groups.NoLeader > 0 })
+	if i < 0 || slices.ContainsFunc(rows, func(r Row) bool { return r.Stop != nil }) {
+		return nil
+	}
+	return []Advice{{Situation: NoLeader, Text: fmt.Sprintf("Member %d knows no leader in %d of its groups. If that lasts, connect group "+
+		"list shows which, and connect status --group ID says what to do. %s.", rows[i].ID, rows[i].Groups.NoLeader, lastResort)}}
+}
+
 // isHidden reports whether the member's state is not known, although nothing suggests that it is down.
 func (r *Row) isHidden() bool {
 	return r.cause == causeTLS || r.cause == causeDenied || r.cause == causeNotAsked
