@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// pollPeriod is how often the files are checked for changes.
-	pollPeriod = 5 * time.Second
+	// pollPeriod is how often the files are checked for changes. A change takes effect at the second check.
+	pollPeriod = time.Second
 	// Warnings begin expirySoon before the certificate expires, and repeat every expiryPeriod.
 	expirySoon   = 30 * 24 * time.Hour
 	expiryPeriod = 24 * time.Hour

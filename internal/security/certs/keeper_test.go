@@ -41,6 +41,24 @@ func TestNewCertificatesAreReadAgain(t *testing.T) {
 	}
 }
 
+// docs/security.md promises two seconds.
+func TestNewCertificatesAreUsedInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t)
+		k, err := Open(s.Files, NodeName("main", 1), slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer k.Close()
+		before := k.Set()
+		s.issue(t, NodeName("main", 1))
+		time.Sleep(2 * time.Second) // of the virtual clock
+		if synctest.Wait(); k.Set() == before {
+			t.Error("the previous certificates are still in use")
+		}
+	})
+}
+
 func TestBrokenCertificatesChangeNothing(t *testing.T) {
 	s := newShelf(t)
 	k, log := newTestKeeper(t, s)
