@@ -106,12 +106,18 @@ func (m *certMaker) openAuthority() error {
 		return m.write(caFile, pair)
 	}
 	if err := errors.Join(certErr, keyErr); err != nil {
-		return fmt.Errorf("%w\nthe CA is not whole: copy its other file from where the first certificates were made", err)
+		return fmt.Errorf("%w\nthe CA is not whole: copy its other file from where the first certificates were made. "+
+			"If the key is lost, %s", err, newCAAdvice)
 	}
 	var err error
-	m.ca, err = certs.ReadAuthority(certs.Pair{Cert: cert, Key: key})
-	return err
+	if m.ca, err = certs.ReadAuthority(certs.Pair{Cert: cert, Key: key}); err != nil {
+		return fmt.Errorf("%w\nif you have no valid CA with its key, %s", err, newCAAdvice)
+	}
+	return nil
 }
+
+// newCAAdvice is the way out when the CA can sign nothing more.
+const newCAAdvice = `make a new CA, which loses no data: follow "Replace the CA" in docs/security.md`
 
 // issue makes the certificate for a name unless it is there.
 func (m *certMaker) issue(file, name string, hosts []string) error {

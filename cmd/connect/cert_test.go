@@ -105,7 +105,8 @@ func TestHalfOfACAIsNone(t *testing.T) {
 		}
 		before := read(t, "certs")
 		code, _, stderr := runIn(t, dir, "cert", "--renew")
-		if code != exitBad || !strings.Contains(stderr, lost) || len(read(t, "certs")) != len(before) {
+		if code != exitBad || !strings.Contains(stderr, lost) || !strings.Contains(stderr, "Replace the CA") ||
+			len(read(t, "certs")) != len(before) {
 			t.Errorf("without %s: exit code %d: %s", lost, code, stderr)
 		}
 	}

@@ -3,7 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"strings"
 
 	"github.com/connectraft/connect/internal/operate/overview"
@@ -59,7 +62,7 @@ it is not waited for and does not change the exit code.`}
 		if verdict != nil && !(mayDiffer && overview.OnlyDiffer(judged())) {
 			return bad("%w%s", verdict, advice)
 		}
-		if verdict == nil && advice != "" { // about slow members, and nodes that are no members
+		if verdict == nil && advice != "" { // about slow members, certificates, and nodes that are no members
 			if err := flush(c.OutOrStdout()); err != nil {
 				return err
 			}
@@ -77,6 +80,11 @@ it is not waited for and does not change the exit code.`}
 func (c *cluster) adviceText(list []overview.Advice) string {
 	var b strings.Builder
 	for _, a := range list {
+		if dir := c.way.certs; dir != "" {
+			if _, err := os.Stat(keyFile(dir, caFile)); errors.Is(err, fs.ErrNotExist) {
+				a.WithoutCAKey(dir)
+			}
+		}
 		a.Command = c.reach().Complete(a.Command)
 		b.WriteString("\n" + a.Lines("  "))
 	}

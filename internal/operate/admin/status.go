@@ -39,6 +39,8 @@ type Status struct {
 	Stop *Stop `json:"stop,omitempty"`
 	// Slow is set while the node is much slower than a majority of the members. Older releases leave it out.
 	Slow *Slow `json:"slow,omitempty"`
+	// CertificateLacks is the host of the node's client address if its certificate, made by connect cert, is not valid for it.
+	CertificateLacks string `json:"certificate_lacks,omitempty"`
 	// Summary covers all groups. Groups has those asked for with ?group=N, or all without that query.
 	Summary Summary `json:"summary"`
 	Groups  []Group `json:"groups"`

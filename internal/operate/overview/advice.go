@@ -66,7 +66,8 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		if group != firstGroup && r.lostLog && !r.member { // it may be a member of other groups only
 			continue
 		}
-		a := cmp.Or(r.filesAdvice(rows, ask), r.learnerAdvice(m, ask), r.advice(ask, m != nil && (isLed || hasStopped), current))
+		a := cmp.Or(r.filesAdvice(rows, ask), r.learnerAdvice(m, ask), r.downAdvice(rows, ask),
+			r.advice(ask, m != nil && (isLed || hasStopped), current))
 		if a != nil && (serves || !hasStopped || !a.waits) {
 			a.Member = rows[i].ID
 			list = append(list, *a)
@@ -75,10 +76,12 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 			}
 		}
 	}
+	list = append(list, aboutSuccessors(list, rows, ask)...)
 	list = append(list, aboutDisks(answers, rows, ask)...)
 	list = append(list, aboutOtherGroups(rows)...)
 	list = append(list, aboutDifferences(rows, group, ask)...)
 	list = append(list, aboutSlowMembers(rows, ask)...)
+	list = append(list, aboutCertificates(rows)...)
 	for i := range list {
 		if group != firstGroup && strings.HasPrefix(list[i].Command, waitCommand) {
 			list[i].Command += fmt.Sprintf(" --group %d", group)
@@ -124,8 +127,7 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 		return &Advice{Situation: NotReady, Text: fmt.Sprintf("This node has not heard of member %d yet. To ask all members, and wait "+
 			"until they serve:", r.ID), Command: waitCommand + ask, waits: true}
 	case r.cause == causeDenied:
-		return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d runs, and does not tell whoever asks how it is: show it a "+
-			"token or a certificate that it takes (docs/security.md).", r.ID)}
+		return r.loginAdvice()
 	case r.cause == causeOtherCluster:
 		return &Advice{Situation: OtherCluster, Text: fmt.Sprintf("At the address of member %d there is a node of another cluster: "+
 			"check the cluster id and the addresses in the cluster file.", r.ID)}
@@ -138,8 +140,8 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 			"it was removed. %s. To wait until all serve:", r.ID, lastResort), Command: waitCommand + ask}
 	case r.isSilent():
 		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, or on an "+
-			"empty one if that is lost. If it runs, check the network. Only if its machine is gone for good, see \"Replace a machine\" "+
-			"in docs/members.md. To wait until all serve:", r.ID), Command: waitCommand + ask}
+			"empty one if that is lost. If it runs, read its log, and check the network and the addresses in its own cluster file. "+
+			"Only if its machine is gone for good, see \"Replace a machine\" in docs/members.md. To wait until all serve:", r.ID), Command: waitCommand + ask}
 	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member:
 		return &Advice{Situation: NotAdded, Text: fmt.Sprintf("Node %d waits to be added. If it is to take the place of a member, see "+
 			"\"Replace a machine\" in docs/members.md instead.", r.ID),
@@ -158,7 +160,7 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 	case r.Role == RoleNone, r.Stop != nil: // see aboutStops
 		return nil
 	}
-	if a := cmp.Or(r.generationAdvice(current), r.movedAdvice(ask)); a != nil {
+	if a := cmp.Or(r.generationAdvice(current), r.movedAdvice(ask), r.peerCAAdvice()); a != nil {
 		return a
 	}
 	if r.missesLeader {

@@ -22,7 +22,7 @@ func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) 
 	case lacks && !e.Stopped:
 		hidden := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isHidden() })
 		if mayHaveMajority(m, answers, hidden) {
-			return nil, hidden
+			return nil, slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isHidden() && !r.isSilent() })
 		}
 		return &Advice{Situation: NoMajority, Text: fmt.Sprintf("No majority: nothing can be changed without %d of the voters %s. Now %s.",
 			len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)}, hidden
@@ -51,7 +51,7 @@ func aboutOtherGroups(rows []Row) []Advice {
 
 // isHidden reports whether the member's state is not known, although nothing suggests that it is down.
 func (r *Row) isHidden() bool {
-	return r.cause == causeTLS || r.cause == causeDenied || r.cause == causeNotAsked
+	return r.refusesUs() || r.cause == causeNotAsked
 }
 
 // mayHaveMajority reports whether the hidden voters are a majority together with those that have their logs.

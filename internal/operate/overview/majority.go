@@ -58,7 +58,8 @@ func Majority(m *admin.Membership, answers []Answer) error {
 }
 
 // majorityAdvice is what to do about members without which there is no majority.
-const majorityAdvice = "start the missing ones on their data directories, or check the network if they run. " + lastResort
+const majorityAdvice = "start the missing ones on their data directories, or, if they run, check the network and " +
+	"the addresses in the cluster file of each machine, this one too. " + lastResort
 
 // lastResort follows the harmless steps wherever a cluster has no leader.
 const lastResort = "Only if no majority comes back, see connect recover and \"A lost majority\" in docs/incidents.md"

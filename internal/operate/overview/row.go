@@ -71,6 +71,9 @@ type Row struct {
 	newDir       bool   // the membership has this member with another data directory
 	hasTwin      bool   // a member is connected to another node with this id
 	dir          string // the data directory, as the node names it
+
+	otherCA          uint64 // see peerOfOtherCA
+	certificateLacks string // as in admin.Status
 }
 
 // cause is the reason why a member has given no status.
@@ -185,6 +188,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
 	r.namesake, r.needsReplace, r.dir = s.Namesake, s.Manual, s.Disk.Directory
 	r.Slow, r.logFull = s.Slow, s.Log.Full
+	r.otherCA, r.certificateLacks = peerOfOtherCA(s), s.CertificateLacks
 	if g := a.Group(group); g != nil {
 		r.Term, r.Leader, r.Commit, r.Applied = g.Term, g.Leader, g.Commit, g.Applied
 		r.Lag = commits[s.Generation] - min(g.Applied, commits[s.Generation])
@@ -238,6 +242,9 @@ func Verdict(rows []Row) error {
 	}
 	if lacks && !runs {
 		return errors.New("the group runs on no member that answers; see connect group list")
+	}
+	if err := unknownVerdict(rows); err != nil {
+		return err
 	}
 	return fmt.Errorf("no leader serves; %d of %d members are not healthy", sick, all)
 }

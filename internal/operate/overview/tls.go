@@ -9,24 +9,93 @@ import (
 	"net"
 	"strings"
 
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/system/dial"
 )
 
-// The situations of a member with which no TLS connection can be made.
+// The situations of a member's certificates.
 const (
-	CertificateExpired Situation = "certificate-expired"
-	TLSFails           Situation = "tls-fails"
+	CertificateExpired      Situation = "certificate-expired"
+	CertificateLacksAddress Situation = "certificate-lacks-address"
+	CADiffers               Situation = "ca-differs"
+	TLSFails                Situation = "tls-fails"
+)
+
+// The words in which package certs refuses a certificate. They also arrive as text from other nodes.
+const (
+	saysExpired   = "the certificate expired"
+	saysCAExpired = "a CA of the certificate has expired"
+	saysTooEarly  = "the certificate counts only from"
+	saysOtherCA   = "not signed by a CA that is trusted here"
+)
+
+const (
+	renewCommand = "connect cert --renew"
+	replaceCA    = `"Replace the CA" in docs/security.md`
+	renewAdvice  = "Make new certificates where the key of the CA is, and copy them to the nodes, which read them within seconds. " +
+		"If that key is lost, see " + replaceCA + "."
+	alignCAs = "Compare the file of ca in [tls] on all machines, this one too. If the CA is half replaced, put both CAs into " +
+		"each, and go on with " + replaceCA + "."
 )
 
 // tlsAdvice says what to do about a member with which TLS fails.
 func (r *Row) tlsAdvice() *Advice {
-	if strings.Contains(r.Error, "the certificate expired") { // in the words of package certs
+	switch {
+	case strings.Contains(r.Error, saysExpired):
 		return &Advice{Situation: CertificateExpired, Text: fmt.Sprintf("Member %d runs, and its certificate has expired. Do not "+
-			"restart it. Make new certificates where the key of the CA is, and copy them to the nodes, which read them within seconds.",
-			r.ID), Command: "connect cert --renew"}
+			"restart it. %s", r.ID, renewAdvice), Command: renewCommand}
+	case strings.Contains(r.Error, saysCAExpired):
+		return &Advice{Situation: CertificateExpired, Text: fmt.Sprintf("Member %d runs, and the CA of its certificate has expired. Do "+
+			"not restart it: see %s.", r.ID, replaceCA)}
+	case strings.Contains(r.Error, saysOtherCA):
+		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d runs, and its certificate is from a CA that is not trusted "+
+			"here. %s", r.ID, alignCAs)}
+	case strings.Contains(r.Error, saysTooEarly):
+		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs, and its certificate is not valid yet: check the clock "+
+			"of this machine.", r.ID)}
 	}
 	return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs, and TLS with it fails: check [tls] in the cluster file and "+
 		"the certificates of both sides (docs/security.md).", r.ID)}
+}
+
+// peerOfOtherCA returns a peer that a node cannot connect to because one does not trust the CA of the other; 0 = none.
+func peerOfOtherCA(s *admin.Status) uint64 {
+	for _, p := range s.Peers {
+		if !p.Connected && strings.Contains(p.LastError, saysOtherCA) {
+			return p.ID
+		}
+	}
+	return 0
+}
+
+// peerCAAdvice says what to do about a member that has no leader and is kept from a peer by their CAs; nil if it is not.
+func (r *Row) peerCAAdvice() *Advice {
+	if r.otherCA == 0 || r.Leader != 0 {
+		return nil
+	}
+	return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d cannot connect to member %d: one does not trust the CA of the "+
+		"other. %s", r.ID, r.otherCA, alignCAs)}
+}
+
+// aboutCertificates names the members whose certificates lack their client addresses. They stay healthy: clients may dial
+// another name.
+func aboutCertificates(rows []Row) (list []Advice) {
+	for _, r := range rows {
+		if r.certificateLacks != "" && r.member {
+			list = append(list, Advice{Situation: CertificateLacksAddress, Member: r.ID, Text: fmt.Sprintf("The certificate of member %d "+
+				"lacks %s, so clients that dial this address refuse it. %s", r.ID, r.certificateLacks, renewAdvice), Command: renewCommand})
+		}
+	}
+	return list
+}
+
+// WithoutCAKey adapts the advice to an operator whose directory of certificates lacks the key of the CA. A command that needs
+// the key would fail there, so it is only named.
+func (a *Advice) WithoutCAKey(dir string) {
+	if a.Command == renewCommand {
+		a.Text += fmt.Sprintf(" The key is not in %s; where it is, the command is %s.", Word(dir), renewCommand)
+		a.Command = ""
+	}
 }
 
 // TLSError says that a node runs, but the TLS handshake with it fails.

@@ -18,6 +18,7 @@ import (
 )
 
 const (
+	authorityName     = "Connect CA"
 	authorityValidity = 10 * 365 * 24 * time.Hour
 	holderValidity    = 5 * 365 * 24 * time.Hour
 	// clockSlack backdates certificates, so that they are valid at once on machines whose clocks are slow.
@@ -36,7 +37,7 @@ type Pair struct{ Cert, Key []byte }
 
 // NewAuthority makes a CA.
 func NewAuthority(cluster string) (*Authority, Pair, error) {
-	template, err := template(pkix.Name{Organization: []string{cluster}, CommonName: "Connect CA"}, authorityValidity)
+	template, err := template(pkix.Name{Organization: []string{cluster}, CommonName: authorityName}, authorityValidity)
 	if err != nil {
 		return nil, Pair{}, err
 	}

@@ -67,6 +67,12 @@ func (s *Set) Expires() time.Time { return s.own.Leaf.NotAfter }
 // expires. Other CAs in the file do not count: one that is being replaced may expire without harm.
 func (s *Set) CAExpires() time.Time { return s.caEnds }
 
+// Lacks reports whether the process's own certificate is from a CA of [NewAuthority] and is not valid for a host. Another CA
+// may have left the host out on purpose, because clients dial other names.
+func (s *Set) Lacks(host string) bool {
+	return s.own.Leaf.Issuer.CommonName == authorityName && s.own.Leaf.VerifyHostname(host) != nil
+}
+
 // Cluster returns the cluster that the process's own certificate names, or "".
 func (s *Set) Cluster() string {
 	for _, uri := range s.own.Leaf.URIs {

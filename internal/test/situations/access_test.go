@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 func accessRows() []row {
@@ -26,7 +27,55 @@ func accessRows() []row {
 		}},
 		{situation: overview.CertificateExpired, secure: true, cause: expireMajority, says: "Do not restart it",
 			command: "connect cert --renew", then: startAll},
+		{situation: overview.CertificateExpired, variant: "and the key of the CA is lost", secure: true, says: "Replace the CA",
+			cause: func(d *drill) {
+				expireMajority(d)
+				d.must(os.Remove(d.file("ca.key")))
+			},
+			byHand: replaceCA, then: startAll},
+		{situation: overview.CADiffers, secure: true, says: "put both CAs into each", cause: halfReplaceCA, byHand: func(d *drill) {
+			d.must(os.WriteFile(d.file("ca.crt"), []byte(read(d.t, d.file("new/ca.crt"))), 0o600))
+		}},
+		{situation: overview.CertificateLacksAddress, secure: true, says: "member 3 lacks 127.0.0.1", cause: dropAddress,
+			command: "connect cert --renew"},
+		{situation: overview.LoginNeeded, variant: "and the token is refused", secure: true, says: "Locked out",
+			cause: func(d *drill) { d.must(os.WriteFile(d.file("token"), []byte("a-token-that-no-user-has"), 0o600)) },
+			byHand: func(d *drill) {
+				d.must(os.Remove(d.file("token")))
+				d.paste("connect user add ops --role admin --users " + overview.Word(d.file("users.toml")) +
+					" --token-file " + overview.Word(d.file("token")))
+			}},
 	}
+}
+
+// replaceCA does the first steps of "Replace the CA" in docs/security.md. The nodes read the operator's files.
+func replaceCA(d *drill) {
+	old := read(d.t, d.file("ca.crt"))
+	d.must(os.Remove(d.file("ca.crt")))
+	d.paste("connect cert --renew --config " + overview.Word(d.file("cluster.toml")))
+	d.must(os.WriteFile(d.file("ca.crt"), []byte(read(d.t, d.file("ca.crt"))+old), 0o600))
+}
+
+// halfReplaceCA gives member 3 a certificate of a new CA, which only that member trusts.
+func halfReplaceCA(d *drill) {
+	d.paste("connect cert --config " + overview.Word(d.file("cluster.toml")) + " --dir " + overview.Word(d.file("new")))
+	d.must(os.WriteFile(d.file("new/ca.crt"), []byte(read(d.t, d.file("new/ca.crt"))+read(d.t, d.file("ca.crt"))), 0o600))
+	d.Kill(d.Nodes[2])
+	d.edit(d.Nodes[2], "ca.crt", "new/ca.crt")
+	for _, name := range []string{"node-3.crt", "node-3.key"} {
+		d.must(os.Rename(d.file("new/"+name), d.file(name)))
+	}
+	d.StartAll()
+}
+
+// dropAddress has member 3 offer its clients a certificate for other addresses, as after a move.
+func dropAddress(d *drill) {
+	n := d.Nodes[2]
+	d.Kill(n)
+	d.edit(n, `clients = "off"`, `clients = "optional"`)
+	d.resign(n, func(c *x509.Certificate) { c.IPAddresses = nil })
+	d.StartAll()
+	d.connect("status --wait --timeout " + waittest.Max.String()) // it is healthy all the same
 }
 
 // expireMajority lets the certificates of two members expire, and ends the third. connect recover must not take the two for lost.
@@ -48,20 +97,26 @@ func expireMajority(d *drill) {
 // startsWithin restarts a node with a certificate that expires after life, and reports whether it has come up with it.
 func (d *drill) startsWithin(n *proctest.Node, life time.Duration) (isUp bool) {
 	d.Kill(n)
+	end := time.Now().Add(life + time.Second).Truncate(time.Second)
+	d.resign(n, func(c *x509.Certificate) { c.NotAfter = end })
+	d.Start(n)
+	d.await("the node is up, or its certificate has expired", func() bool {
+		code, _ := n.Get("/healthz") // without TLS, which a node that is up refuses
+		isUp = code == 400
+		return isUp || time.Now().After(end)
+	})
+	return isUp
+}
+
+// resign changes the certificate of a node, and has the CA sign it again.
+func (d *drill) resign(n *proctest.Node, change func(*x509.Certificate)) {
 	name := d.file(fmt.Sprint("node-", n.ID))
 	ca, err := tls.LoadX509KeyPair(d.file("ca.crt"), d.file("ca.key"))
 	d.must(err)
 	own, err := tls.LoadX509KeyPair(name+".crt", name+".key")
 	d.must(err)
-	own.Leaf.NotAfter = time.Now().Add(life + time.Second).Truncate(time.Second)
+	change(own.Leaf)
 	signed, err := x509.CreateCertificate(rand.Reader, own.Leaf, ca.Leaf, own.Leaf.PublicKey, ca.PrivateKey)
 	d.must(err)
 	d.must(os.WriteFile(name+".crt", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed}), 0o600))
-	d.Start(n)
-	d.await("the node is up, or its certificate has expired", func() bool {
-		code, _ := n.Get("/healthz") // without TLS, which a node that is up refuses
-		isUp = code == 400
-		return isUp || time.Now().After(own.Leaf.NotAfter)
-	})
-	return isUp
 }

@@ -119,6 +119,15 @@ func (s *TLS) ForClients() *tls.Config {
 	return c
 }
 
+// LackingHost returns the host of the node's client address if clients that dial it would refuse the certificate, else "".
+func (s *TLS) LackingHost(address string) string {
+	host, _, _ := net.SplitHostPort(address)
+	if s.Keeper == nil || s.Clients == TLSOff || host == "" || net.ParseIP(host).IsUnspecified() || !s.Keeper.Set().Lacks(host) {
+		return ""
+	}
+	return host
+}
+
 // DialClient connects to the client port of another node.
 func (s *TLS) DialClient(ctx context.Context, id uint64, address string) (net.Conn, error) {
 	if s.Clients == TLSOff || s.Clients == TLSOptional {

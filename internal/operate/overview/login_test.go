@@ -1,0 +1,81 @@
+package overview_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+func TestWordsAboutAccess(t *testing.T) {
+	t.Parallel()
+	const otherCA = "the certificate is not signed by a CA that is trusted here"
+	fail := func(a []overview.Answer, err error, ids ...int) {
+		for _, id := range ids {
+			a[id-1].Status, a[id-1].Err = nil, err
+		}
+	}
+	for _, test := range []struct {
+		name   string
+		change func([]overview.Answer)
+		want   []string // parts of the verdict and the advice
+		not    string
+	}{
+		{"all have expired or are down", func(a []overview.Answer) { expire(a, 1, 3); silence(a, 2) },
+			[]string{"not known whether a leader serves: 2 of 3", "If that key is lost", "Member 2 does not answer"}, "recover"},
+		{"the leader has expired", func(a []overview.Answer) { expire(a, 1) }, []string{"not known whether"}, "recover"},
+		{"a majority knows no leader", func(a []overview.Answer) { expire(a, 1); leaderless(a) }, []string{"no leader serves;"}, "not known"},
+		{"none answers", func(a []overview.Answer) { silence(a, 1, 2, 3) }, []string{"no member answers", "cluster file"}, "no leader"},
+		{"one is down, and may have an old file", func(a []overview.Answer) { silence(a, 3) }, []string{"its own cluster file"}, "recover"},
+		{"the token is refused, and one is down", func(a []overview.Answer) {
+			fail(a, &admin.Error{Kind: admin.KindDenied, Message: "WRONGPASS invalid"}, 1, 2)
+			silence(a, 3)
+		}, []string{"not known whether", "Locked out"}, "recover"},
+		{"one has another CA, and one is down", func(a []overview.Answer) {
+			fail(a, &overview.TLSError{Err: errors.New(otherCA)}, 1)
+			silence(a, 2)
+			leaderless(a)
+		}, []string{"[ca-differs] Member 1", "[member-down] Member 2"}, "recover"},
+		{"one does not trust the operator's CA", func(a []overview.Answer) {
+			fail(a, &admin.Error{Kind: admin.KindForbidden, Message: otherCA}, 3)
+		}, []string{"[ca-differs] Member 3"}, "token"},
+		{"only the operator trusts both CAs", func(a []overview.Answer) {
+			stray(a[2:])
+			a[2].Status.Peers = []admin.Peer{{ID: 1, LastError: otherCA}}
+		}, []string{"[ca-differs] Member 3 cannot connect to member 1"}, "network"},
+		{"the CA has expired", func(a []overview.Answer) {
+			fail(a, &overview.TLSError{Err: errors.New("a CA of the certificate has expired")}, 3)
+		}, []string{"Replace the CA"}, "--renew"},
+	} {
+		answers := three()
+		test.change(answers)
+		if said := saidAbout(answers); strings.Contains(said, test.not) ||
+			slices.ContainsFunc(test.want, func(part string) bool { return !strings.Contains(said, part) }) {
+			t.Errorf("%s: want %q without %q, got\n%s", test.name, test.want, test.not, said)
+		}
+	}
+}
+
+// saidAbout returns the verdict and the advice.
+func saidAbout(answers []overview.Answer) string {
+	rows := overview.Rows(answers, 1)
+	said := fmt.Sprint(overview.Verdict(rows))
+	for _, a := range overview.Next(answers, rows, 1) {
+		said += "\n" + a.Lines("")
+	}
+	return said
+}
+
+func TestNodeWaitsWhileAMemberIsDown(t *testing.T) {
+	t.Parallel()
+	answers := append(three(), overview.Answer{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
+		Status: &admin.Status{Self: admin.Member{ID: 4}, State: admin.StateWaiting, NotReady: "waits to be added"}})
+	silence(answers, 3)
+	if said := saidAbout(answers); !strings.Contains(said, "connect member replace 3=127.0.0.1:7204 --admin 127.0.0.1:7201") {
+		t.Error(said)
+	}
+}
