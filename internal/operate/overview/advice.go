@@ -34,6 +34,9 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	if a := aboutNamesakes(rows); a != nil {
 		return a
 	}
+	if a := aboutSplitBrain(rows); a != nil {
+		return a
+	}
 	ask := ""
 	for _, r := range rows {
 		if r.Term != 0 && (ask == "" || r.serves) {

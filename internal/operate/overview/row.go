@@ -153,6 +153,7 @@ func Rows(answers []Answer, group uint64) []Row {
 	addHelp(rows, membership)
 	markDifferences(rows, answers, group, membership)
 	markSlow(rows)
+	markSplitBrain(rows)
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.ID-1, b.ID-1) })
 	return rows
 }
@@ -230,6 +231,8 @@ func Verdict(rows []Row) error {
 	switch {
 	case len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.cause != causeDenied }):
 		return errors.New("the members want to know who asks")
+	case sides(rows) != nil:
+		return errSplitBrain
 	case serves && sick == 0:
 		return nil
 	case OnlyDiffer(rows):

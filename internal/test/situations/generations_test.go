@@ -3,6 +3,7 @@ package situations
 import (
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -40,6 +41,21 @@ func generationRows() []row {
 			d.restore(1, 1, 2)
 			d.startMajorityFirst()
 		}},
+		{situation: overview.SplitBrain, says: "Send all clients to 1 2", command: "connect backup",
+			cause: func(d *drill) {
+				kill(1, 2, 3)(d)
+				d.connect("recover --apply " + overview.Word(d.Nodes[2].Dir))
+				d.StartAll()
+			},
+			then: func(d *drill) {
+				if d.try("connect status"+d.flags) != 1 {
+					d.t.Errorf("connect status does not fail:\n%s", d.shown)
+				}
+				if d.paste("connect backup verify split-3.backup"); !strings.Contains(d.shown, "from member 3") {
+					d.t.Errorf("the backup is not of the recovered side:\n%s", d.shown)
+				}
+				emptyDisk(3)(d)
+			}},
 		{situation: overview.AheadOfLeader, cause: setBackMajority, says: "start it on an empty one", byHand: emptyDisk(3)},
 	}
 }

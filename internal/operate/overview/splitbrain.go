@@ -1,0 +1,73 @@
+package overview
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// SplitBrain is the situation in which several generations of a cluster serve. It follows a recovery or a restore beside members
+// that still were a majority.
+const SplitBrain Situation = "split-brain"
+
+var errSplitBrain = errors.New("split brain: several generations of the cluster have a leader, and take writes that the others lack")
+
+// sides returns the members of each generation that has a leader, the largest side first; nil unless there are several.
+func sides(rows []Row) [][]*Row {
+	members := map[string][]*Row{}
+	for i := range rows {
+		if r := &rows[i]; r.Leader != 0 {
+			members[r.Generation] = append(members[r.Generation], r)
+		}
+	}
+	maps.DeleteFunc(members, func(_ string, side []*Row) bool { return leaderOf(side) == nil })
+	if len(members) < 2 {
+		return nil
+	}
+	return slices.SortedFunc(maps.Values(members), func(a, b []*Row) int {
+		return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(b[0].Generation, a[0].Generation))
+	})
+}
+
+func leaderOf(side []*Row) *Row {
+	if i := slices.IndexFunc(side, func(r *Row) bool { return r.Role == "leader" }); i >= 0 {
+		return side[i]
+	}
+	return nil
+}
+
+// markSplitBrain makes the members of all sides unhealthy. Each of them takes itself for healthy.
+func markSplitBrain(rows []Row) {
+	for _, r := range slices.Concat(sides(rows)...) {
+		r.member, r.Healthy, r.onlyDiffers, r.onlySlow = true, false, false, false
+		r.Error = cmp.Or(r.Error, "another generation serves too")
+	}
+}
+
+// aboutSplitBrain returns the only advice while several generations serve, else nil. It keeps the largest side.
+func aboutSplitBrain(rows []Row) (list []Advice) {
+	all := sides(rows)
+	if all == nil {
+		return nil
+	}
+	names := func(side []*Row) string {
+		var ids []uint64
+		for _, r := range side {
+			ids = append(ids, r.ID)
+		}
+		return IDs(ids)
+	}
+	for _, side := range all[1:] {
+		a := Advice{Situation: SplitBrain, Text: fmt.Sprintf("Two clusters serve, one of members %s and one of %s. Send all clients to "+
+			"%[1]s. Then stop %[2]s, put each data directory aside and keep it, and start on an empty one. See \"Split brain\" in "+
+			"docs/incidents.md to get the missing writes back.", names(all[0]), names(side))}
+		if leader := leaderOf(side); leader.Generation == currentGeneration(rows) { // a backup is always of the latest one
+			a.Text += fmt.Sprintf(" Before you stop %s, take a backup there:", names(side))
+			a.Command = fmt.Sprintf("connect backup --output split-%d.backup --admin %s", leader.ID, Word(leader.Admin))
+		}
+		list = append(list, a)
+	}
+	return list
+}
