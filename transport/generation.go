@@ -20,7 +20,7 @@ func describeClusterMismatch(a uint64, identityA string, b uint64, identityB str
 		a, generationA, b, generationB = b, generationB, a, generationA
 	}
 	return fmt.Sprintf("cluster %q was restored or recovered without node %d: its data is of generation %s, "+
-		"that of node %d of generation %s; to have it back, put its data directory aside and add it as a new member",
+		"that of node %d of generation %s; to have it back, put its data directory aside and start it on an empty one",
 		clusterA, a, generationA, b, generationB)
 }
 

@@ -188,6 +188,10 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var c admin.Transfer
 		must(body.Decode(&c))
 		n.do(w, fmt.Sprintf("transfer of %d to %d", c.Group, c.To), func() { n.fake.leader = c.To })
+	case "POST /v1/snapshots":
+		var c admin.CutSnapshot
+		must(body.Decode(&c))
+		n.do(w, fmt.Sprintf("snapshot of %d at %d", c.Group, n.self.ID), func() {})
 	case "POST /v1/drain":
 		n.do(w, fmt.Sprintf("drain of %d", n.self.ID), func() { n.fake.leader = n.self.ID%3 + 1 })
 	case "GET /v1/log", "POST /v1/log":

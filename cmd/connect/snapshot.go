@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 
@@ -12,14 +14,18 @@ import (
 
 func newSnapshot() *cobra.Command {
 	var group uint64
+	var all bool
 	command := &cobra.Command{Use: "snapshot ID...", Short: "Have members write a snapshot now",
 		Args: cobra.MinimumNArgs(1),
 		Long: `Have members write a snapshot of a group now, one after the other, and wait until it is on their disks.
 A member whose newest snapshot has everything writes none. A member that refuses commands for lack of disk space
-also lets them use half of the space that is left, so that you can delete data.
+also lets them use half of the space that is left, so that you can delete data. Use --all-groups there, because the
+groups share the disk. A snapshot that fails does not stop the others.
 
 Exit codes: 0 all have one, 1 one of them has not, 2 wrong command line, 3 it is not known.`}
 	command.Flags().Uint64Var(&group, "group", firstGroup, "the `id` of the group")
+	command.Flags().BoolVar(&all, "all-groups", false, "every group that the member runs, the largest first")
+	command.MarkFlagsMutuallyExclusive("group", "all-groups")
 	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
 		list, err := parseIDs(args)
 		if err != nil {
@@ -29,13 +35,64 @@ Exit codes: 0 all have one, 1 one of them has not, 2 wrong command line, 3 it is
 		if err := checkKnown(answers, list); err != nil {
 			return err
 		}
-		for _, id := range list {
-			if err := c.cutSnapshot(ctx, answerOf(answers, id), group); err != nil {
-				return err
+		if all {
+			return c.cutSnapshots(ctx, answers, list, 0)
+		}
+		return c.cutSnapshots(ctx, answers, list, cmp.Or(group, firstGroup))
+	})
+}
+
+// cutSnapshots has members write a snapshot of a group; 0 = of all their groups. It continues after a refusal, because on a full
+// disk the next snapshot may be the one that makes room. It returns the last failure, and prints the earlier ones.
+func (c *cluster) cutSnapshots(ctx context.Context, answers []answer, members []uint64, group uint64) (failed error) {
+	note := func(err error) {
+		if failed != nil {
+			c.say("%v", failed)
+		}
+		failed = err
+	}
+	for _, id := range members {
+		m := answerOf(answers, id)
+		groups, err := []uint64{group}, m.Err
+		if err == nil && group == 0 {
+			groups, err = c.groupsBySize(ctx, m.Member)
+		}
+		if err != nil {
+			note(bad("member %d at %s: %w", id, m.Member.Admin, err))
+			continue
+		}
+		for _, g := range groups {
+			switch err := c.cutSnapshot(ctx, m.Member, g, group == 0); {
+			case unknownOutcome(err):
+				note(&exitError{exitUnknown, err})
+				return failed
+			case err != nil:
+				note(bad("member %d, group %d: %w", id, g, err))
+			}
+			if ctx.Err() != nil && failed != nil {
+				return failed
 			}
 		}
-		return nil
+	}
+	return failed
+}
+
+// groupsBySize returns the groups that a member runs. The one that takes most of its disk comes first: it can free most.
+func (c *cluster) groupsBySize(ctx context.Context, m admin.Member) (groups []uint64, err error) {
+	s, err := c.ask(ctx, m, 0)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(s.Groups, func(a, b admin.Group) int {
+		return cmp.Or(cmp.Compare(b.SnapshotBytes+b.LogBytes, a.SnapshotBytes+a.LogBytes), cmp.Compare(a.Group, b.Group))
 	})
+	for i := range s.Groups {
+		groups = append(groups, s.Groups[i].Group)
+	}
+	if len(groups) == 0 {
+		return nil, errors.New("it runs no group")
+	}
+	return groups, nil
 }
 
 // answerOf returns what the survey has of a member, nil if there is none with the id.
@@ -62,20 +119,18 @@ func checkKnown(answers []answer, list []uint64) error {
 	return nil
 }
 
-func (c *cluster) cutSnapshot(ctx context.Context, a *answer, group uint64) error {
-	if a.Err != nil {
-		return bad("member %d at %s: %w", a.Member.ID, a.Member.Admin, a.Err)
-	}
+// cutSnapshot has a member write one snapshot. namesGroup adds the group to the output in JSON.
+func (c *cluster) cutSnapshot(ctx context.Context, m admin.Member, group uint64, namesGroup bool) error {
 	var cut admin.SnapshotCut
-	err := c.call(ctx, http.MethodPost, a.Member.Admin, "/v1/snapshots", &admin.CutSnapshot{Group: group}, &cut)
-	switch {
-	case unknownOutcome(err):
-		return &exitError{exitUnknown, err}
-	case err != nil:
-		return bad("member %d: %w", a.Member.ID, err)
-	case c.json:
-		return c.printJSON(admin.SnapshotCut{Member: a.Member.ID, Index: cut.Index})
+	if err := c.call(ctx, http.MethodPost, m.Admin, "/v1/snapshots", &admin.CutSnapshot{Group: group}, &cut); err != nil {
+		return err
 	}
-	c.printf("member %d: group %d has a snapshot up to index %d\n", a.Member.ID, group, cut.Index)
+	if cut.Member = m.ID; namesGroup {
+		cut.Group = group
+	}
+	if c.json {
+		return c.printJSON(cut)
+	}
+	c.printf("member %d: group %d has a snapshot up to index %d\n", m.ID, group, cut.Index)
 	return nil
 }

@@ -277,7 +277,7 @@ func TestStatusTellsFullDisks(t *testing.T) {
 		t.Errorf("status says %q, %q", r.stdout, r.stderr)
 	}
 	f.set(func() { f.nodes[2].full, f.nodes[1].full = false, true })
-	if r := expect(t, 1, "status", "--admin="+f.address(1)); !strings.Contains(r.stderr, "no leader serves") {
+	if r := expect(t, 1, "status", "--admin="+f.address(1)); !strings.Contains(r.stderr, "the leader refuses some or all writes") {
 		t.Errorf("status says %q", r.stderr)
 	}
 }

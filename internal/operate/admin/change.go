@@ -95,6 +95,7 @@ type CutSnapshot struct {
 // SnapshotCut is the answer to POST /v1/snapshots.
 type SnapshotCut struct {
 	Member uint64 `json:"member,omitempty"` // in the output of the command line
+	Group  uint64 `json:"group,omitempty"`  // likewise, with --all-groups
 	Index  uint64 `json:"index"`            // the last entry in the newest snapshot
 }
 

@@ -140,11 +140,15 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 		return r.tlsAdvice()
 	case r.isSilent() && !mayReplace:
 		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, unless "+
-			"it was removed. %s. To wait until all serve:", r.ID, lastResort), Command: waitCommand + ask}
+			"it was removed. If it has stopped by itself, its log output says why. %s. To wait until all serve:", r.ID, lastResort),
+			Command: waitCommand + ask}
 	case r.isSilent():
 		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, or on an "+
-			"empty one if that is lost. If it runs, read its log, and check the network and the addresses in its own cluster file. "+
-			"Only if its machine is gone for good, see \"Replace a machine\" in docs/members.md. To wait until all serve:", r.ID), Command: waitCommand + ask}
+			"empty one if that is lost. If it has stopped by itself or still runs, read its log. If it runs, check the network and the "+
+			"addresses in its own cluster file. Only if its machine is gone for good, see \"Replace a machine\" in docs/members.md. "+
+			"To wait until all serve:", r.ID), Command: waitCommand + ask}
+	case r.keepsFormerData() && mayReplace && r.Generation != current && current != severalGenerations:
+		return r.generationAdvice(current)
 	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member:
 		return &Advice{Situation: NotAdded, Text: fmt.Sprintf("Node %d waits to be added. If it is to take the place of a member, see "+
 			"\"Replace a machine\" in docs/members.md instead.", r.ID),

@@ -212,10 +212,18 @@ func TestNext(t *testing.T) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a[2:])
 		}, []string{"Member 3 has the data of an earlier generation", ""}},
+		{"one was not restored with the others, and has lost its log", func(a []overview.Answer) {
+			restored(a[:2], "20261222063105-0123456789abcdef")
+			loseLog(a, 3)
+		}, []string{"Member 3 has the data of an earlier generation", ""}},
+		{"one was restored with the others, and has lost its log", func(a []overview.Answer) {
+			restored(a, "20261222063105-0123456789abcdef")
+			loseLog(a, 3)
+		}, []string{"rejoins by itself", "connect status --wait"}},
 		{"only one was restored", func(a []overview.Answer) {
 			restored(a[2:], "20261222063105-0123456789abcdef")
 			stray(a[2:])
-		}, []string{"Either stop these and restore them from the same backup", ""}},
+		}, []string{"Either stop these, put their data directories aside and restore them from the same backup", ""}},
 		{"all were restored from different backups", func(a []overview.Answer) {
 			restored(a[1:2], "20261222063105-0123456789abcdef")
 			restored(a[2:], "20261222063106-0123456789abcdef")

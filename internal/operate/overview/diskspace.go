@@ -56,11 +56,11 @@ func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
 		text += "; another member leads" + add + "delete data and then run:"
 	case refusesAll:
 		text += ", and writes are refused" + add + "stop the clients that add data, let writes in again with this " +
-			"command, and then delete data:"
+			"command, which does so even if a snapshot does not fit, and then delete data:"
 	default:
 		text += ", and commands above 1 KiB are refused" + add + "stop the clients that add data, delete data, and then run:"
 	}
-	return append(list, Advice{Situation: DiskShort, Text: text, Command: "connect snapshot " + IDs(short) + ask})
+	return append(list, Advice{Situation: DiskShort, Text: text, Command: "connect snapshot " + IDs(short) + " --all-groups" + ask})
 }
 
 // aboutEnded names the files that a member no longer reads; "" if there are none.

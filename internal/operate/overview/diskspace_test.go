@@ -16,7 +16,7 @@ func TestAdviceAboutShortDisks(t *testing.T) {
 	}{
 		{[3]string{tight, tight, tight}, "", ""},
 		{[3]string{"", small, ""}, "member 2; another member leads. Member 2 keeps 1.0 MiB of a former log in data/wal.ended", "connect snapshot 2 "},
-		{[3]string{small, small, small}, "above 1 KiB are refused", "connect snapshot 1 2 3 "},
+		{[3]string{small, small, small}, "above 1 KiB are refused", "connect snapshot 1 2 3 --all-groups "},
 		{[3]string{none, small, none}, "let writes in again", "connect snapshot 1 2 3 "},
 	} {
 		answers := three()

@@ -23,8 +23,8 @@ func aboutLastCopies(rows []Row, ask string) []Advice {
 	}
 	return []Advice{{Situation: AllLogsDeleted, Text: "Do not stop or restart any member: the logs of all that answer were deleted or " +
 		"moved, and their memory may hold the last copy of the data. If the directories were renamed, rename them back; copies do not " +
-		"help. Otherwise start the members that are down. If none of them has its data, take a backup now, and restore it as " +
-		"docs/backup.md says:",
+		"help. Otherwise start the members that are down. If none of them has its data, take a backup now. Once you have it, stop " +
+		"all nodes, put their data directories aside even if they were empty, and see \"Restore\" in docs/backup.md. To take the backup:",
 		Command: "connect backup --output rescue.backup" + ask}}
 }
 

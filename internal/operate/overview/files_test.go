@@ -1,6 +1,7 @@
 package overview_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
@@ -14,6 +15,17 @@ func TestNoInodes(t *testing.T) {
 	answers := []overview.Answer{{Member: self, Status: &admin.Status{Self: self, State: admin.StateServing,
 		Groups: []admin.Group{group}, Log: admin.Log{Full: true}, Files: admin.Files{NoInodes: true}}}}
 	if next := overview.Next(answers, overview.Rows(answers, 1), 1); len(next) != 1 || next[0].Situation != overview.NoInodes {
+		t.Errorf("the advice is %+v", next)
+	}
+}
+
+// The backup writes snapshots into the deleted directories, and a restore refuses a directory that has any.
+func TestLastCopiesAreRestoredIntoEmptyDirectories(t *testing.T) {
+	answers := three()
+	for i := range answers {
+		answers[i].Status.Files.LogDeleted = true
+	}
+	if next := overview.Next(answers, overview.Rows(answers, 1), 1); len(next) != 1 || !strings.Contains(next[0].Text, "directories aside") {
 		t.Errorf("the advice is %+v", next)
 	}
 }

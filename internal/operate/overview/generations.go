@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 // The situations after a restore or a recovery that has not included all members.
@@ -43,6 +45,10 @@ func currentGeneration(rows []Row) string {
 // the others.
 func (r *Row) hasData() bool { return r.Term != 0 }
 
+// keepsFormerData reports whether the node has lost its log, and has not begun a new one. It keeps the generation of its directory
+// until then, so members of another generation never admit it.
+func (r *Row) keepsFormerData() bool { return r.lostLog && r.Role == admin.StateRefused }
+
 // aboutGenerations is the advice when currentGeneration cannot decide. A member that does not answer may complete a majority of one
 // generation, whose writes a restore would lose.
 func aboutGenerations(rows []Row) *Advice {
@@ -57,15 +63,15 @@ func aboutGenerations(rows []Row) *Advice {
 
 // generationAdvice says what to do about a member whose data does not fit that of the others; nil if it fits.
 func (r *Row) generationAdvice(current string) *Advice {
-	switch {
-	case r.hasData() && r.Generation < current:
+	switch isBound := r.hasData() || r.keepsFormerData(); {
+	case isBound && r.Generation < current:
 		return &Advice{Situation: EarlierGeneration, Text: fmt.Sprintf("Member %d has the data of an earlier generation, and takes "+
 			"part in nothing: the cluster was restored or recovered without it. Stop it, put its data directory aside, and start it on an "+
 			"empty one.", r.ID)}
-	case r.hasData() && r.Generation > current:
+	case isBound && r.Generation > current:
 		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, and the members that serve "+
-			"were not, or from another backup. Either stop these and restore them from the same backup, or stop member %d, put its data "+
-			"directory aside, and start it on an empty one.", r.ID, r.ID)}
+			"were not, or from another backup. Either stop these, put their data directories aside and restore them from the same "+
+			"backup, or stop member %d, put its data directory aside, and start it on an empty one.", r.ID, r.ID)}
 	case r.missesLeader && r.newDir && strings.Contains(r.Error, "this node refuses others"): // in the words of package node
 		return &Advice{Situation: RestoredAgain, Text: fmt.Sprintf("Member %d knows the members that serve with other data directories. "+
 			"If they were restored again without it, it may have writes that they lack: stop it, put its data directory aside and keep "+

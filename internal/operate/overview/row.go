@@ -243,6 +243,9 @@ func Verdict(rows []Row) error {
 	if stopped := stoppedMembers(rows); len(stopped) > 0 {
 		return fmt.Errorf("the service has stopped on %d of %d members", len(stopped), all)
 	}
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.full && r.Role == "leader" }) {
+		return fmt.Errorf("the leader refuses some or all writes; %d of %d members are not healthy", sick, all)
+	}
 	if lacks && !runs {
 		return errors.New("the group runs on no member that answers; see connect group list")
 	}

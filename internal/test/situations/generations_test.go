@@ -16,6 +16,14 @@ func generationRows() []row {
 			d.restore(1, 1, 2)
 			d.startMajorityFirst()
 		}},
+		{situation: overview.EarlierGeneration, variant: "without its log", says: "start it on an empty one", byHand: emptyDisk(3),
+			cause: func(d *drill) {
+				d.backUp()
+				d.connect("snapshot 3")
+				d.restore(1, 1, 2)
+				deleteUnder("wal", 3)(d)
+				d.startMajorityFirst()
+			}},
 		{situation: overview.LaterGeneration, says: "start it on an empty one", byHand: emptyDisk(3), cause: func(d *drill) {
 			d.backUp()
 			d.restore(1, 3)
