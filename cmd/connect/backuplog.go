@@ -85,12 +85,17 @@ func printCommand(w io.Writer, c *timeline.Command, zone *time.Location) error {
 
 // shownWord shortens a word of a client, and quotes it unless it is plain.
 func shownWord(word []byte) string {
-	text := string(word[:min(len(word), shownArgBytes)])
-	if quoted := strconv.Quote(text); text == "" || len(quoted) != len(text)+2 || strings.Contains(text, " ") {
-		text = quoted
-	}
+	text := quotedWord(string(word[:min(len(word), shownArgBytes)]))
 	if len(word) > shownArgBytes {
 		text += "..."
+	}
+	return text
+}
+
+// quotedWord quotes a word of a client unless it is plain.
+func quotedWord(text string) string {
+	if quoted := strconv.Quote(text); text == "" || len(quoted) != len(text)+2 || strings.Contains(text, " ") {
+		return quoted
 	}
 	return text
 }

@@ -4,9 +4,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/internal/operate/timeline"
 	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/wal"
 )
@@ -20,8 +22,9 @@ type dump struct {
 
 // Values of --data.
 const (
-	dataQuoted = "quoted"
-	dataHex    = "hex"
+	dataQuoted   = "quoted"
+	dataHex      = "hex"
+	dataCommands = "commands"
 )
 
 func newDump() *cobra.Command {
@@ -40,7 +43,7 @@ stderr lists the damage again at the end.`,
 	f.Uint64Var(&d.from, "from", 0, "only frames with entries of this `index` or above")
 	f.Uint64Var(&d.to, "to", 0, "only frames with entries of this `index` or below")
 	f.StringVar(&d.data, "data", "",
-		"show the entries, with their data `quoted|hex` (JSON: always hex)")
+		"show the entries, with their data `quoted|hex|commands` (JSON: always hex)")
 	f.Lookup("data").NoOptDefVal = dataQuoted
 	return c
 }
@@ -48,8 +51,8 @@ stderr lists the damage again at the end.`,
 const dumpFormat = "%-20s %10v %9v %9v %-10s %6v %-17s %-9s %-17s %s\n"
 
 func (d *dump) run() error {
-	if d.data != "" && d.data != dataQuoted && d.data != dataHex {
-		return fmt.Errorf("--data=%s: want quoted or hex", d.data)
+	if d.data != "" && d.data != dataQuoted && d.data != dataHex && d.data != dataCommands {
+		return fmt.Errorf("--data=%s: want quoted, hex or commands", d.data)
 	}
 	if d.to != 0 && d.from > d.to {
 		return fmt.Errorf("--from %d --to %d: want a range that begins before it ends", d.from, d.to)
@@ -102,6 +105,9 @@ func (d *dump) visit(f *wal.Frame) error {
 		return nil
 	}
 	for _, e := range f.Entries {
+		if d.data == dataCommands && d.printWrites(e.Index, e.Term, e.Data) {
+			continue
+		}
 		text := strconv.Quote(string(e.Data))
 		if d.data == dataHex {
 			text = hex.EncodeToString(e.Data)
@@ -109,6 +115,21 @@ func (d *dump) visit(f *wal.Frame) error {
 		d.printf("    %d term %d %s %d bytes %s\n", e.Index, e.Term, e.Type, len(e.Data), text)
 	}
 	return nil
+}
+
+// printWrites prints the writes in an entry. It reports false if it finds none or cannot read them all. An entry has several
+// if the leader has packed them together.
+func (d *dump) printWrites(index, term uint64, data []byte) (printed bool) {
+	err := timeline.Writes(data, func(name string, args [][]byte) error {
+		words := []string{quotedWord(name)}
+		for _, arg := range args {
+			words = append(words, quotedWord(string(arg)))
+		}
+		d.printf("    %d term %d %s\n", index, term, strings.Join(words, " "))
+		printed = true
+		return nil
+	})
+	return printed && err == nil
 }
 
 // span is a range of numbers, "-" for 0.

@@ -32,6 +32,9 @@ func TestStateWithoutNodes(t *testing.T) {
 	for _, n := range c.Nodes {
 		c.Kill(n)
 	}
+	if said := o.Run("wal dump --data=commands", c.Nodes[0].Dir); !strings.Contains(said, " set key3 59\n") {
+		t.Errorf("wal dump says %q", said)
+	}
 	for _, n := range c.Nodes {
 		if got := o.Run("replay --to", early, program, n.Dir, "get hits"); got != "$2\r\n51\r\n" {
 			t.Errorf("node %d had %q hits at index %s, want 51", n.ID, got, early)

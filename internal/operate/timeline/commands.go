@@ -56,6 +56,15 @@ func Commands(dir string, visit func(*Command) error) (damage []error, err error
 	return damage, nil
 }
 
+// Writes calls visit for each write in the data of a log entry, with the name and arguments of [Command].
+func Writes(data []byte, visit func(name string, args [][]byte) error) error {
+	e, err := replica.Unpack(data)
+	if err != nil {
+		return err
+	}
+	return eachWrite(e, visit)
+}
+
 // eachWrite visits the writes in an entry: those of the service, also in transactions, and changes of the list of groups.
 func eachWrite(e replica.Unpacked, visit func(name string, args [][]byte) error) error {
 	for range e.Commands {
