@@ -236,8 +236,8 @@ func (c *chain) check(h *backup.Header) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.mu.history.Add(h); err != nil {
-		return bad("%s %w, and stays as it is: %w; to restore it: connect restore %s; to follow the present cluster, name "+
-			"another directory", c.dir, errOtherHistory, err, word(c.dir))
+		return bad("%s %w, and stays as it is: %w; to follow the present cluster, name another directory; to go back to "+
+			"this one, see \"Restore\" in docs/backup.md", c.dir, errOtherHistory, err)
 	}
 	return nil
 }

@@ -68,6 +68,7 @@ type rescue struct {
 	running []*recovery.Survivor
 	stopped []*recovery.Survivor
 	unclear []string // members that answer, and do not say how they are
+	saved   comparison
 }
 
 func (r *rescue) survivors() []*recovery.Survivor { return slices.Concat(r.running, r.stopped) }
@@ -198,7 +199,11 @@ func (r *rescue) decide(v *recovery.Verdict, apply, abandon bool) error {
 		err = v.Refuse()
 	}
 	if err != nil {
+		r.proposeRestore()
 		return bad("nothing was changed: %w", err)
+	}
+	if !apply && r.saved.hasMore {
+		return r.proposeWithBackup(v, abandon)
 	}
 	if !apply {
 		return r.propose(v, abandon)

@@ -153,7 +153,7 @@ func TestRecoverFindsALostGroupInABackup(t *testing.T) {
 	}
 	r := expect(t, 0, "recover", "--backup", path, "--admin="+f.address(1), dir)
 	if !strings.Contains(r.stderr, "the backup has group 2, which goes on from no survivor") ||
-		!strings.Contains(r.stderr, "connect restore '"+path+"'\n") {
+		!strings.Contains(r.stderr, "connect restore '"+path+"' --id 1 --data ") {
 		t.Errorf("recover says %q", r.stderr)
 	}
 }

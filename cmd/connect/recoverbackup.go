@@ -2,12 +2,19 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/connectraft/connect/internal/operate/recovery"
 )
+
+// comparison is how a backup relates to the survivors.
+type comparison struct {
+	path    string // "" = no backup was named
+	hasMore bool   // it has writes that no survivor has
+	hasLess bool   // a survivor may have writes that it lacks
+}
 
 // compareBackup reports the groups of which a backup has more than any survivor. Everything in a backup was committed.
 func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
@@ -15,40 +22,76 @@ func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
 	if err != nil {
 		return err
 	}
+	r.saved.path = path
 	if v.Cluster != "" && given.whole.Cluster != v.Cluster {
 		r.say("the backup is of cluster %q, and cannot be compared with what is left of %q", given.whole.Cluster, v.Cluster)
 		return nil
 	}
 	if len(v.Groups) > 0 && given.whole.Generation != string(v.Groups[0].Best.Generation) {
 		r.say("the backup is of generation %s, and cannot be compared with what is left", cmp.Or(given.whole.Generation, "0"))
+		r.saved.hasMore, r.saved.hasLess = given.whole.Generation > string(v.Groups[0].Best.Generation), true
 		return nil
 	}
-	more := 0
+	var less []uint64
 	for _, c := range v.Groups {
 		end := given.ends[c.Group].Position
 		at, left := recovery.Position{Term: end.Term, Index: end.Index}, c.Best.Groups[c.Group].Last
 		if at.Compare(left) > 0 {
 			r.say("the backup has more of group %d than any survivor: entry %d, and they end at %d", c.Group, at.Index,
 				left.Index)
-			more++
+			r.saved.hasMore = true
+		} else if at.Compare(left) < 0 {
+			less = append(less, c.Group)
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(given.ends)) {
 		isLeft := slices.ContainsFunc(r.survivors(), func(s *recovery.Survivor) bool { return s.Groups[group] != nil })
 		if isLeft && !slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return c.Group == group }) {
 			r.say("the backup has group %d, which goes on from no survivor", group)
-			more++
+			r.saved.hasMore = true
 		}
 	}
-	if more > 0 {
-		words := []string{"connect", "restore", word(path)}
-		if r.file != "" {
-			words = append(words, "--config", word(r.file))
-		}
-		r.say("to begin a new cluster with it, stop all nodes, move their data directories away, and run:\n  %s",
-			strings.Join(words, " "))
-		return nil
+	switch r.saved.hasLess = len(less) > 0; {
+	case !r.saved.hasMore:
+		r.say("the survivors have everything that is in the backup")
+	case r.saved.hasLess:
+		r.say("groups of which a survivor has more than the backup: %s", ids(less))
 	}
-	r.say("the survivors have everything that is in the backup")
 	return nil
+}
+
+// proposeWithBackup ends a dry run in which the backup has more than the survivors. It offers the recovery only if they have
+// something that the backup lacks.
+func (r *rescue) proposeWithBackup(v *recovery.Verdict, abandon bool) error {
+	if r.saved.hasLess {
+		r.say("neither has everything: go on with one of them, and see \"Copy lost data back\" in docs/incidents.md")
+		if err := r.propose(v, abandon); err != nil {
+			return err
+		}
+	} else {
+		r.say("nothing was changed; a recovery would lack writes that the backup has")
+	}
+	r.proposeRestore()
+	return nil
+}
+
+// proposeRestore says how to begin a new cluster from the backup, if that has more than the survivors.
+func (r *rescue) proposeRestore() {
+	if !r.saved.hasMore {
+		return
+	}
+	command := "connect restore " + word(r.saved.path)
+	if r.file != "" {
+		command += " --config " + word(r.file)
+	}
+	member := "--id ID --data DIR"
+	if len(r.stopped) > 0 {
+		member = fmt.Sprintf("--id %d --data %s", r.stopped[0].ID, word(r.stopped[0].Dir))
+	}
+	r.say(`to begin a new cluster from the backup:
+  1. in the cluster file, replace the members whose machines are gone, or take them out; give all machines that file
+  2. stop all nodes, and move their data directories away
+  3. on the machine of each member, as the user of its node, run this with its own --id and --data:
+    %s %s
+  4. start the nodes`, command, member)
 }

@@ -119,6 +119,9 @@ func (r *rescue) propose(v *recovery.Verdict, abandon bool) error {
 		r.printf("to rename the directories of the others:\n  %s\n", strings.Join(words, " "))
 		return nil
 	}
+	if r.saved.path == "" {
+		r.printf("a backup may have more: to compare one first, add --backup with its file or directory\n")
+	}
 	r.printf("nothing was changed; to let member %d go on alone, without the members that are lost:\n  %s\n", v.Target.ID,
 		strings.Join(words, " "))
 	return nil

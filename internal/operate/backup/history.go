@@ -21,8 +21,8 @@ type History struct {
 // history, in which entries with the same index and term may differ.
 func (h *History) Add(next *Header) error {
 	if h.isKnown && (next.Cluster != h.cluster || next.Generation != h.generation) {
-		return fmt.Errorf("it is of cluster %q, generation %q, and what came before is of cluster %q, generation %q",
-			next.Cluster, next.Generation, h.cluster, h.generation)
+		return fmt.Errorf("the earlier backups are of cluster %q, generation %q, and the later one is of cluster %q, generation %q",
+			h.cluster, h.generation, next.Cluster, next.Generation)
 	}
 	if h.isAnew(next) {
 		return fmt.Errorf("%w: no member is left that had its present data directory before", ErrBegunAnew)
