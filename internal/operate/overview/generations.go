@@ -45,9 +45,9 @@ func currentGeneration(rows []Row) string {
 // the others.
 func (r *Row) hasData() bool { return r.Term != 0 }
 
-// keepsFormerData reports whether the node has lost its log, and has not begun a new one. It keeps the generation of its directory
-// until then, so members of another generation never admit it.
-func (r *Row) keepsFormerData() bool { return r.lostLog && r.Role == admin.StateRefused }
+// keepsFormerData reports whether the node has lost its log, and keeps the generation of its directory: members of another
+// generation never admit it. A node that waits may be empty, and then adopts theirs when they reach it.
+func (r *Row) keepsFormerData() bool { return r.lostLog && r.Role != admin.StateWaiting }
 
 // aboutGenerations is the advice when currentGeneration cannot decide. A member that does not answer may complete a majority of one
 // generation, whose writes a restore would lose.
