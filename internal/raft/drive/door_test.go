@@ -104,9 +104,9 @@ func TestWhatKeepsTheDoorShut(t *testing.T) {
 		says               string
 		class              error
 	}{
-		"the other life runs":       {all, all, time.Second, "two machines have one id", ErrRefused},
-		"nobody dials this address": {none, none, time.Second, "does not look for member 1", ErrNotAdded},
-		"never":                     {none, all, -1, "waits for an operator", ErrRefused},
+		"the other life runs":          {all, all, time.Second, "two machines have one id", ErrRefused},
+		"no member dials this address": {none, none, time.Second, "does not look for member 1", ErrNotAdded},
+		"never":                        {none, all, -1, "waits for an operator", ErrRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newKnocker(t, newDisk)
