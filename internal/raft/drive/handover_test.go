@@ -156,7 +156,7 @@ func TestHandOverPassesOverAMemberThatAvoidsLeading(t *testing.T) {
 			hearPeers := func() {
 				for id := uint64(2); id <= 3; id++ {
 					report := slow.Report{Avoids: id == 2 || test.avoids}
-					if err := c.Node.hearBeat(id, report.Append(make([]byte, 3*8))); err != nil {
+					if err := c.Node.hearBeat(id, report.Append(make([]byte, 3*8+1))); err != nil {
 						t.Fatal(err)
 					}
 					c.hear(id, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})

@@ -55,9 +55,15 @@ func (d *Disk) refusal() uint8 {
 }
 
 // handOverToMoreSpace hands over to the member that refuses least, and returns it; 0 if none refuses less than this node.
+// Among equals it prefers one that is not slow.
 func (d *Driver) handOverToMoreSpace() (to uint64) {
-	own := d.Node.Disk.refusal()
-	return d.core.HandOverTo(func(id uint64) uint64 { return uint64(own - min(own, d.Node.Peers.refusal(id))) })
+	own, speed := d.Node.Disk.refusal(), d.core.RankAvoiding(d.Node.Peers.AvoidsLeading)
+	return d.core.HandOverTo(func(id uint64) uint64 {
+		if its := d.Node.Peers.refusal(id); its < own {
+			return 2*uint64(own-its) + speed(id)
+		}
+		return 0
+	})
 }
 
 // Shed removes what the group keeps only as a precaution: the snapshots before the one at index, and the log up to there. The

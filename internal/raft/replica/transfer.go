@@ -65,16 +65,21 @@ func (r *Replica) Transfer(to uint64) error {
 // to hand over try each other in turn. After a failed transfer it picks the next id after the failed target.
 func (r *Replica) HandOver() (to uint64) { return r.HandOverTo(func(uint64) uint64 { return 1 }) }
 
-// HandOverAvoiding is HandOver, but prefers the voters for which avoid is false. Commands wait during a transfer, so that
-// preference holds only for voters that have all committed entries, and not after a failed transfer.
+// HandOverAvoiding is HandOver, but prefers the voters for which avoid is false, as RankAvoiding says.
 func (r *Replica) HandOverAvoiding(avoid func(id uint64) bool) (to uint64) {
+	return r.HandOverTo(r.RankAvoiding(avoid))
+}
+
+// RankAvoiding returns ranks for HandOverTo: 2 for the voters for which avoid is false, else 1. Commands wait during a transfer, so
+// that preference holds only for voters that have all committed entries, and not after a failed transfer.
+func (r *Replica) RankAvoiding(avoid func(id uint64) bool) func(id uint64) uint64 {
 	commit := r.rn.BasicStatus().GetCommit()
-	return r.HandOverTo(func(id uint64) uint64 {
+	return func(id uint64) uint64 {
 		if reached, _ := r.Reached(id); avoid(id) || reached < commit || r.transfer.failed != raft.None {
 			return 1
 		}
 		return 2
-	})
+	}
 }
 
 // HandOverTo is HandOver to the voter of the highest rank; rank 0 excludes one. The lag decides between equals.
