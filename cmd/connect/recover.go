@@ -209,6 +209,7 @@ func (r *rescue) decide(v *recovery.Verdict, apply, abandon bool) error {
 		return r.propose(v, abandon)
 	}
 	result, err := v.Apply()
+	keepOwner(r.ErrOrStderr(), v.Target.Dir)
 	if err != nil {
 		return bad("%w", err)
 	}

@@ -88,7 +88,7 @@ Exit codes: 0 written; 1 not written, the backup is damaged, or it lacks the mom
 			}
 		}
 		isWriting = true // from now on, repeating the command resumes it
-		if err := writeMembers(c.OutOrStdout(), members, source.files); err != nil {
+		if err := writeMembers(c.OutOrStdout(), c.ErrOrStderr(), members, source.files); err != nil {
 			return err
 		}
 		_, err = fmt.Fprintf(c.OutOrStdout(), "generation %s, which must be the same for all members\n%s"+
@@ -136,7 +136,7 @@ func restoredState(v *verifiedBackup) string {
 }
 
 // writeMembers writes the data directories that an interrupted command has not written already.
-func writeMembers(out io.Writer, members []restore.Target, backups []string) error {
+func writeMembers(out, warnings io.Writer, members []restore.Target, backups []string) error {
 	for _, m := range members {
 		what := "is ready to start"
 		if restore.IsWritten(m) {
@@ -144,6 +144,7 @@ func writeMembers(out io.Writer, members []restore.Target, backups []string) err
 		} else if err := restore.Write(m, backups); err != nil {
 			return bad("%w", err)
 		}
+		keepOwner(warnings, m.Dir)
 		if _, err := fmt.Fprintf(out, "member %d: %s %s\n", m.ID, m.Dir, what); err != nil {
 			return err
 		}

@@ -1,0 +1,43 @@
+package main_test
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+// TestOfflineCommandsKeepTheOwner has root write to the data directory of a node that runs as another user.
+func TestOfflineCommandsKeepTheOwner(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	file, data, config := filepath.Join(dir, "all.backup"), filepath.Join(dir, "data"), filepath.Join(dir, "cluster.toml")
+	owner := os.Geteuid()
+	if err := os.Mkdir(data, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if os.Chown(data, 65532, 65532) == nil { // only root can
+		owner = 65532
+	}
+	f := newFake(t, 1)
+	f.nodes[1].server.Close()
+	restorable(t, file)
+	expect(t, 0, "init", "127.0.0.1", "127.0.0.1", "127.0.0.1", "-o", config)
+	for _, command := range [][]string{
+		{"restore", file, "--config", config, "--id", "1", "--data", data},
+		{"recover", "--apply", "--abandon-living", "--admin=" + f.address(1), data},
+	} {
+		expect(t, 0, command...)
+		err := filepath.Walk(data, func(path string, info fs.FileInfo, err error) error {
+			if err == nil && int(info.Sys().(*syscall.Stat_t).Uid) != owner {
+				return errors.New(path + " has another owner than the data directory")
+			}
+			return err
+		})
+		if err != nil {
+			t.Errorf("after connect %s: %v", command[0], err)
+		}
+	}
+}
