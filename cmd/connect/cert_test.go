@@ -128,7 +128,7 @@ func TestStatusOfAMemberWithoutTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, _, stderr := runIn(t, dir, "status")
-	if code != exitBad || !strings.Contains(stderr, "Member 1 runs, and TLS with it fails") {
+	if code != exitBad || !strings.Contains(stderr, "Member 1 runs without TLS") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 }

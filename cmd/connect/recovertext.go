@@ -140,8 +140,9 @@ func (r *rescue) report(v *recovery.Verdict, result *recovery.Result) error {
 	for _, dir := range slices.Sorted(maps.Keys(result.Aside)) {
 		r.printf("%s was renamed to %s\n", dir, result.Aside[dir])
 	}
-	r.printf("next:\n  start member %d on %s\n  start each other node on an empty directory, and run:\n    %s\n", v.Target.ID,
-		v.Target.Dir, r.addCommand(v.Target.ID))
+	r.printf("next:\n  start member %d on %s\n  start each other node on an empty directory, and run:\n    %s\n"+
+		"  leave out the address of a machine that is gone; for a new one see \"Recover without the majority\" in docs/incidents.md\n",
+		v.Target.ID, v.Target.Dir, r.addCommand(v.Target.ID))
 	return nil
 }
 

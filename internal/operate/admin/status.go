@@ -41,6 +41,8 @@ type Status struct {
 	Slow *Slow `json:"slow,omitempty"`
 	// CertificateLacks is the host of the node's client address if its certificate, made by connect cert, is not valid for it.
 	CertificateLacks string `json:"certificate_lacks,omitempty"`
+	// UsersRejected says that the node cannot use its file of users, and keeps those that it had.
+	UsersRejected bool `json:"users_rejected,omitempty"`
 	// Summary covers all groups. Groups has those asked for with ?group=N, or all without that query.
 	Summary Summary `json:"summary"`
 	Groups  []Group `json:"groups"`

@@ -85,6 +85,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	list = append(list, aboutDifferences(rows, group, ask)...)
 	list = append(list, aboutSlowMembers(rows, ask)...)
 	list = append(list, aboutCertificates(rows)...)
+	list = append(list, aboutUsers(rows)...)
 	for i := range list {
 		if group != firstGroup && strings.HasPrefix(list[i].Command, waitCommand) {
 			list[i].Command += fmt.Sprintf(" --group %d", group)
@@ -149,7 +150,8 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 			"To wait until all serve:", r.ID), Command: waitCommand + ask}
 	case r.keepsFormerData() && mayReplace && r.Generation != current && current != severalGenerations:
 		return r.generationAdvice(current)
-	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member:
+	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member,
+		r.Role == admin.StateRemoved && r.isEmpty && !r.member: // it is about to begin a new log
 		return &Advice{Situation: NotAdded, Text: fmt.Sprintf("Node %d waits to be added. If it is to take the place of a member, see "+
 			"\"Replace a machine\" in docs/members.md instead.", r.ID),
 			Command: "connect member add " + Word(r.Admin) + ask}

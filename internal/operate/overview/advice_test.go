@@ -284,6 +284,19 @@ func TestOldNodeDoesNotTellTheMembers(t *testing.T) {
 	}
 }
 
+// A removed node that was started on an empty directory says "removed" until it has begun a new log.
+func TestNextOfRemovedNode(t *testing.T) {
+	t.Parallel()
+	for last, want := range map[uint64]overview.Situation{0: overview.NotAdded, 66: overview.Removed} {
+		self := admin.Member{ID: 4, Admin: "127.0.0.1:7204"}
+		answers := append(three(), overview.Answer{Member: self, Status: &admin.Status{Self: self, State: admin.StateRemoved,
+			NotReady: "removed", Groups: []admin.Group{{Group: 1, Role: "absent", LastIndex: last}}}})
+		if next := overview.Next(answers, overview.Rows(answers, 1), 1); len(next) != 1 || next[0].Situation != want {
+			t.Errorf("with %d entries: got %+v, want %s", last, next, want)
+		}
+	}
+}
+
 // A node that waits is none of the members, so the cluster is healthy without it.
 func TestNextOfNodeThatWaits(t *testing.T) {
 	t.Parallel()

@@ -36,8 +36,8 @@ func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
 			case !r.full || !r.member || r.files.NoInodes || s == nil || answers[i].Member.Admin != r.Admin:
 			case s.Log.Full:
 				list = append(list, Advice{Situation: DiskFull, Member: r.ID, Text: fmt.Sprintf("The disk of member %d is full: make "+
-					"room for at least one log segment (log.segment), by removing other files or enlarging the disk. The member "+
-					"resumes by itself.%s", r.ID, aboutEnded(r.ID, &s.Disk))})
+					"room for at least one log segment (log.segment), by removing other files or enlarging the disk. If du finds "+
+					"less than df, a process holds a deleted file open: lsof +L1 names it. The member resumes by itself.%s", r.ID, aboutEnded(r.ID, &s.Disk))})
 			default:
 				short, ended = append(short, r.ID), ended+aboutEnded(r.ID, &s.Disk)
 				refusesAll = refusesAll || s.Disk.Shortage == admin.ShortageNoCommands

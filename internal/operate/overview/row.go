@@ -68,12 +68,14 @@ type Row struct {
 	needsReplace bool
 	moved        bool   // the node listens for peers at another address than the membership has
 	missesLeader bool   // has data and knows no leader, while another member leads
+	isEmpty      bool   // has no entry of the first group
 	newDir       bool   // the membership has this member with another data directory
 	hasTwin      bool   // a member is connected to another node with this id
 	dir          string // the data directory, as the node names it
 
 	otherCA          uint64 // see peerOfOtherCA
 	certificateLacks string // as in admin.Status
+	usersRejected    bool   // likewise
 }
 
 // cause is the reason why a member has given no status.
@@ -190,6 +192,10 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	r.namesake, r.needsReplace, r.dir = s.Namesake, s.Manual, s.Disk.Directory
 	r.Slow, r.logFull = s.Slow, s.Log.Full
 	r.otherCA, r.certificateLacks = peerOfOtherCA(s), s.CertificateLacks
+	r.usersRejected = s.UsersRejected
+	if g := a.Group(firstGroup); g != nil {
+		r.isEmpty = g.LastIndex == 0
+	}
 	if g := a.Group(group); g != nil {
 		r.Term, r.Leader, r.Commit, r.Applied = g.Term, g.Leader, g.Commit, g.Applied
 		r.Lag = commits[s.Generation] - min(g.Applied, commits[s.Generation])

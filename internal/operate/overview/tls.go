@@ -29,6 +29,12 @@ const (
 	saysOtherCA   = "not signed by a CA that is trusted here"
 )
 
+// The words in which package tls and a node report that only one side speaks TLS.
+const (
+	saysPlain   = "first record does not look like a TLS handshake"
+	saysTLSOnly = "it takes TLS only"
+)
+
 const (
 	renewCommand = "connect cert --renew"
 	replaceCA    = `"Replace the CA" in docs/security.md`
@@ -50,6 +56,12 @@ func (r *Row) tlsAdvice() *Advice {
 	case strings.Contains(r.Error, saysOtherCA):
 		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d runs, and its certificate is from a CA that is not trusted "+
 			"here. %s", r.ID, alignCAs)}
+	case strings.Contains(r.Error, saysPlain):
+		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs without TLS on its admin port, and is asked with TLS. If "+
+			"it should have TLS, give it its certificates and the [tls] table of the others, and restart it (docs/security.md).", r.ID)}
+	case strings.Contains(r.Error, saysTLSOnly):
+		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d takes only TLS on its admin port, and this node asks without "+
+			"it: check [tls] in the cluster file of this node (docs/security.md).", r.ID)}
 	case strings.Contains(r.Error, saysTooEarly):
 		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs, and its certificate is not valid yet: check the clock "+
 			"of this machine.", r.ID)}

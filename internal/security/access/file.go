@@ -85,6 +85,11 @@ func syntaxReason(text string, line int) string {
 			}
 		}
 	}
+	if line > 1 { // else the library may panic
+		if _, err := toml.Decode(text, new(map[string]any)); err != nil && strings.Contains(err.Error(), "already been defined") {
+			return reason + " (the table has this key already)"
+		}
+	}
 	return reason
 }
 

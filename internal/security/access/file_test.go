@@ -17,7 +17,7 @@ func TestProblemsOfAFile(t *testing.T) {
 		{"empty", "", []string{"u:1: user: missing; want " + wantUsers}},
 		{"no TOML", "[[user]]\nname = \"a\"\npassword = hunter2\n", []string{"u:3: not TOML from here on; want valid TOML"}},
 		{"twice", "[[user]]\nname = \"a\"\npassword = \"hunter2\"\npassword = \"hunter2\"\n", []string{
-			"u:4: not TOML from here on; want valid TOML"}},
+			"u:4: not TOML from here on (the table has this key already); want valid TOML"}},
 		{"another form", "user = \"hunter2\"", []string{"u:1: user: not an array of tables; want " + wantUsers}},
 		{"unknown keys", "hunter = \"hunter2\"\n[[user]]\nname = \"a\"\nrole = \"read\"\npasword = \"hunter2\"\n" +
 			"token = \"" + token + "\"", []string{"u:1: hunter: unknown key; want [[user]]",

@@ -31,6 +31,7 @@ type Users struct {
 	limiter *hashLimiter
 
 	current atomic.Pointer[table]
+	isStale atomic.Bool
 
 	refresh struct {
 		sync.Mutex
@@ -92,6 +93,7 @@ func (u *Users) Refresh() {
 	if err == nil {
 		next, err = u.load(text)
 	}
+	u.isStale.Store(err != nil)
 	if err != nil {
 		u.logger.Error("the file of users cannot be used; the users stay as they were", "error", err)
 		return
@@ -99,6 +101,9 @@ func (u *Users) Refresh() {
 	close(u.current.Swap(next).replaced)
 	u.logger.Info("users read", "file", u.file, "users", len(next.users))
 }
+
+// IsStale reports whether the file cannot be used, so that the users are those of an earlier one.
+func (u *Users) IsStale() bool { return u.isStale.Load() }
 
 // digest is a fast hash that only this process can calculate.
 func (u *Users) digest(text string) *digest {

@@ -20,7 +20,7 @@ func accessRows() []row {
 		{situation: overview.LoginNeeded, secure: true, says: "show it a token",
 			cause:  func(d *drill) { d.flags, _, _ = strings.Cut(d.flags, " --token-file") },
 			byHand: func(d *drill) { d.flags += " --token-file " + overview.Word(d.file("token")) }},
-		{situation: overview.TLSFails, secure: true, says: "check [tls]", byHand: restoreFiles, cause: func(d *drill) {
+		{situation: overview.TLSFails, secure: true, says: "Member 3 runs without TLS", byHand: restoreFiles, cause: func(d *drill) {
 			d.Kill(d.Nodes[2])
 			d.edit(d.Nodes[2], "[tls]\n", "[tls]\noperators = \"off\"\n")
 			d.StartAll()
@@ -38,6 +38,14 @@ func accessRows() []row {
 		}},
 		{situation: overview.CertificateLacksAddress, secure: true, says: "member 3 lacks 127.0.0.1", cause: dropAddress,
 			command: "connect cert --renew"},
+		{situation: overview.UsersRejected, secure: true, says: "revoked since still works",
+			cause: func(d *drill) {
+				d.must(os.Rename(d.file("users.toml"), d.file("users.away")))
+				for _, member := range []string{"Member 1", "Member 2", "Member 3"} {
+					d.advised(overview.UsersRejected, member)
+				}
+			},
+			byHand: func(d *drill) { d.must(os.Rename(d.file("users.away"), d.file("users.toml"))) }},
 		{situation: overview.LoginNeeded, variant: "and the token is refused", secure: true, says: "Locked out",
 			cause: func(d *drill) { d.must(os.WriteFile(d.file("token"), []byte("a-token-that-no-user-has"), 0o600)) },
 			byHand: func(d *drill) {

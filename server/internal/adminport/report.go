@@ -76,6 +76,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))
 	}
 	st.Files = a.files(log.Full)
+	st.UsersRejected = a.backend.Guard.HasStaleUsers()
 	st.CertificateLacks = a.backend.TLS.LackingHost(st.Self.Client)
 	if s := a.backend.Node.Slowness(); s != nil {
 		st.Slow = &admin.Slow{Cause: s.Cause, Seconds: s.Own.Seconds(), OthersSeconds: s.Others.Seconds(), Leads: s.Leads, Stays: s.Stays}

@@ -77,6 +77,9 @@ func (g *Guard) Close() {
 	}
 }
 
+// HasStaleUsers reports whether the file of users cannot be used, so that the users are those of an earlier one.
+func (g *Guard) HasStaleUsers() bool { return g != nil && g.users.IsStale() }
+
 // Role returns the current role of a client with that grant.
 func (g *Guard) Role(shown *access.Grant) access.Role {
 	if g == nil {
