@@ -72,7 +72,8 @@ func TestClusterViewOfMembersWithOtherTLS(t *testing.T) {
 		other.StartTLS()
 		t.Cleanup(other.Close)
 		files, known := writeCertificates(t)
-		for _, operators := range []string{"mutual", "optional"} {
+		for operators, want := range map[string]string{"mutual": "Member 2 runs, and its certificate is from a CA",
+			"optional": "Member 2 takes only TLS"} {
 			cfg := threeConfigs(t)[0]
 			cfg.TLS, cfg.Members[1].Admin = files, other.Listener.Addr().String()
 			cfg.TLS.Operators = operators
@@ -83,7 +84,7 @@ func TestClusterViewOfMembersWithOtherTLS(t *testing.T) {
 				err = errors.Join(json.NewDecoder(response.Body).Decode(&c), response.Body.Close())
 			}
 			if err != nil || !slices.ContainsFunc(c.Advice, func(a overview.Advice) bool {
-				return a.Member == 2 && strings.HasPrefix(a.Text, "Member 2 runs, and TLS with it fails")
+				return a.Member == 2 && strings.HasPrefix(a.Text, want)
 			}) {
 				t.Errorf("operators = %q: %v, the advice is %+v", operators, err, c.Advice)
 			}
