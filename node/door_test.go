@@ -128,6 +128,36 @@ func TestLostDirectoriesHeal(t *testing.T) {
 	})
 }
 
+// Only the first members say that a cluster begins, and only once: not a node that restarts or has lost its directory.
+func TestLogSaysThatAClusterBegins(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		var log lockedBuffer
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.logTo = slog.NewTextHandler(&log, nil)
+		expect := func(want int) {
+			t.Helper()
+			c.ready()
+			if got := strings.Count(log.String(), "a new cluster begins,"); got != want {
+				t.Errorf("the log says %d times that a cluster begins, want %d", got, want)
+			}
+		}
+		c.registered()
+		c.stop(2)
+		c.start(2)
+		c.wipe(3)
+		c.start(3)
+		expect(0)
+		for id := range uint64(3) {
+			c.wipe(id + 1)
+		}
+		for id := range uint64(3) {
+			c.start(id + 1)
+		}
+		expect(3)
+	})
+}
+
 // When all have lost their directories in turn, the options name no id that is in use. That happens twice, also to a member
 // that has joined, and nobody is ever shown anything but members.
 func TestAllDirectoriesAreLostInTurn(t *testing.T) {

@@ -22,6 +22,9 @@ func (s groupEnvironment) Started(first bool) {
 	if first && !s.drive.Created {
 		s.drive.Startup.CompareAndSwap(nil, drive.NewStartup(s.drive)) // collects the answers for checkForeignCluster
 		s.founded.Store(new(time.Now()))
+		if s.id == 1 { // other groups may also begin in a cluster that has data
+			s.log.Info("a new cluster begins, without data; if there should be some, stop the nodes and check their data directories")
+		}
 	}
 	s.tasks.begin()
 }

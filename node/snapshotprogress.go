@@ -20,6 +20,8 @@ type SnapshotTransfer struct {
 	// Done is how many of Bytes are sent or received, including those that the receiver had from an earlier attempt.
 	Done  int64 `json:"done_bytes"`
 	Bytes int64 `json:"bytes"`
+	// Rate is the sender's [Options.SnapshotRate]; 0 on the receiver, and if there is no limit.
+	Rate int64 `json:"rate_limit,omitempty"`
 }
 
 // snapshotsInFlight lists the snapshots that a group is sending or receiving.

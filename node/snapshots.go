@@ -109,8 +109,8 @@ func (s *snapshots) stream(ctx context.Context, to uint64, m *pb.Message) error 
 	}
 	defer file.Close()
 	g, size := s.group, file.Manifest().Size
-	progress, end := s.inFlight.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size},
-		&g.drive.GroupRemoved)
+	progress, end := s.inFlight.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size,
+		Rate: max(0, g.node.options.SnapshotRate)}, &g.drive.GroupRemoved)
 	defer end()
 	return g.node.transport.SendSnapshot(ctx, to, g.id, m, size, outgoing{file, progress})
 }

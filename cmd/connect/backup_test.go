@@ -71,7 +71,7 @@ func TestBackupFromMembersThatBreakOff(t *testing.T) {
 
 	breakOff(0)
 	r = expect(t, 0, "backup", "--admin", f.address(1))
-	if r.stdout != string(whole) || !strings.Contains(r.stderr, "whole") {
+	if r.stdout != string(whole) || !strings.Contains(r.stderr, "whole") || strings.Contains(r.stderr, "warning") {
 		t.Errorf("standard output has %d bytes, want %d; stderr has %q", len(r.stdout), len(whole), r.stderr)
 	}
 	notes := filepath.Join(dir, "notes")
@@ -99,7 +99,10 @@ func TestBackupIsOfTheLatestGeneration(t *testing.T) {
 		}
 	})
 	file := filepath.Join(t.TempDir(), "all.backup")
-	expect(t, 0, "backup", "--output", file, "--admin", f.address(2))
+	r := expect(t, 0, "backup", "--output", file, "--admin", f.address(2))
+	if want := "warning: this backup lacks the writes of members 2 3."; !strings.Contains(r.stderr, want) {
+		t.Errorf("it says %q, want %q", r.stderr, want)
+	}
 	if !slices.Equal(asked, []uint64{1}) {
 		t.Errorf("asked members %v, want only member 1, which has the latest generation", asked)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // backupSilence is how long a member may send nothing before the client gives up on it. A member that is preparing a
@@ -52,6 +53,10 @@ func (t *backupClient) take(ctx context.Context, wanted *admin.Backup,
 	sources := sourcesOf(answers)
 	if len(sources) == 0 {
 		return nil, noAnswer(answers)
+	}
+	if others := passedOver(answers, sources); len(others) > 0 {
+		t.say("warning: this backup lacks the writes of members %s. They serve an earlier generation, and a backup is always of the "+
+			"latest one, whichever member --admin names: see \"Split brain\" in docs/incidents.md", overview.IDs(others))
 	}
 	slices.SortStableFunc(sources, func(a, b admin.Member) int { return t.lagged[a.ID].Compare(t.lagged[b.ID]) })
 	for _, m := range sources {
@@ -130,6 +135,18 @@ func sourcesOf(answers []answer) []admin.Member {
 		members[i] = a.Member
 	}
 	return members
+}
+
+// passedOver returns the members that serve and are no sources, because their generation is an earlier one.
+func passedOver(answers []answer, sources []admin.Member) (ids []uint64) {
+	for _, a := range answers {
+		if a.Err == nil && a.Status.State == admin.StateServing &&
+			!slices.ContainsFunc(sources, func(m admin.Member) bool { return m.ID == a.Member.ID }) {
+			ids = append(ids, a.Member.ID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // takeFrom gets a backup from a member, and checks it on its way.

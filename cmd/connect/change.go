@@ -230,4 +230,9 @@ func (c *cluster) postChange(ctx context.Context, address string, change admin.C
 	return last.Membership, nil
 }
 
-func progressText(p *admin.Progress) string { return overview.Progress(p) }
+func progressText(p *admin.Progress) string {
+	if slices.ContainsFunc(p.Members, func(m admin.MemberProgress) bool { return m.Connected && m.Snapshot != 0 }) {
+		return overview.Progress(p) + " (snapshot.rate limits the speed; connect status shows the progress)"
+	}
+	return overview.Progress(p)
+}

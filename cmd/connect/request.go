@@ -127,8 +127,8 @@ func wasSent(err error) bool {
 	return !ok || op.Op != "dial"
 }
 
-// errNoAnswer says that a request has timed out. The machine may be down, or only slow.
-var errNoAnswer = errors.New("no answer in time")
+// errNoAnswer says that a request has timed out.
+var errNoAnswer = overview.ErrNoAnswer
 
 // errInterrupted: the command was interrupted, and the member may be healthy.
 var errInterrupted = errors.New("interrupted")

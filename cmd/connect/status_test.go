@@ -139,6 +139,13 @@ func TestStatusOfTransfers(t *testing.T) {
 	if want := "node 1 sends node 3 the snapshot at 5: 1.0 MiB of 4.0 MiB (25 %)"; len(text) != 5 || text[4] != want {
 		t.Errorf("status prints %q, want %q at the end", text, want)
 	}
+	f.set(func() {
+		f.transfers = []admin.SnapshotTransfer{{Peer: 3, Sending: true, Bytes: 4 << 20, Rate: 1 << 10}}
+	})
+	out := expect(t, 0, "status", "--admin="+f.address(1)).stdout
+	if want := "snapshot.rate is 1.0 KiB a second, so the rest takes at least 1h8m16s"; !strings.Contains(out, want) {
+		t.Errorf("status prints %q, want %q", out, want)
+	}
 }
 
 // A rolling restart stops at members that differ, unless it brings the correction. It still waits for a member that does not serve.

@@ -136,6 +136,7 @@ type SnapshotTransfer struct {
 	Sending bool   `json:"sending"` // this node sends it
 	Done    int64  `json:"done_bytes"`
 	Bytes   int64  `json:"bytes"`
+	Rate    int64  `json:"rate_limit,omitempty"` // the sender's snapshot.rate in bytes a second; 0 = no limit, or not known
 }
 
 // Peer is the connection from one node to another.

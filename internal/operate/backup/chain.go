@@ -71,7 +71,8 @@ func List(dir string) ([]File, error) {
 	}
 	first := slices.IndexFunc(files, func(f File) bool { return f.IsWhole })
 	if first < 0 {
-		return nil, fmt.Errorf("%w: %s has no whole backup", ErrForeign, dir)
+		return nil, fmt.Errorf("%w: %s has no whole backup with the name that connect backup --follow gives it; "+
+			"for any other backup, name its file", ErrForeign, dir)
 	}
 	return files[first:], nil
 }

@@ -35,7 +35,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, err
 	}
 	if n < len(magic) || string(head[:len(magic)]) != magic {
-		return nil, fmt.Errorf("%w: it does not begin with %q", ErrForeign, magic)
+		return nil, foreign(head[:n], r)
 	}
 	if err != nil {
 		return nil, b.damage("a version", "the end")

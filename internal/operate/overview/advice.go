@@ -108,9 +108,10 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 func aboutNamesakes(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if r.namesake {
-			list = append(list, Advice{Situation: TwoClusters, Member: r.ID, Text: fmt.Sprintf("The cluster file of node %d seems to "+
-				"name nodes of two clusters with the same id. Check its addresses before you change any member: see \"Two clusters "+
-				"with one id\" in docs/incidents.md.", r.ID)})
+			list = append(list, Advice{Situation: TwoClusters, Member: r.ID, Text: fmt.Sprintf("If node %d has just started on an "+
+				"empty directory, ask again in a few seconds. If this lasts, its cluster file seems to name nodes of two clusters with "+
+				"the same id. Check its addresses before you change any member: see \"Two clusters with one id\" in docs/incidents.md.",
+				r.ID)})
 		}
 	}
 	return list
@@ -134,20 +135,20 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 		return r.loginAdvice()
 	case r.cause == causeOtherCluster:
 		return &Advice{Situation: OtherCluster, Text: fmt.Sprintf("At the address of member %d there is a node of another cluster: "+
-			"check the cluster id and the addresses in the cluster file.", r.ID)}
+			"check the cluster id and the addresses in the cluster file. If the id was changed there, the node is the right one: "+
+			"change it back, because a cluster cannot be renamed.", r.ID)}
 	case r.cannotStart():
 		return r.cannotStartAdvice(ask)
 	case r.cause == causeTLS:
 		return r.tlsAdvice()
 	case r.isSilent() && !mayReplace:
-		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, unless "+
-			"it was removed. If it has stopped by itself, its log output says why. %s. To wait until all serve:", r.ID, lastResort),
-			Command: waitCommand + ask}
+		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it has stopped by itself, its log output "+
+			"says why. %s. To wait until all serve:", r.startIt(), lastResort), Command: waitCommand + ask}
 	case r.isSilent():
-		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, or on an "+
-			"empty one if that is lost. If it has stopped by itself or still runs, read its log. If it runs, check the network and the "+
-			"addresses in its own cluster file. Only if its machine is gone for good, see \"Replace a machine\" in docs/members.md. "+
-			"To wait until all serve:", r.ID), Command: waitCommand + ask}
+		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, or on an empty one if that is lost. If it has stopped by itself or "+
+			"still runs, read its log. If it runs, check the network and the addresses in its own cluster file. Only if its machine "+
+			"is gone for good, see \"Replace a machine\" in docs/members.md. To wait until all serve:", r.startIt()),
+			Command: waitCommand + ask}
 	case r.keepsFormerData() && mayReplace && r.Generation != current && current != severalGenerations:
 		return r.generationAdvice(current)
 	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member,

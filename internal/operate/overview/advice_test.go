@@ -28,7 +28,7 @@ func three() []overview.Answer {
 	return answers
 }
 
-var errSilent = errors.New("no answer in time")
+var errSilent = errors.New("connection refused")
 
 func silence(answers []overview.Answer, ids ...int) {
 	for _, id := range ids {
@@ -125,6 +125,8 @@ func TestNext(t *testing.T) {
 		{"all is well", func([]overview.Answer) {}, nil},
 		{"a member is dead", func(a []overview.Answer) { silence(a, 3) },
 			[]string{"start it on its data directory", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
+		{"a member is frozen", func(a []overview.Answer) { a[2].Status, a[2].Err = nil, overview.ErrNoAnswer },
+			[]string{"still holds its ports, so kill it first", "connect status --wait"}},
 		{"the leader is dead, and none is elected yet", func(a []overview.Answer) { silence(a, 1); leaderless(a) },
 			[]string{"A majority answers", "connect status --wait --timeout 10m --admin 127.0.0.1:7202",
 				"Member 1 does not answer", "connect status --wait"}},
@@ -195,6 +197,11 @@ func TestNext(t *testing.T) {
 			[]string{"Member 3 has lost its log, and rejoins by itself", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"a new disk that waits for an operator", func(a []overview.Answer) { loseLog(a, 3); a[2].Status.Manual = true },
 			[]string{`replace_after is "never"`, "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
+		{"a new disk that an operator has admitted", func(a []overview.Answer) {
+			loseLog(a, 3)
+			a[2].Status.Manual, a[0].Status.Groups[0].Membership.NewDisks = true, []uint64{3}
+			a[2].Status.Groups[0].Transfers = []admin.SnapshotTransfer{{Peer: 1, Bytes: 1 << 20}}
+		}, []string{"is admitted with its new disk, and copies the data", "connect member replace 3=127.0.0.1:7203"}},
 		{"a new disk that no member dials", func(a []overview.Answer) {
 			loseLog(a, 3)
 			a[2].Status.State, a[2].Status.Manual = admin.StateWaiting, true

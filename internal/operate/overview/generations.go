@@ -57,8 +57,8 @@ func aboutGenerations(rows []Row) *Advice {
 		step = "First bring back the members that do not answer: they may complete a majority. Only if they are gone for good, stop the others"
 	}
 	return &Advice{Situation: GenerationsDiffer, Text: "No leader serves, because the members have data of several generations, and " +
-		"these do not talk to each other. " + step + ", put their data directories aside, and restore all of them from the same backup: " +
-		"see docs/backup.md."}
+		"these do not talk to each other. " + step + ", put their data directories aside, and restore all of them from the same backup, " +
+		"the newest that connect backup verify accepts: see docs/backup.md."}
 }
 
 // generationAdvice says what to do about a member whose data does not fit that of the others; nil if it fits.

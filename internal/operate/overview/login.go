@@ -32,9 +32,8 @@ func (r *Row) downAdvice(rows []Row, ask string) *Advice {
 		slices.ContainsFunc(rows, func(r Row) bool { return r.Leader != 0 }) {
 		return nil
 	}
-	return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d does not answer: start it on its data directory, unless it was "+
-		"removed. If it runs, read its log: it opens no port until its certificates and its file of users are valid. To wait until "+
-		"all serve:", r.ID), Command: waitCommand + ask}
+	return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it runs, read its log: it opens no port "+
+		"until its certificates and its file of users are valid. To wait until all serve:", r.startIt()), Command: waitCommand + ask}
 }
 
 // unknownVerdict returns the verdict if no leader is seen and the answers cannot show that there is none, else nil.

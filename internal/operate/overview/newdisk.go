@@ -160,7 +160,12 @@ func (r *Row) newDiskAdvice(ask string) *Advice {
 			"node in its place.", r.ID, r.ID), Command: r.replaceCommand(ask)}
 	case r.Role == admin.StateWaiting: // no member dials it
 		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has lost its log, and the members have not looked for it at its "+
-			"address yet. If that lasts, check the addresses in its cluster file.", r.ID), Command: waitCommand + ask, waits: true}
+			"address yet. If that lasts while a leader serves, check the addresses in its cluster file.", r.ID),
+			Command: waitCommand + ask, waits: true}
+	case r.needsReplace && r.admitted && r.Lag > 0:
+		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d is admitted with its new disk, and copies the data. The command "+
+			"that admitted it then gives it its vote. If that command has ended, run it again:", r.ID), Command: r.replaceCommand(ask),
+			waits: true}
 	case r.needsReplace:
 		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". Make "+
 			"sure that its former disk is gone, and put the new one in its place.", r.ID), Command: r.replaceCommand(ask)}
@@ -172,7 +177,7 @@ func (r *Row) newDiskAdvice(ask string) *Advice {
 // admitAdvice offers to end the wait of a node whose new log the membership does not have yet; nil for other nodes. The caller has
 // seen a leader that serves.
 func (r *Row) admitAdvice(ask string) []Advice {
-	if !r.lostLog || !r.newDir || r.Role != admin.StateRefused || r.hasTwin || r.moved {
+	if !r.lostLog || !r.newDir || r.Role != admin.StateRefused || r.hasTwin || r.moved || r.needsReplace {
 		return nil
 	}
 	return []Advice{{Situation: NewDisk, Member: r.ID, Text: fmt.Sprintf("If the former disk of member %d is only not mounted, restart "+

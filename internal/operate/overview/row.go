@@ -58,7 +58,8 @@ type Row struct {
 	// files says what other programs have done to its data directory.
 	files admin.Files
 	// cause says why there is no status, if Role is RoleUnreachable.
-	cause cause
+	cause    cause
+	timedOut bool // with ErrNoAnswer
 	// elsewhere says where the others expect a member that has no leader.
 	elsewhere elsewhere
 	// namesake: the node does not serve because its cluster file names another cluster with the same id.
@@ -66,6 +67,7 @@ type Row struct {
 	lostLog  bool // has lost its log of the group, and does not vote yet
 	// needsReplace: has lost its log, and only an operator gets it admitted.
 	needsReplace bool
+	admitted     bool   // has lost its log, and a leader sends it the data
 	moved        bool   // the node listens for peers at another address than the membership has
 	missesLeader bool   // has data and knows no leader, while another member leads
 	isEmpty      bool   // has no entry of the first group
@@ -136,6 +138,7 @@ func Rows(answers []Answer, group uint64) []Row {
 		r := rowOf(&answers[i], group, commits)
 		r.member = membership == nil || r.namesake || isMember(membership, r.ID)
 		r.lostLog = answers[i].hasLostLog(group)
+		r.admitted = membership != nil && slices.Contains(membership.NewDisks, r.ID) && (r.Leader != 0 || len(r.Transfers) > 0)
 		r.moved, r.hasTwin = hasMoved(&answers[i], membership), hasTwin(&answers[i], answers)
 		r.elsewhere = expectedElsewhere(&answers[i], answers, group)
 		r.newDir = hasNewDirectory(&answers[i], membership)
@@ -185,6 +188,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	r := Row{ID: a.Member.ID, Admin: a.Member.Admin}
 	if a.Err != nil {
 		r.Role, r.Error, r.cause = RoleUnreachable, a.Err.Error(), causeOf(a)
+		r.timedOut = errors.Is(a.Err, ErrNoAnswer)
 		return r
 	}
 	s := a.Status

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -100,8 +101,15 @@ func Progress(p *admin.Progress) string {
 	return b.String()
 }
 
-// Transfer formats the progress of a snapshot that a node sends.
+// Transfer formats the progress of a snapshot that a node sends. It names the limit of the rate if that makes the rest take long.
 func Transfer(from uint64, t *admin.SnapshotTransfer) string {
-	return fmt.Sprintf("node %d sends node %d the snapshot at %d: %s of %s (%d %%)", from, t.Peer, t.Index, Bytes(t.Done),
+	text := fmt.Sprintf("node %d sends node %d the snapshot at %d: %s of %s (%d %%)", from, t.Peer, t.Index, Bytes(t.Done),
 		Bytes(t.Bytes), t.Done*100/max(t.Bytes, 1))
+	if t.Rate <= 0 {
+		return text
+	}
+	if rest := time.Duration(min((t.Bytes-t.Done)/t.Rate, math.MaxInt32)) * time.Second; rest >= time.Minute {
+		text += fmt.Sprintf("; its snapshot.rate is %s a second, so the rest takes at least %v", Bytes(t.Rate), rest)
+	}
+	return text
 }

@@ -76,6 +76,9 @@ func (d *Door) Next(g *Group, l LeaderReport) (steps []*pb.ConfChangeSingle) {
 		return nil // it waits for a person to add it
 	}
 	if k.waits = d.reasonToWait(l, others, k.dialled); k.waits != "" {
+		if k.waits == needsOperator && isIn && !l.CaughtUp {
+			k.waits = catchingUp // an operator has let it in
+		}
 		return nil
 	}
 	k.waits = catchingUp
@@ -100,7 +103,10 @@ func (d *Door) Next(g *Group, l LeaderReport) (steps []*pb.ConfChangeSingle) {
 	return steps
 }
 
-const catchingUp = "catching up"
+const (
+	catchingUp    = "catching up"
+	needsOperator = `replace_after is "never", so it waits for an operator`
+)
 
 // reasonToWait says why the other lives keep their place for now, "" when they do not.
 func (d *Door) reasonToWait(l LeaderReport, others []uint64, dialled bool) string {
@@ -119,7 +125,7 @@ func (d *Door) reasonToWait(l LeaderReport, others []uint64, dialled bool) strin
 		return fmt.Sprintf("the cluster does not look for member %d at this address: it has moved, or this node is of another "+
 			"cluster", member)
 	case n.ReplaceAfter < 0:
-		return "replace_after is \"never\", so it waits for an operator"
+		return needsOperator
 	case silence < n.ReplaceAfter:
 		return fmt.Sprintf("it is let in when the member's former disk has been away for %v", n.ReplaceAfter)
 	}

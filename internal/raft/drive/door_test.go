@@ -123,6 +123,18 @@ func TestWhatKeepsTheDoorShut(t *testing.T) {
 	}
 }
 
+// An operator has made it a learner. It asks for nothing, and needs the operator again only when it has caught up.
+func TestAdmittedByHandCatchesUp(t *testing.T) {
+	k, l := newKnocker(t, newDisk), look(learning([]uint64{1, 2, 3}, newDisk))
+	k.Node.ReplaceAfter = -1
+	for caughtUp, want := range map[bool]string{false: "catching up", true: "waits for an operator"} {
+		l.CaughtUp = caughtUp
+		if got, err := k.after(1e6, l), k.AtDoor(); got != "" || err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("asks for %q and says %v, want %q", got, err, want)
+		}
+	}
+}
+
 // The former disk may be back for a moment while the new life catches up. The wait begins again then.
 func TestSilenceCountsFromTheLastConnection(t *testing.T) {
 	k, away := newKnocker(t, newDisk), look(learning([]uint64{1, 2, 3}, newDisk))

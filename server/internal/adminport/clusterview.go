@@ -153,7 +153,7 @@ func (a *Port) askMember(ctx context.Context, m admin.Member, path string, r *ht
 	response, err := a.backend.AskAdmin(ctx, m.ID, m.Admin, path, r)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, errors.New("no answer in time")
+		return nil, overview.ErrNoAnswer
 	case errors.Is(err, io.EOF):
 		return nil, errors.New("the connection ended before the answer")
 	case err != nil:
