@@ -35,7 +35,7 @@ func TestMembersThatDiffer(t *testing.T) {
 		"the third is not compared": {func(a []overview.Answer) { differ(a, 3, 1) },
 			"1: differs from member 3", "a leader serves, but members 1 3 differ", "no single member can be named", true},
 		"the one that differs was stopped": {func(a []overview.Answer) { differ(a, 1, 3); differ(a, 2, 3); silence(a, 3) },
-			"3: no answer", "a leader serves, but 1 of 3 members are not healthy", "Member 3 does not answer", false},
+			"3: connection refused", "a leader serves, but 1 of 3 members are not healthy", "Member 3 does not answer", false},
 		"an earlier release": {func(a []overview.Answer) { differ(a, 1) },
 			"1: it differs", "a leader serves, but member 1 differs from another", "Nodes that differ", true},
 		"another group": {func(a []overview.Answer) { a[1].Status.Differing, a[2].Status.Differing = []uint64{8}, []uint64{8} },
