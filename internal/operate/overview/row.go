@@ -142,7 +142,10 @@ func Rows(answers []Answer, group uint64) []Row {
 		r.moved, r.hasTwin = hasMoved(&answers[i], membership), hasTwin(&answers[i], answers)
 		r.elsewhere = expectedElsewhere(&answers[i], answers, group)
 		r.newDir = hasNewDirectory(&answers[i], membership)
-		r.missesLeader = r.hasData() && r.Leader == 0 && hasLeader(answers, group)
+		if led := asLeaderHas(answers, group); led != nil && r.hasData() && r.Leader == 0 {
+			// The newest membership may be this member's own, from another restore of the same backup.
+			r.missesLeader, r.newDir = true, hasNewDirectory(&answers[i], &led.Membership)
+		}
 		r.NewDisk = newDiskOf(&answers[i], &r, membership)
 		r.Stop = stopOf(&answers[i], &r, group)
 		if g := answers[i].Group(group); r.Stop != nil && r.Role == "leader" && g.NotReady == "" && !r.full {
@@ -163,12 +166,14 @@ func Rows(answers []Answer, group uint64) []Row {
 	return rows
 }
 
-// hasLeader reports whether a member says that it leads the group.
-func hasLeader(answers []Answer, group uint64) bool {
-	return slices.ContainsFunc(answers, func(a Answer) bool {
-		g := a.Group(group)
-		return g != nil && g.Role == "leader"
-	})
+// asLeaderHas returns the group on a member that says that it leads; nil if none does.
+func asLeaderHas(answers []Answer, group uint64) *admin.Group {
+	for i := range answers {
+		if g := answers[i].Group(group); g != nil && g.Role == "leader" {
+			return g
+		}
+	}
+	return nil
 }
 
 var errDisplaced = errors.New("another node answers at this address")
