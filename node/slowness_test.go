@@ -78,7 +78,7 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 		if s := c.nodes[slow].Slowness(); s == nil || !s.Leads || s.Stays {
 			t.Errorf("the slow leader says %+v", s)
 		}
-		if !c.write(45, hasHandedOver) {
+		if !c.write(60, hasHandedOver) { // the minute has to end, and then the samples have to show it slow
 			t.Fatal("the slow member keeps the leadership that it was given")
 		}
 
