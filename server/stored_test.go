@@ -421,6 +421,8 @@ func TestUpgradeCheckDoesNotPassDamagedSnapshots(t *testing.T) {
 			onDirectory(t, func(d directory) {
 				d.runs(racks[rack, putArgs](stock), sent(stock, putArgs{"color", "red"}), snapshotted, snapshotted,
 					func(t *testing.T, s *server.Server) {
+						// A whole log needs no snapshot, and it is truncated only after the second one has been written.
+						await(t, "the log is truncated", func() bool { return s.Node().Group(1).Status().FirstIndex > 2 })
 						files, err := filepath.Glob(filepath.Join(d.cfg.Node.Data, "snap", "*.snap"))
 						d.must(err)
 						for _, file := range files {
