@@ -160,13 +160,13 @@ func (c *check) compareCopies() (err error) {
 		err = c.compareCounted()
 	}
 	if err == nil {
-		err = first.apply(len(c.requests), nil)
+		err = c.orRareDifference(first.apply(len(c.requests), nil))
 	}
 	if err == nil {
 		err = c.explainRestore(c.restore(first))
 	}
 	if err == nil && !c.isSimulated {
-		err = c.read(first)
+		err = c.orRareDifference(c.read(first))
 	}
 	if err != nil || c.seed != c.seeds[0] {
 		return blameRead(c.t, c.inMemory, err)
@@ -175,6 +175,15 @@ func (c *check) compareCopies() (err error) {
 		c.judgeKeys()
 	}
 	return cmp.Or(c.judgeValues(c.first), c.probeArguments())
+}
+
+// orRareDifference replaces a failure by a difference between plain copies, if many of them show one. The few that have run so far
+// may have agreed by chance.
+func (c *check) orRareDifference(failure error) error {
+	if failure == nil {
+		return nil
+	}
+	return cmp.Or(c.compareVariations(c.first, slices.Repeat([]variation{otherCopy}, experiments)), failure)
 }
 
 // repeats returns how many plain copies run. Each has other random numbers, and other orders of Go maps.
