@@ -57,12 +57,12 @@ func TestArity(t *testing.T) {
 func TestFindIgnoresCase(t *testing.T) {
 	table := testCodec(t).table
 	for _, name := range []string{"get", "GET", "gEt"} {
-		if spec := table.Find([]byte(name), 2); spec == nil || spec.Name != "get" {
+		if spec := table.Find([][]byte{[]byte(name), nil}); spec == nil || spec.Name != "get" {
 			t.Errorf("%s: found %v", name, spec)
 		}
 	}
 	for _, name := range []string{"", "gets", strings.Repeat("GET", 100)} {
-		if spec := table.Find([]byte(name), 2); spec != nil {
+		if spec := table.Find([][]byte{[]byte(name), nil}); spec != nil {
 			t.Errorf("%s: found %v", name, spec)
 		}
 	}

@@ -13,6 +13,9 @@ type CommandSpec struct{ spec commands.Spec }
 //
 // Arity counts as in Redis: the number of words of the command, its name included. A negative
 // arity is a minimum: -2 takes the name and one argument or more.
+//
+// A name of two words, such as "script load", declares a subcommand. Both words count for the arity, and the arguments
+// are the words after them.
 func Write(name string, arity int) CommandSpec {
 	return CommandSpec{commands.Spec{Name: strings.ToLower(name), Arity: arity, Kind: commands.Write}}
 }
@@ -57,6 +60,17 @@ func (s CommandSpec) Later() CommandSpec {
 func (s CommandSpec) Extends(older string) CommandSpec {
 	s.spec.Extends = strings.ToLower(older)
 	return s.Later()
+}
+
+// When narrows [CommandSpec.Extends] to the calls for which takes returns true. The two commands may then be of different kinds, so
+// one name can be a read or a write by its options:
+//
+//	server.Read("sort", -2), server.Write("sort.store", -4).Extends("sort").When(hasStore)
+//
+// takes runs on the node that the client has reached, and sees only the arguments. It may be called by many goroutines at a time.
+func (s CommandSpec) When(takes func(Command) bool) CommandSpec {
+	s.spec.When = new(commands.WhenFunc(func(w commands.Words) bool { return takes(Command{w}) }))
+	return s
 }
 
 // newTable checks the declarations of a service of words.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 )
@@ -17,7 +18,7 @@ func TestExtendedCommand(t *testing.T) {
 		"set.more k v x y": "set.more",
 	} {
 		words := strings.Fields(line)
-		if spec := table.Find([]byte(words[0]), len(words)); spec.Name != want {
+		if spec := table.Find(bytes.Fields([]byte(line))); spec.Name != want {
 			t.Errorf("%s is %s in the log, want %s", line, spec.Name, want)
 		}
 		a, err := table.CheckWords(NewCommand(words[0], words[1:]...).words.Append(nil), 0)

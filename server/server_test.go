@@ -454,7 +454,7 @@ func TestServiceThatCannotBeServed(t *testing.T) {
 		"at least one":       server.RESP(new(counter)),
 		"no RESP form":       server.RESP(answering[point]{}, server.Write("a", 1)),
 		"RESP form":          server.RESP(answering[complex128]{}, server.Write("a", 1)),
-		"without spaces":     server.RESP(new(counter), server.Write("a b", 1)),
+		"without spaces":     server.RESP(new(counter), server.Write("a b c", 3)),
 		"no method Query":    server.RESP(answering[int]{}, server.Read("a", 1)),
 		"machine is nil":     server.RESP[int](nil, server.Write("a", 1)),
 		"service is empty":   {},

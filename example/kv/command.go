@@ -14,14 +14,17 @@ type command struct {
 	arity  int    // counts as in package server
 	isRead bool
 	waits  bool
+	older  string                    // the command by whose name clients call this one; "" = none
+	takes  func(server.Command) bool // which calls of the older command this one takes; nil = all that fit its arity
 	run    func(*request) (any, error)
 }
 
 // write declares a command that changes the state by its name and its arguments. Brackets are around those that may
-// be left out.
+// be left out, and a bar is before a subcommand.
 func write(usage string, run func(*request) (any, error)) command {
 	name, syntax, _ := strings.Cut(usage, " ")
-	return command{name: name, syntax: syntax, arity: arityOf(usage), run: run}
+	name = strings.Replace(name, "|", " ", 1)
+	return command{name: name, syntax: syntax, arity: arityOf(name + " " + syntax), run: run}
 }
 
 // read declares a command that only reads.
@@ -29,6 +32,16 @@ func read(usage string, run func(*request) (any, error)) command {
 	c := write(usage, run)
 	c.isRead = true
 	return c
+}
+
+// extends gives the command those calls of an older one that fit its arity, and for which takes, unless it is nil, returns true.
+func (c command) extends(older string, takes func(server.Command) bool) command {
+	c.older, c.takes = older, takes
+	return c
+}
+
+func (c *command) accepts(words int) bool {
+	return words == c.arity || c.arity < 0 && words >= -c.arity
 }
 
 func arityOf(usage string) int {
@@ -45,16 +58,19 @@ func arityOf(usage string) int {
 	return words
 }
 
-// commands has the commands by their names. It never changes.
-var commands = func() map[string]*command {
-	table := map[string]*command{}
+// commands has the commands by their names, and extensions by the names of the commands that they extend. Neither changes after init.
+var commands, extensions = map[string]*command{}, map[string]*command{}
+
+// init fills the tables. An initializer cannot: scripts are commands that look into them.
+func init() {
 	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, hashCommands,
 		listCommands, listEndCommands, setCommands, setAlgebraCommands, sortedSetCommands,
 		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands, waitingCommands) {
-		table[c.name] = &c
+		if commands[c.name] = &c; c.older != "" {
+			extensions[c.older] = &c
+		}
 	}
-	return table
-}()
+}
 
 // specs declares all commands to the server.
 func specs() []server.CommandSpec {
@@ -75,11 +91,19 @@ func (c *command) spec() server.CommandSpec {
 	}
 	spec := declare(c.name, c.arity).Doc(c.syntax, "")
 	if first, last, step := c.keys(); first > 0 {
-		spec = spec.Keys(first, last, step)
+		shift := strings.Count(c.name, " ")
+		if last > 0 {
+			last += shift
+		}
+		spec = spec.Keys(first+shift, last, step)
+	}
+	if c.takes != nil {
+		spec = spec.When(c.takes)
+	}
+	if c.older != "" {
+		spec = spec.Extends(c.older)
 	}
 	switch {
-	case c.name == setWithOptions:
-		return spec.Extends("set")
 	case c.waits:
 		return spec.Waits()
 	case c.isRead || slices.Contains(firstRelease, c.name):

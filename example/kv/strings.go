@@ -17,7 +17,7 @@ const textBytesMax = 32 << 20
 
 var stringCommands = []command{
 	write("set key value [option...]", setPlain),
-	{name: setWithOptions, arity: -4, run: setOptions,
+	{name: setWithOptions, older: "set", arity: -4, run: setOptions,
 		syntax: "key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL]"},
 	write("setnx key value", setNew),
 	write("setex key seconds value", setExpiring(seconds)),

@@ -25,7 +25,7 @@ func WrongArity(name string) string {
 // WrongArity adds the usage of a typed command to the error text of Redis.
 func (s *Spec) WrongArity() string {
 	if s.Declaration == nil {
-		return WrongArity(s.Name)
+		return WrongArity(s.RedisName())
 	}
 	return WrongArity(s.Name) + ", want: " + s.Declaration.Usage()
 }

@@ -55,9 +55,13 @@ type Spec struct {
 
 	Waits bool // its answer may be a Wait
 
-	IsLater   bool   // the first release of the service did not have the command
-	Extends   string // the older command by whose name clients call this one; "" = none
-	Extension *Spec  // the command that extends this one; nil = none
+	IsLater   bool      // the first release of the service did not have the command
+	Extends   string    // the older command by whose name clients call this one; "" = none
+	Extension *Spec     // the command that extends this one; nil = none
+	When      *WhenFunc // which calls of the older command this one takes; nil = all that fit its arity
+
+	family       *family // nil = the command has no subcommands
+	isSubcommand bool    // its name has two words
 }
 
 // CheckFunc checks the arguments of a command before it enters the log.
@@ -88,14 +92,6 @@ func typedSpec(d *typed.Declaration) *Spec {
 	return spec
 }
 
-// forWords returns the command that a call with so many words reaches: s, or its extension.
-func (s *Spec) forWords(words int) *Spec {
-	if s.Extension != nil && s.Extension.Accepts(words) {
-		return s.Extension
-	}
-	return s
-}
-
 // Accepts reports whether the arity allows a call with so many words.
 func (s *Spec) Accepts(words int) bool {
 	if s.Declaration != nil && words-1 > s.maxArgs {
@@ -108,12 +104,14 @@ func (s *Spec) Accepts(words int) bool {
 }
 
 func (s *Spec) validate() error {
-	if s.Name == "" || len(s.Name) > wire.NameBytes || strings.ContainsAny(s.Name, " \t\r\n") {
-		return fmt.Errorf("server: command name %q: want 1 to %d bytes without spaces",
+	first, second, _ := strings.Cut(s.Name, " ")
+	if first == "" || len(s.Name) > wire.NameBytes || strings.ContainsAny(first+second, " \t\r\n") ||
+		first != s.Name && (second == "" || !s.isSubcommand) {
+		return fmt.Errorf("server: command name %q: want 1 to %d bytes without spaces, but for one before a subcommand of words",
 			s.Name, wire.NameBytes)
 	}
-	if s.Arity == 0 {
-		return fmt.Errorf("server: command %s: arity 0: want at least 1, the name counts", s.Name)
+	if max(s.Arity, -s.Arity) < s.NameWords() {
+		return fmt.Errorf("server: command %s: arity %d: want at least %d, the name counts", s.Name, s.Arity, s.NameWords())
 	}
 	if s.Waits && s.Change != nil {
 		return fmt.Errorf("server: command %s sets the state of a connection, and cannot wait", s.Name)

@@ -3,6 +3,7 @@ package commands
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
@@ -18,7 +19,7 @@ func NewTable(specs []*Spec) (Table, error) {
 	table := make(Table, len(specs))
 	var errs []error
 	for _, spec := range specs {
-		spec.IsQuick = new(atomic.Bool)
+		spec.IsQuick, spec.isSubcommand = new(atomic.Bool), strings.Contains(spec.Name, " ")
 		if err := spec.validate(); err != nil {
 			errs = append(errs, err)
 		}
@@ -29,6 +30,7 @@ func NewTable(specs []*Spec) (Table, error) {
 	}
 	for _, spec := range specs {
 		errs = append(errs, table.extend(spec))
+		table.adopt(spec)
 	}
 	if len(specs) == 0 {
 		errs = append(errs, errors.New("server: a service needs at least one command"))
@@ -75,34 +77,6 @@ func (t Table) HasWaits() bool {
 	return false
 }
 
-// extend links a command to the older command that it extends.
-func (t Table) extend(spec *Spec) error {
-	if spec.Extends == "" {
-		return nil
-	}
-	older := t[spec.Extends]
-	if older == nil || older == spec || older.Extension != nil || older.Kind != spec.Kind {
-		return fmt.Errorf("server: command %s extends %s: want a command of the same kind that no other one extends",
-			spec.Name, spec.Extends)
-	}
-	older.Extension = spec
-	return nil
-}
-
-// Find returns the command that a client calls by that name, in any case, with so many words, or nil. It allocates only
-// for a name of more than 32 bytes that is not found as it is.
-func (t Table) Find(name []byte, words int) *Spec {
-	spec := t[string(name)]
-	if spec == nil {
-		var buffer [32]byte
-		spec = t[string(AppendLower(buffer[:0], name))]
-	}
-	if spec == nil {
-		return nil
-	}
-	return spec.forWords(words)
-}
-
 // AppendLower appends a name with its ASCII letters in lower case.
 func AppendLower(dst, name []byte) []byte {
 	for _, b := range name {
@@ -124,7 +98,7 @@ func (t Table) Parse(src []byte) (Words, *Spec, error) {
 	if spec == nil {
 		return Words{}, nil, errors.New(Unknown(name, args))
 	}
-	if !spec.Accepts(1 + len(args)) {
+	if !spec.Accepts(spec.NameWords() + len(args)) {
 		return Words{}, nil, errors.New(spec.WrongArity())
 	}
 	return Words{Name: spec.Name, Args: args, Setting: setting}, spec, nil
@@ -171,8 +145,11 @@ func (t Table) CheckWords(payload []byte, databases int) (Admitted, error) {
 	if err != nil {
 		return Admitted{payload, spec, true}, err
 	}
-	if called := spec.forWords(1 + len(parsed.Args)); called != spec {
-		parsed.Name = called.Name
+	if called := spec.choose(parsed.Args); called != spec && !spec.isSubcommand {
+		if !called.Accepts(1 + len(parsed.Args)) {
+			return Admitted{payload, called, true}, errors.New(called.WrongArity())
+		}
+		parsed.Name, parsed.Args = called.Name, parsed.Args[called.NameWords()-1:]
 		payload, spec = parsed.Append(nil), called
 	}
 	if parsed.Setting.Database >= uint64(max(databases, 1)) {

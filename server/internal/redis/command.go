@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -33,7 +34,7 @@ func answerCommand(c *connection, dst []byte, words [][]byte) []byte {
 	case is(words[1], "docs"):
 		return c.appendDocs(dst, known, names)
 	case is(words[1], "getkeys") && len(names) > 0:
-		return appendKeysOf(dst, known[names[0]], words[2:])
+		return appendKeysOf(dst, cmp.Or(c.backend.Commands.Find(words[2:]), known[names[0]]), words[2:])
 	}
 	return unknownSubcommand(dst, words)
 }
@@ -45,7 +46,7 @@ func (p *Protocol) allCommands() map[string]*commands.Spec {
 		all[name] = &b.Spec
 	}
 	for name, spec := range p.backend.Commands {
-		if spec.Extends == "" {
+		if spec.Extends == "" && spec.NameWords() == 1 {
 			all[name] = withExtension(spec)
 		}
 	}
@@ -60,6 +61,9 @@ func withExtension(s *commands.Spec) *commands.Spec {
 	both, most := *s, s.Extension
 	if both.Arity = -min(max(s.Arity, -s.Arity), max(most.Arity, -most.Arity)); most.Doc != (commands.Doc{}) {
 		both.Doc = most.Doc
+	}
+	if most.Kind == commands.Write {
+		both.Kind = commands.Write
 	}
 	return &both
 }
@@ -87,15 +91,17 @@ func appendCommandInfo(dst []byte, v resp.Version, s *commands.Spec) []byte {
 	if s.Waits {
 		flags = append(flags, "blocking")
 	}
-	dst = resp.AppendBulk(resp.AppendArray(dst, 10), s.Name)
+	dst = resp.AppendBulk(resp.AppendArray(dst, 10), s.RedisName())
 	dst = resp.AppendInt(dst, int64(s.Arity))
 	dst = appendFlags(dst, v, flags...)
 	for _, n := range [...]int{s.Keys.First, s.Keys.Last, s.Keys.Step} {
 		dst = resp.AppendInt(dst, int64(n))
 	}
 	dst = appendFlags(dst, v)
-	for range 3 {
-		dst = resp.AppendArray(dst, 0)
+	subcommands := s.Subcommands()
+	dst = resp.AppendArray(resp.AppendArray(resp.AppendArray(dst, 0), 0), len(subcommands))
+	for _, sub := range subcommands {
+		dst = appendCommandInfo(dst, v, withExtension(sub))
 	}
 	return dst
 }

@@ -91,7 +91,7 @@ func (c *connection) dispatch(words [][]byte) {
 		c.queue(words)
 		return
 	}
-	spec := c.backend.Commands.Find(words[0], len(words))
+	spec := c.backend.Commands.Find(words)
 	if spec == nil {
 		c.answerBuiltin(words)
 		return
@@ -120,12 +120,13 @@ func (c *connection) admit(spec *commands.Spec, words [][]byte) ([]byte, error) 
 	if err := c.permit(spec); err != nil {
 		return nil, err
 	}
+	args := words[spec.NameWords():]
 	if spec.Check != nil {
-		if err := spec.CheckArguments(commands.Words{Name: spec.Name, Args: words[1:], Setting: c.setting()}); err != nil {
+		if err := spec.CheckArguments(commands.Words{Name: spec.Name, Args: args, Setting: c.setting()}); err != nil {
 			return nil, err
 		}
 	}
-	payload, err := c.encode(spec, words[1:])
+	payload, err := c.encode(spec, args)
 	if err != nil {
 		return nil, errors.New(commands.RefusalText(err))
 	}

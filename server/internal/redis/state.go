@@ -15,7 +15,7 @@ func (c *connection) changeState(spec *commands.Spec, words [][]byte) {
 		c.refuse(spec.WrongArity())
 		return
 	}
-	call := commands.Words{Name: spec.Name, Args: words[1:], Setting: c.setting()}
+	call := commands.Words{Name: spec.Name, Args: words[spec.NameWords():], Setting: c.setting()}
 	next, reply, err := spec.ChangeConnection(c.client.state, call, c.client.version)
 	if err == nil && len(next) > stateBytesMax {
 		err = fmt.Errorf("the state of a connection has at most %d bytes", stateBytesMax)

@@ -80,7 +80,7 @@ func (c *connection) isInSubscribedMode() bool {
 
 // answerInSubscribedMode answers the few commands that Redis allows in that mode, and refuses the others.
 func (c *connection) answerInSubscribedMode(words [][]byte) {
-	spec := c.backend.Commands.Find(words[0], len(words))
+	spec := c.backend.Commands.Find(words)
 	if b := c.builtins.find(words[0]); b != nil {
 		switch spec = &b.Spec; b.Name {
 		case "subscribe", "unsubscribe", "punsubscribe", "sunsubscribe", "ping", "quit", "reset":
@@ -123,7 +123,7 @@ func (c *connection) parseChannel(name []byte) (*channel, error) {
 	if len(words) == 0 {
 		return nil, errors.New("ERR a channel is the name of a read and its arguments")
 	}
-	spec := c.backend.Commands.Find(words[0], len(words))
+	spec := c.backend.Commands.Find(words)
 	switch {
 	case spec == nil:
 		return nil, fmt.Errorf("ERR unknown read '%.*s': a channel is the name of a read and its arguments, in one word",

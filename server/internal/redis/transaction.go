@@ -140,7 +140,7 @@ func (c *connection) controlTransaction(b *builtin, words [][]byte) {
 
 // parsePart makes a part of a transaction, or says why the command cannot be one.
 func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err error) {
-	if spec := c.backend.Commands.Find(words[0], len(words)); spec != nil {
+	if spec := c.backend.Commands.Find(words); spec != nil {
 		if spec.Change != nil {
 			return q, errors.New(notInside)
 		}

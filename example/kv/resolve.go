@@ -1,0 +1,36 @@
+package main
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/connectraft/connect/server"
+)
+
+// The errors of resolve.
+var (
+	errNoSuchCommand = errors.New("unknown command")
+	errWordCount     = errors.New("wrong number of arguments")
+)
+
+// resolve finds the command that some words call, as the server does for a client. There is at least one word.
+func resolve(words []string) (*command, server.Command, error) {
+	name, args := strings.ToLower(words[0]), words[1:]
+	if strings.Contains(name, " ") {
+		return nil, server.Command{}, errNoSuchCommand
+	}
+	c := commands[name]
+	if c == nil && len(args) > 0 {
+		c, args = commands[name+" "+strings.ToLower(args[0])], args[1:]
+	}
+	if c == nil || c.older != "" {
+		return nil, server.Command{}, errNoSuchCommand
+	}
+	if e := extensions[c.name]; e != nil && e.accepts(len(words)) && (e.takes == nil || e.takes(server.NewCommand(e.name, args...))) {
+		c = e
+	}
+	if !c.accepts(len(words)) {
+		return nil, server.Command{}, errWordCount
+	}
+	return c, server.NewCommand(c.name, args...), nil
+}
