@@ -103,11 +103,11 @@ func (r *request) keep(key string, c collection) {
 }
 
 // add stores a new collection under a new key.
-func (s *store) add(key string, c collection) {
-	s.made++
-	c.past().made = s.made
-	s.values.Set(key, "")
-	s.others.Set(key, held{c, s.freezes})
+func (r *request) add(key string, c collection) {
+	r.made++
+	c.past().made = r.made
+	r.values.Set(key, "")
+	r.others.Set(key, held{c, r.freezes})
 }
 
 // replace stores a new collection under a key, whatever the key held before. An empty one only removes the key.

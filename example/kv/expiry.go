@@ -59,6 +59,9 @@ func (r *request) expire(key string, at int64) {
 	r.expires.set(key, at)
 }
 
+// persist removes the expiry of a key, and reports whether it had one.
+func (r *request) persist(key string) bool { return r.expires.clear(key) }
+
 // expireIn is EXPIRE and similar commands.
 func expireIn(unit timeUnit) func(*request) (any, error) {
 	return func(r *request) (any, error) {
@@ -129,7 +132,7 @@ func persist(r *request) (any, error) {
 	if _, exists := r.lookup(r.Arg(0)); !exists {
 		return 0, nil
 	}
-	return oneIf(r.expires.clear(r.Arg(0))), nil
+	return oneIf(r.persist(r.Arg(0))), nil
 }
 
 // timeLeft is TTL and similar commands: -2 if there is no such key, -1 if it does not expire.

@@ -66,7 +66,7 @@ func TestManyKeysExpireAtOnce(t *testing.T) {
 	}
 	later := recorded.Add(time.Second)
 	for left := keys; left > 0; left -= wakeKeysMax {
-		if got := s.values.Len(); got != left {
+		if got := s.databases[0].values.Len(); got != left {
 			t.Fatalf("%d keys are left, want %d", got, left)
 		}
 		if got := runAt(s, later, "exists key:1 key:2 key:3"); left < keys && got != 0 {
@@ -78,8 +78,8 @@ func TestManyKeysExpireAtOnce(t *testing.T) {
 			t.Fatalf("with keys left the next call is at %v, want %v", next, due)
 		}
 	}
-	if s.values.Len() != 0 || !s.NextWake().IsZero() {
-		t.Errorf("%d keys are left, and the next call is at %v", s.values.Len(), s.NextWake())
+	if s.databases[0].values.Len() != 0 || !s.NextWake().IsZero() {
+		t.Errorf("%d keys are left, and the next call is at %v", s.databases[0].values.Len(), s.NextWake())
 	}
 }
 

@@ -103,7 +103,7 @@ func (r *request) duplicate(from, to string) {
 	if isCollection {
 		r.add(to, h.copy())
 	} else {
-		r.values.Set(to, text)
+		r.set(to, text)
 	}
 	if at, expires := r.expires.of(from); expires {
 		r.expires.set(to, at)

@@ -15,6 +15,9 @@ const (
 	periodBits   = stampBits - countBits // bits for the period: enough for more than a day
 )
 
+// isIn reports whether a time, in microseconds since 1970, is in the current period.
+func (r *removals) isIn(micros int64) bool { return micros/periodMicros == r.period }
+
 // advance moves to the period of a command's time, given in microseconds since 1970.
 func (r *removals) advance(micros int64) {
 	switch passed := micros/periodMicros - r.period; {
@@ -42,3 +45,10 @@ func (r *removals) since(stamp uint64) (removed uint64, ok bool) {
 	}
 	return r.current - min(count, r.current), true
 }
+
+func (r *removals) write(out *writer) {
+	out.number(r.current)
+	out.number(r.before)
+}
+
+func (r *removals) read(in *reader) { r.current, r.before = in.number(), in.number() }

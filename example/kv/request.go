@@ -4,10 +4,14 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// request is a command that is being carried out.
+// request is a command that is being carried out. A key changes only in its methods set, remove, keep, add, expire and persist, and in
+// the commands that replace a whole database.
 type request struct {
 	server.Command
 	*store
+	*database     // of the command; see choose
+	selected  int // the number of that database
+
 	now    int64  // replicated time, in milliseconds since 1970
 	seed   uint64 // of the random numbers of a read
 	isRead bool
@@ -37,28 +41,23 @@ func (r *request) text(key string) (text string, ok bool, err error) {
 	return text, ok, nil
 }
 
-func (s *store) isCollection(key string) bool {
-	_, ok := s.others.Get(key)
-	return ok
-}
-
 // set stores a string under a key, whatever the key held before. The key keeps its expiry.
-func (s *store) set(key, text string) {
-	if s.others.Len() > 0 {
-		s.others.Delete(key)
+func (r *request) set(key, text string) {
+	if r.others.Len() > 0 {
+		r.others.Delete(key)
 	}
-	s.values.Set(key, text)
+	r.values.Set(key, text)
 }
 
 // remove removes a key, and reports whether it was there.
-func (s *store) remove(key string) bool {
-	if _, ok := s.values.Delete(key); !ok {
+func (r *request) remove(key string) bool {
+	if _, ok := r.values.Delete(key); !ok {
 		return false
 	}
-	if s.others.Len() > 0 {
-		s.others.Delete(key)
+	if r.others.Len() > 0 {
+		r.others.Delete(key)
 	}
-	s.expires.clear(key)
-	s.removed.current++
+	r.expires.clear(key)
+	r.removed.current++
 	return true
 }

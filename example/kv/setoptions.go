@@ -48,7 +48,7 @@ func setOptions(r *request) (any, error) {
 	case o.expires():
 		r.expire(key, at)
 	case !o.keep:
-		r.expires.clear(key)
+		r.persist(key)
 	}
 	return answer, nil
 }
@@ -71,7 +71,7 @@ func getExpiring(r *request) (any, error) {
 	case o.expires():
 		r.expire(r.Arg(0), at)
 	case o.persist:
-		r.expires.clear(r.Arg(0))
+		r.persist(r.Arg(0))
 	}
 	return text, nil
 }

@@ -6,57 +6,71 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"time"
 
 	"github.com/tidwall/btree"
 )
 
-// A snapshot has all keys in their order with their values, followed by the rest of the state:
+// A snapshot has all keys of database 0 in their order with their values, followed by the rest of the state:
 //
 //	+------+-------+--------+-- - --+--------+-- - - --+--- - -+------+
 //	| more | count | length |  key  | length |  value  |  ...  | rest |
 //	+------+-------+--------+-- - --+--------+-- - - --+--- - -+------+
 //
-// All numbers are varints. more is 2^64-1, and is there only if some keys expire or are no strings. The rest is
+// All numbers are varints. more is 2^64-1, and is there only if some keys expire or are no strings, or if there are sections. The
+// rest is
 //
 //   - the format, the time of the last command, and the counts of the store
 //   - how many keys expire, and for each the key and when
 //   - how many keys are no strings, and for each the key, its kind, its content and its history; its value is empty
+//   - in format 2, the sections: see sections.go
 //
 // Equal states give equal snapshots.
 //
 // The snapshots of the first release end with the last value. During an upgrade that release must also read the
 // snapshots of this one. It ignores what follows the values, and it rejects "more" as an impossible count. This release
 // writes count with a redundant zero byte, which the first release accepts, and which tells this release that the rest
-// must follow.
+// must follow. Release 5b328008 ignores what follows the collections, and rejects format 2.
 const (
 	moreFollows    = math.MaxUint64
-	snapshotFormat = 1
+	plainFormat    = 1
+	sectionsFormat = 2
 )
 
 // Snapshot writes the whole state.
 func (s *store) Snapshot(w io.Writer) error {
 	out := &writer{Writer: bufio.NewWriter(w)}
-	if s.others.Len() > 0 || s.expires.any() {
+	first, used, format := &s.databases[0], s.usedSections(), uint64(plainFormat)
+	if len(used) > 0 {
+		format = sectionsFormat
+	}
+	if first.others.Len() > 0 || first.expires.any() || format == sectionsFormat {
 		out.number(moreFollows)
 	}
-	out.longNumber(uint64(s.values.Len()))
-	writeTexts(out, &s.values)
-	out.number(snapshotFormat)
+	out.longNumber(uint64(first.values.Len()))
+	writeTexts(out, &first.values)
+	out.number(format)
 	out.number(uint64(s.clock.last))
-	out.number(s.removed.current)
-	out.number(s.removed.before)
+	first.removed.write(out)
 	out.number(s.drawn)
 	out.number(s.made)
-	s.expires.write(out)
-	out.number(uint64(s.others.Len()))
-	s.others.Scan(func(key string, h held) bool {
+	first.expires.write(out)
+	first.writeCollections(out)
+	if format == sectionsFormat {
+		s.writeSections(out, used)
+	}
+	return errors.Join(out.err, out.Flush())
+}
+
+func (d *database) writeCollections(out *writer) {
+	out.number(uint64(d.others.Len()))
+	d.others.Scan(func(key string, h held) bool {
 		out.text(key)
 		out.number(uint64(h.kind()))
 		h.write(out)
 		h.past().write(out)
 		return out.err == nil
 	})
-	return errors.Join(out.err, out.Flush())
 }
 
 func writeTexts(out *writer, texts *btree.Map[string, string]) {
@@ -75,7 +89,7 @@ func (s *store) Restore(r io.Reader) error {
 		count, isOld = in.longNumber()
 	}
 	restored := &store{clock: s.clock, freezes: s.freezes, requests: s.requests}
-	readTexts(in, count, &restored.values)
+	readTexts(in, count, &restored.databases[0].values)
 	if !isOld {
 		restored.readRest(in)
 	}
@@ -94,14 +108,23 @@ func readTexts(in *reader, count uint64, texts *btree.Map[string, string]) {
 }
 
 func (s *store) readRest(in *reader) {
-	if format := in.number(); format != snapshotFormat {
-		in.fail(fmt.Errorf("format %d, this program reads %d", format, snapshotFormat))
+	format := in.number()
+	if format != plainFormat && format != sectionsFormat {
+		in.fail(fmt.Errorf("format %d, this program reads %d and %d", format, plainFormat, sectionsFormat))
 	}
 	s.clock.restart(int64(in.number()))
-	s.removed.advance(s.clock.last)
-	s.removed.current, s.removed.before = in.number(), in.number()
+	s.setTime(time.UnixMicro(s.clock.last))
+	first := &s.databases[0]
+	first.removed.read(in)
 	s.drawn, s.made = in.number(), in.number()
-	s.expires.read(in)
+	first.expires.read(in)
+	first.readCollections(in, s.freezes)
+	if format == sectionsFormat {
+		s.readSections(in)
+	}
+}
+
+func (d *database) readCollections(in *reader, freezes uint64) {
 	for count := in.number(); count > 0 && in.err == nil; count-- {
 		key := in.text()
 		c := newCollection(kind(in.number()))
@@ -111,6 +134,6 @@ func (s *store) readRest(in *reader) {
 		}
 		c.read(in)
 		c.past().read(in) // reading the content has changed it
-		s.others.Set(key, held{c, s.freezes})
+		d.others.Set(key, held{c, freezes})
 	}
 }

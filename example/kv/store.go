@@ -6,20 +6,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
-// store is the state machine: keys and their values. Its trees are copy-on-write, so snapshots can be written while
-// commands are applied.
+// store is the state machine.
 type store struct {
-	values  btree.Map[string, string] // of all keys; empty for a key whose value is in others
-	others  btree.Map[string, held]   // the hashes, lists, sets and sorted sets
-	expires deadlines
+	databases [databaseCount]database
+	highest   int // no write has reached a database with a higher number, so loops can end there
 
-	removed removals
 	drawn   uint64    // random numbers drawn so far, for SPOP
 	made    uint64    // collections created so far
 	freezes uint64    // how often this replica has frozen the state
@@ -48,7 +43,7 @@ func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 		return nil, fmt.Errorf("%s is not a write", c.Name())
 	}
 	answer, err := s.run(command, request{Command: c, store: s, now: meta.Time.UnixMilli()})
-	if s.expires.any() {
+	if s.anyExpires() {
 		s.clock.follow()
 	}
 	return answer, err
@@ -57,7 +52,22 @@ func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 // setTime records the time of a command.
 func (s *store) setTime(t time.Time) {
 	s.clock.last = t.UnixMicro()
-	s.removed.advance(s.clock.last)
+	if s.databases[0].removed.isIn(s.clock.last) {
+		return
+	}
+	for i := range s.databases {
+		s.databases[i].removed.advance(s.clock.last)
+	}
+}
+
+// anyExpires reports whether a key of any database expires.
+func (s *store) anyExpires() bool {
+	for i := range s.highest + 1 {
+		if s.databases[i].expires.any() {
+			return true
+		}
+	}
+	return false
 }
 
 // Query answers a command that only reads.
@@ -67,7 +77,7 @@ func (s *store) Query(c server.Command) (any, error) {
 		return nil, fmt.Errorf("%s is not a read", c.Name())
 	}
 	r := request{Command: c, store: s, isRead: true}
-	if s.expires.any() { // looking at the clock takes as long as finding a key
+	if s.anyExpires() { // looking at the clock takes as long as finding a key
 		r.now = s.clock.now() / 1000
 	}
 	return s.run(command, r)
@@ -76,16 +86,20 @@ func (s *store) Query(c server.Command) (any, error) {
 func (s *store) run(c *command, what request) (any, error) {
 	r := s.requests.Get().(*request)
 	*r = what
+	r.choose(r.Database())
 	answer, err := c.run(r)
 	*r = request{}
 	s.requests.Put(r)
 	return answer, err
 }
 
-// Freeze returns a function that writes the state as it is now.
+// Freeze returns a function that writes the state as it is now. Any part of the state that commands change in place has to be
+// copied here.
 func (s *store) Freeze() func(io.Writer) error {
-	frozen := store{values: *s.values.Copy(), others: *s.others.Copy(), expires: s.expires.copy(),
-		removed: s.removed, drawn: s.drawn, made: s.made, clock: s.clock}
+	frozen := *s
+	for i := range s.highest + 1 {
+		frozen.databases[i] = s.databases[i].frozen()
+	}
 	s.freezes++
 	return frozen.Snapshot
 }

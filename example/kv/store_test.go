@@ -131,8 +131,8 @@ func TestEmptySnapshot(t *testing.T) {
 	if err := s.Restore(bytes.NewReader(snapshot(t, newStore()))); err != nil {
 		t.Fatal(err)
 	}
-	if s.values.Len() != 0 {
-		t.Fatalf("%d keys are left", s.values.Len())
+	if s.databases[0].values.Len() != 0 {
+		t.Fatalf("%d keys are left", s.databases[0].values.Len())
 	}
 }
 
@@ -152,7 +152,7 @@ func TestTruncatedSnapshotChangesNothing(t *testing.T) {
 
 func TestMgetIsBounded(t *testing.T) {
 	s := newStore()
-	s.values.Set("large", strings.Repeat("x", answerBytesMax/4))
+	s.databases[0].values.Set("large", strings.Repeat("x", answerBytesMax/4))
 	if got := run(s, "mget"+strings.Repeat(" large", 4)); len(got.([]any)) != 4 {
 		t.Fatalf("four times a quarter of the limit: %.80v", got)
 	}
@@ -166,7 +166,7 @@ func TestLposIsBounded(t *testing.T) {
 	for i := range int64(answerItemsMax + 1) {
 		l.items.Load(i, "x")
 	}
-	s.add("l", l)
+	(&request{store: s}).in(0).add("l", l)
 	if got := run(s, "lpos l x count 0"); got != "error: "+errTooMuch.Error() {
 		t.Errorf("one more than the limit: %.80v", got)
 	}
@@ -179,7 +179,7 @@ func TestLposIsBounded(t *testing.T) {
 func TestPoppedIsBounded(t *testing.T) {
 	s := newStore()
 	run(s, "setrange large "+fmt.Sprint(poppedBytesMax/2-1)+" x")
-	text, _ := s.values.Get("large")
+	text, _ := s.databases[0].values.Get("large")
 	for _, push := range []string{"rpush l a b", "sadd s", "zadd z 1"} {
 		words := strings.Fields(push)
 		for _, end := range []string{"1", "2", "3"} {

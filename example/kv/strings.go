@@ -49,7 +49,7 @@ func setPlain(r *request) (any, error) {
 // setAnew sets a string that does not expire.
 func (r *request) setAnew(key, text string) {
 	r.set(key, text)
-	r.expires.clear(key)
+	r.persist(key)
 }
 
 func setNew(r *request) (any, error) {

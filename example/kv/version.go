@@ -11,19 +11,21 @@ var _ statemachine.Versioner = (*store)(nil)
 
 // Version returns a number that changes when a key's value or expiry does. A string that returns to an earlier value
 // gets its earlier number. Collections count their changes, so that they need not be hashed.
-func (s *store) Version(key string) uint64 {
-	text, exists := s.values.Get(key)
+func (s *store) Version(key string) uint64 { return s.databases[0].version(key) }
+
+func (d *database) version(key string) uint64 {
+	text, exists := d.values.Get(key)
 	if !exists {
 		return 0
 	}
 	sum := fnv.New64a()
 	_, _ = io.WriteString(sum, text) // cannot fail
 	version := mix(sum.Sum64())
-	if h, ok := s.others.Get(key); ok {
+	if h, ok := d.others.Get(key); ok {
 		version = mix(version + h.past().made)
 		version = mix(version + h.past().changes)
 	}
-	if at, expires := s.expires.of(key); expires {
+	if at, expires := d.expires.of(key); expires {
 		version = mix(version + uint64(at))
 	}
 	return version | 1

@@ -15,7 +15,7 @@ func (s *store) NextWake() time.Time {
 	if !s.overdue.IsZero() {
 		return s.overdue
 	}
-	next, ok := s.expires.first()
+	next, _, ok := s.firstDeadline()
 	if !ok {
 		return time.Time{}
 	}
@@ -28,12 +28,24 @@ func (s *store) Wake(meta statemachine.Meta) {
 	s.clock.follow()
 	due := s.NextWake()
 	s.overdue = time.Time{}
+	r := request{store: s, now: meta.Time.UnixMilli()}
 	for range wakeKeysMax {
-		next, ok := s.expires.first()
-		if !ok || next.at >= meta.Time.UnixMilli() {
+		next, number, ok := s.firstDeadline()
+		if !ok || next.at >= r.now {
 			return
 		}
-		s.remove(next.key)
+		r.choose(number)
+		r.remove(next.key)
 	}
 	s.overdue = due
+}
+
+// firstDeadline returns the key that expires next, and the number of its database.
+func (s *store) firstDeadline() (first deadline, number int, found bool) {
+	for i := range s.highest + 1 {
+		if next, ok := s.databases[i].expires.first(); ok && (!found || next.at < first.at) {
+			first, number, found = next, i, true
+		}
+	}
+	return first, number, found
 }

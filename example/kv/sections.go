@@ -1,0 +1,89 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+)
+
+// section is a part of the state that release 5b328008 does not have. A snapshot has only the sections that are in use, each after its
+// tag, and then a zero.
+type section struct {
+	tag    uint64
+	isUsed func(*store) bool
+	write  func(*store, *writer)
+	read   func(*store, *reader) // into a new store
+}
+
+// The tags of the sections. Never use one again for something else.
+const (
+	endTag       = 0
+	databasesTag = 1
+)
+
+// sections has all sections, in the order of their tags.
+var sections = []section{
+	{databasesTag, (*store).usesDatabases, (*store).writeDatabases, (*store).readDatabases},
+}
+
+func (s *store) usedSections() []section {
+	return slices.DeleteFunc(slices.Clone(sections), func(c section) bool { return !c.isUsed(s) })
+}
+
+func (s *store) writeSections(out *writer, used []section) {
+	for _, c := range used {
+		out.number(c.tag)
+		c.write(s, out)
+	}
+	out.number(endTag)
+}
+
+func (s *store) readSections(in *reader) {
+	for tag := in.number(); tag != endTag; tag = in.number() {
+		i := slices.IndexFunc(sections, func(c section) bool { return c.tag == tag })
+		if i < 0 {
+			in.fail(fmt.Errorf("section %d, which a later program has written", tag))
+			return
+		}
+		sections[i].read(s, in)
+	}
+}
+
+// usesDatabases reports whether any database but the first is in use.
+func (s *store) usesDatabases() bool {
+	for i := 1; i <= s.highest; i++ {
+		if s.databases[i].isUsed() {
+			return true
+		}
+	}
+	return false
+}
+
+// writeDatabases writes the databases after the first that are in use, each after its number, and then a zero.
+func (s *store) writeDatabases(out *writer) {
+	for i := 1; i <= s.highest; i++ {
+		if d := &s.databases[i]; d.isUsed() {
+			out.number(uint64(i))
+			out.number(uint64(d.values.Len()))
+			writeTexts(out, &d.values)
+			d.removed.write(out)
+			d.expires.write(out)
+			d.writeCollections(out)
+		}
+	}
+	out.number(0)
+}
+
+func (s *store) readDatabases(in *reader) {
+	for i := in.number(); i != 0; i = in.number() {
+		if i >= databaseCount {
+			in.fail(fmt.Errorf("database %d, this program has %d", i, databaseCount))
+			return
+		}
+		d := &s.databases[i]
+		s.highest = max(s.highest, int(i))
+		readTexts(in, in.number(), &d.values)
+		d.removed.read(in)
+		d.expires.read(in)
+		d.readCollections(in, s.freezes)
+	}
+}
