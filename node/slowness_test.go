@@ -47,7 +47,7 @@ func (c *slowCluster) write(seconds int, done func() bool) bool {
 		c.add(1, 1)
 		time.Sleep(time.Second)
 	}
-	return false
+	return done != nil && done()
 }
 
 func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
@@ -78,7 +78,7 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 		if s := c.nodes[slow].Slowness(); s == nil || !s.Leads || s.Stays {
 			t.Errorf("the slow leader says %+v", s)
 		}
-		if !c.write(60, hasHandedOver) { // the minute has to end, and then the samples have to show it slow
+		if !c.write(45, hasHandedOver) { // the minute has to end, and then the samples have to show it slow
 			t.Fatal("the slow member keeps the leadership that it was given")
 		}
 

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -253,7 +254,10 @@ func linkTo(t *testing.T, text string) string {
 		t.Fatal(err)
 	}
 	if err := os.Symlink("..data", filepath.Join(dir, "file")); err != nil {
-		t.Skip(err) // Windows needs a privilege
+		if runtime.GOOS == "windows" {
+			t.Skip(err) // it needs a privilege
+		}
+		t.Fatal(err)
 	}
 	return filepath.Join(dir, "file")
 }
