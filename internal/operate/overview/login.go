@@ -18,7 +18,7 @@ func (r *Row) loginAdvice() *Advice {
 		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d runs, and does not trust the CA of the certificate that it is "+
 			"shown. %s", r.ID, alignCAs)}
 	}
-	return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d runs, and does not tell whoever asks how it is: show it a "+
+	return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d runs, and gives its status only after a login: show it a "+
 		"token or a certificate that it takes (docs/security.md).", r.ID)}
 }
 

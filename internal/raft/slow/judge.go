@@ -2,7 +2,7 @@
 // calls [Judge.Step] once a period with what it has measured and what its peers report.
 //
 // Slow is relative. A node is slow if a majority of the voters of one of its groups waits far less for disk and processor than
-// it does. Without such a majority every commit needs a slow member, whoever leads. So equally slow members are not slow, and a
+// it does. Without such a majority every commit needs a slow member, under any leader. So equally slow members are not slow, and a
 // peer that reports nothing is never better off.
 //
 // A node cannot tell a bad machine from load that comes with the leadership, except by handing over. Three rules keep the
