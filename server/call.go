@@ -158,7 +158,7 @@ func (s *Server) admitRequest(r statemachine.Request) (a commands.Admitted, err 
 			return commands.Admitted{Command: r.Command, Spec: spec}, refuse(s.backend.CheckKnown(spec, r.Command))
 		}
 	}
-	a, err = s.backend.Admit(r.Command, kindOf(r))
+	a, err = s.backend.Admit(r.Command, kindOf(r), "")
 	return a, refuse(err)
 }
 

@@ -27,4 +27,7 @@ func Connection(
 }
 
 // Connection returns what commands declared with [Connection] have set for the connection that the command came over.
-func (c Command) Connection() string { return c.words.Setting.Text }
+func (c Command) Connection() string {
+	_, state := c.words.SplitText()
+	return state
+}

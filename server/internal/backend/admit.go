@@ -11,15 +11,15 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Admit checks an encoded command. Every member can apply a command that passes, so one bad request cannot stop the
+// Admit checks a user's encoded command. Every member can apply a command that passes, so one bad request cannot stop the
 // service. Words that call a typed command are converted to it. The error is in RESP form.
-func (b *Backend) Admit(payload []byte, kind commands.Kind) (a commands.Admitted, err error) {
+func (b *Backend) Admit(payload []byte, kind commands.Kind, user string) (a commands.Admitted, err error) {
 	if typed.Is(payload) {
 		if a, err = b.checkTyped(payload); err != nil {
 			err = b.orUpgrading(payload, err)
 		}
 	} else {
-		a, err = b.Commands.CheckWords(payload, b.Databases)
+		a, err = b.Commands.CheckWords(payload, b.Databases, user)
 	}
 	if err == nil && a.Spec.Kind != kind {
 		err = fmt.Errorf("ERR '%s' is sent as the wrong kind of request", a.Spec.Name)

@@ -53,6 +53,9 @@ func (p *Port) openConnections() []net.Conn {
 // Stopping is closed when Drain is called.
 func (p *Port) Stopping() <-chan struct{} { return p.stop }
 
+// Ended returns a context that ends when Close is called.
+func (p *Port) Ended() context.Context { return p.ended }
+
 // IsStopping reports whether Drain was called.
 func (p *Port) IsStopping() bool {
 	select {

@@ -27,9 +27,10 @@ const (
 
 // Words is a call of a command that is not typed.
 type Words struct {
-	Name    string
-	Args    [][]byte
-	Setting wire.Setting // of the connection that sent it
+	Name      string
+	Args      [][]byte
+	Setting   wire.Setting // of the connection that sent it
+	HasCaller bool         // as the command is declared
 }
 
 // Append appends the command as the log stores it.
@@ -53,7 +54,9 @@ type Spec struct {
 
 	IsQuick *atomic.Bool // the last read of this command, and those pipelined with it, took little time
 
-	Waits bool // its answer may be a Wait
+	Waits     bool // its answer may be a Wait
+	HasCaller bool // its setting begins with a Caller
+	IsAtEnd   bool // the node makes it when a connection has ended, and clients cannot
 
 	IsLater   bool      // the first release of the service did not have the command
 	Extends   string    // the older command by whose name clients call this one; "" = none
@@ -115,6 +118,12 @@ func (s *Spec) validate() error {
 	}
 	if s.Waits && s.Change != nil {
 		return fmt.Errorf("server: command %s sets the state of a connection, and cannot wait", s.Name)
+	}
+	if s.HasCaller && s.Change != nil {
+		return fmt.Errorf("server: command %s sets the state of a connection, and cannot have a caller", s.Name)
+	}
+	if s.IsAtEnd && (s.isSubcommand || s.Extends != "" || s.Waits) {
+		return fmt.Errorf("server: command %s is for the end of a connection: want a name of one word, without Extends and Waits", s.Name)
 	}
 	if k := s.Keys; k != (KeyPositions{}) && (k.First < 1 || k.Step < 1 || k.Last >= 0 && k.Last < k.First) {
 		return fmt.Errorf("server: command %s: keys %d to %d by %d: want a first one of 1 or more, and a step",

@@ -26,6 +26,9 @@ func NewTable(specs []*Spec) (Table, error) {
 		if table[spec.Name] != nil {
 			errs = append(errs, fmt.Errorf("server: command %s is declared twice", spec.Name))
 		}
+		if spec.IsAtEnd && table.AtEnd() != nil {
+			errs = append(errs, fmt.Errorf("server: command %s: want at most one command for the end of a connection", spec.Name))
+		}
 		table[spec.Name] = spec
 	}
 	for _, spec := range specs {
@@ -101,7 +104,7 @@ func (t Table) Parse(src []byte) (Words, *Spec, error) {
 	if !spec.Accepts(spec.NameWords() + len(args)) {
 		return Words{}, nil, errors.New(spec.WrongArity())
 	}
-	return Words{Name: spec.Name, Args: args, Setting: setting}, spec, nil
+	return Words{Name: spec.Name, Args: args, Setting: setting, HasCaller: spec.HasCaller}, spec, nil
 }
 
 // ParseLogged is Parse for a command of the log. Its error stops the group and is shown in the status, so it does not repeat the
@@ -138,9 +141,9 @@ func (a *Admitted) Answer(b []byte) []byte {
 // ConvertsAnswer reports whether Answer may change an answer.
 func (a *Admitted) ConvertsAnswer() bool { return a.asWords }
 
-// CheckWords checks an encoded command of words, for a service with so many databases. Words that call a typed command
+// CheckWords checks a user's encoded command of words, for a service with so many databases. Words that call a typed command
 // are converted to it. The error is in RESP form.
-func (t Table) CheckWords(payload []byte, databases int) (Admitted, error) {
+func (t Table) CheckWords(payload []byte, databases int, user string) (Admitted, error) {
 	parsed, spec, err := t.Parse(payload)
 	if err != nil {
 		return Admitted{payload, spec, true}, err
@@ -160,7 +163,13 @@ func (t Table) CheckWords(payload []byte, databases int) (Admitted, error) {
 		err = fmt.Errorf("ERR '%s' is for connections of the Redis protocol", spec.Name)
 	case parsed.Setting.Text != "": // only a command declared with Connection sets it, after the service has agreed
 		err = errors.New("ERR the state of a connection is for connections of the Redis protocol")
-	case spec.Check != nil:
+	case spec.IsAtEnd:
+		err = errors.New(Unknown([]byte(spec.Name), nil))
+	case spec.HasCaller:
+		parsed.HasCaller, parsed.Setting.Text = true, Caller{User: user}.Before("")
+		payload = parsed.Append(nil)
+	}
+	if err == nil && spec.Check != nil {
 		err = spec.CheckArguments(parsed)
 	}
 	if err != nil || spec.Declaration == nil {

@@ -254,7 +254,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 			return wire.NoLeader, "CLUSTERDOWN this node has just started and waits for other members; not applied, try again"
 		}
 		var err error
-		call.Admitted, err = c.backend.Admit(f.Payload, call.kind)
+		call.Admitted, err = c.backend.Admit(f.Payload, call.kind, c.login.grant.User())
 		if err == nil {
 			err = c.permit(call.kind, call.Spec.Name)
 		}

@@ -27,7 +27,7 @@ type subscribers struct {
 
 // follow admits a read and adds its subscriber. It returns wire.OK, or the status and text of a refusal.
 func (c *connection) follow(group *node.Group, f *wire.Frame) (wire.Status, string) {
-	read, err := c.backend.Admit(f.Payload, commands.Read)
+	read, err := c.backend.Admit(f.Payload, commands.Read, c.login.grant.User())
 	if err == nil {
 		err = c.permit(commands.Read, read.Spec.Name)
 	}

@@ -31,6 +31,7 @@ type connection struct {
 	client      clientState
 	transaction transaction
 	pipeline    pipeline
+	presence    presence
 
 	subscriptions *subscriptions // nil = it has no channels
 
@@ -54,6 +55,7 @@ func (p *Protocol) newConn(client clientport.Client) *connection {
 
 // serve answers commands until the client leaves, breaks the protocol, or the server stops.
 func (c *connection) serve() {
+	defer c.reportEnd()
 	defer c.transaction.end(c)
 	defer c.endSubscriptions()
 	for {
@@ -94,7 +96,7 @@ func (c *connection) tryProxy() bool {
 	if member == nil {
 		return false
 	}
-	if c.client.isInitial(c.backend) && c.transaction.isUnused() && c.subscriptions == nil {
+	if c.client.isInitial(c.backend) && c.transaction.isUnused() && c.presence.id == "" && c.subscriptions == nil {
 		c.port.Proxy(c.conn, member, c.in, c.conn)
 		return true
 	}

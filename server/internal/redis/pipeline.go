@@ -122,7 +122,7 @@ func (c *connection) admit(spec *commands.Spec, words [][]byte) ([]byte, error) 
 	}
 	args := words[spec.NameWords():]
 	if spec.Check != nil {
-		if err := spec.CheckArguments(commands.Words{Name: spec.Name, Args: args, Setting: c.setting()}); err != nil {
+		if err := spec.CheckArguments(commands.Words{Name: spec.Name, Args: args, Setting: c.settingFor(spec), HasCaller: spec.HasCaller}); err != nil {
 			return nil, err
 		}
 	}
@@ -150,7 +150,7 @@ func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) 
 	if spec.Declaration != nil {
 		return spec.Declaration.EncodeWords(args)
 	}
-	p, setting := &c.pipeline, c.setting()
+	p, setting := &c.pipeline, c.settingFor(spec)
 	size := wire.CommandBytes(spec.Name, args) + len(setting.Text)
 	if size > arenaBytes {
 		return wire.AppendCommandWith(make([]byte, 0, size), setting, spec.Name, args), nil // too large for an arena

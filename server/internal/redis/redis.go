@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/system/deadline"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/clientport"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/waiting"
 )
 
@@ -18,6 +19,7 @@ type Protocol struct {
 	builtins builtinTable
 	timeout  *deadline.Shared // for the answers to one batch
 	waiters  *waiting.Room
+	atEnd    *commands.Spec // nil = the service has no command for the end of a connection
 }
 
 var _ clientport.Protocol = (*Protocol)(nil)
@@ -28,7 +30,7 @@ func New(b *backend.Backend) *Protocol {
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
 	return &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
-		waiters: waiting.New(b.Follow, b.ElectionTimeout())}
+		atEnd: b.Commands.AtEnd(), waiters: waiting.New(b.Follow, b.ElectionTimeout())}
 }
 
 // Serve answers a client until it leaves, breaks the protocol, or the server stops.

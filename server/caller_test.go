@@ -1,0 +1,84 @@
+package server_test
+
+import (
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// room has the callers that have entered, until their connections end.
+type room struct {
+	answering[server.Simple]
+	guests []server.Caller
+	ends   int
+}
+
+func (r *room) Apply(_ statemachine.Meta, c server.Command) (server.Simple, error) {
+	if c.Name() == "enter" {
+		r.guests = append(r.guests, c.Caller())
+		return server.Simple("in:" + c.Connection()), nil
+	}
+	r.ends++
+	for i, guest := range r.guests {
+		if guest.Connection == c.Caller().Connection {
+			r.guests[i] = server.Caller{User: "left"}
+		}
+	}
+	return "", nil
+}
+
+func (r *room) Query(server.Command) (server.Simple, error) {
+	var names []string
+	for _, guest := range r.guests {
+		names = append(names, guest.User+"/"+guest.Name)
+	}
+	return server.Simple(strings.Join(names, ",") + strings.Repeat("!", r.ends)), nil
+}
+
+func TestCallersAndTheirEnd(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg := anyPort(t)
+		cfg.Members[0].HTTP = ""
+		cfg.Access.Users = filepath.Join(t.TempDir(), "users.toml")
+		writeUsers(t, cfg.Access.Users, "ops")
+		use := func(_ string, c server.Command) (string, any, error) { return c.Arg(0), server.Simple("OK"), nil }
+		s := openWith(t, cfg, server.RESP(new(room), server.Write("enter", 1).WithCaller(), server.AtEnd("gone"),
+			server.Read("guests", 1).WithCaller(), server.Connection("use", 2, use)), server.Options{})
+		var clients [4]*rawClient
+		for i := range clients {
+			clients[i] = dialAt(t, s.ClientAddr().String())
+			clients[i].expectFlat(`auth ops "pass of ops"`, "+OK")
+		}
+		ann, bob, passer, watcher := clients[0], clients[1], clients[2], clients[3]
+		ann.expectFlat("client setname ann", "+OK")
+		ann.expectFlat("use hall", "+OK")
+		ann.expectFlat("enter", "+in:hall")
+		bob.expectFlat("enter", "+in:")
+		bob.expectFlat("gone", "-ERR unknown command 'gone', with args beginning with: ")
+
+		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, User: "ops", Password: "pass of ops"})
+		if _, err := c.Write(t.Context(), client.Command("enter")); err != nil {
+			t.Fatal(err)
+		}
+		for _, forged := range [][]byte{client.Command("gone"), wire.AppendCommandWith(nil, wire.Setting{Text: "  root\n"}, "enter", nil)} {
+			if _, err := c.Write(t.Context(), forged); !errors.Is(err, client.ErrRefused) {
+				t.Errorf("%q: %v, want a refusal", forged, err)
+			}
+		}
+		passer.expectFlat("guests", "+ops/ann,ops/,ops/")
+
+		for _, leaver := range []*rawClient{passer, ann} {
+			leaver.closeWrite()
+			leaver.expectEnd()
+		}
+		watcher.expectFlat("guests", "+left/,ops/,ops/!")
+	})
+}

@@ -1,0 +1,71 @@
+package redis
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
+)
+
+// presence is what state machines know of a connection: see server.Caller and server.AtEnd. RESET does not change it.
+type presence struct {
+	id     string        // "" until a command has needed it
+	groups []*node.Group // that have to learn of the end
+}
+
+// endRetryPeriod is the pause between two attempts to report the end of a connection.
+const endRetryPeriod = 100 * time.Millisecond
+
+// settingFor returns the settings of the connection that go with a command.
+func (c *connection) settingFor(spec *commands.Spec) wire.Setting {
+	s := c.setting()
+	if !spec.HasCaller {
+		return s
+	}
+	p := &c.presence
+	if p.id == "" {
+		p.id = rand.Text()
+	}
+	if c.atEnd != nil && spec != c.atEnd && spec.Kind == commands.Write && !slices.Contains(p.groups, c.client.group) {
+		p.groups = append(p.groups, c.client.group)
+	}
+	s.Text = commands.Caller{User: c.client.grant.User(), Name: c.client.name, Connection: p.id}.Before(s.Text)
+	return s
+}
+
+// reportEnd tells the groups that know the connection that it has ended.
+func (c *connection) reportEnd() {
+	if len(c.presence.groups) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(c.port.Ended(), c.backend.Config.Limits.RequestTimeout)
+	defer cancel()
+	for _, group := range c.presence.groups {
+		if err := c.reportEndTo(ctx, group); err != nil {
+			c.backend.Logger.Warn("the service was not told that a connection has ended", "group", group.ID(), "error", err)
+		}
+	}
+}
+
+func (c *connection) reportEndTo(ctx context.Context, group *node.Group) error {
+	command := wire.AppendCommandWith(nil, c.settingFor(c.atEnd), c.atEnd.Name, nil)
+	if err := c.backend.CheckKnown(c.atEnd, command); err != nil {
+		return err
+	}
+	for {
+		_, err := c.backend.Execute(ctx, group, command, c.atEnd)
+		if err == nil || errors.Is(err, node.ErrClosed) || c.backend.Group(group.ID()) != group {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(endRetryPeriod):
+		}
+	}
+}
