@@ -409,6 +409,8 @@ func dependencies() []dependency {
 		{"github.com/BurntSushi/toml", "the syntax of the configuration", []string{"config", "internal/security/access"}},
 		{"github.com/tidwall/btree", "a copy of a large state at no cost", []string{"example/kv", "statemachine"}},
 		{"github.com/tidwall/redcon", "the syntax of RESP", []string{"client"}},
+		{"github.com/yuin/gopher-lua", "the parser and the virtual machine of scripts",
+			[]string{"example/kv/internal/lualib", "example/kv/internal/script"}},
 		{"github.com/prometheus/client_golang", "metrics",
 			[]string{"server", "server/internal/metrics"}},
 		{"golang.org/x/sync", "groups of goroutines",

@@ -1,0 +1,181 @@
+package lualib
+
+import (
+	"fmt"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// maxValues is how many arguments and results together a function of a library may have.
+const maxValues = 8000
+
+// A call is a running function of a library. Its methods read arguments with the coercions and the errors of Lua 5.1.
+type call struct {
+	L *lua.LState
+	*Libraries
+}
+
+func (c call) spend(steps, bytes int64) { spend(c.meter, steps, bytes) }
+
+// fail raises an error, which begins with the line of the caller if that is a function of the script.
+func (c call) fail(format string, args ...any) {
+	message := fmt.Sprintf(format, args...)
+	if caller, ok := c.L.GetStack(1); ok {
+		if _, err := c.L.GetInfo("Sl", caller, nil); err == nil && caller.CurrentLine > 0 {
+			message = fmt.Sprintf("%s:%d: %s", caller.Source, caller.CurrentLine, message)
+		}
+	}
+	c.raise(message)
+}
+
+// raise raises an error without a line.
+func (c call) raise(message string) {
+	c.spend(50, int64(len(message)))
+	c.L.Error(lua.LString(message), 0)
+}
+
+// badArgument raises an error about an argument. The receiver of a method does not count: the compiler marks such a call
+// with a colon before its name.
+func (c call) badArgument(n int, why string) {
+	name := "?"
+	if self, ok := c.L.GetStack(0); ok {
+		if _, err := c.L.GetInfo("n", self, nil); err == nil && self.Name != "(anonymous)" {
+			name = self.Name
+		}
+	}
+	name, isMethod := strings.CutPrefix(name, ":")
+	if isMethod {
+		if n--; n == 0 {
+			c.fail("calling '%s' on bad self (%s)", name, why)
+		}
+	}
+	c.fail("bad argument #%d to '%s' (%s)", n, name, why)
+}
+
+func (c call) badType(n int, want string) {
+	got := "no value"
+	if n <= c.L.GetTop() {
+		got = c.L.Get(n).Type().String()
+	}
+	c.badArgument(n, want+" expected, got "+got)
+}
+
+func (c call) has(n int) bool { return c.L.Get(n) != lua.LNil }
+
+func (c call) text(n int) string {
+	s, ok := asText(c.meter, c.L.Get(n))
+	if !ok {
+		c.badType(n, "string")
+	}
+	return s
+}
+
+func (c call) number(n int) float64 {
+	x, ok := c.asNumber(c.L.Get(n))
+	if !ok {
+		c.badType(n, "number")
+	}
+	return x
+}
+
+func (c call) integer(n int) int64 { return Truncate(c.number(n)) }
+
+func (c call) integerOr(n int, otherwise int64) int64 {
+	if !c.has(n) {
+		return otherwise
+	}
+	return c.integer(n)
+}
+
+// small returns an argument of which Lua takes only the low 32 bits.
+func (c call) small(n int) int64 { return int64(int32(c.integer(n))) }
+
+func (c call) smallOr(n int, otherwise int64) int64 { return int64(int32(c.integerOr(n, otherwise))) }
+
+func (c call) table(n int) *lua.LTable {
+	t, ok := c.L.Get(n).(*lua.LTable)
+	if !ok {
+		c.badType(n, "table")
+	}
+	return t
+}
+
+func (c call) callback(n int) *lua.LFunction {
+	f, ok := c.L.Get(n).(*lua.LFunction)
+	if !ok {
+		c.badType(n, "function")
+	}
+	return f
+}
+
+// needRoom raises an error unless there is room for so many more results.
+func (c call) needRoom(values int64, why string) {
+	if values > int64(maxValues-c.L.GetTop()) {
+		c.fail("stack overflow (%s)", why)
+	}
+}
+
+func (c call) give(values ...lua.LValue) int {
+	for _, v := range values {
+		c.L.Push(v)
+	}
+	return len(values)
+}
+
+func (c call) giveNumber(x float64) int { return c.give(lua.LNumber(x)) }
+
+func (c call) giveText(s string) int { return c.give(c.value(s)) }
+
+// value makes a value of a string whose bytes are paid for.
+func (c call) value(s string) lua.LValue {
+	c.spend(1, valueBytes)
+	return lua.LString(s)
+}
+
+// terminated returns the part of a string before its first zero byte. Lua ignores the rest of patterns and some formats.
+func (c call) terminated(s string) string {
+	c.spend(int64(len(s)/bytesPerStep), 0)
+	s, _, _ = strings.Cut(s, "\x00")
+	return s
+}
+
+func (c call) asNumber(v lua.LValue) (float64, bool) {
+	switch v := v.(type) {
+	case lua.LNumber:
+		return float64(v), true
+	case lua.LString:
+		c.spend(ParseSteps(string(v)), 0)
+		return ParseNumber(string(v))
+	}
+	return 0, false
+}
+
+func asText(m Meter, v lua.LValue) (string, bool) {
+	switch v := v.(type) {
+	case lua.LString:
+		return string(v), true
+	case lua.LNumber:
+		m.Spend(numberSteps, 0)
+		return NumberText(float64(v)), true
+	}
+	return "", false
+}
+
+// A buffer builds a string and pays for it as it grows.
+type buffer struct {
+	call
+	built strings.Builder
+}
+
+func (b *buffer) add(s string) {
+	b.spend(1+int64(len(s)/bytesPerStep), int64(len(s)))
+	b.built.WriteString(s)
+}
+
+func (b *buffer) addByte(c byte) {
+	b.spend(1, 1)
+	b.built.WriteByte(c)
+}
+
+func (b *buffer) finish() int { return b.giveText(b.built.String()) }

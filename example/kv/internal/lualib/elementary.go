@@ -1,0 +1,142 @@
+package lualib
+
+import (
+	"math"
+	"math/big"
+)
+
+// The functions here leave to package math only the arguments for which it documents the result: zeros, infinities, NaN.
+
+// Power returns x^y.
+func Power(m Meter, x, y float64) float64 {
+	isWhole := y == math.Trunc(y)
+	switch {
+	case x == 0 || y == 0 || !isFinite(x) || !isFinite(y) || x < 0 && !isWhole:
+		return math.Pow(x, y)
+	case isWhole && math.Abs(y) <= 1024:
+		m.Spend(8*numberSteps, 0)
+		return wholePower(x, int(y))
+	}
+	m.Spend(2*seriesSteps, 0)
+	power := rounded(preciseExp(mul(preciseLog(math.Abs(x)), precise(y))))
+	if x < 0 && y/2 != math.Trunc(y/2) {
+		return -power
+	}
+	return power
+}
+
+// wholePower multiplies, which is fast, and exact also where the result is halfway between two float64.
+func wholePower(x float64, n int) float64 {
+	power, square := precise(1), precise(x)
+	for rest := max(n, -n); rest > 0; rest /= 2 {
+		if rest%2 == 1 {
+			power = mul(power, square)
+		}
+		square = mul(square, square)
+	}
+	if n < 0 {
+		power = quo(precise(1), power)
+	}
+	return rounded(power)
+}
+
+func exp(x float64) float64 {
+	if math.IsNaN(x) {
+		return x
+	}
+	return rounded(preciseExp(precise(x)))
+}
+
+func log(x float64) float64 {
+	if x <= 0 || !isFinite(x) {
+		return math.Log(x)
+	}
+	return rounded(preciseLog(x))
+}
+
+func log10(x float64) float64 {
+	if x <= 0 || !isFinite(x) {
+		return math.Log(x)
+	}
+	return rounded(quo(preciseLog(x), preciseLog(10)))
+}
+
+func sin(x float64) float64 {
+	if x == 0 || !isFinite(x) {
+		return math.Sin(x)
+	}
+	return math.Copysign(1, x) * rounded(preciseSine(math.Abs(x), 0))
+}
+
+func cos(x float64) float64 {
+	if !isFinite(x) {
+		return math.NaN()
+	}
+	return rounded(preciseSine(math.Abs(x), 1))
+}
+
+func tan(x float64) float64 {
+	if x == 0 || !isFinite(x) {
+		return math.Tan(x)
+	}
+	return math.Copysign(1, x) * rounded(quo(preciseSine(math.Abs(x), 0), preciseSine(math.Abs(x), 1)))
+}
+
+// otherLeg returns the square root of 1-x².
+func otherLeg(x float64) *big.Float { return root(sub(precise(1), mul(precise(x), precise(x)))) }
+
+func asin(x float64) float64 {
+	if math.IsNaN(x) || math.Abs(x) > 1 {
+		return math.NaN()
+	}
+	return math.Copysign(angle(precise(math.Abs(x)), otherLeg(x)), x)
+}
+
+func acos(x float64) float64 {
+	if math.IsNaN(x) || math.Abs(x) > 1 {
+		return math.NaN()
+	}
+	return angle(otherLeg(x), precise(x))
+}
+
+func atan2(y, x float64) float64 {
+	if y == 0 || !isFinite(x) || !isFinite(y) {
+		return math.Atan2(y, x)
+	}
+	return math.Copysign(angle(precise(math.Abs(y)), precise(x)), y)
+}
+
+// hyperbolic returns sinh and cosh.
+func hyperbolic(x float64) (sine, cosine *big.Float) {
+	p := precise(x)
+	up := preciseExp(p)
+	down := quo(precise(1), up)
+	sine, cosine = scaled(sub(up, down), -1), scaled(add(up, down), -1)
+	if math.Abs(x) < 0x1p-10 { // The difference has lost too many bits.
+		sine = factorialSeries(p, mul(p, p), 1, 2)
+	}
+	return sine, cosine
+}
+
+func sinh(x float64) float64 {
+	if math.IsNaN(x) {
+		return x
+	}
+	sine, _ := hyperbolic(x)
+	return rounded(sine)
+}
+
+func cosh(x float64) float64 {
+	if math.IsNaN(x) {
+		return x
+	}
+	_, cosine := hyperbolic(x)
+	return rounded(cosine)
+}
+
+func tanh(x float64) float64 {
+	if math.IsNaN(x) {
+		return x
+	}
+	return rounded(quo(hyperbolic(x)))
+}

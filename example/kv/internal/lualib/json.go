@@ -1,0 +1,109 @@
+package lualib
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// jsonSettings are what a script can set in cjson. A switch is the index of its word in switchWords.
+type jsonSettings struct {
+	sparseAsObject, sparseRatio, sparseSafe int64
+	encodeDepth, decodeDepth                int64
+	precision                               int64
+	keepBuffer                              int64 // without effect
+	encodeInvalid, decodeInvalid            int64
+}
+
+const (
+	off = iota
+	on
+	asNull
+)
+
+var switchWords = []string{off: "off", on: "on", asNull: "null"}
+
+// maxNesting bounds the recursion of encoders and decoders, whatever a script has set.
+const maxNesting = 4000
+
+func defaultJSON() jsonSettings {
+	return jsonSettings{sparseRatio: 2, sparseSafe: 10, encodeDepth: 1000, decodeDepth: 1000, precision: 14, keepBuffer: on, decodeInvalid: on}
+}
+
+func (l *Libraries) jsonLibrary(L *lua.LState, s *jsonSettings) *lua.LTable {
+	number := func(setting *int64, most int64) func(call) int {
+		return func(c call) int { return c.atMost(1).give(c.setNumber(1, setting, 1, most)) }
+	}
+	choice := func(setting *int64, last int) func(call) int {
+		return func(c call) int { return c.atMost(1).give(c.setSwitch(setting, last)) }
+	}
+	t := l.library(L, []function{
+		{"encode", func(c call) int { return jsonEncode(c, s) }},
+		{"decode", func(c call) int { return jsonDecode(c, s) }},
+		{"encode_sparse_array", func(c call) int {
+			return c.atMost(3).give(c.setSwitch(&s.sparseAsObject, on),
+				c.setNumber(2, &s.sparseRatio, 0, math.MaxInt32), c.setNumber(3, &s.sparseSafe, 0, math.MaxInt32))
+		}},
+		{"encode_max_depth", number(&s.encodeDepth, math.MaxInt32)},
+		{"decode_max_depth", number(&s.decodeDepth, math.MaxInt32)},
+		{"encode_number_precision", number(&s.precision, 14)},
+		{"encode_keep_buffer", choice(&s.keepBuffer, on)},
+		{"encode_invalid_numbers", choice(&s.encodeInvalid, asNull)},
+		{"decode_invalid_numbers", choice(&s.decodeInvalid, on)},
+		{"new", func(c call) int {
+			c.spend(300, 3*hashBytes)
+			return c.give(l.jsonLibrary(c.L, new(defaultJSON())))
+		}},
+	})
+	t.RawSetString("null", l.null)
+	t.RawSetString("_NAME", lua.LString("cjson"))
+	t.RawSetString("_VERSION", lua.LString("2.1.0"))
+	return t
+}
+
+func (c call) atMost(arguments int) call {
+	if c.L.GetTop() > arguments {
+		c.badArgument(arguments+1, "found too many arguments")
+	}
+	return c
+}
+
+func (c call) needOneArgument() {
+	if c.L.GetTop() != 1 {
+		c.badArgument(1, "expected 1 argument")
+	}
+}
+
+// setNumber changes a setting to an argument, if that is there, and returns the setting.
+func (c call) setNumber(n int, setting *int64, least, most int64) lua.LValue {
+	value := c.smallOr(n, *setting)
+	if value < least || value > most {
+		c.badArgument(1, fmt.Sprintf("expected integer between %d and %d", least, most))
+	}
+	*setting = value
+	return lua.LNumber(value)
+}
+
+// setSwitch does the same with the first argument, a boolean or a word.
+func (c call) setSwitch(setting *int64, last int) lua.LValue {
+	switch c.L.Get(1) {
+	case lua.LNil:
+	case lua.LFalse:
+		*setting = off
+	case lua.LTrue:
+		*setting = on
+	default:
+		word := c.terminated(c.text(1))
+		i := slices.Index(switchWords[:last+1], word)
+		if i < 0 {
+			c.badArgument(1, "invalid option '"+word+"'")
+		}
+		*setting = int64(i)
+	}
+	if *setting == asNull {
+		return lua.LString(switchWords[asNull])
+	}
+	return lua.LBool(*setting == on)
+}

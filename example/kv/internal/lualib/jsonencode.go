@@ -1,0 +1,148 @@
+package lualib
+
+import (
+	"math"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// The bytes that JSON escapes with a letter, and their letters.
+const jsonEscaped, jsonLetters = "\"\\/\b\t\n\f\r", `"\/btnfr`
+
+var jsonPlain = spans(" !#.0[]~\x80\xff")
+
+type jsonEncoder struct {
+	buffer
+	*jsonSettings
+}
+
+func jsonEncode(c call, s *jsonSettings) int {
+	c.needOneArgument()
+	e := jsonEncoder{buffer{call: c}, s}
+	e.encode(c.L.Get(1), 1)
+	return e.finish()
+}
+
+func (e *jsonEncoder) refuse(v lua.LValue, why string) {
+	e.fail("Cannot serialise %s: %s", v.Type(), why)
+}
+
+func (e *jsonEncoder) encode(v lua.LValue, depth int64) {
+	switch v := v.(type) {
+	case lua.LString:
+		e.encodeString(string(v))
+	case lua.LNumber:
+		e.encodeNumber(v)
+	case lua.LBool:
+		e.add(v.String())
+	case *lua.LTable:
+		if depth > min(e.encodeDepth, maxNesting) {
+			e.fail("Cannot serialise, excessive nesting (%d)", depth)
+		}
+		if n := e.arrayLength(v); n > 0 {
+			e.encodeArray(v, n, depth)
+		} else {
+			e.encodeObject(v, depth)
+		}
+	default:
+		if v != lua.LNil && v != e.null {
+			e.refuse(v, "type not supported")
+		}
+		e.add("null")
+	}
+}
+
+func (e *jsonEncoder) encodeString(s string) {
+	e.spend(int64(len(s)/8), 0)
+	e.addByte('"')
+	for {
+		end := skipAll(s, 0, &jsonPlain)
+		if e.add(s[:end]); end == len(s) {
+			break
+		}
+		if i := strings.IndexByte(jsonEscaped, s[end]); i >= 0 {
+			e.add(`\` + jsonLetters[i:i+1])
+		} else {
+			const hex = "0123456789abcdef"
+			e.add(`\u00` + string([]byte{hex[s[end]/16], hex[s[end]%16]}))
+		}
+		s = s[end+1:]
+	}
+	e.addByte('"')
+}
+
+func (e *jsonEncoder) encodeNumber(n lua.LNumber) {
+	e.spend(numberSteps, 0)
+	switch x := float64(n); {
+	case !isFinite(x) && e.encodeInvalid == off:
+		e.refuse(n, "must not be NaN or Inf")
+	case !isFinite(x) && e.encodeInvalid == asNull:
+		e.add("null")
+	case math.IsNaN(x):
+		e.add("nan")
+	default:
+		e.add(Digits(x, int(e.precision)))
+	}
+}
+
+// arrayLength returns 0 for a table that is written as an object.
+func (e *jsonEncoder) arrayLength(t *lua.LTable) int64 {
+	count, highest := e.indexes(t)
+	if highest > math.MaxInt32 {
+		return 0
+	}
+	if e.sparseRatio > 0 && highest > count*e.sparseRatio && highest > e.sparseSafe {
+		if e.sparseAsObject == off {
+			e.refuse(t, "excessively sparse array")
+		}
+		return 0
+	}
+	return highest
+}
+
+// indexes returns the number of keys and the highest one if all are positive integers, and otherwise -1 and 0.
+func (c call) indexes(t *lua.LTable) (count, highest int64) {
+	for key := range c.pairs(t) {
+		n, _ := key.(lua.LNumber)
+		i := Truncate(float64(n))
+		if i < 1 || lua.LNumber(i) != n {
+			return -1, 0
+		}
+		count, highest = count+1, max(highest, i)
+	}
+	return count, highest
+}
+
+func (e *jsonEncoder) encodeArray(t *lua.LTable, n, depth int64) {
+	e.addByte('[')
+	for i := range n {
+		if i > 0 {
+			e.addByte(',')
+		}
+		e.encode(element(t, i+1), depth+1)
+	}
+	e.addByte(']')
+}
+
+func (e *jsonEncoder) encodeObject(t *lua.LTable, depth int64) {
+	e.addByte('{')
+	separator := ""
+	for key, v := range e.pairs(t) {
+		e.add(separator)
+		switch key := key.(type) {
+		case lua.LString:
+			e.encodeString(string(key))
+		case lua.LNumber:
+			e.addByte('"')
+			e.encodeNumber(key)
+			e.addByte('"')
+		default:
+			e.refuse(key, "table key must be a number or string")
+		}
+		e.addByte(':')
+		e.encode(v, depth+1)
+		separator = ","
+	}
+	e.addByte('}')
+}

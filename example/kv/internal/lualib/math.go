@@ -1,0 +1,135 @@
+package lualib
+
+import (
+	"math"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// Of package math, only functions with exact results are used: the others differ between architectures.
+func (l *Libraries) mathLibrary(L *lua.LState) *lua.LTable {
+	const radiansPerDegree = float64(math.Pi) / 180
+	t := l.library(L, []function{
+		{"abs", unary(0, math.Abs)}, {"ceil", unary(0, math.Ceil)}, {"floor", unary(0, math.Floor)}, {"sqrt", unary(0, math.Sqrt)},
+		{"deg", unary(0, func(x float64) float64 { return x / radiansPerDegree })},
+		{"rad", unary(0, func(x float64) float64 { return x * radiansPerDegree })},
+		{"exp", unary(seriesSteps, exp)}, {"log", unary(seriesSteps, log)}, {"log10", unary(seriesSteps, log10)},
+		{"sin", unary(seriesSteps, sin)}, {"cos", unary(seriesSteps, cos)}, {"tan", unary(seriesSteps, tan)},
+		{"asin", unary(seriesSteps, asin)}, {"acos", unary(seriesSteps, acos)},
+		{"atan", unary(seriesSteps, func(x float64) float64 { return atan2(x, 1) })},
+		{"sinh", unary(seriesSteps, sinh)}, {"cosh", unary(seriesSteps, cosh)}, {"tanh", unary(seriesSteps, tanh)},
+		{"atan2", mathAtan2}, {"fmod", mathFmod}, {"pow", mathPow}, {"frexp", mathFrexp}, {"ldexp", mathLdexp}, {"modf", mathModf},
+		{"max", extreme(func(x, best float64) bool { return x > best })},
+		{"min", extreme(func(x, best float64) bool { return x < best })},
+		{"random", mathRandom}, {"randomseed", mathRandomseed},
+	})
+	t.RawSetString("mod", t.RawGetString("fmod"))
+	t.RawSetString("pi", lua.LNumber(math.Pi))
+	t.RawSetString("huge", lua.LNumber(math.Inf(1)))
+	return t
+}
+
+// Modulo returns a%b.
+func Modulo(a, b float64) float64 {
+	return a - float64(math.Floor(a/b)*b) // The conversion forbids a fused multiplication.
+}
+
+func unary(steps int64, f func(float64) float64) func(call) int {
+	return func(c call) int {
+		x := c.number(1)
+		c.spend(steps, 0)
+		return c.giveNumber(f(x))
+	}
+}
+
+// two returns two numbers. If both are wrong, Redis complains about the second.
+func (c call) two() (first, second float64) {
+	second = c.number(2)
+	return c.number(1), second
+}
+
+func mathAtan2(c call) int {
+	c.spend(seriesSteps, 0)
+	return c.giveNumber(atan2(c.two()))
+}
+
+func mathPow(c call) int {
+	x, y := c.two()
+	return c.giveNumber(Power(c.meter, x, y))
+}
+
+func mathFmod(c call) int {
+	x, y := c.two()
+	_, high := math.Frexp(x)
+	_, low := math.Frexp(y)
+	c.spend(int64(max(high-low, 0)), 0) // It subtracts once for each bit of the quotient.
+	return c.giveNumber(math.Mod(x, y))
+}
+
+func mathFrexp(c call) int {
+	fraction, exponent := math.Frexp(c.number(1))
+	return c.give(lua.LNumber(fraction), lua.LNumber(exponent))
+}
+
+func mathLdexp(c call) int {
+	exponent := min(max(c.small(2), -4096), 4096)
+	x := c.number(1)
+	if !isFinite(x) {
+		return c.giveNumber(x)
+	}
+	c.spend(numberSteps, 0)
+	return c.giveNumber(rounded(scaled(precise(x), int(exponent))))
+}
+
+func mathModf(c call) int {
+	x := c.number(1)
+	whole, fraction := math.Trunc(x), 0.0
+	if !math.IsInf(x, 0) {
+		fraction = x - whole
+	}
+	return c.give(lua.LNumber(whole), lua.LNumber(math.Copysign(fraction, x)))
+}
+
+func extreme(better func(x, best float64) bool) func(call) int {
+	return func(c call) int {
+		best := c.number(1)
+		for n := 2; n <= c.L.GetTop(); n++ {
+			if x := c.number(n); better(x, best) {
+				best = x
+			}
+		}
+		return c.giveNumber(best)
+	}
+}
+
+// draw returns 31 random bits. After a seed they are those of POSIX's lrand48, as in Redis.
+func (l *Libraries) draw() uint64 {
+	if !l.seeded {
+		return l.random() >> 33
+	}
+	l.seed = (l.seed*0x5DEECE66D + 11) % (1 << 48)
+	return l.seed >> 17
+}
+
+func mathRandomseed(c call) int {
+	c.seed, c.seeded = uint64(uint32(c.small(1)))<<16|0x330E, true
+	return 0
+}
+
+func mathRandom(c call) int {
+	fraction := float64(c.draw()%math.MaxInt32) / math.MaxInt32
+	n, low := c.L.GetTop(), int64(1)
+	switch {
+	case n == 0:
+		return c.giveNumber(fraction)
+	case n == 2:
+		low = c.small(1)
+	case n > 2:
+		c.fail("wrong number of arguments")
+	}
+	high := c.small(n)
+	if low > high {
+		c.badArgument(n, "interval is empty")
+	}
+	return c.giveNumber(math.Floor(fraction*float64(int32(high-low+1))) + float64(low))
+}

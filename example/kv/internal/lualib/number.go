@@ -1,0 +1,183 @@
+package lualib
+
+import (
+	"math"
+	"strconv"
+	"strings"
+)
+
+// numberSteps is the work of writing or reading a number.
+const numberSteps = 8
+
+// notANumber has the bits that amd64 gives to 0/0. Other processors give it another sign, so scripts never see the bits
+// of a NaN: all are written and packed as this one.
+const notANumber = 0xFFF8 << 48
+
+const spaces = " \t\n\v\f\r"
+
+// NumberText writes a number as Lua does, with 14 digits.
+func NumberText(x float64) string { return Digits(x, 14) }
+
+// Digits writes a number as C's %g does with the given precision.
+func Digits(x float64, precision int) string {
+	switch {
+	case math.IsNaN(x):
+		return "-nan"
+	case math.IsInf(x, 1):
+		return "inf"
+	case math.IsInf(x, -1):
+		return "-inf"
+	}
+	if n := Truncate(x); precision >= 14 && float64(n) == x && n != 0 && -1e14 < n && n < 1e14 {
+		return strconv.FormatInt(n, 10)
+	}
+	return strconv.FormatFloat(x, 'g', precision, 64)
+}
+
+// ParseNumber reads a number as Lua's tonumber does: decimal, hexadecimal, inf or nan, with spaces around it.
+func ParseNumber(s string) (float64, bool) {
+	s, _, _ = strings.Cut(s, "\x00")
+	s = strings.Trim(s, spaces)
+	x, size := leadingNumber(s)
+	return x, size > 0 && size == len(s)
+}
+
+// ParseSteps returns the work of ParseNumber. Long numbers and those with an exponent can take strconv's slow path.
+func ParseSteps(s string) int64 {
+	if len(s) > 19 || strings.ContainsAny(s, "eE") {
+		return 500 + int64(len(s))
+	}
+	return numberSteps
+}
+
+// leadingNumber returns the longest number that s begins with, and its length, which is 0 if there is none.
+func leadingNumber(s string) (x float64, size int) {
+	start := skipOne(s, 0, "+-")
+	rest := s[start:]
+	switch {
+	case hasFolded(rest, "infinity"):
+		size = start + len("infinity")
+	case hasFolded(rest, "inf"):
+		size = start + len("inf")
+	case hasFolded(rest, "nan"):
+		size = start + len("nan")
+		if open := skipOne(s, size, "("); open > size {
+			if end := skipAll(s, open, &wordBytes); skipOne(s, end, ")") > end {
+				size = end + 1
+			}
+		}
+		return math.NaN(), size
+	case hasFolded(rest, "0x") && skipMantissa(s, start+2, &hexDigits) > start+2:
+		end := skipMantissa(s, start+2, &hexDigits)
+		if size = skipExponent(s, end, "pP"); size == end {
+			s = s[:end] + "p0"
+			x, _ = strconv.ParseFloat(s, 64)
+			return x, size
+		}
+	default:
+		end := skipMantissa(s, start, &digits)
+		if end == start {
+			return 0, 0
+		}
+		size = skipExponent(s, end, "eE")
+	}
+	x, _ = strconv.ParseFloat(s[:size], 64) // A number out of range is infinite.
+	return x, size
+}
+
+func hasFolded(s, prefix string) bool {
+	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
+}
+
+func skipOne(s string, at int, of string) int {
+	if at < len(s) && strings.IndexByte(of, s[at]) >= 0 {
+		return at + 1
+	}
+	return at
+}
+
+func skipAll(s string, at int, of *byteSet) int {
+	for at < len(s) && of.has(s[at]) {
+		at++
+	}
+	return at
+}
+
+func skipMantissa(s string, at int, of *byteSet) int {
+	point := skipAll(s, at, of)
+	fraction := skipOne(s, point, ".")
+	if end := skipAll(s, fraction, of); point > at || end > fraction {
+		return end
+	}
+	return at
+}
+
+func skipExponent(s string, at int, marks string) int {
+	if sign := skipOne(s, at, marks); sign > at {
+		first := skipOne(s, sign, "+-")
+		if end := skipAll(s, first, &digits); end > first {
+			return end
+		}
+	}
+	return at
+}
+
+// Truncate converts a number as amd64 does: what does not fit becomes the least integer. Go leaves that case open.
+func Truncate(x float64) int64 {
+	if x >= -(1<<63) && x < 1<<63 {
+		return int64(x)
+	}
+	return math.MinInt64
+}
+
+// unsigned converts a number as C's cast to unsigned long does on amd64.
+func unsigned(x float64) uint64 {
+	if x >= 1<<63 {
+		return uint64(Truncate(x-(1<<63))) ^ 1<<63
+	}
+	return uint64(Truncate(x))
+}
+
+func doubleBits(x float64) uint64 {
+	if math.IsNaN(x) {
+		return notANumber
+	}
+	return math.Float64bits(x)
+}
+
+func singleBits(x float64) uint64 {
+	switch {
+	case math.IsNaN(x):
+		return 0xFFC << 20
+	case math.Abs(x) >= 0x1.ffffffp127: // Go leaves the conversion of what is too large open.
+		x = math.Copysign(math.Inf(1), x)
+	}
+	return uint64(math.Float32bits(float32(x)))
+}
+
+// addInteger adds the low bytes of a number, and zeros if it has too few.
+func (b *buffer) addInteger(n uint64, size int, bigEndian bool) {
+	for i := range size {
+		if bigEndian {
+			i = size - 1 - i
+		}
+		b.addByte(byte(n >> (8 * i)))
+	}
+}
+
+// readInteger returns the low 64 bits of the number that s holds.
+func readInteger(s string, bigEndian bool) (n uint64) {
+	for i := range len(s) {
+		if !bigEndian {
+			i = len(s) - 1 - i
+		}
+		n = n<<8 | uint64(s[i])
+	}
+	return n
+}
+
+// signed extends the sign of an integer of so many bytes.
+func signed(n uint64, size int) int64 {
+	unused := 64 - 8*min(size, 8)
+	return int64(n<<unused) >> unused
+}

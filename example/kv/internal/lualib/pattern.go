@@ -1,0 +1,175 @@
+package lualib
+
+import "strings"
+
+const (
+	maxCaptures = 32
+	itemBytes   = 64 // an item of a pattern, and its place among the choices of a matcher
+)
+
+// A pattern is a sequence of items. Lua has no alternatives and repeats no groups, so the text of a pattern settles
+// which capture every parenthesis belongs to.
+type pattern struct {
+	items    []item
+	captures []captureKind
+	flaw     string // why the last item is malformed
+}
+
+type captureKind uint8
+
+const (
+	unfinished captureKind = iota
+	substring
+	position
+)
+
+type item struct {
+	kind        itemKind
+	capture     uint8
+	left, right byte // of balanced
+	set         byteSet
+}
+
+type itemKind uint8
+
+const (
+	one       itemKind = iota // x
+	optional                  // x?
+	longest                   // x*, and x+ after a one
+	shortest                  // x-
+	opening                   // (
+	closing                   // )
+	repeated                  // %1
+	balanced                  // %b()
+	frontier                  // %f[x]
+	theEnd                    // $
+	malformed                 // an error only if a match gets this far
+)
+
+// compile returns the pattern of a text. A script pays for each of its patterns once.
+func (c call) compile(text string) *pattern {
+	text = c.terminated(text)
+	if p, ok := c.patterns[text]; ok {
+		return p
+	}
+	c.spend(16*int64(len(text)), fieldBytes+itemBytes*int64(len(text)))
+	p := &pattern{items: make([]item, 0, len(text))}
+	for rest := text; rest != "" && p.flaw == ""; {
+		rest = p.parseItem(rest)
+	}
+	if c.patterns == nil {
+		c.patterns = make(map[string]*pattern)
+	}
+	c.patterns[text] = p
+	return p
+}
+
+// parseItem adds the first item of s, and returns the rest.
+func (p *pattern) parseItem(s string) string {
+	switch {
+	case s[0] == '(':
+		return p.parseOpening(s[1:])
+	case s[0] == ')':
+		for i := len(p.captures) - 1; i >= 0; i-- {
+			if p.captures[i] == unfinished {
+				p.captures[i] = substring
+				return p.add(item{kind: closing, capture: uint8(i)}, s[1:])
+			}
+		}
+		return p.refuse("invalid pattern capture")
+	case s == "$":
+		return p.add(item{kind: theEnd}, "")
+	case strings.HasPrefix(s, "%b"):
+		if len(s) < 4 {
+			return p.refuse("unbalanced pattern")
+		}
+		return p.add(item{kind: balanced, left: s[2], right: s[3]}, s[4:])
+	case strings.HasPrefix(s, "%f"):
+		if !strings.HasPrefix(s, "%f[") {
+			return p.refuse("missing '[' after '%f' in pattern")
+		}
+		set, rest := p.parseSet(s[2:])
+		return p.add(item{kind: frontier, set: set}, rest)
+	case len(s) > 1 && s[0] == '%' && digits.has(s[1]):
+		i := s[1] - '1'
+		if int(i) >= len(p.captures) || p.captures[i] == unfinished {
+			return p.refuse("invalid capture index")
+		}
+		return p.add(item{kind: repeated, capture: i}, s[2:])
+	}
+	set, rest := p.parseSet(s)
+	switch rest[:min(1, len(rest))] {
+	case "?":
+		return p.add(item{kind: optional, set: set}, rest[1:])
+	case "-":
+		return p.add(item{kind: shortest, set: set}, rest[1:])
+	case "+":
+		p.add(item{kind: one, set: set}, "")
+		fallthrough
+	case "*":
+		return p.add(item{kind: longest, set: set}, rest[1:])
+	}
+	return p.add(item{kind: one, set: set}, rest)
+}
+
+func (p *pattern) parseOpening(s string) string {
+	if len(p.captures) == maxCaptures {
+		return p.refuse("too many captures")
+	}
+	kind := unfinished
+	if rest, ok := strings.CutPrefix(s, ")"); ok {
+		kind, s = position, rest
+	}
+	p.captures = append(p.captures, kind)
+	return p.add(item{kind: opening, capture: uint8(len(p.captures) - 1)}, s)
+}
+
+// parseSet returns the bytes that the beginning of s stands for, and the rest.
+func (p *pattern) parseSet(s string) (set byteSet, rest string) {
+	switch {
+	case s[0] == '.':
+		return set.inverse(), s[1:]
+	case s == "%":
+		return set, p.refuse("malformed pattern (ends with '%')")
+	case s[0] == '%':
+		return escaped(s[1]), s[2:]
+	case s[0] != '[':
+		return only(s[0]), s[1:]
+	}
+	s, negated := strings.CutPrefix(s[1:], "^")
+	end := 0
+	for ; end < len(s) && (end == 0 || s[end] != ']'); end++ {
+		if s[end] == '%' {
+			end++
+		}
+	}
+	if end >= len(s) {
+		return set, p.refuse("malformed pattern (missing ']')")
+	}
+	for i := 0; i < end; i++ {
+		switch {
+		case s[i] == '%':
+			i++
+			set.add(escaped(s[i]))
+		case i+2 < end && s[i+1] == '-':
+			set.add(spans(string([]byte{s[i], s[i+2]})))
+			i += 2
+		default:
+			set.add(only(s[i]))
+		}
+	}
+	if negated {
+		set = set.inverse()
+	}
+	return set, s[end+1:]
+}
+
+func (p *pattern) add(it item, rest string) string {
+	p.items = append(p.items, it)
+	return rest
+}
+
+func (p *pattern) refuse(flaw string) string {
+	p.flaw = flaw
+	return p.add(item{kind: malformed}, "")
+}

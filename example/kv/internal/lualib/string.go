@@ -1,0 +1,231 @@
+package lualib
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+func (l *Libraries) stringLibrary(L *lua.LState) *lua.LTable {
+	t := l.library(L, []function{
+		{"byte", stringByte}, {"char", stringChar}, {"dump", stringDump}, {"find", stringFind}, {"format", stringFormat},
+		{"gmatch", stringGmatch}, {"gsub", stringGsub}, {"match", stringMatch}, {"rep", stringRep}, {"sub", stringSub},
+		{"len", func(c call) int { return c.giveNumber(float64(len(c.text(1)))) }},
+		{"lower", func(c call) int { return c.giveMapped(lower) }},
+		{"upper", func(c call) int { return c.giveMapped(upper) }},
+		{"reverse", stringReverse},
+	})
+	t.RawSetString("gfind", t.RawGetString("gmatch"))
+	return t
+}
+
+// absolute turns a position that counts from the end of s into one that counts from its beginning.
+func absolute(s string, at int64) int64 {
+	if at < 0 {
+		at += int64(len(s)) + 1
+	}
+	return max(at, 0)
+}
+
+// between returns the bytes from one absolute position to another.
+func between(s string, first, last int64) string {
+	first, last = max(first, 1), min(last, int64(len(s)))
+	if first > last {
+		return ""
+	}
+	return s[first-1 : last]
+}
+
+func stringSub(c call) int {
+	s := c.text(1)
+	return c.giveText(between(s, absolute(s, c.integer(2)), absolute(s, c.integerOr(3, -1))))
+}
+
+func stringByte(c call) int {
+	s := c.text(1)
+	first := absolute(s, c.integerOr(2, 1))
+	s = between(s, first, absolute(s, c.integerOr(3, first)))
+	c.needRoom(int64(len(s)), "string slice too long")
+	c.spend(int64(len(s)), 0)
+	for i := range len(s) {
+		c.L.Push(lua.LNumber(s[i]))
+	}
+	return len(s)
+}
+
+func stringChar(c call) int {
+	b := buffer{call: c}
+	for i := range c.L.GetTop() {
+		code := c.small(i + 1)
+		if code < 0 || code > math.MaxUint8 {
+			c.badArgument(i+1, "invalid value")
+		}
+		b.addByte(byte(code))
+	}
+	return b.finish()
+}
+
+// stringDump refuses every function, as Lua does with those of its libraries: the bytecode here is another one.
+func stringDump(c call) int {
+	c.callback(1)
+	c.fail("unable to dump given function")
+	return 0
+}
+
+func (c call) copyOfText(n int) []byte {
+	s := c.text(n)
+	c.spend(int64(len(s)/8), int64(len(s)))
+	return []byte(s)
+}
+
+func (c call) giveMapped(f func(byte) byte) int {
+	b := c.copyOfText(1)
+	for i := range b {
+		b[i] = f(b[i])
+	}
+	return c.giveText(string(b))
+}
+
+func stringReverse(c call) int {
+	b := c.copyOfText(1)
+	slices.Reverse(b)
+	return c.giveText(string(b))
+}
+
+func stringRep(c call) int {
+	s, times := c.text(1), max(c.small(2), 0)
+	size := int64(len(s)) * times
+	c.spend(size/bytesPerStep, size)
+	return c.giveText(strings.Repeat(s, int(times)))
+}
+
+// searchArguments returns the subject and the pattern of find and match, and the offset to begin at.
+func (c call) searchArguments() (subject, text string, from int) {
+	subject, text = c.text(1), c.text(2)
+	return subject, text, int(min(max(absolute(subject, c.integerOr(3, 1))-1, 0), int64(len(subject))))
+}
+
+func stringFind(c call) int {
+	subject, text, from := c.searchArguments()
+	c.spend(int64(len(text)/8), 0)
+	if lua.LVAsBool(c.L.Get(4)) || !strings.ContainsAny(c.terminated(text), "^$*+?.([%-") {
+		if at := c.index(subject, text, from); at >= 0 {
+			return c.give(lua.LNumber(at+1), lua.LNumber(at+len(text)))
+		}
+	} else if m := c.newMatcher(subject, text); m.search(from) {
+		return c.give(lua.LNumber(m.whole.from+1), lua.LNumber(m.whole.to)) + c.give(m.results(0)...)
+	}
+	return c.give(lua.LNil)
+}
+
+// index is strings.Index with a price. The worst case of that depends on the architecture.
+func (c call) index(s, text string, from int) int {
+	if text == "" {
+		return from
+	}
+	for last := len(s) - len(text); from <= last; {
+		window := s[from:min(from+8*bytesPerStep, last+1)]
+		c.spend(1, 0)
+		skipped := strings.IndexByte(window, text[0])
+		if skipped < 0 {
+			from += len(window)
+			continue
+		}
+		c.spend(int64(len(text)/bytesPerStep), 0)
+		if from += skipped; strings.HasPrefix(s[from:], text) {
+			return from
+		}
+		from++
+	}
+	return -1
+}
+
+func stringMatch(c call) int {
+	subject, text, from := c.searchArguments()
+	if m := c.newMatcher(subject, text); m.search(from) {
+		return c.give(m.results(1)...)
+	}
+	return c.give(lua.LNil)
+}
+
+func stringGmatch(c call) int {
+	subject, p, from := c.text(1), c.compile(c.text(2)), 0 // A caret is no anchor here.
+	c.spend(8, 2*tableBytes)
+	return c.give(c.function(c.L, func(c call) int {
+		m := matcher{call: c, pattern: p, subject: subject}
+		if !m.search(from) {
+			return 0
+		}
+		from = max(m.whole.to, m.whole.from+1)
+		return c.give(m.results(1)...)
+	}))
+}
+
+func stringGsub(c call) int {
+	subject, text := c.text(1), c.text(2)
+	limit, with := c.smallOr(4, int64(len(subject))+1), c.L.Get(3)
+	if template, ok := asText(c.meter, with); ok {
+		with = lua.LString(template)
+	} else if with.Type() != lua.LTFunction && with.Type() != lua.LTTable {
+		c.badArgument(3, "string/function/table expected")
+	}
+	m, b := c.newMatcher(subject, text), buffer{call: c}
+	count, copied := int64(0), 0
+	for from := 0; count < limit && m.search(from); from = max(m.whole.to, m.whole.from+1) {
+		b.add(subject[copied:m.whole.from])
+		m.replace(&b, with)
+		count, copied = count+1, m.whole.to
+		if m.anchored {
+			break
+		}
+	}
+	if count == 0 {
+		return c.give(c.value(subject), lua.LNumber(0))
+	}
+	b.add(subject[copied:])
+	return b.finish() + c.give(lua.LNumber(count))
+}
+
+// replace adds what stands for the last match.
+func (m *matcher) replace(b *buffer, with lua.LValue) {
+	var v lua.LValue
+	switch with := with.(type) {
+	case lua.LString:
+		m.expand(b, string(with))
+		return
+	case *lua.LTable:
+		key := m.captured(0)
+		m.spend(keySteps(key), 0)
+		v = m.L.GetTable(with, key)
+	default:
+		v = invoke(m.L, with, m.results(1)...)
+	}
+	s, ok := asText(m.meter, v)
+	if lua.LVIsFalse(v) {
+		s = m.part(m.whole)
+	} else if !ok {
+		m.fail("invalid replacement value (a %s)", v.Type())
+	}
+	b.add(s)
+}
+
+func (m *matcher) expand(b *buffer, template string) {
+	for template != "" {
+		plain, rest, found := strings.Cut(template, "%")
+		if b.add(plain); !found {
+			return
+		}
+		switch c := byteAt(rest, 0); {
+		case c == '0':
+			b.add(m.part(m.whole))
+		case digits.has(c):
+			s, _ := asText(m.meter, m.captured(int(c-'1')))
+			b.add(s)
+		default:
+			b.addByte(c)
+		}
+		template = rest[min(1, len(rest)):]
+	}
+}
