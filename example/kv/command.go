@@ -64,6 +64,7 @@ var commands, extensions = map[string]*command{}, map[string]*command{}
 // init fills the tables. An initializer cannot: scripts are commands that look into them.
 func init() {
 	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, hashCommands,
+		bitCommands, hyperLogLogCommands, sortCommands,
 		listCommands, listEndCommands, setCommands, setAlgebraCommands, sortedSetCommands,
 		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands, waitingCommands) {
 		if commands[c.name] = &c; c.older != "" {
@@ -119,12 +120,14 @@ func (c *command) keys() (first, last, step int) {
 	switch {
 	case begins("key... timeout"):
 		return 1, -2, 1
-	case begins("key..."), begins("destination key..."):
+	case begins("key..."), begins("key [key...]"), begins("destination key..."):
 		return 1, -1, 1
 	case begins("key value [key value...]"):
 		return 1, -1, 2
-	case begins("source destination"):
+	case begins("source destination"), begins("key1 key2"):
 		return 1, 2, 1
+	case begins("AND|OR|XOR|NOT destination key..."):
+		return 2, -1, 1
 	case begins("key"), begins("destination"):
 		return 1, 1, 1
 	}

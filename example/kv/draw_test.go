@@ -8,8 +8,9 @@ import (
 
 // forms has the commands to draw, of each type of value. Capitals stand for an argument that is drawn: a key K, a
 // field or member F, a text V, an integer N, a number X, an index I, a pattern P, a duration D, a moment T, a
-// score S, a weight W, a bound of scores B or of members M, a key L of a sorted set with equal scores. Brackets
-// are around what may be left out, parentheses around a choice, and + repeats what is before it.
+// score S, a weight W, a bound of scores B or of members M, a key L of a sorted set with equal scores, an offset O of bits,
+// an encoding E and a value U of BITFIELD, a text Q of few letters. Brackets are around what may be left out, parentheses around a choice,
+// and + repeats what is before it.
 var forms = map[string]string{
 	"strings": `
 		set K V; set K V; set K N; set K V [(nx|xx)] [get] [(ex D|px 90000|exat T|pxat 4102444800000|keepttl)]
@@ -27,7 +28,7 @@ var forms = map[string]string{
 		hincrby K F N; hincrbyfloat K F X; hget K F; hmget K F+; hgetall K; hkeys K; hvals K; hlen K
 		hexists K F; hstrlen K F; hscan K 0 count 1000 [match P]; hscan K x; hscan K 0 (x|count 0); set K V
 		del K; type K; rename K K; copy K K; expire K 90; persist K; dbsize
-		hrandfield K (0|x|100|100 withvalues|0 x)`,
+		hrandfield K (0|x|100|100 withvalues|0 x|-9223372036854775808|-4611686018427387904 withvalues)`,
 	"sets": `
 		sadd K F+; sadd K F+; sadd K F+; sadd K F+; sadd K F+; srem K F+; smove K K F; sismember K F
 		smismember K F+; smembers K; scard K; sscan K 0 count 1000 [match P]; sinter K+; sunion K+; sdiff K+
@@ -42,6 +43,25 @@ var forms = map[string]string{
 		llen K; lindex K I; lrange K I I; lrange K 0 -1; lrange K 0 -1
 		lpos K F [rank (1|x|0)] [count N] [maxlen N]; lpos K F [rank (1|-1|2|-2)] [count (0|2)] [maxlen 3]
 		set K V; del K; type K; rename K K; copy K K; dbsize`,
+	"bits": `
+		set K V; set K V; setbit K O (0|1); setbit K O (0|1|1|2|x|01); getbit K O; get K; del K; rpush K F; expire K 90; persist K
+		bitcount K; bitcount K I I [(bit|byte|x)]; bitcount K (I|O) (I|O) bit; bitcount K I; bitpos K (0|1|2|x)
+		bitpos K (0|1) I [I [(bit|byte|x)]]; bitpos K (0|1) (I|O) (I|O) bit; bitop (and|or|xor|not|x) K K+; bitop not K K
+		bitfield K ([overflow (wrap|sat|fail)] (get E O|set E O U|incrby E O N))+; bitfield K [overflow x]
+		bitfield K overflow (wrap|sat|fail) (set E 0 U|incrby E #1 N); bitfield K overflow (sat|fail) (set E 0 U incrby E 0 N)
+		bitfield_ro K (get E O)+; bitfield_ro K set u8 0 1; bitfield K get (u64|i65|i0|x|u) 0`,
+	"lcs": `
+		set K V; set K Q; set K Q; append K Q; del K; rpush K F; lcs K K; lcs K K len; lcs K K idx
+		lcs K K [len] [idx] [minmatchlen N] [withmatchlen]; lcs K K idx minmatchlen 2 withmatchlen`,
+	"sort": `
+		rpush K (1|2|3|10|-1|2.5|1e1)+; rpush K (1|2|3|10)+; rpush K F; sadd s (1|2|3|10|-1|2.5)+; zadd z (S (1|2|3|10))+; del K; del K
+		set (w1|w2|w3|w10) (S|V); hset (h1|h2|h3) (f|g) S; del (w1|w2|w3|w10|h1); set K V; lrange K 0 -1; expire K 90; persist K
+		(sort|sort_ro) (K|s|z) [limit I I] [(asc|desc)] [alpha] [(get (#|w*|h*->f|h*->|h*|w*->f|x))+] [store K]
+		sort (K|s|z) by (w*|h*->f) [desc] [get #] [get w*] [store K]; sort K by (w*|h*->g) alpha [desc] [store K]
+		sort (K|z) by nosort [desc] [limit I I] [get w*] [store K]; sort s store K by nosort [desc]; sort K (get|by) store`,
+	"hyperloglog": `
+		pfadd K [F+]; pfadd K V+; pfadd K (Q N)+; pfcount K; pfcount K+; pfmerge K+; del K; del K; type K; expire K 90; persist K
+		(set h V|rpush h F|del h); (pfadd h F|pfcount h K|pfmerge K h)`,
 	"waits": `
 		rpush K F+; rpush K F+; rpush K F+; zadd K (S F)+; zadd K (S F)+; (blpop|brpop) K+ 0.01; (bzpopmin|bzpopmax) K+ 0.01
 		blmove K K (left|right|x) (left|right) 0.01; brpoplpush K K 0.01; (blpop|bzpopmin) K (-1|x|0.01)
@@ -169,6 +189,14 @@ func (d *drawer) argument(word string) string {
 		return one("*", "a", "key:*", "?", "[a-c]", "[^a]", "k*:[12]", `\a`, "*1", "", "[", "[c-a]*")
 	case "D":
 		return one("60", "90", "1000", "0", "-1", "x", "9223372036854775807")
+	case "O":
+		return one("0", "1", "5", "7", "8", "9", "15", "23", "63", "100", "#0", "#1", "#3", "-1", "-9", "x", "4294967296")
+	case "E":
+		return one("u1", "i1", "u2", "i3", "u8", "i8", "u13", "i32", "u62", "u63", "i63", "i64")
+	case "U": // none of the lowest integers, which Redis saturates to the highest value of a signed field
+		return one("0", "1", "3", "-1", "-5", "127", "128", "-129", "9223372036854775807", "-4611686018427387904", "x")
+	case "Q":
+		return one("ab", "ba", "abcab", "cabba", "bcbcaab", "aaaa", "abcabcabc", "c")
 	case "L":
 		return one("lex:1", "lex:2")
 	case "S":

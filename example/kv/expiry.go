@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 )
 
@@ -13,6 +14,7 @@ var expiryCommands = []command{
 	write("expireat key seconds [NX|XX|GT|LT]", expireIn(secondsAt)),
 	write("pexpireat key milliseconds [NX|XX|GT|LT]", expireIn(millisecondsAt)),
 	write("persist key", persist),
+	write("time", tellTime),
 	read("ttl key", timeLeft(seconds)),
 	read("pttl key", timeLeft(milliseconds)),
 	read("expiretime key", timeLeft(secondsAt)),
@@ -150,4 +152,10 @@ func timeLeft(unit timeUnit) func(*request) (any, error) {
 		}
 		return at/unit.millis + (at%unit.millis+unit.millis/2)/unit.millis, nil
 	}
+}
+
+// tellTime is TIME. It is a write because only a command of the log knows replicated time: the estimate for reads lags by the whole
+// downtime after a restart.
+func tellTime(r *request) (any, error) {
+	return []any{strconv.FormatInt(r.clock.last/1e6, 10), strconv.FormatInt(r.clock.last%1e6, 10)}, nil
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"strings"
+
+	"github.com/connectraft/connect/server"
 )
 
 var errNoCount = errors.New("count should be greater than 0")
@@ -46,10 +48,14 @@ func pop(at end) func(*request) (any, error) {
 			}
 		}
 		l, err := change[*list](r, r.Arg(0))
-		if err != nil || l.size() == 0 {
+		switch {
+		case err != nil:
 			return nil, err
-		}
-		if r.Len() == 1 {
+		case l.size() == 0 && r.Len() == 1:
+			return nil, nil
+		case l.size() == 0:
+			return server.NullArray, nil
+		case r.Len() == 1:
 			text, _ := l.pop(at)
 			r.keep(r.Arg(0), l)
 			return text, nil
@@ -139,7 +145,10 @@ func takeAtOnce(parse func(r *request, from int) (multiPop, error)) func(*reques
 		if err != nil {
 			return nil, err
 		}
-		return p.take()
+		if found, err := p.take(); found != nil || err != nil {
+			return found, err
+		}
+		return server.NullArray, nil
 	}
 }
 

@@ -1,6 +1,15 @@
 package main
 
-import "strings"
+import (
+	"errors"
+	"math"
+	"strings"
+)
+
+var (
+	errCountRange  = errors.New("value is out of range")
+	errLowestCount = errors.New("value is out of range, value must between -9223372036854775807 and 9223372036854775807")
+)
 
 // pick is what SRANDMEMBER and similar commands are to return: count different random elements, or, if count is
 // negative, as many that may repeat.
@@ -22,8 +31,14 @@ func (r *request) newPick(option string) (p pick, err error) {
 	if !ok {
 		return p, errNotInteger
 	}
+	if count == math.MinInt64 {
+		return p, errLowestCount
+	}
 	if r.Len() > 3 || r.Len() == 3 && !strings.EqualFold(r.Arg(2), option) {
 		return p, errSyntax
+	}
+	if r.Len() == 3 && magnitude(count) > math.MaxInt64/2 {
+		return p, errCountRange
 	}
 	return pick{count: count, with: r.Len() == 3}, nil
 }

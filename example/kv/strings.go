@@ -34,6 +34,7 @@ var stringCommands = []command{
 	read("strlen key", length),
 	read("getrange key start end", getRange),
 	read("substr key start end", getRange),
+	read("lcs key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", commonSubsequence),
 }
 
 // setPlain is SET without options. It refuses them because the log may have such calls from the first release, which

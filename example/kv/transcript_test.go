@@ -80,11 +80,10 @@ func ask(t *testing.T, m statemachine.Machine, now time.Time, words []string) st
 
 // nameInLog returns the name under which a command reaches the store.
 func nameInLog(words []string) string {
-	name := strings.ToLower(words[0])
-	if name == "set" && len(words) > 3 {
-		return setWithOptions
+	if c, _, err := resolve(words); err == nil {
+		return c.name
 	}
-	return name
+	return strings.ToLower(words[0])
 }
 
 // fits reports whether the server takes a command of so many words.
@@ -116,6 +115,9 @@ func show(t *testing.T, in *bufio.Reader, command string) string {
 	size, err := strconv.Atoi(line[1:])
 	if err != nil {
 		t.Fatalf("%q: %v", line, err)
+	}
+	if size < 0 && line[0] == '*' {
+		return "(nil array)"
 	}
 	if size < 0 {
 		return "(nil)"

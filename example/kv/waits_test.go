@@ -31,7 +31,7 @@ func TestFilledKeysGetAVersion(t *testing.T) {
 }
 
 func TestLongTimeouts(t *testing.T) {
-	for timeout, want := range map[string]string{"1e15": "(nil)", "1e100": "(error) ERR timeout is out of range"} {
+	for timeout, want := range map[string]string{"1e15": "(nil array)", "1e100": "(error) ERR timeout is out of range"} {
 		if got := ask(t, newMachine(t), recorded, []string{"blpop", "k", timeout}); got != want {
 			t.Errorf("%s: got %s, want %s", timeout, got, want)
 		}

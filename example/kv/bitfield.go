@@ -1,0 +1,172 @@
+package main
+
+import (
+	"errors"
+	"math"
+	"strings"
+)
+
+//lint:file-ignore ST1005 the texts of Redis
+
+var (
+	errFieldType    = errors.New("Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")
+	errOverflowType = errors.New("Invalid OVERFLOW type specified")
+	errOnlyGet      = errors.New("BITFIELD_RO only supports the GET subcommand")
+)
+
+// bitField is an integer inside a string.
+type bitField struct {
+	offset, width int64 // in bits
+	isSigned      bool
+}
+
+// fieldStep is one operation of BITFIELD.
+type fieldStep struct {
+	bitField
+	operation string // get, set or incrby
+	overflow  string // wrap, sat or fail
+	operand   int64
+}
+
+// runBitFields is BITFIELD and BITFIELD_RO.
+func runBitFields(mayWrite bool) func(*request) (any, error) {
+	return func(r *request) (any, error) {
+		steps, err := r.fieldSteps()
+		if err != nil {
+			return nil, err
+		}
+		lastWritten := int64(-1)
+		for _, s := range steps {
+			if s.operation != "get" {
+				lastWritten = max(lastWritten, s.offset+s.width-1)
+			}
+		}
+		if lastWritten >= 0 && !mayWrite {
+			return nil, errOnlyGet
+		}
+		text, _, err := r.text(r.Arg(0))
+		if err != nil {
+			return nil, err
+		}
+		answers := make([]any, len(steps))
+		if lastWritten < 0 {
+			for i, s := range steps {
+				answers[i] = fieldOf(text, s.bitField)
+			}
+			return answers, nil
+		}
+		b, err := withBit(text, lastWritten)
+		if err != nil {
+			return nil, err
+		}
+		for i, s := range steps {
+			answers[i] = s.run(b)
+		}
+		r.set(r.Arg(0), string(b))
+		return answers, nil
+	}
+}
+
+func (r *request) fieldSteps() (steps []fieldStep, err error) {
+	overflow := "wrap"
+	for i := 1; i < r.Len(); {
+		s, left := fieldStep{operation: strings.ToLower(r.Arg(i)), overflow: overflow}, r.Len()-i-1
+		switch {
+		case s.operation == "overflow" && left >= 1:
+			if overflow = strings.ToLower(r.Arg(i + 1)); overflow != "wrap" && overflow != "sat" && overflow != "fail" {
+				return nil, errOverflowType
+			}
+			i += 2
+			continue
+		case s.operation == "get" && left >= 2, (s.operation == "set" || s.operation == "incrby") && left >= 3:
+		default:
+			return nil, errSyntax
+		}
+		if s.bitField, err = parseBitField(r.Arg(i+1), r.Arg(i+2)); err != nil {
+			return nil, err
+		}
+		if i += 3; s.operation != "get" {
+			var ok bool
+			if s.operand, ok = parseInteger(r.Arg(i)); !ok {
+				return nil, errNotInteger
+			}
+			i++
+		}
+		steps = append(steps, s)
+	}
+	return steps, nil
+}
+
+// parseBitField reads an encoding such as i16, and an offset in bits or, after #, in fields.
+func parseBitField(encoding, offset string) (f bitField, err error) {
+	if !strings.HasPrefix(encoding, "i") && !strings.HasPrefix(encoding, "u") {
+		return f, errFieldType
+	}
+	f.isSigned = encoding[0] == 'i'
+	var ok bool
+	if f.width, ok = parseInteger(encoding[1:]); !ok || f.width < 1 || f.width > 64 || f.width == 64 && !f.isSigned {
+		return f, errFieldType
+	}
+	if index, ok := strings.CutPrefix(offset, "#"); ok {
+		f.offset, err = parseBitOffset(index, f.width)
+	} else {
+		f.offset, err = parseBitOffset(offset, 1)
+	}
+	return f, err
+}
+
+func fieldOf[T string | []byte](text T, f bitField) int64 {
+	var n int64
+	for i := range f.width {
+		n = n<<1 | int64(bitAt(text, f.offset+i))
+	}
+	return f.wrap(n)
+}
+
+// wrap returns the value of the field whose bits are the lowest ones of n.
+func (f bitField) wrap(n int64) int64 {
+	unused := 64 - f.width
+	if f.isSigned {
+		return n << unused >> unused
+	}
+	return int64(uint64(n) << unused >> unused)
+}
+
+// run carries out a step on a value that is long enough for it, and returns its answer.
+func (s fieldStep) run(b []byte) any {
+	before := fieldOf(b, s.bitField)
+	if s.operation == "get" {
+		return before
+	}
+	after, ok := s.result(before)
+	if !ok {
+		return nil
+	}
+	for i := range s.width {
+		putBit(b, s.offset+i, byte(after>>(s.width-1-i)&1))
+	}
+	if s.operation == "set" {
+		return before
+	}
+	return after
+}
+
+// result returns the new value of the field. ok is false if it does not fit and the step has to fail.
+func (s fieldStep) result(before int64) (after int64, ok bool) {
+	if s.operation == "set" {
+		before = 0
+	}
+	after = before + s.operand
+	if isExact := after > before == (s.operand > 0); isExact && s.wrap(after) == after || s.overflow == "wrap" {
+		return s.wrap(after), true
+	}
+	lowest, highest := int64(0), int64(math.MaxInt64)>>max(0, 63-s.width)
+	if s.isSigned {
+		lowest = -1 << (s.width - 1)
+		highest = ^lowest
+	}
+	if s.operand > 0 || s.operation == "set" && !s.isSigned { // Redis reads the value for an unsigned field as unsigned
+		return highest, s.overflow == "sat"
+	}
+	return lowest, s.overflow == "sat"
+}

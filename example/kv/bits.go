@@ -1,0 +1,253 @@
+package main
+
+import (
+	"errors"
+	"math/bits"
+	"strings"
+)
+
+var (
+	errBitOffset = errors.New("bit offset is not an integer or out of range")
+	errBit       = errors.New("bit is not an integer or out of range")
+	errWantedBit = errors.New("The bit argument must be 1 or 0.")                       //lint:ignore ST1005 the text of Redis
+	errOneSource = errors.New("ERR BITOP NOT must be called with a single source key.") //lint:ignore ST1005 the text of Redis
+	errMuchWork  = errors.New("the command would read more than 256 MiB, give it less at a time")
+)
+
+// workBytesMax bounds what BITOP, PFMERGE, SORT and similar commands read: a short command may name a large value thousands of times.
+const workBytesMax = 256 << 20
+
+// bitOffsetMax is the last bit that a command may name. Only the bits of textBytesMax bytes can be set.
+const bitOffsetMax = 1<<32 - 1
+
+var bitCommands = []command{
+	write("setbit key offset value", setBit),
+	write("bitop AND|OR|XOR|NOT destination key...", combineBits),
+	write("bitfield key [GET encoding offset|SET encoding offset value|INCRBY encoding offset increment|OVERFLOW WRAP|SAT|FAIL...]",
+		runBitFields(true)),
+	read("bitfield_ro key [GET encoding offset...]", runBitFields(false)),
+	read("getbit key offset", getBit),
+	read("bitcount key [start end [BYTE|BIT]]", countOnes),
+	read("bitpos key bit [start [end [BYTE|BIT]]]", findBit),
+}
+
+// parseBitOffset reads an offset that counts units of so many bits.
+func parseBitOffset(s string, unit int64) (int64, error) {
+	n, ok := parseInteger(s)
+	if !ok || n < 0 || n > bitOffsetMax/unit {
+		return 0, errBitOffset
+	}
+	return n * unit, nil
+}
+
+// bitAt returns a bit of a value, which is 0 beyond its end. Bit 0 is the highest bit of the first byte.
+func bitAt[T string | []byte](text T, offset int64) byte {
+	if offset/8 >= int64(len(text)) {
+		return 0
+	}
+	return text[offset/8] >> (7 - offset%8) & 1
+}
+
+func putBit(b []byte, offset int64, bit byte) {
+	shift := 7 - offset%8
+	b[offset/8] = b[offset/8]&^(1<<shift) | bit<<shift
+}
+
+// withBit returns a copy of a value, with zero bytes added until it has the bit.
+func withBit(text string, offset int64) ([]byte, error) {
+	if offset/8 >= textBytesMax {
+		return nil, errTooLong
+	}
+	b := make([]byte, max(len(text), int(offset/8)+1))
+	copy(b, text)
+	return b, nil
+}
+
+func setBit(r *request) (any, error) {
+	offset, err := parseBitOffset(r.Arg(1), 1)
+	if err != nil {
+		return nil, err
+	}
+	if r.Arg(2) != "0" && r.Arg(2) != "1" {
+		return nil, errBit
+	}
+	text, _, err := r.text(r.Arg(0))
+	if err != nil {
+		return nil, err
+	}
+	before, bit := bitAt(text, offset), r.Bytes(2)[0]-'0'
+	if before == bit && offset/8 < int64(len(text)) {
+		return int(before), nil
+	}
+	b, err := withBit(text, offset)
+	if err != nil {
+		return nil, err
+	}
+	putBit(b, offset, bit)
+	r.set(r.Arg(0), string(b))
+	return int(before), nil
+}
+
+func getBit(r *request) (any, error) {
+	offset, err := parseBitOffset(r.Arg(1), 1)
+	if err != nil {
+		return nil, err
+	}
+	text, _, err := r.text(r.Arg(0))
+	return int(bitAt(text, offset)), err
+}
+
+// bitRange converts inclusive indexes into the bits [from, to) of a value. They count bytes, unless the argument unitArg is there and
+// says BIT. As in GETRANGE, an end before the beginning of the value stands for its first byte or bit.
+func (r *request) bitRange(text string, first, last int64, unitArg int) (from, to int64, err error) {
+	unit := 8
+	switch {
+	case r.Len() <= unitArg || strings.EqualFold(r.Arg(unitArg), "byte"):
+	case strings.EqualFold(r.Arg(unitArg), "bit"):
+		unit = 1
+	default:
+		return 0, 0, errSyntax
+	}
+	size := len(text) * (8 / unit)
+	if last < 0 {
+		last = max(0, last+int64(size))
+	}
+	begin, end := between(first, last, size)
+	return int64(begin * unit), int64(end * unit), nil
+}
+
+func countOnes(r *request) (any, error) {
+	text, exists, err := r.text(r.Arg(0))
+	if !exists { // Redis does not look at the other arguments then
+		return 0, err
+	}
+	first, last := int64(0), int64(-1)
+	switch r.Len() {
+	case 1:
+	case 3, 4:
+		if first, last, err = r.indexes(1); err != nil || last < first && first < 0 {
+			return 0, err
+		}
+	default:
+		return nil, errSyntax
+	}
+	from, to, err := r.bitRange(text, first, last, 3)
+	count := 0
+	for ; from < to && from%8 != 0; from++ {
+		count += int(bitAt(text, from))
+	}
+	for ; from < to && to%8 != 0; to-- {
+		count += int(bitAt(text, to-1))
+	}
+	for _, b := range []byte(text[from/8 : to/8]) {
+		count += bits.OnesCount8(b)
+	}
+	return count, err
+}
+
+// findBit is BITPOS. Unless the command names an end, the value counts as followed by zeros.
+func findBit(r *request) (any, error) {
+	wanted, ok := parseInteger(r.Arg(1))
+	if !ok {
+		return nil, errNotInteger
+	}
+	if wanted != 0 && wanted != 1 {
+		return nil, errWantedBit
+	}
+	text, exists, err := r.text(r.Arg(0))
+	if !exists {
+		return -wanted, err
+	}
+	from, to, err := r.searchedBits(text)
+	if err != nil || from == to {
+		return -1, err
+	}
+	without := byte(wanted - 1) // the byte that lacks the wanted bit
+	for at := from; at < to; at++ {
+		if text[at/8] == without {
+			at |= 7
+		} else if bitAt(text, at) == byte(wanted) {
+			return at, nil
+		}
+	}
+	if wanted == 0 && r.Len() < 4 {
+		return to, nil
+	}
+	return -1, nil
+}
+
+// searchedBits reads the range of BITPOS, and checks its arguments in the order of Redis.
+func (r *request) searchedBits(text string) (from, to int64, err error) {
+	if r.Len() > 5 {
+		return 0, 0, errSyntax
+	}
+	first, last, isFirst, isLast := int64(0), int64(-1), true, true
+	if r.Len() > 2 {
+		first, isFirst = parseInteger(r.Arg(2))
+	}
+	if r.Len() > 3 {
+		last, isLast = parseInteger(r.Arg(3))
+	}
+	from, to, err = r.bitRange(text, first, last, 4)
+	if !isFirst || !isLast && err == nil {
+		err = errNotInteger
+	}
+	return from, to, err
+}
+
+// combineBits is BITOP.
+func combineBits(r *request) (any, error) {
+	operation := strings.ToLower(r.Arg(0))
+	switch {
+	case operation != "and" && operation != "or" && operation != "xor" && operation != "not":
+		return nil, errSyntax
+	case operation == "not" && r.Len() > 3:
+		return nil, errOneSource
+	}
+	var sources []string
+	work := 0
+	for i := 2; i < r.Len(); i++ {
+		text, _, err := r.text(r.Arg(i))
+		if err != nil {
+			return nil, err
+		}
+		if work += len(text); work > workBytesMax {
+			return nil, errMuchWork
+		}
+		sources = append(sources, text)
+	}
+	result := bitwise(operation, sources)
+	if len(result) == 0 {
+		r.remove(r.Arg(1))
+	} else {
+		r.setAnew(r.Arg(1), string(result))
+	}
+	return len(result), nil
+}
+
+// bitwise returns the result of BITOP. Shorter sources count as filled up with zeros.
+func bitwise(operation string, sources []string) []byte {
+	shortest, longest := len(sources[0]), 0
+	for _, text := range sources {
+		shortest, longest = min(shortest, len(text)), max(longest, len(text))
+	}
+	result := make([]byte, longest)
+	if operation == "and" || operation == "not" {
+		for i := range shortest {
+			result[i] = 0xff
+		}
+	}
+	for _, text := range sources {
+		for i, b := range []byte(text) {
+			switch operation {
+			case "and":
+				result[i] &= b
+			case "or":
+				result[i] |= b
+			default:
+				result[i] ^= b
+			}
+		}
+	}
+	return result
+}

@@ -1,0 +1,25 @@
+package main
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/connectraft/connect/server"
+)
+
+func TestSortWritesOnlyWithStore(t *testing.T) {
+	for words, isRead := range map[*[]string]bool{
+		{"sort", "l"}: true, {"sort", "l", "get", "store", "alpha"}: true, {"sort", "l", "store"}: true,
+		{"sort", "l", "STORE", "m"}: false, {"sort", "l", "by", "store", "store", "m", "desc"}: false,
+	} {
+		if c, _, err := resolve(*words); err != nil || c.isRead != isRead {
+			t.Errorf("%q: got %+v, %v", *words, c, err)
+		}
+	}
+	s := newStore()
+	run(s, "rpush l 2 1")
+	before := snapshot(t, s)
+	if _, err := s.Query(server.NewCommand("sort", "l", "store", "m")); err == nil || !slices.Equal(before, snapshot(t, s)) {
+		t.Errorf("a read with STORE: got the error %v, or has changed the state", err)
+	}
+}
