@@ -92,7 +92,7 @@ func TestClientCommands(t *testing.T) {
 		{"auth default x", []string{"+OK"}},
 		{"auth someone x", []string{"-WRONGPASS invalid username-password pair or user is disabled."}},
 		{"cluster slots", []string{"-ERR This instance has cluster support disabled"}},
-		{"command count", []string{":21"}},
+		{"command count", []string{":22"}},
 		{"command info nosuch", []string{"*1", "*-1"}},
 		{"command info SHAPE", []string{"*1", "*10", "$5", "shape", ":2", "*1", "+readonly", ":1", ":1", ":1",
 			"*0", "*0", "*0", "*0"}},

@@ -35,6 +35,7 @@ func newBuiltinTable() builtinTable {
 		{declare("command", -1, "[subcommand [argument ...]]", "Tells which commands there are."), answerCommand, false},
 		{declare("config", -2, "GET parameter [parameter ...]", "Tells the configuration."), answerConfig, false},
 		{declare("info", -1, "[section ...]", "Tells about the server."), answerInfo, false},
+		{declare("wait", 3, "numreplicas timeout", "Tells how many replicas surely have the earlier writes."), countReplicas, false},
 		{declare("multi", 1, "", "Begins a transaction."), multi, true},
 		{declare("exec", 1, "", "Applies the commands of a transaction together."), exec, true},
 		{declare("discard", 1, "", "Ends a transaction without applying it."), discard, true},
