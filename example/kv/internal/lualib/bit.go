@@ -2,6 +2,7 @@ package lualib
 
 import (
 	"fmt"
+	"math"
 	"math/bits"
 
 	lua "github.com/yuin/gopher-lua"
@@ -25,7 +26,12 @@ func (l *Libraries) bitLibrary(L *lua.LState) *lua.LTable {
 }
 
 // word returns the low 32 bits of an argument. The sum rounds it to an integer at the low end of the mantissa.
-func (c call) word(n int) uint32 { return uint32(doubleBits(c.number(n) + (1<<52 + 1<<51))) }
+func (c call) word(n int) uint32 {
+	if x := c.number(n); isFinite(x) {
+		return uint32(math.Float64bits(x + (1<<52 + 1<<51)))
+	}
+	return 0
+}
 
 func (c call) giveWord(w uint32) int { return c.giveNumber(float64(int32(w))) }
 

@@ -11,8 +11,10 @@ import (
 func Power(m Meter, x, y float64) float64 {
 	isWhole := y == math.Trunc(y)
 	switch {
+	case math.IsNaN(x) && isWhole && y/2 != math.Trunc(y/2):
+		return notANumber(1)
 	case x == 0 || y == 0 || !isFinite(x) || !isFinite(y) || x < 0 && !isWhole:
-		return math.Pow(x, y)
+		return settle(math.Pow(x, y), x, y)
 	case isWhole && math.Abs(y) <= 1024:
 		m.Spend(8*numberSteps, 0)
 		return wholePower(x, int(y))
@@ -41,43 +43,43 @@ func wholePower(x float64, n int) float64 {
 }
 
 func exp(x float64) float64 {
-	if math.IsNaN(x) {
-		return x
-	}
 	return rounded(preciseExp(precise(x)))
 }
 
 func log(x float64) float64 {
 	if x <= 0 || !isFinite(x) {
-		return math.Log(x)
+		return settle(math.Log(x))
 	}
 	return rounded(preciseLog(x))
 }
 
 func log10(x float64) float64 {
-	if x <= 0 || !isFinite(x) {
-		return math.Log(x)
+	if x < 0 {
+		return notANumber(1)
+	}
+	if x == 0 || !isFinite(x) {
+		return log(x)
 	}
 	return rounded(quo(preciseLog(x), preciseLog(10)))
 }
 
 func sin(x float64) float64 {
 	if x == 0 || !isFinite(x) {
-		return math.Sin(x)
+		return settle(math.Sin(x))
 	}
 	return math.Copysign(1, x) * rounded(preciseSine(math.Abs(x), 0))
 }
 
 func cos(x float64) float64 {
 	if !isFinite(x) {
-		return math.NaN()
+		return notANumber(-1)
 	}
 	return rounded(preciseSine(math.Abs(x), 1))
 }
 
 func tan(x float64) float64 {
 	if x == 0 || !isFinite(x) {
-		return math.Tan(x)
+		return settle(math.Tan(x))
 	}
 	return math.Copysign(1, x) * rounded(quo(preciseSine(math.Abs(x), 0), preciseSine(math.Abs(x), 1)))
 }
@@ -86,15 +88,15 @@ func tan(x float64) float64 {
 func otherLeg(x float64) *big.Float { return root(sub(precise(1), mul(precise(x), precise(x)))) }
 
 func asin(x float64) float64 {
-	if math.IsNaN(x) || math.Abs(x) > 1 {
-		return math.NaN()
+	if math.Abs(x) > 1 {
+		return notANumber(1)
 	}
 	return math.Copysign(angle(precise(math.Abs(x)), otherLeg(x)), x)
 }
 
 func acos(x float64) float64 {
-	if math.IsNaN(x) || math.Abs(x) > 1 {
-		return math.NaN()
+	if math.Abs(x) > 1 {
+		return notANumber(1)
 	}
 	return angle(otherLeg(x), precise(x))
 }
@@ -119,24 +121,15 @@ func hyperbolic(x float64) (sine, cosine *big.Float) {
 }
 
 func sinh(x float64) float64 {
-	if math.IsNaN(x) {
-		return x
-	}
 	sine, _ := hyperbolic(x)
 	return rounded(sine)
 }
 
 func cosh(x float64) float64 {
-	if math.IsNaN(x) {
-		return x
-	}
 	_, cosine := hyperbolic(x)
 	return rounded(cosine)
 }
 
 func tanh(x float64) float64 {
-	if math.IsNaN(x) {
-		return x
-	}
 	return rounded(quo(hyperbolic(x)))
 }

@@ -162,9 +162,9 @@ func (d directive) integer(x float64) string {
 }
 
 func (d directive) float(x float64) string {
-	sign := d.sign(math.Signbit(x) || math.IsNaN(x))
+	sign := d.sign(math.Signbit(x))
 	if x = math.Abs(x); math.IsNaN(x) || math.IsInf(x, 0) {
-		return d.pad(sign, strings.TrimPrefix(NumberText(x), "-"), false)
+		return d.pad(sign, NumberText(x), false)
 	}
 	verb, precision := lower(d.verb), d.precision
 	if precision < 0 {

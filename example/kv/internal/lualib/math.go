@@ -2,6 +2,7 @@ package lualib
 
 import (
 	"math"
+	"slices"
 
 	lua "github.com/yuin/gopher-lua"
 )
@@ -10,7 +11,9 @@ import (
 func (l *Libraries) mathLibrary(L *lua.LState) *lua.LTable {
 	const radiansPerDegree = float64(math.Pi) / 180
 	t := l.library(L, []function{
-		{"abs", unary(0, math.Abs)}, {"ceil", unary(0, math.Ceil)}, {"floor", unary(0, math.Floor)}, {"sqrt", unary(0, math.Sqrt)},
+		{"abs", func(c call) int { return c.giveNumber(math.Abs(c.number(1))) }},
+		{"ceil", unary(0, math.Ceil)}, {"floor", unary(0, math.Floor)},
+		{"sqrt", unary(0, func(x float64) float64 { return settle(math.Sqrt(x)) })},
 		{"deg", unary(0, func(x float64) float64 { return x / radiansPerDegree })},
 		{"rad", unary(0, func(x float64) float64 { return x * radiansPerDegree })},
 		{"exp", unary(seriesSteps, exp)}, {"log", unary(seriesSteps, log)}, {"log10", unary(seriesSteps, log10)},
@@ -34,12 +37,26 @@ func Modulo(a, b float64) float64 {
 	return a - float64(math.Floor(a/b)*b) // The conversion forbids a fused multiplication.
 }
 
+// unary makes a function of the library from one that need not expect a NaN.
 func unary(steps int64, f func(float64) float64) func(call) int {
 	return func(c call) int {
 		x := c.number(1)
-		c.spend(steps, 0)
-		return c.giveNumber(f(x))
+		if c.spend(steps, 0); !math.IsNaN(x) {
+			x = f(x)
+		}
+		return c.giveNumber(x)
 	}
+}
+
+// settle returns a result. In place of a NaN it returns the first argument that is one, or else the NaN of amd64.
+func settle(result float64, arguments ...float64) float64 {
+	if !math.IsNaN(result) {
+		return result
+	}
+	if i := slices.IndexFunc(arguments, math.IsNaN); i >= 0 {
+		return arguments[i]
+	}
+	return notANumber(-1)
 }
 
 // two returns two numbers. If both are wrong, Redis complains about the second.
@@ -50,7 +67,8 @@ func (c call) two() (first, second float64) {
 
 func mathAtan2(c call) int {
 	c.spend(seriesSteps, 0)
-	return c.giveNumber(atan2(c.two()))
+	y, x := c.two()
+	return c.giveNumber(settle(atan2(y, x), x, y))
 }
 
 func mathPow(c call) int {
@@ -63,7 +81,7 @@ func mathFmod(c call) int {
 	_, high := math.Frexp(x)
 	_, low := math.Frexp(y)
 	c.spend(int64(max(high-low, 0)), 0) // It subtracts once for each bit of the quotient.
-	return c.giveNumber(math.Mod(x, y))
+	return c.giveNumber(settle(math.Mod(x, y), x, y))
 }
 
 func mathFrexp(c call) int {
@@ -83,9 +101,11 @@ func mathLdexp(c call) int {
 
 func mathModf(c call) int {
 	x := c.number(1)
-	whole, fraction := math.Trunc(x), 0.0
-	if !math.IsInf(x, 0) {
-		fraction = x - whole
+	whole, fraction := x, x
+	if math.IsInf(x, 0) {
+		fraction = 0
+	} else if !math.IsNaN(x) {
+		whole, fraction = math.Trunc(x), x-math.Trunc(x)
 	}
 	return c.give(lua.LNumber(whole), lua.LNumber(math.Copysign(fraction, x)))
 }

@@ -87,12 +87,12 @@ func (p *packer) packSized(format byte, size int, n int64) {
 
 func (p *packer) packNumber(x float64) {
 	switch n := Truncate(x); {
-	case float64(n) != x && float64(math.Float32frombits(uint32(singleBits(x)))) == x:
+	case float64(n) != x && fromSingleBits(singleBits(x)) == x:
 		p.addByte(packFloat32)
 		p.addInteger(singleBits(x), 4, true)
 	case float64(n) != x:
 		p.addByte(packFloat64)
-		p.addInteger(doubleBits(x), 8, true)
+		p.addInteger(math.Float64bits(x), 8, true)
 	case n < -32:
 		p.packSized(packInt8, 1, n)
 	case n < 128:
@@ -193,9 +193,9 @@ func (u *unpacker) unpack(depth int) lua.LValue {
 	case format == packFalse || format == packTrue:
 		return lua.LBool(format == packTrue)
 	case format == packFloat32:
-		return lua.LNumber(math.Float32frombits(uint32(u.read(4))))
+		return lua.LNumber(fromSingleBits(u.read(4)))
 	case format == packFloat64:
-		return lua.LNumber(math.Float64frombits(u.read(8)))
+		return lua.LNumber(fromDoubleBits(u.read(8)))
 	case format >= packMap16:
 		return u.unpackTable(u.read(2<<(format-packMap16)), true, depth)
 	case format >= packArray16:

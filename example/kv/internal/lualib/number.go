@@ -9,9 +9,9 @@ import (
 // numberSteps is the work of writing or reading a number.
 const numberSteps = 8
 
-// notANumber has the bits that amd64 gives to 0/0. Other processors give it another sign, so scripts never see the bits
-// of a NaN: all are written and packed as this one.
-const notANumber = 0xFFF8 << 48
+// notANumber returns the NaN with the sign of x. Scripts can see the bits of a NaN, and processors differ in them, so
+// no function returns one that the processor has made.
+func notANumber(x float64) float64 { return math.Copysign(math.Float64frombits(0x7FF8<<48), x) }
 
 const spaces = " \t\n\v\f\r"
 
@@ -21,8 +21,10 @@ func NumberText(x float64) string { return Digits(x, 14) }
 // Digits writes a number as C's %g does with the given precision.
 func Digits(x float64, precision int) string {
 	switch {
-	case math.IsNaN(x):
+	case math.IsNaN(x) && math.Signbit(x):
 		return "-nan"
+	case math.IsNaN(x):
+		return "nan"
 	case math.IsInf(x, 1):
 		return "inf"
 	case math.IsInf(x, -1):
@@ -66,7 +68,10 @@ func leadingNumber(s string) (x float64, size int) {
 				size = end + 1
 			}
 		}
-		return math.NaN(), size
+		if s[0] == '-' {
+			return notANumber(-1), size
+		}
+		return notANumber(1), size
 	case hasFolded(rest, "0x") && skipMantissa(s, start+2, &hexDigits) > start+2:
 		end := skipMantissa(s, start+2, &hexDigits)
 		if size = skipExponent(s, end, "pP"); size == end {
@@ -138,17 +143,26 @@ func unsigned(x float64) uint64 {
 	return uint64(Truncate(x))
 }
 
-func doubleBits(x float64) uint64 {
+func fromDoubleBits(n uint64) float64 {
+	x := math.Float64frombits(n)
 	if math.IsNaN(x) {
-		return notANumber
+		return notANumber(x)
 	}
-	return math.Float64bits(x)
+	return x
+}
+
+func fromSingleBits(n uint64) float64 {
+	x := float64(math.Float32frombits(uint32(n)))
+	if math.IsNaN(x) {
+		return notANumber(float64(int32(n)))
+	}
+	return x
 }
 
 func singleBits(x float64) uint64 {
 	switch {
 	case math.IsNaN(x):
-		return 0xFFC << 20
+		return math.Float64bits(x)>>63<<31 | 0x7FC<<20
 	case math.Abs(x) >= 0x1.ffffffp127: // Go leaves the conversion of what is too large open.
 		x = math.Copysign(math.Inf(1), x)
 	}

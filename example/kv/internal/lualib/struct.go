@@ -91,7 +91,7 @@ func structPack(c call) int {
 		case option == 'f':
 			b.addInteger(singleBits(c.number(n)), 4, l.bigEndian)
 		case option == 'd':
-			b.addInteger(doubleBits(c.number(n)), 8, l.bigEndian)
+			b.addInteger(math.Float64bits(c.number(n)), 8, l.bigEndian)
 		case option == 's':
 			b.add(c.text(n))
 			b.addByte(0)
@@ -162,9 +162,9 @@ func structUnpack(c call) int {
 func (l *layout) decodeNumber(option byte, field string) float64 {
 	switch n := readInteger(field, l.bigEndian); {
 	case option == 'f':
-		return float64(math.Float32frombits(uint32(n)))
+		return fromSingleBits(n)
 	case option == 'd':
-		return math.Float64frombits(n)
+		return fromDoubleBits(n)
 	case option == lower(option):
 		return float64(signed(n, len(field)))
 	default:
