@@ -184,7 +184,8 @@ func (s *Server) serveHTTP(ctx context.Context, address string) error {
 // recover opens the node and starts its first group, unless ctx ends.
 func (s *Server) recover(ctx context.Context) error {
 	self, options := s.backend.Config.Self(), nodeOptions(s.backend.Config, &s.service, s.backend.Logger)
-	options.Machines = s.backend.Follow.Watch(s.alarms.Watch(s.skipDropped(logFreezes(s.backend.Logger, s.service.servedMachines()))))
+	machines := s.service.servedMachines(s.backend.Announced)
+	options.Machines = s.backend.Follow.Watch(s.alarms.Watch(s.skipDropped(logFreezes(s.backend.Logger, machines))))
 	options.CheckStorage = s.admitProgram
 	options.Observer = s.backend.Observer()
 	s.backend.TLS.Configure(&options)

@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/server/internal/announce"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/waiting"
@@ -20,9 +21,9 @@ import (
 type Service struct {
 	// machines makes the state machine of a group.
 	machines func(group uint64) (statemachine.Machine, error)
-	// served is used in place of machines for the groups of a server; nil = no command waits. Only its machines answer with a
-	// commands.Wait, so tests and tools never see one.
-	served func(group uint64) (statemachine.Machine, error)
+	// served is used in place of machines for the groups of a server; nil = the service is typed. Only its machines announce to the
+	// hub, or answer with a commands.Wait, so tests and tools never see either.
+	served func(hub *announce.Hub, group uint64) (statemachine.Machine, error)
 	// stateTypes describes the state of typed commands; nil = the commands are words.
 	stateTypes func() stored.Types
 	commands   commands.Table
@@ -39,9 +40,9 @@ func (s Service) NewMachine() (statemachine.Machine, error) {
 }
 
 // servedMachines returns the constructor of the machines that a server runs.
-func (s Service) servedMachines() func(group uint64) (statemachine.Machine, error) {
+func (s Service) servedMachines(hub *announce.Hub) func(group uint64) (statemachine.Machine, error) {
 	if s.served != nil {
-		return s.served
+		return func(group uint64) (statemachine.Machine, error) { return s.served(hub, group) }
 	}
 	return s.machines
 }
@@ -125,26 +126,27 @@ func RESPGroups[R any](
 			err = errors.Join(err, fmt.Errorf("server: answers of type %v have no RESP form: %s", answer, problem))
 		}
 	}
-	machines := func(areServed bool) func(uint64) (statemachine.Machine, error) {
-		return func(group uint64) (statemachine.Machine, error) {
-			machine, err := newMachine(group)
-			if err != nil {
-				return nil, err
-			}
-			if err := fits(machine, table); err != nil {
-				return nil, err
-			}
-			if areServed {
-				return waiting.Watch(statemachine.Typed[Command, R](machine, respCodec[R]{table, machine})), nil
-			}
-			return statemachine.Typed[Command, R](machine, respCodec[R]{table: table}), nil
+	hasWaits := table.HasWaits()
+	served := func(hub *announce.Hub, group uint64) (statemachine.Machine, error) {
+		machine, err := newMachine(group)
+		if err != nil {
+			return nil, err
 		}
+		if err := fits(machine, table); err != nil {
+			return nil, err
+		}
+		codec := respCodec[R]{table: table}
+		if hub == nil {
+			return statemachine.Typed[Command, R](machine, codec), nil
+		}
+		if !hasWaits {
+			return announcing(statemachine.Typed[Command, R](machine, codec), machine, hub, group), nil
+		}
+		codec.waitsOn = machine
+		return waiting.Watch(announcing(statemachine.Typed[Command, R](machine, codec), machine, hub, group)), nil
 	}
-	service := Service{machines: machines(false), commands: table, err: err}
-	if table.HasWaits() {
-		service.served = machines(true)
-	}
-	return service
+	machines := func(group uint64) (statemachine.Machine, error) { return served(nil, group) }
+	return Service{machines: machines, served: served, commands: table, err: err}
 }
 
 // fits refuses a machine that is nil, or lacks Query although a command reads.

@@ -73,6 +73,9 @@ func change[C collection](r *request, key string) (c C, err error) {
 		c = c.copy().(C)
 		r.others.Set(key, held{c, r.freezes})
 	}
+	if r.tracking.IsActive() {
+		r.opened = append(r.opened, opened{key, c.past(), c.past().changes})
+	}
 	return c, nil
 }
 
@@ -107,6 +110,7 @@ func (r *request) add(key string, c collection) {
 	r.made++
 	c.past().made = r.made
 	r.values.Set(key, "")
+	r.tracking.Changed(key)
 	r.others.Set(key, held{c, r.freezes})
 }
 

@@ -66,7 +66,7 @@ func init() {
 	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, hashCommands,
 		bitCommands, hyperLogLogCommands, sortCommands,
 		listCommands, listEndCommands, setCommands, setAlgebraCommands, sortedSetCommands,
-		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands, waitingCommands) {
+		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands, waitingCommands, publishCommands) {
 		if commands[c.name] = &c; c.older != "" {
 			extensions[c.older] = &c
 		}

@@ -59,10 +59,17 @@ func (r *request) expire(key string, at int64) {
 		return
 	}
 	r.expires.set(key, at)
+	r.tracking.Changed(key)
 }
 
 // persist removes the expiry of a key, and reports whether it had one.
-func (r *request) persist(key string) bool { return r.expires.clear(key) }
+func (r *request) persist(key string) bool {
+	if !r.expires.clear(key) {
+		return false
+	}
+	r.tracking.Changed(key)
+	return true
+}
 
 // expireIn is EXPIRE and similar commands.
 func expireIn(unit timeUnit) func(*request) (any, error) {

@@ -140,6 +140,7 @@ func flush(r *request) (any, error) {
 	r.values.Clear()
 	r.others.Clear()
 	r.expires = deadlines{}
+	r.tracking.ChangedAll()
 	return done, nil
 }
 
@@ -150,7 +151,7 @@ func randomKey(r *request) (any, error) {
 			break
 		}
 		key, _, _ := r.values.GetAt(r.below(r.values.Len()))
-		if _, exists := r.lookup(key); exists {
+		if _, exists := r.peek(key); exists {
 			return key, nil
 		}
 	}
@@ -164,7 +165,7 @@ func keysLike(r *request) (any, error) {
 		if !matches(pattern, key) {
 			return true
 		}
-		_, exists := r.lookup(key)
+		_, exists := r.peek(key)
 		return !exists || keys.add(key)
 	})
 	return keys.result()
@@ -180,7 +181,7 @@ func scanKeys(r *request) (any, error) {
 	}
 	return s.page(scanned{r.values.Len(), r.removed.stamp(), r.removed.since, func(page *answer, i int) {
 		key, _, _ := r.values.GetAt(i)
-		if _, exists := r.lookup(key); exists && s.wants(key) && (s.kind == "" || s.kind == r.typeOf(key)) {
+		if _, exists := r.peek(key); exists && s.wants(key) && (s.kind == "" || s.kind == r.typeOf(key)) {
 			page.add(key)
 		}
 	}}), nil

@@ -20,11 +20,20 @@ type request struct {
 // lookup returns the value of a key, which is empty for a collection, and whether there is such a key. An expired key
 // counts as missing. A write also removes it, so that nothing of it carries over to a new value.
 func (r *request) lookup(key string) (text string, ok bool) {
+	if r.isRead {
+		r.tracking.Read(key)
+	}
+	return r.peek(key)
+}
+
+// peek is lookup for a key that the client has not named, and so does not cache.
+func (r *request) peek(key string) (text string, ok bool) {
 	if text, ok = r.values.Get(key); !ok {
 		return "", false
 	}
 	if at, expires := r.expires.of(key); expires && at < r.now {
 		if !r.isRead {
+			r.tracking.Expired(key)
 			r.remove(key)
 		}
 		return "", false
@@ -47,6 +56,7 @@ func (r *request) set(key, text string) {
 		r.others.Delete(key)
 	}
 	r.values.Set(key, text)
+	r.tracking.Changed(key)
 }
 
 // remove removes a key, and reports whether it was there.
@@ -59,5 +69,6 @@ func (r *request) remove(key string) bool {
 	}
 	r.expires.clear(key)
 	r.removed.current++
+	r.tracking.Changed(key)
 	return true
 }

@@ -20,6 +20,7 @@ type store struct {
 	freezes uint64    // how often this replica has frozen the state
 	overdue time.Time // the due time, while Wake has left expired keys; else zero
 
+	clients
 	clock    clock
 	requests *sync.Pool // of *request: allocating one takes longer than most commands
 }
@@ -43,6 +44,9 @@ func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 		return nil, fmt.Errorf("%s is not a write", c.Name())
 	}
 	answer, err := s.run(command, request{Command: c, store: s, now: meta.Time.UnixMilli()})
+	if s.opened != nil {
+		s.reportOpened()
+	}
 	if s.anyExpires() {
 		s.clock.follow()
 	}

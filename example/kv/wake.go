@@ -35,6 +35,7 @@ func (s *store) Wake(meta statemachine.Meta) {
 			return
 		}
 		r.choose(number)
+		s.tracking.Expired(next.key)
 		r.remove(next.key)
 	}
 	s.overdue = due

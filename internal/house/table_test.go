@@ -99,6 +99,7 @@ func edges() []edge {
 		{"server", "node", "a server is a node with listeners"},
 		{"server", "server/internal/adminport", "a server has a port for operators"},
 		{"server", "server/internal/alarms", "state machines are woken at the time that they ask for"},
+		{"server", "server/internal/announce", "a state machine may announce messages and changes"},
 		{"server", "server/internal/backend", "the ports share one node"},
 		{"server", "server/internal/balance", "a server takes over the leaderships that it should have"},
 		{"server", "server/internal/boot", "Main waits for what the machine does not have ready"},
@@ -151,6 +152,10 @@ func edges() []edge {
 		{"server/internal/follow", "server/internal/wrap", "a machine is wrapped to see its changes"},
 		{"server/internal/follow", "statemachine", "the commands of a machine make reads stale"},
 
+		{"server/internal/announce", "server/internal/wrap", "a machine is wrapped to see its commands and restores"},
+		{"server/internal/announce", "statemachine", "a machine announces while it applies"},
+
+		{"server/internal/backend", "server/internal/announce", "the machines and the client port share the subscriptions"},
 		{"server/internal/backend", "server/internal/follow", "all ports share the followed reads"},
 		{"server/internal/backend", "statemachine", "the limit on followed reads is a failure"},
 		{"server/internal/backend", "config", "limits and addresses come from the configuration"},
@@ -181,6 +186,7 @@ func edges() []edge {
 		{"server/internal/redis", "internal/typed", "a channel shows the answers of a typed read"},
 		{"server/internal/redis", "internal/typed/block", "a transaction is one command of the log"},
 		{"server/internal/redis", "node", "commands are started on groups"},
+		{"server/internal/redis", "server/internal/announce", "clients subscribe to channels and track keys"},
 		{"server/internal/redis", "server/internal/backend", "commands are admitted and counted as on all ports"},
 		{"server/internal/redis", "server/internal/clientport", "it is a protocol of the client port"},
 		{"server/internal/redis", "server/internal/commands", "words are looked up and encoded"},
@@ -189,6 +195,7 @@ func edges() []edge {
 		{"server/internal/redis", "server/internal/metrics", "refusals are counted by port"},
 		{"server/internal/redis", "server/internal/socket", "connections have buffers"},
 		{"server/internal/redis", "server/internal/waiting", "commands may wait"},
+		{"server/internal/redis", "statemachine", "the limit on subscriptions is an error of its own"},
 
 		{"server/internal/waiting", "internal/typed/block", "the version of a key is a read"},
 		{"server/internal/waiting", "node", "commands wait for a group"},

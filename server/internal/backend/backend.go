@@ -18,6 +18,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/announce"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/follow"
 	"github.com/connectraft/connect/server/internal/guard"
@@ -39,8 +40,9 @@ type Backend struct {
 	Started   time.Time
 	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that
 	// have arrived.
-	Memory *semaphore.Weighted
-	Follow *follow.Hub // the clients that follow reads
+	Memory    *semaphore.Weighted
+	Follow    *follow.Hub   // the clients that follow reads
+	Announced *announce.Hub // the clients that subscribe to channels or track keys
 
 	// These are set before any port starts.
 	Guard *guard.Guard // nil = everybody may do everything
@@ -90,6 +92,7 @@ func New(cfg *config.Config, table commands.Table, databases int, logger *slog.L
 		IsVolatile:      table.IsVolatile,
 		Generation:      func() string { return b.Node.Generation() },
 	})
+	b.Announced = announce.New(cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes))
 	b.Metrics.AddSubscribers(b.Subscribers)
 	return b
 }

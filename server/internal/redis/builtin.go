@@ -73,6 +73,9 @@ func (c *connection) answerBuiltin(words [][]byte) {
 	case !b.Accepts(len(words)):
 		c.refuse(commands.WrongArity(b.Name))
 	default:
+		if strings.HasSuffix(b.Name, "subscribe") {
+			c.awaitReplies() // an earlier command may publish
+		}
 		c.backend.Metrics.Builtin.Inc()
 		c.reply(b.answer(c, nil, words))
 	}

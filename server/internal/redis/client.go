@@ -145,6 +145,7 @@ func reset(c *connection, dst []byte, _ [][]byte) []byte {
 	c.awaitReplies()
 	c.transaction.end(c)
 	c.endSubscriptions()
+	c.endListening()
 	next := newClientState(c.backend, c.client.id)
 	next.begun = c.client.begun
 	c.client = next
@@ -164,6 +165,11 @@ func isClientName(name []byte) bool {
 // answerClient answers the subcommands of CLIENT that concern the connection itself.
 func answerClient(c *connection, dst []byte, words [][]byte) []byte {
 	name := strings.ToLower(string(words[1]))
+	if c.backend.Announced.HasChanges() {
+		if reply, ok := c.answerTracking(dst, name, words[2:]); ok {
+			return reply
+		}
+	}
 	switch args := words[2:]; {
 	case name == "id" && len(args) == 0:
 		return resp.AppendInt(dst, c.client.id)

@@ -33,7 +33,8 @@ type connection struct {
 	pipeline    pipeline
 	presence    presence
 
-	subscriptions *subscriptions // nil = it has no channels
+	subscriptions *subscriptions // nil = it follows no reads
+	listener      *listener      // nil = it hears no announcements
 
 	attempts int // to authenticate, with a wrong password
 
@@ -58,6 +59,7 @@ func (c *connection) serve() {
 	defer c.reportEnd()
 	defer c.transaction.end(c)
 	defer c.endSubscriptions()
+	defer c.endListening()
 	for {
 		if c.mayProxy {
 			c.mayProxy = false
@@ -66,7 +68,9 @@ func (c *connection) serve() {
 			}
 		}
 		c.leftInStall = c.leftInStall || c.port.RecentlyStalled() && !c.isConnected()
+		c.deliver()
 		c.answerBatch()
+		c.deliver()
 		if err := c.flush(); err != nil {
 			return
 		}
@@ -96,7 +100,7 @@ func (c *connection) tryProxy() bool {
 	if member == nil {
 		return false
 	}
-	if c.client.isInitial(c.backend) && c.transaction.isUnused() && c.presence.id == "" && c.subscriptions == nil {
+	if c.client.isInitial(c.backend) && c.transaction.isUnused() && c.presence.id == "" && c.stream() == nil {
 		c.port.Proxy(c.conn, member, c.in, c.conn)
 		return true
 	}
@@ -120,7 +124,7 @@ func (c *connection) receive() error {
 	if err != nil {
 		return err
 	}
-	if c.subscriptions != nil {
+	if c.stream() != nil {
 		return c.fillAndPush()
 	}
 	return c.in.Fill(c.conn)

@@ -40,7 +40,7 @@ func (c *connection) submit(part blockPart) {
 	}
 	h, size := &p.held, partBytes+len(part.command)
 	most := int(min(heldBytes, c.backend.Config.Limits.Command-partBytes))
-	if kind == commands.Read && !c.canHold(&part) || size > most {
+	if kind == commands.Read && !c.canHold(&part) || size > most || c.needsOwnCall(kind) {
 		c.startHeld()
 		c.startPart(&part)
 		return
@@ -98,7 +98,7 @@ func (c *connection) startHeld() {
 }
 
 func (c *connection) startPart(part *blockPart) {
-	c.start(part.command, part.spec.Kind, replyForm{version: c.client.version, spec: part.spec})
+	c.start(part.command, part.spec.Kind, replyForm{version: c.client.version, spec: part.spec, receivers: part.receivers})
 }
 
 // answerMixed appends the replies to a mixed block. If the block did not enter the log, because the disk is full or the

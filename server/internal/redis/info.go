@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/announce"
 )
 
 // infoSection is a part of the answer to INFO. Client libraries and exporters know the names of Redis.
@@ -54,27 +55,31 @@ func (c *connection) infoSections() []infoSection {
 	memory := []measure.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
 	measure.Read(memory)
 	open, accepted := c.port.Connections()
-	followed := c.backend.Subscribers()
+	followed, announced := c.backend.Subscribers(), c.backend.Announced.Stats()
 	return []infoSection{
 		{"Server", []infoField{
 			{"redis_version", redisVersion}, {"redis_mode", "standalone"}, {"connect_version", c.backend.Version},
 			{"os", runtime.GOOS + " " + runtime.GOARCH}, {"process_id", os.Getpid()}, {"tcp_port", c.port.Number()},
 			{"server_time_usec", now.UnixMicro()}, {"uptime_in_seconds", uptime},
 			{"uptime_in_days", uptime / (24 * 3600)}}},
-		{"Clients", []infoField{{"connected_clients", open}, {"maxclients", c.port.Limit}, {"blocked_clients", 0}}},
+		{"Clients", []infoField{{"connected_clients", open}, {"tracking_clients", announced.Trackers}, {"maxclients", c.port.Limit},
+			{"blocked_clients", 0}}},
 		{"Memory", []infoField{{"used_memory", memory[0].Value.Uint64()}, {"used_memory_rss", memory[1].Value.Uint64()},
 			{"maxmemory", 0}, {"maxmemory_policy", "noeviction"}}},
 		{"Persistence", []infoField{{"loading", 0}, {"aof_enabled", 1}, {"aof_last_write_status", "ok"}}},
 		{"Stats", []infoField{{"total_connections_received", accepted},
 			{"total_commands_processed", c.backend.Metrics.Processed.Load()},
-			{"evicted_keys", 0}}},
+			{"evicted_keys", 0},
+			{"pubsub_channels", announced.Names[announce.Channel]}, {"pubsub_patterns", announced.Names[announce.Pattern]},
+			{"pubsubshard_channels", announced.Names[announce.Shard]}, {"tracking_total_keys", announced.Keys},
+			{"tracking_total_items", announced.KeysOfTrackers}, {"tracking_total_prefixes", announced.Prefixes}}},
 		{"Replication", []infoField{{"role", "master"}, {"connected_slaves", 0}}},
 		{"Cluster", []infoField{{"cluster_enabled", 0}}},
 		{"Subscribers", []infoField{ // of all protocols
 			{"subscribers", followed.Count}, {"subscribers_limit", followed.Limit}, {"subscribed_reads", followed.Reads},
 			{"subscribed_bytes", followed.Bytes}, {"subscribed_limit_bytes", followed.LimitBytes},
 			{"subscribed_read_runs", followed.Runs}, {"subscriber_answers", followed.Answers},
-			{"subscribers_refused", followed.Refused}}},
+			{"subscribers_refused", followed.Refused}, {"pubsub_and_tracking_bytes", announced.Bytes}}},
 		{"Raft", []infoField{
 			{"cluster", c.backend.Config.Cluster.ID}, {"node", c.backend.Config.Node.ID},
 			{"raft_role", st.Role}, {"raft_leader", st.Leader},

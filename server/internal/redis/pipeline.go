@@ -55,6 +55,8 @@ type replyForm struct {
 	spec    *commands.Spec // nil for a block
 	block   blockForm
 	parts   []blockPart // of a block
+
+	receivers int // see receiversOf
 }
 
 // blockForm says how the parts of a block are replied to.
@@ -71,6 +73,8 @@ func (f *replyForm) append(dst []byte, c *connection, answer []byte) []byte {
 	switch {
 	case f.block != noBlock:
 		return c.appendBlock(dst, f, answer)
+	case c.isPublished(f.spec, answer):
+		return resp.AppendInt(dst, int64(f.receivers))
 	case f.spec.Declaration != nil:
 		return commands.AppendTypedAnswer(dst, f.version, f.spec.Declaration, answer)
 	}
@@ -109,7 +113,7 @@ func (c *connection) dispatch(words [][]byte) {
 		c.answerWaiting(spec, payload)
 		return
 	}
-	c.submit(blockPart{spec: spec, command: payload})
+	c.submit(blockPart{spec: spec, command: payload, receivers: c.receiversOf(spec, words)})
 }
 
 // admit checks a command and returns it encoded for the log. The error is in RESP form.
@@ -173,6 +177,7 @@ func (c *connection) start(payload []byte, kind commands.Kind, form replyForm) {
 	if len(p.calls) == 0 {
 		p.kind, p.started = kind, time.Now()
 	}
+	c.expect(payload, kind)
 	p.calls = append(p.calls, pendingReply{call: backend.Start(c.client.group, payload, kind), payload: payload, form: form})
 }
 
@@ -229,6 +234,7 @@ func (c *connection) awaitReplies() {
 	} else if p.inBlocks > 0 {
 		p.adaptWindow(p.inBlocks, answers)
 	}
+	c.settle(ctx)
 	p.inBlocks, p.early = 0, nil
 	clear(p.calls)
 	p.calls = p.calls[:0]

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -30,9 +31,37 @@ const (
 	pushBytes = 16 << 10
 )
 
+// stream is what the two kinds of subscribers share: those that follow reads, and listeners. A service has one kind at most.
+type stream struct {
+	outbox      *follow.Outbox
+	hasMore     bool             // the outbox may have messages that its Wake does not announce
+	mail        <-chan struct{}  // the Wake of a listener's mailbox
+	rightsCheck <-chan time.Time // nil for a server without users
+	hasFailed   bool             // a subscriber has ended, so the connection ends too
+}
+
+func (c *connection) newStream() stream {
+	s := stream{outbox: c.backend.Follow.NewOutbox()}
+	if c.backend.Guard != nil {
+		s.rightsCheck = time.Tick(rightsCheckPeriod)
+	}
+	return s
+}
+
+// stream returns nil for a connection that is sent only replies.
+func (c *connection) stream() *stream {
+	switch {
+	case c.subscriptions != nil:
+		return &c.subscriptions.stream
+	case c.listener != nil:
+		return &c.listener.stream
+	}
+	return nil
+}
+
 // fillAndPush waits for input like Buffer.Fill, and sends messages meanwhile. It sets closing if a subscriber has ended.
 func (c *connection) fillAndPush() error {
-	s := c.subscriptions
+	s := c.stream()
 	filled := make(chan error, 1)
 	go func() { filled <- c.in.Fill(c.conn) }()
 	err := c.startChannels()
@@ -44,6 +73,7 @@ func (c *connection) fillAndPush() error {
 			}
 			return err
 		case <-s.wake():
+		case <-s.mail:
 		case <-s.rightsCheck:
 		}
 		err = c.push()
@@ -60,7 +90,7 @@ func (c *connection) fillAndPush() error {
 func (c *connection) pushUntil(end time.Time) error {
 	for ended := time.After(time.Until(end)); ; {
 		select {
-		case <-c.subscriptions.wake():
+		case <-c.stream().wake():
 			if err := c.push(); err != nil {
 				return err
 			}
@@ -73,7 +103,7 @@ func (c *connection) pushUntil(end time.Time) error {
 }
 
 // wake delivers when the outbox may have messages.
-func (s *subscriptions) wake() <-chan struct{} {
+func (s *stream) wake() <-chan struct{} {
 	if !s.hasMore {
 		return s.outbox.Wake()
 	}
@@ -85,6 +115,9 @@ func (s *subscriptions) wake() <-chan struct{} {
 // startChannels gives the new channels their subscribers.
 func (c *connection) startChannels() error {
 	s := c.subscriptions
+	if s == nil {
+		return nil
+	}
 	unstarted := s.unstarted
 	s.unstarted = nil
 	for _, ch := range unstarted {
@@ -106,6 +139,9 @@ func (c *connection) startChannels() error {
 // reads, and its commands need their turn.
 func (c *connection) push() error {
 	s := c.subscriptions
+	if s == nil {
+		return cmp.Or(c.appendAnnounced(), c.flush())
+	}
 	for range s.count() + 1 {
 		if c.isAnonymous() {
 			return c.pushNoAuth()
@@ -160,12 +196,22 @@ func (c *connection) pushFailure(ch *channel, failure string) error {
 
 // pushText sends a message. The caller flushes after the last one.
 func (c *connection) pushText(ch *channel, text []byte) error {
-	c.out = resp.AppendBulk(c.appendPushHead(c.out, "message"), ch.name)
-	if len(text) < pushBytes {
-		if c.out = resp.AppendBulk(c.out, text); len(c.out) < pushBytes {
-			return nil
-		}
-		return c.flush()
+	c.out = c.appendPushHead(c.out, "message")
+	return c.pushTail(ch.name, text)
+}
+
+func (c *connection) flushIfLarge() error {
+	if len(c.out) < pushBytes {
+		return nil
+	}
+	return c.flush()
+}
+
+// pushTail sends the last two values of a message.
+func (c *connection) pushTail(channel string, text []byte) error {
+	if c.out = resp.AppendBulk(c.out, channel); len(text) < pushBytes {
+		c.out = resp.AppendBulk(c.out, text)
+		return c.flushIfLarge()
 	}
 	c.out = fmt.Appendf(c.out, "$%d\r\n", len(text))
 	if err := c.flush(); err != nil {

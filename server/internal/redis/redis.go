@@ -2,7 +2,8 @@
 // every server answers itself. docs/redis.md is the manual.
 //
 // One goroutine serves a connection. conn.go reads and writes, and pipeline.go starts the commands and turns their answers
-// into replies. subscribe.go and push.go let a client follow reads, and waiter.go has the commands that wait.
+// into replies. subscribe.go and push.go let a client follow reads, and waiter.go has the commands that wait. listener.go passes on
+// what a service announces: messages on channels (pubsub.go) and changes of keys (tracking.go).
 package redis
 
 import (
@@ -19,19 +20,33 @@ type Protocol struct {
 	builtins builtinTable
 	timeout  *deadline.Shared // for the answers to one batch
 	waiters  *waiting.Room
-	atEnd    *commands.Spec // nil = the service has no command for the end of a connection
+
+	publish, shardPublish *commands.Spec // nil = the service has no such command, or no channels
+	firstID               int64          // is added to the ids of the port
+	atEnd                 *commands.Spec // nil = the service has no command for the end of a connection
 }
 
 var _ clientport.Protocol = (*Protocol)(nil)
 
-// New makes the protocol for a server.
+// New makes the protocol for a server whose first group has its machine.
 func New(b *backend.Backend) *Protocol {
 	timeout := clientport.ShortTimeout(&b.Config.Limits) // never longer: client libraries give up soon after it
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
-	return &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
+	p := &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
 		atEnd: b.Commands.AtEnd(), waiters: waiting.New(b.Follow, b.ElectionTimeout())}
+	if b.Announced.HasChannels() {
+		builtins.addPubSub()
+		p.publish, p.shardPublish = b.Commands["publish"], b.Commands["spublish"]
+	}
+	if b.Announced.HasChanges() {
+		p.firstID = int64((b.Config.Node.ID-1)%idNodes) * idsPerNode
+	}
+	return p
 }
 
 // Serve answers a client until it leaves, breaks the protocol, or the server stops.
-func (p *Protocol) Serve(client clientport.Client) { p.newConn(client).serve() }
+func (p *Protocol) Serve(client clientport.Client) {
+	client.ID += p.firstID
+	p.newConn(client).serve()
+}

@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/follow"
 )
 
 // A channel of a typed service is a read with its words, and its messages are the answers of that read. This file has the
@@ -26,10 +24,7 @@ type subscriptions struct {
 	// reflect the writes that were pipelined before.
 	unstarted []*channel
 
-	outbox      *follow.Outbox
-	hasMore     bool             // the outbox may have messages that its Wake does not announce
-	rightsCheck <-chan time.Time // nil for a server without users
-	hasFailed   bool             // a subscriber has ended, so the connection ends too
+	stream
 }
 
 // channel is one subscription.
@@ -75,7 +70,7 @@ func (s *subscriptions) find(name string) *channel {
 
 // isInSubscribedMode reports whether the client takes every reply for a message. Version 3 marks messages, and needs no mode.
 func (c *connection) isInSubscribedMode() bool {
-	return c.subscriptions != nil && c.client.version == resp.V2
+	return c.client.version == resp.V2 && (c.subscriptions != nil || c.listener != nil && c.listener.count() > 0)
 }
 
 // answerInSubscribedMode answers the few commands that Redis allows in that mode, and refuses the others.
@@ -83,7 +78,7 @@ func (c *connection) answerInSubscribedMode(words [][]byte) {
 	spec := c.backend.Commands.Find(words)
 	if b := c.builtins.find(words[0]); b != nil {
 		switch spec = &b.Spec; b.Name {
-		case "subscribe", "unsubscribe", "punsubscribe", "sunsubscribe", "ping", "quit", "reset":
+		case "subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe", "ping", "quit", "reset":
 			c.answerBuiltin(words)
 			return
 		}
@@ -141,11 +136,7 @@ func (c *connection) parseChannel(name []byte) (*channel, error) {
 
 func (c *connection) addChannel(ch *channel) {
 	if c.subscriptions == nil {
-		c.subscriptions = &subscriptions{byName: map[string]*channel{}, byTag: map[uint64]*channel{},
-			outbox: c.backend.Follow.NewOutbox()}
-		if c.backend.Guard != nil {
-			c.subscriptions.rightsCheck = time.Tick(rightsCheckPeriod)
-		}
+		c.subscriptions = &subscriptions{byName: map[string]*channel{}, byTag: map[uint64]*channel{}, stream: c.newStream()}
 	}
 	s := c.subscriptions
 	s.lastTag++
@@ -219,8 +210,12 @@ func (c *connection) appendConfirmation(dst []byte, command, name string, count 
 
 // appendPushHead begins a confirmation or a message. Two values follow.
 func (c *connection) appendPushHead(dst []byte, kind string) []byte {
+	return resp.AppendBulk(c.appendPush(dst, 3), kind)
+}
+
+func (c *connection) appendPush(dst []byte, values int) []byte {
 	if c.client.version == resp.V3 {
-		return resp.AppendBulk(resp.AppendPush(dst, 3), kind)
+		return resp.AppendPush(dst, values)
 	}
-	return resp.AppendBulk(resp.AppendArray(dst, 3), kind)
+	return resp.AppendArray(dst, values)
 }

@@ -35,6 +35,8 @@ type blockPart struct {
 	command []byte // encoded for the log
 	builtin *builtin
 	words   [][]byte // of builtin
+
+	receivers int // see receiversOf
 }
 
 // watchedMax bounds the keys of a transaction: nothing else is applied while they are compared.
@@ -144,7 +146,7 @@ func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err err
 		if spec.Change != nil {
 			return q, errors.New(notInside)
 		}
-		q.spec = spec
+		q.spec, q.receivers = spec, c.receiversOf(spec, words)
 		if q.command, err = c.admit(spec, words); err == nil && spec.Kind == commands.Read {
 			err = c.backend.CheckKnownInLog(spec, q.command)
 		}
@@ -313,7 +315,7 @@ func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart
 		case block.TooLarge:
 			dst = resp.AppendError(dst, answersTooLarge)
 		default:
-			form := replyForm{version: v, spec: part.spec}
+			form := replyForm{version: v, spec: part.spec, receivers: part.receivers}
 			dst = form.append(dst, c, a.Bytes)
 		}
 		answers = answers[1:]

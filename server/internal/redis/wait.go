@@ -57,6 +57,7 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 		result, err = c.proposeAgain(ctx, waiting.payload)
 	}
 	c.isLate = c.isLate || err != nil && ctx.Err() != nil // ctx may also have ended while a slow client read the earlier replies
+	c.noteAnswer(waiting.payload, p.kind, result, err)
 	return outcome{result.Answer, err}
 }
 

@@ -22,6 +22,7 @@ const waiterCheckPeriod = time.Second
 
 var (
 	errLeft        = errors.New("CLOSED the client has ended its side of the connection; not applied")
+	errUnheard     = errors.New("CLOSED the connection would miss messages, and is closed; not applied")
 	errHoldsMemory = errors.New("OVERLOADED a command cannot wait so long if it is large, or has large input after it; not applied")
 )
 
@@ -44,7 +45,7 @@ func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 	} else {
 		reply = commands.ForClient(reply)
 	}
-	c.closing = c.closing || err == errLeft // later commands may count on this one
+	c.closing = c.closing || err == errLeft || err == errUnheard // later commands may count on this one
 	c.reply(reply)
 }
 
@@ -84,7 +85,10 @@ func (c *connection) attempt(present context.Context, spec *commands.Spec, comma
 	}
 	ctx, cancel := context.WithTimeout(present, timeout)
 	defer cancel()
+	c.expect(command, spec.Kind)
 	result, err := c.backend.Execute(ctx, c.client.group, command, spec)
+	c.noteAnswer(command, spec.Kind, result, err)
+	c.settle(ctx)
 	if c.isLate = err != nil && ctx.Err() != nil; err == nil {
 		return result, nil
 	}
@@ -104,7 +108,10 @@ func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, tur
 	check := time.NewTicker(waiterCheckPeriod)
 	defer check.Stop()
 	for {
+		presence, mail := c.listener.signals()
 		select {
+		case <-presence:
+		case <-mail:
 		case err := <-turn:
 			if err != nil {
 				return false, c.failure(err, spec)
@@ -122,6 +129,9 @@ func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, tur
 			if err := c.checkWaiter(present, spec); err != nil {
 				return false, err
 			}
+		}
+		if c.listener != nil && !c.pushDuringWait() {
+			return false, errUnheard
 		}
 	}
 }

@@ -1,0 +1,105 @@
+package server
+
+import (
+	"github.com/connectraft/connect/server/internal/announce"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Publisher is an optional capability of the state machine of a service of words: its commands publish messages. The server then
+// answers SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, their UN forms and PUBSUB for Redis clients.
+//
+// The answers of a state machine have to be the same on all nodes, so it cannot learn how many clients a message has reached. If the
+// service has a write "publish" or "spublish" that answers with an integer, a Redis client gets in its place the number of
+// subscriptions to the first argument on the client's node.
+type Publisher interface {
+	// SetChannels is called once, before any command. The state has to keep the argument across Restore.
+	SetChannels(Channels)
+}
+
+// Channels sends messages to the clients of this node that have subscribed in the group of the state machine. Every node applies every
+// command, so a message reaches the subscribers of all nodes, in the order of the log.
+//
+// Call its methods only from Apply or Wake. They copy their arguments, and never wait for a client. The zero value does nothing.
+type Channels struct{ source *announce.Source }
+
+// Publish sends a message to the subscribers of a channel, and of the patterns that match it.
+func (c Channels) Publish(channel, message []byte) {
+	if c.source != nil {
+		c.source.Publish(announce.Channel, channel, message)
+	}
+}
+
+// PublishToShard sends a message to the clients that have subscribed to a channel with SSUBSCRIBE.
+func (c Channels) PublishToShard(channel, message []byte) {
+	if c.source != nil {
+		c.source.Publish(announce.Shard, channel, message)
+	}
+}
+
+// Invalidator is an optional capability of the state machine of a service of words: it reports which keys it reads and changes. The
+// server then answers CLIENT TRACKING in full, so Redis clients can cache answers until they are told of a change.
+type Invalidator interface {
+	// SetTracking is called once, before any command. The state has to keep the argument across Restore.
+	SetTracking(Tracking)
+}
+
+// Tracking takes the reports of an [Invalidator]. A change that is not reported leaves a stale answer in the caches of clients; a report
+// too many only costs them a read. Restore need not report anything.
+//
+// Call its methods only from Apply, Wake or Query. They never wait for a client, and cost almost nothing while no client caches. The zero
+// value does nothing.
+type Tracking struct{ source *announce.Source }
+
+// IsActive reports whether reports may have an effect during the present command. A state can skip work that only they need.
+func (t Tracking) IsActive() bool { return t.source != nil && t.source.IsTracked() }
+
+// Read reports that the answer of a command depends on a key, which need not exist. The client of the command, if it caches, is told of
+// the next change of the key.
+func (t Tracking) Read(key string) {
+	if t.IsActive() {
+		t.source.Read(key)
+	}
+}
+
+// Changed reports that a command creates, changes or removes a key.
+func (t Tracking) Changed(key string) {
+	if t.IsActive() {
+		t.source.Changed(key, false)
+	}
+}
+
+// Expired is Changed for a change that time has caused, as in Wake. It also reaches a client that has asked not to be told of its own
+// changes. If both are called for one change, call Expired first.
+func (t Tracking) Expired(key string) {
+	if t.IsActive() {
+		t.source.Changed(key, true)
+	}
+}
+
+// ChangedAll reports that any key may have changed.
+func (t Tracking) ChangedAll() {
+	if t.source != nil {
+		t.source.ChangedAll()
+	}
+}
+
+// Matches reports whether a text fits a pattern of Redis, as PSUBSCRIBE and KEYS take them: * is any text, ? any byte, [a-c] and [^a-c]
+// one byte of a class or not of it, and a backslash quotes the next byte.
+func Matches(pattern, text string) bool { return announce.Matches(pattern, text) }
+
+// announcing connects a state to the hub if it has something to announce. m is the machine around the state.
+func announcing(m statemachine.Machine, state any, hub *announce.Hub, group uint64) statemachine.Machine {
+	publisher, isPublisher := state.(Publisher)
+	invalidator, isInvalidator := state.(Invalidator)
+	if !isPublisher && !isInvalidator {
+		return m
+	}
+	source := hub.NewSource(group, isPublisher, isInvalidator)
+	if isPublisher {
+		publisher.SetChannels(Channels{source})
+	}
+	if isInvalidator {
+		invalidator.SetTracking(Tracking{source})
+	}
+	return source.Watch(m)
+}

@@ -1,0 +1,148 @@
+package announce
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/server/internal/wrap"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Source takes the announcements of the machine of one group, in its apply stage.
+type Source struct {
+	hub   *Hub
+	group uint64
+	index uint64 // of the last command; 0 = none since a restore
+
+	// Of the command that runs:
+	isTracked        bool           // the hub had trackers in use when it began
+	cause            []*expectation // that it matches
+	changed, expired []string       // for the prefixes, which get one message for a command
+}
+
+// NewSource returns the source for a new machine of a group. If the group had another machine on this node, the new one will apply old
+// commands again, so the clients of the old one are dropped.
+func (h *Hub) NewSource(group uint64, hasChannels, hasChanges bool) *Source {
+	h.hasChannels.Store(hasChannels)
+	h.hasChanges.Store(hasChanges)
+	h.skip(group)
+	return &Source{hub: h, group: group}
+}
+
+// Publish sends a message to the subscribers of a channel. kind is Channel or Shard.
+func (s *Source) Publish(kind Kind, channel, text []byte) {
+	if s.hub.isSubscribed.Load() {
+		s.hub.publish(s.group, kind, string(channel), text)
+	}
+}
+
+// IsTracked reports whether Read and Changed may have an effect during this command.
+func (s *Source) IsTracked() bool { return s.isTracked }
+
+// Read notes that the answer of the command depends on a key.
+func (s *Source) Read(key string) {
+	if len(s.cause) == 0 {
+		return
+	}
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	for _, e := range s.cause {
+		if e.TracksReads {
+			e.tracker.trackLocked(key)
+		}
+	}
+}
+
+// Changed invalidates a key. isExpired says that time has changed it, and not the command.
+func (s *Source) Changed(key string, isExpired bool) {
+	h, cause, list := s.hub, s.cause, &s.changed
+	if isExpired {
+		cause, list = nil, &s.expired
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.invalidateLocked(key, cause); len(h.prefixes) > 0 {
+		*list = append(*list, strings.Clone(key))
+	}
+	h.noteTrackedLocked()
+}
+
+// ChangedAll invalidates all keys.
+func (s *Source) ChangedAll() {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	s.hub.invalidateAllLocked()
+}
+
+// begin runs before a write or a read. A tracker that comes into use later reads after this command, so it need not hear of it.
+func (s *Source) begin(command []byte) {
+	clear(s.cause)
+	s.cause = s.cause[:0]
+	if s.isTracked = s.hub.isTracked.Load(); s.isTracked {
+		s.hub.mu.Lock()
+		defer s.hub.mu.Unlock()
+		s.cause = s.hub.matchLocked(s.cause, s.group, s.index, command)
+	}
+}
+
+// broadcast runs after a command that has changed keys while there were prefixes.
+func (s *Source) broadcast() {
+	slices.Sort(s.expired)
+	slices.Sort(s.changed)
+	expired := slices.Compact(s.expired)
+	changed := slices.DeleteFunc(slices.Compact(s.changed), func(key string) bool {
+		_, isTold := slices.BinarySearch(expired, key)
+		return isTold
+	})
+	s.changed, s.expired = nil, nil
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	s.hub.broadcastLocked(expired, nil)
+	s.hub.broadcastLocked(changed, s.cause)
+}
+
+// PresenceQuery is a read whose answer never changes. No command begins with its byte, so the ports do not admit it.
+const PresenceQuery = "\xfd"
+
+// Watch wraps the machine that announces to s. The machine is one of statemachine.Typed, or a wrapper with its NextWake.
+func (s *Source) Watch(m statemachine.Machine) statemachine.Machine {
+	return &machine{Machine: wrap.Machine{Machine: m}, source: s}
+}
+
+type machine struct {
+	wrap.Machine
+	source *Source
+}
+
+// NextWake passes on the method that package alarms looks for.
+func (m *machine) NextWake() time.Time {
+	return m.Machine.Machine.(interface{ NextWake() time.Time }).NextWake()
+}
+
+func (m *machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+	s := m.source
+	s.index = meta.Index
+	s.begin(command)
+	answer, err := m.Machine.Apply(meta, command)
+	if len(s.changed)+len(s.expired) > 0 {
+		s.broadcast()
+	}
+	return answer, err
+}
+
+func (m *machine) Query(query []byte) ([]byte, error) {
+	if string(query) == PresenceQuery {
+		return []byte{}, nil
+	}
+	m.source.begin(query)
+	return m.Machine.Query(query)
+}
+
+func (m *machine) Restore(r io.Reader) error {
+	s := m.source
+	s.index, s.isTracked, s.cause = 0, false, nil
+	defer s.hub.skip(s.group)
+	return m.Machine.Restore(r)
+}

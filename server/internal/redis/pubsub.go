@@ -1,0 +1,191 @@
+package redis
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/announce"
+	"github.com/connectraft/connect/server/internal/clientport"
+	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// The commands of channels for a service that publishes; see server.Publisher.
+
+// kindPrefixes begin the names of the commands for each kind of subscription.
+var kindPrefixes = [...]string{announce.Channel: "", announce.Pattern: "p", announce.Shard: "s"}
+
+// addPubSub adds the commands of channels.
+func (t builtinTable) addPubSub() {
+	for kind, noun := range [...]string{announce.Channel: "channel", announce.Pattern: "pattern", announce.Shard: "shardchannel"} {
+		kind, prefix := announce.Kind(kind), kindPrefixes[kind]
+		t[prefix+"subscribe"] = &builtin{
+			Spec:   declare(prefix+"subscribe", -2, noun+" ["+noun+" ...]", "Receives the messages that are published from now on."),
+			answer: func(c *connection, dst []byte, words [][]byte) []byte { return c.subscribeTo(dst, kind, words[1:]) }}
+		t[prefix+"unsubscribe"] = &builtin{
+			Spec:   declare(prefix+"unsubscribe", -1, "["+noun+" ...]", "Ends these subscriptions, or all of their kind."),
+			answer: func(c *connection, dst []byte, words [][]byte) []byte { return c.unsubscribeFrom(dst, kind, words[1:]) }}
+	}
+	t["pubsub"] = &builtin{Spec: declare("pubsub", -2, "subcommand [argument ...]", "Tells about the subscriptions on this node."),
+		answer: answerPubSub}
+}
+
+// count returns the number of subscriptions. l may be nil.
+func (l *listener) count() int {
+	return l.countOf(announce.Channel) + l.countOf(announce.Pattern) + l.countOf(announce.Shard)
+}
+
+// countOf returns the number of subscriptions of a kind. l may be nil.
+func (l *listener) countOf(kind announce.Kind) int {
+	if l == nil {
+		return 0
+	}
+	return len(l.byName[kind])
+}
+
+// confirmed returns the number in a confirmation. Redis counts channels and patterns together, and shard channels apart.
+func (l *listener) confirmed(kind announce.Kind) int {
+	if kind == announce.Shard {
+		return l.countOf(kind)
+	}
+	return l.countOf(announce.Channel) + l.countOf(announce.Pattern)
+}
+
+// subscribeTo answers SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE. If it refuses one name, it adds none.
+func (c *connection) subscribeTo(dst []byte, kind announce.Kind, names [][]byte) []byte {
+	l, isInTransaction := c.listen(), len(dst) > 0 // dst has the start of the reply to EXEC
+	if l.count() > 0 && l.group != c.client.group {
+		return resp.AppendError(dst, "ERR the subscriptions of a connection belong to one group; nothing was subscribed")
+	}
+	added, err := c.addSubscriptions(kind, names)
+	switch {
+	case err == nil:
+	case isInTransaction, errors.Is(err, statemachine.ErrFollowLimit):
+		l.leaveIfIdle()
+		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
+	default: // libraries subscribe again after a lost connection, and not after an error: see push.go
+		c.failListener(err)
+		c.closing = true
+		return dst
+	}
+	if l.group = c.client.group; l.byName[kind] == nil {
+		l.byName[kind] = map[string]*announce.Subscription{}
+	}
+	for _, name := range names {
+		if len(added) > 0 && added[0].Name == string(name) {
+			l.byName[kind][added[0].Name], added = added[0], added[1:]
+		}
+		dst = c.appendConfirmation(dst, kindPrefixes[kind]+"subscribe", string(name), l.confirmed(kind))
+	}
+	return dst
+}
+
+// addSubscriptions subscribes to the names that are new, in their order. It first lets this node catch up, so that a lagging node
+// delivers no message that was acknowledged before.
+func (c *connection) addSubscriptions(kind announce.Kind, names [][]byte) ([]*announce.Subscription, error) {
+	l, g := c.listener, c.client.group
+	var fresh []string
+	isListed := map[string]bool{}
+	for _, word := range names {
+		if name := string(word); l.byName[kind][name] == nil && !isListed[name] {
+			fresh, isListed[name] = append(fresh, name), true
+		}
+	}
+	if len(fresh) == 0 {
+		return nil, nil
+	}
+	if l.caughtUp != g {
+		ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
+		defer cancel()
+		if err := g.CatchUp(ctx); err != nil {
+			return nil, err
+		}
+		l.caughtUp = g
+	}
+	if err := c.join(); err != nil {
+		return nil, err
+	}
+	return l.mailbox.Subscribe(g.ID(), kind, fresh)
+}
+
+// unsubscribeFrom answers the three forms of UNSUBSCRIBE. Like Redis, it also confirms a name that the connection does not have.
+func (c *connection) unsubscribeFrom(dst []byte, kind announce.Kind, names [][]byte) []byte {
+	l, command := c.listener, kindPrefixes[kind]+"unsubscribe"
+	if l.countOf(kind) == 0 {
+		return c.appendNoChange(dst, command, names, l.confirmed(kind))
+	}
+	if len(names) == 0 {
+		for _, name := range slices.Sorted(maps.Keys(l.byName[kind])) {
+			names = append(names, []byte(name))
+		}
+	}
+	for _, name := range names {
+		if s := l.byName[kind][string(name)]; s != nil {
+			s.Cancel()
+			delete(l.byName[kind], s.Name)
+		}
+		dst = c.appendConfirmation(dst, command, string(name), l.confirmed(kind))
+	}
+	l.leaveIfIdle()
+	return dst
+}
+
+// receiversOf returns how many subscriptions on this node a command is about to reach, if it is PUBLISH or SPUBLISH. They are counted
+// before the command starts, because a subscriber may leave as soon as it has the message.
+func (c *connection) receiversOf(spec *commands.Spec, words [][]byte) int {
+	switch {
+	case len(words) < 2:
+	case spec == c.publish:
+		return c.backend.Announced.Receivers(c.client.group.ID(), announce.Channel, words[1])
+	case spec == c.shardPublish:
+		return c.backend.Announced.Receivers(c.client.group.ID(), announce.Shard, words[1])
+	}
+	return 0
+}
+
+// isPublished reports whether the answer to a command is to be replaced by the number of its receivers.
+func (p *Protocol) isPublished(spec *commands.Spec, answer []byte) bool {
+	return (spec == p.publish || spec == p.shardPublish) && bytes.HasPrefix(answer, []byte(":"))
+}
+
+// answerPubSub answers PUBSUB, with the subscriptions of this node in the selected group.
+func answerPubSub(c *connection, dst []byte, words [][]byte) []byte {
+	hub, group, args := c.backend.Announced, c.client.group.ID(), words[2:]
+	name, kind := strings.ToLower(string(words[1])), announce.Channel
+	if strings.HasPrefix(name, "shard") {
+		kind = announce.Shard
+	}
+	switch name {
+	case "channels", "shardchannels":
+		if len(args) > 1 {
+			return resp.AppendError(dst, "ERR unknown subcommand or wrong number of arguments for '"+string(words[1])+"'. Try PUBSUB HELP.")
+		}
+		names := hub.Names(group, kind)
+		if len(args) == 1 {
+			pattern := string(args[0])
+			names = slices.DeleteFunc(names, func(channel string) bool { return !announce.Matches(pattern, channel) })
+		}
+		slices.Sort(names)
+		return appendBulks(dst, names)
+	case "numsub", "shardnumsub":
+		dst = resp.AppendArray(dst, 2*len(args))
+		for _, channel := range args {
+			dst = resp.AppendInt(resp.AppendBulk(dst, channel), int64(hub.Subscribers(group, kind, string(channel))))
+		}
+		return dst
+	case "numpat":
+		if len(args) > 0 {
+			return resp.AppendError(dst, commands.WrongArity("pubsub|numpat"))
+		}
+		return resp.AppendInt(dst, int64(len(hub.Names(group, announce.Pattern))))
+	case "help":
+		return appendFlags(dst, resp.V2, "PUBSUB tells about the subscriptions on this node:", "CHANNELS [pattern]", "NUMSUB [channel ...]",
+			"NUMPAT", "SHARDCHANNELS [pattern]", "SHARDNUMSUB [shardchannel ...]")
+	}
+	return unknownSubcommand(dst, words)
+}
