@@ -116,8 +116,8 @@ func (s *Server) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.admin = adminport.New(b, admin,
-		adminport.Options{CheckGroup: s.service.checkGroup, CheckProgram: s.checkProgram, OnDrain: s.balancer.Pause, Level: s.options.Level})
+	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckProgram: s.checkProgram,
+		OnDrain: s.balancer.Pause, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
 	s.admin.Start()
 	if err := s.awaitFreePort(ctx, s.options.ClientListener, "client", self.Client, self.ListenClient); err != nil {
 		return err

@@ -43,6 +43,8 @@ type Status struct {
 	CertificateLacks string `json:"certificate_lacks,omitempty"`
 	// UsersRejected says that the node cannot use its file of users, and keeps those that it had.
 	UsersRejected bool `json:"users_rejected,omitempty"`
+	// ClientsRefused is nil while the client port takes new connections.
+	ClientsRefused *PortFull `json:"clients_refused,omitempty"`
 	// Summary covers all groups. Groups has those asked for with ?group=N, or all without that query.
 	Summary Summary `json:"summary"`
 	Groups  []Group `json:"groups"`
@@ -192,4 +194,11 @@ type Subscribers struct {
 	Runs    uint64 `json:"runs"`    // of followed reads
 	Answers uint64 `json:"answers"` // sent to subscribers
 	Refused uint64 `json:"refused"` // subscribers that a limit has refused or ended
+}
+
+// PortFull describes a port that has as many connections as it may have.
+type PortFull struct {
+	Limit int    `json:"limit"`
+	Host  string `json:"host"` // that has the most of them
+	Held  int    `json:"held"` // by Host
 }

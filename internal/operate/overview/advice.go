@@ -56,7 +56,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		return a
 	}
 	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isSilent() }) {
-		return []Advice{{Situation: NoAnswer, Text: "No member answers: " + majorityAdvice + "."}}
+		return []Advice{{Situation: NoAnswer, Text: "No member answers: " + majorityAdvice + ". A node that stops by itself says why in its log output."}}
 	}
 	if m != nil && !serves && !slices.ContainsFunc(rows, isFull) {
 		var a *Advice
@@ -86,6 +86,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	list = append(list, aboutSlowMembers(rows, ask)...)
 	list = append(list, aboutCertificates(rows)...)
 	list = append(list, aboutUsers(rows)...)
+	list = append(list, aboutConnections(rows)...)
 	for i := range list {
 		if group != firstGroup && strings.HasPrefix(list[i].Command, waitCommand) {
 			list[i].Command += fmt.Sprintf(" --group %d", group)

@@ -172,7 +172,7 @@ func TestNext(t *testing.T) {
 			for i := range 2 {
 				a[i].Status, a[i].Err = nil, &admin.Error{Kind: admin.KindDenied, Message: "NOAUTH"}
 			}
-		}, []string{"Member 1 runs, and does not tell", "", "Member 2 runs, and does not tell", "",
+		}, []string{"Member 1 runs, and gives its status only", "", "Member 2 runs, and gives its status only", "",
 			"Member 3 does not answer: start it on its data directory, unless it was removed", "connect status --wait"}},
 		{"the disk is full", func(a []overview.Answer) { a[1].Status.Log.Full = true },
 			[]string{"The disk of member 2 is full", ""}},

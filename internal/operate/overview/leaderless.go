@@ -34,7 +34,8 @@ func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) 
 		return nil, rows // a more likely cause than the network
 	}
 	return &Advice{Situation: NoLeader, Text: "A majority answers, and no leader serves yet. An election takes about a second. If there " +
-		"is none for longer, check that the members reach each other at their peer addresses; their logs say why not. " + lastResort +
+		"is none for longer, check that the members reach each other at their peer addresses; their logs say why not. If peers " +
+		"connect again and again, see \"Links that connect and stall\" in docs/incidents.md. " + lastResort +
 		". To wait until all serve:", Command: waitCommand + ask}, rows
 }
 

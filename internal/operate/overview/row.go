@@ -78,6 +78,7 @@ type Row struct {
 	otherCA          uint64 // see peerOfOtherCA
 	certificateLacks string // as in admin.Status
 	usersRejected    bool   // likewise
+	portFull         *admin.PortFull
 }
 
 // cause is the reason why a member has given no status.
@@ -201,7 +202,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	r.namesake, r.needsReplace, r.dir = s.Namesake, s.Manual, s.Disk.Directory
 	r.Slow, r.logFull = s.Slow, s.Log.Full
 	r.otherCA, r.certificateLacks = peerOfOtherCA(s), s.CertificateLacks
-	r.usersRejected = s.UsersRejected
+	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused
 	if g := a.Group(firstGroup); g != nil {
 		r.isEmpty = g.LastIndex == 0
 	}

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 )
 
 func accessRows() []row {
+	var leaked []net.Conn
 	return []row{
 		{situation: overview.LoginNeeded, secure: true, says: "show it a token",
 			cause:  func(d *drill) { d.flags, _, _ = strings.Cut(d.flags, " --token-file") },
@@ -38,6 +40,24 @@ func accessRows() []row {
 		}},
 		{situation: overview.CertificateLacksAddress, secure: true, says: "member 3 lacks 127.0.0.1", cause: dropAddress,
 			command: "connect cert --renew"},
+		{situation: overview.ConnectionsFull, config: "[limits]\nconnections = 8\n", says: `8 of them from "127.0.0.1"`,
+			cause: func(d *drill) {
+				d.meanwhile = func() {
+					conn, err := net.Dial("tcp", d.Nodes[0].Client)
+					d.must(err)
+					leaked = append(leaked, conn)
+				}
+				d.await("member 1 logs that it refuses clients", func() bool {
+					d.meanwhile()
+					return strings.Contains(read(d.t, d.Nodes[0].Log), "new clients are refused")
+				})
+			},
+			byHand: func(d *drill) {
+				d.meanwhile = nil
+				for _, conn := range leaked {
+					d.must(conn.Close())
+				}
+			}},
 		{situation: overview.UsersRejected, secure: true, says: "revoked since still works",
 			cause: func(d *drill) {
 				d.must(os.Rename(d.file("users.toml"), d.file("users.away")))

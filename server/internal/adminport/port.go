@@ -43,11 +43,16 @@ type Options struct {
 	CheckGroup func(id uint64) error
 	// CheckProgram compares the types of another program with the data of the node.
 	CheckProgram func(ctx context.Context, types []byte) (admin.ProgramCheck, error)
+	// Clients returns the client port. It is called only once the server is open; nil = there is none.
+	Clients func() ClientPort
 	// OnDrain is called before the node hands its leaderships over for an operator.
 	OnDrain func()
 	// Level is the level of the log; nil = operators cannot change it.
 	Level *slog.LevelVar
 }
+
+// ClientPort is what the status shows of the port for clients.
+type ClientPort interface{ Full() *admin.PortFull }
 
 // New makes the port. It may be started before the node is open.
 func New(b *backend.Backend, l net.Listener, options Options) *Port {

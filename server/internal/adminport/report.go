@@ -77,6 +77,9 @@ func (a *Port) report(only uint64) *admin.Status {
 	}
 	st.Files = a.files(log.Full)
 	st.UsersRejected = a.backend.Guard.HasStaleUsers()
+	if a.options.Clients != nil && a.backend.IsOpen() {
+		st.ClientsRefused = a.options.Clients().Full()
+	}
 	st.CertificateLacks = a.backend.TLS.LackingHost(st.Self.Client)
 	if s := a.backend.Node.Slowness(); s != nil {
 		st.Slow = &admin.Slow{Cause: s.Cause, Seconds: s.Own.Seconds(), OthersSeconds: s.Others.Seconds(), Leads: s.Leads, Stays: s.Stays}

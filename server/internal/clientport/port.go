@@ -13,7 +13,6 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/server/internal/backend"
-	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -48,7 +47,8 @@ type Port struct {
 	proxied chan struct{}
 	search  memberSearch
 
-	stalls stallDetector
+	stalls     stallDetector
+	warnedFull time.Time // see turnAway
 
 	mu struct {
 		sync.Mutex
@@ -148,16 +148,6 @@ func (p *Port) Number() int {
 		return a.Port
 	}
 	return 0
-}
-
-// turnAway refuses a connection with the error text of Redis. The socket's buffer is empty, so the write does not
-// block; the text may get lost.
-func (p *Port) turnAway(conn net.Conn) {
-	p.backend.Metrics.TurnedAway.Inc()
-	if c := p.backend.TLS.Clients; c == guard.TLSOff || c == guard.TLSOptional {
-		_, _ = conn.Write([]byte("-ERR max number of clients reached\r\n"))
-	}
-	_ = conn.Close()
 }
 
 // serve finds out which protocol a client speaks, and hands the connection to it.
