@@ -45,7 +45,7 @@ func TestHello(t *testing.T) {
 		{"client getname", []string{"$-1"}}, // nothing of what was refused is set
 		{"shape map", []string{"*2", "$1", "a", ":1"}},
 		{"make set", []string{"*1", "$1", "a"}},
-		{"hello 3 AUTH default x SETNAME me", []string{"%7", "$6", "server", "$7", "connect", "$7", "version", "$5", "7.2.0",
+		{"hello 3 AUTH default x SETNAME me", []string{"%7", "$6", "server", "$7", "connect", "$7", "version", "$6", "7.0.15",
 			"$5", "proto", ":3", "$2", "id", ":1", "$4", "mode", "$10", "standalone",
 			"$4", "role", "$6", "master", "$7", "modules",
 			"*0"}},
@@ -114,7 +114,7 @@ func TestClientCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"redis_version:7.2.0\r\n", "redis_mode:standalone\r\n", "role:master\r\n",
+	for _, want := range []string{"redis_version:7.0.15\r\n", "redis_mode:standalone\r\n", "role:master\r\n",
 		"connected_clients:1\r\n",
 		"loading:0\r\n", " name=x ", " lib-name=go "} {
 		if !strings.Contains(string(all), want) {

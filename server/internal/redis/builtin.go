@@ -29,7 +29,7 @@ func newBuiltinTable() builtinTable {
 		{declare("hello", -1, "[protover [AUTH username password] [SETNAME name]]",
 			"Chooses the version of the protocol."), hello, true},
 		{declare("auth", -2, "[username] password", "Authenticates the connection."), auth, true},
-		{declare("client", -2, "subcommand [argument ...]", "Tells and sets facts of the connection."), answerClient, false},
+		{declare("client", -2, "subcommand [argument ...]", "Tells and sets facts of connections."), answerClient, false},
 		{declare("reset", 1, "", "Forgets everything that the connection has set."), reset, true},
 		{declare("quit", -1, "", "Closes the connection."), quit, true},
 		{declare("command", -1, "[subcommand [argument ...]]", "Tells which commands there are."), answerCommand, false},
@@ -77,6 +77,7 @@ func (c *connection) answerBuiltin(words [][]byte) {
 			c.awaitReplies() // an earlier command may publish
 		}
 		c.backend.Metrics.Builtin.Inc()
+		c.lastCommand = &b.Spec
 		c.reply(b.answer(c, nil, words))
 	}
 }

@@ -1,7 +1,6 @@
 package redis
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -14,8 +13,9 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// redisVersion is the version of Redis by which clients decide what they can send.
-const redisVersion = "7.2.0"
+// redisVersion is the release of Redis whose protocol, replies and error texts the server follows. Clients decide by it what they
+// send, so a later one would invite commands and options that are not there.
+const redisVersion = "7.0.15"
 
 // clientState has the settings of a connection.
 type clientState struct {
@@ -162,7 +162,7 @@ func isClientName(name []byte) bool {
 	return len(name) <= commands.EchoBytes
 }
 
-// answerClient answers the subcommands of CLIENT that concern the connection itself.
+// answerClient answers CLIENT. The subcommands that concern other connections are in others.go.
 func answerClient(c *connection, dst []byte, words [][]byte) []byte {
 	name := strings.ToLower(string(words[1]))
 	if c.backend.Announced.HasChanges() {
@@ -187,7 +187,14 @@ func answerClient(c *connection, dst []byte, words [][]byte) []byte {
 	case name == "setinfo" && len(args) == 2:
 		return c.setInfo(dst, args[0], args[1])
 	case name == "info" && len(args) == 0:
-		return c.client.version.AppendVerbatim(dst, c.clientInfo())
+		c.updateListing()
+		return c.client.version.AppendVerbatim(dst, c.listing.line())
+	case name == "list":
+		return c.clientList(dst, args)
+	case name == "kill" && len(args) > 0:
+		return c.clientKill(dst, args)
+	case name == "unblock" && (len(args) == 1 || len(args) == 2):
+		return c.clientUnblock(dst, args)
 	case (name == "no-evict" || name == "no-touch") && len(args) == 1 && (is(args[0], "on") || is(args[0], "off")):
 		return resp.AppendOK(dst) // nothing is ever evicted
 	case name == "tracking" && len(args) > 0:
@@ -212,17 +219,4 @@ func (c *connection) setInfo(dst []byte, attribute, text []byte) []byte {
 	}
 	c.client.library[i] = string(text)
 	return resp.AppendOK(dst)
-}
-
-// clientInfo describes the connection in the form of Redis.
-func (c *connection) clientInfo() string {
-	queued := -1
-	if c.transaction.isOpen {
-		queued = len(c.transaction.parts)
-	}
-	return fmt.Sprintf("id=%d addr=%v laddr=%v name=%s age=%d db=%d sub=%d multi=%d watch=%d user=%s "+
-		"lib-name=%s lib-ver=%s resp=%d\n",
-		c.client.id, c.conn.RemoteAddr(), c.conn.LocalAddr(), c.client.name, int(time.Since(c.client.begun).Seconds()),
-		c.client.database, c.subscriptions.count(), queued, c.transaction.watched, cmp.Or(c.client.grant.User(), defaultUser),
-		c.client.library[0], c.client.library[1], c.client.version)
 }

@@ -36,6 +36,9 @@ type connection struct {
 	subscriptions *subscriptions // nil = it follows no reads
 	listener      *listener      // nil = it hears no announcements
 
+	listing     listing // what other clients see of this one
+	lastCommand *commands.Spec
+
 	attempts int // to authenticate, with a wrong password
 
 	out         []byte // replies that were not sent yet
@@ -50,13 +53,17 @@ type connection struct {
 
 func (p *Protocol) newConn(client clientport.Client) *connection {
 	return &connection{Protocol: p, port: client.Port, conn: client.Conn, in: client.In, mayProxy: true,
-		client: newClientState(p.backend, client.ID), pipeline: pipeline{reads: windowReads},
+		listing: listing{id: client.ID, conn: client.Conn},
+		client:  newClientState(p.backend, client.ID), pipeline: pipeline{reads: windowReads},
 		parser: resp.NewParser(backend.CommandBytes(p.backend.Config))}
 }
 
 // serve answers commands until the client leaves, breaks the protocol, or the server stops.
 func (c *connection) serve() {
 	defer c.reportEnd()
+	c.updateListing()
+	c.roster.add(&c.listing)
+	defer c.roster.remove(&c.listing)
 	defer c.transaction.end(c)
 	defer c.endSubscriptions()
 	defer c.endListening()
@@ -71,6 +78,7 @@ func (c *connection) serve() {
 		c.deliver()
 		c.answerBatch()
 		c.deliver()
+		c.updateListing()
 		if err := c.flush(); err != nil {
 			return
 		}
@@ -190,7 +198,7 @@ func (c *connection) refuse(text string) {
 // command of two bytes may have a reply of dozens.
 func (c *connection) reply(reply []byte) {
 	c.startHeld()
-	if len(c.pipeline.calls) == windowCommands {
+	if len(c.pipeline.calls) == windowCommands || len(reply) > outBytesKeep {
 		c.awaitReplies()
 	}
 	if len(c.pipeline.calls) == 0 {

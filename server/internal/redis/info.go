@@ -63,8 +63,9 @@ func (c *connection) infoSections() []infoSection {
 			{"server_time_usec", now.UnixMicro()}, {"uptime_in_seconds", uptime},
 			{"uptime_in_days", uptime / (24 * 3600)}}},
 		{"Clients", []infoField{{"connected_clients", open}, {"tracking_clients", announced.Trackers}, {"maxclients", c.port.Limit},
-			{"blocked_clients", 0}}},
-		{"Memory", []infoField{{"used_memory", memory[0].Value.Uint64()}, {"used_memory_rss", memory[1].Value.Uint64()},
+			{"blocked_clients", c.roster.blocked.Load()}}},
+		{"Memory", []infoField{{"used_memory", memory[0].Value.Uint64()}, {"used_memory_human", mebibytes(memory[0])},
+			{"used_memory_rss", memory[1].Value.Uint64()}, {"used_memory_rss_human", mebibytes(memory[1])},
 			{"maxmemory", 0}, {"maxmemory_policy", "noeviction"}}},
 		{"Persistence", []infoField{{"loading", 0}, {"aof_enabled", 1}, {"aof_last_write_status", "ok"}}},
 		{"Stats", []infoField{{"total_connections_received", accepted},
@@ -86,6 +87,10 @@ func (c *connection) infoSections() []infoSection {
 			{"raft_leader_address", c.backend.ClientAddress(st.Leader)}, {"raft_term", st.Term}, {"raft_commit_index", st.Commit},
 			{"raft_applied_index", st.Applied}}},
 	}
+}
+
+func mebibytes(s measure.Sample) string {
+	return fmt.Sprintf("%.2fM", float64(s.Value.Uint64())/(1<<20))
 }
 
 // answerConfig answers CONFIG GET. There is no CONFIG SET: the cluster file has the configuration.

@@ -100,6 +100,7 @@ func (c *connection) dispatch(words [][]byte) {
 		c.answerBuiltin(words)
 		return
 	}
+	c.lastCommand = spec
 	if spec.Change != nil {
 		c.changeState(spec, words)
 		return

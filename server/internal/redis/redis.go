@@ -20,6 +20,7 @@ type Protocol struct {
 	builtins builtinTable
 	timeout  *deadline.Shared // for the answers to one batch
 	waiters  *waiting.Room
+	roster   roster
 
 	publish, shardPublish *commands.Spec // nil = the service has no such command, or no channels
 	firstID               int64          // is added to the ids of the port

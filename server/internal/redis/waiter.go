@@ -29,6 +29,7 @@ var (
 // answerWaiting runs a command that may wait, and appends its reply.
 func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 	c.awaitReplies()
+	c.updateListing()
 	if c.flush() != nil {
 		c.closing = true
 		return
@@ -39,6 +40,7 @@ func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 	}
 	present, stop := c.watchClient()
 	reply, err := c.tryUntilAnswered(present, spec, command, mustEnd)
+	c.markUnblocked()
 	stop()
 	if err != nil {
 		reply = resp.AppendError(nil, err.Error())
@@ -107,6 +109,7 @@ func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, tur
 	}
 	check := time.NewTicker(waiterCheckPeriod)
 	defer check.Stop()
+	unblocked := c.markBlocked()
 	for {
 		presence, mail := c.listener.signals()
 		select {
@@ -119,6 +122,8 @@ func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, tur
 			return true, nil
 		case <-timeIsUp:
 			return false, nil
+		case err := <-unblocked:
+			return false, err
 		case <-mustEnd:
 			return false, errHoldsMemory
 		case <-c.port.Stopping():
