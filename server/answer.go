@@ -24,6 +24,10 @@ type Set []any
 // scores.
 type Pairs []any
 
+// PairedMap is a [Map] that version 2 of the protocol has as an array of arrays of two, each with a key and its value. Redis answers so
+// to XREAD.
+type PairedMap []any
+
 // NullArray is the null with which Redis answers in place of an array, as when the time of BLPOP is up. It differs from nil only in
 // version 2 of the protocol.
 const NullArray = nullArray(0)
@@ -77,13 +81,13 @@ func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 		return appendArray(dst, v, a)
 	case []any:
 		return appendArray(dst, v, a)
-	case Map, Set, Pairs:
+	case Map, Set, Pairs, PairedMap:
 		return appendList(dst, v, a)
 	}
 	return appendOther(dst, v, answer)
 }
 
-// appendList appends a Map, a Set or Pairs.
+// appendList appends a Map, a Set, Pairs or a PairedMap.
 func appendList(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 	switch a := answer.(type) {
 	case Map:
@@ -94,13 +98,22 @@ func appendList(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 		if v != resp.V3 {
 			return appendArray(dst, v, a)
 		}
-		dst, ok = resp.AppendArray(dst, len(a)/2), true
-		for i := 0; i+1 < len(a) && ok; i += 2 {
-			dst, ok = appendArray(dst, v, a[i:i+2])
+		return appendPairs(dst, v, a)
+	case PairedMap:
+		if v != resp.V3 {
+			return appendPairs(dst, v, a)
 		}
-		return dst, ok
+		return appendList(dst, v, Map(a))
 	}
 	return dst, false
+}
+
+func appendPairs(dst []byte, v resp.Version, items []any) (_ []byte, ok bool) {
+	dst, ok = resp.AppendArray(dst, len(items)/2), true
+	for i := 0; i+1 < len(items) && ok; i += 2 {
+		dst, ok = appendArray(dst, v, items[i:i+2])
+	}
+	return dst, ok
 }
 
 func appendArray[T any](dst []byte, v resp.Version, items []T) (_ []byte, ok bool) {

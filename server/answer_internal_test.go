@@ -49,6 +49,7 @@ func TestAnswers(t *testing.T) {
 		{Set{"b", "a"}, "*2\r\n$1\r\nb\r\n$1\r\na\r\n", "~2\r\n$1\r\nb\r\n$1\r\na\r\n"},
 		{Pairs{"a", 1.5, "b", 2.0}, "*4\r\n$1\r\na\r\n$3\r\n1.5\r\n$1\r\nb\r\n$1\r\n2\r\n",
 			"*2\r\n*2\r\n$1\r\na\r\n,1.5\r\n*2\r\n$1\r\nb\r\n,2\r\n"},
+		{PairedMap{"a", 1, "b", 2}, "*2\r\n*2\r\n$1\r\na\r\n:1\r\n*2\r\n$1\r\nb\r\n:2\r\n", "%2\r\n$1\r\na\r\n:1\r\n$1\r\nb\r\n:2\r\n"},
 		{Pairs{}, "*0\r\n", ""},
 		{fmt.Errorf("value is bad"), "-ERR value is bad\r\n", ""},
 		{fmt.Errorf("WRONGTYPE of\r\nvalue"), "-WRONGTYPE of  value\r\n", ""},

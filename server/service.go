@@ -86,6 +86,7 @@ func (s Service) WithDatabases(count int) Service {
 //	structs of exported fields   map with their names     array of names and values
 //	Map, Set                     map, set, as they are    array
 //	Pairs                        array of arrays of two   array
+//	PairedMap                    map, as it is            array of arrays of two
 //	nil, nil pointers            null                     null
 //	NullArray                    null                     null array
 //

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/connectraft/connect/server/internal/commands"
@@ -30,13 +31,29 @@ func (s CommandSpec) Waits() CommandSpec {
 //
 // Only clients of the Redis protocol wait, and not inside a transaction. All others get final at once.
 func NothingYet(timeout time.Duration, final any, keys ...string) error {
-	return &nothingYet{timeout, final, keys}
+	return &nothingYet{timeout: timeout, final: final, keys: keys}
+}
+
+// RetryWith returns an error of [NothingYet] after which the command is tried again with other arguments. With them a command
+// remembers what its first attempt has seen. A read of the lines that are added to a log from now on says:
+//
+//	return nil, server.RetryWith(server.NothingYet(timeout, nil, name), name, strconv.Itoa(len(s.logs[name])))
+//
+// The command with these arguments must have nothing yet either, and they must fit its arity. Any other error is returned as it is.
+// Like [CommandSpec.Waits], this is not for a command that an earlier release of the service had.
+func RetryWith(err error, args ...string) error {
+	yet, ok := errors.AsType[*nothingYet](err)
+	if !ok {
+		return err
+	}
+	return &nothingYet{yet.timeout, yet.final, yet.keys, NewCommand("", args...).words.Args}
 }
 
 type nothingYet struct {
 	timeout time.Duration
 	final   any
 	keys    []string
+	args    [][]byte // of the next attempts; nil = the same
 }
 
 func (*nothingYet) Error() string { return "server: the command has nothing yet" }
@@ -49,10 +66,19 @@ func (c respCodec[R]) appendFailure(dst []byte, command Command, err error) []by
 		return commands.AppendError(dst, err)
 	}
 	version := versionOf(command.words.Setting)
-	if spec := c.table[command.Name()]; c.waitsOn == nil || spec == nil || !spec.Waits || yet.timeout < 0 {
+	spec := c.table[command.Name()]
+	if c.waitsOn == nil || spec == nil || !spec.Waits || yet.timeout < 0 {
 		return appendReply(dst, version, yet.final)
 	}
 	wait := commands.Wait{Timeout: yet.timeout, Final: appendReply(nil, version, yet.final)}
+	if yet.args != nil {
+		if !spec.Accepts(1 + len(yet.args)) {
+			return commands.AppendError(dst, fmt.Errorf("the service would retry '%s' with %d arguments, which its arity does not allow",
+				spec.Name, len(yet.args)))
+		}
+		command.words.Args = yet.args
+		wait.Retry = command.words.Append(nil)
+	}
 	if state, ok := c.waitsOn.(statemachine.Versioner); ok {
 		for _, key := range yet.keys {
 			wait.Keys = append(wait.Keys, commands.Version{Key: key, Number: state.Version(key)})

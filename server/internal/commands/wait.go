@@ -12,6 +12,7 @@ import (
 type Wait struct {
 	Timeout time.Duration // 0 = none
 	Keys    []Version     // none = any change of the state may help
+	Retry   []byte        // the encoded command of the next attempts; nil = the same
 	Final   []byte        // the reply when the time is up
 }
 
@@ -22,7 +23,8 @@ type Version struct {
 }
 
 // An encoded Wait begins with this byte, which no reply in RESP begins with. Then come, with varints, the timeout, the count of keys,
-// each key with its length before it and its version after it, and the final reply.
+// each key with its length before it and its version after it, and the final reply. If there is a Retry, it comes before the final
+// reply: this byte again, its length and its bytes.
 const waitFormat = 0
 
 // Append appends the encoding.
@@ -31,6 +33,9 @@ func (w *Wait) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(w.Keys)))
 	for _, k := range w.Keys {
 		dst = binary.AppendUvarint(codec.AppendString(dst, k.Key), k.Number)
+	}
+	if w.Retry != nil {
+		dst = codec.AppendString(append(dst, waitFormat), string(w.Retry))
 	}
 	return append(dst, w.Final...)
 }
@@ -45,7 +50,11 @@ func ParseWait(answer []byte) Wait {
 	for count := r.Uvarint(); count > 0 && !r.Failed(); count-- {
 		w.Keys = append(w.Keys, Version{r.String(), r.Uvarint()})
 	}
-	w.Final = r.Rest()
+	if w.Final = r.Rest(); IsWait(w.Final) {
+		r = codec.NewReader(w.Final[1:])
+		w.Retry = []byte(r.String())
+		w.Final = r.Rest()
+	}
 	return w
 }
 

@@ -69,6 +69,10 @@ func (c *connection) tryUntilAnswered(present context.Context, spec *commands.Sp
 		if !deadline.IsZero() && !time.Now().Before(deadline) {
 			return wait.Final, nil
 		}
+		if wait.Retry != nil {
+			command = wait.Retry
+			waiter.Become(command)
+		}
 		if hasTurn, err := c.awaitTurn(present, spec, waiter.Wait(result.Index, wait.Keys), deadline, mustEnd); !hasTurn {
 			return wait.Final, err
 		}

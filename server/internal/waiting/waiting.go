@@ -61,6 +61,13 @@ func (r *Room) Arrive(g *node.Group, command []byte, kind commands.Kind) *Waiter
 	return &Waiter{room: r, group: g, command: string(command), kind: kind, arrival: r.arrivals.Add(1), turn: make(chan error, 1)}
 }
 
+// Become replaces the command after a failed attempt, before Wait. The attempt then counts as one of the new command.
+func (w *Waiter) Become(command []byte) {
+	w.room.mu.Lock()
+	defer w.room.mu.Unlock()
+	w.command = string(command)
+}
+
 // Wait reports that an attempt has failed at an index of the log. The channel delivers once: nil when it is time for the next attempt,
 // or an error for Backend.Failure if this node cannot serve the waiter any more. After nil, later waiters for the same keys stand still
 // until the next call of Wait or Leave.
