@@ -72,7 +72,7 @@ func (c respCodec[R]) appendFailure(dst []byte, command Command, err error) []by
 	}
 	wait := commands.Wait{Timeout: yet.timeout, Final: appendReply(nil, version, yet.final)}
 	if yet.args != nil {
-		if !spec.Accepts(1 + len(yet.args)) {
+		if !spec.Accepts(spec.NameWords() + len(yet.args)) {
 			return commands.AppendError(dst, fmt.Errorf("the service would retry '%s' with %d arguments, which its arity does not allow",
 				spec.Name, len(yet.args)))
 		}

@@ -22,7 +22,7 @@ func draws(types ...string) smtest.Draw {
 		if !fits(words) {
 			return statemachine.Request{}, errArity(name)
 		}
-		return statemachine.Request{Command: client.Command(name, words[1:]...), IsRead: commands[name].isRead}, nil
+		return statemachine.Request{Command: client.Command(name, argsInLog(words)...), IsRead: commands[name].isRead}, nil
 	}
 }
 

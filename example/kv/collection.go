@@ -4,8 +4,8 @@ import "errors"
 
 var errWrongType = errors.New("WRONGTYPE Operation against a key holding the wrong kind of value")
 
-// collection is the value of a key that is not a string: a hash, list, set or sorted set. A collection that becomes
-// empty is removed with its key.
+// collection is the value of a key that is not a string: a hash, list, set, sorted set or stream. A collection whose size
+// becomes 0 is removed with its key.
 type collection interface {
 	kind() kind
 	size() int
@@ -25,16 +25,17 @@ const (
 	listKind
 	setKind
 	sortedSetKind
+	streamKind
 )
 
 // name returns what TYPE calls it.
 func (k kind) name() string {
-	return [...]string{hashKind: "hash", listKind: "list", setKind: "set", sortedSetKind: "zset"}[k]
+	return [...]string{hashKind: "hash", listKind: "list", setKind: "set", sortedSetKind: "zset", streamKind: "stream"}[k]
 }
 
 // newCollection returns an empty collection, or nil if this program does not know the kind.
 func newCollection(k kind) collection {
-	for _, c := range []collection{(*hash)(nil), (*list)(nil), (*memberSet)(nil), (*sortedSet)(nil)} {
+	for _, c := range []collection{(*hash)(nil), (*list)(nil), (*memberSet)(nil), (*sortedSet)(nil), (*stream)(nil)} {
 		if c.kind() == k {
 			return c.empty()
 		}

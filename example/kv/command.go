@@ -65,6 +65,7 @@ var commands, extensions = map[string]*command{}, map[string]*command{}
 func init() {
 	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, hashCommands,
 		bitCommands, hyperLogLogCommands, sortCommands,
+		streamCommands, streamGroupCommands,
 		listCommands, listEndCommands, setCommands, setAlgebraCommands, sortedSetCommands,
 		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands, waitingCommands, publishCommands) {
 		if commands[c.name] = &c; c.older != "" {

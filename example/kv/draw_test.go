@@ -11,6 +11,7 @@ import (
 // score S, a weight W, a bound of scores B or of members M, a key L of a sorted set with equal scores, an offset O of bits,
 // an encoding E and a value U of BITFIELD, a text Q of few letters. Brackets are around what may be left out, parentheses around a choice,
 // and + repeats what is before it.
+// Streams have a key Y, an ID J of an entry, a new ID A, a bound R of IDs, a group G and a consumer C.
 var forms = map[string]string{
 	"strings": `
 		set K V; set K V; set K N; set K V [(nx|xx)] [get] [(ex D|px 90000|exat T|pxat 4102444800000|keepttl)]
@@ -68,6 +69,24 @@ var forms = map[string]string{
 		blmpop 0.01 (1|2|0|x) K+ (left|right) [count N]; blmpop (0.01|x|-1) 2 K K (left|right) [count 2]
 		bzmpop 0.01 (1|2|0|x) K+ (min|max|x) [count N]; bzmpop (0.01|x|-1) 2 K K (min|max) [count 2]
 		lrange K 0 -1; zrange K 0 -1; set K V; del K; del K; rename K K`,
+	"streams": `
+		xadd Y A F V; xadd Y A F V; xadd Y A (F V)+; xadd Y A (F V)+; xadd Y J F V; xadd Y [nomkstream] J F [V]
+		xadd Y (maxlen [(=|~)] (0|3|5|-1|x)|minid [=] J) [nomkstream] A F V; xadd Y [maxlen (~ 0|9)] [minid 0] limit N A F V
+		xtrim Y (maxlen [(=|~)] (0|2|4|N)|minid [=] J|minid ~ (0|99)|x 1); xtrim Y [maxlen [~] 0] limit N; xdel Y J+; xdel Y J+
+		xsetid Y J [entriesadded (0|5|50|-1|x)] [maxdeletedid J]; xlen Y; xrange Y - +; (xrange|xrevrange) Y R R [count N]
+		xrevrange Y + R [count 2]; xrange Y R + [count 2]; xread [count N] [block (1|-1|x)] streams Y (J|0|$|>)
+		xread [count 1] streams Y Y (J|0|$) (J|0); xread (noack|group G C|x) streams Y 0; xinfo stream Y [full [count N]]
+		(del Y|set b V|type Y|rename Y Y|copy Y Y replace|scan 0 count 1000 type stream|exists Y)`,
+	"streamgroups": `
+		xadd Y A F V; xadd Y A F V; xadd Y A F V; xadd Y A F V; xdel Y J+; xtrim Y maxlen (0|3|5|9)
+		xgroup create Y G (0|$|J) mkstream; xgroup create Y G (0|$|J) [entriesread (0|2|-1|-2|x)]
+		(xgroup setid Y G (0|$|J|-) [entriesread (1|-1)]|xgroup destroy Y G|xsetid Y J [entriesadded 50] [maxdeletedid J])
+		xgroup (createconsumer|delconsumer) Y G C; xreadgroup group G C [count (1|2)] streams Y >; xreadgroup group G C streams Y >
+		xreadgroup group G C [count N] [block 1] [noack] streams Y (>|0|J|$); xreadgroup [group G C] count 1 streams Y Y (>|0) (>|0)
+		xack Y G J+; xpending Y G; xpending Y G [idle (0|5000000|x)] (- +|R R) (10|N) [C]; xclaim Y G C (0|0|5000000|x) J+ [justid]
+		xclaim Y G C 0 J+ [(idle (9000000|-5|x)|time (1|-1|x))] [retrycount (0|7|-1)] [force] [justid] [lastid J]
+		xautoclaim Y G C (0|0|5000000|x) (0|R) [count (1|2|N)] [justid]; xinfo groups Y; xinfo groups Y; xinfo consumers Y G
+		xinfo stream Y full [count (0|1)]; (del Y|del b|set b V|rename Y Y|copy Y Y replace|xlen Y|xlen Y)`,
 	"sortedsets": `
 		zadd K (S F)+; zadd K (S F)+; zadd K (S F)+; zadd K (S F)+
 		zadd K [(nx|xx)] [(gt|lt)] [ch] [incr] S F; zadd K (nx|xx|gt|lt|ch) (S F)+; zadd K F; zincrby K S F; zrem K F+
@@ -90,10 +109,11 @@ var forms = map[string]string{
 // drawn has the forms of commands whose answers are random.
 var drawn = map[string]string{
 	"strings": "randomkey", "keys": "randomkey; scan 0 count N; expire K D; expire K D (nx|gt); ttl K; pttl K",
-	"hashes":     "hrandfield K [(N|N withvalues|2 withvalues|-3 withvalues)]; hscan K 0 count 2",
-	"sets":       "spop K; spop K [(1|2|3)]; srandmember K [N]; srandmember K [(2|-3)]; sscan K 0 count 2",
-	"lists":      "randomkey",
-	"waits":      "randomkey",
+	"hashes":  "hrandfield K [(N|N withvalues|2 withvalues|-3 withvalues)]; hscan K 0 count 2",
+	"sets":    "spop K; spop K [(1|2|3)]; srandmember K [N]; srandmember K [(2|-3)]; sscan K 0 count 2",
+	"lists":   "randomkey",
+	"waits":   "randomkey",
+	"streams": "xadd Y * F V", "streamgroups": "xadd Y * F V; xautoclaim Y G C (1|100) 0; xpending Y G idle 100 - + 10",
 	"sortedsets": "zrandmember K [N]; zrandmember K (2|-3) [withscores]; zscan K 0 count 2; zadd K 0.1 F",
 }
 
@@ -199,6 +219,18 @@ func (d *drawer) argument(word string) string {
 		return one("ab", "ba", "abcab", "cabba", "bcbcaab", "aaaa", "abcabcabc", "c")
 	case "L":
 		return one("lex:1", "lex:2")
+	case "Y":
+		return one("s", "s", "s", "t", "b")
+	case "J":
+		return one("1", "1-1", "2", "2-1", "3", "3", "3-1", "3-1", "3-2", "3-2", "3-3", "3-4", "3-5", "03-6", "0", "x", "-", "3-")
+	case "A":
+		return one("0-*", "1-*", "2-*", "3-*", "3-*", "3-*", "3-*", "3-*")
+	case "R":
+		return one("-", "+", "0", "2", "3", "3-2", "(2", "(3-1", "(0-0", "(18446744073709551615-18446744073709551615", "(-", "(", "x")
+	case "G":
+		return one("g", "g", "g", "h")
+	case "C":
+		return one("ann", "bob", "")
 	case "S":
 		return one("0", "1", "2", "2", "3", "2.5", "-1", "1000", "0.25", "inf", "-inf", "nan", "x", "1e3")
 	case "W":

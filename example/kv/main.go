@@ -1,4 +1,4 @@
-// Kv is a replicated store of strings, hashes, lists, sets and sorted sets that speaks the Redis protocol. The page
+// Kv is a replicated store of strings, hashes, lists, sets, sorted sets and streams that speaks the Redis protocol. The page
 // docs/kv.md has its commands.
 package main
 

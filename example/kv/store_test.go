@@ -20,7 +20,7 @@ func run(s *store, line string) any { return runAt(s, time.Time{}, line) }
 func runAt(s *store, now time.Time, line string) any {
 	words := strings.Fields(line)
 	name := nameInLog(words)
-	c := server.NewCommand(name, words[1:]...)
+	c := server.NewCommand(name, argsInLog(words)...)
 	var answer any
 	var err error
 	if command := commands[name]; command != nil && command.isRead {

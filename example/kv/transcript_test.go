@@ -61,10 +61,10 @@ func newMachine(t *testing.T) statemachine.Machine {
 func ask(t *testing.T, m statemachine.Machine, now time.Time, words []string) string {
 	t.Helper()
 	if !fits(words) {
-		return "(error) ERR " + errArity(words[0]).Error()
+		return "(error) ERR " + errArity(strings.Replace(nameInLog(words), " ", "|", 1)).Error()
 	}
 	name := nameInLog(words)
-	encoded := client.Command(name, words[1:]...)
+	encoded := client.Command(name, argsInLog(words)...)
 	var answer []byte
 	var err error
 	if commands[name].isRead {
@@ -83,13 +83,18 @@ func nameInLog(words []string) string {
 	if c, _, err := resolve(words); err == nil {
 		return c.name
 	}
+	if name := strings.ToLower(strings.Join(words[:min(2, len(words))], " ")); commands[name] != nil {
+		return name
+	}
 	return strings.ToLower(words[0])
 }
 
+func argsInLog(words []string) []string { return words[1+strings.Count(nameInLog(words), " "):] }
+
 // fits reports whether the server takes a command of so many words.
 func fits(words []string) bool {
-	arity := commands[nameInLog(words)].arity
-	return len(words) == arity || len(words) >= -arity && arity < 0
+	_, _, err := resolve(words)
+	return err == nil
 }
 
 // unordered has the commands whose answers are in no order.
@@ -136,6 +141,7 @@ func show(t *testing.T, in *bufio.Reader, command string) string {
 	if slices.Contains(unordered, command) {
 		slices.Sort(items)
 	}
+	hideTimes(command, items)
 	return "[" + strings.Join(items, " ") + "]"
 }
 

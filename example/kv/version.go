@@ -16,7 +16,7 @@ func (s *store) Version(key string) uint64 { return s.databases[0].version(key) 
 func (d *database) version(key string) uint64 {
 	text, exists := d.values.Get(key)
 	if !exists {
-		return 0
+		return d.groupVersion(key)
 	}
 	sum := fnv.New64a()
 	_, _ = io.WriteString(sum, text) // cannot fail
@@ -28,5 +28,5 @@ func (d *database) version(key string) uint64 {
 	if at, expires := d.expires.of(key); expires {
 		version = mix(version + uint64(at))
 	}
-	return version | 1
+	return version | 1 + d.groupVersion(key)
 }

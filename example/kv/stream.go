@@ -1,0 +1,251 @@
+package main
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/tidwall/btree"
+)
+
+// stream is a collection of entries in the order of their IDs, with the consumer groups that read them. It keeps its key when it has no
+// entries. As in Redis, only a change of its entries counts for WATCH.
+type stream struct {
+	history
+	exists bool
+	blocks *btree.BTreeG[block] // nil = it never had an entry
+	length int
+
+	lastID      streamID // new entries come after it
+	lastDeleted streamID // the highest ID that XDEL has removed
+	added       int64    // how many entries it ever had
+
+	groups btree.Map[string, *consumerGroup]
+}
+
+// entry is an entry of a stream. It never changes.
+type entry struct {
+	id     streamID
+	fields []string // each followed by its value
+}
+
+func (e entry) bytes() int {
+	n := idBytesMax
+	for _, text := range e.fields {
+		n += len(text)
+	}
+	return n
+}
+
+// block is a run of entries, and the unit that trimming with ~ removes. Copies of a stream share the arrays of their blocks, so the
+// only write to an array is an append, and at most one copy has the capacity for that.
+type block struct {
+	ids     idRange // of the first and the last entry that it ever had
+	entries []entry // at least one
+	added   int     // how many entries it ever had
+	bytes   int     // of their fields and values
+}
+
+// A block is closed at about the size at which Redis closes one by default.
+const (
+	blockEntriesMax = 100
+	blockBytesMax   = 4096
+)
+
+func (b block) search(id streamID) (int, bool) {
+	return slices.BinarySearchFunc(b.entries, id, func(e entry, id streamID) int { return e.id.compare(id) })
+}
+
+func (*stream) kind() kind        { return streamKind }
+func (*stream) empty() collection { return new(stream) }
+
+// size is not the length: a collection of size 0 has no key.
+func (s *stream) size() int { return oneIf(s.exists) }
+
+func (s *stream) copy() collection {
+	c := *s
+	c.groups = *s.groups.Copy()
+	if s.blocks != nil {
+		c.blocks = s.blocks.Copy()
+		if last, ok := c.blocks.Max(); ok {
+			last.entries = slices.Clip(last.entries)
+			c.blocks.Set(last)
+		}
+	}
+	return &c
+}
+
+func (s *stream) setBlock(b block) {
+	if s.blocks == nil {
+		s.blocks = newTree(func(a, b block) bool { return a.ids.first.isBefore(b.ids.first) })
+	}
+	s.blocks.Set(b)
+}
+
+func newTree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
+	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
+}
+
+func (s *stream) blockCount() int {
+	if s.blocks == nil {
+		return 0
+	}
+	return s.blocks.Len()
+}
+
+// add appends an entry, whose ID is higher than lastID.
+func (s *stream) add(e entry) {
+	b, bytes := block{ids: idRange{first: e.id}}, e.bytes()-idBytesMax
+	if s.length > 0 {
+		if last, _ := s.blocks.Max(); last.added < blockEntriesMax && last.bytes+bytes < blockBytesMax {
+			b = last
+		} else { // it is the last one again if the later ones are removed
+			last.entries = slices.Clip(last.entries)
+			s.setBlock(last)
+		}
+	}
+	s.setBlock(block{idRange{b.ids.first, e.id}, append(b.entries, e), b.added + 1, b.bytes + bytes})
+	s.lastID = e.id
+	s.length++
+	s.added++
+	s.changes++
+}
+
+// blockOf returns the last block that begins at an ID or before it, or the zero block.
+func (s *stream) blockOf(id streamID) (found block) {
+	if s.length > 0 {
+		s.blocks.Descend(block{ids: idRange{first: id}}, func(b block) bool {
+			found = b
+			return false
+		})
+	}
+	return found
+}
+
+func (s *stream) get(id streamID) (entry, bool) {
+	b := s.blockOf(id)
+	if i, ok := b.search(id); ok {
+		return b.entries[i], true
+	}
+	return entry{}, false
+}
+
+func (s *stream) remove(id streamID) bool {
+	b := s.blockOf(id)
+	i, ok := b.search(id)
+	if ok {
+		s.shrink(b, slices.Clip(slices.Concat(b.entries[:i], b.entries[i+1:])))
+	}
+	return ok
+}
+
+// shrink leaves some of a block's entries.
+func (s *stream) shrink(b block, left []entry) {
+	s.length -= len(b.entries) - len(left)
+	s.changes++
+	if b.entries = left; len(left) == 0 {
+		s.blocks.Delete(b)
+	} else {
+		s.blocks.Set(b)
+	}
+}
+
+// ends returns the first and the last entry, or zero entries if there is none.
+func (s *stream) ends() (first, last entry) {
+	if s.length == 0 {
+		return first, last
+	}
+	oldest, _ := s.blocks.Min()
+	newest, _ := s.blocks.Max()
+	return oldest.entries[0], newest.entries[len(newest.entries)-1]
+}
+
+// hasAfter reports whether an entry has a higher ID.
+func (s *stream) hasAfter(id streamID) bool {
+	_, last := s.ends()
+	return id.isBefore(last.id)
+}
+
+// each calls f for the entries of a range, until it returns false.
+func (s *stream) each(ids idRange, isReversed bool, f func(entry) bool) {
+	if s.length == 0 {
+		return
+	}
+	from, walk, order := ids.first, s.blocks.Ascend, slices.All[[]entry]
+	if isReversed {
+		from, walk, order = ids.last, s.blocks.Descend, slices.Backward[[]entry]
+	}
+	walk(s.blockOf(from), func(b block) bool {
+		for _, e := range order(b.entries) {
+			isEarly, isLate := e.id.isBefore(ids.first), ids.last.isBefore(e.id)
+			if isReversed {
+				isEarly, isLate = isLate, isEarly
+			}
+			if isLate || !isEarly && !f(e) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+func (s *stream) write(out *writer) {
+	out.id(s.lastID)
+	out.id(s.lastDeleted)
+	out.number(uint64(s.added))
+	out.number(uint64(s.blockCount()))
+	if s.blocks != nil {
+		s.blocks.Scan(func(b block) bool {
+			b.write(out)
+			return out.err == nil
+		})
+	}
+	out.number(uint64(s.groups.Len()))
+	s.groups.Scan(func(name string, g *consumerGroup) bool {
+		out.text(name)
+		g.write(out)
+		return out.err == nil
+	})
+}
+
+func (s *stream) read(in *reader) {
+	s.exists, s.lastID, s.lastDeleted, s.added = true, in.id(), in.id(), int64(in.number())
+	for count := in.number(); count > 0 && in.err == nil; count-- {
+		b := readBlock(in)
+		s.setBlock(b)
+		s.length += len(b.entries)
+	}
+	for count := in.number(); count > 0 && in.err == nil; count-- {
+		name := in.text()
+		s.groups.Set(name, readGroup(in))
+	}
+}
+
+func (b block) write(out *writer) {
+	out.id(b.ids.first)
+	out.id(b.ids.last)
+	out.number(uint64(b.added))
+	out.number(uint64(b.bytes))
+	out.number(uint64(len(b.entries)))
+	for _, e := range b.entries {
+		out.id(e.id)
+		out.number(uint64(len(e.fields)))
+		for _, text := range e.fields {
+			out.text(text)
+		}
+	}
+}
+
+func readBlock(in *reader) block {
+	b := block{ids: idRange{in.id(), in.id()}, added: int(in.number()), bytes: int(in.number())}
+	for count := in.number(); count > 0 && in.err == nil; count-- {
+		e := entry{id: in.id()}
+		for fields := in.number(); fields > 0 && in.err == nil; fields-- {
+			e.fields = append(e.fields, in.text())
+		}
+		b.entries = append(b.entries, e)
+	}
+	if b.entries = slices.Clip(b.entries); len(b.entries) == 0 {
+		in.fail(errors.New("a stream with an empty block"))
+	}
+	return b
+}

@@ -1,0 +1,202 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+)
+
+var errClaimCount = errors.New("ERR COUNT must be > 0")
+
+// Bounds of XAUTOCLAIM, the first three as in Redis.
+const (
+	claimCountDefault = 100
+	claimCountMax     = math.MaxInt64 / 16
+	looksPerClaim     = 10      // it looks at so many deliveries for each that it may claim
+	claimLooksMax     = 1 << 18 // whatever COUNT says
+)
+
+// claim is a call of XCLAIM or XAUTOCLAIM, which move deliveries to a consumer.
+type claim struct {
+	consumer string
+	minIdle  int64
+	now      int64
+	at       int64 // the time that the deliveries get
+	count    int64 // the count that they get; negative = one more, unless justIDs
+	justIDs  bool
+	isForced bool // entries that are not pending are claimed too
+
+	room    room
+	claimed []any
+}
+
+func (r *request) newClaim() (*claim, error) {
+	minIdle, err := r.claimNumber(3, "min-idle-time")
+	return &claim{consumer: r.Arg(2), minIdle: minIdle, now: r.now, at: r.now, count: -1, room: writeRoom(), claimed: []any{}}, err
+}
+
+func (r *request) claimNumber(i int, what string) (int64, error) {
+	n, ok := parseInteger(r.Arg(i))
+	if !ok {
+		return 0, fmt.Errorf("ERR Invalid %s argument for %s", what, strings.ToUpper(r.Name()))
+	}
+	return n, nil
+}
+
+// claimedGroup returns the stream and the group of a claim.
+func (r *request) claimedGroup() (*stream, *consumerGroup, error) {
+	s, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
+	if err == nil && g == nil {
+		err = errNoKeyOrGroup(r.Arg(0), r.Arg(1))
+	}
+	return s, g, err
+}
+
+func (c *claim) wants(d delivery) bool { return c.minIdle <= 0 || c.now-d.at >= c.minIdle }
+
+// take claims an entry that was delivered so often. It returns false if the answer has no room for it.
+func (c *claim) take(g *consumerGroup, e entry, count int64) bool {
+	if c.justIDs {
+		e.fields = nil
+	}
+	if !c.room.takeEntry(e) {
+		return false
+	}
+	if c.justIDs {
+		c.claimed = append(c.claimed, e.id.String())
+	} else {
+		c.claimed = append(c.claimed, e.answer())
+		count++
+	}
+	if c.count >= 0 {
+		count = c.count
+	}
+	g.see(c.consumer, c.now)
+	g.assign(delivery{e.id, c.consumer, c.at, count})
+	return true
+}
+
+// options reads the options of XCLAIM from argument i on.
+func (c *claim) options(r *request, i int) (lastID streamID, err error) {
+	for ; i < r.Len() && err == nil; i++ {
+		switch name := r.optionWithValue(i); {
+		case strings.EqualFold(r.Arg(i), "force"):
+			c.isForced = true
+		case strings.EqualFold(r.Arg(i), "justid"):
+			c.justIDs = true
+		case name == "idle":
+			i++
+			c.at, err = r.claimNumber(i, "IDLE option")
+			c.at = c.now - c.at
+		case name == "time":
+			i++
+			c.at, err = r.claimNumber(i, "TIME option")
+		case name == "retrycount":
+			i++
+			c.count, err = r.claimNumber(i, "RETRYCOUNT option")
+		case name == "lastid":
+			i++
+			lastID, err = parseID(r.Arg(i), 0)
+		default:
+			err = fmt.Errorf("ERR Unrecognized XCLAIM option '%s'", r.Arg(i))
+		}
+	}
+	if c.at < 0 || c.at > c.now {
+		c.at = c.now
+	}
+	return lastID, err
+}
+
+// claimEntries is XCLAIM. Entries that do not fit into the answer are not claimed.
+func claimEntries(r *request) (any, error) {
+	s, g, err := r.claimedGroup()
+	if err != nil {
+		return nil, err
+	}
+	c, err := r.newClaim()
+	if err != nil {
+		return nil, err
+	}
+	ids, _ := r.ids(4) // the options begin at the first argument that is no ID
+	lastID, err := c.options(r, 4+len(ids))
+	if err != nil {
+		return nil, err
+	}
+	if g.lastID.isBefore(lastID) {
+		g.lastID = lastID
+	}
+	for _, id := range ids {
+		e, exists := s.get(id)
+		switch d, isPending := g.pending.Get(delivery{id: id}); {
+		case !exists:
+			g.acknowledge(id)
+		case isPending && c.wants(d):
+			c.take(g, e, d.count)
+		case !isPending && c.isForced:
+			c.take(g, e, 1)
+		}
+		if c.room.isFull {
+			break
+		}
+	}
+	return c.claimed, nil
+}
+
+// claimIdleEntries is XAUTOCLAIM. It answers with the ID at which to go on, the entries, and the IDs of those that were removed.
+func claimIdleEntries(r *request) (any, error) {
+	c, err := r.newClaim()
+	if err != nil {
+		return nil, err
+	}
+	ids, err := parseRange(r.Arg(4), "+")
+	count := int64(claimCountDefault)
+	for i := 5; i < r.Len() && err == nil; i++ {
+		switch {
+		case strings.EqualFold(r.Arg(i), "justid"):
+			c.justIDs = true
+		case r.optionWithValue(i) == "count":
+			i++
+			if count, err = parseAtLeast(r.Arg(i), 1, errClaimCount); err != nil || count > claimCountMax {
+				err = errClaimCount
+			}
+		default:
+			err = errSyntax
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	s, g, err := r.claimedGroup()
+	if err != nil {
+		return nil, err
+	}
+	next, removed := c.sweep(s, g, ids, count)
+	return []any{next.String(), c.claimed, removed}, nil
+}
+
+// sweep claims or drops at most count deliveries of a range. next is the first that it has not looked at, or lowestID.
+func (c *claim) sweep(s *stream, g *consumerGroup, ids idRange, count int64) (next streamID, removed []any) {
+	removed = []any{}
+	for looks := min(count*looksPerClaim, claimLooksMax); ; looks-- {
+		var d delivery
+		g.each(ids, func(first delivery) bool {
+			d = first
+			return false
+		})
+		if d.id == lowestID || looks == 0 || int64(len(c.claimed)+len(removed)) == count {
+			return d.id, removed
+		}
+		switch e, exists := s.get(d.id); {
+		case exists && c.wants(d):
+			c.take(g, e, d.count)
+		case !exists && c.room.take(1, idBytesMax):
+			g.acknowledge(d.id)
+			removed = append(removed, d.id.String())
+		}
+		if c.room.isFull {
+			return d.id, removed
+		}
+		ids = after(d.id)
+	}
+}

@@ -1,0 +1,162 @@
+package main
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/tidwall/btree"
+)
+
+// consumerGroup hands each entry of a stream to one of its consumers, and remembers the delivery until it is acknowledged.
+type consumerGroup struct {
+	lastID    streamID // of the last entry that was handed out
+	read      int64    // how many of the entries that the stream ever had are up to lastID, or unknownCount
+	consumers btree.Map[string, consumer]
+
+	// The deliveries that are not acknowledged, in two orders.
+	pending    *btree.BTreeG[delivery]
+	byConsumer *btree.BTreeG[delivery]
+}
+
+const unknownCount = -1
+
+type consumer struct {
+	seenAt  int64 // when it last read or claimed entries
+	pending int
+}
+
+// delivery says which consumer has an entry, since when, and how often the entry was delivered.
+type delivery struct {
+	id        streamID
+	consumer  string
+	at, count int64
+}
+
+func newConsumerGroup(lastID streamID, read int64) *consumerGroup {
+	return &consumerGroup{lastID: lastID, read: read,
+		pending: newTree(func(a, b delivery) bool { return a.id.isBefore(b.id) }),
+		byConsumer: newTree(func(a, b delivery) bool {
+			return cmp.Or(strings.Compare(a.consumer, b.consumer), a.id.compare(b.id)) < 0
+		})}
+}
+
+// Copy takes constant time. The tree of a stream's groups calls it before it changes a node that it shares, so a group from GetMut
+// may be changed.
+func (g *consumerGroup) Copy() *consumerGroup {
+	return &consumerGroup{g.lastID, g.read, *g.consumers.Copy(), g.pending.Copy(), g.byConsumer.Copy()}
+}
+
+// see notes that a consumer is active, and adds it if it is new.
+func (g *consumerGroup) see(name string, now int64) {
+	c, _ := g.consumers.Get(name)
+	g.consumers.Set(name, consumer{now, c.pending})
+}
+
+// assign records a delivery in place of an earlier one of the same entry.
+func (g *consumerGroup) assign(d delivery) {
+	if before, ok := g.pending.Set(d); ok {
+		g.release(before)
+	}
+	g.byConsumer.Set(d)
+	g.countPending(d.consumer, 1)
+}
+
+// acknowledge forgets the delivery of an entry, and reports whether there was one.
+func (g *consumerGroup) acknowledge(id streamID) bool {
+	d, ok := g.pending.Delete(delivery{id: id})
+	if ok {
+		g.release(d)
+	}
+	return ok
+}
+
+func (g *consumerGroup) release(d delivery) {
+	g.byConsumer.Delete(d)
+	g.countPending(d.consumer, -1)
+}
+
+func (g *consumerGroup) countPending(name string, more int) {
+	c, _ := g.consumers.Get(name)
+	g.consumers.Set(name, consumer{c.seenAt, c.pending + more})
+}
+
+// each calls f for the deliveries of a range, until it returns false.
+func (g *consumerGroup) each(ids idRange, f func(delivery) bool) {
+	g.pending.Ascend(delivery{id: ids.first}, func(d delivery) bool { return !ids.last.isBefore(d.id) && f(d) })
+}
+
+// eachOf is each for the deliveries to one consumer.
+func (g *consumerGroup) eachOf(name string, ids idRange, f func(delivery) bool) {
+	g.byConsumer.Ascend(delivery{id: ids.first, consumer: name}, func(d delivery) bool {
+		return d.consumer == name && !ids.last.isBefore(d.id) && f(d)
+	})
+}
+
+// advance moves a group on to the next entry of its stream.
+func (s *stream) advance(g *consumerGroup, id streamID) {
+	if g.read != unknownCount && !s.hasGapFrom(id) {
+		g.read++
+	} else if s.added > 0 {
+		g.read = s.addedUpTo(id)
+	}
+	g.lastID = id
+}
+
+// lag returns how many entries a group has not read, or nil if removed entries make that unknown.
+func (s *stream) lag(g *consumerGroup) any {
+	read := g.read
+	if read == unknownCount || s.added == 0 || s.hasGapFrom(g.lastID) {
+		if read = s.addedUpTo(g.lastID); read == unknownCount {
+			return nil
+		}
+	}
+	return s.added - read
+}
+
+// hasGapFrom reports whether XDEL has removed an entry that came after the first one, and not before an ID.
+func (s *stream) hasGapFrom(id streamID) bool {
+	first, _ := s.ends()
+	return s.length > 0 && !s.lastDeleted.isBefore(first.id) && !s.lastDeleted.isBefore(id)
+}
+
+// addedUpTo returns how many entries the stream ever had up to an ID. That is known only at its two ends.
+func (s *stream) addedUpTo(id streamID) int64 {
+	switch first, _ := s.ends(); {
+	case s.added == 0, id == s.lastID, s.length == 0 && id.isBefore(s.lastID):
+		return s.added
+	case s.length == 0, first.id.isBefore(id), s.hasGapFrom(lowestID):
+		return unknownCount
+	default:
+		return s.added - int64(s.length) + int64(oneIf(id == first.id))
+	}
+}
+
+func (g *consumerGroup) write(out *writer) {
+	out.id(g.lastID)
+	out.number(uint64(g.read))
+	out.number(uint64(g.consumers.Len()))
+	g.consumers.Scan(func(name string, c consumer) bool {
+		out.text(name)
+		out.number(uint64(c.seenAt))
+		out.number(uint64(c.pending))
+		g.eachOf(name, allIDs, func(d delivery) bool {
+			out.id(d.id)
+			out.number(uint64(d.at))
+			out.number(uint64(d.count))
+			return out.err == nil
+		})
+		return out.err == nil
+	})
+}
+
+func readGroup(in *reader) *consumerGroup {
+	g := newConsumerGroup(in.id(), int64(in.number()))
+	for consumers := in.number(); consumers > 0 && in.err == nil; consumers-- {
+		name := in.text()
+		g.see(name, int64(in.number()))
+		for pending := in.number(); pending > 0 && in.err == nil; pending-- {
+			g.assign(delivery{in.id(), name, int64(in.number()), int64(in.number())})
+		}
+	}
+	return g
+}

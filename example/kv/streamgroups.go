@@ -1,0 +1,209 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/server"
+)
+
+var (
+	errGroupExists   = errors.New("BUSYGROUP Consumer Group name already exists")
+	errEntriesRead   = errors.New("value for ENTRIESREAD must be positive or -1")
+	errGroupNeedsKey = errors.New("ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the " +
+		"MKSTREAM option to create an empty stream automatically.")
+)
+
+func errNoGroup(key, group string) error {
+	return fmt.Errorf("NOGROUP No such consumer group '%s' for key name '%s'", group, key)
+}
+
+func errNoKeyOrGroup(key, group string) error {
+	return fmt.Errorf("NOGROUP No such key '%s' or consumer group '%s'", key, group)
+}
+
+// errSubcommandSyntax is the error for options that a subcommand does not have.
+func (r *request) errSubcommandSyntax() error {
+	command, subcommand, _ := strings.Cut(r.Name(), " ")
+	return fmt.Errorf("unknown subcommand or wrong number of arguments for '%s'. Try %s HELP.", subcommand, strings.ToUpper(command))
+}
+
+// listSubcommands is the subcommand HELP. It answers with a line for each subcommand of the same command.
+func listSubcommands(r *request) (any, error) {
+	var lines []any
+	for _, name := range slices.Sorted(maps.Keys(commands)) {
+		if strings.HasPrefix(name, strings.TrimSuffix(r.Name(), "help")) {
+			lines = append(lines, server.Simple(strings.TrimSpace(strings.ToUpper(name)+" "+commands[name].syntax)))
+		}
+	}
+	return lines, nil
+}
+
+var streamGroupCommands = []command{
+	write("xgroup|create key group id|$ [MKSTREAM] [ENTRIESREAD count]", createGroup),
+	write("xgroup|setid key group id|$ [ENTRIESREAD count]", setGroupID),
+	write("xgroup|destroy key group", destroyGroup),
+	write("xgroup|createconsumer key group consumer", createConsumer),
+	write("xgroup|delconsumer key group consumer", removeConsumer),
+	read("xgroup|help", listSubcommands),
+	write("xack key group id...", acknowledge),
+	write("xclaim key group consumer min-idle-time id... [IDLE milliseconds] [TIME milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] "+
+		"[LASTID id]", claimEntries),
+	write("xautoclaim key group consumer min-idle-time start [COUNT count] [JUSTID]", claimIdleEntries),
+	read("xpending key group [[IDLE min-idle-time] start end count [consumer]]", pendingEntries),
+	read("xinfo|stream key [FULL [COUNT count]]", describeStream),
+	read("xinfo|groups key", describeGroups),
+	read("xinfo|consumers key group", describeConsumers),
+	read("xinfo|help", listSubcommands),
+}
+
+// changeGroup returns a stream and one of its groups for writing. The group is nil if there is none.
+func (r *request) changeGroup(key, name string) (*stream, *consumerGroup, error) {
+	s, err := change[*stream](r, key)
+	if err != nil {
+		return nil, nil, err
+	}
+	r.clock.follow() // for idleClock
+	g, _ := s.groups.GetMut(name)
+	return s, g, nil
+}
+
+// namedGroup is changeGroup for the subcommands of XGROUP that need the stream and the group.
+func (r *request) namedGroup() (*stream, *consumerGroup, error) {
+	s, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
+	switch {
+	case err != nil:
+	case !s.exists:
+		err = errGroupNeedsKey
+	case g == nil:
+		err = errNoGroup(r.Arg(0), r.Arg(1))
+	}
+	return s, g, err
+}
+
+// groupOptions reads the options of XGROUP CREATE, or those of XGROUP SETID.
+func (r *request) groupOptions(isCreate bool) (read int64, mayCreate bool, err error) {
+	read = unknownCount
+	for i := 3; i < r.Len() && err == nil; i++ {
+		switch {
+		case isCreate && strings.EqualFold(r.Arg(i), "mkstream"):
+			mayCreate = true
+		case r.optionWithValue(i) == "entriesread":
+			i++
+			read, err = parseAtLeast(r.Arg(i), unknownCount, errEntriesRead)
+		default:
+			err = r.errSubcommandSyntax()
+		}
+	}
+	return read, mayCreate, err
+}
+
+func createGroup(r *request) (any, error) {
+	read, mayCreate, err := r.groupOptions(true)
+	if err != nil {
+		return nil, err
+	}
+	s, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
+	if err != nil {
+		return nil, err
+	}
+	if !s.exists && !mayCreate {
+		return nil, errGroupNeedsKey
+	}
+	id := s.lastID
+	if r.Arg(2) != "$" {
+		if id, err = parseID(r.Arg(2), 0); err != nil {
+			return nil, err
+		}
+	}
+	if g != nil {
+		return nil, errGroupExists
+	}
+	s.groups.Set(r.Arg(1), newConsumerGroup(id, read))
+	if !s.exists {
+		s.exists = true
+		r.keep(r.Arg(0), s)
+	}
+	return done, nil
+}
+
+func setGroupID(r *request) (any, error) {
+	read, _, err := r.groupOptions(false)
+	if err != nil {
+		return nil, err
+	}
+	s, g, err := r.namedGroup()
+	if err != nil {
+		return nil, err
+	}
+	id := s.lastID
+	if r.Arg(2) != "$" {
+		if id, err = parseBound(r.Arg(2), 0); err != nil {
+			return nil, err
+		}
+	}
+	g.lastID, g.read = id, read
+	return done, nil
+}
+
+func destroyGroup(r *request) (any, error) {
+	s, err := change[*stream](r, r.Arg(0))
+	if err != nil {
+		return nil, err
+	}
+	if !s.exists {
+		return nil, errGroupNeedsKey
+	}
+	_, existed := s.groups.Delete(r.Arg(1))
+	return oneIf(existed), nil
+}
+
+func createConsumer(r *request) (any, error) {
+	_, g, err := r.namedGroup()
+	if err != nil {
+		return nil, err
+	}
+	_, exists := g.consumers.Get(r.Arg(2))
+	if !exists {
+		g.see(r.Arg(2), r.now)
+	}
+	return oneIf(!exists), nil
+}
+
+// removeConsumer is XGROUP DELCONSUMER. It returns how many deliveries were dropped with the consumer.
+func removeConsumer(r *request) (any, error) {
+	_, g, err := r.namedGroup()
+	if err != nil {
+		return nil, err
+	}
+	var ids []streamID
+	g.eachOf(r.Arg(2), allIDs, func(d delivery) bool {
+		ids = append(ids, d.id)
+		return true
+	})
+	for _, id := range ids {
+		g.acknowledge(id)
+	}
+	g.consumers.Delete(r.Arg(2))
+	return len(ids), nil
+}
+
+// acknowledge is XACK.
+func acknowledge(r *request) (any, error) {
+	_, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
+	if g == nil {
+		return 0, err
+	}
+	ids, err := r.ids(2)
+	if err != nil {
+		return nil, err
+	}
+	n := 0
+	for _, id := range ids {
+		n += oneIf(g.acknowledge(id))
+	}
+	return n, nil
+}

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"math"
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	"github.com/connectraft/connect/server"
+)
+
+// fullCountDefault is how many entries and deliveries XINFO STREAM lists with FULL and without COUNT.
+const fullCountDefault = 10
+
+// describedStream returns the stream that XINFO asks about.
+func (r *request) describedStream() (*stream, error) {
+	s, err := find[*stream](r, r.Arg(0))
+	if err == nil && !s.exists {
+		err = errNoKey
+	}
+	return s, err
+}
+
+// describeStream is XINFO STREAM. The figures of Redis's radix tree count blocks.
+func describeStream(r *request) (any, error) {
+	s, err := r.describedStream()
+	if err != nil {
+		return nil, err
+	}
+	first, last := s.ends()
+	info := server.Map{"length", s.length, "radix-tree-keys", s.blockCount(), "radix-tree-nodes", s.blockCount() + 1,
+		"last-generated-id", s.lastID.String(), "max-deleted-entry-id", s.lastDeleted.String(), "entries-added", s.added,
+		"recorded-first-entry-id", first.id.String()}
+	switch {
+	case r.Len() == 1 && s.length == 0:
+		return append(info, "groups", s.groups.Len(), "first-entry", nil, "last-entry", nil), nil
+	case r.Len() == 1:
+		return append(info, "groups", s.groups.Len(), "first-entry", first.answer(), "last-entry", last.answer()), nil
+	}
+	count, err := r.fullCount()
+	if err != nil {
+		return nil, err
+	}
+	room := readRoom()
+	entries := s.list(allIDs, false, count, &room)
+	groups := describeEach(&s.groups, &room, func(_ string, g *consumerGroup) server.Map { return s.describeFully(g, count, &room) })
+	return room.result(append(info, "entries", entries, "groups", groups))
+}
+
+// fullCount reads the options of XINFO STREAM with FULL.
+func (r *request) fullCount() (int64, error) {
+	switch {
+	case !strings.EqualFold(r.Arg(1), "full"), r.Len() != 2 && (r.Len() != 4 || r.optionWithValue(2) != "count"):
+		return 0, r.errSubcommandSyntax()
+	case r.Len() == 2:
+		return fullCountDefault, nil
+	}
+	switch count, ok := parseInteger(r.Arg(3)); {
+	case !ok:
+		return 0, errNotInteger
+	case count < 0:
+		return fullCountDefault, nil
+	case count == 0:
+		return math.MaxInt64, nil
+	default:
+		return count, nil
+	}
+}
+
+// describeFully describes a group with its consumers, and lists at most count deliveries for each.
+func (s *stream) describeFully(g *consumerGroup, count int64, room *room) server.Map {
+	ofGroup := []any{}
+	g.each(allIDs, func(d delivery) bool {
+		ofGroup = append(ofGroup, []any{d.id.String(), d.consumer, d.at, d.count})
+		return room.take(5, idBytesMax+len(d.consumer)) && int64(len(ofGroup)) < count
+	})
+	consumers := describeEach(&g.consumers, room, func(name string, c consumer) server.Map {
+		own := []any{}
+		g.eachOf(name, allIDs, func(d delivery) bool {
+			own = append(own, []any{d.id.String(), d.at, d.count})
+			return room.take(4, idBytesMax) && int64(len(own)) < count
+		})
+		return server.Map{"seen-time", c.seenAt, "pel-count", c.pending, "pending", own}
+	})
+	return append(s.progress(g), "pel-count", g.pending.Len(), "pending", ofGroup, "consumers", consumers)
+}
+
+// progress says how far a group has read.
+func (s *stream) progress(g *consumerGroup) server.Map {
+	var read any
+	if g.read != unknownCount {
+		read = g.read
+	}
+	return server.Map{"last-delivered-id", g.lastID.String(), "entries-read", read, "lag", s.lag(g)}
+}
+
+// describeEach returns a map for each group or consumer, which begins with its name.
+func describeEach[T any](all *btree.Map[string, T], room *room, describe func(name string, of T) server.Map) []any {
+	items := []any{}
+	all.Scan(func(name string, of T) bool {
+		info := append(server.Map{"name", name}, describe(name, of)...)
+		items = append(items, info)
+		return room.take(1+len(info), idBytesMax+len(name))
+	})
+	return items
+}
+
+// describeGroups is XINFO GROUPS.
+func describeGroups(r *request) (any, error) {
+	s, err := r.describedStream()
+	if err != nil {
+		return nil, err
+	}
+	room := readRoom()
+	return room.result(describeEach(&s.groups, &room, func(_ string, g *consumerGroup) server.Map {
+		return append(server.Map{"consumers", g.consumers.Len(), "pending", g.pending.Len()}, s.progress(g)...)
+	}))
+}
+
+// describeConsumers is XINFO CONSUMERS.
+func describeConsumers(r *request) (any, error) {
+	s, err := r.describedStream()
+	if err != nil {
+		return nil, err
+	}
+	g, ok := s.groups.Get(r.Arg(1))
+	if !ok {
+		return nil, errNoGroup(r.Arg(0), r.Arg(1))
+	}
+	room, now := readRoom(), r.idleClock()
+	return room.result(describeEach(&g.consumers, &room, func(_ string, c consumer) server.Map {
+		return server.Map{"pending", c.pending, "idle", max(0, now-c.seenAt)}
+	}))
+}

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/connectraft/connect/server"
+)
+
+// idleClock returns the time up to which a delivery or a consumer has been idle. A read has no time of its own unless keys expire.
+func (r *request) idleClock() int64 {
+	if !r.isRead {
+		return r.now
+	}
+	return max(r.clock.now(), r.clock.last) / 1000
+}
+
+// pendingFilter is the arguments with which XPENDING lists deliveries.
+type pendingFilter struct {
+	minIdle, count int64
+	ids            idRange
+	consumer       int // its argument, which may be missing
+}
+
+func (r *request) pendingFilter() (f pendingFilter, err error) {
+	if r.Len() < 5 || r.Len() > 8 {
+		return f, errSyntax
+	}
+	i := 2
+	if strings.EqualFold(r.Arg(i), "idle") {
+		if f.minIdle, err = parseAtLeast(r.Arg(i+1), 0, nil); err != nil {
+			return f, err
+		}
+		if i += 2; r.Len() < i+3 {
+			return f, errSyntax
+		}
+	}
+	if f.count, err = parseAtLeast(r.Arg(i+2), 0, nil); err != nil {
+		return f, err
+	}
+	f.consumer = i + 3
+	f.ids, err = parseRange(r.Arg(i), r.Arg(i+1))
+	return f, err
+}
+
+// pendingEntries is XPENDING.
+func pendingEntries(r *request) (any, error) {
+	f, err := r.pendingFilter()
+	isSummary := r.Len() == 2
+	if err != nil && !isSummary {
+		return nil, err
+	}
+	s, err := find[*stream](r, r.Arg(0))
+	if err != nil {
+		return nil, err
+	}
+	g, ok := s.groups.Get(r.Arg(1))
+	if !ok {
+		return nil, errNoKeyOrGroup(r.Arg(0), r.Arg(1))
+	}
+	if isSummary {
+		return g.summary()
+	}
+	items, room, now := []any{}, readRoom(), r.idleClock()
+	add := func(d delivery) bool {
+		if idle := max(0, now-d.at); f.count > 0 && idle >= f.minIdle && room.take(5, idBytesMax+len(d.consumer)) {
+			items = append(items, []any{d.id.String(), d.consumer, idle, d.count})
+		}
+		return int64(len(items)) < f.count && !room.isFull
+	}
+	if f.consumer < r.Len() {
+		g.eachOf(r.Arg(f.consumer), f.ids, add)
+	} else {
+		g.each(f.ids, add)
+	}
+	return room.result(items)
+}
+
+// summary returns the number of deliveries, their lowest and highest ID, and how many each consumer has.
+func (g *consumerGroup) summary() (any, error) {
+	first, ok := g.pending.Min()
+	if !ok {
+		return []any{0, nil, nil, server.NullArray}, nil
+	}
+	last, _ := g.pending.Max()
+	var counts []any
+	room := readRoom()
+	g.consumers.Scan(func(name string, c consumer) bool {
+		if c.pending > 0 && room.take(3, len(name)) {
+			counts = append(counts, []any{name, strconv.Itoa(c.pending)})
+		}
+		return !room.isFull
+	})
+	return room.result([]any{g.pending.Len(), first.id.String(), last.id.String(), counts})
+}

@@ -1,0 +1,288 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/server"
+)
+
+var (
+	errBlockTime  = errors.New("timeout is not an integer or out of range")
+	errUnbalanced = errors.New("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.")
+	errNoGroupArg = errors.New("ERR Missing GROUP option for XREADGROUP")
+	errLastInRead = errors.New("ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this " +
+		"consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.")
+	errNewWithoutGroup = errors.New("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
+	errStreamGone      = errors.New("UNBLOCKED the stream key no longer exists")
+	errGroupGone       = errors.New("NOGROUP the consumer group this client was blocked on no longer exists")
+)
+
+// waitedOption is the first argument of all attempts of a command but the first.
+const waitedOption = "waited"
+
+// waitedCount is how many entries of a stream a command without COUNT gets after it has waited, as in Redis.
+const waitedCount = 1000
+
+// streamRead is a call of XREAD or XREADGROUP.
+type streamRead struct {
+	*request
+	count   int64
+	timeout time.Duration // negative = the command does not wait
+	waited  bool
+
+	hasGroup, noAck bool
+	group, consumer string
+
+	firstKey int // the argument after STREAMS
+	sources  []source
+	room     room
+}
+
+// source is one of the streams that a command reads.
+type source struct {
+	key   string
+	after streamID // highestID = the entries that the group has not handed out
+	*stream
+}
+
+// waitingRead declares a read that waits while it finds nothing.
+func waitingRead(usage string, run func(*request) (any, error)) command {
+	c := waits(usage, run)
+	c.isRead = true
+	return c
+}
+
+// readStreams is XREAD and XREADGROUP. An answer that would be too large ends early, as with a smaller COUNT.
+func readStreams(r *request) (any, error) {
+	x := streamRead{request: r, timeout: -1, room: writeRoom()}
+	if err := x.options(); err != nil {
+		return nil, err
+	}
+	streams := (r.Len() - x.firstKey) / 2
+	for i := x.firstKey; i < x.firstKey+streams; i++ {
+		from, err := x.source(r.Arg(i), r.Arg(i+streams))
+		if err != nil {
+			return nil, err
+		}
+		x.sources = append(x.sources, from)
+	}
+	var found server.PairedMap
+	for _, from := range x.sources {
+		if entries, ok := x.take(from); ok && (len(entries) > 0 || !x.room.isFull) {
+			found = append(found, from.key, entries)
+		}
+	}
+	switch {
+	case found != nil:
+		return found, nil
+	case x.timeout < 0:
+		return server.NullArray, nil
+	}
+	return nil, x.wait()
+}
+
+func (x *streamRead) options() (err error) {
+	takesGroup := x.Name() == "xreadgroup"
+	for i := 0; x.firstKey == 0 && err == nil; i++ {
+		if i == x.Len() {
+			return errSyntax
+		}
+		switch name, left := strings.ToLower(x.Arg(i)), x.Len()-i-1; {
+		case name == "block" && left > 0:
+			i++
+			x.timeout, err = parseBlockTime(x.Arg(i))
+		case name == "count" && left > 0:
+			i++
+			x.count, err = parseAtLeast(x.Arg(i), 0, nil)
+		case name == "streams" && left%2 == 1:
+			err = errUnbalanced
+		case name == "streams" && left > 0:
+			x.firstKey = i + 1
+		case !takesGroup && (name == "noack" || name == "group" && left > 1):
+			err = fmt.Errorf("ERR The %s option is only supported by XREADGROUP. You called XREAD instead.", strings.ToUpper(name))
+		case name == "group" && left > 1:
+			x.hasGroup, x.group, x.consumer = true, x.Arg(i+1), x.Arg(i+2)
+			i += 2
+		case name == "noack":
+			x.noAck = true
+		case name == waitedOption && i == 0:
+			x.waited = true
+		default:
+			err = errSyntax
+		}
+	}
+	if err == nil && takesGroup && !x.hasGroup {
+		return errNoGroupArg
+	}
+	if x.count == 0 {
+		if x.count = math.MaxInt64; x.waited {
+			x.count = waitedCount
+		}
+	}
+	return err
+}
+
+func parseBlockTime(text string) (time.Duration, error) {
+	switch millis, ok := parseInteger(text); {
+	case !ok:
+		return 0, errBlockTime
+	case millis < 0:
+		return 0, errNegativeTimeout
+	case millis > int64(math.MaxInt64/time.Millisecond): // 292 years
+		return 0, nil
+	default:
+		return time.Duration(millis) * time.Millisecond, nil
+	}
+}
+
+// source finds a stream, and reads the ID after which its entries are wanted.
+func (x *streamRead) source(key, id string) (from source, err error) {
+	from.key = key
+	if from.stream, err = x.open(key); err != nil {
+		return from, err
+	}
+	switch {
+	case id == "$" && x.hasGroup:
+		err = errLastInRead
+	case id == "$":
+		from.after = from.lastID
+	case id == ">" && x.hasGroup:
+		from.after = highestID
+	case id == ">":
+		err = errNewWithoutGroup
+	default:
+		from.after, err = parseID(id, 0)
+	}
+	return from, err
+}
+
+// open returns the stream of a key. For XREADGROUP it has the group, and may be changed.
+func (x *streamRead) open(key string) (*stream, error) {
+	if !x.hasGroup {
+		s, err := find[*stream](x.request, key)
+		if err != nil && x.waited { // the key may become a stream again
+			return new(stream), nil
+		}
+		return s, err
+	}
+	s, g, err := x.changeGroup(key, x.group)
+	switch {
+	case g != nil, err != nil && !x.waited:
+		return s, err
+	case !x.waited:
+		return nil, fmt.Errorf("%w in XREADGROUP with GROUP option", errNoKeyOrGroup(key, x.group))
+	case err != nil || !s.exists:
+		return nil, errStreamGone
+	}
+	return nil, errGroupGone
+}
+
+// take returns the entries of one stream. ok is false if the answer leaves the stream out.
+func (x *streamRead) take(from source) (entries []any, ok bool) {
+	if x.room.isFull {
+		return nil, false
+	}
+	if !x.hasGroup {
+		entries = from.list(after(from.after), false, x.count, &x.room)
+		return entries, len(entries) > 0
+	}
+	g, _ := from.groups.GetMut(x.group)
+	if from.after == highestID && !from.hasAfter(g.lastID) {
+		return nil, false
+	}
+	g.see(x.consumer, x.now)
+	if from.after == highestID {
+		return x.deliver(from.stream, g), true
+	}
+	return x.deliverAgain(from, g), true
+}
+
+// deliver hands the consumer the entries that the group has not handed out.
+func (x *streamRead) deliver(s *stream, g *consumerGroup) (entries []any) {
+	s.each(after(g.lastID), false, func(e entry) bool {
+		if !x.room.takeEntry(e) {
+			return false
+		}
+		if s.advance(g, e.id); !x.noAck {
+			g.assign(delivery{e.id, x.consumer, x.now, 1})
+		}
+		entries = append(entries, e.answer())
+		return int64(len(entries)) < x.count
+	})
+	return entries
+}
+
+// deliverAgain hands the consumer the entries that it has not acknowledged.
+func (x *streamRead) deliverAgain(from source, g *consumerGroup) []any {
+	entries := []any{}
+	var repeated []delivery
+	g.eachOf(x.consumer, after(from.after), func(d delivery) bool {
+		e, exists := from.get(d.id)
+		if e.id = d.id; !x.room.takeEntry(e) {
+			return false
+		}
+		if exists {
+			repeated = append(repeated, delivery{d.id, d.consumer, x.now, d.count + 1})
+		}
+		entries = append(entries, e.answer())
+		return int64(len(entries)) < x.count
+	})
+	for _, d := range repeated {
+		g.assign(d)
+	}
+	return entries
+}
+
+// wait returns the error with which the command waits. Its next attempts have the IDs for which $ stands now, so they get every entry
+// that is added after this one.
+func (x *streamRead) wait() error {
+	args := slices.Collect(x.Args())
+	keys := make([]string, len(x.sources))
+	for i, from := range x.sources {
+		if keys[i] = from.key; x.hasGroup {
+			keys[i] = groupKey(from.key, x.group)
+		} else {
+			args[x.firstKey+len(keys)+i] = from.after.String()
+		}
+	}
+	err := server.NothingYet(x.timeout, server.NullArray, keys...)
+	if x.waited {
+		return err
+	}
+	return server.RetryWith(err, slices.Insert(args, 0, waitedOption)...)
+}
+
+// groupKeyPrefix begins the names that XREADGROUP waits for. The version of the stream's own key would not do: it stays the same when the
+// group is removed, and after each XADD it would make every consumer try, each with an entry in the log.
+const groupKeyPrefix = "\x00group "
+
+func groupKey(key, group string) string {
+	return groupKeyPrefix + strconv.Itoa(len(key)) + " " + key + group
+}
+
+// groupVersion returns 1 for a name from groupKey if a consumer of that group need not wait, and otherwise 0. It is added to the version
+// of a key of that name, which is an ordinary key.
+func (d *database) groupVersion(name string) uint64 {
+	name, isGroup := strings.CutPrefix(name, groupKeyPrefix)
+	if !isGroup {
+		return 0
+	}
+	length, name, _ := strings.Cut(name, " ")
+	n, err := strconv.ParseUint(length, 10, 64)
+	if err != nil || n > uint64(len(name)) {
+		return 0
+	}
+	h, _ := d.others.Get(name[:n])
+	s, ok := h.collection.(*stream)
+	if !ok {
+		return 1
+	}
+	g, ok := s.groups.Get(name[n:])
+	return uint64(oneIf(!ok || s.hasAfter(g.lastID)))
+}

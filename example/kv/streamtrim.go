@@ -1,0 +1,130 @@
+package main
+
+import (
+	"errors"
+	"strings"
+)
+
+var (
+	errTwoTrims      = errors.New("syntax error, MAXLEN and MINID options at the same time are not compatible")
+	errTrimLength    = errors.New("ERR The MAXLEN argument must be >= 0.")
+	errTrimLimit     = errors.New("ERR The LIMIT argument must be >= 0.")
+	errLimitAlone    = errors.New("syntax error, LIMIT cannot be used without specifying a trimming strategy")
+	errNoTrim        = errors.New("syntax error, XTRIM must be called with a trimming strategy")
+	errLimitForExact = errors.New("syntax error, LIMIT cannot be used without the special ~ option")
+)
+
+// roughTrimMax is how many entries trimming with ~ removes at most, unless it has a LIMIT.
+const roughTrimMax = 100 * blockEntriesMax
+
+// trimming is the options with which XADD and XTRIM remove the oldest entries.
+type trimming struct {
+	by        string // "maxlen", "minid", or "" for no trimming
+	maxLength int64
+	minID     streamID
+	isRough   bool // only whole blocks are removed
+
+	limit    int64 // 0 = none
+	hasLimit bool
+}
+
+// option reads the option that begins at argument i, and returns how many arguments it has: 0 if it is not one of trimming.
+func (t *trimming) option(r *request, i int) (words int, err error) {
+	if i+1 >= r.Len() {
+		return 0, nil
+	}
+	switch name, value := strings.ToLower(r.Arg(i)), r.Arg(i+1); name {
+	case "limit":
+		t.hasLimit = true
+		t.limit, err = parseAtLeast(value, 0, errTrimLimit)
+		return 2, err
+	case "maxlen", "minid":
+		if t.by != "" {
+			return 0, errTwoTrims
+		}
+		t.by, words = name, 2
+		if (value == "~" || value == "=") && i+2 < r.Len() {
+			t.isRough, value, words = value == "~", r.Arg(i+2), 3
+		}
+		if name == "maxlen" {
+			t.maxLength, err = parseAtLeast(value, 0, errTrimLength)
+		} else {
+			t.minID, err = parseID(value, 0)
+		}
+	}
+	return words, err
+}
+
+// parseAtLeast reads an integer, and returns errLess if it is less than least.
+func parseAtLeast(text string, least int64, errLess error) (int64, error) {
+	n, ok := parseInteger(text)
+	switch {
+	case !ok:
+		return 0, errNotInteger
+	case n < least:
+		return 0, errLess
+	}
+	return n, nil
+}
+
+// check returns an error if the options do not go together.
+func (t *trimming) check(isRequired bool) error {
+	switch {
+	case t.by == "" && t.limit > 0:
+		return errLimitAlone
+	case t.by == "" && isRequired:
+		return errNoTrim
+	case t.hasLimit && !t.isRough:
+		return errLimitForExact
+	}
+	return nil
+}
+
+// trim removes the oldest entries, a block at a time, and returns how many.
+func (s *stream) trim(t trimming) (removed int) {
+	if t.isRough && !t.hasLimit {
+		t.limit = roughTrimMax
+	}
+	for t.by != "" && s.length > 0 {
+		b, _ := s.blocks.Min()
+		n, _ := b.search(t.minID)
+		isWhole := b.ids.last.isBefore(t.minID)
+		if t.by == "maxlen" {
+			n = int(max(0, min(int64(len(b.entries)), int64(s.length)-t.maxLength)))
+			isWhole = n == len(b.entries)
+		}
+		if n == 0 || t.isRough && !isWhole || t.limit > 0 && int64(removed+n) > t.limit {
+			break
+		}
+		s.shrink(b, b.entries[n:])
+		removed += n
+	}
+	return removed
+}
+
+// trimStream is XTRIM.
+func trimStream(r *request) (any, error) {
+	var t trimming
+	for i := 1; i < r.Len(); {
+		words, err := t.option(r, i)
+		if err != nil {
+			return nil, err
+		}
+		if words == 0 {
+			return nil, errSyntax
+		}
+		i += words
+	}
+	if err := t.check(true); err != nil {
+		return nil, err
+	}
+	s, err := change[*stream](r, r.Arg(0))
+	if err != nil {
+		return nil, err
+	}
+	removed := s.trim(t)
+	if removed > 0 {
+		r.keep(r.Arg(0), s)
+	}
+	return removed, nil
+}
