@@ -17,6 +17,12 @@ var clusterCodes = [...]string{"CLOSED", "CLUSTERDOWN", "DISKFULL", "EXECABORT",
 // to services, and no client sends a write again because of them.
 var redisRefusals = [...]string{"EXECABORT", "NOAUTH", "NOPERM", "NOPROTO", "WRONGPASS"}
 
+// isAboutConsumers reports whether an error in RESP is one of those with which Redis says that a stream has no such consumer group.
+// They share their code with the cluster, and client libraries look for it, so a service of words may answer with them too.
+func isAboutConsumers(answer []byte) bool {
+	return bytes.HasPrefix(answer, []byte("-NOGROUP No such ")) || bytes.HasPrefix(answer, []byte("-NOGROUP the consumer group "))
+}
+
 // ClusterCodes returns the codes that are not for errors of a service, sorted.
 func ClusterCodes() []string { return slices.Clone(clusterCodes[:]) }
 
@@ -24,7 +30,7 @@ func ClusterCodes() []string { return slices.Clone(clusterCodes[:]) }
 func IsClusterCode(code string) bool { return slices.Contains(clusterCodes[:], code) }
 
 // ClusterCodeIn returns the code of an answer, typed or in RESP, if it is an error with one of ClusterCodes, and otherwise "".
-// In RESP, redisRefusals do not count.
+// In RESP, redisRefusals and errors about consumer groups do not count.
 func ClusterCodeIn(answer []byte) string {
 	var code []byte
 	switch {
@@ -35,7 +41,7 @@ func ClusterCodeIn(answer []byte) string {
 		code = r.Bytes()
 	case answer[0] == '-':
 		code = answer[1:max(1, bytes.IndexAny(answer, " \r"))]
-		if slices.Contains(redisRefusals[:], string(code)) {
+		if slices.Contains(redisRefusals[:], string(code)) || isAboutConsumers(answer) {
 			return ""
 		}
 	default:
