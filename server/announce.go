@@ -89,6 +89,9 @@ func Matches(pattern, text string) bool { return announce.Matches(pattern, text)
 
 // announcing connects a state to the hub if it has something to announce. m is the machine around the state.
 func announcing(m statemachine.Machine, state any, hub *announce.Hub, group uint64) statemachine.Machine {
+	if n, ok := state.(*numbered); ok {
+		state = n.machine
+	}
 	publisher, isPublisher := state.(Publisher)
 	invalidator, isInvalidator := state.(Invalidator)
 	if !isPublisher && !isInvalidator {

@@ -51,6 +51,9 @@ func (s *Server) call(ctx context.Context, g *node.Group, r statemachine.Request
 	}
 	ctx, cancel := s.withDefaultTimeout(ctx)
 	defer cancel()
+	if err := s.backend.Undecided(ctx, g, a.Spec.Kind); err != nil {
+		return nil, err
+	}
 	result, err := s.backend.Execute(ctx, g, a.Command, a.Spec)
 	if err != nil {
 		return nil, err
@@ -77,8 +80,13 @@ func (s *Server) withDefaultTimeout(ctx context.Context) (context.Context, conte
 
 // Start sends a command to the first group and returns without its answer; see [Server.Call]. Each command must be waited
 // for once.
-func (s *Server) Start(_ context.Context, r statemachine.Request) statemachine.Pending {
+func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine.Pending {
 	a, err := s.admitRequest(r)
+	if err == nil && !s.backend.Numbers.IsDecided() {
+		ctx, cancel := s.withDefaultTimeout(ctx)
+		defer cancel()
+		err = s.backend.Undecided(ctx, s.backend.First, a.Spec.Kind)
+	}
 	if err != nil {
 		return pending{err: err}
 	}

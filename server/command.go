@@ -36,7 +36,7 @@ func (c Command) Arg(i int) string { return string(c.words.Args[i]) }
 func (c Command) Bytes(i int) []byte { return c.words.Args[i] }
 
 // Database returns the number of the database that the client has chosen with SELECT, if the service has several; see
-// [Service.WithDatabases].
+// [Service.WithDatabases] and [RESPDatabases].
 func (c Command) Database() int { return int(c.words.Setting.Database) }
 
 // Args yields a copy of each argument.

@@ -55,7 +55,7 @@ func dataDir(c *config.Config, logger *slog.Logger) string {
 func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.Options {
 	o := node.Options{
 		Machines:         service.machines,
-		Commands:         service.commands.Forms(),
+		Commands:         service.forms(),
 		ClusterID:        c.Cluster.ID,
 		ID:               c.Node.ID,
 		Dir:              c.Node.Data,

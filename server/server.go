@@ -21,6 +21,7 @@ import (
 	"github.com/connectraft/connect/server/internal/balance"
 	"github.com/connectraft/connect/server/internal/boot"
 	"github.com/connectraft/connect/server/internal/clientport"
+	"github.com/connectraft/connect/server/internal/databases"
 	"github.com/connectraft/connect/server/internal/frames"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/httpapi"
@@ -216,6 +217,9 @@ func (s *Server) recover(ctx context.Context) error {
 		return err
 	}
 	s.backend.First, err = n.StartGroup(backend.FirstGroup, machine)
+	if err == nil && s.service.numbered > 0 {
+		s.backend.Numbers = databases.StartKeeper(n, s.backend.First, s.service.numbered, s.backend.ElectionTimeout())
+	}
 	return err
 }
 
@@ -243,6 +247,7 @@ func (s *Server) close() error {
 	}
 	s.backend.Metrics.Unregister()
 	s.alarms.Stop()
+	s.backend.Numbers.Stop()
 	s.backend.MarkStopping()
 	s.backend.Follow.Close()    // first: a connection with a subscriber would never finish
 	var draining sync.WaitGroup // both at once, so that neither uses up the time of the other

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/server/internal/announce"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/databases"
 	"github.com/connectraft/connect/server/internal/waiting"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -28,6 +29,7 @@ type Service struct {
 	stateTypes func() stored.Types
 	commands   commands.Table
 	databases  int   // that SELECT chooses from; 0 = it chooses groups
+	numbered   int   // the databases of RESPDatabases; 0 = the service is another one
 	err        error // why it cannot be served; reported when a server is opened with it
 }
 
@@ -47,6 +49,15 @@ func (s Service) servedMachines(hub *announce.Hub) func(group uint64) (statemach
 	return s.machines
 }
 
+// forms returns what a node reports to the others about its commands.
+func (s Service) forms() map[string]string {
+	forms := s.commands.Forms()
+	if s.numbered > 0 {
+		forms[databases.Feature] = "1"
+	}
+	return forms
+}
+
 // checkGroup returns an error if the service has no state machine for a group.
 func (s Service) checkGroup(id uint64) error {
 	_, err := s.machines(id)
@@ -57,6 +68,9 @@ func (s Service) checkGroup(id uint64) error {
 // group, and [Command.Database] tells the state machine which. It is for services of words.
 func (s Service) WithDatabases(count int) Service {
 	s.databases = count
+	if s.numbered > 0 {
+		s.err = errors.Join(s.err, errors.New("server: a service of RESPDatabases has its databases: leave out WithDatabases"))
+	}
 	for _, spec := range s.commands {
 		if spec.Declaration != nil || count < 1 {
 			s.err = errors.Join(s.err, fmt.Errorf("server: %d databases: want one or more, and a service of words", count))
@@ -137,6 +151,7 @@ func RESPGroups[R any](
 			return nil, err
 		}
 		codec := respCodec[R]{table: table}
+		codec.numbered, _ = any(machine).(*numbered)
 		if hub == nil {
 			return statemachine.Typed[Command, R](machine, codec), nil
 		}
@@ -170,8 +185,9 @@ func fits[R any](machine statemachine.StateMachine[Command, R], table commands.T
 // respCodec encodes commands for the log as package wire does, and answers in RESP, so that the node that a client
 // asked can send them on unchanged.
 type respCodec[R any] struct {
-	table   commands.Table
-	waitsOn any // the state machine, if its commands may wait
+	table    commands.Table
+	waitsOn  any       // the state machine, if its commands may wait
+	numbered *numbered // the state machine, if it comes from RESPDatabases
 }
 
 var _ statemachine.Codec[Command, any] = respCodec[any]{}
@@ -182,6 +198,11 @@ func (c respCodec[R]) AppendCommand(dst []byte, command Command) []byte {
 
 func (c respCodec[R]) ParseCommand(src []byte) (Command, error) {
 	words, err := c.table.ParseLogged(src)
+	if err != nil && c.numbered != nil {
+		if own, _, err := databases.Commands.Parse(src); err == nil {
+			return Command{own}, nil
+		}
+	}
 	return Command{words}, err
 }
 

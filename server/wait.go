@@ -81,6 +81,9 @@ func (c respCodec[R]) appendFailure(dst []byte, command Command, err error) []by
 	}
 	if state, ok := c.waitsOn.(statemachine.Versioner); ok {
 		for _, key := range yet.keys {
+			if c.numbered != nil {
+				key = c.numbered.nameOf(command, key)
+			}
 			wait.Keys = append(wait.Keys, commands.Version{Key: key, Number: state.Version(key)})
 		}
 	}

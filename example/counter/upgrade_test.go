@@ -2,8 +2,6 @@ package main_test
 
 import (
 	"flag"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/connectraft/connect/client"
@@ -76,7 +74,7 @@ func upgradeWithAnEmptyDisk(t *testing.T, turn int) {
 	c.Start(empty)
 	empty.AwaitNotReady("member replace")
 	l.progressed(t, c)
-	quick := withQuickReturn(t, c)
+	quick := c.WithQuickReturn()
 	for _, n := range c.Nodes {
 		stop(t, c, n)
 		n.Program, n.Config = proctest.Self(t), quick
@@ -94,18 +92,4 @@ func upgradeWithAnEmptyDisk(t *testing.T, turn int) {
 		c.AwaitVoters()
 	}
 	l.end(t, c.Nodes)
-}
-
-// withQuickReturn writes a copy of the cluster file with a key that the releases do not know, and returns its path.
-func withQuickReturn(t *testing.T, c *proctest.Cluster) string {
-	t.Helper()
-	text, err := os.ReadFile(c.Config)
-	path := filepath.Join(c.Dir, "upgraded.toml")
-	if err == nil {
-		err = os.WriteFile(path, append(text, proctest.QuickReturn...), 0o644)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
 }

@@ -63,7 +63,7 @@ var commands, extensions = map[string]*command{}, map[string]*command{}
 
 // init fills the tables. An initializer cannot: scripts are commands that look into them.
 func init() {
-	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, hashCommands,
+	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, acrossCommands, hashCommands,
 		bitCommands, hyperLogLogCommands, sortCommands,
 		streamCommands, streamGroupCommands,
 		listCommands, listEndCommands, setCommands, setAlgebraCommands, sortedSetCommands,

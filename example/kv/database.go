@@ -23,6 +23,13 @@ func (d *database) isCollection(key string) bool {
 	return ok
 }
 
+func (d *database) clear() {
+	d.removed.current += uint64(d.values.Len())
+	d.values.Clear()
+	d.others.Clear()
+	d.expires = deadlines{}
+}
+
 // frozen returns a copy for a snapshot.
 func (d *database) frozen() database {
 	return database{values: *d.values.Copy(), others: *d.others.Copy(), expires: d.expires.copy(), removed: d.removed}

@@ -59,6 +59,22 @@ func TestFirstRelease(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", q.question, got, q.want)
 		}
 	}
+	partOlder(t, node)
+}
+
+// partOlder parts the databases of an older cluster while clients use them.
+func partOlder(t *testing.T, n *proctest.Node) {
+	t.Helper()
+	zero := newDialog(t, n).say(`config get databases = ["databases" "1"]`, "select 2 = (error) NOGROUP",
+		"move n 1 = (error) ERR there is only one database", "copy n m db 1 = (error) ERR syntax")
+	one := newDialog(t, n).say("select 1 = OK", "watch n = OK").then(zero, "incr hits = (integer) 14").
+		say("multi = OK", "get n = QUEUED", `exec = ["42"]`, "watch n = OK").then(zero, "incr n = (integer) 43").
+		say("multi = OK", "exec = (nil array)", "watch none = OK")
+	waiter := newDialog(t, n).say("select 1 = OK").startWaiting(n, "blpop jobs 0")
+	zero.say("partdb 2 = (error) ERR want 0 or 1", "partdb 1 = OK the databases are apart: the keys are in database 1",
+		"dbsize = (integer) 0", "rpush jobs wrong = (integer) 1", "select 2 = OK")
+	one.say("multi = OK", "exec = (nil array)", "incr n = (integer) 44", "rpush jobs right = (integer) 1")
+	waiter.say(`= ["jobs" "right"]`)
 }
 
 // unpack writes a file of the data directory. The segments of the log end with zeros, which are not packed.

@@ -10,11 +10,20 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// in gives commands to one group of a node, and returns their answers. After an error it gives all of them again.
+// in is afterSelect for a group, and for database 0 of the first.
 func in(t *testing.T, n *proctest.Node, group int, commands ...string) []string {
 	t.Helper()
+	if group == 1 {
+		group = 0
+	}
+	return afterSelect(t, n, group, commands...)
+}
+
+// afterSelect gives commands to a node after SELECT, and returns their answers. After an error it gives all of them again.
+func afterSelect(t *testing.T, n *proctest.Node, number int, commands ...string) []string {
+	t.Helper()
 	var answers []string
-	n.Await(fmt.Sprintf("group %d serves on node %d", group, n.ID),
+	n.Await(fmt.Sprintf("number %d serves on node %d", number, n.ID),
 		func() bool {
 			answers = nil
 			c, err := proctest.Dial(n.Client)
@@ -22,7 +31,7 @@ func in(t *testing.T, n *proctest.Node, group int, commands ...string) []string 
 				return false
 			}
 			defer c.Close()
-			for _, command := range append([]string{fmt.Sprintf("select %d", group)}, commands...) {
+			for _, command := range append([]string{fmt.Sprintf("select %d", number)}, commands...) {
 				answer, err := c.Do(command, waittest.Patience)
 				if err != nil || strings.HasPrefix(answer, "-") {
 					return false

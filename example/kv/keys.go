@@ -17,9 +17,8 @@ var keyCommands = []command{
 	write("unlink key...", del),
 	write("rename source destination", rename),
 	write("renamenx source destination", renameNew),
-	write("copy source destination [REPLACE]", copyKey),
-	write("flushdb [ASYNC|SYNC]", flush),
-	write("flushall [ASYNC|SYNC]", flush),
+	write("copy source destination [DB db] [REPLACE]", copyKey),
+	write("flushdb [ASYNC|SYNC]", func(r *request) (any, error) { return r.flush(r.selected, r.selected) }),
 	read("exists key...", countKeys),
 	read("touch key...", countKeys),
 	read("type key", typeOf),
@@ -91,55 +90,64 @@ func (r *request) move(from, to string) {
 	if from == to {
 		return
 	}
-	r.duplicate(from, to)
+	r.duplicate(from, r, to)
 	r.remove(from)
 }
 
-// duplicate copies the value and the expiry of a key to another one, and replaces what that held before.
-func (r *request) duplicate(from, to string) {
+// duplicate copies the value and the expiry of a key to a key in the database of target, and replaces what that held before.
+func (r *request) duplicate(from string, target *request, to string) {
 	text, _ := r.values.Get(from)
 	h, isCollection := r.others.Get(from)
-	r.remove(to)
+	target.remove(to)
 	if isCollection {
-		r.add(to, h.copy())
+		target.add(to, h.copy())
 	} else {
-		r.set(to, text)
+		target.set(to, text)
 	}
 	if at, expires := r.expires.of(from); expires {
-		r.expires.set(to, at)
+		target.expires.set(to, at)
 	}
 }
 
 func copyKey(r *request) (any, error) {
-	mayReplace := false
+	target, mayReplace := r, false
 	for i := 2; i < r.Len(); i++ {
-		if !strings.EqualFold(r.Arg(i), "replace") {
+		switch {
+		case strings.EqualFold(r.Arg(i), "replace"):
+			mayReplace = true
+		case strings.EqualFold(r.Arg(i), "db") && i+1 < r.Len() && r.numbers != 0: // else answer as the nodes of older releases do
+			i++
+			number, err := r.databaseOf(r.Arg(i), errNotInteger)
+			if err != nil {
+				return nil, err
+			}
+			target = r.in(number)
+		default:
 			return nil, errSyntax
 		}
-		mayReplace = true
 	}
 	from, to := r.Arg(0), r.Arg(1)
-	if from == to {
+	if from == to && target.selected == r.selected {
 		return nil, errSameKey
 	}
 	if _, exists := r.lookup(from); !exists {
 		return 0, nil
 	}
-	if _, exists := r.lookup(to); exists && !mayReplace {
+	if _, exists := target.lookup(to); exists && !mayReplace {
 		return 0, nil
 	}
-	r.duplicate(from, to)
+	r.duplicate(from, target, to)
 	return 1, nil
 }
 
-func flush(r *request) (any, error) {
+// flush empties the databases from first to last.
+func (r *request) flush(first, last int) (any, error) {
 	if r.Len() > 1 || r.Len() == 1 && !strings.EqualFold(r.Arg(0), "async") && !strings.EqualFold(r.Arg(0), "sync") {
 		return nil, errSyntax
 	}
-	r.removed.current += uint64(r.values.Len())
-	r.values.Clear()
-	r.others.Clear()
-	r.expires = deadlines{}
+	for i := first; i <= last; i++ {
+		r.databases[i].clear()
+	}
 	r.tracking.ChangedAll()
 	return done, nil
 }

@@ -2,16 +2,11 @@
 // docs/kv.md has its commands.
 package main
 
-import (
-	"github.com/connectraft/connect/server"
-	"github.com/connectraft/connect/statemachine"
-)
+import "github.com/connectraft/connect/server"
 
 func main() { server.Main(service()) }
 
-// service serves the commands. Each group has a store of its own, which SELECT chooses.
-func service() server.Service { return server.RESPGroups(newGroup, specs()...) }
+// service serves the commands. Each group has a store of its own.
+func service() server.Service { return server.RESPDatabases(databaseCount, newGroup, specs()...) }
 
-func newGroup(uint64) (statemachine.StateMachine[server.Command, any], error) {
-	return newStore(), nil
-}
+func newGroup(uint64) (server.DatabaseMachine, error) { return newStore(), nil }

@@ -48,18 +48,12 @@ func (s *store) readSections(in *reader) {
 	}
 }
 
-// usesDatabases reports whether any database but the first is in use.
-func (s *store) usesDatabases() bool {
-	for i := 1; i <= s.highest; i++ {
-		if s.databases[i].isUsed() {
-			return true
-		}
-	}
-	return false
-}
+// usesDatabases reports whether the databases are parted. Until then only the first has keys.
+func (s *store) usesDatabases() bool { return s.numbers != 0 }
 
-// writeDatabases writes the databases after the first that are in use, each after its number, and then a zero.
+// writeDatabases writes which numbers are databases, the databases after the first that are in use, each after its number, and a zero.
 func (s *store) writeDatabases(out *writer) {
+	out.number(s.numbers)
 	for i := 1; i <= s.highest; i++ {
 		if d := &s.databases[i]; d.isUsed() {
 			out.number(uint64(i))
@@ -74,6 +68,7 @@ func (s *store) writeDatabases(out *writer) {
 }
 
 func (s *store) readDatabases(in *reader) {
+	s.numbers = in.number()
 	for i := in.number(); i != 0; i = in.number() {
 		if i >= databaseCount {
 			in.fail(fmt.Errorf("database %d, this program has %d", i, databaseCount))

@@ -13,7 +13,8 @@ import (
 // store is the state machine.
 type store struct {
 	databases [databaseCount]database
-	highest   int // no write has reached a database with a higher number, so loops can end there
+	highest   int    // no write has reached a database with a higher number, so loops can end there
+	numbers   uint64 // see Databases
 
 	drawn   uint64    // random numbers drawn so far, for SPOP
 	made    uint64    // collections created so far
@@ -26,10 +27,8 @@ type store struct {
 }
 
 var (
-	_ statemachine.StateMachine[server.Command, any] = (*store)(nil)
-	_ statemachine.Querier[server.Command, any]      = (*store)(nil)
-	_ statemachine.Freezer                           = (*store)(nil)
-	_ statemachine.Waker                             = (*store)(nil)
+	_ statemachine.Freezer = (*store)(nil)
+	_ statemachine.Waker   = (*store)(nil)
 )
 
 func newStore() *store {

@@ -3,17 +3,12 @@ package main
 import (
 	"hash/fnv"
 	"io"
-
-	"github.com/connectraft/connect/statemachine"
 )
 
-var _ statemachine.Versioner = (*store)(nil)
-
-// Version returns a number that changes when a key's value or expiry does. A string that returns to an earlier value
+// VersionIn returns a number that changes when a key's value or expiry does. A string that returns to an earlier value
 // gets its earlier number. Collections count their changes, so that they need not be hashed.
-func (s *store) Version(key string) uint64 { return s.databases[0].version(key) }
-
-func (d *database) version(key string) uint64 {
+func (s *store) VersionIn(database int, key string) uint64 {
+	d := &s.databases[database]
 	text, exists := d.values.Get(key)
 	if !exists {
 		return d.groupVersion(key)

@@ -5,7 +5,7 @@ import "testing"
 // TestVersions wants another version of a key after each change, and the same one as long as there is none.
 func TestVersions(t *testing.T) {
 	s := standing()
-	seen := map[uint64]string{s.Version("k"): "nothing"}
+	seen := map[uint64]string{s.VersionIn(0, "k"): "nothing"}
 	for _, step := range []struct {
 		line    string
 		changes bool
@@ -19,9 +19,9 @@ func TestVersions(t *testing.T) {
 		{"rpush k a b a", true}, {"lset k 1 c", true}, {"lrem k 1 a", true}, {"ltrim k 0 0", true}, {"lpop k", false},
 		{"zadd k 1 a", true}, {"zadd k 1 a", false}, {"zadd k 2 a", true}, {"zpopmin k", false},
 	} {
-		before := s.Version("k")
+		before := s.VersionIn(0, "k")
 		runAt(s, recorded, step.line)
-		version := s.Version("k")
+		version := s.VersionIn(0, "k")
 		earlier, isKnown := seen[version]
 		if isKnown == step.changes {
 			t.Errorf("after %q the version is %d, that of %q", step.line, version, earlier)
@@ -41,7 +41,7 @@ func TestVersionsInSnapshots(t *testing.T) {
 	}
 	restore(t, restored, s)
 	for _, key := range []string{"k", "h", "s", "l", "none"} {
-		if s.Version(key) != restored.Version(key) {
+		if s.VersionIn(0, key) != restored.VersionIn(0, key) {
 			t.Errorf("%s has another version after a restart", key)
 		}
 	}

@@ -20,11 +20,11 @@ func TestFilledKeysGetAVersion(t *testing.T) {
 		s := newStore()
 		run(s, "rpush list x")
 		run(s, "zadd sorted 1 x")
-		missing := s.Version("k")
-		if run(s, fill); s.Version("k") == missing {
+		missing := s.VersionIn(0, "k")
+		if run(s, fill); s.VersionIn(0, "k") == missing {
 			t.Errorf("%s leaves the version of a missing key", fill)
 		}
-		if run(s, "flushall"); s.Version("k") != missing {
+		if run(s, "flushall"); s.VersionIn(0, "k") != missing {
 			t.Errorf("after %s and FLUSHALL the key has not the version of a missing one", fill)
 		}
 	}

@@ -197,6 +197,14 @@ func edges() []edge {
 		{"server/internal/redis", "server/internal/waiting", "commands may wait"},
 		{"server/internal/redis", "statemachine", "the limit on subscriptions is an error of its own"},
 
+		{"server", "server/internal/databases", "a service may have databases beside groups"},
+		{"server/internal/adminport", "server/internal/databases", "a group must not hide a database"},
+		{"server/internal/backend", "server/internal/databases", "no port writes before it is known whether the cluster is new"},
+		{"server/internal/redis", "server/internal/databases", "SELECT chooses a database or a group"},
+		{"server/internal/databases", "internal/protocol/wire", "its commands are words"},
+		{"server/internal/databases", "node", "its commands go to the first group"},
+		{"server/internal/databases", "server/internal/commands", "its commands have a table"},
+
 		{"server/internal/waiting", "internal/typed/block", "the version of a key is a read"},
 		{"server/internal/waiting", "node", "commands wait for a group"},
 		{"server/internal/waiting", "server/internal/commands", "a failed attempt tells what it has seen"},

@@ -20,6 +20,9 @@ import (
 // Format 4 has the connection's Setting after the format byte: the version of the Redis protocol for the answer (one
 // byte), and the number of a database (a varint). If the highest bit of the version is set, a length and a text of the
 // service follow.
+//
+// In format 1 a count with a redundant zero byte says that the client has chosen database 1. Earlier releases accept such a count,
+// and apply the command to the one database that they have for both 0 and 1.
 const (
 	commandFormat = 1
 	settingFormat = 4
@@ -30,10 +33,15 @@ type Setting struct {
 	Version  uint8  // of the Redis protocol; 0 = 2
 	Database uint64 // see server.Service
 	Text     string // see server.Connection
+	// IsDisguised asks for format 1, if Database is 1 and the rest is the default.
+	IsDisguised bool
 }
 
 // IsPlain reports whether the setting is the default, for which format 1 is used.
 func (s Setting) IsPlain() bool { return s.Version <= 2 && s.Database == 0 && s.Text == "" }
+
+// disguised is the one setting besides the default that format 1 can have.
+var disguised = Setting{Database: 1, IsDisguised: true}
 
 // hasText is set in the version byte when a text follows.
 const hasText = 0x80
@@ -73,7 +81,7 @@ const NameBytes = 255
 
 // AppendCommand appends the encoding of a command to dst. A name of more than NameBytes is truncated.
 func AppendCommand(dst []byte, name string, args [][]byte) []byte {
-	return appendWords(append(dst, commandFormat), name, args)
+	return appendWords(append(dst, commandFormat), name, args, false)
 }
 
 // AppendCommandWith appends the encoding of a command with a setting.
@@ -81,16 +89,23 @@ func AppendCommandWith(dst []byte, s Setting, name string, args [][]byte) []byte
 	if s.IsPlain() {
 		return AppendCommand(dst, name, args)
 	}
-	return appendWords(s.append(dst), name, args)
+	if s.IsDisguised && s == disguised {
+		return appendWords(append(dst, commandFormat), name, args, true)
+	}
+	return appendWords(s.append(dst), name, args, false)
 }
 
-func appendWords(dst []byte, name string, args [][]byte) []byte {
+func appendWords(dst []byte, name string, args [][]byte, hasLongCount bool) []byte {
 	if len(name) > NameBytes {
 		name = name[:NameBytes]
 	}
 	dst = append(dst, byte(len(name)))
 	dst = append(dst, name...)
 	dst = binary.AppendUvarint(dst, uint64(len(args)))
+	if hasLongCount {
+		dst[len(dst)-1] |= 0x80
+		dst = append(dst, 0)
+	}
 	for _, arg := range args {
 		dst = binary.AppendUvarint(dst, uint64(len(arg)))
 		dst = append(dst, arg...)
@@ -117,6 +132,11 @@ func ParseCommand(src []byte) (s Setting, name []byte, args [][]byte, err error)
 	name = d.Take(uint64(d.U8()))
 	if d.Failed() || format != commandFormat && (format != settingFormat || s.IsPlain() || s.Version > 3) {
 		return s, nil, nil, fmt.Errorf("%w: header", ErrCommand)
+	}
+	if rest := d.Rest(); format == commandFormat && len(rest) > 1 && rest[0] >= 0x80 {
+		if _, size := binary.Uvarint(rest); size > 1 && rest[size-1] == 0 {
+			s = disguised
+		}
 	}
 	args, err = parseArgs(&d)
 	return s, name, args, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -14,6 +15,20 @@ import (
 // QuickReturn is a piece of configuration with which a member that has lost its log rejoins after a
 // second.
 const QuickReturn = "[raft]\nreplace_after = \"1s\"\n"
+
+// WithQuickReturn writes a copy of the cluster file with QuickReturn, which the releases do not know, and returns its path.
+func (c *Cluster) WithQuickReturn() string {
+	c.t.Helper()
+	text, err := os.ReadFile(c.Config)
+	path := filepath.Join(c.Dir, "upgraded.toml")
+	if err == nil {
+		err = os.WriteFile(path, append(text, QuickReturn...), 0o644)
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return path
+}
 
 // LoseDirectory kills a node and removes its data directory. It first waits until the cluster knows the directories of all nodes.
 func (c *Cluster) LoseDirectory(lost *Node) {

@@ -1,10 +1,12 @@
 package adminport
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/databases"
 )
 
 // postGroups creates a group.
@@ -27,7 +29,10 @@ func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := operationContext(r)
 	defer cancel()
 	a.backend.Logger.Info("new group asked for", "group", wanted.Group, "from", r.RemoteAddr)
-	answerDone(w, a.backend.Node.CreateGroup(ctx, wanted.Group))
+	if err = a.backend.CreateGroup(ctx, wanted.Group); errors.Is(err, databases.ErrHasKeys) {
+		err = invalid("%v", err)
+	}
+	answerDone(w, err)
 }
 
 // deleteGroup removes a group with everything in it.

@@ -20,6 +20,7 @@ import (
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/announce"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/databases"
 	"github.com/connectraft/connect/server/internal/follow"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
@@ -51,8 +52,9 @@ type Backend struct {
 	WaitsFor func() error
 
 	// These are set before the ports for clients start. The admin port starts earlier, and uses them once IsOpen is true.
-	Node  *node.Node // see SetNode
-	First *node.Group
+	Node    *node.Node // see SetNode
+	First   *node.Group
+	Numbers *databases.Keeper // nil unless SELECT chooses both databases and groups
 
 	phase     atomic.Int32 // see ready.go
 	earlyNode atomic.Pointer[node.Node]
@@ -63,13 +65,13 @@ type Backend struct {
 }
 
 // New makes a backend without a node.
-func New(cfg *config.Config, table commands.Table, databases int, logger *slog.Logger) *Backend {
+func New(cfg *config.Config, table commands.Table, databaseCount int, logger *slog.Logger) *Backend {
 	noWait, cancel := context.WithCancel(context.Background())
 	cancel()
 	b := &Backend{
 		Config:    cfg,
 		Commands:  table,
-		Databases: databases,
+		Databases: databaseCount,
 		Logger:    logger,
 		Metrics:   metrics.New(table),
 		Version:   BuildVersion(),
@@ -116,9 +118,30 @@ func (b *Backend) MayStart(id uint64) bool {
 	return b.First.Ready() != nil || slices.Contains(b.Node.KnownGroups(), id)
 }
 
+// Undecided returns an error of the node while a write to a group has to wait for [databases.Keeper.Await]. It waits until ctx ends.
+func (b *Backend) Undecided(ctx context.Context, g *node.Group, kind commands.Kind) error {
+	if b.Numbers.IsDecided() || kind == commands.Read || g != b.First {
+		return nil
+	}
+	return b.Numbers.Await(ctx)
+}
+
+// CreateGroup creates a group, unless that would hide a database.
+func (b *Backend) CreateGroup(ctx context.Context, id uint64) error {
+	if b.Numbers != nil {
+		return b.Numbers.CreateGroup(ctx, id)
+	}
+	return b.Node.CreateGroup(ctx, id)
+}
+
 // NoGroup returns the error, in RESP form, for a group that does not run on this node.
 func NoGroup(id uint64) string {
 	return fmt.Sprintf("NOGROUP group %d does not run on this node; not applied", id)
+}
+
+// UndecidedNow is Undecided without a wait.
+func (b *Backend) UndecidedNow(g *node.Group, kind commands.Kind) error {
+	return b.Undecided(b.noWait, g, kind)
 }
 
 // Start proposes a write or starts a linearizable read, and does not wait. The node takes ownership of payload.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // The phases of a server, in their order.
@@ -58,12 +59,22 @@ func (b *Backend) Ready(only uint64) error {
 			}
 			return fmt.Errorf("group %d does not run on this node", only)
 		}
-		return g.Ready()
+		return b.groupReady(g)
 	}
-	if err := b.First.Ready(); err != nil {
+	if err := b.groupReady(b.First); err != nil {
 		return err
 	}
 	return b.checkOtherGroups()
+}
+
+func (b *Backend) groupReady(g *node.Group) error {
+	if err := g.Ready(); err != nil {
+		return err
+	}
+	if err := b.UndecidedNow(g, commands.Write); err != nil {
+		return fmt.Errorf("finding out whether the cluster is new: %w", err)
+	}
+	return nil
 }
 
 // Recovery describes the progress of a server that has not finished opening.

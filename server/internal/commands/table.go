@@ -155,7 +155,7 @@ func (t Table) CheckWords(payload []byte, databases int, user string) (Admitted,
 		parsed.Name, parsed.Args = called.Name, parsed.Args[called.NameWords()-1:]
 		payload, spec = parsed.Append(nil), called
 	}
-	if parsed.Setting.Database >= uint64(max(databases, 1)) {
+	if parsed.Setting.Database >= uint64(max(databases, 1)) || parsed.Setting.IsDisguised {
 		return Admitted{payload, spec, true}, errors.New(NoDatabase)
 	}
 	switch {

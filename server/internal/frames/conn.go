@@ -253,7 +253,14 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 			// Do not wait here: that would delay the answers to the client's liveness probes on this connection.
 			return wire.NoLeader, "CLUSTERDOWN this node has just started and waits for other members; not applied, try again"
 		}
-		var err error
+		err := c.backend.UndecidedNow(group, call.kind)
+		if err != nil {
+			if errors.Is(err, node.ErrRefused) {
+				c.mayProxy.Store(true)
+			}
+			failure := c.backend.Failure(err, call.kind)
+			return failure.Status, failure.Text
+		}
 		call.Admitted, err = c.backend.Admit(f.Payload, call.kind, c.login.grant.User())
 		if err == nil {
 			err = c.permit(call.kind, call.Spec.Name)

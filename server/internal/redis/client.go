@@ -75,6 +75,9 @@ func (c *connection) parseSelect(index []byte) (group *node.Group, database uint
 	if err != nil {
 		return nil, 0, "ERR invalid DB index: want the id of a group"
 	}
+	if k := c.backend.Numbers; k != nil && id < uint64(k.Count()) {
+		return c.chooseNumber(id)
+	}
 	if group = c.backend.Group(id); group == nil {
 		c.mayProxy = true
 		return nil, 0, backend.NoGroup(id)

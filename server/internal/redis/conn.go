@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/clientport"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/databases"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/socket"
 )
@@ -31,6 +32,7 @@ type connection struct {
 	client      clientState
 	transaction transaction
 	pipeline    pipeline
+	databases   databases.Set // as of the last time that the connection had to ask
 	presence    presence
 
 	subscriptions *subscriptions // nil = it follows no reads

@@ -115,7 +115,7 @@ func answerConfig(c *connection, dst []byte, words [][]byte) []byte {
 // parameters returns the parameters of Redis that mean something for this server.
 func (c *connection) parameters() []infoField {
 	return []infoField{
-		{"appendfsync", "always"}, {"appendonly", "yes"}, {"databases", max(c.backend.Databases, 1)},
+		{"appendfsync", "always"}, {"appendonly", "yes"}, {"databases", c.databaseCount()},
 		{"maxclients", c.port.Limit}, {"maxmemory", 0}, {"maxmemory-policy", "noeviction"}, {"port", c.port.Number()},
 		{"proto-max-bulk-len", c.backend.Config.Limits.Command}, {"save", ""}, {"timeout", 0},
 	}

@@ -125,6 +125,11 @@ func (c *connection) admit(spec *commands.Spec, words [][]byte) ([]byte, error) 
 	if err := c.permit(spec); err != nil {
 		return nil, err
 	}
+	if !c.backend.Numbers.IsDecided() {
+		if err := c.awaitDecision(spec); err != nil {
+			return nil, err
+		}
+	}
 	args := words[spec.NameWords():]
 	if spec.Check != nil {
 		if err := spec.CheckArguments(commands.Words{Name: spec.Name, Args: args, Setting: c.settingFor(spec), HasCaller: spec.HasCaller}); err != nil {
@@ -144,8 +149,9 @@ func (c *connection) setting() wire.Setting {
 	if c.client.version == resp.V3 {
 		s.Version = uint8(resp.V3)
 	}
-	if s.Database == 0 && s.Text == "" && !s.IsPlain() && c.backend.CheckFeature(commands.SettingFeature, "") != nil {
-		return wire.Setting{} // until all are upgraded, answers are in version 2, which clients of version 3 understand too
+	s.IsDisguised = s.Database == 1 && c.backend.Numbers != nil // so that the older releases can apply it
+	if s.Version != 0 && (s.Database == 0 || s.IsDisguised) && s.Text == "" && c.backend.CheckFeature(commands.SettingFeature, "") != nil {
+		s.Version = 0 // until all are upgraded, answers are in version 2, which clients of version 3 understand too
 	}
 	return s
 }

@@ -34,6 +34,9 @@ func New(b *backend.Backend) *Protocol {
 	timeout := clientport.ShortTimeout(&b.Config.Limits) // never longer: client libraries give up soon after it
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
+	if b.Numbers != nil {
+		builtins.addPart()
+	}
 	p := &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
 		atEnd: b.Commands.AtEnd(), waiters: waiting.New(b.Follow, b.ElectionTimeout())}
 	if b.Announced.HasChannels() {

@@ -166,6 +166,10 @@ func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err err
 			return q, fmt.Errorf("%s", problem)
 		}
 		c.transaction.selectedDatabase = database
+		b = &builtin{answer: func(c *connection, dst []byte, _ [][]byte) []byte { // the number may mean something else by then
+			c.client.database = database
+			return resp.AppendOK(dst)
+		}}
 	}
 	q.builtin = b
 	for _, word := range words {
@@ -216,28 +220,53 @@ func watch(c *connection, dst []byte, words [][]byte) []byte {
 	if size > backend.CommandBytes(c.backend.Config) { // the transaction would be too large as well
 		return resp.AppendError(dst, c.backend.Failure(node.ErrTooLarge, commands.Write).Text)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
-	defer cancel()
-	result, err := group.Read(ctx, block.AppendVersionsOf(nil, keys), node.Linearizable)
-	if err != nil {
-		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
+	names := make([]string, len(keys))
+	for i, key := range keys {
+		names[i] = string(key)
 	}
-	versions, err := block.ParseVersions(result.Answer, len(keys))
+	var v versions
+	var err error
+	if c.backend.Numbers != nil && group == c.backend.First {
+		names, v, err = c.numberedVersions(names)
+	} else {
+		v, err = c.versions(names)
+	}
 	if err != nil {
-		return commands.AppendError(dst, err)
+		return resp.AppendError(dst, err.Error())
 	}
 	t.watched, t.group = t.watched+len(keys), group
-	if versions == nil || c.client.database > 0 || c.client.state != "" {
+	if v.numbers == nil || c.client.database > 0 && c.backend.Numbers == nil || c.client.state != "" {
 		// The service has no versions of keys, or none for this client's database or state: watch the whole group.
 		if t.guard.After == 0 {
-			t.guard.After = result.Index
+			t.guard.After = v.index
 		}
 		return resp.AppendOK(dst)
 	}
-	for i, version := range versions {
-		t.guard.Keys = append(t.guard.Keys, block.Key{Name: string(keys[i]), Version: version})
+	for i, version := range v.numbers {
+		t.guard.Keys = append(t.guard.Keys, block.Key{Name: names[i], Version: version})
 	}
 	return resp.AppendOK(dst)
+}
+
+// versions has the versions of some keys at an index of the log.
+type versions struct {
+	numbers []uint64 // nil = the service does not tell them
+	index   uint64
+}
+
+// versions reads the versions of keys in the chosen group. The error is in RESP form.
+func (c *connection) versions(names []string) (versions, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
+	defer cancel()
+	result, err := c.client.group.Read(ctx, block.AppendVersionsOf(nil, names), node.Linearizable)
+	if err != nil {
+		return versions{}, errors.New(c.backend.Failure(err, commands.Read).Text)
+	}
+	numbers, err := block.ParseVersions(result.Answer, len(names))
+	if err != nil {
+		return versions{}, errors.New(commands.ErrorText(err))
+	}
+	return versions{numbers, result.Index}, nil
 }
 
 // exec has the group apply the transaction.

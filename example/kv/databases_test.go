@@ -1,0 +1,181 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/test/disktest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
+)
+
+// dialog is a connection to a node.
+type dialog struct {
+	t    *testing.T
+	conn *proctest.Conn
+	in   *bufio.Reader
+}
+
+func newDialog(t *testing.T, n *proctest.Node) *dialog {
+	t.Helper()
+	conn, err := proctest.Dial(n.Client)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	return &dialog{t, conn, bufio.NewReader(conn.Rest())}
+}
+
+// say runs steps such as `get k = "v"`: a command, and how its answer begins. A step may lack either.
+func (d *dialog) say(steps ...string) *dialog {
+	d.t.Helper()
+	for _, step := range steps {
+		command, want, hasAnswer := strings.Cut(step, "= ")
+		if err := d.conn.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
+			d.t.Fatal(err)
+		}
+		if _, err := io.WriteString(d.conn, command+"\r\n"); err != nil {
+			d.t.Fatal(err)
+		}
+		if !hasAnswer {
+			continue
+		}
+		if got := show(d.t, d.in, ""); !strings.HasPrefix(got, want) {
+			d.t.Fatalf("%s: got %s, want %s", command, got, want)
+		}
+	}
+	return d
+}
+
+// startWaiting sends a command that has to wait, and returns when its first attempt is in the log.
+func (d *dialog) startWaiting(n *proctest.Node, command string) *dialog {
+	d.t.Helper()
+	d.say(command)
+	n.Await("the command waits", func() bool { return n.Report().Subscribers.Count > 0 })
+	return d
+}
+
+func startSteady(t *testing.T, size int) *proctest.Cluster {
+	c := proctest.New(t, proctest.Self(t), size, fmt.Sprintf("[raft]\ntick = \"%v\"\n", disktest.Tick(10*time.Millisecond)))
+	c.StartAll()
+	c.Ready()
+	return c
+}
+
+// TestDatabases uses the databases of a new cluster. The answers are those of Redis.
+func TestDatabases(t *testing.T) {
+	t.Parallel()
+	n := startSteady(t, 1).Nodes[0]
+	d := newDialog(t, n).say(`config get databases = ["databases" "16"]`)
+	for db := range databaseCount {
+		d.say(fmt.Sprintf("select %d = OK", db), "get k = (nil)", fmt.Sprintf("set k %d = OK", db))
+	}
+	d.say("select 16 = (error) NOGROUP", `get k = "15"`, "flushdb = OK", "select 1 = OK", `get k = "1"`,
+		"rpush l a = (integer) 1", "pexpireat l 4102444800000 = (integer) 1", "move l 1 = (error) ERR source and destination",
+		"move l 16 = (error) ERR DB index is out of range", "move l x = (error) ERR value is not an integer", "move none 2 = (integer) 0",
+		"move k 2 = (integer) 0", "move l 2 = (integer) 1", "exists l = (integer) 0",
+		"copy k k db 1 = (error) ERR source and destination", "copy k k db 2 = (integer) 0", "copy k k db 2 replace = (integer) 1",
+		"copy k k db = (error) ERR syntax", "swapdb 16 x = (error) ERR invalid second", "swapdb x 1 = (error) ERR invalid first",
+		"swapdb 1 16 = (error) ERR DB index", "swapdb 1 2 = OK", "pexpiretime l = (integer) 4102444800000", `get k = "1"`,
+		"multi = OK", "select 3 = QUEUED", "incr k = QUEUED", "select 0 = QUEUED", "get k = QUEUED", "select 4 = QUEUED",
+		`exec = [OK (integer) 4 OK "0" OK]`, `get k = "4"`,
+		"partdb 1 = OK the databases were apart already", "select 0 = OK", `get k = "0"`,
+		"databases.part 1 1 = (error) ERR unknown command",
+		"flushall = OK", "select 14 = OK", "dbsize = (integer) 0", "set soon x px 1 = OK")
+	n.Await("the key is removed", func() bool { return afterSelect(t, n, 14, "dbsize")[0] == ":0" })
+
+	other := newDialog(t, n)
+	for _, db := range []int{0, 1, 5} {
+		chosen := fmt.Sprintf("select %d = OK", db)
+		for _, key := range []string{"k", `"\xff\x00db\x06k"`} { // the second is how key k of database 6 is asked for
+			other.say("select 6 = OK", "flushall = OK")
+			newDialog(t, n).say(chosen, "watch "+key+" = OK").then(other, "set k x = OK", chosen, "set unwatched x = OK").
+				say("multi = OK", "exec = []", "watch "+key+" = OK").then(other, "set "+key+" x = OK").
+				say("multi = OK", "exec = (nil array)", "watch "+key+" = OK").then(other, fmt.Sprintf("swapdb %d 7 = OK", db)).
+				say("multi = OK", "exec = (nil array)")
+		}
+		n.Await("no command waits", func() bool { return n.Report().Subscribers.Count == 0 })
+		newDialog(t, n).say(chosen).startWaiting(n, "blpop jobs 0").
+			then(other, "select 8 = OK", "rpush jobs moved = (integer) 1", "select 9 = OK", "rpush jobs other = (integer) 1").
+			then(other, fmt.Sprintf("swapdb 8 %d = OK", db)).say(`= ["jobs" "moved"]`)
+	}
+}
+
+// then has another connection say something.
+func (d *dialog) then(other *dialog, steps ...string) *dialog {
+	d.t.Helper()
+	other.say(steps...)
+	return d
+}
+
+// TestDatabasesBesideGroups creates and removes groups whose numbers are those of databases, and wants no key hidden. The numbers keep
+// their meanings in a backup.
+func TestDatabasesBesideGroups(t *testing.T) {
+	t.Parallel()
+	o := proctest.NewOperator(t, "../../cmd/connect")
+	c := startSteady(t, 1)
+	n := c.Nodes[0]
+	early := newDialog(t, n).say("select 2 = OK", "set k two = OK")
+	if code, said := o.Try("group create 2 --admin", n.Admin); code != 1 || !strings.Contains(said, "has keys") {
+		t.Fatalf("a group hides a database, exit code %d: %s", code, said)
+	}
+	early.say("move k 4 = (integer) 1")
+	waiter := newDialog(t, n).say("select 2 = OK").startWaiting(n, "blpop jobs 0")
+	o.Run("group create 2 3 --admin", n.Admin)
+	waiter.say("= (error) ERR number 2 has gone to a group")
+	afterSelect(t, n, 2, "set k group")
+	early.say("set k lost = (error) ERR number 2 has gone to a group", "select 2 = OK", `get k = "group"`,
+		"move k 0 = (error) ERR there is only one database", "select 4 = OK", "move k 2 = (error) ERR that number is a group",
+		"copy k k db 2 = (error) ERR that number is a group", "swapdb 4 2 = (error) ERR that number is a group")
+	o.Run("group remove 3 --admin", n.Admin)
+	newDialog(t, n).say("select 3 = (error) NOGROUP",
+		"partdb 0 = OK the databases were apart already: no key has moved. These numbers are groups: 2", "select 3 = OK")
+	if code, said := o.Try("group create 3 --admin", n.Admin); code != 1 || !strings.Contains(said, "removed") {
+		t.Fatalf("a removed group returns, exit code %d: %s", code, said)
+	}
+	newDialog(t, n).say("select 3 = OK", "set k three = OK")
+
+	backup := filepath.Join(t.TempDir(), "backup")
+	o.Run("backup --output", backup, "--admin", n.Admin)
+	c.Kill(n)
+	c.Wipe(n)
+	c.Restore(o, backup)
+	c.StartAll()
+	c.Ready()
+	afterSelect(t, n, 2, "get k")
+	newDialog(t, n).say("select 2 = OK", `get k = "group"`, "select 3 = OK", `get k = "three"`, "move k 2 = (error) ERR that number",
+		"select 4 = OK", `get k = "two"`, "flushall = OK", "select 2 = OK", `get k = "group"`)
+}
+
+// TestDatabasesInSnapshots wants a frozen state with all its databases, and an error for each snapshot that ends early.
+func TestDatabasesInSnapshots(t *testing.T) {
+	s, restored := standing(), standing()
+	s.SetDatabases(0xfffb)
+	for _, line := range []string{"set s x", "move s 1", "hset h f 1", "expire h 100", "move h 15", "set gone x", "move gone 3", "swapdb 3 0",
+		"flushdb", "swapdb 3 0"} {
+		runAt(s, recorded, line)
+	}
+	want, write := snapshot(t, s), s.Freeze()
+	restore(t, restored, s)
+	runAt(s, recorded, "swapdb 0 15")
+	runAt(s, recorded, "hset h f 2")
+	runAt(s, recorded, "flushall")
+	var frozen bytes.Buffer
+	if err := write(&frozen); err != nil || !bytes.Equal(frozen.Bytes(), want) || !bytes.Equal(snapshot(t, restored), want) {
+		t.Errorf("the snapshots differ: %v", err)
+	}
+	if restored.Databases() != 0xfffb || restored.IsEmpty(1) || !restored.NextWake().Equal(recorded.Add(100001*time.Millisecond)) {
+		t.Errorf("databases %x, next expiry at %v", restored.Databases(), restored.NextWake())
+	}
+	for n := range want {
+		if restored.Restore(bytes.NewReader(want[:n])) == nil {
+			t.Fatalf("%d of %d bytes restored", n, len(want))
+		}
+	}
+}

@@ -1,0 +1,160 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/proctest"
+)
+
+var released = flag.String("released", "", "the store as a release of Connect has it, for the tests of upgrades")
+
+func releasedCluster(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
+	t.Helper()
+	if *released == "" {
+		t.Skip("needs a build of a release: see .ci/run")
+	}
+	t.Parallel()
+	c := proctest.New(t, proctest.Self(t), 3, "")
+	for _, n := range c.Nodes {
+		n.Program = *released
+	}
+	return c, proctest.NewOperator(t, "../../cmd/connect")
+}
+
+func setProgram(c *proctest.Cluster, n *proctest.Node, program string) {
+	if n.Program, n.Config = program, ""; program != *released {
+		n.Config = c.WithQuickReturn()
+	}
+}
+
+// restartWith restarts nodes with a program, one after the other.
+func restartWith(t *testing.T, c *proctest.Cluster, program string, nodes ...*proctest.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		if err := n.Signal(syscall.SIGTERM); err != nil {
+			t.Fatal(err)
+		}
+		c.Wait(n)
+		setProgram(c, n, program)
+		c.Start(n)
+		c.Ready()
+	}
+}
+
+// wantNumbers reads key k after each SELECT, on all nodes.
+func wantNumbers(t *testing.T, c *proctest.Cluster, want map[int]string) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		for number, value := range want {
+			afterSelect(t, n, number, "exists k") // waits for a group that has no leader yet
+			newDialog(t, n).say(fmt.Sprintf("select %d = OK", number), "get k = "+value)
+		}
+	}
+}
+
+// TestUpgradeKeepsNumbers takes a cluster of a release through an upgrade, back, and through a backup. SELECT means the same all the time.
+func TestUpgradeKeepsNumbers(t *testing.T) {
+	c, o := releasedCluster(t)
+	c.StartAll()
+	c.Ready()
+	o.Run("group create 2 --admin", c.Nodes[0].Admin)
+	afterSelect(t, c.Nodes[0], 2, "set k group")
+	step := func(n *proctest.Node, value string) {
+		t.Helper()
+		afterSelect(t, n, 1, "set k "+value)
+		wantNumbers(t, c, map[int]string{0: `"` + value + `"`, 1: `"` + value + `"`, 2: `"group"`})
+		newDialog(t, n).say("select 3 = (error) NOGROUP")
+	}
+	for i, n := range c.Nodes { // the first group has had no write so far
+		restartWith(t, c, proctest.Self(t), n)
+		step(n, fmt.Sprint("up", i))
+		if i < 2 {
+			newDialog(t, n).say("partdb 0 = (error) UPGRADING")
+		}
+	}
+	for i, n := range c.Nodes {
+		if i == 1 { // the first replays its log
+			o.Run("snapshot", fmt.Sprint(n.ID), "--admin", n.Admin)
+		}
+		restartWith(t, c, *released, n)
+		step(n, fmt.Sprint("down", i))
+	}
+	restartWith(t, c, proctest.Self(t), c.Nodes...)
+	backup := filepath.Join(t.TempDir(), "backup")
+	o.Run("backup --output", backup, "--admin", c.Nodes[0].Admin)
+	for _, n := range c.Nodes {
+		c.Kill(n)
+		c.Wipe(n)
+	}
+	c.Restore(o, backup)
+	c.StartAll()
+	c.Ready()
+	step(c.Nodes[0], "restored")
+}
+
+// TestUpgradeAndPart parts the databases of a cluster that a release has begun, while clients are connected.
+func TestUpgradeAndPart(t *testing.T) {
+	c, o := releasedCluster(t)
+	c.StartAll()
+	c.Ready()
+	first, second, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	afterSelect(t, first, 0, "set k old")
+	restartWith(t, c, proctest.Self(t), first)
+	queued := newDialog(t, first).say("select 1 = OK", "multi = OK", "set queued x = QUEUED") // encoded while older nodes run
+	restartWith(t, c, proctest.Self(t), second, third)
+	o.Run("group create 2 --admin", first.Admin)
+	afterSelect(t, first, 2, "set k group")
+	empty := func() {
+		c.LoseDirectory(third)
+		c.Start(third)
+		c.AwaitReturn(third, 2)
+		c.Ready()
+	}
+	empty()
+	wantNumbers(t, c, map[int]string{0: `"old"`, 1: `"old"`})
+
+	newDialog(t, first).say("partdb 0 = OK the databases are apart: the keys are in database 0, and database 1 is empty. " +
+		"These numbers are groups: 2")
+	queued.say("exec = [OK]", "exists queued k = (integer) 1", "select 0 = OK", "exists queued = (integer) 0")
+	parted := map[int]string{0: `"old"`, 1: "(nil)", 2: `"group"`, 15: "(nil)"}
+	wantNumbers(t, c, parted)
+	empty()
+	wantNumbers(t, c, parted)
+
+	// The release stops at the log, and at a snapshot.
+	for _, n := range []*proctest.Node{first, second} {
+		if n == second {
+			for range 2 {
+				afterSelect(t, n, 5, "incr n")
+				o.Run("snapshot", fmt.Sprint(n.ID), "--admin", n.Admin)
+			}
+		}
+		c.Kill(n)
+		setProgram(c, n, *released)
+		c.Start(n)
+		n.Await("the release refuses the data", func() bool {
+			_, says := n.Get("/readyz")
+			return strings.Contains(string(says), "databases.part") || strings.Contains(string(says), "kv: snapshot")
+		})
+		c.Kill(n)
+		setProgram(c, n, proctest.Self(t))
+		c.Start(n)
+		c.Ready()
+	}
+	wantNumbers(t, c, parted)
+}
+
+// TestUpgradeOfAMixedBeginning begins a cluster with both programs. It is an older one.
+func TestUpgradeOfAMixedBeginning(t *testing.T) {
+	c, _ := releasedCluster(t)
+	c.Nodes[0].Program, c.Nodes[1].Program = proctest.Self(t), proctest.Self(t)
+	c.StartAll()
+	c.Ready()
+	afterSelect(t, c.Nodes[0], 1, "set k one")
+	wantNumbers(t, c, map[int]string{0: `"one"`, 1: `"one"`})
+}

@@ -1,0 +1,131 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/connectraft/connect/server/internal/databases"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// DatabaseMachine is a state machine with numbered databases, for [RESPDatabases]. Apply and Query work on the one that
+// [Command.Database] names. Its methods must depend only on the state, like Apply.
+type DatabaseMachine interface {
+	statemachine.StateMachine[Command, any]
+	statemachine.Querier[Command, any]
+
+	// Databases returns what SetDatabases has stored, 0 at first. Bit n is set if database n is in use. A command that names another
+	// database in its arguments has to check that bit.
+	Databases() uint64
+	// SetDatabases stores a part of the state, which belongs in its snapshots. An earlier release of the service must refuse a
+	// snapshot in which it is not 0.
+	SetDatabases(set uint64)
+	// IsEmpty reports whether a database has no data.
+	IsEmpty(database int) bool
+	// Swap exchanges the data of two databases.
+	Swap(a, b int)
+	// VersionIn is [statemachine.Versioner] for a key of a database.
+	VersionIn(database int, key string) uint64
+}
+
+// RESPDatabases makes a service as [RESPGroups] does, whose first group has count databases, from 2 to 64. SELECT n chooses group n if
+// n is 2 or more and there is such a group, and otherwise database n of the first group. The other groups have only database 0.
+//
+// A new cluster has all databases at once. A cluster that has run the service with RESPGroups goes on as before, with 0 and 1 as one
+// database, until an operator sends PARTDB. docs/kv.md has the rules.
+//
+// The admin port refuses a group that would hide the data of a database. CreateGroup of [Server.Node] does not check that.
+func RESPDatabases(count int, newMachine func(group uint64) (DatabaseMachine, error), commands ...CommandSpec) Service {
+	service := RESPGroups(func(group uint64) (statemachine.StateMachine[Command, any], error) {
+		machine, err := newMachine(group)
+		if err != nil || machine == nil {
+			return nil, err
+		}
+		waker, _ := machine.(statemachine.Waker)
+		return &numbered{machine: machine, waker: waker}, nil
+	}, commands...)
+	service.numbered = count
+	if count < 2 || count > databases.CountMax {
+		service.err = errors.Join(service.err, fmt.Errorf("server: %d databases: want 2 to %d", count, databases.CountMax))
+	}
+	for name := range service.commands {
+		if databases.IsCommand(name) {
+			service.err = errors.Join(service.err, fmt.Errorf("server: command %s: the server uses that name, choose another", name))
+		}
+	}
+	return service
+}
+
+// numbered runs the commands of package databases on a machine, and passes on the others with the database that their number means.
+type numbered struct {
+	machine DatabaseMachine
+	waker   statemachine.Waker // nil = the machine is none
+	isUsed  bool               // it has applied a write, or read a snapshot
+}
+
+func (n *numbered) Apply(meta statemachine.Meta, c Command) (any, error) {
+	n.isUsed = true
+	if databases.IsCommand(c.Name()) {
+		return n.runOwn(c)
+	}
+	if err := n.resolve(&c); err != nil {
+		return nil, err
+	}
+	return n.machine.Apply(meta, c)
+}
+
+func (n *numbered) Query(c Command) (any, error) {
+	if databases.IsCommand(c.Name()) {
+		return n.runOwn(c)
+	}
+	if err := n.resolve(&c); err != nil {
+		return nil, err
+	}
+	return n.machine.Query(c)
+}
+
+func (n *numbered) runOwn(c Command) (any, error) {
+	answer, err := databases.Run(n.machine, c.words, n.isUsed)
+	return Simple(answer), err
+}
+
+func (n *numbered) resolve(c *Command) (err error) {
+	if s := &c.words.Setting; s.Database != 0 {
+		s.Database, err = databases.Resolve(n.machine, s.Database)
+	}
+	return err
+}
+
+func (n *numbered) Version(name string) uint64 { return databases.Version(n.machine, name) }
+
+// nameOf returns the name that Version knows a key of a command by.
+func (n *numbered) nameOf(c Command, key string) string {
+	return databases.Set(n.machine.Databases()).Name(c.words.Setting.Database, key)
+}
+
+func (n *numbered) Snapshot(w io.Writer) error { return n.machine.Snapshot(w) }
+
+func (n *numbered) Restore(r io.Reader) error {
+	n.isUsed = true
+	return n.machine.Restore(r)
+}
+
+func (n *numbered) Freeze() func(io.Writer) error { return statemachine.FreezeOf(n.machine) }
+
+func (n *numbered) Hash() uint64 {
+	if h, ok := n.machine.(statemachine.Hasher); ok {
+		return h.Hash()
+	}
+	return 0
+}
+
+func (n *numbered) NextWake() time.Time {
+	if n.waker == nil {
+		return time.Time{}
+	}
+	return n.waker.NextWake()
+}
+
+func (n *numbered) Wake(meta statemachine.Meta) { n.waker.Wake(meta) }
