@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -126,26 +125,28 @@ func TestUpgradeAndPart(t *testing.T) {
 	empty()
 	wantNumbers(t, c, parted)
 
-	// The release stops at the log, and at a snapshot.
-	for _, n := range []*proctest.Node{first, second} {
-		if n == second {
-			for range 2 {
-				afterSelect(t, n, 5, "incr n")
-				o.Run("snapshot", fmt.Sprint(n.ID), "--admin", n.Admin)
-			}
-		}
-		c.Kill(n)
-		setProgram(c, n, *released)
-		c.Start(n)
-		n.Await("the release refuses the data", func() bool {
-			_, says := n.Get("/readyz")
-			return strings.Contains(string(says), "databases.part") || strings.Contains(string(says), "kv: snapshot")
-		})
-		c.Kill(n)
-		setProgram(c, n, proctest.Self(t))
-		c.Start(n)
+	// The release stops the group at the log, and does not start with the snapshots.
+	c.Kill(first)
+	setProgram(c, first, *released)
+	c.Start(first)
+	first.AwaitNotReady("databases.part")
+	c.Kill(first)
+	for range 2 {
+		setProgram(c, first, proctest.Self(t))
+		c.Start(first)
 		c.Ready()
+		afterSelect(t, first, 5, "incr n", "get n")
+		o.Run("snapshot", fmt.Sprint(first.ID), "--admin", first.Admin)
+		c.Kill(first)
 	}
+	setProgram(c, first, *released)
+	c.Start(first)
+	if code := c.Wait(first); code != 1 {
+		t.Errorf("the release ends with exit code %d", code)
+	}
+	setProgram(c, first, proctest.Self(t))
+	c.StartAll()
+	c.Ready()
 	wantNumbers(t, c, parted)
 }
 
