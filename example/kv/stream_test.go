@@ -80,10 +80,9 @@ func TestVersionsOfStreams(t *testing.T) {
 	} {
 		s := newStore()
 		expectAt(t, s, 0, "xgroup create s g 0 mkstream", "OK", "xadd s 1 f v", "1-0", "xreadgroup group g ann streams s >", "[s [[1-0 [f v]]]]")
-		d := &s.databases[0]
-		key, group := d.version("s"), d.version(groupKey("s", "g"))
+		key, group := s.VersionIn(0, "s"), s.VersionIn(0, groupKey("s", "g"))
 		run(s, line)
-		if k, g := d.version("s") != key, d.version(groupKey("s", "g")) != group; k != want.key || g != want.group {
+		if k, g := s.VersionIn(0, "s") != key, s.VersionIn(0, groupKey("s", "g")) != group; k != want.key || g != want.group {
 			t.Errorf("%s changes the version of the key: %v, of the group: %v; want %v", line, k, g, want)
 		}
 	}
