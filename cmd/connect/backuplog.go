@@ -71,7 +71,7 @@ func momentFlag(c *cobra.Command, name, value string) (time.Time, error) {
 }
 
 func printCommand(w io.Writer, c *timeline.Command, zone *time.Location) error {
-	words := []string{shownWord([]byte(c.Name))}
+	words := append(databaseWords(c.Write), shownWord([]byte(c.Name)))
 	for _, arg := range c.Args[:min(len(c.Args), shownArgs)] {
 		words = append(words, shownWord(arg))
 	}
@@ -81,6 +81,14 @@ func printCommand(w io.Writer, c *timeline.Command, zone *time.Location) error {
 	_, err := fmt.Fprintf(w, "%s group %d index %d %s\n", c.Time.In(zone).Format(logTimeLayout), c.Group, c.Index,
 		strings.Join(words, " "))
 	return err
+}
+
+// databaseWords names the database of a write, unless it is the first.
+func databaseWords(w timeline.Write) []string {
+	if w.Database == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("[database %d]", w.Database)}
 }
 
 // shownWord shortens a word of a client, and quotes it unless it is plain.

@@ -120,9 +120,9 @@ func (d *dump) visit(f *wal.Frame) error {
 // printWrites prints the writes in an entry. It reports false if it finds none or cannot read them all. An entry has several
 // if the leader has packed them together.
 func (d *dump) printWrites(index, term uint64, data []byte) (printed bool) {
-	err := timeline.Writes(data, func(name string, args [][]byte) error {
-		words := []string{quotedWord(name)}
-		for _, arg := range args {
+	err := timeline.Writes(data, func(w timeline.Write) error {
+		words := append(databaseWords(w), quotedWord(w.Name))
+		for _, arg := range w.Args {
 			words = append(words, quotedWord(string(arg)))
 		}
 		d.printf("    %d term %d %s\n", index, term, strings.Join(words, " "))

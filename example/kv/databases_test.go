@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -144,6 +145,9 @@ func TestDatabasesBesideGroups(t *testing.T) {
 	backup := filepath.Join(t.TempDir(), "backup")
 	o.Run("backup --output", backup, "--admin", n.Admin)
 	c.Kill(n)
+	if said := o.Run("wal dump --data=commands", n.Dir); !strings.Contains(said, "[database 3] set k three") {
+		t.Errorf("the log does not name the database:\n%s", said)
+	}
 	c.Wipe(n)
 	c.Restore(o, backup)
 	c.StartAll()
@@ -151,6 +155,46 @@ func TestDatabasesBesideGroups(t *testing.T) {
 	afterSelect(t, n, 2, "get k")
 	newDialog(t, n).say("select 2 = OK", `get k = "group"`, "select 3 = OK", `get k = "three"`, "move k 2 = (error) ERR that number",
 		"select 4 = OK", `get k = "two"`, "flushall = OK", "select 2 = OK", `get k = "group"`)
+}
+
+// TestFirstWritesFindDatabases sends writes to a new cluster before it has a leader. They must not make it an older one.
+func TestFirstWritesFindDatabases(t *testing.T) {
+	t.Parallel()
+	c := proctest.New(t, proctest.Self(t), 2, "[limits]\nrequest_timeout = \"1m\"\n")
+	first := c.Nodes[0]
+	c.Start(first)
+	first.AwaitNotReady("the data directory is new")
+	d := newDialog(t, first).say("select 1 = OK", "set k one")
+	c.Start(c.Nodes[1])
+	d.say("= OK", "select 0 = OK", "get k = (nil)")
+}
+
+// TestSelectWithoutALeader wants no pipelined command to run after a SELECT that the node cannot answer.
+func TestSelectWithoutALeader(t *testing.T) {
+	t.Parallel()
+	c := proctest.New(t, proctest.Self(t), 2, "[limits]\nrequest_timeout = \"200ms\"\n")
+	c.Start(c.Nodes[0])
+	c.Nodes[0].AwaitNotReady("the data directory is new")
+	d := newDialog(t, c.Nodes[0]).say("select 3\r\nflushdb = (error) CLUSTERDOWN")
+	if rest, _ := io.ReadAll(d.in); len(rest) > 0 { // the end may be a reset
+		t.Errorf("FLUSHDB is answered with %q", rest)
+	}
+}
+
+// TestPartNeedsAnAdmin has a user who may write try to part the databases.
+func TestPartNeedsAnAdmin(t *testing.T) {
+	t.Parallel()
+	users := filepath.Join(t.TempDir(), "users.toml")
+	const user = "[[user]]\nname = %q\nrole = %[1]q\npassword = \"$pbkdf2-sha256$i=10000$c2FsdCBvZiB3ZWIuLi4uLg$" +
+		"yqgHAJ+QVTXO6dIHdEVvXUznKF7kT0CmwQ6qb226MxU\"\n"
+	if err := os.WriteFile(users, fmt.Appendf(fmt.Appendf(nil, user, "write"), user, "admin"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := proctest.New(t, proctest.Self(t), 1, fmt.Sprintf("[access]\nusers = %q\n", users))
+	c.StartAll()
+	c.Ready()
+	newDialog(t, c.Nodes[0]).say("partdb 0 = (error) NOAUTH", `auth write "pass of web" = OK`, "partdb 0 = (error) NOPERM",
+		`auth admin "pass of web" = OK`, "partdb 0 = OK")
 }
 
 // TestDatabasesInSnapshots wants a frozen state with all its databases, and an error for each snapshot that ends early.

@@ -18,8 +18,14 @@ type Command struct {
 	// Time is the replicated time of its entry. The state at that moment has neither the entry nor a later one.
 	Time         time.Time
 	Group, Index uint64
-	Name         string   // "?" if the service has its own encoding
-	Args         [][]byte // nil for a typed command, whose arguments only the service can read
+	Write
+}
+
+// Write is what a client has sent.
+type Write struct {
+	Name     string   // "?" if the service has its own encoding
+	Args     [][]byte // nil for a typed command, whose arguments only the service can read
+	Database uint64   // that a Redis client has chosen
 }
 
 // Commands calls visit for each write in the log of a directory, in the order of the files. It stops at the first error of
@@ -40,8 +46,8 @@ func Commands(dir string, visit func(*Command) error) (damage []error, err error
 			}
 			return eachEntry(g, b, func(at backup.Position, e replica.Unpacked) error {
 				clocks[g.ID] = max(clocks[g.ID], e.Clock)
-				return eachWrite(e, func(name string, args [][]byte) error {
-					err = visit(&Command{time.Unix(0, clocks[g.ID]).UTC(), g.ID, at.Index, name, args})
+				return eachWrite(e, func(w Write) error {
+					err = visit(&Command{time.Unix(0, clocks[g.ID]).UTC(), g.ID, at.Index, w})
 					return err
 				})
 			})
@@ -56,8 +62,8 @@ func Commands(dir string, visit func(*Command) error) (damage []error, err error
 	return damage, nil
 }
 
-// Writes calls visit for each write in the data of a log entry, with the name and arguments of [Command].
-func Writes(data []byte, visit func(name string, args [][]byte) error) error {
+// Writes calls visit for each write in the data of a log entry.
+func Writes(data []byte, visit func(Write) error) error {
 	e, err := replica.Unpack(data)
 	if err != nil {
 		return err
@@ -66,7 +72,7 @@ func Writes(data []byte, visit func(name string, args [][]byte) error) error {
 }
 
 // eachWrite visits the writes in an entry: those of the service, also in transactions, and changes of the list of groups.
-func eachWrite(e replica.Unpacked, visit func(name string, args [][]byte) error) error {
+func eachWrite(e replica.Unpacked, visit func(Write) error) error {
 	for range e.Commands {
 		c, err := e.Next()
 		if err != nil {
@@ -79,7 +85,7 @@ func eachWrite(e replica.Unpacked, visit func(name string, args [][]byte) error)
 			if removes {
 				verb = "remove"
 			}
-			err = visit("group", [][]byte{[]byte(verb), strconv.AppendUint(nil, group, 10)})
+			err = visit(Write{Name: "group", Args: [][]byte{[]byte(verb), strconv.AppendUint(nil, group, 10)}})
 		}
 		if err != nil {
 			return err
@@ -88,7 +94,7 @@ func eachWrite(e replica.Unpacked, visit func(name string, args [][]byte) error)
 	return nil
 }
 
-func visitCommand(command []byte, visit func(name string, args [][]byte) error) error {
+func visitCommand(command []byte, visit func(Write) error) error {
 	if typed.IsTick(command) {
 		return nil // no client has sent it
 	}
@@ -97,7 +103,7 @@ func visitCommand(command []byte, visit func(name string, args [][]byte) error) 
 	}
 	b, err := block.Parse(command)
 	if err != nil {
-		return visit("?", nil)
+		return visit(Write{Name: "?"})
 	}
 	for _, part := range b.Parts {
 		if part.IsRead {
@@ -110,12 +116,12 @@ func visitCommand(command []byte, visit func(name string, args [][]byte) error) 
 	return nil
 }
 
-func split(command []byte) (string, [][]byte) {
+func split(command []byte) Write {
 	if name, _, err := typed.Split(command); err == nil {
-		return string(name), nil
+		return Write{Name: string(name)}
 	}
-	if _, name, args, err := wire.ParseCommand(command); err == nil {
-		return string(name), args
+	if setting, name, args, err := wire.ParseCommand(command); err == nil {
+		return Write{string(name), args, setting.Database}
 	}
-	return "?", nil
+	return Write{Name: "?"}
 }
