@@ -128,7 +128,8 @@ func (n *Node) askWhetherGoesOn(group uint64) (now *Membership, goesOn bool) {
 	} else if isUnused {
 		who = "no member that answers runs it: to give up this node's copy of it, start the node with an empty data directory"
 	}
-	n.setRenewalWait(fmt.Sprintf("nothing is changed until a majority of group %d goes on without this node (%s)", group, who))
+	waits := fmt.Errorf("nothing is changed until a majority of group %d goes on without this node (%s)", group, who)
+	n.setRenewalWait(n.withLookalikes(waits).Error())
 	return now, false
 }
 

@@ -63,6 +63,9 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 	default:
 		err = fmt.Errorf("open the log: %w", err)
 	}
+	if isDamage || errors.Is(err, wal.ErrMissing) {
+		err = n.withLookalikes(err)
+	}
 	if check := n.options.CheckStorage; err == nil && check != nil {
 		if err = check(log, n.snaps); err != nil {
 			err = errors.Join(err, log.Close())
@@ -72,6 +75,14 @@ func (n *Node) openStorage() (log *wal.Log, err error) {
 		return nil, errors.Join(err, n.renewal.unlock(), n.snaps.Close())
 	}
 	return log, nil
+}
+
+// withLookalikes adds to an error about the log the files that may hold what it lacks. err may be nil.
+func (n *Node) withLookalikes(err error) error {
+	if files := wal.Lookalikes(n.options.logFS, n.path(walDir)); err != nil && files != "" {
+		return fmt.Errorf("%w; %s", err, files)
+	}
+	return err
 }
 
 // removeUnfinished makes room for the log by removing the snapshots that an earlier process was writing or receiving. It reports
@@ -145,7 +156,9 @@ func (n *Node) logOptions(id, incarnation uint64) wal.Options {
 		SegmentBytes: n.options.SegmentBytes,
 		CacheBytes:   n.options.CacheBytes,
 		Repair:       n.hasPeers(),
-		Snapshots:    n.intactSnapshots,
+		// The life is over then (drive.Node.BeginLife), and an operator may still put the missing files back.
+		KeepIfEndLost: true,
+		Snapshots:     n.intactSnapshots,
 		Unreadable: func(group uint64) {
 			if g := n.driven(group); g != nil {
 				g.GiveUpLog()

@@ -72,6 +72,9 @@ type DamageError struct {
 	Found    string `json:"found"`
 }
 
+// IsHole reports whether intact entries follow the damage, and nothing says that the end is lost too.
+func (e *DamageError) IsHole() bool { return e.Resume != 0 && !e.OpenEnd && e.Rejoined == 0 }
+
 func (e *DamageError) Error() string {
 	where := ""
 	if e.File != "" {

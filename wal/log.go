@@ -23,6 +23,7 @@ type Log struct {
 	identity Identity
 	lock     io.Closer
 	worker   *worker
+	kept     bool // nothing is written: see Options.KeepIfEndLost
 
 	// appender serialises the calls that write. It is held across I/O on purpose.
 	appender sync.Mutex
@@ -145,10 +146,13 @@ func (l *Log) poison(cause error) error {
 	return *l.failed.Load()
 }
 
-// usable returns an error if the log is closed or poisoned.
+// usable returns an error if the log is closed, poisoned or kept as it is.
 func (l *Log) usable() error {
 	if l.closed.Load() {
 		return ErrClosed
+	}
+	if l.kept {
+		return fmt.Errorf("%w: the log has lost its end, and is kept as it is", ErrInvalid)
 	}
 	return l.Err()
 }
@@ -169,7 +173,7 @@ func (l *Log) Close() error {
 		return nil
 	}
 	var err error
-	if l.Err() == nil {
+	if l.Err() == nil && !l.kept {
 		err = l.syncActive()
 	}
 	l.closed.Store(true)
@@ -178,7 +182,7 @@ func (l *Log) Close() error {
 	}
 	l.worker.stop()
 	l.ahead.close()
-	if l.Err() == nil {
+	if l.Err() == nil && !l.kept {
 		err = errors.Join(err, l.writeSuperblock(true))
 	}
 	return errors.Join(err, l.releaseFiles(), l.super.close(), l.lock.Close())

@@ -1,6 +1,9 @@
 package wal
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // This file finds out whether the log has lost durable frames at its end. There are two cases: the superblock
 // proves the loss (endsBeforeSuperblock), or the files show that a loss is possible (findSignOfLostEnd).
@@ -111,6 +114,27 @@ func (r *recovery) smallestSegmentSize() int64 {
 func (r *recovery) fenceOnlyWithPeers(region *lostRegion) *lostRegion {
 	region.groupsKnown = !r.log.o.Repair || r.concurrentWriter
 	return region
+}
+
+// hasLostEnd reports whether a group has damage that Mend cannot repair.
+func (l *Log) hasLostEnd() bool {
+	return slices.ContainsFunc(l.sortedGroups(), func(g *Group) bool { return g.damage != nil && !g.damage.IsHole() })
+}
+
+// keep takes the place of resume: it makes the log ready for reads, and writes nothing.
+//
+// resume has to write the fence, because its new segment and superblock replace the evidence of the loss. Here the evidence
+// stays, and the log takes no vote and no entry. So the next Open judges as if this one had not happened: it fences the
+// groups again, unless the missing bytes are back.
+func (r *recovery) keep() error {
+	l := r.log
+	l.kept = true
+	for _, f := range r.chain {
+		f.handedOver = true
+		l.segs.list = append(l.segs.list, f.segment)
+	}
+	l.countLiveBytes()
+	return r.closeUnusedFiles()
 }
 
 func shortFile(f *segmentFile, want int64) *lostRegion {

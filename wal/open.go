@@ -110,7 +110,9 @@ func (l *Log) recover() error {
 	if err == nil {
 		err = r.assessDamage()
 	}
-	if err == nil {
+	if err == nil && l.o.KeepIfEndLost && l.hasLostEnd() {
+		err = r.keep()
+	} else if err == nil {
 		err = r.resume()
 	}
 	if err != nil {

@@ -44,6 +44,9 @@ type Options struct {
 	// Repair decides how Open handles damage. If false, Open fails with a *DamageError. If true, Open succeeds
 	// and fences the affected groups (see Group.Damage).
 	Repair bool
+	// KeepIfEndLost is for a caller that gives up a log whose end is lost. If a group has damage that is no hole (see
+	// DamageError.IsHole), Open with Repair then changes nothing on disk, and the log refuses all writes with ErrInvalid.
+	KeepIfEndLost bool
 	// Existing says that there was a log before: Open returns ErrMissing instead of making a new one.
 	Existing bool
 	// Snapshots, if not nil, returns the marks of a group's intact snapshots, in any order. Open calls it when

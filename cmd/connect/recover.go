@@ -116,7 +116,9 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 		if err == nil && r.id != "" && s.Cluster != "" && s.Cluster != r.id { // the members of its cluster were not asked
 			err = fmt.Errorf("%s belongs to cluster %q, and the cluster file or --admin names %q", dir, s.Cluster, r.id)
 		}
-		switch {
+		switch files := wal.Lookalikes(vfs.OS{}, filepath.Join(dir, "wal")); {
+		case files != "" && !errors.Is(err, wal.ErrLocked) && (err != nil || !s.IsWhole()):
+			return bad("nothing was changed: the log is damaged, and %s. If they are of no use, move them out of that directory", files)
 		case errors.Is(err, wal.ErrLocked):
 			r.say("a node runs on %s", dir)
 			log, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal")})

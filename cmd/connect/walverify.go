@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -47,6 +48,9 @@ func (n *inspection) verify() error {
 	if r.Whole() {
 		n.printf("%s is whole\n", n.dir)
 	} else {
+		if files := wal.Lookalikes(vfs.OS{}, n.dir); files != "" {
+			n.printf("%s\n", files)
+		}
 		n.printf("%s is DAMAGED\n", n.dir)
 	}
 	return verdict(r)

@@ -46,6 +46,16 @@ type Survivor struct {
 	Groups            map[uint64]*Group
 }
 
+// IsWhole reports whether the survivor has groups, and none of them is damaged.
+func (s *Survivor) IsWhole() bool {
+	for _, g := range s.Groups {
+		if g.Damage != "" {
+			return false
+		}
+	}
+	return len(s.Groups) > 0
+}
+
 // Position is the last entry of a log.
 type Position struct{ Term, Index uint64 }
 

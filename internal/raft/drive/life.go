@@ -47,7 +47,7 @@ func (n *Node) Wal() *wal.Log { return n.life.Load().wal }
 func (n *Node) BeginLife(log *wal.Log) {
 	n.life.Store(&life{id: log.Identity().NodeID, wal: log})
 	for _, id := range log.Groups() {
-		if damage := log.Group(id).Damage(); damage != nil && !isHole(damage) {
+		if damage := log.Group(id).Damage(); damage != nil && !damage.IsHole() {
 			var cause error = damage
 			if IsOwnFence(damage) {
 				cause = errMarked
@@ -59,9 +59,6 @@ func (n *Node) BeginLife(log *wal.Log) {
 }
 
 var errMarked = errors.New("an earlier start has found that the log is damaged or out of date")
-
-// isHole reports whether intact entries follow the damage, and nothing says that the end is lost too.
-func isHole(d *wal.DamageError) bool { return d.Resume != 0 && !d.OpenEnd && d.Rejoined == 0 }
 
 // Ending returns why the life of the node is over, nil when it is not. No group starts before the next life begins.
 func (n *Node) Ending() *Ending {

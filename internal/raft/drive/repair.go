@@ -48,7 +48,7 @@ func (r *Startup) fillHole() (bool, error) {
 		r.lacking[peer] = true
 	}
 	cannot := func(peer uint64) bool { return r.lacking[peer] }
-	if !isHole(r.damage) || IsMajority(r.members(), cannot) {
+	if !r.damage.IsHole() || IsMajority(r.members(), cannot) {
 		_ = d.Node.EndLife(d.ID, fmt.Errorf("the other members cannot give what is missing: %w", r.damage))
 		return false, nil
 	}

@@ -143,18 +143,19 @@ func (p *process) openStorage() (*wal.Log, error) {
 func (p *process) openLog(existing bool) (*wal.Log, error) {
 	h, c := p.h, &p.w.plan.config
 	log, err := wal.Open(wal.Options{
-		FS:           h.files,
-		Dir:          walDir,
-		Identity:     wal.Identity{ClusterID: h.cluster(), NodeID: h.life, Incarnation: h.incarnation},
-		Rand:         randReader{p.w.rng.identity},
-		SegmentBytes: c.segmentBytes,
-		CacheBytes:   c.cacheBytes,
-		Repair:       h.hasPeers(),
-		Existing:     existing,
-		Snapshots:    h.snaps.intact,
-		Inline:       true,
-		Now:          func() time.Time { return time.Unix(0, h.local()) },
-		Logger:       p.w.logger(h.id, 0),
+		FS:            h.files,
+		Dir:           walDir,
+		Identity:      wal.Identity{ClusterID: h.cluster(), NodeID: h.life, Incarnation: h.incarnation},
+		Rand:          randReader{p.w.rng.identity},
+		SegmentBytes:  c.segmentBytes,
+		CacheBytes:    c.cacheBytes,
+		Repair:        h.hasPeers(),
+		KeepIfEndLost: true,
+		Existing:      existing,
+		Snapshots:     h.snaps.intact,
+		Inline:        true,
+		Now:           func() time.Time { return time.Unix(0, h.local()) },
+		Logger:        p.w.logger(h.id, 0),
 	})
 	if err == nil {
 		h.checkRecovered(log)

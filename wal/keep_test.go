@@ -1,0 +1,65 @@
+package wal_test
+
+import (
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+// A log that is kept finds the same loss at every open, and is whole when its files are back.
+func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
+	o := wal.Options{FS: vfs.OS{}, Dir: t.TempDir(), Identity: wal.Identity{ClusterID: "c", NodeID: 1}, SegmentBytes: 4 << 10,
+		Repair: true, KeepIfEndLost: true}
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	files := func() map[string]string {
+		entries, err := os.ReadDir(o.Dir)
+		check(err)
+		all := map[string]string{}
+		for _, e := range entries {
+			content, err := os.ReadFile(filepath.Join(o.Dir, e.Name()))
+			check(err)
+			all[e.Name()] = string(content)
+		}
+		return all
+	}
+	vote := []wal.Update{{Group: 1, State: &wal.State{Term: 7, Vote: 2}}}
+	log, err := wal.Open(o)
+	check(err)
+	check(errors.Join(log.Append(vote, true), log.Close()))
+	segment := filepath.Join(o.Dir, "0000000000000001.wal")
+	check(errors.Join(os.Rename(segment, segment+".1"), os.WriteFile(segment, nil, 0o600)))
+	if text := wal.Lookalikes(o.FS, o.Dir); !strings.Contains(text, `("0000000000000001.wal.1")`) {
+		t.Errorf("the lookalikes are %q", text)
+	}
+
+	before := files()
+	for range 2 {
+		log, err = wal.Open(o)
+		check(err)
+		if err := log.Append(vote, true); log.Group(1).Damage() == nil || !errors.Is(err, wal.ErrInvalid) {
+			t.Errorf("the damage is %v, and an append ends with %v", log.Group(1).Damage(), err)
+		}
+		if check(log.Close()); !maps.Equal(files(), before) {
+			t.Fatal("the files have changed")
+		}
+	}
+
+	check(os.Rename(segment+".1", segment))
+	log, err = wal.Open(o)
+	check(err)
+	if g := log.Group(1); g.Damage() != nil || g.State() != *vote[0].State || wal.Lookalikes(o.FS, o.Dir) != "" {
+		t.Errorf("with its segment back, the log has %+v and the damage %v", g.State(), g.Damage())
+	}
+	check(log.Close())
+}

@@ -1,0 +1,33 @@
+package wal
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/vfs"
+)
+
+// lookalikesNamed bounds the names in the text of Lookalikes.
+const lookalikesNamed = 4
+
+// Lookalikes describes the files in the directory of a log that are named like a segment with something added, such as
+// 0000000000000001.wal.1.gz, and says what to do with them. They may hold what a damaged log lacks. It returns "" if there
+// are none, or the directory cannot be listed.
+func Lookalikes(fs vfs.FS, dir string) string {
+	names, _ := fs.List(dir)
+	names = slices.DeleteFunc(names, func(name string) bool {
+		id, added, found := strings.Cut(name, segmentSuffix)
+		_, isSegment := parseSegmentName(id + segmentSuffix)
+		return !found || !isSegment || added == "" || added == tempSuffix
+	})
+	if len(names) == 0 {
+		return ""
+	}
+	list := fmt.Sprintf("%q", names[:min(len(names), lookalikesNamed)])
+	if list = strings.Trim(list, "[]"); len(names) > lookalikesNamed {
+		list += fmt.Sprintf(" and %d more", len(names)-lookalikesNamed)
+	}
+	return fmt.Sprintf("%s has files that look like segments which another program has renamed or compressed (%s): put them "+
+		"back while the node is stopped, see \"Files changed under a node\" in docs/incidents.md", dir, list)
+}
