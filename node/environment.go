@@ -19,6 +19,9 @@ var _ drive.Environment = groupEnvironment{}
 func (s groupEnvironment) FollowMembers(d *apply.Membership, same bool) { s.followMembers(d, same) }
 
 func (s groupEnvironment) Started(first bool) {
+	if d := s.drive.Applier.Membership(); s.id == apply.FirstGroup && d.Version == 1 {
+		s.node.beginOrigin(d.State.GetVoters())
+	}
 	if first && !s.drive.Created {
 		s.drive.Startup.CompareAndSwap(nil, drive.NewStartup(s.drive)) // collects the answers for checkForeignCluster
 		s.founded.Store(new(time.Now()))

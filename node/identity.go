@@ -14,7 +14,7 @@ import (
 //
 // An added voter is registered by the entry that gives it its vote. A first member is registered as soon as it runs
 // the group. Until then only the questions that a node with an empty log asks its peers can show that it has lost a
-// directory (package drive, founding.go).
+// directory (package drive, founding.go), and only its origin that it has begun another cluster (origin.go).
 
 // refusals records which peers refuse this node, and why.
 type refusals struct {

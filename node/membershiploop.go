@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // membershipLoop does a node's periodic work on members, every half election timeout and whenever a peer connects. It
@@ -50,6 +51,7 @@ func (s *membershipLoop) run() {
 		s.node.registry.sweep()
 		s.node.removePartials()
 		s.node.programs.update()
+		s.node.copyOrigin()
 		s.register()
 		s.tellAddresses()
 		s.askWhetherRemoved()
@@ -120,7 +122,8 @@ func (g *Group) runsOn(id, incarnation uint64) bool {
 		return true
 	}
 	a, ok := g.membersAt(id)
-	return ok && a.Now.has(id) && g.node.incarnationOf(id) == incarnation
+	isForeign := handler{g.node}.IsForeign(g.node.origins.ofPeers()[lifeid.Member(id)].origin)
+	return ok && a.Now.has(id) && !isForeign && g.node.incarnationOf(id) == incarnation
 }
 
 // tellAddresses sends the members' addresses to peers that this node has dialled and that do not dial back. Such a peer

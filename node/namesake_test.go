@@ -16,10 +16,11 @@ import (
 
 // site is machines whose nodes all have the same cluster id, and each a cluster file of its own.
 type site struct {
-	t         *testing.T
-	dir       string
-	addresses map[uint64]string
-	nodes     map[uint64]*node.Node
+	t            *testing.T
+	dir          string
+	addresses    map[uint64]string
+	nodes        map[uint64]*node.Node
+	replaceAfter time.Duration // 0 = the default
 }
 
 // longEnough is ten election timeouts: nodes have asked each other several times, and a doubt has had the time to stop a group.
@@ -38,7 +39,7 @@ func (s *site) start(id uint64, first []uint64, joining ...uint64) {
 	s.t.Helper()
 	s.stop(id)
 	o := node.Options{ClusterID: "test", ID: id, Dir: filepath.Join(s.dir, fmt.Sprint(id)), Tick: tick, SegmentBytes: 1 << 20,
-		Join: slices.Contains(joining, id), Logger: slog.New(slog.NewTextHandler(s.t.Output(), nil))}
+		ReplaceAfter: s.replaceAfter, Join: slices.Contains(joining, id), Logger: slog.New(slog.NewTextHandler(s.t.Output(), nil))}
 	for _, other := range slices.Concat(first, joining) {
 		m := node.Member{ID: other, Address: s.addresses[other]}
 		if other == id || slices.Contains(first, other) {

@@ -79,6 +79,7 @@ type others struct {
 	programs       *programs       // which commands they know
 	comparer       *comparer       // whether they have the same states
 	generations    peerGenerations // of the peers whose generation is not this node's
+	origins        origins         // which cluster their logs began as
 }
 
 // spares recycles the memory of finished calls.
@@ -172,6 +173,7 @@ func (n *Node) openTransport() error {
 	if err := n.openGeneration(); err != nil {
 		return errors.Join(fmt.Errorf("node %d: %w", n.options.ID, n.withRemedy(err)), n.options.closeListener())
 	}
+	n.openOrigin()
 	self, _ := n.options.member(n.options.ID)
 	listener := n.options.PeerListener
 	if listener == nil {

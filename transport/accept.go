@@ -91,6 +91,10 @@ func (t *Transport) serveAccepted(conn net.Conn, number uint64) {
 	stopPeer := context.AfterFunc(p.ctx, func() { welcomed.Close() })
 	defer stopPeer()
 	if h.lane == laneSnapshot {
+		if o, ok := t.options.Handler.(OriginHandler); ok && o.IsForeign(h.origin) {
+			t.Reconnect(p.id)
+			return
+		}
 		t.receiveSnapshot(welcomed, p)
 		return
 	}
@@ -153,7 +157,7 @@ func (t *Transport) newWelcome() welcome {
 	return welcome{
 		version: protocolVersion, node: self.id,
 		incarnation: self.incarnation, cluster: t.identity(),
-		features: featureResume | featureDelegated,
+		features: featureResume | featureDelegated, origin: t.origin(),
 	}
 }
 
@@ -208,7 +212,7 @@ func (t *Transport) receiveLane(in *inbound, p *peer) {
 		l.skipBackoff()
 	}
 	t.logFilter.isNew(fmt.Sprintf("refusal %d %s", h.node, h.address), "")
-	err := t.deliver(conn, p, h.lane)
+	err := t.deliver(conn, p, h.lane, h.origin)
 	if p.ctx.Err() != nil {
 		return
 	}
@@ -247,7 +251,8 @@ func (t *Transport) forgetInbound(key inboundKey, in *inbound) {
 }
 
 // deliver hands the frames of a lane to the handler in order.
-func (t *Transport) deliver(conn net.Conn, p *peer, lane uint8) error {
+func (t *Transport) deliver(conn net.Conn, p *peer, lane uint8, origin string) error {
+	origins, hasOrigins := t.options.Handler.(OriginHandler)
 	r := newFrameReader(conn, t.options.MaxFrameBytes, readBufferBytes)
 	r.onRefresh = func() error { return sendPing(conn) }
 	for {
@@ -256,8 +261,13 @@ func (t *Transport) deliver(conn net.Conn, p *peer, lane uint8) error {
 			return err
 		}
 		p.countReceived(payload)
-		switch {
+		switch isForeign := hasOrigins && origins.IsForeign(origin); {
 		case h.frameType == framePing:
+		case h.frameType == frameRaft && isForeign:
+			t.Reconnect(p.id)
+			return errAbandoned
+		case h.frameType == frameRequest && isForeign:
+			origins.HandleForeign(p.id, h.group, h.kind, payload)
 		case h.frameType == frameRaft:
 			messages, err := decodeMessages(payload, t.options.MaxFrameBytes)
 			if err != nil {

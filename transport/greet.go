@@ -77,7 +77,7 @@ func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, er
 	h := hello{
 		versionMin: protocolVersion, versionMax: protocolVersion,
 		node: self.id, target: target, incarnation: self.incarnation,
-		lane: lane, cluster: t.identity(), address: t.options.Address,
+		lane: lane, cluster: t.identity(), address: t.options.Address, origin: t.origin(),
 	}
 	if _, err := conn.Write(h.encode()); err != nil {
 		return welcome{}, fmt.Errorf("handshake: %w", err)
@@ -133,16 +133,8 @@ func (t *Transport) checkHello(h hello) (refusalReason, string) {
 	case h.node == 0 || h.lane > laneSnapshot || h.address == "":
 		return malformedHello, fmt.Sprintf("node id %d, lane %d, address %q", from, h.lane, h.address)
 	}
-	if err := t.admit(h.node, h.incarnation, h.address); err != nil {
+	if err := t.admit(h.node, h.incarnation, h.address, h.origin, false); err != nil {
 		return notAdmitted, err.Error()
 	}
 	return t.checkCopy(h)
-}
-
-// admit asks the handler, if it is an Admitter.
-func (t *Transport) admit(node, incarnation uint64, address string) error {
-	if a, ok := t.options.Handler.(Admitter); ok {
-		return a.AdmitPeer(node, incarnation, address)
-	}
-	return nil
 }

@@ -24,13 +24,14 @@ import (
 // speaks, and the body is
 //
 //	u64 node id · u64 id of the node that it means to reach · u64 incarnation · u8 lane ·
-//	u16 length and cluster id · u16 length and own peer address
+//	u16 length and cluster id · u16 length and own peer address ·
+//	u16 length and origin, left out when there is none
 //
 // In a welcome, first is the version that both will speak (in a refusal, the newest that the
 // acceptor speaks), second is zero or the reason for a refusal, and the body is
 //
 //	u64 node id · u64 incarnation · u16 length and cluster id · u16 length and text for people ·
-//	u32 features, left out when there are none
+//	u32 features, left out when there are none · u16 length and origin, likewise
 //
 // The layout is the same in every version; later versions may append to the bodies, and readers skip what they
 // do not know. The dialler sends nothing more before a welcome with reason zero. So an acceptor that closes
@@ -104,6 +105,7 @@ type hello struct {
 	incarnation            uint64
 	lane                   uint8
 	cluster, address       string
+	origin                 string // see OriginHandler
 }
 
 type welcome struct {
@@ -114,6 +116,7 @@ type welcome struct {
 	cluster     string
 	text        string
 	features    uint32 // 0 if the welcome has none
+	origin      string // see OriginHandler
 }
 
 func (h hello) encode() []byte {
@@ -124,6 +127,9 @@ func (h hello) encode() []byte {
 	b = append(b, h.lane)
 	b = appendString(b, h.cluster)
 	b = appendString(b, h.address)
+	if h.origin != "" {
+		b = appendString(b, h.origin)
+	}
 	return finishHandshake(b)
 }
 
@@ -133,8 +139,11 @@ func (w welcome) encode() []byte {
 	b = binary.LittleEndian.AppendUint64(b, w.incarnation)
 	b = appendString(b, w.cluster)
 	b = appendString(b, w.text)
-	if w.features != 0 {
+	if w.features != 0 || w.origin != "" {
 		b = binary.LittleEndian.AppendUint32(b, w.features)
+	}
+	if w.origin != "" {
+		b = appendString(b, w.origin)
 	}
 	return finishHandshake(b)
 }
@@ -170,6 +179,9 @@ func readHello(r io.Reader) (hello, error) {
 	h.lane = body.U8()
 	h.cluster = handshakeString(&body)
 	h.address = handshakeString(&body)
+	if len(body.Rest()) > 0 {
+		h.origin = handshakeString(&body)
+	}
 	return h, handshakeError(&body)
 }
 
@@ -185,6 +197,9 @@ func readWelcome(r io.Reader) (welcome, error) {
 	w.text = handshakeString(&body)
 	if len(body.Rest()) > 0 {
 		w.features = body.U32()
+	}
+	if len(body.Rest()) > 0 {
+		w.origin = handshakeString(&body)
 	}
 	return w, handshakeError(&body)
 }

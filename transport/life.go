@@ -48,7 +48,7 @@ func (t *Transport) forgetLocked(id uint64) {
 // learnFromOtherLife handles a hello that is meant for another life of this member. If the sender is admitted,
 // it adds the sender as a peer and returns it.
 func (t *Transport) learnFromOtherLife(h hello) *peer {
-	if h.node == 0 || h.address == "" || t.admit(h.node, h.incarnation, h.address) != nil {
+	if h.node == 0 || h.address == "" || t.admit(h.node, h.incarnation, h.address, h.origin, false) != nil {
 		return nil
 	}
 	if reason, _ := t.checkCopy(h); reason != accepted {

@@ -30,6 +30,9 @@ type Status struct {
 	NotReady string `json:"not_ready,omitempty"` // why clients are not served here
 	// Namesake says that the cluster file of a refused node names a node that is, or may be, of another cluster with the same id.
 	Namesake bool `json:"namesake,omitempty"`
+	// BeganApart has the members at whose address the node has last found a node of another cluster with the same id, each with
+	// the incarnation of that node.
+	BeganApart map[uint64]uint64 `json:"began_apart,omitempty"`
 	// NewDisk says that the node has lost its log, and has not yet regained its member's role in some group. It rejoins
 	// by itself, unless Manual says that it is configured to wait for an operator.
 	NewDisk bool `json:"new_disk,omitempty"`

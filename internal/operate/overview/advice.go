@@ -31,6 +31,9 @@ const (
 // Next says what to do about the members of a group, the most urgent first; nothing when all is well. The commands name
 // a responding member, so they can be run from any machine.
 func Next(answers []Answer, rows []Row, group uint64) []Advice {
+	if a := aboutApart(rows); a != nil {
+		return a
+	}
 	if a := aboutNamesakes(rows); a != nil {
 		return a
 	}
@@ -52,7 +55,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	current := currentGeneration(rows)
 	isFull := func(r Row) bool { return r.full && r.Role == "leader" } // a leader that refuses writes
 	m := Newest(answers, group)
-	if a := aboutLostLogs(rows, m); a != nil {
+	if a := aboutLostLogs(rows, m, ask); a != nil {
 		return a
 	}
 	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isSilent() }) {

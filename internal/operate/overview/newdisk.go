@@ -85,7 +85,7 @@ func partOf(done, all int64) string {
 // aboutLostLogs returns the only advice when so many voters have lost their logs that the others are no majority, else nil.
 // Without a membership all rows count as voters. Every member has to answer: one that does not may serve under a membership that
 // the others do not know.
-func aboutLostLogs(rows []Row, m *admin.Membership) []Advice {
+func aboutLostLogs(rows []Row, m *admin.Membership, ask string) []Advice {
 	var lost []uint64
 	voters := 0
 	for _, r := range rows {
@@ -105,6 +105,12 @@ func aboutLostLogs(rows []Row, m *admin.Membership) []Advice {
 	}
 	if len(lost) == 0 || voters-len(lost) > voters/2 {
 		return nil
+	}
+	if slices.ContainsFunc(rows, func(r Row) bool { return strings.Contains(r.Error, "files that look like segments") }) {
+		return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No majority: %d of the %d voters have lost their log or its end (%s), "+
+			"and another program seems to have renamed or compressed its files. Do not recover yet. Stop these nodes, copy their data "+
+			"directories, put each file back under the name of its segment, unpacked, and start them: see \"Files changed under a node\" "+
+			"in docs/incidents.md. To wait until all serve:", len(lost), voters, IDs(lost)), Command: waitCommand + ask}}
 	}
 	return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No majority, and waiting does not help: %d of the %d voters have lost "+
 		"their log or its end (%s). If a disk is only not mounted, start the node on it. Otherwise stop all nodes and go on with what is "+

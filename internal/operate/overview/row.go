@@ -75,6 +75,9 @@ type Row struct {
 	hasTwin      bool   // a member is connected to another node with this id
 	dir          string // the data directory, as the node names it
 
+	incarnation uint64   // 0 without a status
+	apartFrom   []uint64 // the members that have found it to be of another cluster
+
 	otherCA          uint64 // see peerOfOtherCA
 	certificateLacks string // as in admin.Status
 	usersRejected    bool   // likewise
@@ -163,6 +166,7 @@ func Rows(answers []Answer, group uint64) []Row {
 	markDifferences(rows, answers, group, membership)
 	markSlow(rows)
 	markSplitBrain(rows)
+	markApart(rows, answers)
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.ID-1, b.ID-1) })
 	return rows
 }
@@ -198,6 +202,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 		return r
 	}
 	s := a.Status
+	r.incarnation = s.Self.Incarnation
 	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
 	r.namesake, r.needsReplace, r.dir = s.Namesake, s.Manual, s.Disk.Directory
 	r.Slow, r.logFull = s.Slow, s.Log.Full

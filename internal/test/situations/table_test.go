@@ -34,7 +34,7 @@ func table() []row {
 		memberRows(),
 		movedRows(),
 		slowRows(),
-		fileRows(),
+		fileRows(), apartRows(), rotatedRows(),
 		accessRows(),
 		serviceRows(),
 		fullDiskRows(),

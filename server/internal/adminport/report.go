@@ -89,6 +89,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	if errors.Is(ready, node.ErrNewDisk) && a.backend.First.Ready() == nil { // only other groups have not admitted this node yet
 		st.State = admin.StateNotReady
 	}
+	st.BeganApart = a.backend.Node.BeganApart()
 	if ready != nil {
 		st.NotReady = ready.Error()
 		st.Namesake = st.State == admin.StateRefused && a.backend.Node.MeetsNamesake()
