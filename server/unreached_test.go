@@ -25,6 +25,10 @@ type blockingDialer struct {
 	conns   map[string][]net.Conn // by address
 }
 
+func newBlockingDialer(t *testing.T) *blockingDialer {
+	return &blockingDialer{network: nettest.Dialer(t), conns: map[string][]net.Conn{}}
+}
+
 func (d *blockingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := d.network.DialContext(ctx, network, address)
 	if err != nil {
@@ -63,7 +67,7 @@ func newPartialPartition(t *testing.T) partialPartition {
 	var dialers []*blockingDialer
 	for _, cfg := range configs {
 		cfg.Limits.RequestTimeout = config.Default().Limits.RequestTimeout
-		d := &blockingDialer{network: nettest.Dialer(t), conns: map[string][]net.Conn{}}
+		d := newBlockingDialer(t)
 		dialers = append(dialers, d)
 		servers = append(servers, serveWith(t, cfg, counterService(), server.Options{Dialer: d}))
 	}

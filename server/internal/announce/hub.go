@@ -7,7 +7,7 @@
 // Every node applies every command, so every node serves its own clients, and nothing here is replicated. The apply stage only appends
 // to queues in memory. When they are full, the client that lags most loses its mailbox.
 //
-// A node that is partitioned applies nothing, and so announces nothing. A connection finds that out by following [PresenceQuery].
+// A node that is partitioned applies nothing, and so announces nothing. A connection finds that out by following [ProbeQuery].
 package announce
 
 import (

@@ -103,8 +103,8 @@ func (s *Source) broadcast() {
 	s.hub.broadcastLocked(changed, s.cause)
 }
 
-// PresenceQuery is a read whose answer never changes. No command begins with its byte, so the ports do not admit it.
-const PresenceQuery = "\xfd"
+// ProbeQuery is a read whose answer never changes. No command begins with its byte, so the ports do not admit it.
+const ProbeQuery = "\xfd"
 
 // Watch wraps the machine that announces to s. The machine is one of statemachine.Typed, or a wrapper with its NextWake.
 func (s *Source) Watch(m statemachine.Machine) statemachine.Machine {
@@ -133,7 +133,7 @@ func (m *machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) 
 }
 
 func (m *machine) Query(query []byte) ([]byte, error) {
-	if string(query) == PresenceQuery {
+	if string(query) == ProbeQuery {
 		return []byte{}, nil
 	}
 	m.source.begin(query)

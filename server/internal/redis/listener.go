@@ -14,7 +14,7 @@ import (
 //
 // A client that would miss a message is disconnected. No last message says why, because it would look like a published one.
 type listener struct {
-	stream  // its outbox follows announce.PresenceQuery, with the id of the group as the tag
+	stream  // its outbox follows announce.ProbeQuery, with the id of the group as the tag
 	mailbox *announce.Mailbox
 	joined  map[uint64]bool // the groups in the outbox
 	taken   []announce.Delivery
@@ -62,7 +62,7 @@ func (c *connection) join() error {
 	if l.joined[g.ID()] {
 		return nil
 	}
-	err := l.outbox.Subscribe(follow.Subscription{Tag: g.ID(), Group: g, Query: []byte(announce.PresenceQuery)})
+	err := l.outbox.Subscribe(follow.Subscription{Tag: g.ID(), Group: g, Query: []byte(announce.ProbeQuery)})
 	if err == nil {
 		l.joined[g.ID()] = true
 	}
@@ -129,7 +129,7 @@ func (c *connection) pushDuringWait() bool {
 }
 
 // signals returns the channels that deliver when there may be something to push. l may be nil.
-func (l *listener) signals() (presence, mail <-chan struct{}) {
+func (l *listener) signals() (probe, mail <-chan struct{}) {
 	if l == nil {
 		return nil, nil
 	}

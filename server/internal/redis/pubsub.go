@@ -99,6 +99,9 @@ func (c *connection) addSubscriptions(kind announce.Kind, names [][]byte) ([]*an
 	if len(fresh) == 0 {
 		return nil, nil
 	}
+	if err := c.join(); err != nil {
+		return nil, err
+	}
 	if l.caughtUp != g {
 		ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
 		defer cancel()
@@ -106,9 +109,6 @@ func (c *connection) addSubscriptions(kind announce.Kind, names [][]byte) ([]*an
 			return nil, err
 		}
 		l.caughtUp = g
-	}
-	if err := c.join(); err != nil {
-		return nil, err
 	}
 	return l.mailbox.Subscribe(g.ID(), kind, fresh)
 }

@@ -83,7 +83,7 @@ func (c *connection) settle(ctx context.Context) {
 		return
 	}
 	if t.lastWrite > g.Applied() && t.tracker.IsInUse() {
-		_, _ = g.Read(ctx, []byte(announce.PresenceQuery), node.AtLeast(t.lastWrite)) // Settle finds out what is missing
+		_, _ = g.Read(ctx, []byte(announce.ProbeQuery), node.AtLeast(t.lastWrite)) // Settle finds out what is missing
 	}
 	t.lastWrite = 0
 	t.tracker.Settle()

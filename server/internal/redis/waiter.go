@@ -115,9 +115,9 @@ func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, tur
 	defer check.Stop()
 	unblocked := c.markBlocked()
 	for {
-		presence, mail := c.listener.signals()
+		probe, mail := c.listener.signals()
 		select {
-		case <-presence:
+		case <-probe:
 		case <-mail:
 		case err := <-turn:
 			if err != nil {
