@@ -267,9 +267,16 @@ func TestNodeApartFromTheLeaderLeavesNoClientStale(t *testing.T) {
 		sub, all, cache := subscriber(t, follower.cfg, "a"), tracker(t, follower.cfg, "bcast"), tracker(t, follower.cfg, "")
 		cache.expectFlat("get k", "+")
 		heal := part(leader, follower)
-		sub.expectEnd()
 		all.expectEnd()
 		cache.expectFlat("", invalidateAll)
+		dial(t, leader.cfg).expectFlat("publish a meanwhile", ":0")
+		heal()
+		sub.expectFlat("", "*3|message|a|meanwhile") // a subscriber is given more time, and misses nothing
+		time.Sleep(time.Minute)                      // of the virtual clock
+		sub.expectFlat("ping", "*2|pong|")
+
+		part(leader, follower)
+		sub.expectEnd()
 		late := dial(t, follower.cfg)
 		late.send("subscribe a\n")
 		late.expectEnd()

@@ -46,7 +46,7 @@ func TestTracking(t *testing.T) {
 		w.expectFlat("set e 2", ":1")
 		c.expectFlat("get e\nclient tracking off", invalidate("e"), "+2", "+OK")
 		w.expectFlat("set e 3", ":1")
-		c.expectFlat("client trackinginfo", "%3|flags|~1", "off", "redirect", ":-1", "prefixes", "*0")
+		c.expectFlat("client trackinginfo", "%3|flags|~1|off|redirect|:-1|prefixes", "*0")
 		expectInfo(t, cfg, "pubsub_and_tracking_bytes:0")
 	})
 }

@@ -106,7 +106,7 @@ func (m *Mailbox) Take(dst []Delivery) ([]Delivery, error) {
 	if len(m.queue) == 0 {
 		return dst, m.err
 	}
-	m.signal()
+	m.Signal()
 	return dst, nil
 }
 
@@ -122,7 +122,7 @@ func (m *Mailbox) postLocked(d Delivery) {
 	h.queued.used += deliveryBytes
 	m.bytes += deliveryBytes + d.bytes
 	if m.queue = append(m.queue, d); len(m.queue) == 1 {
-		m.signal()
+		m.Signal()
 	}
 	for h.queued.used > h.queued.limit {
 		slowest := m
@@ -157,10 +157,11 @@ func (m *Mailbox) dropLocked() {
 
 func (m *Mailbox) endLocked(err error) {
 	m.err = err
-	m.signal()
+	m.Signal()
 }
 
-func (m *Mailbox) signal() {
+// Signal makes Wake deliver. Any goroutine may call it.
+func (m *Mailbox) Signal() {
 	select {
 	case m.wake <- struct{}{}:
 	default:

@@ -63,7 +63,7 @@ func (s *Source) Changed(key string, isExpired bool) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.invalidateLocked(key, cause); len(h.prefixes) > 0 {
+	if h.invalidateLocked(key, cause); len(h.prefixes) > 0 && (len(*list) == 0 || (*list)[len(*list)-1] != key) {
 		*list = append(*list, strings.Clone(key))
 	}
 	h.noteTrackedLocked()

@@ -1,10 +1,11 @@
 package redis
 
 import (
+	"time"
+
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/announce"
-	"github.com/connectraft/connect/server/internal/follow"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
 )
@@ -14,7 +15,7 @@ import (
 //
 // A client that would miss a message is disconnected. No last message says why, because it would look like a published one.
 type listener struct {
-	stream  // its outbox follows announce.ProbeQuery, with the id of the group as the tag
+	stream  // its outbox has the probes, with the ids of their groups as tags; see probe.go
 	mailbox *announce.Mailbox
 	joined  map[uint64]bool // the groups in the outbox
 	taken   []announce.Delivery
@@ -22,6 +23,8 @@ type listener struct {
 	group    *node.Group // of the subscriptions
 	byName   [announce.Shard + 1]map[string]*announce.Subscription
 	caughtUp *node.Group // this node has applied what the group had acknowledged when the present input arrived
+	lostAt   time.Time   // when the probe of group has ended; zero = it has been confirmed since
+	retryAt  time.Time   // when to join group again
 
 	tracking *tracking // nil = off
 }
@@ -56,41 +59,6 @@ func (c *connection) endListening() {
 	c.listener = nil
 }
 
-// join makes sure that the listener learns when this node loses touch with the selected group.
-func (c *connection) join() error {
-	l, g := c.listener, c.client.group
-	if l.joined[g.ID()] {
-		return nil
-	}
-	err := l.outbox.Subscribe(follow.Subscription{Tag: g.ID(), Group: g, Query: []byte(announce.ProbeQuery)})
-	if err == nil {
-		l.joined[g.ID()] = true
-	}
-	return err
-}
-
-// leaveIfIdle leaves the groups if nothing of them concerns the client any more.
-func (l *listener) leaveIfIdle() {
-	if l.count() > 0 || l.tracking != nil {
-		return
-	}
-	for id := range l.joined {
-		l.outbox.Cancel(id)
-	}
-	clear(l.joined)
-}
-
-// loseTouch reacts to a group whose announcements may not arrive. A client that caches only what it reads here can stay: its next read
-// joins the group again.
-func (c *connection) loseTouch(why error) {
-	switch l := c.listener; {
-	case l.count() > 0, l.tracking != nil && l.tracking.isBroadcast:
-		c.failListener(why)
-	case l.tracking != nil:
-		l.tracking.tracker.Flush()
-	}
-}
-
 func (c *connection) failListener(why error) {
 	if !c.listener.hasFailed {
 		c.listener.hasFailed = true
@@ -107,7 +75,7 @@ func (c *connection) deliver() {
 	}
 	l.caughtUp = nil
 	if l.tracking != nil && l.tracking.isBroadcast { // the client may have selected another group
-		if err := c.join(); err != nil {
+		if err := l.join(c.client.group); err != nil {
 			c.failListener(err)
 		}
 	}
@@ -146,12 +114,7 @@ func (c *connection) appendAnnounced() error {
 		c.failListener(guard.ErrNoAuth)
 		return nil
 	}
-	for m, ok := l.outbox.Next(); ok; m, ok = l.outbox.Next() {
-		if m.Err != nil {
-			delete(l.joined, m.Tag)
-			c.loseTouch(m.Err)
-		}
-	}
+	c.checkProbes()
 	defer func() { clear(l.taken[:cap(l.taken)]) }()
 	for left := l.mailbox.Len(); ; {
 		var missed error

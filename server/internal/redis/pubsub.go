@@ -99,7 +99,7 @@ func (c *connection) addSubscriptions(kind announce.Kind, names [][]byte) ([]*an
 	if len(fresh) == 0 {
 		return nil, nil
 	}
-	if err := c.join(); err != nil {
+	if err := l.join(g); err != nil {
 		return nil, err
 	}
 	if l.caughtUp != g {

@@ -51,8 +51,8 @@ func (c *connection) expect(command []byte, kind commands.Kind) {
 	}
 	interest := c.interest(kind)
 	if interest.TracksReads {
-		if err := c.join(); err != nil {
-			c.loseTouch(err)
+		if err := c.listener.join(c.client.group); err != nil {
+			c.distrustCache(err)
 		}
 	}
 	if interest != (announce.Interest{}) {

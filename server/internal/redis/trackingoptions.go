@@ -161,7 +161,7 @@ func (c *connection) addPrefixes(prefixes []string) error {
 	if len(prefixes) == 0 && !slices.Contains(old, "") {
 		prefixes = []string{""}
 	}
-	err := c.join()
+	err := c.listener.join(c.client.group)
 	if err == nil {
 		err = tracker.AddPrefixes(prefixes)
 	}
