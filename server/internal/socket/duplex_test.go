@@ -1,0 +1,77 @@
+package socket
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/connectraft/connect/internal/test/nettest"
+)
+
+// TestBothSidesWriteFirst has a client and a server write more than the network holds before they read.
+func TestBothSidesWriteFirst(t *testing.T) {
+	t.Parallel()
+	request := make([]byte, largeAnswer)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(request)
+	for name, test := range map[string]struct {
+		budget   int64
+		patience time.Duration
+		want     error
+	}{
+		"enough memory":     {2 * largeAnswer, slowPeriod / 4, nil},
+		"too little memory": {largeAnswer / 4, slowPeriod / 4, os.ErrDeadlineExceeded},
+		"not allowed":       {2 * largeAnswer, 0, os.ErrDeadlineExceeded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nettest.Virtual(t, func(t *testing.T) {
+				ours, client := pair(t)
+				go func() {
+					if _, err := client.Write(request); err == nil {
+						_, _ = io.Copy(io.Discard, client)
+					}
+				}()
+				budget := semaphore.NewWeighted(test.budget)
+				d := NewDuplex(ours, budget)
+				d.ReadAheadAfter(test.patience)
+				_ = d.SetWriteDeadline(time.Now().Add(slowPeriod))
+				if _, err := d.Write(make([]byte, largeAnswer)); !errors.Is(err, test.want) {
+					t.Fatalf("got %v, want %v", err, test.want)
+				}
+				got := make([]byte, len(request)/2) // the rest is left to Release
+				if _, err := io.ReadFull(d, got); err != nil || !bytes.HasPrefix(request, got) {
+					t.Errorf("the input has changed, or: %v", err)
+				}
+				d.Release()
+				_ = d.Close()
+				time.Sleep(slowPeriod) // of the virtual clock
+				if !budget.TryAcquire(test.budget) {
+					t.Error("memory was not returned")
+				}
+			})
+		})
+	}
+}
+
+// TestDeadlineEndsAReadThatOutlastsTheWrite has the client send nothing while the write is stuck.
+func TestDeadlineEndsAReadThatOutlastsTheWrite(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		ours, client := pair(t)
+		d := NewDuplex(ours, semaphore.NewWeighted(largeAnswer))
+		d.ReadAheadAfter(slowPeriod / 4)
+		time.AfterFunc(slowPeriod, func() { _, _ = io.Copy(io.Discard, client) })
+		if _, err := d.Write(make([]byte, largeAnswer)); err != nil {
+			t.Fatal(err)
+		}
+		_ = d.SetReadDeadline(time.Now().Add(slowPeriod))
+		if _, err := d.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("%v, want a missed deadline", err)
+		}
+	})
+}
