@@ -31,6 +31,7 @@ type Config struct {
 	Snapshot Snapshot
 	Limits   Limits
 	Listen   Listen
+	Redis    Redis
 	Output   Output
 	Access   Access
 	TLS      TLS
@@ -116,6 +117,11 @@ type Limits struct {
 // Listen says from where the listeners can be reached.
 type Listen struct {
 	Public bool // without it a member listens at loopback addresses only
+}
+
+// Redis configures what clients of the Redis protocol take the nodes for.
+type Redis struct {
+	Cluster bool // also the libraries that choose their mode by themselves are told that this is a Redis Cluster
 }
 
 // Output configures a node's logging.

@@ -26,6 +26,7 @@ const (
 	memberTable = "member"
 	outputTable = "output"
 	accessTable = "access"
+	redisTable  = "redis"
 	membersMax  = 32
 )
 
@@ -70,6 +71,7 @@ func (c *Config) sections() []section {
 			{"subscribed_bytes", size{&c.Limits.SubscribedBytes, 0, 1024 * gib}},
 		}},
 		{"listen", []setting{{"public", boolean{&c.Listen.Public}}}},
+		{redisTable, []setting{{"cluster", boolean{&c.Redis.Cluster}}}},
 		{outputTable, []setting{
 			{"format", choice[string]{&c.Output.Format, []string{"text", "json"}}},
 			{"level", choice[string]{&c.Output.Level, []string{"debug", "info", "warn", "error"}}},
@@ -127,7 +129,7 @@ func (s setting) unset() bool {
 }
 
 // String returns the effective configuration, defaults and overrides included, as TOML that Load
-// reads as the same configuration. It leaves out [tls] and raft.replace_after while they have their defaults.
+// reads as the same configuration. It leaves out [redis], [tls] and raft.replace_after while they have their defaults.
 func (c *Config) String() string {
 	var b strings.Builder
 	print := func(header string, settings []setting) {
@@ -146,7 +148,7 @@ func (c *Config) String() string {
 		}
 	}
 	for _, section := range c.sections() {
-		if section.name == tlsTable && c.TLS == defaultTLS() {
+		if section.name == tlsTable && c.TLS == defaultTLS() || section.name == redisTable && c.Redis == (Redis{}) {
 			continue
 		}
 		print("["+section.name+"]", section.settings)

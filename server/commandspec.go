@@ -33,6 +33,13 @@ func (s CommandSpec) Keys(first, last, step int) CommandSpec {
 	return s
 }
 
+// KeysBy is [CommandSpec.Keys] for a command whose keys have no fixed positions, such as one with a count of keys. keys gets a call that
+// fits the arity, and sees only the arguments. It may be called by many goroutines at a time.
+func (s CommandSpec) KeysBy(keys func(Command) []string) CommandSpec {
+	s.spec.KeysBy = new(commands.KeysFunc(func(w commands.Words) []string { return keys(Command{w}) }))
+	return s
+}
+
 // Doc documents the command for people who ask with redis-cli: its arguments, such as "key value [NX]", and what it
 // does.
 func (s CommandSpec) Doc(arguments, summary string) CommandSpec {

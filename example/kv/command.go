@@ -99,6 +99,9 @@ func (c *command) spec() server.CommandSpec {
 		}
 		spec = spec.Keys(first+shift, last, step)
 	}
+	if keys := c.movableKeys(); keys != nil {
+		spec = spec.KeysBy(keys)
+	}
 	if c.takes != nil {
 		spec = spec.When(c.takes)
 	}

@@ -38,6 +38,13 @@ def answers(db, other):
         pipeline.incr("n").get("n")
     assert pipeline.execute() == [answer for n in range(1, 101) for answer in (n, b"%d" % n)]
 
+    # The library sends all of this before it reads, and that is more than the kernel holds.
+    key, value = "k" * 100, b"v" * 100
+    db.set(key, value)
+    for _ in range(200_000):
+        pipeline.get(key)
+    assert pipeline.execute() == [value] * 200_000
+
 
 def transaction(db, meanwhile):
     """Returns the answers, or None if the watched key has changed."""

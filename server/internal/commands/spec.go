@@ -40,11 +40,12 @@ func (w Words) Append(dst []byte) []byte {
 
 // Spec declares one command. It holds functions by pointer, because server.CommandSpec has to be comparable.
 type Spec struct {
-	Name  string
-	Arity int // as in Redis: the number of words with the name; negative = a minimum
-	Kind  Kind
-	Keys  KeyPositions
-	Doc   Doc
+	Name   string
+	Arity  int // as in Redis: the number of words with the name; negative = a minimum
+	Kind   Kind
+	Keys   KeyPositions
+	KeysBy *KeysFunc // nil = the keys are at these positions
+	Doc    Doc
 
 	Check  *CheckFunc  // nil = any arguments pass
 	Change *ChangeFunc // nil = the command goes to the state machine
@@ -73,6 +74,9 @@ type CheckFunc func(Words) error
 // ChangeFunc runs a command that changes the state of a Redis connection. It returns the next state and the reply in
 // version v of the protocol.
 type ChangeFunc func(state string, w Words, v resp.Version) (next string, reply []byte, err error)
+
+// KeysFunc returns the keys of a call.
+type KeysFunc func(Words) []string
 
 // KeyPositions says which words of a command are keys, as Redis counts them.
 type KeyPositions struct{ First, Last, Step int }

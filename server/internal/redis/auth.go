@@ -55,6 +55,7 @@ func (c *connection) logIn(client *clientState, user, password string) error {
 	}
 	if err == nil {
 		client.grant = grant
+		c.allowLongPipelines()
 	}
 	return err
 }

@@ -41,9 +41,11 @@ func newBuiltinTable() builtinTable {
 		{declare("discard", 1, "", "Ends a transaction without applying it."), discard, true},
 		{declare("watch", -2, "key [key ...]", "Lets EXEC apply nothing if one of the keys has changed."), watch, true},
 		{declare("unwatch", 1, "", "Forgets the watched keys."), unwatch, false},
-		{declare("cluster", -2, "subcommand [argument ...]", "Is refused: any node takes any command."), noCluster, false},
-		{declare("readonly", 1, "", "Is refused, like CLUSTER."), noCluster, false},
-		{declare("readwrite", 1, "", "Is refused, like CLUSTER."), noCluster, false},
+		{declare("cluster", -2, "subcommand [argument ...]", "Shows the members as one shard with all slots."), answerCluster, false},
+		{declare("readonly", 1, "", "Changes nothing: any node takes any command."), readFromAny, false},
+		{declare("readwrite", 1, "", "Changes nothing, like READONLY."), readFromAny, false},
+		{declare("sentinel", -2, "subcommand [name]", "Names this node as the master, and the others as sentinels."), answerSentinel, false},
+		{declare("role", 1, "", "Answers with master: every node takes writes."), answerRole, false},
 	}
 	table := make(builtinTable, len(all))
 	for i := range all {
@@ -109,11 +111,6 @@ func echo(_ *connection, dst []byte, words [][]byte) []byte { return resp.Append
 func quit(c *connection, dst []byte, _ [][]byte) []byte {
 	c.closing = true
 	return resp.AppendOK(dst)
-}
-
-// noCluster answers with the text of Redis that tells clients not to look for the node of a key.
-func noCluster(_ *connection, dst []byte, _ [][]byte) []byte {
-	return resp.AppendError(dst, "ERR This instance has cluster support disabled")
 }
 
 // unknownSubcommand refuses a subcommand that does not exist, or has the wrong arguments.

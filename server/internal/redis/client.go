@@ -29,6 +29,8 @@ type clientState struct {
 	caching  caching
 	state    string // see server.Connection
 	grant    access.Grant
+
+	saidHello bool // see mayBeProbing
 }
 
 func newClientState(b *backend.Backend, id int64) clientState {
@@ -123,6 +125,7 @@ func hello(c *connection, dst []byte, words [][]byte) []byte {
 	if c.backend.Guard.Role(&next.grant) == access.None {
 		return resp.AppendError(dst, helloNoAuth)
 	}
+	next.saidHello = true
 	c.client = next
 	return c.appendHello(dst)
 }

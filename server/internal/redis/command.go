@@ -91,6 +91,9 @@ func appendCommandInfo(dst []byte, v resp.Version, s *commands.Spec) []byte {
 	if s.Waits {
 		flags = append(flags, "blocking")
 	}
+	if s.KeysBy != nil {
+		flags = append(flags, "movablekeys")
+	}
 	dst = resp.AppendBulk(resp.AppendArray(dst, 10), s.RedisName())
 	dst = resp.AppendInt(dst, int64(s.Arity))
 	dst = appendFlags(dst, v, flags...)
@@ -131,7 +134,7 @@ func appendKeysOf(dst []byte, s *commands.Spec, words [][]byte) []byte {
 	case !s.Accepts(len(words)):
 		return resp.AppendError(dst, "ERR Invalid number of arguments specified for command")
 	}
-	keys := keysOf(s.Keys, words)
+	keys := keysOf(s, words)
 	if len(keys) == 0 {
 		return resp.AppendError(dst, "ERR The command has no key arguments")
 	}
@@ -139,13 +142,18 @@ func appendKeysOf(dst []byte, s *commands.Spec, words [][]byte) []byte {
 }
 
 // keysOf returns the keys of a command.
-func keysOf(k commands.KeyPositions, words [][]byte) (keys [][]byte) {
+func keysOf(s *commands.Spec, words [][]byte) (keys []string) {
+	if s.KeysBy != nil {
+		defer func() { _ = recover() }() // one client's arguments must not crash the node
+		return (*s.KeysBy)(commands.Words{Name: s.Name, Args: words[s.NameWords():]})
+	}
+	k := s.Keys
 	last := k.Last
 	if last < 0 {
 		last += len(words)
 	}
 	for i := k.First; 0 < i && i <= last && i < len(words); i += k.Step {
-		keys = append(keys, words[i])
+		keys = append(keys, string(words[i]))
 	}
 	return keys
 }

@@ -2,7 +2,6 @@ package redis
 
 import (
 	"errors"
-	"net"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
@@ -18,6 +17,9 @@ import (
 const (
 	outBytesFlush = 256 << 10 // replies of this size are sent before the end of their batch
 	outBytesKeep  = 64 << 10  // a larger buffer is dropped after a flush
+
+	// stuckWrite is after how long a client is taken to be still sending its pipeline. A long pipeline usually waits for it once.
+	stuckWrite = 200 * time.Millisecond
 )
 
 // connection serves one client on one goroutine. The commands that the client has pipelined are one batch: they are
@@ -25,7 +27,7 @@ const (
 type connection struct {
 	*Protocol
 	port   *clientport.Port
-	conn   net.Conn
+	conn   *socket.Duplex
 	in     *socket.Buffer
 	parser resp.Parser
 
@@ -54,7 +56,7 @@ type connection struct {
 }
 
 func (p *Protocol) newConn(client clientport.Client) *connection {
-	return &connection{Protocol: p, port: client.Port, conn: client.Conn, in: client.In, mayProxy: true,
+	return &connection{Protocol: p, port: client.Port, conn: socket.NewDuplex(client.Conn, p.readAhead), in: client.In, mayProxy: true,
 		listing: listing{id: client.ID, conn: client.Conn},
 		client:  newClientState(p.backend, client.ID), pipeline: pipeline{reads: windowReads},
 		parser: resp.NewParser(backend.CommandBytes(p.backend.Config))}
@@ -63,6 +65,10 @@ func (p *Protocol) newConn(client clientport.Client) *connection {
 // serve answers commands until the client leaves, breaks the protocol, or the server stops.
 func (c *connection) serve() {
 	defer c.reportEnd()
+	defer c.conn.Release()
+	if c.backend.Guard == nil {
+		c.allowLongPipelines()
+	}
 	c.updateListing()
 	c.roster.add(&c.listing)
 	defer c.roster.remove(&c.listing)
@@ -100,6 +106,12 @@ func (c *connection) serve() {
 			return
 		}
 	}
+}
+
+// allowLongPipelines lets the client send more than the buffers of the kernel hold before it reads. That takes shared memory, so on a
+// server with users the client has to authenticate first.
+func (c *connection) allowLongPipelines() {
+	c.conn.ReadAheadAfter(min(stuckWrite, c.backend.Config.Limits.RequestTimeout/2))
 }
 
 // tryProxy lets another member serve the client if this node cannot (see clientport/proxy.go), and reports whether the

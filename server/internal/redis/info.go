@@ -75,7 +75,7 @@ func (c *connection) infoSections() []infoSection {
 			{"pubsubshard_channels", announced.Names[announce.Shard]}, {"tracking_total_keys", announced.Keys},
 			{"tracking_total_items", announced.KeysOfTrackers}, {"tracking_total_prefixes", announced.Prefixes}}},
 		{"Replication", []infoField{{"role", "master"}, {"connected_slaves", 0}}},
-		{"Cluster", []infoField{{"cluster_enabled", 0}}},
+		{"Cluster", []infoField{{"cluster_enabled", c.clusterEnabled()}}},
 		{"Subscribers", []infoField{ // of all protocols
 			{"subscribers", followed.Count}, {"subscribers_limit", followed.Limit}, {"subscribed_reads", followed.Reads},
 			{"subscribed_bytes", followed.Bytes}, {"subscribed_limit_bytes", followed.LimitBytes},

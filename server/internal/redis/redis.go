@@ -3,10 +3,13 @@
 //
 // One goroutine serves a connection. conn.go reads and writes, and pipeline.go starts the commands and turns their answers
 // into replies. subscribe.go and push.go let a client follow reads, and waiter.go has the commands that wait. listener.go passes on
-// what a service announces: messages on channels (pubsub.go) and changes of keys (tracking.go).
+// what a service announces: messages on channels (pubsub.go) and changes of keys (tracking.go). members.go explains what clients with
+// several addresses are told.
 package redis
 
 import (
+	"golang.org/x/sync/semaphore"
+
 	"github.com/connectraft/connect/internal/system/deadline"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/clientport"
@@ -21,6 +24,8 @@ type Protocol struct {
 	timeout  *deadline.Shared // for the answers to one batch
 	waiters  *waiting.Room
 	roster   roster
+	// readAhead is the budget for long pipelines. It is apart from that for large commands, which a client that never reads must not hold.
+	readAhead *semaphore.Weighted
 
 	publish, shardPublish *commands.Spec // nil = the service has no such command, or no channels
 	firstID               int64          // is added to the ids of the port
@@ -38,7 +43,8 @@ func New(b *backend.Backend) *Protocol {
 		builtins.addPart()
 	}
 	p := &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
-		atEnd: b.Commands.AtEnd(), waiters: waiting.New(b.Follow, b.ElectionTimeout())}
+		atEnd: b.Commands.AtEnd(), waiters: waiting.New(b.Follow, b.ElectionTimeout()),
+		readAhead: semaphore.NewWeighted(b.Config.Limits.InflightBytes)}
 	if b.Announced.HasChannels() {
 		builtins.addPubSub()
 		p.publish, p.shardPublish = b.Commands["publish"], b.Commands["spublish"]

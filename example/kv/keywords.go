@@ -1,0 +1,41 @@
+package main
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/connectraft/connect/server"
+)
+
+// movableKeys returns the function that finds the keys of a call, or nil if they have fixed positions. Clients in cluster mode refuse
+// a command whose keys they cannot learn.
+func (c *command) movableKeys() func(server.Command) []string {
+	syntax := strings.Fields(c.syntax)
+	if at := slices.Index(syntax, "numkeys"); at >= 0 {
+		return func(call server.Command) []string {
+			args := slices.Collect(call.Args())
+			count, err := strconv.Atoi(args[at])
+			if err != nil || count < 0 || count >= len(args)-at {
+				return nil
+			}
+			if syntax[0] == "destination" {
+				return slices.Insert(args[at+1:][:count], 0, args[0])
+			}
+			return args[at+1:][:count]
+		}
+	}
+	if !slices.Contains(syntax, "STREAMS") {
+		return nil
+	}
+	options := slices.IndexFunc(syntax, func(word string) bool { return word[0] == '[' }) // a group before them may be named STREAMS
+	return func(call server.Command) []string {
+		args := slices.Collect(call.Args())[options:]
+		at := slices.IndexFunc(args, func(word string) bool { return strings.EqualFold(word, "streams") })
+		if at < 0 {
+			return nil
+		}
+		keysAndIDs := args[at+1:]
+		return keysAndIDs[:len(keysAndIDs)/2]
+	}
+}

@@ -1,0 +1,257 @@
+package clients
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
+
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
+)
+
+// The tasks of a client. It increments a key, and goes on after errors.
+const (
+	forever          = "forever"
+	once             = "once"
+	onceWithoutRetry = "once without retry" // with the option that docs/redis.md names
+)
+
+const clusterKey = "[redis]\ncluster = true\n"
+
+// mode is a row of the table in docs/redis.md: a way to give several addresses to a library.
+type mode struct {
+	name          string
+	needsKey      bool   // clusterKey
+	program       string // that runs several.js or several.py; "" = see connectInGo
+	repeats       bool   // an INCR whose reply was lost
+	alwaysRepeats bool   // no option turns that off
+	staysDown     bool   // the tested release cannot go on when its node is gone, on any server
+}
+
+var modes = []mode{
+	{name: "go-redis Addrs", repeats: true},
+	{name: "go-redis MasterName", repeats: true},
+	{name: "rueidis InitAddress", needsKey: true},
+	{name: "rueidis PreferClusterShards"},
+	{name: "rueidis MasterSet"},
+	{name: "ioredis Cluster", program: "node", repeats: true},
+	{name: "ioredis sentinels", program: "node", repeats: true},
+	{name: "node-redis createCluster", program: "node"},
+	{name: "node-redis createSentinel", program: "node", repeats: true},
+	{name: "redis-py Sentinel", program: python},
+	{name: "redis-py RedisCluster", program: python, needsKey: true, repeats: true, alwaysRepeats: true, staysDown: true},
+}
+
+// installedModes calls test for a cluster without clusterKey and for one with it, with the modes that are to be tried there.
+func installedModes(t *testing.T, test func(t *testing.T, configuration string, modes []mode)) {
+	isInstalled := map[string]bool{"": true,
+		"node": command(t, "node", "-e", "require('ioredis'), require('redis')").Run() == nil,
+		python: command(t, python, "-c", "import redis").Run() == nil}
+	for name, configuration := range map[string]string{"default": "", "cluster": clusterKey} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, configuration, slices.DeleteFunc(slices.Clone(modes), func(m mode) bool {
+				if !isInstalled[m.program] {
+					t.Logf("skipped: %s is not installed", m.name)
+				}
+				return !isInstalled[m.program] || m.needsKey != (configuration == clusterKey)
+			}))
+		})
+	}
+}
+
+// run does a task, until it is done or ctx ends.
+func (m mode) run(ctx context.Context, t *testing.T, task, key string, addresses ...string) {
+	if m.program != "" {
+		script := map[string]string{"node": "several.js", python: "several.py"}[m.program]
+		c := exec.CommandContext(ctx, m.program, append([]string{"scripts/clients/" + script, m.name, task, key}, addresses...)...)
+		if out, err := c.CombinedOutput(); err != nil && ctx.Err() == nil {
+			t.Errorf("%s: %v\n%s", m.name, err, out)
+		}
+		return
+	}
+	increment, end, err := m.connectInGo(task, addresses)
+	if err != nil {
+		t.Errorf("%s: %v", m.name, err)
+		return
+	}
+	defer end()
+	for increment(ctx, key); task == forever && ctx.Err() == nil; increment(ctx, key) {
+		<-time.After(20 * time.Millisecond) // leaves the processors to the nodes
+	}
+}
+
+func (m mode) connectInGo(task string, addresses []string) (increment func(context.Context, string), end func(), err error) {
+	if strings.HasPrefix(m.name, "go-redis") {
+		o := &redis.UniversalOptions{Addrs: slices.Clone(addresses), IsClusterMode: m.name == "go-redis Addrs" && len(addresses) == 1}
+		if m.name == "go-redis MasterName" {
+			o.MasterName = "mymaster"
+		}
+		if task == onceWithoutRetry {
+			o.MaxRetries, o.MaxRedirects = -1, -1
+		}
+		db := redis.NewUniversalClient(o)
+		return func(ctx context.Context, key string) { db.Incr(ctx, key) }, func() { _ = db.Close() }, nil
+	}
+	o := patientRueidis(rueidis.ClientOption{InitAddress: slices.Clone(addresses)})
+	if o.ClusterOption.PreferClusterShards = m.name == "rueidis PreferClusterShards"; m.name == "rueidis MasterSet" {
+		o.Sentinel.MasterSet = "mymaster"
+	}
+	db, err := rueidis.NewClient(o)
+	if err != nil {
+		return nil, nil, err
+	}
+	return func(ctx context.Context, key string) { db.Do(ctx, db.B().Incr().Key(key).Build()) }, db.Close, nil
+}
+
+// valueOf returns a counter, or 0 if the node cannot tell now.
+func valueOf(n *proctest.Node, key string) (value int64) {
+	c, err := proctest.Dial(n.Client)
+	if err != nil {
+		return 0
+	}
+	defer c.Close()
+	answer, _ := c.Do("INCRBY "+key+" 0", waittest.Patience)
+	_, _ = fmt.Sscanf(answer, ":%d", &value)
+	return value
+}
+
+// TestSeveralAddresses kills every node in turn, so each client loses the node that it uses, whichever that is. All of them have to
+// go on before that node is back.
+func TestSeveralAddresses(t *testing.T) {
+	t.Parallel()
+	installedModes(t, func(t *testing.T, configuration string, modes []mode) {
+		modes = slices.DeleteFunc(modes, func(m mode) bool { return m.staysDown })
+		c := proctest.New(t, proctest.Build(t, "./example/kv"), 3, configuration)
+		c.StartAll()
+		c.Ready()
+		leader := c.AwaitLeader()
+		victims := []*proctest.Node{c.Nodes[leader.ID%3], leader, c.Nodes[(leader.ID+1)%3]}
+		ctx, stop := context.WithCancel(t.Context())
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		defer stop()
+		for i, m := range modes {
+			clients.Go(func() {
+				m.run(ctx, t, forever, fmt.Sprint("n", i), victims[0].Client, victims[1].Client, victims[2].Client)
+			})
+		}
+		awaitAll := func(n *proctest.Node, when string) {
+			for i, m := range modes {
+				begun, before := time.Now(), int64(0)
+				proctest.Within(t, waittest.Patience, m.name+" goes on "+when, func() bool {
+					value := valueOf(n, fmt.Sprint("n", i))
+					if before == 0 {
+						before = value
+					}
+					return value > before+1 // the dead node may have forwarded one
+				})
+				t.Logf("%s %s: %v", m.name, when, time.Since(begun).Round(time.Millisecond))
+			}
+		}
+		awaitAll(leader, "at first")
+		for i, victim := range victims {
+			c.Kill(victim)
+			awaitAll(victims[(i+1)%3], fmt.Sprintf("without node %d", victim.ID))
+			c.Start(victim)
+			c.Ready()
+		}
+	})
+}
+
+// TestLostReply closes the connection when a node has applied an INCR, as if it had been killed just then. The clients reach the node
+// through a relay, as they do behind NAT.
+func TestLostReply(t *testing.T) {
+	t.Parallel()
+	installedModes(t, func(t *testing.T, configuration string, modes []mode) {
+		inner := nettest.Address(t)
+		c := proctest.New(t, proctest.Build(t, "./example/kv"), 1,
+			fmt.Sprintf("listen_client = %q\n[limits]\n%s", inner, configuration)) // continues the table of the member
+		n := c.Nodes[0]
+		losesReply := relay(t, n.Client, inner)
+		c.StartAll()
+		c.Ready()
+		for i, m := range modes {
+			tasks := map[string]int64{once: 1}
+			if m.repeats {
+				tasks[once] = 2
+			}
+			if m.repeats && !m.alwaysRepeats {
+				tasks[onceWithoutRetry] = 1
+			}
+			for task, want := range tasks {
+				key := fmt.Sprint("n", i, "-", want)
+				losesReply.Store(true)
+				ctx, cancel := context.WithTimeout(t.Context(), waittest.Patience)
+				m.run(ctx, t, task, key, n.Client)
+				if got := valueOf(n, key); got != want || losesReply.Load() || ctx.Err() != nil {
+					t.Errorf("%s, %s: the counter is at %d, want %d; %v", m.name, task, got, want, ctx.Err())
+				}
+				cancel()
+			}
+		}
+	})
+}
+
+// relay passes connections on. While losesReply is set, it closes the one that gets the next reply of 1, and clears losesReply.
+func relay(t *testing.T, from, to string) (losesReply *atomic.Bool) {
+	l, err := net.Listen("tcp", from)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	losesReply = new(atomic.Bool)
+	pass := func(client net.Conn) {
+		defer client.Close()
+		node, err := net.Dial("tcp", to)
+		if err != nil {
+			return
+		}
+		defer node.Close()
+		go func() { _, _ = io.Copy(node, client); _ = node.Close() }()
+		for b := make([]byte, 64<<10); ; {
+			n, err := node.Read(b)
+			if err != nil || bytes.Equal(b[:n], []byte(":1\r\n")) && losesReply.Swap(false) {
+				return
+			}
+			_, _ = client.Write(b[:n]) // if the client has left, the copy above ends the connection
+		}
+	}
+	go func() {
+		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
+			go pass(client)
+		}
+	}()
+	return losesReply
+}
+
+// TestOneAddressIsOneServer has rueidis, which asks every server for slots, stay out of its cluster mode under any name.
+func TestOneAddressIsOneServer(t *testing.T) {
+	t.Parallel()
+	c := proctest.New(t, proctest.Build(t, "./example/kv"), 1, "")
+	c.StartAll()
+	c.Ready()
+	for _, o := range []rueidis.ClientOption{{}, {ClientSetInfo: []string{"mine", "1"}}, {ClientSetInfo: rueidis.DisableClientSetInfo},
+		{ClientSetInfo: rueidis.DisableClientSetInfo, AlwaysRESP2: true, DisableCache: true}} {
+		o.InitAddress = []string{c.Nodes[0].Client}
+		db, err := rueidis.NewClient(patientRueidis(o))
+		if err != nil {
+			t.Fatal(err)
+		}
+		want(t, int64(0))(db.Do(t.Context(), db.B().Exists().Key("a", "b").Build()).AsInt64()) // in cluster mode this panics
+		db.Close()
+	}
+}
