@@ -13,6 +13,16 @@ type Simple string
 // Verbatim is an answer that is a text for people: redis-cli prints it as it is.
 type Verbatim string
 
+// Formatted is a [Verbatim] in another format than txt, such as mkd. Format has three bytes; another length is cut, or padded with spaces.
+type Formatted struct{ Format, Text string }
+
+// BigNumber is an answer that is an integer of any size, in decimal digits.
+type BigNumber string
+
+// ExactError is an error that reaches the client without "ERR" before it, whatever its first word. Use it to pass on the errors of
+// others. Only a code of the cluster still gets the prefix.
+type ExactError = commands.ExactError
+
 // Map is an answer that is a map: its keys, each followed by its value, in this order.
 type Map []any
 
@@ -68,6 +78,10 @@ func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 		return resp.AppendSimple(dst, string(a)), true
 	case Verbatim:
 		return v.AppendVerbatim(dst, string(a)), true
+	case Formatted:
+		return v.AppendFormatted(dst, a.Format, a.Text), true
+	case BigNumber:
+		return v.AppendBigNumber(dst, string(a)), true
 	case error:
 		return commands.AppendError(dst, a), true
 	case []byte:

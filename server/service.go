@@ -93,7 +93,8 @@ func (s Service) WithDatabases(count int) Service {
 //	string, []byte               bulk string              bulk string
 //	time.Time, time.Duration     bulk string              bulk string
 //	Simple                       simple string            simple string
-//	Verbatim                     verbatim text            bulk string
+//	Verbatim, Formatted          verbatim text            bulk string
+//	BigNumber                    big number               bulk string
 //	slices, arrays               array                    array
 //	map[K]V                      map, sorted by its keys  array of keys and values
 //	map[K]struct{}               set, sorted              array
@@ -106,7 +107,7 @@ func (s Service) WithDatabases(count int) Service {
 //
 // What implements encoding.TextMarshaler is a bulk string. An error of Apply or Query becomes an error with the code of
 // a [statemachine.Error]; any other gets the prefix "ERR " unless its text begins with a word in capitals. So does an error
-// whose code the documentation of the package reserves for the cluster.
+// whose code the documentation of the package reserves for the cluster. See also [ExactError].
 //
 // The service has the first group of the cluster alone; see [RESPGroups].
 func RESP[R any](machine statemachine.StateMachine[Command, R], commands ...CommandSpec) Service {

@@ -49,6 +49,15 @@ func RetryWith(err error, args ...string) error {
 	return &nothingYet{yet.timeout, yet.final, yet.keys, NewCommand("", args...).words.Args}
 }
 
+// FinalAnswer returns the final answer in an error of [NothingYet]. It is for a command that runs others and must not wait, such as a script.
+func FinalAnswer(err error) (final any, ok bool) {
+	yet, ok := errors.AsType[*nothingYet](err)
+	if !ok {
+		return nil, false
+	}
+	return yet.final, true
+}
+
 type nothingYet struct {
 	timeout time.Duration
 	final   any

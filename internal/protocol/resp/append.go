@@ -81,12 +81,17 @@ func (v Version) AppendFloat(dst []byte, f float64) []byte {
 }
 
 // AppendVerbatim appends a verbatim string: text to be shown to people unchanged.
-func (v Version) AppendVerbatim(dst []byte, text string) []byte {
+func (v Version) AppendVerbatim(dst []byte, text string) []byte { return v.AppendFormatted(dst, "txt", text) }
+
+// AppendFormatted appends a verbatim string in any format, whose name is cut or padded to three bytes.
+func (v Version) AppendFormatted(dst []byte, format, text string) []byte {
 	if v != V3 {
 		return AppendBulk(dst, text)
 	}
-	dst = appendHead(dst, '=', len("txt:")+len(text))
-	return append(append(append(dst, "txt:"...), text...), "\r\n"...)
+	prefix := []byte("   :")
+	copy(prefix[:3], format)
+	dst = appendHead(dst, '=', len(prefix)+len(text))
+	return append(append(append(dst, prefix...), text...), "\r\n"...)
 }
 
 // AppendMap appends the header of a map; the caller appends the keys and values. Version 2 uses a flat array.

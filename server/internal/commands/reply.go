@@ -48,12 +48,20 @@ func AppendError(dst []byte, err error) []byte {
 	return resp.AppendError(dst, ErrorText(err))
 }
 
+// ExactError is an error whose text is already in RESP form.
+type ExactError string
+
+func (e ExactError) Error() string { return string(e) }
+
 // ErrorText returns an error of the service in RESP form. The code is that of a statemachine.Error, or the first word
 // of the text if that is in capitals, or else ERR.
 func ErrorText(err error) string {
 	text := err.Error()
 	if e, ok := errors.AsType[*statemachine.Error](err); ok {
 		return e.Code() + " " + text
+	}
+	if _, ok := err.(ExactError); ok {
+		return text
 	}
 	word, _, _ := strings.Cut(text, " ")
 	if word == "" || strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
