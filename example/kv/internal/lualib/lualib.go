@@ -19,12 +19,14 @@ type Meter interface {
 
 // What values cost. These are constants, and not the sizes on this architecture, so that all replicas agree.
 const (
-	bytesPerStep = 32   // bytes that are copied or compared in one step
-	valueBytes   = 32   // a string's header, or an element of an array
-	tableBytes   = 96   // an empty table
-	fieldBytes   = 160  // an element outside the array, which gopher-lua keeps in two maps and a slice
-	hashBytes    = 1536 // the room that gopher-lua makes with the first such element
-	arrayBytes   = 512  // and with the first element of the array
+	bytesPerStep   = 32   // bytes that are copied or compared in one step
+	valueBytes     = 32   // a string's header, or an element of an array
+	tableBytes     = 96   // an empty table
+	fieldBytes     = 160  // an element outside the array, which gopher-lua keeps in two maps and a slice
+	hashBytes      = 1536 // the room that gopher-lua makes with the first such element
+	smallHashBytes = 512  // or this, if the table was created with room for fields
+	fieldSteps     = 12   // to add such an element, or to find the next one
+	arrayBytes     = 512  // and with the first element of the array
 )
 
 // Libraries is what the libraries of one Lua state remember.

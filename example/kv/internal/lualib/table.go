@@ -63,6 +63,7 @@ func tableInsert(c call) int {
 	if v := c.L.Get(-1); 1 <= at && at < end {
 		c.spend(slots(t, arrayField)/4, valueBytes)
 		t.Insert(int(at), v)
+		joinSparse(c.meter, t)
 	} else {
 		for i := end; i > at; i-- {
 			c.set(t, lua.LNumber(i), element(t, i-1))
@@ -79,8 +80,11 @@ func tableRemove(c call) int {
 	if at < 1 || at > last {
 		return 0
 	}
-	c.spend((slots(t, arrayField)-at)/8, 0)
-	return c.give(t.Remove(int(at)))
+	have := slots(t, arrayField)
+	c.spend((have-at)/8, 0)
+	removed := t.Remove(int(at))
+	t.RawSetInt(int(have), lua.LNil) // An array never shrinks, so that next knows its indexes.
+	return c.give(removed)
 }
 
 func tableMaxn(c call) int {
