@@ -18,11 +18,15 @@ type section struct {
 const (
 	endTag       = 0
 	databasesTag = 1
+	scriptsTag   = 2
+	librariesTag = 3
 )
 
 // sections has all sections, in the order of their tags.
 var sections = []section{
 	{databasesTag, (*store).usesDatabases, (*store).writeDatabases, (*store).readDatabases},
+	{scriptsTag, (*store).usesScripts, (*store).writeScripts, (*store).readScripts},
+	{librariesTag, (*store).usesLibraries, (*store).writeLibraries, (*store).readLibraries},
 }
 
 func (s *store) usedSections() []section {

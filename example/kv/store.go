@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/connectraft/connect/example/kv/internal/script"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -16,12 +17,16 @@ type store struct {
 	highest   int    // no write has reached a database with a higher number, so loops can end there
 	numbers   uint64 // see Databases
 
+	scripts   scripts
+	libraries libraries
+
 	drawn   uint64    // random numbers drawn so far, for SPOP
 	made    uint64    // collections created so far
 	freezes uint64    // how often this replica has frozen the state
 	overdue time.Time // the due time, while Wake has left expired keys; else zero
 
 	clients
+	engine   *script.Engine
 	clock    clock
 	requests *sync.Pool // of *request: allocating one takes longer than most commands
 }
@@ -32,7 +37,7 @@ var (
 )
 
 func newStore() *store {
-	return &store{clock: newClock(), requests: &sync.Pool{New: func() any { return new(request) }}}
+	return &store{engine: new(script.Engine), clock: newClock(), requests: &sync.Pool{New: func() any { return new(request) }}}
 }
 
 // Apply executes a command that changes the state.
@@ -103,6 +108,7 @@ func (s *store) Freeze() func(io.Writer) error {
 	for i := range s.highest + 1 {
 		frozen.databases[i] = s.databases[i].frozen()
 	}
+	frozen.scripts, frozen.libraries = s.scripts.frozen(), s.libraries.frozen()
 	s.freezes++
 	return frozen.Snapshot
 }

@@ -412,6 +412,9 @@ func edges() []edge {
 		{"example/counter", "statemachine", "an example implements a machine"},
 		{"example/kv", "server", "an example is a complete program"},
 		{"example/kv", "statemachine", "an example implements a machine"},
+		{"example/kv", "example/kv/internal/script", "EVAL runs Lua"},
+		{"example/kv/internal/script", "example/kv/internal/lualib", "scripts have the libraries of Redis"},
+		{"example/kv/internal/script", "server", "scripts take and give answers"},
 	}
 }
 
@@ -427,7 +430,7 @@ func dependencies() []dependency {
 		{"github.com/BurntSushi/toml", "the syntax of the configuration", []string{"config", "internal/security/access"}},
 		{"github.com/tidwall/btree", "a copy of a large state at no cost", []string{"example/kv", "statemachine"}},
 		{"github.com/tidwall/redcon", "the syntax of RESP", []string{"client"}},
-		{"github.com/yuin/gopher-lua", "the parser and the virtual machine of scripts",
+		{"github.com/yuin/gopher-lua", "the parser and the values of Lua",
 			[]string{"example/kv/internal/lualib", "example/kv/internal/script"}},
 		{"github.com/prometheus/client_golang", "metrics",
 			[]string{"server", "server/internal/metrics"}},

@@ -81,7 +81,9 @@ func (v Version) AppendFloat(dst []byte, f float64) []byte {
 }
 
 // AppendVerbatim appends a verbatim string: text to be shown to people unchanged.
-func (v Version) AppendVerbatim(dst []byte, text string) []byte { return v.AppendFormatted(dst, "txt", text) }
+func (v Version) AppendVerbatim(dst []byte, text string) []byte {
+	return v.AppendFormatted(dst, "txt", text)
+}
 
 // AppendFormatted appends a verbatim string in any format, whose name is cut or padded to three bytes.
 func (v Version) AppendFormatted(dst []byte, format, text string) []byte {

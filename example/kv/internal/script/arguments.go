@@ -1,0 +1,71 @@
+package script
+
+import (
+	lua "github.com/yuin/gopher-lua"
+
+	"github.com/connectraft/connect/example/kv/internal/lualib"
+)
+
+// arguments are those of a native. Their methods count from 0, and throw the errors of C Lua.
+type arguments struct {
+	m      *machine
+	values []value
+}
+
+func (a arguments) at(i int) value { return nth(a.values, i) }
+
+func (a arguments) any(i int) value {
+	if i >= len(a.values) {
+		a.m.failArgument(i+1, "value expected")
+	}
+	return a.values[i]
+}
+
+func (a arguments) failType(i int, want string) {
+	got := "no value"
+	if i < len(a.values) {
+		got = a.values[i].Type().String()
+	}
+	a.m.failArgument(i+1, want+" expected, got "+got)
+}
+
+func (a arguments) table(i int) *lua.LTable {
+	t, ok := a.at(i).(*lua.LTable)
+	if !ok {
+		a.failType(i, "table")
+	}
+	return t
+}
+
+func (a arguments) text(i int) string {
+	text, ok := a.m.text(a.at(i))
+	if !ok {
+		a.failType(i, "string")
+	}
+	return text
+}
+
+func (a arguments) textOr(i int, otherwise string) string {
+	if a.at(i) == lua.LNil {
+		return otherwise
+	}
+	return a.text(i)
+}
+
+// integer returns a number as an int of C.
+func (a arguments) integer(i int) int {
+	n, ok := a.m.number(a.at(i))
+	if !ok {
+		a.failType(i, "number")
+	}
+	return int(int32(lualib.Truncate(n)))
+}
+
+func (a arguments) integerOr(i, otherwise int) int {
+	if a.at(i) == lua.LNil {
+		return otherwise
+	}
+	return a.integer(i)
+}
+
+func results(values ...value) []value { return values }

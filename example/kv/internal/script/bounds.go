@@ -1,0 +1,111 @@
+package script
+
+import (
+	"errors"
+	"fmt"
+)
+
+// The bounds and prices decide which scripts of the log succeed. Nodes that differ in one of them come to different states, and so
+// does a node that replays its log. A release that changes them needs new commands.
+const (
+	stepsMax = 100_000_000
+	bytesMax = 256 << 20 // all that a script allocates, whether or not it still uses it
+
+	callsMax      = 20_000   // calls within each other, in one coroutine
+	stackBytesMax = 32 << 20 // what they take, by levelBytes and valueBytes
+	nativesMax    = 200      // how many of them may be of Go functions, in all coroutines that are active
+	valuesMax     = 16_000   // arguments or results of a call
+	indirectsMax  = 100      // tables in a chain of __index or __newindex
+
+	answerBytesMax = 32 << 20 // it has to fit into a message between nodes
+	answerDepth    = 1000
+
+	functionsMax      = 1000 // of a library
+	registeredTextMax = 1000 // the name or the description of a function
+
+	sourceBytesMax = 1 << 20
+	tokensMax      = 200_000
+	nestingMax     = 1000
+	localsMax      = 200
+	capturesMax    = 60
+	operandsMax    = 250
+)
+
+// Prices in steps. A node of the syntax tree costs one.
+const (
+	turnSteps        = 2 // of a loop that counts
+	lookupSteps      = 2
+	keySteps         = 20 // a new key of a table that is not an index
+	callSteps        = 10
+	closureSteps     = 10
+	tableSteps       = 10
+	numberSteps      = 30 // from or to text
+	commandSteps     = 100
+	wordSteps        = 20 // of a command
+	replySteps       = 5  // for each part of a command's answer
+	wordBytesPerStep = 16
+	hashBytesPerStep = 8
+	switchSteps      = 50 // between coroutines
+	errorSteps       = 200
+	sourceSteps      = 40  // for each byte that is compiled
+	bytesPerStep     = 64  // that are copied or hashed
+	compareBytes     = 256 // that are compared in a step
+	unwindingSteps   = 2   // for each call that is under way at an error
+)
+
+// Prices in bytes: about what a 64-bit machine takes. They are the same on all machines.
+const (
+	valueBytes      = 16
+	stringBytes     = 16
+	levelBytes      = 128 // the frame of a Go function
+	cellBytes       = 40
+	closureBytes    = 256
+	tableBytes      = 160
+	itemBytes       = 40 // in the array of a table, with room to grow
+	keyBytes        = 160
+	answerItemBytes = 24  // at least what the protocol puts around an item
+	doubleBytes     = 330 // the longest text of one
+	coroutineBytes  = 16 << 10
+	sourceBytes     = 200 // for each byte that is compiled
+)
+
+// ErrEnded is in the error of a script that was ended from outside, usually at a bound. The script cannot catch it.
+var ErrEnded = errors.New("the script was ended")
+
+var (
+	errSteps  = fmt.Errorf("%w after %d steps, do less in one script", ErrEnded, stepsMax)
+	errAnswer = fmt.Errorf("%w because its answer has more than %d MiB, return less", ErrEnded, answerBytesMax>>20)
+	errBytes  = fmt.Errorf("%w after allocating %d MiB, do less in one script", ErrEnded, bytesMax>>20)
+)
+
+// meter counts what a script may still use.
+type meter struct {
+	steps, bytes int
+	ended        error // why the script has to end; nil = it may go on
+}
+
+// Spend ends the script if it cannot pay. Call it before the work is done.
+func (m *meter) Spend(steps, bytes int) {
+	m.step(steps)
+	if bytes < 0 || bytes > m.bytes { // a negative price has overflowed
+		m.end(errBytes)
+	}
+	m.bytes -= bytes
+}
+
+func (m *meter) step(steps int) {
+	if uint(steps) > uint(m.steps) {
+		m.end(errSteps)
+	}
+	m.steps -= steps
+}
+
+// spendText pays for a new string.
+func (m *meter) spendText(length int) { m.Spend(1+length/bytesPerStep, stringBytes+length) }
+
+func (m *meter) end(why error) {
+	if m.ended == nil {
+		m.ended, m.steps = why, 0
+	}
+	panic(m.ended)
+}

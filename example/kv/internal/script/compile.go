@@ -1,0 +1,258 @@
+package script
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/yuin/gopher-lua/ast"
+	"github.com/yuin/gopher-lua/parse"
+)
+
+// The compiler turns a syntax tree into Go functions of these types. They hold no state, so all machines share them.
+type (
+	expression func(*frame) value
+	list       func(f *frame, to []value) []value // appends any number of values
+	statement  func(*frame) flow
+)
+
+// flow is how a statement has ended.
+type flow int
+
+const (
+	onward flow = iota
+	broke
+	returned
+)
+
+// prototype is a compiled function.
+type prototype struct {
+	chunk    *chunk
+	params   []*local
+	isVararg bool
+	slots    int       // how many locals it has at a time
+	captures []capture // where a closure gets its cells from
+	levels   int       // how deeply its Go functions call each other
+	body     statement
+}
+
+// chunk names a source text: in messages of Lua, and in the suffix that Redis adds to them.
+type chunk struct{ short, source string }
+
+type local struct {
+	name       string
+	owner      *prototype
+	slot       int
+	isCaptured bool   // its slot holds a cell; final only when its block is compiled
+	shadows    *local // of the same name
+}
+
+// capture is a local of an enclosing function. It is in a slot of the function directly around, or in a cell of that function.
+type capture struct {
+	local  *local
+	isSlot bool
+	index  int
+}
+
+// site is an operation in the source, for error messages.
+type site struct {
+	line     int
+	operands []origin
+}
+
+// origin tells where a value came from, such as local 'x'. It is zero for a computed value.
+type origin struct{ kind, name string }
+
+type compiler struct {
+	chunk   *chunk
+	visible map[string]*local
+	scope   *scope
+	line    int // the last one seen
+	nesting int
+	nodes   int // since the start of the statement, which costs as many steps
+}
+
+// scope is a function that is being compiled.
+type scope struct {
+	*prototype
+	outer  *scope
+	locals []*local
+	loops  int
+	level  int
+}
+
+type syntaxError struct{ error }
+
+// compile returns the function that a source text is the body of, and how many tokens the text has.
+func compile(text string, name *chunk) (p *prototype, tokens int, err error) {
+	if tokens, err = countTokens(text, name); err != nil {
+		return nil, 0, err
+	}
+	block, err := parse.Parse(strings.NewReader(text), name.short)
+	if err != nil {
+		return nil, 0, parseError(err, text, name)
+	}
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case syntaxError:
+			err = r.error
+		default:
+			panic(r)
+		}
+	}()
+	c := &compiler{chunk: name, visible: map[string]*local{}, line: 1}
+	return c.function(nil, true, block), tokens, nil
+}
+
+// countTokens refuses a text before the parser, which has no bounds, takes too much memory for it.
+func countTokens(text string, name *chunk) (count int, err error) {
+	scanner, lexer := parse.NewScanner(strings.NewReader(text), name.short), new(parse.Lexer)
+	for ; count <= tokensMax && len(text) <= sourceBytesMax; count++ {
+		if token, err := scanner.Scan(lexer); err != nil || token.Type == parse.EOF {
+			return count, nil // the parser reports the error
+		}
+	}
+	return 0, fmt.Errorf("%s: the source has more than %d bytes or %d tokens", name.short, sourceBytesMax, tokensMax)
+}
+
+func parseError(err error, text string, name *chunk) error {
+	e, ok := errors.AsType[*parse.Error](err)
+	if !ok {
+		return err
+	}
+	line, near, message := e.Pos.Line, e.Token, strings.Replace(e.Message, "unterminated", "unfinished", 1)
+	if line == parse.EOF {
+		line, near = 1+strings.Count(text, "\n"), "<eof>"
+	}
+	if message == "syntax error" || message == "parse error" || message == "Invalid token" {
+		message = "unexpected symbol"
+	}
+	return fmt.Errorf("%s:%d: %s near '%.80s'", name.short, line, message, near)
+}
+
+func (c *compiler) refuse(format string, args ...any) {
+	panic(syntaxError{fmt.Errorf("%s:%d: %s", c.chunk.short, c.line, fmt.Sprintf(format, args...))})
+}
+
+// enter and leave surround each node of the tree.
+func (c *compiler) enter(node ast.PositionHolder) {
+	c.line = max(c.line, node.Line())
+	c.nodes++
+	if c.nesting++; c.nesting > nestingMax {
+		c.refuse("chunk has too many syntax levels")
+	}
+	c.descend(1)
+}
+
+func (c *compiler) leave() {
+	c.nesting--
+	c.descend(-1)
+}
+
+func (c *compiler) descend(levels int) {
+	c.scope.level += levels
+	c.scope.levels = max(c.scope.levels, c.scope.level)
+}
+
+// site describes an operation whose operands have just been compiled.
+func (c *compiler) site(operands ...ast.Expr) *site {
+	s := &site{line: c.line, operands: make([]origin, len(operands))}
+	for i, operand := range operands {
+		s.operands[i] = c.origin(operand)
+	}
+	return s
+}
+
+func (c *compiler) origin(e ast.Expr) origin {
+	switch e := e.(type) {
+	case *ast.IdentExpr:
+		switch l := c.visible[e.Value]; {
+		case l == nil:
+			return origin{"global", e.Value}
+		case l.owner == c.scope.prototype:
+			return origin{"local", e.Value}
+		}
+		return origin{"upvalue", e.Value}
+	case *ast.AttrGetExpr:
+		if key, ok := e.Key.(*ast.StringExpr); ok {
+			return origin{"field", key.Value}
+		}
+		return origin{"field", "?"}
+	}
+	return origin{}
+}
+
+func (c *compiler) function(params []string, isVararg bool, body []ast.Stmt) *prototype {
+	p := &prototype{chunk: c.chunk, isVararg: isVararg}
+	c.scope = &scope{prototype: p, outer: c.scope}
+	p.params = c.declare(params...)
+	p.body = c.block(body)
+	c.forget(0)
+	c.scope = c.scope.outer
+	return p
+}
+
+func (c *compiler) declare(names ...string) []*local {
+	s, declared := c.scope, make([]*local, len(names))
+	for i, name := range names {
+		if len(s.locals) == localsMax {
+			c.refuse("function has more than %d local variables", localsMax)
+		}
+		l := &local{name: name, owner: s.prototype, slot: len(s.locals), shadows: c.visible[name]}
+		s.locals, c.visible[name], declared[i] = append(s.locals, l), l, l
+	}
+	s.slots = max(s.slots, len(s.locals))
+	return declared
+}
+
+// forget ends the scope of all locals of the function but the first ones.
+func (c *compiler) forget(keep int) {
+	s := c.scope
+	for i := len(s.locals) - 1; i >= keep; i-- {
+		c.visible[s.locals[i].name] = s.locals[i].shadows
+	}
+	s.locals = s.locals[:keep]
+}
+
+// capture returns the index of the cell through which a function reaches a local of a function around it.
+func (c *compiler) capture(s *scope, l *local) int {
+	for i, known := range s.captures {
+		if known.local == l {
+			return i
+		}
+	}
+	if len(s.captures) == capturesMax {
+		c.refuse("function has more than %d upvalues", capturesMax)
+	}
+	l.isCaptured = true
+	from := capture{local: l, isSlot: l.owner == s.outer.prototype, index: l.slot}
+	if !from.isSlot {
+		from.index = c.capture(s.outer, l)
+	}
+	s.captures = append(s.captures, from)
+	return len(s.captures) - 1
+}
+
+// begin gives a local its first value. Closures that were made in an earlier turn of a loop keep their cell.
+func (l *local) begin(f *frame, v value) {
+	if l.isCaptured {
+		v = &cell{v}
+	}
+	f.slots[l.slot] = v
+}
+
+func (l *local) get(f *frame) value {
+	if l.isCaptured {
+		return f.slots[l.slot].(*cell).value
+	}
+	return f.slots[l.slot]
+}
+
+func (l *local) set(f *frame, v value) {
+	if l.isCaptured {
+		f.slots[l.slot].(*cell).value = v
+	} else {
+		f.slots[l.slot] = v
+	}
+}

@@ -1,0 +1,151 @@
+package script
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// thrown is an error of Lua on its way to a pcall. It travels as a panic, in the Cause of a *lua.ApiError, which the stack of lualib
+// lets through unchanged.
+type thrown struct {
+	value  value
+	source string // of the call in which it was raised; "" = none
+	line   int
+}
+
+func (*thrown) Error() string { return "script: an error of Lua" }
+
+// raise throws any value.
+func (m *machine) raise(v value) {
+	m.step(errorSteps + unwindingSteps*len(m.calls))
+	e := &thrown{value: v}
+	if f := m.frameAt(0); f != nil && f.at != nil {
+		e.source, e.line = f.function.prototype.chunk.source, f.at.line
+	} else if f := m.frameAt(1); f != nil && f.at != nil {
+		e.source, e.line = f.function.prototype.chunk.source, f.at.line
+	} else if len(m.calls) > 1 {
+		e.source, e.line = "=[C]", -1
+	}
+	panic(&lua.ApiError{Type: lua.ApiErrorRun, Object: v, Cause: e, StackTrace: "none"}) // without one, gopher-lua would make it
+}
+
+// fail throws a message about an operation of the running closure. If a Go function is running, the message has no position.
+func (m *machine) fail(at *site, message string) {
+	if f := m.frameAt(0); f != nil && at != nil {
+		f.at = at
+	}
+	m.failAt(0, message)
+}
+
+// failInNative throws a message with the position from which the running Go function was called.
+func (m *machine) failInNative(message string) { m.failAt(1, message) }
+
+func (m *machine) failAt(level int, message string) {
+	m.spendText(len(message))
+	if f := m.frameAt(level); f != nil && f.at != nil {
+		message = f.function.prototype.chunk.short + ":" + strconv.Itoa(f.at.line) + ": " + message
+	}
+	m.raise(lua.LString(message))
+}
+
+// failOperand throws the message that an operand has the wrong type.
+func (m *machine) failOperand(at *site, operand int, verb string, v value) {
+	if at == nil || operand >= len(at.operands) || at.operands[operand].kind == "" {
+		m.fail(at, fmt.Sprintf("attempt to %s a %s value", verb, v.Type()))
+	}
+	from := at.operands[operand]
+	m.fail(at, fmt.Sprintf("attempt to %s %s '%s' (a %s value)", verb, from.kind, cText(from.name), v.Type()))
+}
+
+// frameAt returns the call that is so many levels above the running one. It is nil for a Go function, and for a call that a tail call
+// has replaced.
+func (m *machine) frameAt(level int) *frame {
+	i := len(m.calls) - 1
+	for ; level > 0 && i >= 0; i, level = i-1, level-1 {
+		if f := m.calls[i]; f != nil && f.isTail {
+			level--
+		}
+	}
+	if i < 0 || level < 0 {
+		return nil
+	}
+	return m.calls[i]
+}
+
+// site returns the operation at which a call stands, or nil.
+func (m *machine) site(level int) *site {
+	if f := m.frameAt(level); f != nil {
+		return f.at
+	}
+	return nil
+}
+
+// failArgument throws a message about an argument of the running Go function, which it names as the caller did.
+func (m *machine) failArgument(number int, problem string) {
+	callee := origin{name: "?"}
+	if at := m.site(1); at != nil && len(at.operands) > 0 && at.operands[0].name != "" {
+		callee = at.operands[0]
+	}
+	if callee.kind == "method" {
+		if number--; number == 0 {
+			m.failInNative(fmt.Sprintf("calling '%s' on bad self (%s)", callee.name, problem))
+		}
+	}
+	m.failInNative(fmt.Sprintf("bad argument #%d to '%s' (%s)", number, callee.name, problem))
+}
+
+// raiseFromLibrary passes on an error that has ended a function of lualib.
+func (m *machine) raiseFromLibrary(err *lua.ApiError) {
+	if err.Type == lua.ApiErrorPanic { // this includes the end of the script, and then m.end keeps its reason
+		m.end(errFault(err.Object))
+	}
+	if _, isOurs := err.Cause.(*thrown); isOurs {
+		panic(err)
+	}
+	m.step(m.natives * m.natives) // gopher-lua has made a stack trace
+	message := err.Object.String()
+	if strings.HasPrefix(message, "attempt to ") || strings.HasPrefix(message, "table index ") { // of an operator, so without a position
+		m.fail(nil, message)
+	}
+	if rest, ok := strings.CutPrefix(message, "bad argument #"); ok {
+		digits, _, _ := strings.Cut(rest, " ")
+		_, problem, _ := strings.Cut(rest, " (")
+		if number, err := strconv.Atoi(digits); err == nil {
+			m.failArgument(number, strings.TrimSuffix(problem, ")"))
+		}
+	}
+	m.failInNative(message)
+}
+
+// errFault is the error for a panic of Go, which would be a fault of this program.
+func errFault(what any) error { return fmt.Errorf("%w by a fault of the server: %v", ErrEnded, what) }
+
+// attempt runs a function and returns the error that it throws. If the script has to end, it notes the reason in m.ended.
+func (m *machine) attempt(run func()) (e *thrown) {
+	t := m.thread
+	calls, natives, stack := len(t.calls), t.natives, t.stack
+	defer func() {
+		r := recover()
+		if err, ok := r.(*lua.ApiError); ok {
+			e, _ = err.Cause.(*thrown)
+		}
+		if r != nil && e == nil && m.ended == nil {
+			m.ended = errFault(r)
+		}
+		t.calls, t.natives, t.stack = t.calls[:calls], natives, stack
+	}()
+	run()
+	return nil
+}
+
+// protect calls a value as pcall does. The end of the script passes through.
+func (m *machine) protect(callee value, args []value) (results []value, e *thrown) {
+	e = m.attempt(func() { results = m.call(callee, args) })
+	if m.ended != nil {
+		m.end(m.ended)
+	}
+	return results, e
+}

@@ -1,0 +1,111 @@
+package script
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Flags are what a script or a function declares about itself. Snapshots have them as a number.
+type Flags uint8
+
+// The flags that have an effect. The bits between them are the other flagNames.
+const (
+	NoWrites Flags = 1 << 0
+	Declared Flags = 1 << 7 // all but scripts without a first line of "#!lua"
+)
+
+var flagNames = []string{"no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"}
+
+// Names returns the flags that are set.
+func (f Flags) Names() (names []string) {
+	for i, name := range flagNames {
+		if f>>i&1 != 0 {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (f *Flags) add(name string) bool {
+	i := slices.Index(flagNames, name)
+	if i >= 0 {
+		*f |= 1 << i
+	}
+	return i >= 0
+}
+
+// splitHeader returns the words of the first line, and the rest from the end of that line, so that lines keep their numbers.
+func splitHeader(source string) (words []string, rest string, ok bool) {
+	line, _, ok := strings.Cut(source, "\n")
+	words = strings.Fields(line)
+	for i, word := range words {
+		words[i] = strings.ReplaceAll(strings.ReplaceAll(word, `"`, ""), "'", "")
+	}
+	return words, source[len(line):], ok
+}
+
+// scriptHeader returns the flags of a script and its Lua text.
+func scriptHeader(source string) (flags Flags, text string, err error) {
+	if !strings.HasPrefix(source, "#!") {
+		return flags, source, nil
+	}
+	words, text, ok := splitHeader(source)
+	if !ok {
+		return flags, "", errors.New("ERR Invalid script shebang")
+	}
+	if words[0] != "#!lua" {
+		return flags, "", fmt.Errorf("ERR Unexpected engine in script shebang: %s", words[0])
+	}
+	flags = Declared
+	for _, word := range words[1:] {
+		names, ok := strings.CutPrefix(word, "flags=")
+		if !ok {
+			return flags, "", fmt.Errorf("ERR Unknown lua shebang option: %s", word)
+		}
+		for name := range strings.SplitSeq(names, ",") {
+			if names != "" && !flags.add(name) {
+				return flags, "", fmt.Errorf("ERR Unexpected flag in script shebang: %s", name)
+			}
+		}
+	}
+	return flags, text, nil
+}
+
+// libraryHeader returns the name of a library and its Lua text.
+func libraryHeader(source string) (name, text string, err error) {
+	if !strings.HasPrefix(source, "#!") {
+		return "", "", errors.New("ERR Missing library metadata")
+	}
+	words, text, ok := splitHeader(source)
+	if !ok {
+		return "", "", errors.New("ERR Invalid library metadata")
+	}
+	const option = "name="
+	isNamed := false
+	for _, word := range words[1:] {
+		if !strings.EqualFold(word[:min(len(word), len(option))], option) {
+			return "", "", fmt.Errorf("ERR Invalid metadata value given: %s", word)
+		}
+		if isNamed {
+			return "", "", errors.New("ERR Invalid metadata value, name argument was given multiple times")
+		}
+		name, isNamed = word[len(option):], true
+	}
+	switch {
+	case !isNamed:
+		return "", "", errors.New("ERR Library name was not given")
+	case !isName(name):
+		return "", "", errors.New("ERR " + badName)
+	case !strings.EqualFold(words[0], "#!lua"):
+		return "", "", fmt.Errorf("ERR Engine '%s' not found", words[0][2:])
+	}
+	return name, text, nil
+}
+
+const badName = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long"
+
+func isName(name string) bool {
+	return name != "" && strings.Trim(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == ""
+}

@@ -1,0 +1,188 @@
+package script
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// Library is what the source of a library declares.
+type Library struct {
+	Name      string
+	Functions []Function // in the order of their registration
+}
+
+// Function is a function of a library.
+type Function struct {
+	Name        string
+	Description *string
+	Flags       Flags
+}
+
+// registry collects the functions while the body of a library runs.
+type registry struct {
+	functions []Function
+	callbacks map[string]value // by their names in lower case
+}
+
+// Inspect runs the body of a library, and returns what it declares or the error for the client.
+func (e *Engine) Inspect(source string) (library Library, err error) {
+	name, body, err := e.compileLibrary(source)
+	if err != nil {
+		return library, err
+	}
+	_, err = e.use(nil, func(m *machine) (any, error) {
+		r, err := m.runLibrary(body)
+		library = Library{name, r.functions}
+		return nil, err
+	})
+	if err == nil && len(library.Functions) == 0 {
+		err = errors.New("ERR No functions registered")
+	}
+	return library, err
+}
+
+// RunFunction calls a function that Inspect has found in the source. It runs the body of the library again first: what a function
+// leaves in the variables of the library would be a state that snapshots do not have. Errors are as for [Engine.Run].
+func (e *Engine) RunFunction(source, name string, c Call) (any, error) {
+	_, body, err := e.compileLibrary(source)
+	if err != nil {
+		return nil, err
+	}
+	return e.use(c.Host, func(m *machine) (any, error) {
+		r, err := m.runLibrary(body)
+		if err != nil {
+			return nil, err
+		}
+		return m.answer(name, r.callbacks[strings.ToLower(name)], arrayOf(m, c.Keys), arrayOf(m, c.Args))
+	})
+}
+
+func (e *Engine) compileLibrary(source string) (name string, body *prototype, err error) {
+	name, text, err := libraryHeader(source)
+	if err != nil {
+		return "", nil, err
+	}
+	if body, err = e.compile(text, &chunk{"user_function", "@user_function"}); err != nil {
+		return "", nil, fmt.Errorf("ERR Error compiling function: %w", err)
+	}
+	return name, body, nil
+}
+
+// openLoading makes the globals of libraries. They are empty, and lead to loading while the body runs and to the usual ones after it.
+func (m *machine) openLoading() {
+	redis := m.register(m.sharedRedis(), native{"register_function", m.registerFunction})
+	loading := m.state.CreateTable(0, 1)
+	loading.RawSetString("redis", redis)
+	redis.Metatable, loading.Metatable = m.refuseMissing(), m.refuseMissing()
+	m.libraryGlobals = m.state.CreateTable(0, 0)
+	m.libraryMeta = m.state.CreateTable(0, 1)
+	m.libraryMeta.RawSetString("__index", loading)
+	m.loading, m.libraryGlobals.Metatable = loading, m.libraryMeta
+	m.seal(m.libraryGlobals)
+}
+
+// runLibrary runs the body of a library. The body can reach neither the store nor random numbers, so it registers the same every time.
+func (m *machine) runLibrary(body *prototype) (*registry, error) {
+	r := &registry{callbacks: map[string]value{}}
+	m.registry = r
+	m.libraryMeta.RawSetString("__index", m.loading)
+	_, e := m.protect(m.expose(&function{prototype: body, globals: m.libraryGlobals}), nil)
+	m.libraryMeta.RawSetString("__index", m.globals)
+	if m.registry = nil; e != nil {
+		return r, errors.New("ERR Error registering functions: " + m.errorText(e.value))
+	}
+	return r, nil
+}
+
+func (m *machine) registerFunction(a arguments) []value {
+	if m.registry == nil {
+		m.refuse("redis.register_function can only be called on FUNCTION LOAD command")
+	}
+	var fn Function
+	var callback value
+	switch len(a.values) {
+	case 1:
+		fn, callback = m.namedArguments(a.at(0))
+	case 2:
+		fn.Name = m.registeredText(a.at(0), "first argument to")
+		if callback = a.at(1); callback.Type() != lua.LTFunction {
+			m.refuse("second argument to redis.register_function must be a function")
+		}
+	default:
+		m.refuse("wrong number of arguments to redis.register_function")
+	}
+	key := strings.ToLower(fn.Name)
+	switch {
+	case !isName(fn.Name):
+		m.refuse(badName)
+	case m.registry.callbacks[key] != nil:
+		m.refuse("Function already exists in the library")
+	case len(m.registry.functions) == functionsMax:
+		m.refuse(fmt.Sprintf("a library has at most %d functions", functionsMax))
+	}
+	fn.Flags |= Declared
+	m.registry.functions, m.registry.callbacks[key] = append(m.registry.functions, fn), callback
+	return nil
+}
+
+func (m *machine) registeredText(v value, what string) string {
+	text, ok := m.text(v)
+	if !ok {
+		m.refuse(what + " redis.register_function must be a string")
+	}
+	if m.Spend(keySteps+len(text), keyBytes+len(text)); len(text) > registeredTextMax {
+		m.refuse(fmt.Sprintf("%s redis.register_function has more than %d bytes", what, registeredTextMax))
+	}
+	return strings.Clone(text)
+}
+
+func (m *machine) namedArguments(v value) (fn Function, callback value) {
+	t, ok := v.(*lua.LTable)
+	if !ok {
+		m.refuse("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
+	}
+	isNamed := false
+	for key, v := m.next(t, lua.LNil); key != lua.LNil; key, v = m.next(t, key) {
+		name, ok := m.text(key)
+		if !ok {
+			m.refuse("named argument key given to redis.register_function is not a string")
+		}
+		switch m.step(len(name)); strings.ToLower(name) {
+		case "function_name":
+			fn.Name, isNamed = m.registeredText(v, "function_name argument given to"), true
+		case "description":
+			fn.Description = new(m.registeredText(v, "description argument given to"))
+		case "callback":
+			if callback = v; v.Type() != lua.LTFunction {
+				m.refuse("callback argument given to redis.register_function must be a function")
+			}
+		case "flags":
+			fn.Flags = m.functionFlags(v)
+		default:
+			m.refuse("unknown argument given to redis.register_function")
+		}
+	}
+	if !isNamed {
+		m.refuse("redis.register_function must get a function name argument")
+	} else if callback == nil {
+		m.refuse("redis.register_function must get a callback argument")
+	}
+	return fn, callback
+}
+
+func (m *machine) functionFlags(v value) (flags Flags) {
+	t, ok := v.(*lua.LTable)
+	if !ok {
+		m.refuse("flags argument to redis.register_function must be a table representing function flags")
+	}
+	for i := 1; t.RawGetInt(i) != lua.LNil; i++ {
+		name, _ := m.text(t.RawGetInt(i))
+		if m.step(keySteps + len(name)); !flags.add(strings.ToLower(name)) {
+			m.refuse("unknown flag given")
+		}
+	}
+	return flags
+}

@@ -1,0 +1,149 @@
+package script
+
+import (
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+
+	"github.com/connectraft/connect/example/kv/internal/lualib"
+)
+
+type value = lua.LValue
+
+func nth(values []value, i int) value {
+	if i < len(values) {
+		return values[i]
+	}
+	return lua.LNil
+}
+
+func isTrue(v value) bool {
+	switch v := v.(type) {
+	case *lua.LNilType:
+		return false
+	case lua.LBool:
+		return bool(v)
+	}
+	return true
+}
+
+// machine runs one script at a time. It is used again, because opening the libraries takes longer than most scripts. So all that a
+// script can change is in run, and all tables that outlive a script are read-only.
+type machine struct {
+	state      *lua.LState // the stack on which the functions of lualib take their arguments
+	globals    *lua.LTable
+	stringMeta *lua.LTable
+	libraries  *lualib.Libraries
+	sealed     map[*lua.LTable]bool
+	sealMark   *lua.LTable // the metatable of sealed tables that have none, so that most tables need no look into sealed
+	enter      lua.LGFunction
+
+	libraryGlobals, libraryMeta, loading *lua.LTable // see openLoading
+
+	run
+}
+
+// run is the state of one script.
+type run struct {
+	meter
+	*thread     // that is running
+	host        Host
+	coroutines  []*coroutine
+	addresses   map[value]int
+	longText    *strings.Builder // see join
+	longRoom    int              // the length that is paid for
+	isRESP3     bool             // see redis.setresp
+	answerBytes int
+	registry    *registry // while the body of a library runs
+}
+
+func newMachine() *machine {
+	m := &machine{sealed: map[*lua.LTable]bool{}}
+	// The bounds on calls and values keep a script far from these sizes.
+	m.state = lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: 3 * nativesMax,
+		RegistrySize: 256, RegistryGrowStep: valuesMax, RegistryMaxSize: 4 * nativesMax * valuesMax})
+	m.globals, m.sealMark, m.enter = m.state.G.Global, m.state.CreateTable(0, 0), m.enterFromLibrary
+	m.openLibraries()
+	m.openBase()
+	m.openCoroutines()
+	m.openRedis()
+	m.openLoading()
+	m.stringMeta = m.state.CreateTable(0, 1)
+	m.stringMeta.RawSetString("__index", m.globals.RawGetString("string"))
+	m.globals.RawSetString("KEYS", lua.LFalse) // so that their place in the order of pairs does not depend on earlier scripts
+	m.globals.RawSetString("ARGV", lua.LFalse)
+	m.globals.Metatable = m.refuseMissing()
+	m.seal(m.globals)
+	m.seal(m.stringMeta)
+	return m
+}
+
+func (m *machine) openLibraries() {
+	m.libraries = lualib.Open(m.state, &m.meter, func() uint64 { return m.host.Random() })
+	table := m.globals.RawGetString("table").(*lua.LTable)
+	for _, name := range []string{"insert", "remove", "sort"} {
+		change := table.RawGetString(name).(*lua.LFunction).GFunction
+		table.RawSetString(name, m.state.NewFunction(func(L *lua.LState) int {
+			if t, ok := L.Get(1).(*lua.LTable); ok {
+				m.checkWritable(nil, t)
+			}
+			return change(L)
+		}))
+	}
+}
+
+// native is a function of the base library or the redis table.
+type native struct {
+	name string
+	run  func(args arguments) []value
+}
+
+func (m *machine) register(t *lua.LTable, natives ...native) *lua.LTable {
+	for _, n := range natives {
+		t.RawSetString(n.name, m.native(n.run))
+	}
+	return t
+}
+
+func (m *machine) native(run func(arguments) []value) value {
+	return m.expose(&function{native: run})
+}
+
+// refuseMissing returns a metatable with which reading a missing field is an error.
+func (m *machine) refuseMissing() *lua.LTable {
+	return m.register(m.state.CreateTable(0, 1), native{"__index", func(args arguments) []value {
+		name, ok := m.text(args.at(1))
+		if !ok {
+			m.failInNative("Second argument to luaProtectedTableError must be a string or number")
+		}
+		m.failInNative("Script attempted to access nonexistent global variable '" + cText(name) + "'")
+		return nil
+	}})
+}
+
+// seal makes a table read-only, with all tables that it leads to.
+func (m *machine) seal(v value) {
+	t, ok := v.(*lua.LTable)
+	if !ok || m.sealed[t] {
+		return
+	}
+	m.sealed[t] = true
+	if m.seal(t.Metatable); t.Metatable == lua.LNil {
+		t.Metatable = m.sealMark
+	}
+	for key, field := t.Next(lua.LNil); key != lua.LNil; key, field = t.Next(key) {
+		m.seal(field)
+	}
+}
+
+func (m *machine) checkWritable(at *site, t *lua.LTable) {
+	if t.Metatable != lua.LNil && m.sealed[t] {
+		m.fail(at, "Attempt to modify a readonly table")
+	}
+}
+
+// cText returns a text up to its first zero byte, as Redis reads the texts of errors.
+func cText(text string) string {
+	text, _, _ = strings.Cut(text, "\x00")
+	return text
+}

@@ -1,0 +1,175 @@
+package script
+
+import (
+	"errors"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+
+	"github.com/connectraft/connect/example/kv/internal/lualib"
+)
+
+// The errors with which a Host refuses a command.
+var (
+	ErrUnknown  = errors.New("ERR Unknown Redis command called from script")
+	ErrArity    = errors.New("ERR Wrong number of args calling Redis command from script")
+	ErrDenied   = errors.New("ERR This Redis command is not allowed from script")
+	ErrReadOnly = errors.New("ERR Write commands are not allowed from read-only scripts.") //lint:ignore ST1005 the text of Redis
+)
+
+func (m *machine) openRedis() {
+	redis := m.register(m.sharedRedis(),
+		native{"call", func(a arguments) []value { return m.command(a, true) }},
+		native{"pcall", func(a arguments) []value { return m.command(a, false) }},
+		native{"acl_check_cmd", m.mayCall},
+		native{"breakpoint", func(arguments) []value { return results(lua.LFalse) }},
+		native{"debug", func(arguments) []value { return nil }},
+		native{"error_reply", m.errorReply},
+		native{"replicate_commands", func(arguments) []value { return results(lua.LTrue) }},
+		native{"set_repl", m.setReplication},
+		native{"setresp", m.setProtocol},
+		native{"sha1hex", m.sha1Hex},
+		native{"status_reply", m.statusReply},
+	)
+	for flags, name := range []string{"REPL_NONE", "REPL_AOF", "REPL_REPLICA", "REPL_ALL"} {
+		redis.RawSetString(name, lua.LNumber(flags))
+	}
+	redis.RawSetString("REPL_SLAVE", redis.RawGetString("REPL_REPLICA"))
+	m.globals.RawSetString("redis", redis)
+}
+
+// sharedRedis returns the part of the table redis that the body of a library has too.
+func (m *machine) sharedRedis() *lua.LTable {
+	t := m.register(m.state.CreateTable(0, 0), native{"log", m.log})
+	for level, name := range []string{"LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"} {
+		t.RawSetString(name, lua.LNumber(level))
+	}
+	t.RawSetString("REDIS_VERSION", lua.LString("7.0.15"))
+	t.RawSetString("REDIS_VERSION_NUM", lua.LNumber(0x07000f))
+	return t
+}
+
+// errorTable returns the table for an error whose first word is its code. A single word gets the code ERR.
+func (m *machine) errorTable(text string) *lua.LTable {
+	m.spendText(len(text))
+	code, message, ok := strings.Cut(cText(text), " ")
+	if !ok {
+		code, message = "ERR", code
+	}
+	return m.record("err", lua.LString(code+" "+strings.Trim(message, "\r\n")))
+}
+
+func (m *machine) refuse(message string) { m.raise(m.errorTable("ERR " + message)) }
+
+// command is redis.call and redis.pcall.
+func (m *machine) command(a arguments, throws bool) []value {
+	words, problem := m.words(a)
+	var answer value
+	if problem != "" {
+		answer = m.errorTable("ERR " + problem)
+	} else if reply, err := m.host.Run(words, &m.meter); err != nil {
+		answer = m.fromReply(err)
+	} else {
+		return results(m.fromReply(reply))
+	}
+	if throws {
+		m.raise(answer)
+	}
+	return results(answer)
+}
+
+// words returns the arguments of a command, or what is wrong with them.
+func (m *machine) words(a arguments) (words []string, problem string) {
+	if len(a.values) == 0 {
+		return nil, "Please specify at least one argument for this redis lib call"
+	}
+	m.step(commandSteps)
+	words = make([]string, len(a.values))
+	for i, v := range a.values {
+		switch v := v.(type) {
+		case lua.LString:
+			words[i] = string(v)
+		case lua.LNumber:
+			m.step(numberSteps)
+			words[i] = lualib.Digits(float64(v), 17)
+		default:
+			return nil, "Lua redis lib command arguments must be strings or integers"
+		}
+		m.Spend(wordSteps+len(words[i])/wordBytesPerStep, 0)
+	}
+	return words, ""
+}
+
+// mayCall is redis.acl_check_cmd. The caller's rights were checked for the script as a whole.
+func (m *machine) mayCall(a arguments) []value {
+	words, problem := m.words(a)
+	if problem != "" {
+		m.refuse(problem)
+	}
+	err := m.host.Check(words)
+	if errors.Is(err, ErrUnknown) {
+		m.refuse("Invalid command passed to redis.acl_check_cmd()")
+	}
+	return results(lua.LBool(!errors.Is(err, ErrReadOnly)))
+}
+
+func (m *machine) errorReply(a arguments) []value {
+	text, ok := a.at(0).(lua.LString)
+	if !ok || len(a.values) != 1 {
+		text = "ERR wrong number or type of arguments"
+	}
+	return results(m.errorTable(strings.TrimPrefix(string(text), "-")))
+}
+
+func (m *machine) statusReply(a arguments) []value {
+	if a.at(0).Type() != lua.LTString || len(a.values) != 1 {
+		return m.errorReply(arguments{m, nil})
+	}
+	return results(m.record("ok", a.at(0)))
+}
+
+func (m *machine) sha1Hex(a arguments) []value {
+	if len(a.values) != 1 {
+		m.refuse("wrong number of arguments")
+	}
+	text, _ := m.text(a.at(0))
+	m.Spend(numberSteps+len(text)/hashBytesPerStep, stringBytes+48)
+	return results(lua.LString(Digest(text)))
+}
+
+// log checks its arguments and writes nothing: every node would write the line, and again when it replays its log.
+func (m *machine) log(a arguments) []value {
+	switch level, ok := m.number(a.at(0)); {
+	case len(a.values) < 2:
+		m.refuse("redis.log() requires two arguments or more.")
+	case !ok:
+		m.refuse("First argument must be a number (log level).")
+	case !(level > -1 && level < 4):
+		m.refuse("Invalid debug level.")
+	}
+	return nil
+}
+
+// setReplication checks its argument and changes nothing: all nodes run the whole script.
+func (m *machine) setReplication(a arguments) []value {
+	if len(a.values) != 1 {
+		m.refuse("redis.set_repl() requires two arguments.")
+	}
+	if flags, _ := m.number(a.at(0)); lualib.Truncate(flags)&^3 != 0 {
+		m.refuse("Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
+	}
+	return nil
+}
+
+func (m *machine) setProtocol(a arguments) []value {
+	if len(a.values) != 1 {
+		m.refuse("redis.setresp() requires one argument.")
+	}
+	n, _ := m.number(a.at(0))
+	version := lualib.Truncate(n)
+	if version != 2 && version != 3 {
+		m.refuse("RESP version must be 2 or 3.")
+	}
+	m.isRESP3 = version == 3
+	return nil
+}

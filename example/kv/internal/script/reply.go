@@ -1,0 +1,127 @@
+package script
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+
+	"github.com/connectraft/connect/server"
+)
+
+// fromReply converts the answer of a command, as a client would get it in the script's version of the protocol.
+func (m *machine) fromReply(reply any) value {
+	m.step(replySteps)
+	switch r := reply.(type) {
+	case string:
+		m.Spend(0, stringBytes+len(r))
+		return lua.LString(r)
+	case []byte:
+		if r != nil {
+			return m.fromReply(string(r))
+		}
+	case int:
+		return lua.LNumber(r)
+	case int64:
+		return lua.LNumber(r)
+	case uint64:
+		return lua.LNumber(r)
+	case server.Simple:
+		return m.record("ok", lua.LString(r))
+	case error:
+		t := m.errorTable(withCode(r.Error()))
+		m.rawSet(nil, t, lua.LString("ignore_error_stats_update"), lua.LTrue)
+		return t
+	case []any:
+		return arrayOf(m, r)
+	case []string:
+		return arrayOf(m, r)
+	}
+	if m.isRESP3 {
+		return m.fromRESP3(reply)
+	}
+	return m.fromRESP2(reply)
+}
+
+func (m *machine) fromRESP2(reply any) value {
+	switch r := reply.(type) {
+	case bool:
+		if r {
+			return lua.LNumber(1)
+		}
+		return lua.LNumber(0)
+	case float64:
+		m.step(numberSteps)
+		if math.IsInf(r, 0) {
+			return lua.LString(strings.TrimPrefix(strings.ToLower(fmt.Sprint(r)), "+"))
+		}
+		return m.fromReply(strconv.FormatFloat(r, 'f', -1, 64))
+	case server.Verbatim:
+		return m.fromReply(string(r))
+	case server.Map:
+		return arrayOf(m, r)
+	case server.Set:
+		return arrayOf(m, r)
+	case server.Pairs:
+		return arrayOf(m, r)
+	}
+	m.checkNull(reply)
+	return lua.LFalse
+}
+
+func (m *machine) fromRESP3(reply any) value {
+	switch r := reply.(type) {
+	case bool:
+		return lua.LBool(r)
+	case float64:
+		return m.record("double", lua.LNumber(r))
+	case server.Verbatim:
+		t := m.record("string", m.fromReply(string(r)))
+		m.rawSet(nil, t, lua.LString("format"), lua.LString("txt"))
+		return m.record("verbatim_string", t)
+	case server.Map:
+		t := m.newTable(0)
+		for i := 0; i+1 < len(r); i += 2 {
+			m.rawSet(nil, t, m.fromReply(r[i]), m.fromReply(r[i+1]))
+		}
+		return m.record("map", t)
+	case server.Set:
+		t := m.newTable(0)
+		for _, member := range r {
+			m.rawSet(nil, t, m.fromReply(member), lua.LTrue)
+		}
+		return m.record("set", t)
+	case server.Pairs:
+		t := m.newTable(len(r) / 2)
+		for i := range len(r) / 2 {
+			t.RawSetInt(i+1, arrayOf(m, r[2*i:2*i+2]))
+		}
+		return t
+	}
+	m.checkNull(reply)
+	return lua.LNil
+}
+
+func (m *machine) checkNull(reply any) {
+	if _, isBytes := reply.([]byte); reply != nil && reply != server.NullArray && !isBytes {
+		m.end(errFault(fmt.Sprintf("an answer of the type %T", reply)))
+	}
+}
+
+func arrayOf[T any](m *machine, items []T) *lua.LTable {
+	t := m.newTable(len(items))
+	for i, item := range items {
+		t.RawSetInt(i+1, m.fromReply(item))
+	}
+	return t
+}
+
+// withCode puts ERR before a text that does not begin with a word in capitals, as package server does.
+func withCode(text string) string {
+	if word, _, _ := strings.Cut(text, " "); word == "" || strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
+		return "ERR " + text
+	}
+	return text
+}

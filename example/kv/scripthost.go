@@ -1,0 +1,102 @@
+package main
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/example/kv/internal/script"
+	"github.com/connectraft/connect/server"
+)
+
+// host runs the commands of one script.
+type host struct {
+	request    // of the script, with the database that the script has selected
+	isReadOnly bool
+}
+
+// hosting runs a script or a function with these flags.
+func (r *request) hosting(flags script.Flags, isReadOnly bool, run func(script.Host) (any, error)) (any, error) {
+	if isReadOnly && flags&(script.Declared|script.NoWrites) == script.Declared {
+		return nil, errMayWrite
+	}
+	return run(&host{request: *r, isReadOnly: isReadOnly || flags&script.NoWrites != 0})
+}
+
+// notInScripts has the commands that Redis knows and denies to scripts.
+var notInScripts = strings.Fields(`acl auth blmove blpop brpop brpoplpush bzpopmax bzpopmin client cluster config debug discard eval
+	eval_ro evalsha evalsha_ro exec fcall fcall_ro function hello monitor multi psubscribe punsubscribe quit reset script shutdown
+	ssubscribe subscribe sunsubscribe unsubscribe unwatch wait watch`)
+
+// onlyInScripts has commands that the server answers for a client.
+var onlyInScripts = []command{
+	read("echo message", func(r *request) (any, error) { return r.Arg(0), nil }),
+	read("ping [message]", func(r *request) (any, error) {
+		switch r.Len() {
+		case 0:
+			return server.Simple("PONG"), nil
+		case 1:
+			return r.Arg(0), nil
+		}
+		return nil, errArity("ping")
+	}),
+	read("select index", func(r *request) (any, error) {
+		number, ok := parseInteger(r.Arg(0))
+		if !ok {
+			return nil, errNotInteger
+		}
+		if number < 0 || number >= databaseCount {
+			return nil, errors.New("ERR DB index is out of range")
+		}
+		r.choose(int(number))
+		return server.Simple("OK"), nil
+	}),
+}
+
+// find returns the command that some words call, or why a script cannot call it.
+func (h *host) find(words []string) (*command, server.Command, error) {
+	name := strings.ToLower(words[0])
+	if slices.Contains(notInScripts, name) {
+		return nil, server.Command{}, script.ErrDenied
+	}
+	c, call, err := resolve(words)
+	if i := slices.IndexFunc(onlyInScripts, func(c command) bool { return c.name == name }); i >= 0 {
+		if c, call, err = &onlyInScripts[i], server.NewCommand(name, words[1:]...), nil; !c.accepts(len(words)) {
+			err = errWordCount
+		}
+	}
+	switch {
+	case errors.Is(err, errWordCount):
+		err = script.ErrArity
+	case err != nil:
+		err = script.ErrUnknown
+	case h.isReadOnly && !c.isRead && c.name != "time":
+		err = script.ErrReadOnly
+	}
+	return c, call, err
+}
+
+func (h *host) Check(words []string) error {
+	_, _, err := h.find(words)
+	return err
+}
+
+func (h *host) Run(words []string, meter script.Meter) (any, error) {
+	c, call, err := h.find(words)
+	if err != nil {
+		return nil, err
+	}
+	h.Command = call
+	answer, err := c.run(&h.request)
+	if final, ok := server.FinalAnswer(err); ok {
+		if err, ok := final.(error); ok {
+			return nil, err
+		}
+		return final, nil
+	}
+	return answer, err
+}
+
+func (h *host) Random() uint64 {
+	return uint64(h.below(1<<30))<<34 | uint64(h.below(1<<30))<<4 | uint64(h.below(1<<4))
+}

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"github.com/tidwall/btree"
+
+	"github.com/connectraft/connect/example/kv/internal/script"
+)
+
+// Bounds of the loaded scripts. They decide which EVALSHA of the log finds its script, so all nodes need the same.
+const (
+	scriptsMax     = 10_000
+	scriptBytesMax = 32 << 20
+)
+
+// scripts are those that EVALSHA can call. When there are too many, the least recently used one is evicted.
+type scripts struct {
+	byDigest btree.Map[string, loadedScript]
+	byUse    btree.Map[uint64, string] // the digests
+	uses     uint64                    // only the order of uses is replicated, not their numbers
+	bytes    int
+}
+
+type loadedScript struct {
+	source  string
+	lastUse uint64
+}
+
+func (s *scripts) source(digest string) (string, bool) {
+	loaded, ok := s.byDigest.Get(digest)
+	return loaded.source, ok
+}
+
+// use adds a script, or makes it the most recently used one.
+func (s *scripts) use(digest, source string) {
+	s.uses++
+	if before, ok := s.byDigest.Set(digest, loadedScript{source, s.uses}); ok {
+		s.byUse.Delete(before.lastUse)
+		s.bytes -= len(before.source)
+	}
+	s.byUse.Set(s.uses, digest)
+	for s.bytes += len(source); s.byUse.Len() > scriptsMax || s.bytes > scriptBytesMax; {
+		_, oldest, _ := s.byUse.PopMin()
+		evicted, _ := s.byDigest.Delete(oldest)
+		s.bytes -= len(evicted.source)
+	}
+}
+
+// frozen returns a copy for a snapshot.
+func (s *scripts) frozen() scripts {
+	return scripts{byDigest: *s.byDigest.Copy(), byUse: *s.byUse.Copy()}
+}
+
+func (s *store) usesScripts() bool { return s.scripts.byUse.Len() > 0 }
+
+// writeScripts writes the count and the sources, from the least recently used one.
+func (s *store) writeScripts(out *writer) {
+	out.number(uint64(s.scripts.byUse.Len()))
+	s.scripts.byUse.Scan(func(_ uint64, digest string) bool {
+		source, _ := s.scripts.source(digest)
+		out.text(source)
+		return out.err == nil
+	})
+}
+
+func (s *store) readScripts(in *reader) {
+	for count := in.number(); count > 0 && in.err == nil; count-- {
+		source := in.text()
+		s.scripts.use(script.Digest(source), source)
+	}
+}
