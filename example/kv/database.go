@@ -35,7 +35,8 @@ func (d *database) frozen() database {
 	return database{values: *d.values.Copy(), others: *d.others.Copy(), expires: d.expires.copy(), removed: d.removed}
 }
 
-// choose makes the request work on a database.
+// choose makes the request work on a database. A number from the arguments of a command has to pass databaseOf first: it may belong to
+// a group, or the databases may not be parted.
 func (r *request) choose(number int) {
 	r.selected, r.database = number, &r.databases[number]
 	if number > r.highest && !r.isRead {
