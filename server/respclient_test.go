@@ -103,6 +103,8 @@ func TestClientCommands(t *testing.T) {
 			"$7", "generic"}},
 		{"config get nosuch", []string{"*0"}},
 		{"config get save appendonl?", []string{"*4", "$10", "appendonly", "$3", "yes", "$4", "save", "$0", ""}},
+		{"config got save", []string{"-ERR unknown subcommand 'got'"}},
+		{"config get", []string{"-ERR wrong number of arguments for 'config|get' command"}},
 		{"config set save 1", []string{"-ERR only CONFIG GET is supported: the cluster file has the configuration"}},
 		{"info cluster", []string{"$30", "# Cluster", "cluster_enabled:0", ""}},
 	} {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/server/internal/announce"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // infoSection is a part of the answer to INFO. Client libraries and exporters know the names of Redis.
@@ -95,8 +96,13 @@ func mebibytes(s measure.Sample) string {
 
 // answerConfig answers CONFIG GET. There is no CONFIG SET: the cluster file has the configuration.
 func answerConfig(c *connection, dst []byte, words [][]byte) []byte {
-	if !is(words[1], "get") || len(words) < 3 {
+	switch {
+	case is(words[1], "set"), is(words[1], "rewrite"), is(words[1], "resetstat"):
 		return resp.AppendError(dst, "ERR only CONFIG GET is supported: the cluster file has the configuration")
+	case !is(words[1], "get"):
+		return unknownSubcommand(dst, words)
+	case len(words) < 3:
+		return resp.AppendError(dst, commands.WrongArity("config|get"))
 	}
 	parameters := c.parameters()
 	parameters = slices.DeleteFunc(parameters, func(p infoField) bool {
