@@ -85,6 +85,9 @@ func change[C collection](r *request, key string) (c C, err error) {
 func firstOf[C collection](r *request, first, end int) (key string, c C, err error) {
 	for i := first; i < end; i++ {
 		found, err := change[C](r, r.Arg(i))
+		if err != nil && r.skipsOtherTypes {
+			continue
+		}
 		if err != nil {
 			return "", c, err
 		}

@@ -116,8 +116,8 @@ func moveItem(r *request) (any, error) {
 }
 
 func (r *request) moveItem(from, to end) (any, error) {
-	source, err := change[*list](r, r.Arg(0))
-	if err != nil || source.size() == 0 { // Redis does not look at the other key then
+	_, source, err := firstOf[*list](r, 0, 1)
+	if source == nil { // Redis does not look at the other key then
 		return nil, err
 	}
 	target, err := change[*list](r, r.Arg(1))

@@ -15,6 +15,8 @@ type request struct {
 	now    int64  // replicated time, in milliseconds since 1970
 	seed   uint64 // of the random numbers of a read
 	isRead bool
+
+	skipsOtherTypes bool // in firstOf; see waitedTimeout
 }
 
 // lookup returns the value of a key, which is empty for a collection, and whether there is such a key. An expired key

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/connectraft/connect/server"
@@ -40,20 +41,29 @@ func waits(usage string, run func(*request) (any, error)) command {
 	return c
 }
 
+// waitedTimeout replaces the timeout in the attempts after the first. They pass over keys that have got a value of another type.
+const waitedTimeout = "waited"
+
 // orWait answers with what take has found. If that is nil, the command waits for the keys in the arguments from first to before end.
 func (r *request) orWait(timeoutArg, first, end int, take func() (any, error)) (any, error) {
 	timeout, err := r.timeout(timeoutArg)
-	if err != nil {
+	hasWaited := r.Arg(timeoutArg) == waitedTimeout
+	if err != nil && !hasWaited {
 		return nil, err
 	}
-	if found, err := take(); found != nil || err != nil {
+	r.skipsOtherTypes = hasWaited
+	found, err := take()
+	r.skipsOtherTypes = false
+	if found != nil || err != nil {
 		return found, err
 	}
-	keys := make([]string, 0, end-first)
-	for i := first; i < end; i++ {
-		keys = append(keys, r.Arg(i))
+	args := slices.Collect(r.Args())
+	err = server.NothingYet(timeout, server.NullArray, args[first:end]...) // only the timeout of the first attempt counts
+	if hasWaited {
+		return nil, err
 	}
-	return nil, server.NothingYet(timeout, server.NullArray, keys...)
+	args[timeoutArg] = waitedTimeout
+	return nil, server.RetryWith(err, args...)
 }
 
 // timeout reads an argument in seconds, and rounds it up to milliseconds.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
@@ -28,6 +29,22 @@ func TestFilledKeysGetAVersion(t *testing.T) {
 			t.Errorf("after %s and FLUSHALL the key has not the version of a missing one", fill)
 		}
 	}
+}
+
+func TestWaitersPassOverKeysOfAnotherType(t *testing.T) {
+	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
+		pop, move := start(1, "blpop a b 0"), start(2, "blmove a target left left 0")
+		timed, misled := start(1, "bzmpop 30 1 a min"), start(2, "brpoplpush c a 0")
+		next := start(2, "brpoplpush c d 0")
+		start(0, "set a text; blpop a b 0").expect("+OK -" + errWrongType.Error())
+		start(0, "rpush b x; rpush c y")
+		pop.expect("*2 $1 b $1 x")
+		misled.expect("-" + errWrongType.Error())
+		next.expect("$1 y")
+		timed.expect("*-1")
+		start(0, "rename d a")
+		move.expect("$1 y")
+	})
 }
 
 func TestLongTimeouts(t *testing.T) {
