@@ -50,6 +50,7 @@ prove "nodes on a network with jitter, 3 times" ./node -count=3 -node.jitter
 prove "broken transfers of snapshots, 4 rounds" ./server -run 'TransfersThatBreak' -transfer.rounds=4
 prove "lost majorities, 6 rounds" ./example/kv -run 'TestLostMajority$' -recover.rounds=6
 prove "subscribers of killed nodes, 20 rounds" ./server/internal/follow -run 'TestSubscribersOutliveKills$' -follow.rounds=20
+prove "scripts and commands that wait, 60 killed leaders" ./internal/test/torture -run 'TestStructuresOutliveLeaders$' -torture.kills=60
 prove "crash images, 20,000 of them, and a fault in every operation" ./wal -run 'TestCrashEnumeration|TestFault' \
 	-wal.images=20000 -wal.faults=1
 prove "random trials, 300 seeds, and their mutants" ./internal/raft/replica -run 'TestRandom$|Mutants' \

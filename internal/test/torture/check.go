@@ -28,6 +28,9 @@ func checkHistories(keys []*key, ended bool, dir string, f *findings) {
 			model = counterModel()
 			checkCounter(k, ended, f)
 		}
+		if k.structure != nil {
+			model = k.structure.model()
+		}
 		limit := min(checkKeyTime, time.Until(deadline))
 		if limit <= 0 {
 			f.inconclusive("the histories are too long to be checked in %v", checkAllTime)

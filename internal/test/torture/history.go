@@ -37,7 +37,8 @@ type operation struct {
 	Via     string  `json:"via"` // the protocol, and for RESP the node that was asked
 	Key     string  `json:"key"`
 	Kind    kind    `json:"kind"`
-	Value   string  `json:"value"` // written by a set, or answered; empty for a key that is not there
+	Args    string  `json:"args,omitempty"` // of an operation on a structure
+	Value   string  `json:"value"`          // written by a set, or answered; empty for a key that is not there
 	Call    int64   `json:"call"`
 	Return  int64   `json:"return"`
 	Outcome outcome `json:"outcome"`

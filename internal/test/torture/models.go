@@ -40,7 +40,7 @@ func model(begin string, step func(string, operation) (bool, string)) porcupine.
 		},
 		DescribeOperation: func(input, _ any) string {
 			o := input.(operation)
-			return fmt.Sprintf("%s %s %q (%s, %s)", o.Kind, o.Key, o.Value, o.Outcome, o.Via)
+			return fmt.Sprintf("%s %s %s %q (%s, %s)", o.Kind, o.Key, o.Args, o.Value, o.Outcome, o.Via)
 		},
 		DescribeState: func(state any) string { return strconv.Quote(state.(string)) },
 	}

@@ -21,6 +21,7 @@ func (r *run) judge() {
 		r.scan(p)
 	}
 	checkHistories(r.keys.all(), r.compared, r.options.Dir, r.findings)
+	r.built = r.instances.check(r.options.Dir, r.findings)
 	r.levels = checkLevels(r.keys.all(), r.findings)
 	if r.outlived = outlived(r.keys.all(), r.kills); r.outlived == 0 {
 		r.findings.inconclusive("no write in a session was under way when a node was killed")
@@ -84,7 +85,7 @@ func (r *run) keep() error {
 		return err
 	}
 	w := bufio.NewWriter(f)
-	for _, k := range r.keys.all() {
+	for _, k := range append(r.keys.all(), r.instances.all...) {
 		for _, o := range k.history {
 			_, _ = w.Write(o.line()) // Flush returns its error
 		}
@@ -111,6 +112,7 @@ func (r *run) summary() {
 		float64(ok)/max(r.faulted.Seconds(), 1))
 	fmt.Fprintf(o.Out, "%d writes in sessions outlived the kill of a node; reads by their level: %s\n",
 		r.outlived, r.levels)
+	fmt.Fprintf(o.Out, "scripts and commands that wait: %s\n", r.built)
 	fmt.Fprintf(o.Out, "from the kill of a leader to the next write: %s\n", quantiles(r.failovers))
 	fmt.Fprintf(o.Out, "from the end of a fault to full service: %s\n", quantiles(r.recoveries))
 	violations, doubts := r.findings.lists()

@@ -21,7 +21,7 @@ type reply struct {
 
 var errReply = errors.New("malformed reply")
 
-// readReply reads one RESP value; arrays are not among the answers of the commands in use.
+// readReply reads one RESP value. The text of an array has its elements with spaces between them.
 func readReply(r *bufio.Reader) (reply, error) {
 	line, err := r.ReadString('\n')
 	if err != nil {
@@ -38,8 +38,26 @@ func readReply(r *bufio.Reader) (reply, error) {
 		return reply{failed: body}, nil
 	case '$':
 		return readBulk(r, body)
+	case '*':
+		return readArray(r, body)
 	}
 	return reply{}, fmt.Errorf("%w: %q", errReply, line)
+}
+
+func readArray(r *bufio.Reader, length string) (reply, error) {
+	n, err := strconv.ParseInt(length, 10, 8)
+	if err != nil || n < -1 {
+		return reply{}, fmt.Errorf("%w: length %q", errReply, length)
+	}
+	var texts []string
+	for range n {
+		element, err := readReply(r)
+		if err != nil {
+			return reply{}, err
+		}
+		texts = append(texts, element.text+element.failed)
+	}
+	return reply{text: strings.Join(texts, " "), absent: n == -1}, nil
 }
 
 func readBulk(r *bufio.Reader, length string) (reply, error) {

@@ -35,13 +35,14 @@ func (o Options) validate() error {
 
 // run is the state of one run. Only its own goroutine uses it, except where a type says otherwise.
 type run struct {
-	options  Options
-	random   *rand.Rand
-	clock    clock
-	cluster  *cluster
-	operator *operator
-	keys     *keyspace
-	findings *findings
+	options   Options
+	random    *rand.Rand
+	clock     clock
+	cluster   *cluster
+	operator  *operator
+	keys      *keyspace
+	instances instances
+	findings  *findings
 
 	happened map[string]int // faults seen to happen, by name
 	compared bool           // the histories end with reads of every key from every node
@@ -50,6 +51,7 @@ type run struct {
 	directories map[uint64]uint64 // incarnations by id, as the cluster knew them last
 	outlived    int               // writes in sessions that were under way at a kill
 	levels      string            // what was read at which level
+	built       string            // what has succeeded on the structures
 	failovers   []time.Duration
 	recoveries  []time.Duration
 	faulted     time.Duration // how long the faults went on while the clients worked
@@ -99,7 +101,7 @@ func (r *run) torture(ctx context.Context) error {
 	if err := within(ctx, 10*time.Second, c.checkBypass); err != nil {
 		return err
 	}
-	w, err := startWorkload(ctx, c, r.clock, r.keys, r.findings)
+	w, err := startWorkload(ctx, c, r.clock, r.keys, &r.instances, r.findings)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package torture
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -20,9 +21,10 @@ type session interface {
 
 // respSession asks one node until that fails, then the next.
 type respSession struct {
-	nodes []*process
-	turn  int
-	conn  *respConn
+	nodes    []*process
+	turn     int
+	conn     *respConn
+	database int
 }
 
 func (s *respSession) via() string { return fmt.Sprintf("resp %d", s.nodes[s.turn].id()) }
@@ -47,6 +49,12 @@ func (s *respSession) do(_ *operation, words []string) (reply, outcome, string) 
 			return reply{}, notApplied, err.Error()
 		}
 		s.conn = conn
+		if s.database != 0 {
+			if r, err := conn.do(operationTimeout, "select", strconv.Itoa(s.database)); r.text != "OK" {
+				s.leave()
+				return reply{}, notApplied, fmt.Sprint("select: ", r.failed, err)
+			}
+		}
 	}
 	r, err := s.conn.do(operationTimeout, words...)
 	if err != nil {
@@ -67,7 +75,7 @@ func respOutcome(r reply) outcome {
 	switch word {
 	case "", "ERR":
 		return applied
-	case "CLUSTERDOWN", "NOTLEADER", "OVERLOADED", "TOOLARGE", "DISKFULL", "CLOSED", "FAILED":
+	case "CLUSTERDOWN", "NOTLEADER", "OVERLOADED", "TOOLARGE", "DISKFULL", "CLOSED", "FAILED", "UPGRADING":
 		return notApplied
 	}
 	return unknown

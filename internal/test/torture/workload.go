@@ -47,8 +47,8 @@ type workload struct {
 
 // startWorkload starts the clients. Half of the ordinary ones use RESP and half use sessions of the
 // binary protocol. Each slot also gets a pipeliner, watchers and beacons, and two repeaters resend old
-// writes.
-func startWorkload(run context.Context, c *cluster, clk clock, keys *keyspace, f *findings) (
+// writes. Further clients use scripts and commands that wait.
+func startWorkload(run context.Context, c *cluster, clk clock, keys *keyspace, built *instances, f *findings) (
 	*workload, error,
 ) {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -74,6 +74,7 @@ func startWorkload(run context.Context, c *cluster, clk clock, keys *keyspace, f
 			return nil, err
 		}
 	}
+	built.start(ctx, &w.clients, c.slots, clk)
 	for i := range repeaterCount {
 		again := &repeater{number: i, slots: c.slots, turn: i, findings: f,
 			random: rand.New(rand.NewPCG(uint64(i), 5))}
