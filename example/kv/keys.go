@@ -51,10 +51,13 @@ func countKeys(r *request) (any, error) {
 	return n, nil
 }
 
-func typeOf(r *request) (any, error) { return server.Simple(r.typeOf(r.Arg(0))), nil }
+func typeOf(r *request) (any, error) {
+	r.tracking.Read(r.Arg(0))
+	return server.Simple(r.typeOf(r.Arg(0))), nil
+}
 
 func (r *request) typeOf(key string) string {
-	text, exists := r.lookup(key)
+	text, exists := r.peek(key)
 	if !exists {
 		return "none"
 	}

@@ -1,10 +1,8 @@
 package clients
 
 import (
-	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redis/rueidis"
 )
@@ -35,12 +33,6 @@ func TestRueidis(t *testing.T) {
 	}
 	if e, ok := rueidis.IsRedisErr(do("INCR", "l").Error()); !ok || !strings.HasPrefix(e.Error(), "WRONGTYPE ") {
 		t.Errorf("INCR of a list: %v", e)
-	}
-
-	// By default the client may keep answers. It must not return one that has changed.
-	for i := range 10 {
-		want(t, "OK")(do("SET", "s", fmt.Sprint(i)).ToString())
-		want(t, fmt.Sprint(i))(db.DoCache(ctx, db.B().Get().Key("s").Cache(), time.Minute).ToString())
 	}
 
 	for _, changed := range []bool{true, false} {

@@ -184,8 +184,8 @@ func answerPubSub(c *connection, dst []byte, words [][]byte) []byte {
 		}
 		return resp.AppendInt(dst, int64(len(hub.Names(group, announce.Pattern))))
 	case "help":
-		return appendFlags(dst, resp.V2, "PUBSUB tells about the subscriptions on this node:", "CHANNELS [pattern]", "NUMSUB [channel ...]",
-			"NUMPAT", "SHARDCHANNELS [pattern]", "SHARDNUMSUB [shardchannel ...]")
+		return appendFlags(dst, resp.V2, "These subcommands tell about the subscriptions on this node:", "CHANNELS [pattern]",
+			"NUMSUB [channel ...]", "NUMPAT", "SHARDCHANNELS [pattern]", "SHARDNUMSUB [shardchannel ...]")
 	}
 	return unknownSubcommand(dst, words)
 }

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"flag"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/test/servertest"
+)
+
+// ask sends a command, and returns its answer in a form for people.
+func (c *streamClient) ask(words ...string) string {
+	c.t.Helper()
+	_ = c.SetReadDeadline(time.Now().Add(time.Minute)) // the read tells if the connection is closed
+	if _, err := c.Write(encode(words)); err != nil {
+		c.t.Fatal(err)
+	}
+	return show(c.t, c.in, words[0])
+}
+
+var trackedN = flag.Int("kv.tracked", 60, "how many commands of each type TestRandomCommandsLeaveNoCachedAnswerStale sends")
+
+// uncached has the reads that name no key, or whose answers change with time or with consumer groups.
+var uncached = []string{"keys", "scan", "dbsize", "randomkey", "ttl", "pttl", "xinfo", "xpending", "srandmember", "hrandfield", "zrandmember"}
+
+// cache is a client that keeps answers until a key of their command is invalidated.
+type cache struct {
+	reader, listener *streamClient
+	answers          map[string]string // by the quoted command
+}
+
+// dropInvalidated takes the invalidations of all commands that were answered so far.
+func (c *cache) dropInvalidated() {
+	c.reader.ask("ping") // passes them on
+	for m := c.listener.ask("ping"); !strings.HasPrefix(m, `["pong"`); m = show(c.reader.t, c.listener.in, "") {
+		for command := range c.answers {
+			words := unquote(c.reader.t, command)
+			isNamed := func(word string) bool { return strings.Contains(m, "["+strconv.QuoteToASCII(word)+"]") }
+			if strings.HasSuffix(m, "(nil)]") || strings.HasPrefix(words[0], "sort") || slices.ContainsFunc(words[1:], isNamed) {
+				delete(c.answers, command)
+			}
+		}
+	}
+}
+
+func TestRandomCommandsLeaveNoCachedAnswerStale(t *testing.T) {
+	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
+		other := start(0, "ping")
+		other.expect("+PONG")
+		c := cache{start(0, "ping"), start(0, "ping"), map[string]string{}}
+		c.reader.expect("+PONG")
+		c.listener.expect("+PONG")
+		c.reader.ask("client", "tracking", "on", "redirect", strings.TrimPrefix(c.listener.ask("client", "id"), "(integer) "))
+		c.listener.ask("subscribe", "__redis__:invalidate")
+		checked, newest := 0, []string(nil)
+		for of := range forms {
+			for r, left := rand.New(rand.NewPCG(1, 1)), *trackedN; left > 0 && of != "waits"; left-- {
+				words := drawOf(r, forms[of])
+				command, _, err := resolve(words)
+				if err != nil || command.waits || slices.Contains(uncached, words[0]) {
+					continue
+				}
+				if command.isRead {
+					c.answers[quote(words)], newest = c.reader.ask(words...), append(newest, quote(words))
+					continue
+				}
+				other.ask(words...)
+				other.ask("dbsize") // the node has applied the write now, even if it is a follower
+				c.dropInvalidated()
+				for _, read := range newest[max(0, len(newest)-5):] {
+					cached, isCached := c.answers[read]
+					if !isCached {
+						continue
+					}
+					if now := other.ask(unquote(t, read)...); now != cached {
+						t.Errorf("after %q, %s answers %s, and %s is cached", words, read, now, cached)
+						delete(c.answers, read)
+					}
+					checked++
+				}
+			}
+			clear(c.answers)
+		}
+		if checked < *trackedN {
+			t.Errorf("only %d answers have stayed in the cache", checked)
+		}
+	})
+}
+
+func TestCachingClientsOfTheStore(t *testing.T) {
+	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
+		listener := start(1, "client id; subscribe __redis__:invalidate")
+		id := strings.TrimPrefix(show(t, listener.in, ""), "(integer) ")
+		show(t, listener.in, "")
+		start(0, "set expires 1 ex 10; sadd same x; rpush l x; set unread 1")
+		start(1, "client tracking on noloop redirect "+id+"; get expires; scard same; lindex l 0; keys *; scan 0 type string")
+		start(2, "sadd same x; set unread 2; lset l 0 y")
+		for _, key := range []string{"l", "expires"} {
+			if got := show(t, listener.in, ""); !strings.HasSuffix(got, `["`+key+`"]]`) {
+				t.Errorf("got %s, want the invalidation of %s", got, key)
+			}
+		}
+	})
+}
+
+func TestPublishReachesAllNodesAndDatabases(t *testing.T) {
+	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
+		near, far := start(0, "subscribe news"), start(1, "select 5; psubscribe n*")
+		start(0, "select 3; multi; set k v; publish news hello; exec").expect("+OK +OK +QUEUED +QUEUED *2 +OK :1")
+		near.expect("*3 $9 subscribe $4 news :1 *3 $7 message $4 news $5 hello")
+		far.expect("+OK *3 $10 psubscribe $2 n* :1 *4 $8 pmessage $2 n* $4 news $5 hello")
+	})
+}
