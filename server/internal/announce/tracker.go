@@ -123,12 +123,13 @@ func (t *Tracker) trackLocked(key string) {
 	key = strings.Clone(key)
 	t.keys[key] = struct{}{}
 	insert(h.keys, key, t)
-	h.tracked.used += bytesOf(key)
+	if h.tracked.used += bytesOf(key); h.tracked.used <= h.tracked.limit {
+		return
+	}
 	for evicted := range h.keys {
-		if h.tracked.used <= h.tracked.limit {
-			break
+		if h.invalidateLocked(evicted, nil); h.tracked.used <= h.tracked.limit {
+			return
 		}
-		h.invalidateLocked(evicted, nil)
 	}
 }
 

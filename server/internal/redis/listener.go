@@ -136,8 +136,7 @@ func (c *connection) appendDelivery(d announce.Delivery) error {
 	s := d.Subscription
 	switch {
 	case s == nil:
-		c.appendInvalidation(d)
-		return c.flushIfLarge()
+		return c.appendInvalidation(d)
 	case s.Kind == announce.Pattern:
 		c.out = resp.AppendBulk(resp.AppendBulk(c.appendPush(c.out, 4), "pmessage"), s.Name)
 	case s.Kind == announce.Shard:

@@ -90,29 +90,36 @@ func (c *connection) settle(ctx context.Context) {
 }
 
 // appendInvalidation sends an invalidation to the client, or passes it on. Like Redis, it drops one that the client cannot receive.
-func (c *connection) appendInvalidation(d announce.Delivery) {
+func (c *connection) appendInvalidation(d announce.Delivery) error {
 	t, v := c.tracking(), c.client.version
 	switch isOwn := d.Tracker != nil; {
 	case isOwn && (t == nil || t.tracker != d.Tracker): // tracking was turned off
-		return
+		return nil
 	case isOwn && t.redirect != 0:
-		if c.backend.Announced.Forward(t.redirect, d.Keys) {
-			return
-		}
-		if t.isBroken = true; v == resp.V3 {
-			c.out = resp.AppendInt(resp.AppendBulk(resp.AppendPush(c.out, 2), "tracking-redir-broken"), t.redirect)
-		}
-		return
+		return c.forward(d.Keys)
 	case v == resp.V3:
 		c.out = resp.AppendBulk(resp.AppendPush(c.out, 2), "invalidate")
 	case !isOwn && c.isInSubscribedMode():
 		c.out = resp.AppendBulk(c.appendPushHead(c.out, "message"), invalidationChannel)
 	default:
-		return
+		return nil
 	}
 	if d.Keys == nil {
 		c.out = v.AppendNull(c.out)
-		return
+	} else {
+		c.out = appendBulks(c.out, d.Keys)
 	}
-	c.out = appendBulks(c.out, d.Keys)
+	return c.flushIfLarge()
+}
+
+// forward passes an invalidation on to the connection of REDIRECT, after the replies that it may concern have left.
+func (c *connection) forward(keys []string) error {
+	t := c.tracking()
+	if err := c.flush(); err != nil || c.backend.Announced.Forward(t.redirect, keys) {
+		return err
+	}
+	if t.isBroken = true; c.client.version == resp.V3 {
+		c.out = resp.AppendInt(resp.AppendBulk(resp.AppendPush(c.out, 2), "tracking-redir-broken"), t.redirect)
+	}
+	return nil
 }
