@@ -98,8 +98,10 @@ func TestCachingClientsOfTheStore(t *testing.T) {
 		show(t, listener.in, "")
 		start(0, "set expires 1 ex 10; sadd same x; rpush l x; set unread 1")
 		start(1, "client tracking on noloop redirect "+id+"; get expires; scard same; lindex l 0; keys *; scan 0 type string")
+		start(1, "client tracking on redirect "+id+`; eval "return redis.call('get', 'read')" 1 declared; eval "redis.call('ping')" 1 unread`)
 		start(2, "sadd same x; set unread 2; lset l 0 y")
-		for _, key := range []string{"l", "expires"} {
+		start(2, `eval "redis.call('set', 'read', 1) redis.call('hset', 'declared', 'f', 1)" 0`)
+		for _, key := range []string{"l", "read", "declared", "expires"} {
 			if got := show(t, listener.in, ""); !strings.HasSuffix(got, `["`+key+`"]]`) {
 				t.Errorf("got %s, want the invalidation of %s", got, key)
 			}
@@ -111,7 +113,8 @@ func TestPublishReachesAllNodesAndDatabases(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		near, far := start(0, "subscribe news"), start(1, "select 5; psubscribe n*")
 		start(0, "select 3; multi; set k v; publish news hello; exec").expect("+OK +OK +QUEUED +QUEUED *2 +OK :1")
-		near.expect("*3 $9 subscribe $4 news :1 *3 $7 message $4 news $5 hello")
+		start(2, `eval "return redis.call('publish', 'news', 'again')" 0`).expect(":0")
+		near.expect("*3 $9 subscribe $4 news :1 *3 $7 message $4 news $5 hello *3 $7 message $4 news $5 again")
 		far.expect("+OK *3 $10 psubscribe $2 n* :1 *4 $8 pmessage $2 n* $4 news $5 hello")
 	})
 }

@@ -136,7 +136,7 @@ func callFunction(isReadOnly bool) func(*request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		return r.hosting(f.Flags, isReadOnly, func(h script.Host) (any, error) {
+		return r.hosting(f.Flags, call.Keys, isReadOnly, func(h script.Host) (any, error) {
 			call.Host = h
 			return r.engine.RunFunction(f.library.source, f.Name, call)
 		})

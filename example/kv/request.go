@@ -17,12 +17,13 @@ type request struct {
 	isRead bool
 
 	skipsOtherTypes bool // in firstOf; see waitedTimeout
+	isScriptRead    bool // a script calls a read
 }
 
 // lookup returns the value of a key, which is empty for a collection, and whether there is such a key. An expired key
 // counts as missing. A write also removes it, so that nothing of it carries over to a new value.
 func (r *request) lookup(key string) (text string, ok bool) {
-	if r.isRead {
+	if r.isRead || r.isScriptRead {
 		r.tracking.Read(key)
 	}
 	return r.peek(key)

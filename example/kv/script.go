@@ -88,7 +88,7 @@ func evaluate(find func(*request) (source, digest string, ok bool), isReadOnly b
 		if err != nil {
 			return nil, err
 		}
-		return r.hosting(compiled.Flags, isReadOnly, func(h script.Host) (any, error) {
+		return r.hosting(compiled.Flags, call.Keys, isReadOnly, func(h script.Host) (any, error) {
 			call.Host = h
 			return r.engine.Run(compiled, call)
 		})

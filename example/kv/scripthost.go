@@ -13,14 +13,15 @@ import (
 type host struct {
 	request    // of the script, with the database that the script has selected
 	isReadOnly bool
+	untracked  []string // the keys that the script has declared, until its first read
 }
 
-// hosting runs a script or a function with these flags.
-func (r *request) hosting(flags script.Flags, isReadOnly bool, run func(script.Host) (any, error)) (any, error) {
+// hosting runs a script or a function with these flags and keys.
+func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, run func(script.Host) (any, error)) (any, error) {
 	if isReadOnly && flags&(script.Declared|script.NoWrites) == script.Declared {
 		return nil, errMayWrite
 	}
-	return run(&host{request: *r, isReadOnly: isReadOnly || flags&script.NoWrites != 0})
+	return run(&host{request: *r, untracked: keys, isReadOnly: isReadOnly || flags&script.NoWrites != 0})
 }
 
 // notInScripts has the commands that Redis knows and denies to scripts.
@@ -87,6 +88,7 @@ func (h *host) Run(words []string, meter script.Meter) (any, error) {
 		return nil, err
 	}
 	h.Command = call
+	h.trackRead(c)
 	answer, err := c.run(&h.request)
 	if final, ok := server.FinalAnswer(err); ok {
 		if err, ok := final.(error); ok {
@@ -95,6 +97,17 @@ func (h *host) Run(words []string, meter script.Meter) (any, error) {
 		return final, nil
 	}
 	return answer, err
+}
+
+// trackRead lets a caching client hear of the keys that its script reads. Redis 7.0 tracks the declared keys instead, so do both.
+func (h *host) trackRead(c *command) {
+	if h.isScriptRead = c.isRead; !c.isRead || !strings.Contains(c.syntax, "key") {
+		return
+	}
+	for _, key := range h.untracked {
+		h.tracking.Read(key)
+	}
+	h.untracked = nil
 }
 
 func (h *host) Random() uint64 {
