@@ -1,0 +1,201 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
+	"github.com/connectraft/connect/statemachine"
+)
+
+var (
+	scriptN     = flag.Int("kv.scripts", 500, "how many scripts the tests of random scripts run")
+	firstScript = flag.Int("kv.script", 0, "the number of the first random script")
+)
+
+// fillScript makes a value of every type.
+const fillScript = `redis.call('set', 'a', '10') redis.call('hset', 'b', 'a', '1', 'c', 'x') redis.call('rpush', 'c', 'a', 'b', '1', 'a')
+redis.call('sadd', 'd', 'a', 'b', '2') redis.call('zadd', 'key:1', 1, 'a', 2.5, 'b', 2.5, 'c')`
+
+// dataScript returns all data, in an order that does not depend on the server.
+const dataScript = `local function sorted(t) table.sort(t) return t end
+local all = {}
+for _, key in ipairs(sorted(redis.call('keys', '*'))) do
+	local kind, value = redis.call('type', key).ok
+	if kind == 'string' then value = redis.call('get', key)
+	elseif kind == 'list' then value = redis.call('lrange', key, 0, -1)
+	elseif kind == 'set' then value = sorted(redis.call('smembers', key))
+	elseif kind == 'zset' then value = redis.call('zrange', key, 0, -1, 'withscores')
+	elseif kind == 'stream' then value = redis.call('xrange', key, '-', '+')
+	else
+		local fields = sorted(redis.call('hkeys', key))
+		value = {fields, redis.call('hmget', key, unpack(fields))}
+	end
+	all[#all + 1] = {key, kind, value, redis.call('ttl', key) >= 0}
+end
+return all`
+
+// TestRandomScriptsOnReplicas wants the same answers and snapshots from a store that runs all scripts, and from one that
+// is often replaced by a new one with its snapshot.
+func TestRandomScriptsOnReplicas(t *testing.T) {
+	t.Parallel()
+	g, steady, restored := readGrammar(t), newMachine(t), newMachine(t)
+	apply := func(number int, words []string) {
+		meta := statemachine.Meta{Index: uint64(number), Time: recorded.Add(time.Duration(number) * time.Second)}
+		command := client.Command(words[0], words[1:]...)
+		want, err := steady.Apply(meta, command)
+		if err != nil || bytes.Contains(want, []byte("fault of the server")) {
+			t.Fatalf("script %d: %q, %v\n%s", number, want, err, words[1])
+		}
+		if got, err := restored.Apply(meta, command); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("script %d: one store answers %q, the other %q, %v\n%s", number, want, got, err, words[1])
+		}
+	}
+	for number := *firstScript; number < *firstScript+*scriptN; number++ {
+		if number%100 == 0 {
+			apply(number, []string{"flushall", "sync"})
+			apply(number, []string{"script flush", "sync"})
+			apply(number, []string{"eval", fillScript, "0"})
+		}
+		apply(number, g.draw(number).command())
+		var want, got bytes.Buffer
+		if err := steady.Snapshot(&want); err != nil {
+			t.Fatal(err)
+		}
+		if err := restored.Snapshot(&got); err != nil || !bytes.Equal(got.Bytes(), want.Bytes()) {
+			t.Fatalf("the snapshots differ after script %d: %v", number, err)
+		}
+		if number%7 == 0 {
+			restored = newMachine(t)
+			if err := restored.Restore(&got); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+// TestRandomScriptsWithRedis compares the bytes that a node and a Redis server answer, in RESP2 and RESP3, and their data
+// after each script. It counts the known differences, and fails at any other.
+func TestRandomScriptsWithRedis(t *testing.T) {
+	if *redis == "" {
+		t.Skip("needs a running Redis to compare with: give its address with -kv.redis")
+	}
+	c := proctest.New(t, proctest.Self(t), 1, "")
+	c.StartAll()
+	c.Ready()
+	g, ours, theirs := readGrammar(t), dialRaw(t, c.Nodes[0].Client), dialRaw(t, *redis)
+	const batch = 50
+	equal, failing, marked, differing := 0, 0, 0, map[string]int{}
+	for first, end := *firstScript, *firstScript+*scriptN; first < end; first += batch {
+		var scripts []*randomScript
+		commands := [][]string{{"hello", strconv.Itoa(2 + first/batch%2)}, {"script", "flush"}}
+		for number := first; number < min(first+batch, end); number++ {
+			s := g.draw(number)
+			scripts = append(scripts, s)
+			commands = append(commands, []string{"flushall"}, []string{"eval", fillScript, "0"}, s.command(), []string{"eval", dataScript, "0"})
+		}
+		got, want := ours.pipeline(t, commands)[2:], theirs.pipeline(t, commands)[2:]
+		for i, s := range scripts {
+			got, want := strings.Join(got[4*i:4*i+4], ""), strings.Join(want[4*i:4*i+4], "")
+			if s.known != "" {
+				marked++
+			}
+			switch {
+			case got == want:
+				if equal++; strings.HasPrefix(strings.SplitN(want, "\r\n", 3)[2], "-") {
+					failing++
+				}
+			case s.known != "":
+				differing[s.known]++
+			default:
+				differing["unknown"]++
+				t.Errorf("script %d, RESP%s:\n%s\n%s", first+i, commands[0][1], s.source, firstDifference(got, want))
+			}
+		}
+	}
+	t.Logf("%d of %d scripts give the same, %d of them an error; %d could show a known difference; differing: %v",
+		equal, *scriptN, failing, marked, differing)
+}
+
+func firstDifference(got, want string) string {
+	at := 0
+	for at < min(len(got), len(want)) && got[at] == want[at] {
+		at++
+	}
+	around := func(s string) string { return s[max(at-70, 0):min(at+90, len(s))] }
+	return fmt.Sprintf("got   %q\nRedis %q", around(got), around(want))
+}
+
+// A rawConn returns answers as they were sent.
+type rawConn struct {
+	net.Conn
+	in *bufio.Reader
+}
+
+func dialRaw(t *testing.T, address string) rawConn {
+	t.Helper()
+	network := "tcp"
+	if filepath.IsAbs(address) {
+		network = "unix"
+	}
+	c, err := net.Dial(network, address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return rawConn{c, bufio.NewReader(c)}
+}
+
+func (c rawConn) pipeline(t *testing.T, commands [][]string) []string {
+	t.Helper()
+	var request []byte
+	for _, words := range commands {
+		request = append(request, encode(words)...)
+	}
+	if err := c.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
+		t.Fatal(err)
+	}
+	go c.Write(request) // If it fails, so does a read.
+	answers := make([]string, len(commands))
+	for i := range answers {
+		var answer strings.Builder
+		if err := c.copyAnswer(&answer); err != nil {
+			t.Fatalf("%s answers %q to %q: %v", c.RemoteAddr(), answer.String(), commands[i], err)
+		}
+		answers[i] = answer.String()
+	}
+	return answers
+}
+
+func (c rawConn) copyAnswer(to *strings.Builder) error {
+	line, err := c.in.ReadString('\n')
+	if to.WriteString(line); err != nil {
+		return err
+	}
+	size, _ := strconv.Atoi(strings.TrimSpace(line[1:]))
+	switch line[0] {
+	case '$', '=':
+		if size >= 0 {
+			_, err = io.CopyN(to, c.in, int64(size)+2)
+		}
+	case '%':
+		size *= 2
+		fallthrough
+	case '*', '~':
+		for ; size > 0 && err == nil; size-- {
+			err = c.copyAnswer(to)
+		}
+	}
+	return err
+}
