@@ -15,6 +15,7 @@ type matcher struct {
 	whole    span
 	spans    [maxCaptures]span
 	choices  []choice // at most one for each item
+	paid     int      // how many of them are paid for
 }
 
 type span struct{ from, to int }
@@ -70,11 +71,11 @@ func (m *matcher) advance(i, at int) (int, bool) {
 		end := skipAll(s, at, &it.set)
 		if end > at {
 			m.meter.Spend((end-at)/8, 0)
-			m.choices = append(m.choices, choice{i, span{at, end}})
+			m.choose(choice{i, span{at, end}})
 		}
 		return end, true
 	case shortest:
-		m.choices = append(m.choices, choice{i, span{at, at}})
+		m.choose(choice{i, span{at, at}})
 	case opening:
 		m.spans[it.capture].from = at
 	case closing:
@@ -96,6 +97,14 @@ func (m *matcher) advance(i, at int) (int, bool) {
 		m.fail("%s", m.flaw)
 	}
 	return at, true
+}
+
+// choose pays only for the choices of long patterns: the others are few, and garbage when the call ends.
+func (m *matcher) choose(c choice) {
+	if m.choices = append(m.choices, c); len(m.choices) > 64+m.paid {
+		m.paid++
+		m.meter.Spend(0, itemBytes)
+	}
 }
 
 // backtrack revises the latest choice that has another way, and returns its item and where that ends now.

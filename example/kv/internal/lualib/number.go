@@ -47,7 +47,7 @@ func ParseNumber(s string) (float64, bool) {
 // ParseSteps returns the work of ParseNumber. Long numbers and those with an exponent can take strconv's slow path.
 func ParseSteps(s string) int64 {
 	if len(s) > 19 || strings.ContainsAny(s, "eE") {
-		return 500 + int64(len(s))
+		return 1000 + int64(len(s))
 	}
 	return numberSteps
 }

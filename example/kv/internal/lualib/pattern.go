@@ -4,7 +4,7 @@ import "strings"
 
 const (
 	maxCaptures = 32
-	itemBytes   = 64 // an item of a pattern, and its place among the choices of a matcher
+	itemBytes   = 64 // an item of a pattern, or a choice of a matcher
 )
 
 // A pattern is a sequence of items. Lua has no alternatives and repeats no groups, so the text of a pattern settles

@@ -11,7 +11,7 @@ import (
 // always returns.
 const (
 	precision   = 128
-	seriesSteps = 1500
+	seriesSteps = 1000
 	// widePrecision leaves enough bits when the multiples of pi/2 are taken from the largest float64.
 	widePrecision = 1280
 )
