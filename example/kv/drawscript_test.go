@@ -103,6 +103,9 @@ func (s *randomScript) addCommand(isUnordered bool) {
 			break
 		}
 	}
+	if strings.HasPrefix(words[0], "sort") && slices.Contains(words, "by") && slices.Contains(words, "alpha") {
+		s.known = "order" // of elements with equal weights
+	}
 	for i, word := range words {
 		if i > 0 {
 			s.source = append(s.source, ", "...)

@@ -108,6 +108,9 @@ func TestRandomScriptsWithRedis(t *testing.T) {
 		got, want := ours.pipeline(t, commands)[2:], theirs.pipeline(t, commands)[2:]
 		for i, s := range scripts {
 			got, want := strings.Join(got[4*i:4*i+4], ""), strings.Join(want[4*i:4*i+4], "")
+			if s.known == "" && (strings.Contains(want, "function: 0x") || strings.Contains(want, "table: 0x")) {
+				s.known = "address"
+			}
 			if s.known != "" {
 				marked++
 			}

@@ -135,7 +135,7 @@ func (r *request) combination(i int) (c combination, err error) {
 			if c.aggregate = aggregates[strings.ToLower(r.Arg(i))]; c.aggregate == nil {
 				return c, errSyntax
 			}
-		case option == "withscores" && r.isRead:
+		case option == "withscores" && !strings.HasSuffix(r.Name(), "store"):
 			c.withScores = true
 		default:
 			return c, errSyntax

@@ -44,7 +44,7 @@ func (r *request) selection(kind selection, first int) (s selection, err error) 
 	s.count = -1
 	for i := first + 2; i < r.Len(); i++ {
 		switch option := strings.ToLower(r.Arg(i)); {
-		case option == "withscores" && r.isRead:
+		case option == "withscores" && !strings.HasSuffix(r.Name(), "store"):
 			s.withScores = true
 		case option == "limit" && i+2 < r.Len():
 			if s.offset, s.count, err = r.indexes(i + 1); err != nil {

@@ -196,9 +196,7 @@ func (m *matcher) replace(b *buffer, with lua.LValue) {
 		m.expand(b, string(with))
 		return
 	case *lua.LTable:
-		key := m.captured(0)
-		m.spend(keySteps(key), 0)
-		v = m.L.GetTable(with, key)
+		v = m.lookUp(with, m.captured(0))
 	default:
 		v = invoke(m.L, with, m.results(1)...)
 	}
@@ -209,6 +207,26 @@ func (m *matcher) replace(b *buffer, with lua.LValue) {
 		m.fail("invalid replacement value (a %s)", v.Type())
 	}
 	b.add(s)
+}
+
+// lookUp returns t[key], by the metamethod if need be.
+func (c call) lookUp(t, key lua.LValue) lua.LValue {
+	for range lua.MaxTableGetLoop {
+		method := c.L.GetMetaField(t, "__index")
+		if table, ok := t.(*lua.LTable); ok {
+			if v := Get(c.meter, table, key); v != lua.LNil || method == lua.LNil {
+				return v
+			}
+		} else if method == lua.LNil {
+			c.raise("attempt to index a " + t.Type().String() + " value")
+		}
+		if method.Type() == lua.LTFunction {
+			return invoke(c.L, method, t, key)
+		}
+		t = method
+	}
+	c.raise("loop in gettable")
+	return nil
 }
 
 func (m *matcher) expand(b *buffer, template string) {

@@ -81,8 +81,12 @@ func (m *machine) pcall(a arguments) []value {
 		m.step(len(values))
 		return append(results(lua.LTrue), values...)
 	}
-	if t, ok := e.value.(*lua.LTable); ok && lua.LVCanConvToString(t.RawGetString("err")) {
-		return results(lua.LFalse, t.RawGetString("err"))
+	if t, ok := e.value.(*lua.LTable); ok {
+		text := t.RawGetString("err")
+		if lua.LVCanConvToString(text) {
+			return results(lua.LFalse, text)
+		}
+		return results(lua.LFalse, t, text) // as in Redis
 	}
 	return results(lua.LFalse, e.value)
 }

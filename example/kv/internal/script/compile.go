@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 	"github.com/yuin/gopher-lua/parse"
 )
@@ -33,6 +34,7 @@ type prototype struct {
 	slots    int       // how many locals it has at a time
 	captures []capture // where a closure gets its cells from
 	levels   int       // how deeply its Go functions call each other
+	zeros    []value   // its constants that are 0 or -0
 	body     statement
 }
 
@@ -43,7 +45,8 @@ type local struct {
 	name       string
 	owner      *prototype
 	slot       int
-	isCaptured bool   // its slot holds a cell; final only when its block is compiled
+	isCaptured bool // its slot holds a cell; final only when its block is compiled
+	isRead     bool
 	shadows    *local // of the same name
 }
 
@@ -64,21 +67,23 @@ type site struct {
 type origin struct{ kind, name string }
 
 type compiler struct {
-	chunk   *chunk
-	visible map[string]*local
-	scope   *scope
-	line    int // the last one seen
-	nesting int
-	nodes   int // since the start of the statement, which costs as many steps
+	chunk    *chunk
+	visible  map[string]*local
+	numerals map[ast.Expr]float64
+	scope    *scope
+	line     int // the last one seen
+	nesting  int
+	nodes    int // since the start of the statement, which costs as many steps
 }
 
 // scope is a function that is being compiled.
 type scope struct {
 	*prototype
-	outer  *scope
-	locals []*local
-	loops  int
-	level  int
+	outer    *scope
+	locals   []*local
+	loops    int
+	level    int
+	usesDots bool
 }
 
 type syntaxError struct{ error }
@@ -101,7 +106,7 @@ func compile(text string, name *chunk) (p *prototype, tokens int, err error) {
 			panic(r)
 		}
 	}()
-	c := &compiler{chunk: name, visible: map[string]*local{}, line: 1}
+	c := &compiler{chunk: name, visible: map[string]*local{}, numerals: map[ast.Expr]float64{}, line: 1}
 	return c.function(nil, true, block), tokens, nil
 }
 
@@ -187,10 +192,31 @@ func (c *compiler) function(params []string, isVararg bool, body []ast.Stmt) *pr
 	p := &prototype{chunk: c.chunk, isVararg: isVararg}
 	c.scope = &scope{prototype: p, outer: c.scope}
 	p.params = c.declare(params...)
-	p.body = c.block(body)
+	if isVararg && c.scope.outer != nil {
+		p.body = c.blockWithArg(body)
+	} else {
+		p.body = c.block(body)
+	}
 	c.forget(0)
 	c.scope = c.scope.outer
 	return p
+}
+
+// blockWithArg compiles the body of a vararg function. Its local arg is a table of the arguments, or nil if it uses the three dots.
+func (c *compiler) blockWithArg(body []ast.Stmt) statement {
+	arg, run := c.declare("arg")[0], c.block(body)
+	needsTable := arg.isRead && !c.scope.usesDots
+	return func(f *frame) flow {
+		if arg.begin(f, lua.LNil); needsTable {
+			t := f.newTable(len(f.varargs))
+			for i, v := range f.varargs {
+				t.RawSetInt(i+1, v)
+			}
+			f.rawSet(nil, t, lua.LString("n"), lua.LNumber(len(f.varargs)))
+			arg.set(f, t)
+		}
+		return run(f)
+	}
 }
 
 func (c *compiler) declare(names ...string) []*local {

@@ -24,7 +24,7 @@ func (c *compiler) expression(e ast.Expr) expression {
 		if !ok {
 			c.refuse("malformed number near '%.80s'", e.Value)
 		}
-		return constant(lua.LNumber(n))
+		return c.numeral(e, n)
 	case *ast.Comma3Expr:
 		c.needVarargs()
 		return func(f *frame) value { return nth(f.varargs, 0) }
@@ -58,11 +58,23 @@ func (c *compiler) operation(e ast.Expr) expression {
 		return c.comparison(e)
 	case *ast.ArithmeticOpExpr:
 		left, right, at, operator := c.expression(e.Lhs), c.expression(e.Rhs), c.site(e.Lhs, e.Rhs), e.Operator[0]
+		if folded := c.fold(e, operator, e.Lhs, e.Rhs); folded != nil {
+			return folded
+		}
+		if at.operands[0].kind == "local" { // C Lua reads it last, and sees what a call on the right assigns to it
+			return func(f *frame) value {
+				b := right(f)
+				return f.arithmetic(at, operator, left(f), b)
+			}
+		}
 		return func(f *frame) value { return f.arithmetic(at, operator, left(f), right(f)) }
 	case *ast.StringConcatOpExpr:
 		return c.concatenation(e)
 	case *ast.UnaryMinusOpExpr:
 		operand, at := c.expression(e.Expr), c.site(e.Expr, e.Expr)
+		if folded := c.fold(e, negation, e.Expr, e.Expr); folded != nil {
+			return folded
+		}
 		return func(f *frame) value {
 			v := operand(f)
 			return f.arithmetic(at, negation, v, v)
@@ -81,6 +93,7 @@ func (c *compiler) operation(e ast.Expr) expression {
 func constant(v value) expression { return func(*frame) value { return v } }
 
 func (c *compiler) needVarargs() {
+	c.scope.usesDots = true
 	if !c.scope.isVararg {
 		c.refuse("cannot use '...' outside a vararg function near '...'")
 	}
@@ -88,6 +101,9 @@ func (c *compiler) needVarargs() {
 
 func (c *compiler) variable(name string) expression {
 	l := c.visible[name]
+	if l != nil {
+		l.isRead = true
+	}
 	switch {
 	case l == nil:
 		key, at := value(lua.LString(name)), c.site(nil)
