@@ -43,6 +43,18 @@ benchmarks() {
 	(cd bench && go run . -endure 1s)
 }
 
+# random_scripts compares scripts with a Redis server of its own. Redis compares strings by its locale.
+random_scripts() {
+	local socket=$work/redis.sock server status=0
+	command -v redis-server >/dev/null || { echo "install redis-server 7.0, or leave this step out" && return 1; }
+	LC_ALL=C redis-server --port 0 --unixsocket "$socket" --save "" --dir "$work" >"$work/redis.log" &
+	server=$!
+	while [[ ! -S $socket ]] && kill -0 "$server"; do sleep 0.1; done
+	go test ./example/kv -v -timeout "$limit" -run 'TestRandomScripts' -kv.redis "$socket" -kv.scripts 100000 || status=1
+	kill "$server"
+	return "$status"
+}
+
 step "prepare" prepare
 # shellcheck disable=SC2046
 prove "long tests of real processes" $(long_tests) -processes
@@ -55,6 +67,7 @@ prove "crash images, 20,000 of them, and a fault in every operation" ./wal -run 
 	-wal.images=20000 -wal.faults=1
 prove "random trials, 300 seeds, and their mutants" ./internal/raft/replica -run 'TestRandom$|Mutants' \
 	-random.seeds=300 -random.mutants
+prove_by "random scripts, 100,000 of them, beside Redis" random_scripts
 # Seeds that go test ./... has not run.
 prove "simulation, 3,000 seeds" ./internal/test/sim -run 'TestSeeds$' -sim.seed=1000 -sim.seeds=3000
 prove "simulation, mutants" ./internal/test/sim -run 'TestSourceMutantsAreCaught$' -sim.mutants

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -47,9 +48,10 @@ func readGrammar(t *testing.T) grammar {
 type randomScript struct {
 	grammar
 	*rand.Rand
-	forms  string // of its commands
-	source []byte
-	known  string // a known difference from Redis that it may show
+	forms    string // of its commands
+	source   []byte
+	isAnswer bool   // whether it returns the answers of commands as they are
+	known    string // a known difference from Redis that it may show
 }
 
 // draw returns the script with the given number.
@@ -71,6 +73,8 @@ func (s *randomScript) expand(rule string, depth int) {
 	case rule == "words" || rule == "unordered":
 		s.addCommand(rule == "unordered")
 		return
+	case rule == "command":
+		s.isAnswer = true
 	case (rule == "num" || rule == "str" || rule == "tab") && s.IntN(40) == 0:
 		rule = "any"
 	}
@@ -103,8 +107,13 @@ func (s *randomScript) addCommand(isUnordered bool) {
 			break
 		}
 	}
-	if strings.HasPrefix(words[0], "sort") && slices.Contains(words, "by") && slices.Contains(words, "alpha") {
-		s.known = "order" // of elements with equal weights
+	switch has := func(word string) bool { return slices.Contains(words, word) }; {
+	case strings.HasPrefix(words[0], "sort") && has("by") && has("alpha"): // of elements with equal weights
+		s.known = "order"
+	case words[0] == "pfcount":
+		s.known = "pfcount"
+	case s.isAnswer && bytes.Contains(s.source, []byte("setresp(3)")) && (has("idx") || has("xinfo") || has("streams")): // of a map
+		s.known = "order"
 	}
 	for i, word := range words {
 		if i > 0 {

@@ -18,6 +18,7 @@ type request struct {
 
 	skipsOtherTypes bool // in firstOf; see waitedTimeout
 	isScriptRead    bool // a script calls a read
+	inScript        bool
 }
 
 // lookup returns the value of a key, which is empty for a collection, and whether there is such a key. An expired key

@@ -87,7 +87,7 @@ func (h *host) Run(words []string, meter script.Meter) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.Command = call
+	h.Command, h.inScript = call, true
 	h.trackRead(c)
 	answer, err := c.run(&h.request)
 	if final, ok := server.FinalAnswer(err); ok {

@@ -95,6 +95,9 @@ func (x *streamRead) options() (err error) {
 		}
 		switch name, left := strings.ToLower(x.Arg(i)), x.Len()-i-1; {
 		case name == "block" && left > 0:
+			if x.inScript {
+				return fmt.Errorf("%s command is not allowed with BLOCK option from scripts", x.Name())
+			}
 			i++
 			x.timeout, err = parseBlockTime(x.Arg(i))
 		case name == "count" && left > 0:

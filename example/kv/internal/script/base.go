@@ -82,7 +82,7 @@ func (m *machine) pcall(a arguments) []value {
 		return append(results(lua.LTrue), values...)
 	}
 	if t, ok := e.value.(*lua.LTable); ok {
-		text := t.RawGetString("err")
+		text := (&frame{machine: m}).index(&site{}, t, lua.LString("err"))
 		if lua.LVCanConvToString(text) {
 			return results(lua.LFalse, text)
 		}

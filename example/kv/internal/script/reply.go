@@ -66,6 +66,8 @@ func (m *machine) fromRESP2(reply any) value {
 		return arrayOf(m, r)
 	case server.Pairs:
 		return arrayOf(m, r)
+	case server.PairedMap:
+		return m.arrayOfPairs(r)
 	}
 	m.checkNull(reply)
 	return lua.LFalse
@@ -94,11 +96,9 @@ func (m *machine) fromRESP3(reply any) value {
 		}
 		return m.record("set", t)
 	case server.Pairs:
-		t := m.newTable(len(r) / 2)
-		for i := range len(r) / 2 {
-			t.RawSetInt(i+1, arrayOf(m, r[2*i:2*i+2]))
-		}
-		return t
+		return m.arrayOfPairs(r)
+	case server.PairedMap:
+		return m.fromRESP3(server.Map(r))
 	}
 	m.checkNull(reply)
 	return lua.LNil
@@ -114,6 +114,14 @@ func arrayOf[T any](m *machine, items []T) *lua.LTable {
 	t := m.newTable(len(items))
 	for i, item := range items {
 		t.RawSetInt(i+1, m.fromReply(item))
+	}
+	return t
+}
+
+func (m *machine) arrayOfPairs(items []any) *lua.LTable {
+	t := m.newTable(len(items) / 2)
+	for i := range len(items) / 2 {
+		t.RawSetInt(i+1, arrayOf(m, items[2*i:2*i+2]))
 	}
 	return t
 }
