@@ -76,7 +76,9 @@ func (s *randomScript) expand(rule string, depth int) {
 	case rule == "command":
 		s.isAnswer = true
 	case (rule == "num" || rule == "str" || rule == "tab") && s.IntN(40) == 0:
-		rule = "any"
+		if rule = "any"; bytes.HasSuffix(s.source, []byte("tostring(")) {
+			s.known = "address"
+		}
 	}
 	alternatives := s.all[rule]
 	if depth > 5+s.IntN(8) && s.plain[rule] != nil {

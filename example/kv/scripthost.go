@@ -57,10 +57,13 @@ var onlyInScripts = []command{
 // find returns the command that some words call, or why a script cannot call it.
 func (h *host) find(words []string) (*command, server.Command, error) {
 	name := strings.ToLower(words[0])
-	if slices.Contains(notInScripts, name) {
+	c, call, err := resolve(words)
+	if err != nil && len(words) == 1 && hasSubcommands(name) {
+		err = errWordCount
+	}
+	if slices.Contains(notInScripts, name) && !errors.Is(err, errWordCount) {
 		return nil, server.Command{}, script.ErrDenied
 	}
-	c, call, err := resolve(words)
 	if i := slices.IndexFunc(onlyInScripts, func(c command) bool { return c.name == name }); i >= 0 {
 		if c, call, err = &onlyInScripts[i], server.NewCommand(name, words[1:]...), nil; !c.accepts(len(words)) {
 			err = errWordCount
@@ -75,6 +78,15 @@ func (h *host) find(words []string) (*command, server.Command, error) {
 		err = script.ErrReadOnly
 	}
 	return c, call, err
+}
+
+func hasSubcommands(name string) bool {
+	for known := range commands {
+		if first, _, ok := strings.Cut(known, " "); ok && first == name {
+			return true
+		}
+	}
+	return false
 }
 
 func (h *host) Check(words []string) error {

@@ -18,40 +18,16 @@ type call struct {
 
 func (c call) spend(steps, bytes int64) { spend(c.meter, steps, bytes) }
 
-// fail raises an error, which begins with the line of the caller if that is a function of the script.
-func (c call) fail(format string, args ...any) {
-	message := fmt.Sprintf(format, args...)
-	if caller, ok := c.L.GetStack(1); ok {
-		if _, err := c.L.GetInfo("Sl", caller, nil); err == nil && caller.CurrentLine > 0 {
-			message = fmt.Sprintf("%s:%d: %s", caller.Source, caller.CurrentLine, message)
-		}
-	}
-	c.raise(message)
-}
+// fail raises an error. The caller of the library knows the line of the script, and adds it.
+func (c call) fail(format string, args ...any) { c.raise(fmt.Sprintf(format, args...)) }
 
-// raise raises an error without a line.
 func (c call) raise(message string) {
 	c.spend(50, int64(len(message)))
 	c.L.Error(lua.LString(message), 0)
 }
 
-// badArgument raises an error about an argument. The receiver of a method does not count: the compiler marks such a call
-// with a colon before its name.
-func (c call) badArgument(n int, why string) {
-	name := "?"
-	if self, ok := c.L.GetStack(0); ok {
-		if _, err := c.L.GetInfo("n", self, nil); err == nil && self.Name != "(anonymous)" {
-			name = self.Name
-		}
-	}
-	name, isMethod := strings.CutPrefix(name, ":")
-	if isMethod {
-		if n--; n == 0 {
-			c.fail("calling '%s' on bad self (%s)", name, why)
-		}
-	}
-	c.fail("bad argument #%d to '%s' (%s)", n, name, why)
-}
+// badArgument raises an error about an argument. The caller of the library fills in the name by which the script knows the function.
+func (c call) badArgument(n int, why string) { c.fail("bad argument #%d to '?' (%s)", n, why) }
 
 func (c call) badType(n int, want string) {
 	got := "no value"

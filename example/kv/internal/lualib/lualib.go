@@ -89,25 +89,6 @@ func spend(m Meter, steps, bytes int64) {
 	m.Spend(int(min(steps, math.MaxInt32)), int(min(bytes, math.MaxInt32)))
 }
 
-// Concat returns a..b, by the metamethod if one of them is neither a string nor a number. It returns false if there is none.
-func Concat(L *lua.LState, m Meter, a, b lua.LValue) (lua.LValue, bool) {
-	if lua.LVCanConvToString(a) && lua.LVCanConvToString(b) {
-		left, _ := asText(m, a)
-		right, _ := asText(m, b)
-		size := int64(len(left)) + int64(len(right))
-		spend(m, 1+size/bytesPerStep, valueBytes+size)
-		return lua.LString(left + right), true
-	}
-	method := L.GetMetaField(a, "__concat")
-	if method == lua.LNil {
-		method = L.GetMetaField(b, "__concat")
-	}
-	if method == lua.LNil {
-		return lua.LNil, false
-	}
-	return invoke(L, method, a, b), true
-}
-
 // invoke calls a function and returns its first result.
 func invoke(L *lua.LState, f lua.LValue, args ...lua.LValue) lua.LValue {
 	L.Push(f)

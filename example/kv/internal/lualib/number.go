@@ -190,8 +190,10 @@ func readInteger(s string, bigEndian bool) (n uint64) {
 	return n
 }
 
-// signed extends the sign of an integer of so many bytes.
+// signed extends the sign of an integer of so many bytes. Beyond 8 bytes the place of the sign wraps around, as in Redis.
 func signed(n uint64, size int) int64 {
-	unused := 64 - 8*min(size, 8)
-	return int64(n<<unused) >> unused
+	if high := uint64(math.MaxUint64) << ((8*size - 1) & 63); n&high != 0 {
+		n |= high
+	}
+	return int64(n)
 }

@@ -70,6 +70,7 @@ type compiler struct {
 	chunk    *chunk
 	visible  map[string]*local
 	numerals map[ast.Expr]float64
+	ends     map[longString]int
 	scope    *scope
 	line     int // the last one seen
 	nesting  int
@@ -90,7 +91,8 @@ type syntaxError struct{ error }
 
 // compile returns the function that a source text is the body of, and how many tokens the text has.
 func compile(text string, name *chunk) (p *prototype, tokens int, err error) {
-	if tokens, err = countTokens(text, name); err != nil {
+	ends := map[longString]int{}
+	if tokens, err = countTokens(text, name, ends); err != nil {
 		return nil, 0, err
 	}
 	block, err := parse.Parse(strings.NewReader(text), name.short)
@@ -106,16 +108,26 @@ func compile(text string, name *chunk) (p *prototype, tokens int, err error) {
 			panic(r)
 		}
 	}()
-	c := &compiler{chunk: name, visible: map[string]*local{}, numerals: map[ast.Expr]float64{}, line: 1}
+	c := &compiler{chunk: name, visible: map[string]*local{}, numerals: map[ast.Expr]float64{}, ends: ends, line: 1}
 	return c.function(nil, true, block), tokens, nil
 }
 
-// countTokens refuses a text before the parser, which has no bounds, takes too much memory for it.
-func countTokens(text string, name *chunk) (count int, err error) {
+// longString is a string that goes on after the line in which it begins. The tree does not say where it ends.
+type longString struct {
+	line int
+	text string
+}
+
+// countTokens refuses a text before the parser, which has no bounds, takes too much memory for it. It notes the last lines of long strings.
+func countTokens(text string, name *chunk, ends map[longString]int) (count int, err error) {
 	scanner, lexer := parse.NewScanner(strings.NewReader(text), name.short), new(parse.Lexer)
 	for ; count <= tokensMax && len(text) <= sourceBytesMax; count++ {
-		if token, err := scanner.Scan(lexer); err != nil || token.Type == parse.EOF {
+		token, err := scanner.Scan(lexer)
+		if err != nil || token.Type == parse.EOF {
 			return count, nil // the parser reports the error
+		}
+		if token.Type == parse.TString && scanner.Pos.Line > token.Pos.Line {
+			ends[longString{token.Pos.Line, token.Str}] = scanner.Pos.Line
 		}
 	}
 	return 0, fmt.Errorf("%s: the source has more than %d bytes or %d tokens", name.short, sourceBytesMax, tokensMax)
@@ -184,6 +196,19 @@ func (c *compiler) origin(e ast.Expr) origin {
 			return origin{"field", key.Value}
 		}
 		return origin{"field", "?"}
+	case *ast.LogicalOpExpr: // C Lua drops a constant that cannot be the result
+		_, isTruthy := c.numerals[e.Lhs]
+		switch e.Lhs.(type) {
+		case *ast.NilExpr, *ast.FalseExpr:
+			if e.Operator == "or" {
+				return c.origin(e.Rhs)
+			}
+		case *ast.TrueExpr, *ast.StringExpr:
+			isTruthy = true
+		}
+		if isTruthy && e.Operator == "and" {
+			return c.origin(e.Rhs)
+		}
 	}
 	return origin{}
 }

@@ -18,6 +18,7 @@ func (c *compiler) expression(e ast.Expr) expression {
 	case *ast.FalseExpr:
 		return constant(lua.LFalse)
 	case *ast.StringExpr:
+		c.line = max(c.line, c.ends[longString{e.Line(), e.Value}])
 		return constant(lua.LString(e.Value))
 	case *ast.NumberExpr:
 		n, ok := lualib.ParseNumber(e.Value)
