@@ -196,21 +196,25 @@ func (c *compiler) origin(e ast.Expr) origin {
 			return origin{"field", key.Value}
 		}
 		return origin{"field", "?"}
-	case *ast.LogicalOpExpr: // C Lua drops a constant that cannot be the result
-		_, isTruthy := c.numerals[e.Lhs]
-		switch e.Lhs.(type) {
-		case *ast.NilExpr, *ast.FalseExpr:
-			if e.Operator == "or" {
-				return c.origin(e.Rhs)
-			}
-		case *ast.TrueExpr, *ast.StringExpr:
-			isTruthy = true
-		}
-		if isTruthy && e.Operator == "and" {
+	case *ast.LogicalOpExpr: // C Lua names the right side if there is no test before it, or the first test jumps to it
+		inner, ok := e.Lhs.(*ast.LogicalOpExpr)
+		if c.needsNoTest(e) || ok && inner.Operator != e.Operator && !c.needsNoTest(inner) {
 			return c.origin(e.Rhs)
 		}
 	}
 	return origin{}
+}
+
+// needsNoTest reports whether the left side is a constant that cannot be the result.
+func (c *compiler) needsNoTest(e *ast.LogicalOpExpr) bool {
+	switch e.Lhs.(type) {
+	case *ast.NilExpr, *ast.FalseExpr:
+		return e.Operator == "or"
+	case *ast.TrueExpr, *ast.StringExpr:
+		return e.Operator == "and"
+	}
+	_, isNumeral := c.numerals[e.Lhs]
+	return isNumeral && e.Operator == "and"
 }
 
 func (c *compiler) function(params []string, isVararg bool, body []ast.Stmt) *prototype {

@@ -62,7 +62,7 @@ func (c *compiler) operation(e ast.Expr) expression {
 		if folded := c.fold(e, operator, e.Lhs, e.Rhs); folded != nil {
 			return folded
 		}
-		if at.operands[0].kind == "local" { // C Lua reads it last, and sees what a call on the right assigns to it
+		if _, isName := e.Lhs.(*ast.IdentExpr); isName && at.operands[0].kind == "local" { // C Lua reads it last, and sees what a call on the right assigns to it
 			return func(f *frame) value {
 				b := right(f)
 				return f.arithmetic(at, operator, left(f), b)
