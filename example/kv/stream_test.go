@@ -59,6 +59,13 @@ func TestIdleTimes(t *testing.T) {
 	expectAt(t, s, 0, "xpending s g - + 1", "[[1-0 bob 27 1]]", "xinfo consumers s g", "[[name ann pending 0 idle 507] [name bob pending 1 idle 7]]")
 }
 
+func TestStreamsInScripts(t *testing.T) {
+	const read = "redis.pcall('xread','streams','s',0)"
+	expectAt(t, newStore(), 5, "eval return(redis.call('xadd','s','*','f','v')) 0", "5-0",
+		"eval return("+read+") 0", "[[s [[5-0 [f v]]]]]", "eval redis.setresp(3);return("+read+".map.s) 0", "[[5-0 [f v]]]",
+		"eval return(redis.pcall('xread','block',0,'streams','s',0).err) 0", "ERR xread command is not allowed with BLOCK option from scripts")
+}
+
 // The figures are those of Redis with its default size of a block.
 func TestStreamOfManyBlocks(t *testing.T) {
 	s := newStore()

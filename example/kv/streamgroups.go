@@ -10,6 +10,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
+//lint:file-ignore ST1005 the texts of Redis
+
 var (
 	errGroupExists   = errors.New("BUSYGROUP Consumer Group name already exists")
 	errEntriesRead   = errors.New("value for ENTRIESREAD must be positive or -1")

@@ -12,6 +12,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
+//lint:file-ignore ST1005 the texts of Redis
+
 var (
 	errBlockTime  = errors.New("timeout is not an integer or out of range")
 	errUnbalanced = errors.New("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.")

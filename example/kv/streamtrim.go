@@ -5,6 +5,8 @@ import (
 	"strings"
 )
 
+//lint:file-ignore ST1005 the texts of Redis
+
 var (
 	errTwoTrims      = errors.New("syntax error, MAXLEN and MINID options at the same time are not compatible")
 	errTrimLength    = errors.New("ERR The MAXLEN argument must be >= 0.")
