@@ -1,7 +1,6 @@
 package redis
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -27,7 +26,12 @@ const prefixesMax = 10_000
 // not reach a stranger. The ids stay below 2^53, for JavaScript.
 const idsPerNode, idNodes = 1_000_000_000_000, 9000
 
-var errSyntax = errors.New("ERR syntax error")
+// redisError is an error in RESP form, with the words and the punctuation of Redis.
+type redisError string
+
+func (e redisError) Error() string { return string(e) }
+
+const errSyntax = redisError("ERR syntax error")
 
 // answerTracking answers the subcommands of CLIENT that concern tracking. ok is false for any other.
 func (c *connection) answerTracking(dst []byte, name string, args [][]byte) (_ []byte, ok bool) {
@@ -101,11 +105,11 @@ func (c *connection) parseRedirect(before int64, word []byte) (int64, error) {
 	id, err := strconv.ParseInt(string(word), 10, 64)
 	switch {
 	case before != 0:
-		return 0, errors.New("ERR A client can only redirect to a single other client")
+		return 0, redisError("ERR A client can only redirect to a single other client")
 	case err != nil:
-		return 0, errors.New("ERR value is not an integer or out of range")
+		return 0, redisError("ERR value is not an integer or out of range")
 	case id != c.client.id && !c.backend.Announced.HasMailbox(id):
-		return 0, errors.New("ERR The client ID you want redirect to does not exist")
+		return 0, redisError("ERR The client ID you want redirect to does not exist")
 	}
 	return id, nil
 }
@@ -115,15 +119,15 @@ func (o trackingOptions) check(old *tracking, hasPrefixes bool) error {
 	const turnOff = " before disabling tracking for this client, and then re-enabling it with a different mode."
 	switch {
 	case hasPrefixes && !o.isBroadcast:
-		return errors.New("ERR PREFIX option requires BCAST mode to be enabled")
+		return redisError("ERR PREFIX option requires BCAST mode to be enabled")
 	case old != nil && old.isBroadcast != o.isBroadcast:
-		return errors.New("ERR You can't switch BCAST mode on/off" + turnOff)
+		return redisError("ERR You can't switch BCAST mode on/off" + turnOff)
 	case o.isBroadcast && (o.isOptIn || o.isOptOut):
-		return errors.New("ERR OPTIN and OPTOUT are not compatible with BCAST")
+		return redisError("ERR OPTIN and OPTOUT are not compatible with BCAST")
 	case o.isOptIn && o.isOptOut:
-		return errors.New("ERR You can't specify both OPTIN mode and OPTOUT mode")
+		return redisError("ERR You can't specify both OPTIN mode and OPTOUT mode")
 	case old != nil && (o.isOptIn && old.isOptOut || o.isOptOut && old.isOptIn):
-		return errors.New("ERR You can't switch OPTIN/OPTOUT mode" + turnOff)
+		return redisError("ERR You can't switch OPTIN/OPTOUT mode" + turnOff)
 	}
 	return nil
 }
@@ -166,7 +170,7 @@ func (c *connection) addPrefixes(prefixes []string) error {
 		err = tracker.AddPrefixes(prefixes)
 	}
 	if err != nil {
-		return errors.New(c.backend.Failure(err, commands.Read).Text)
+		return redisError(c.backend.Failure(err, commands.Read).Text)
 	}
 	return nil
 }
@@ -180,10 +184,10 @@ func checkPrefixes(old, added []string) error {
 	for i, prefix := range added {
 		overlaps := func(other string) bool { return strings.HasPrefix(prefix, other) || strings.HasPrefix(other, prefix) }
 		if j := slices.IndexFunc(old, overlaps); j >= 0 {
-			return fmt.Errorf(text, commands.EchoBytes, prefix, "an existing", commands.EchoBytes, old[j])
+			return redisError(fmt.Sprintf(text, commands.EchoBytes, prefix, "an existing", commands.EchoBytes, old[j]))
 		}
 		if j := slices.IndexFunc(added[i+1:], overlaps); j >= 0 {
-			return fmt.Errorf(text, commands.EchoBytes, prefix, "another provided", commands.EchoBytes, added[i+1+j])
+			return redisError(fmt.Sprintf(text, commands.EchoBytes, prefix, "another provided", commands.EchoBytes, added[i+1+j]))
 		}
 	}
 	return nil
@@ -201,11 +205,11 @@ func (c *connection) stopTracking() {
 func (c *connection) setCaching(answer []byte) error {
 	switch t := c.tracking(); {
 	case t == nil:
-		return errors.New("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
+		return redisError("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
 	case is(answer, "yes") && !t.isOptIn:
-		return errors.New(notOptIn)
+		return redisError(notOptIn)
 	case is(answer, "no") && !t.isOptOut:
-		return errors.New("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
+		return redisError("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
 	case !is(answer, "yes") && !is(answer, "no"):
 		return errSyntax
 	}
