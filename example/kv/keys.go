@@ -173,7 +173,7 @@ func keysLike(r *request) (any, error) {
 	var keys answer
 	pattern := r.Arg(0)
 	r.values.Scan(func(key, _ string) bool {
-		if !matches(pattern, key) {
+		if !r.matches(pattern, key) {
 			return true
 		}
 		_, exists := r.peek(key)

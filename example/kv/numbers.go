@@ -16,6 +16,9 @@ var (
 
 // parseInteger accepts only the canonical form of an integer: like Redis it refuses "+1", "01" and " 1".
 func parseInteger(s string) (int64, bool) {
+	if len(s) > len("-9223372036854775808") { // the error would have a copy of it
+		return 0, false
+	}
 	n, err := strconv.ParseInt(s, 10, 64)
 	return n, err == nil && strconv.FormatInt(n, 10) == s
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"github.com/connectraft/connect/example/kv/internal/script"
 	"github.com/connectraft/connect/server"
 )
 
@@ -19,6 +20,7 @@ type request struct {
 	skipsOtherTypes bool // in firstOf; see waitedTimeout
 	isScriptRead    bool // a script calls a read
 	inScript        bool
+	meter           script.Meter // of the script that runs the command; nil = none
 }
 
 // lookup returns the value of a key, which is empty for a collection, and whether there is such a key. An expired key

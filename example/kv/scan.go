@@ -25,6 +25,7 @@ const (
 
 // scan is one call of SCAN or a similar command.
 type scan struct {
+	request *request
 	cursor  uint64
 	count   int
 	pattern string
@@ -37,7 +38,7 @@ func (r *request) newScan(i int) (*scan, error) {
 	if err != nil {
 		return nil, errCursor
 	}
-	return &scan{cursor: cursor, count: 10, pattern: "*"}, nil
+	return &scan{request: r, cursor: cursor, count: 10, pattern: "*"}, nil
 }
 
 // options reads the arguments from i on.
@@ -68,7 +69,10 @@ func (s *scan) options(r *request, i int) error {
 	return nil
 }
 
-func (s *scan) wants(text string) bool { return s.pattern == "*" || matches(s.pattern, text) }
+func (s *scan) wants(text string) bool {
+	s.request.spend(4, 0)
+	return s.pattern == "*" || s.request.matches(s.pattern, text)
+}
 
 // scanned is what a scan goes through.
 type scanned struct {

@@ -2,8 +2,11 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/connectraft/connect/example/kv/internal/script"
 	"github.com/connectraft/connect/server"
@@ -13,15 +16,28 @@ import (
 type host struct {
 	request    // of the script, with the database that the script has selected
 	isReadOnly bool
-	untracked  []string // the keys that the script has declared, until its first read
+	untracked  []string         // the keys that the script has declared, until its first read
+	before     *checkpoint      // nil until the first write
+	messages   []server.Command // held until the script can no longer be undone
 }
 
-// hosting runs a script or a function with these flags and keys.
+// hosting runs a script or a function with these flags and keys. One that is ended at a bound changes nothing.
 func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, run func(script.Host) (any, error)) (any, error) {
 	if isReadOnly && flags&(script.Declared|script.NoWrites) == script.Declared {
 		return nil, errMayWrite
 	}
-	return run(&host{request: *r, untracked: keys, isReadOnly: isReadOnly || flags&script.NoWrites != 0})
+	h := &host{request: *r, untracked: keys, isReadOnly: isReadOnly || flags&script.NoWrites != 0}
+	answer, err := run(h)
+	if errors.Is(err, script.ErrEnded) {
+		if h.before != nil {
+			r.rollBack(h.before)
+		}
+		return nil, fmt.Errorf("%w; it has changed nothing", err)
+	}
+	for _, h.Command = range h.messages {
+		_, _ = commands[h.Name()].run(&h.request) // cannot fail
+	}
+	return answer, err
 }
 
 // notInScripts has the commands that Redis knows and denies to scripts.
@@ -42,14 +58,13 @@ var onlyInScripts = []command{
 		return nil, errArity("ping")
 	}),
 	read("select index", func(r *request) (any, error) {
-		number, ok := parseInteger(r.Arg(0))
-		if !ok {
-			return nil, errNotInteger
+		if r.Arg(0) != strconv.Itoa(r.selected) { // which is also right before the databases are parted
+			number, err := r.databaseOf(r.Arg(0), errNotInteger)
+			if err != nil {
+				return nil, err
+			}
+			r.choose(number)
 		}
-		if number < 0 || number >= databaseCount {
-			return nil, errors.New("ERR DB index is out of range")
-		}
-		r.choose(int(number))
 		return server.Simple("OK"), nil
 	}),
 }
@@ -58,7 +73,7 @@ var onlyInScripts = []command{
 func (h *host) find(words []string) (*command, server.Command, error) {
 	name := strings.ToLower(words[0])
 	c, call, err := resolve(words)
-	if err != nil && len(words) == 1 && hasSubcommands(name) {
+	if err != nil && len(words) == 1 && withSubcommands()[name] {
 		err = errWordCount
 	}
 	if slices.Contains(notInScripts, name) && !errors.Is(err, errWordCount) {
@@ -74,20 +89,25 @@ func (h *host) find(words []string) (*command, server.Command, error) {
 		err = script.ErrArity
 	case err != nil:
 		err = script.ErrUnknown
-	case h.isReadOnly && !c.isRead && c.name != "time":
+	case h.isReadOnly && changes(c):
 		err = script.ErrReadOnly
 	}
 	return c, call, err
 }
 
-func hasSubcommands(name string) bool {
-	for known := range commands {
-		if first, _, ok := strings.Cut(known, " "); ok && first == name {
-			return true
+// withSubcommands returns the first words of the commands whose names have two.
+var withSubcommands = sync.OnceValue(func() map[string]bool {
+	names := map[string]bool{}
+	for name := range commands {
+		if first, _, ok := strings.Cut(name, " "); ok {
+			names[first] = true
 		}
 	}
-	return false
-}
+	return names
+})
+
+// changes reports whether a command may change something. TIME is a write only to get the replicated time.
+func changes(c *command) bool { return !c.isRead && c.name != "time" }
 
 func (h *host) Check(words []string) error {
 	_, _, err := h.find(words)
@@ -99,9 +119,17 @@ func (h *host) Run(words []string, meter script.Meter) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.Command, h.inScript = call, true
+	h.request = request{Command: call, store: h.store, database: h.database, selected: h.selected, now: h.now, meter: meter, inScript: true}
 	h.trackRead(c)
-	answer, err := c.run(&h.request)
+	if c.name == "publish" || c.name == "spublish" {
+		h.spend(writeSteps, h.wordBytes()+3*storedWordBytes)
+		h.messages = append(h.messages, call)
+		return 0, nil
+	}
+	if h.before == nil && changes(c) {
+		h.before = h.checkpoint()
+	}
+	answer, err := h.runPriced(c)
 	if final, ok := server.FinalAnswer(err); ok {
 		if err, ok := final.(error); ok {
 			return nil, err

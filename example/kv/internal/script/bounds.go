@@ -8,7 +8,7 @@ import (
 // The bounds and prices decide which scripts of the log succeed. Nodes that differ in one of them come to different states, and so
 // does a node that replays its log. A release that changes them needs new commands.
 const (
-	stepsMax = 100_000_000
+	stepsMax = 25_000_000
 	bytesMax = 256 << 20 // all that a script allocates, whether or not it still uses it
 
 	callsMax      = 20_000   // calls within each other, in one coroutine
@@ -39,18 +39,18 @@ const (
 	callSteps        = 10
 	closureSteps     = 10
 	tableSteps       = 10
-	numberSteps      = 30 // from or to text
-	commandSteps     = 100
-	wordSteps        = 20 // of a command
-	replySteps       = 5  // for each part of a command's answer
+	numberSteps      = 15 // from or to text
+	commandSteps     = 30
+	wordSteps        = 5 // of a command
+	replySteps       = 3 // for each part of a command's answer
 	wordBytesPerStep = 16
 	hashBytesPerStep = 8
 	switchSteps      = 50 // between coroutines
-	errorSteps       = 200
-	sourceSteps      = 40  // for each byte that is compiled
+	errorSteps       = 300
+	sourceSteps      = 20  // for each byte that is compiled
 	bytesPerStep     = 64  // that are copied or hashed
 	compareBytes     = 256 // that are compared in a step
-	unwindingSteps   = 2   // for each call that is under way at an error
+	unwindingSteps   = 8   // for each call that is under way at an error
 )
 
 // Prices in bytes: about what a 64-bit machine takes. They are the same on all machines.

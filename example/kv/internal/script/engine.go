@@ -21,7 +21,8 @@ import (
 // Meter is the budget of a script. Spend does not return if the script cannot pay.
 type Meter = lualib.Meter
 
-// Host is what a script sees of the store. It has to answer the same on all replicas.
+// Host is what a script sees of the store. It has to answer the same on all replicas, also while they run different releases: a command
+// that a later release adds has to stay unknown to scripts until all nodes have it.
 type Host interface {
 	// Run runs a command, and returns an answer as package server takes it. The words and the answer are paid for; Run charges
 	// the meter with any other work, and with the memory that the command keeps.

@@ -75,6 +75,7 @@ func newMachine() *machine {
 	m.globals.Metatable = m.refuseMissing()
 	m.seal(m.globals)
 	m.seal(m.stringMeta)
+	m.reset()
 	return m
 }
 

@@ -1,0 +1,185 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/example/kv/internal/script"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/statemachine/smtest"
+)
+
+// perform runs a command whose words may have spaces, and prints its answer or error.
+func perform(t testing.TB, s *store, words ...string) string {
+	t.Helper()
+	c, call, err := resolve(words)
+	if err != nil {
+		t.Fatal(words, err)
+	}
+	var answer any
+	if c.isRead {
+		answer, err = s.Query(call)
+	} else {
+		answer, err = s.Apply(statemachine.Meta{Time: recorded}, call)
+	}
+	if err != nil {
+		return err.Error()
+	}
+	return fmt.Sprint(answer)
+}
+
+func TestScriptsSeeTheStore(t *testing.T) {
+	s := newStore()
+	s.SetDatabases(1<<databaseCount - 1)
+	const library = "#!lua name=l\nlocal n = 0 redis.register_function('f', function(k, a) n = n + 1 return {n, k[1], a[1]} end)"
+	for _, step := range [][]string{
+		{"eval", "return redis.call('time')", "0", fmt.Sprintf("[%d 0]", recorded.Unix())},
+		{"eval_ro", "return redis.call('time')[2]", "0", "0"},
+		{"eval_ro", "return redis.pcall('del', 'k')", "0", "ERR Write commands are not allowed from read-only scripts."},
+		{"eval", "redis.call('select', 3) redis.call('set', 'k', 3) return redis.call('get', 'k')", "0", "3"},
+		{"get", "k", "<nil>"},
+		{"eval", "return {redis.call('blmpop', 0, 1, 'k', 'left') == false, redis.call('ping')}", "0", "[1 PONG]"},
+		{"eval", "redis.call('set', 'k', 1) error({err = 'my own'})", "0", "my own script: "},
+		{"get", "k", "1"},
+		{"function", "load", library, "l"},
+		{"function", "load", library, "ERR Library 'l' already exists"},
+		{"fcall", "f", "1", "k", "a", "[1 k a]"},
+		{"fcall", "F", "1", "k", "a", "[1 k a]"},
+		{"fcall_ro", "f", "0", "ERR Can not execute a script with write flag"},
+		{"function", "delete", "l", "OK"},
+		{"fcall", "f", "0", "ERR Function not found"},
+	} {
+		words, want := step[:len(step)-1], step[len(step)-1]
+		if got := perform(t, s, words...); !strings.HasPrefix(got, want) {
+			t.Errorf("%q: got %s, want %s", words, got, want)
+		}
+	}
+}
+
+// TestEndedScriptChangesNothing compares with a store that has only loaded the script.
+func TestEndedScriptChangesNothing(t *testing.T) {
+	const source = `
+		redis.call('hset', 'h', 'f', 2) redis.call('rpop', 'l') redis.call('persist', 'e') redis.call('zadd', 'z', 2, 'm')
+		redis.call('xadd', 'x', '*', 'f', 2) redis.call('xreadgroup', 'group', 'g', 'c', 'streams', 'x', '>') redis.call('sadd', 'new', 1)
+		redis.call('move', 'h', 5) redis.call('swapdb', 0, 7) redis.call('flushall')
+		pcall(string.rep, 'x', 2^29)`
+	ended, other := newStore(), newStore()
+	for _, s := range []*store{ended, other} {
+		s.SetDatabases(1<<databaseCount - 1)
+		for line := range strings.SplitSeq("hset h f 1,rpush l a b,set e 1 px 10,zadd z 1 m,xadd x * f 1,xgroup create x g 0", ",") {
+			perform(t, s, strings.Fields(line)...)
+		}
+	}
+	perform(t, other, "script", "load", source)
+	if got := perform(t, ended, "eval", source, "0"); !strings.HasSuffix(got, "it has changed nothing") {
+		t.Fatal(got)
+	}
+	if !bytes.Equal(snapshot(t, ended), snapshot(t, other)) || !ended.NextWake().Equal(other.NextWake()) {
+		t.Error("the script has changed the state")
+	}
+}
+
+// TestCommandsOfScriptsArePriced has loops of few and short commands that would take minutes or gigabytes.
+func TestCommandsOfScriptsArePriced(t *testing.T) {
+	for _, source := range []string{
+		"for i = 1, 1000 do redis.call('setrange', 'k' .. i, 30e6, 'x') end",
+		"redis.call('setrange', 'k', 30e6, 'x') for i = 1, 1000 do redis.call('copy', 'k', i) redis.call('append', i, 'x') end",
+		"redis.call('set', ('a'):rep(1e6), 1) redis.call('keys', '*' .. ('a'):rep(5e5) .. 'b')",
+		"redis.call('sadd', 's', ('a'):rep(1e6)) redis.call('sscan', 's', 0, 'match', '*' .. ('a'):rep(5e5) .. 'b')",
+		"for i = 1, 5000 do redis.call('sadd', 's', i) end for i = 1, 1e5 do redis.call('sintercard', 2, 's', 's', 'limit', 1) end",
+	} {
+		if got := perform(t, newStore(), "eval", source, "0"); !strings.HasPrefix(got, script.ErrEnded.Error()) {
+			t.Errorf("%s: %s", source, got)
+		}
+	}
+	for name := range prices {
+		if commands[name] == nil {
+			t.Errorf("%s has a price and is no command", name)
+		}
+	}
+}
+
+// TestLargeJobFitsTheBounds moves 10,000 jobs as a queue does, with eight commands for each.
+func TestLargeJobFitsTheBounds(t *testing.T) {
+	got := perform(t, newStore(), "eval", `
+		for i = 1, 10000 do
+			redis.call('hset', 'job:' .. i, 'data', cjson.encode({id = i, to = 'someone@example.com'}), 'delay', 1000)
+			redis.call('zadd', 'delayed', 1.8e12 + i, i)
+		end
+		for _, id in ipairs(redis.call('zrangebyscore', 'delayed', 0, 'inf')) do
+			local job = cjson.decode(redis.call('hget', 'job:' .. id, 'data'))
+			redis.call('zrem', 'delayed', id)
+			redis.call('lpush', 'wait', job.id)
+			redis.call('hset', 'job:' .. id, 'delay', 0)
+			redis.call('xadd', 'events', 'maxlen', '~', 1000, '*', 'event', 'waiting', 'job', id)
+			redis.call('publish', 'jobs', id)
+		end
+		return redis.call('llen', 'wait')`, "0")
+	if got != "10000" {
+		t.Error(got)
+	}
+}
+
+// TestRestoredStoreEvictsTheSameScript also pins how many scripts are kept.
+func TestRestoredStoreEvictsTheSameScript(t *testing.T) {
+	s, restored := newStore(), newStore()
+	source := func(i int) string { return "return " + strconv.Itoa(i) }
+	for i := range 10_000 {
+		s.scripts.use(script.Digest(source(i)), source(i))
+	}
+	perform(t, s, "evalsha", script.Digest(source(0)), "0")
+	restore(t, restored, s)
+	for _, s := range []*store{s, restored} {
+		perform(t, s, "eval", source(-1), "0")
+		if got := perform(t, s, "script", "exists", script.Digest(source(0)), script.Digest(source(1)), script.Digest(source(2))); got != "[1 0 1]" {
+			t.Error(got)
+		}
+	}
+}
+
+// TestScriptsKeepReplicasEqual has scripts that try to leave something in the interpreter, and others that store what they see of it.
+func TestScriptsKeepReplicasEqual(t *testing.T) {
+	sources := []string{
+		"math.randomseed(7) cjson.encode_max_depth(1) redis.setresp(3) return tostring({})",
+		"pcall(rawset, _G, 'x', 1) pcall(table.insert, redis, 1) pcall(setmetatable, string, {}) getmetatable('').x = 1",
+		"KEYS.x = 1 setfenv(1, {}) return 1",
+		"coroutine.wrap(function() coroutine.yield() end)() local s = ('x'):rep(2000) .. 'y'",
+		"local all = {} for k in pairs(_G) do all[#all+1] = k end for k in pairs(redis) do all[#all+1] = k end " +
+			"return redis.call('set', 'names', table.concat(all))",
+		"return redis.call('rpush', 'seen', math.random(1e9), tostring(type), cjson.encode({{redis.call('get', 'none')}}), gcinfo())",
+		"redis.call('sadd', 's', math.random(9), math.random(9)) return redis.call('rpush', 'seen', redis.call('srandmember', 's'))",
+		"redis.call('del', 'seen') return ('x'):rep(2^29)",
+	}
+	draw := func(r *rand.Rand) (statemachine.Request, error) {
+		source := sources[r.IntN(len(sources))]
+		library := "#!lua name=l\nredis.register_function{function_name='f', description='d', callback=function() " + source + " end}"
+		return statemachine.Request{Command: [][]byte{
+			client.Command("eval", source, "0"), client.Command("eval", source, "0"), client.Command("evalsha", script.Digest(source), "0"),
+			client.Command("function load", "replace", library), client.Command("fcall", "f", "0"),
+		}[r.IntN(5)]}, nil
+	}
+	smtest.CheckMachine(t, func([]statemachine.Request) (statemachine.Machine, error) { return standingService().NewMachine() }, draw)
+}
+
+// BenchmarkLockScript takes and releases a lock among 100,000 keys that expire.
+func BenchmarkLockScript(b *testing.B) {
+	s := newStore()
+	for i := range 100_000 {
+		perform(b, s, "set", strconv.Itoa(i), "v", "ex", "1000")
+	}
+	digest := perform(b, s, "script", "load", `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end
+		return redis.call('set', KEYS[1], ARGV[1], 'nx', 'px', 30000)`)
+	call, meta := server.NewCommand("evalsha", digest, "1", "lock", "token"), statemachine.Meta{Time: recorded.Add(time.Second)}
+	for b.Loop() {
+		if _, err := s.Apply(meta, call); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"bufio"
+	"math"
+	"strings"
+)
+
+// What the commands of a script cost, beside their words and answers. Like the prices in package script, these decide which scripts of
+// the log succeed.
+const (
+	writeSteps      = 40
+	storedWordBytes = 64 // what the store keeps around a word
+	elementSteps    = 40 // to visit an element, and to look it up in another collection or add it to one
+	floatSteps      = 2000
+	sketchSteps     = 3000 // to go through a HyperLogLog
+	bytesPerStep    = 32
+)
+
+// prices has the commands whose work does not follow from the lengths of their words and answers. Removing elements is free: it takes
+// no longer than adding or copying them did.
+var prices = func() map[string]func(*request) {
+	table := map[string]func(*request){}
+	for names, price := range map[string]func(*request){
+		"append setrange setbit bitfield bitcount bitpos": func(r *request) { r.spend(r.lengthOf(0)/128, 0) },
+		"incrbyfloat hincrbyfloat":                        func(r *request) { r.spend(floatSteps, 0) },
+		"lcs":                                             func(r *request) { r.spend(r.lengthOf(0)*r.lengthOf(1)/2, 0) },
+		"pfadd":                                           func(r *request) { r.spend(sketchSteps/10, 0) },
+		"pfcount pfmerge":                                 func(r *request) { r.spend(int64(r.Len())*sketchSteps, 0) },
+		"linsert lpos lrem":                               payForSearch,
+		"xpending":                                        payForIdle,
+		"sdiff sinter sintercard sunion zdiff zinter zintercard zunion sort sort_ro sort.store " +
+			"sdiffstore sinterstore sunionstore zdiffstore zinterstore zunionstore zrangestore bitop copy": payForKeys,
+	} {
+		for name := range strings.FieldsSeq(names) {
+			table[name] = price
+		}
+	}
+	return table
+}()
+
+// spend charges the script that runs the command, if there is one.
+func (r *request) spend(steps, bytes int64) {
+	if r.meter != nil {
+		r.meter.Spend(int(min(steps, math.MaxInt32)), int(min(bytes, math.MaxInt32)))
+	}
+}
+
+// matches is the function of that name for a command that tries many texts.
+func (r *request) matches(pattern, text string) bool {
+	r.spend(4+int64(len(pattern))*int64(len(text))/bytesPerStep, 0)
+	return matches(pattern, text)
+}
+
+// lengthOf returns the length of the string whose key is an argument, or 0.
+func (r *request) lengthOf(arg int) int64 {
+	if arg >= r.Len() {
+		return 0
+	}
+	text, _ := r.values.Get(r.Arg(arg))
+	return int64(len(text))
+}
+
+func (r *request) wordBytes() (sum int64) {
+	for i := range r.Len() {
+		sum += int64(len(r.Bytes(i)))
+	}
+	return sum
+}
+
+// runPriced runs a command for a script.
+func (r *request) runPriced(c *command) (any, error) {
+	if price := prices[c.name]; price != nil {
+		price(r)
+	}
+	if !c.isRead {
+		r.spend(writeSteps+int64(r.Len())*elementSteps/4, r.wordBytes()+int64(r.Len())*storedWordBytes)
+	}
+	mayGrow, before := c.name == "setrange" || c.name == "setbit" || c.name == "bitfield" || strings.HasPrefix(c.name, "pf"), int64(0)
+	if mayGrow {
+		before = r.lengthOf(0)
+	}
+	answer, err := c.run(r)
+	if mayGrow {
+		grown := max(r.lengthOf(0)-before, 0)
+		r.spend(grown/bytesPerStep, grown)
+	}
+	if err == errTooMuch || err == errPopped { // the script does not get the answer that has made the work
+		r.spend(answerItemsMax*elementSteps/4, 0)
+	}
+	return answer, err
+}
+
+// payForSearch pays for comparing an argument with all items of a list.
+func payForSearch(r *request) {
+	if h, ok := r.others.Get(r.Arg(0)); ok {
+		r.spend(int64(h.size())*(2+r.wordBytes()/256), 0)
+	}
+}
+
+func payForIdle(r *request) {
+	if r.Len() > 2 && strings.EqualFold(r.Arg(2), "idle") {
+		payForKeys(r)
+	}
+}
+
+// payForKeys pays for going through the values of all arguments that are keys, and for a write also for a copy of them.
+func payForKeys(r *request) {
+	passes := int64(1)
+	if strings.HasPrefix(r.Name(), "sort") { // it sorts, and makes a key of each element and pattern
+		passes = 2 + int64(r.Len())/2 + r.wordBytes()/(bytesPerStep*elementSteps)
+	}
+	for i := range r.Len() {
+		elements, bytes := int64(0), r.lengthOf(i)
+		if h, ok := r.others.Get(r.Arg(i)); ok {
+			elements = int64(h.size())
+			r.spend(passes*elements*elementSteps, 0)
+			bytes = encodedBytes(h)
+		}
+		if r.spend(passes*bytes/8, 0); !commands[r.Name()].isRead {
+			r.spend(0, bytes+elements*storedWordBytes)
+		}
+	}
+}
+
+// encodedBytes returns the size of a collection in a snapshot.
+func encodedBytes(c collection) int64 {
+	var count byteCount
+	out := &writer{Writer: bufio.NewWriterSize(&count, 256)}
+	c.write(out)
+	_ = out.Flush() // cannot fail
+	return int64(count)
+}
+
+type byteCount int64
+
+func (c *byteCount) Write(b []byte) (int, error) {
+	*c += byteCount(len(b))
+	return len(b), nil
+}
