@@ -63,3 +63,23 @@ func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
 	}
 	check(log.Close())
 }
+
+// Only a superblock that is not synced shows that the last frame was durable. A power cut must not take that evidence away.
+func TestLostEndThatWasFoundOutlastsAPowerCut(t *testing.T) {
+	fs := vfs.NewMem()
+	o := testOptions(fs)
+	o.Repair, o.KeepIfEndLost = true, true
+	l := open(t, o)
+	appendEach(t, l, 1, 1, 5, 1, 20)
+	crash(fs, l)
+	file, at := findFrame(t, o, payload(1, 5, 1, 20))
+	writeFile(t, o, file, make([]byte, 512), at)
+	if l = open(t, o); l.Group(1).Damage() == nil {
+		t.Fatal("the loss is not found")
+	}
+	for image := range fs.CrashImages(vfs.ImagePolicy{}) {
+		if o.FS = image.FS; open(t, o).Group(1).Damage() == nil {
+			t.Fatalf("%v: the log passes for whole", image)
+		}
+	}
+}

@@ -125,9 +125,12 @@ func (l *Log) hasLostEnd() bool {
 //
 // resume has to write the fence, because its new segment and superblock replace the evidence of the loss. Here the evidence
 // stays, and the log takes no vote and no entry. So the next Open judges as if this one had not happened: it fences the
-// groups again, unless the missing bytes are back.
+// groups again, unless the missing bytes are back. The evidence may be a superblock that a killed process has not synced.
 func (r *recovery) keep() error {
 	l := r.log
+	if err := l.super.syncNewest(); err != nil {
+		return err
+	}
 	l.kept = true
 	for _, f := range r.chain {
 		f.handedOver = true

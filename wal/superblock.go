@@ -232,18 +232,26 @@ func (st *superblockState) create(fs vfs.FS, dir string) error {
 	if err := st.reserve(superblockRoom); err != nil {
 		return err
 	}
-	if st.newestCounter > 0 {
-		// A killed process may have left the newest superblock unsynced. Sync it before the other file is
-		// written, or a power cut could tear both.
-		if err := st.files[1-st.slot].SyncData(); err != nil {
-			return fmt.Errorf("wal: sync %s: %w", superblockNames[1-st.slot], err)
-		}
+	// Sync the newest superblock before the other file is written, or a power cut could tear both.
+	if err := st.syncNewest(); err != nil {
+		return err
 	}
 	if !created {
 		return nil
 	}
 	if err := fs.SyncDir(dir); err != nil {
 		return fmt.Errorf("wal: sync %s: %w", dir, err)
+	}
+	return nil
+}
+
+// syncNewest syncs the superblock that open has found, if any. A killed process may have left it unsynced.
+func (st *superblockState) syncNewest() error {
+	if st.newestCounter == 0 {
+		return nil
+	}
+	if err := st.files[1-st.slot].SyncData(); err != nil {
+		return fmt.Errorf("wal: sync %s: %w", superblockNames[1-st.slot], err)
 	}
 	return nil
 }
