@@ -104,14 +104,8 @@ func (g *Group) mayHaveBeenIn(stranger uint64) bool {
 	return ok && !a.Now.neverGrew() && (len(a.Unplaced) < len(a.Now.all()) || len(a.Now.Removed) > 0)
 }
 
-// giveUp stops a group that was started by mistake. If the cluster that refuses this node began with other members, this
-// node's file is probably wrong. Then it only stops serving, and stays up to say why: an operator has to correct the file.
+// giveUp stops a group that was started by mistake.
 func (g *Group) giveUp(why string) {
-	if n := g.node; slices.Contains(n.refusals.peers(), n.origins.stranger.Load()) {
-		n.stopServing(0, fmt.Sprintf("there are two clusters named %q: this node has begun one with the voters %s, and what was "+
-			"written here is not in the other: %s", n.options.ClusterID, listed(g.drive.Applier.Membership().State.GetVoters()), why))
-		return
-	}
 	g.drive.Fail(g.node.drive.EndLife(g.id, fmt.Errorf("this node began a new cluster while another one of this name lives, "+
 		"and what was written here is not there: %s", why)))
 }

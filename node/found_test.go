@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/transport"
@@ -64,8 +63,7 @@ func TestNewClusterBeginsWithoutANodeThatDoesNotRun(t *testing.T) {
 }
 
 // Node 3 is left of the first members, and its file names no other node. It loses its directory and begins a
-// cluster of its own, before those that joined can refuse it. It stops serving as soon as they do, and keeps its data. On an
-// empty directory, and with a file that names them, it rejoins.
+// cluster of its own, before those that joined can refuse it. It stops as soon as they do, and does not begin again.
 func TestClusterBegunByMistakeIsGivenUp(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -84,24 +82,18 @@ func TestClusterBegunByMistakeIsGivenUp(t *testing.T) {
 		c.options.Others = c.options.Members // nodes 4 and 5 have node 3 in their files
 		c.start(4)
 		c.start(5)
-		c.within("node 3 gives up", func() bool { return errors.Is(c.groups[3].Ready(), node.ErrRefused) })
-		if why := c.groups[3].Ready().Error(); !strings.Contains(why, "what was written here is not in the other") {
+		c.within("node 3 gives up", func() bool { return errors.Is(c.groups[3].Ready(), node.ErrGroupFailed) })
+		if why := c.groups[3].Ready().Error(); !strings.Contains(why, "another one of this name lives") {
 			t.Errorf("node 3 says %q, want why", why)
 		}
-		time.Sleep(longEnough)
-		if log, _ := c.nodes[3].Storage(); c.nodes[3].Err() != nil || log.Group(1).Damage() != nil {
-			t.Errorf("node 3 has failed with %v, or has fenced its log", c.nodes[3].Err())
-		}
+		c.within("node 3 stops", func() bool { return c.nodes[3].Err() != nil })
 		c.stop(3)
-		if err := os.RemoveAll(c.nodeOptions(3).Dir); err != nil {
-			t.Fatal(err)
-		}
-		c.options.Members = append(c.options.Members, c.nodeOptions(4).Members...)
 		c.start(3)
 		c.ready()
 		if got := c.agree(); got != 0 {
 			t.Errorf("total %d, want nothing of what was written to the other cluster", got)
 		}
+		c.wantEnded(3, "wal.ended")
 	})
 }
 

@@ -135,5 +135,9 @@ func (n *Node) apart() string {
 	if ids := n.registry.refusing(); len(ids) > 0 {
 		return fmt.Sprintf("; this node refuses others (%s), whose data directories are not those that it knows", listed(ids))
 	}
+	if ids := slices.Sorted(maps.Keys(n.foreignMembers())); len(ids) > 0 {
+		return fmt.Sprintf("; others (%s) began with other first members than this node: compare the cluster files, and see "+
+			"\"A member that began a cluster of its own\" in docs/incidents.md", listed(ids))
+	}
 	return n.generations.difference(*n.generation.Load())
 }

@@ -73,20 +73,14 @@ func (s *membershipLoop) findNamesakes() {
 		case !g.isDescribed(&own):
 			why = fmt.Sprintf("there are two clusters named %q: this node is in one with the voters %s, and %s",
 				n.options.ClusterID, listed(idsOf(own.Voters)), why)
-			n.stopServing(m.ID, why)
+			n.log.Error("this node serves no more", "reason", why)
+			n.emit(Event{Kind: PeerRefused, Peer: m.ID, Detail: why})
+			n.drive.Namesake.Store(&why)
 			return
 		case s.namesakes[m.ID] != why:
 			s.namesakes[m.ID] = why
 			n.log.Warn("the cluster file names a node of another cluster with the same id", "peer", m.ID, "reason", why)
 		}
-	}
-}
-
-// stopServing makes this node refuse its clients until it is restarted, because of a namesake. peer may be 0.
-func (n *Node) stopServing(peer uint64, why string) {
-	if n.drive.Namesake.CompareAndSwap(nil, &why) {
-		n.log.Error("this node serves no more", "reason", why)
-		n.emit(Event{Kind: PeerRefused, Peer: peer, Detail: why})
 	}
 }
 

@@ -3,19 +3,16 @@ package node
 import (
 	"crypto/sha256"
 	"fmt"
-	"hash/crc32"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/lifeid"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -34,7 +31,8 @@ import (
 //   - A first member has its origin before its core starts. In earlier handshakes it gives the origin that it would
 //     begin with, so a connection that is older than the cluster is checked too.
 //   - A node refuses a peer of another origin that has the id of a member, as it refuses another incarnation. It stays
-//     connected to other strangers, which lets namesake.go and foreigncluster.go work.
+//     connected to other strangers, which lets namesake.go and foreigncluster.go work. A node that has never had a
+//     leader refuses no origin: its refusal would stop a young cluster that serves (foreigncluster.go).
 //
 // No rightful member is kept out, because it has the cluster's origin or none, and none matches all:
 //
@@ -46,18 +44,14 @@ import (
 // What is left to incarnations: peers of earlier releases, logs that these have compacted, a node that has joined and not
 // copied the origin yet, and two clusters that began with the same two or more ids.
 
-const (
-	originFile = "origin" // in the directory of the log
-	intended   = "?"      // precedes the origin that a node with an empty log would begin with
-)
+// intended precedes the origin that a node with an empty log would begin with.
+const intended = "?"
 
 // origins holds the origin of this node's log, and those of its peers.
 type origins struct {
 	own     atomic.Pointer[logOrigin]
 	storing sync.Mutex // held while own is set and written
-	// stranger is the last peer in a handshake whose cluster began with other first members; 0 = there was none.
-	stranger atomic.Uint64
-	mu       struct {
+	mu      struct {
 		sync.Mutex
 		of map[uint64]logOrigin // by member: what answered last when this node dialled it
 	}
@@ -115,6 +109,9 @@ func (n *Node) beganApart(origin string) bool {
 	return handler{n}.IsForeign(origin) && !strings.HasPrefix(origin, intended)
 }
 
+// hasHadLeader reports whether a majority has ever shared this log's origin. If not, the mistake is probably in this node's options.
+func (n *Node) hasHadLeader() bool { return n.wal().Group(apply.FirstGroup).LastIndex() > 1 }
+
 func (h handler) HandleForeign(from, group uint64, kind transport.Kind, payload []byte) {
 	switch kind {
 	case kindControl, kindAnswer, drive.KindAskTerm, drive.KindTerm:
@@ -127,13 +124,7 @@ func (h handler) AdmitOrigin(peer, incarnation uint64, origin string, dialled bo
 	if dialled { // any machine may dial with the id of a member, but only one is at its address
 		n.origins.note(logOrigin{peer, incarnation, origin})
 	}
-	if !n.beganApart(origin) {
-		return nil
-	}
-	if voters, _, _ := strings.Cut(origin, "-"); !strings.HasPrefix(n.origin(), voters) {
-		n.origins.stranger.Store(peer)
-	}
-	if slices.Contains(n.registry.members(), peer) {
+	if n.beganApart(origin) && n.hasHadLeader() && slices.Contains(n.registry.members(), peer) {
 		return fmt.Errorf("the data directory of node %d began as another cluster with the same id, and the two cannot be merged",
 			lifeid.Member(peer))
 	}
@@ -156,8 +147,17 @@ func (o *origins) ofPeers() map[uint64]logOrigin {
 }
 
 // BeganApart returns the members at whose address this node has last found a node of another cluster with the same id,
-// each with the incarnation of that node. Such a node takes no part in this cluster.
+// each with the incarnation of that node. Such a node takes no part in this cluster. The result is empty until this node's
+// cluster has had a leader.
 func (n *Node) BeganApart() map[uint64]uint64 {
+	if !n.hasHadLeader() {
+		return nil
+	}
+	return n.foreignMembers()
+}
+
+// foreignMembers is BeganApart, whichever side is wrong.
+func (n *Node) foreignMembers() map[uint64]uint64 {
 	apart, members := map[uint64]uint64{}, lifeid.Members(n.registry.members())
 	for member, p := range n.origins.ofPeers() {
 		if n.beganApart(p.origin) && slices.Contains(members, member) {
@@ -169,13 +169,7 @@ func (n *Node) BeganApart() map[uint64]uint64 {
 
 // openOrigin finds the origin of an existing log, before the first handshake.
 func (n *Node) openOrigin() {
-	content := make([]byte, 128)
-	if f, err := n.options.logFS.OpenFile(n.originPath(), os.O_RDONLY); err == nil {
-		size, _ := f.ReadAt(content, 0) // a file that cannot be read fails the checksum
-		content = content[:size]
-		_ = f.Close()
-	}
-	if origin, _, _ := strings.Cut(string(content), " "); n.encodeOrigin(origin) == string(content) {
+	if origin := generation.ReadOrigin(n.options.logFS, n.path(walDir), n.Incarnation()); origin != "" {
 		n.origins.own.Store(&logOrigin{n.id(), n.Incarnation(), origin})
 	} else if mark := n.wal().Group(apply.FirstGroup).Mark(); mark.Index == 1 {
 		n.beginOrigin(mark.ConfState.GetVoters())
@@ -210,7 +204,7 @@ func (n *Node) setOrigin(origin string) {
 		return
 	}
 	n.origins.own.Store(&logOrigin{n.id(), n.Incarnation(), origin})
-	if err := vfs.ReplaceFile(n.options.logFS, n.originPath(), []byte(n.encodeOrigin(origin))); err != nil {
+	if err := generation.WriteOrigin(n.options.logFS, n.path(walDir), n.Incarnation(), origin); err != nil {
 		n.log.Warn("origin of the log not written", "err", err) // the next start finds it in the same way
 	}
 	for _, p := range n.origins.ofPeers() {
@@ -218,11 +212,4 @@ func (n *Node) setOrigin(origin string) {
 			n.transport.Reconnect(p.life)
 		}
 	}
-}
-
-func (n *Node) originPath() string { return filepath.Join(n.path(walDir), originFile) }
-
-// encodeOrigin returns the content of the file. Its checksum covers the incarnation, so it is void beside another log.
-func (n *Node) encodeOrigin(origin string) string {
-	return fmt.Sprintf("%s %08x\n", origin, crc32.ChecksumIEEE(fmt.Append(nil, n.Incarnation(), " ", origin)))
 }

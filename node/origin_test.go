@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -83,7 +84,9 @@ func TestMemberThatBeganAnotherClusterIsKeptOut(t *testing.T) {
 					t.Errorf("node 1 reports %v", got)
 				}
 				if !otherIsAhead { // it has not restarted since it began
-					s.refuse("two clusters", 3)
+					if err := s.nodes[3].Err(); !strings.Contains(fmt.Sprint(err), "another one of this name lives") {
+						t.Errorf("node 3 has stopped with %v", err)
+					}
 				}
 
 				s.stop(other...)
@@ -149,6 +152,53 @@ func TestOriginKeepsNoMemberOut(t *testing.T) {
 			if again, err := os.ReadFile(file(spoiled)); string(again) != string(own) {
 				t.Errorf("node %d had the origin %q, and has %q: %v", spoiled, own, again, err)
 			}
+		}
+	})
+}
+
+// Some files have node 4 as a first member and some do not, and all nodes start together. The cluster of four never has a leader,
+// and must not disturb the cluster of three.
+func TestNodeThatBeganWithOtherVotersStopsNoCluster(t *testing.T) {
+	type ids = []uint64
+	for name, test := range map[string]struct {
+		right, joining, wrong ids
+		says                  string
+	}{
+		"one is unknown":      {right: ids{1, 2, 3}, wrong: ids{4}, says: "no member"},
+		"one was to join":     {right: ids{1, 2, 3}, joining: ids{4}, wrong: ids{4}, says: "no member"},
+		"a member is with it": {right: ids{1, 2}, wrong: ids{3, 4}, says: "node 3 began as another cluster"},
+	} {
+		t.Run(name, virtually(func(t *testing.T) {
+			s := newSite(t)
+			for _, id := range test.wrong {
+				s.start(id, ids{1, 2, 3, 4})
+			}
+			for _, id := range test.right {
+				s.start(id, ids{1, 2, 3}, test.joining...)
+			}
+			time.Sleep(2 * longEnough)
+			n := s.nodes[test.wrong[0]]
+			if last := n.Group(1).Status().LastIndex; last != 1 {
+				t.Fatalf("the other log ends at %d, want only the beginning of a cluster", last)
+			}
+			s.serve(test.right...)
+			if err := n.Group(1).Ready(); len(n.BeganApart()) > 0 || !strings.Contains(fmt.Sprint(err), test.says) {
+				t.Errorf("the other node blames %v, and says %v", n.BeganApart(), err)
+			}
+		}))
+	}
+}
+
+// Each file has other first members, so no node is refused and none leads. They say why.
+func TestNodesThatAllBeganApartSaySo(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := newSite(t)
+		s.start(1, []uint64{1, 2})
+		s.start(2, []uint64{1, 2, 3})
+		s.start(3, []uint64{2, 3})
+		time.Sleep(longEnough)
+		if err := s.nodes[2].Group(1).Ready(); !strings.Contains(fmt.Sprint(err), "others (1 3) began with other first members") {
+			t.Errorf("node 2 says %v", err)
 		}
 	})
 }

@@ -247,6 +247,26 @@ func TestGroupsThatDiffer(t *testing.T) {
 	}
 }
 
+// The longer log is of another cluster, whose entries have the same terms. It must not replace the shorter one.
+func TestLogsOfTwoOriginsAreNotCompared(t *testing.T) {
+	t.Parallel()
+	var survivors []*recovery.Survivor
+	for i, origin := range []string{"", "three", "alone"} {
+		d := (&disk{t: t, dir: t.TempDir(), id: uint64(i + 1), groups: map[uint64]*history{
+			1: {terms: []uint64{2, 2, 2}[:i+1], commit: 2, voters: []uint64{1, 2, 3}}}}).write()
+		if origin != "" {
+			d.must(generation.WriteOrigin(vfs.OS{}, filepath.Join(d.dir, "wal"), read(t, d).Target.Incarnation, origin))
+		}
+		survivors = append(survivors, read(t, d).Target)
+	}
+	if _, err := recovery.Judge(survivors[:2]); err != nil {
+		t.Errorf("a log without an origin: %v", err)
+	}
+	if _, err := recovery.Judge(survivors); !strings.Contains(fmt.Sprint(err), "began as two clusters") {
+		t.Errorf("two origins: %v", err)
+	}
+}
+
 // A later life goes on alone, whether it had its member's vote already or not. What earlier lives have left does not count.
 func TestLaterLifeGoesOn(t *testing.T) {
 	t.Parallel()

@@ -65,6 +65,7 @@ func read(dir string) (*Survivor, error) {
 	}
 	view := func(id wal.Identity, groups map[uint64]*wal.Group) error {
 		s.ID, s.Life, s.Incarnation, s.Cluster = lifeid.Member(id.NodeID), id.NodeID, id.Incarnation, id.ClusterID
+		s.Origin = generation.ReadOrigin(vfs.OS{}, filepath.Join(dir, logDir), id.Incarnation)
 		for group, log := range groups {
 			r := &reader{dir: dir, group: group, log: log, store: store}
 			if err := r.read(); err != nil {

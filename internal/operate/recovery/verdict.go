@@ -98,6 +98,7 @@ func (v *Verdict) sort(survivors []*Survivor) error {
 		}
 	}
 	newest := newestOf(survivors)
+	var first *Survivor // with an origin
 	for _, s := range survivors {
 		if s.Generation != newest {
 			v.Behind = append(v.Behind, s)
@@ -108,6 +109,13 @@ func (v *Verdict) sort(survivors []*Survivor) error {
 				s.place(), s.ID)
 		}
 		seen[s.ID] = s
+		if s.Origin == "" {
+			continue
+		}
+		if first = cmp.Or(first, s); s.Origin != first.Origin { // equal terms and indexes do not mean equal entries
+			return fmt.Errorf("%s and %s began as two clusters with the same id: name only the directories of the one that is to go "+
+				"on; connect wal dump shows what each has", first.place(), s.place())
+		}
 	}
 	return nil
 }

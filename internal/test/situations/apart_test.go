@@ -18,6 +18,7 @@ func beginAlone(d *drill) {
 	})
 	d.restartEmpty(d.Nodes[2], string(text), strings.Join(parts, "[[member]]"))
 	d.write()
+	d.Kill(d.Nodes[2]) // after a restart it no longer stops by itself, and takes itself for healthy
 	d.StartAll()
 }
 
