@@ -99,5 +99,8 @@ func (s sorter) less(a, b lua.LValue) bool {
 	if method == lua.LNil || method != s.L.GetMetaField(b, "__lt") {
 		s.raise("attempt to compare two " + a.Type().String() + " values")
 	}
+	if method.Type() != lua.LTFunction && s.L.GetMetaField(method, "__call").Type() != lua.LTFunction {
+		s.raise("attempt to call a " + method.Type().String() + " value")
+	}
 	return lua.LVAsBool(invoke(s.L, method, a, b))
 }

@@ -58,9 +58,15 @@ func (c *compiler) operation(e ast.Expr) expression {
 	case *ast.RelationalOpExpr:
 		return c.comparison(e)
 	case *ast.ArithmeticOpExpr:
+		earlier := len(c.scope.zeros)
 		left, right, at, operator := c.expression(e.Lhs), c.expression(e.Rhs), c.site(e.Lhs, e.Rhs), e.Operator[0]
 		if folded := c.fold(e, operator, e.Lhs, e.Rhs); folded != nil {
 			return folded
+		}
+		if n, ok := c.numerals[e.Lhs]; ok && n == 0 { // C Lua makes the constants of the right side first
+			zeros := c.scope.zeros[earlier:]
+			second := min(1, len(zeros)-1)
+			zeros[0], zeros[second] = zeros[second], zeros[0]
 		}
 		if _, isName := e.Lhs.(*ast.IdentExpr); isName && at.operands[0].kind == "local" { // C Lua reads it last, and sees what a call on the right assigns to it
 			return func(f *frame) value {

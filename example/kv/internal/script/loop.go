@@ -83,8 +83,8 @@ func (f *frame) loopNumber(at *site, v value, what string) float64 {
 
 func (c *compiler) iteratorLoop(s *ast.GenericForStmt) statement {
 	defer c.forget(len(c.scope.locals))
+	at := &site{max(c.line, s.Exprs[0].Line()), []origin{{name: "(for generator)"}}}
 	values := c.list(s.Exprs)
-	at := &site{c.line, []origin{{name: "(for generator)"}}}
 	declared, body := c.declare(s.Names...), c.loopBody(s.Stmts)
 	return func(f *frame) flow {
 		next, state, control := firstThree(values(f, make([]value, 0, 3)))

@@ -104,6 +104,7 @@ func (f *frame) begin(locals []*local, values []value) {
 // target is the left side of an assignment. Its table and key, if it has them, are evaluated before the right side.
 type target struct {
 	table, key expression
+	at         *site // nil for a local
 	store      func(f *frame, table, key, v value)
 }
 
@@ -113,19 +114,26 @@ func (c *compiler) target(e ast.Expr) target {
 	none := constant(lua.LNil)
 	if field, ok := e.(*ast.AttrGetExpr); ok {
 		table, key, at := c.expression(field.Object), c.expression(field.Key), c.site(field.Object)
-		return target{table, key, func(f *frame, table, key, v value) { f.assign(at, table, key, v) }}
+		return target{table, key, at, func(f *frame, table, key, v value) { f.assign(at, table, key, v) }}
 	}
 	name := e.(*ast.IdentExpr).Value
 	l := c.visible[name]
 	switch {
 	case l == nil:
 		at := c.site(nil)
-		return target{none, constant(lua.LString(name)), func(f *frame, _, key, v value) { f.assign(at, f.function.globals, key, v) }}
+		return target{none, constant(lua.LString(name)), at, func(f *frame, _, key, v value) { f.assign(at, f.function.globals, key, v) }}
 	case l.owner == c.scope.prototype:
-		return target{none, none, func(f *frame, _, _, v value) { l.set(f, v) }}
+		return target{none, none, nil, func(f *frame, _, _, v value) { l.set(f, v) }}
 	}
 	i := c.capture(c.scope, l)
-	return target{none, none, func(f *frame, _, _, v value) { f.function.cells[i].value = v }}
+	return target{none, none, nil, func(f *frame, _, _, v value) { f.function.cells[i].value = v }}
+}
+
+// endsIn sets the line of the target's errors, which is the last one of the assignment.
+func (t target) endsIn(line int) {
+	if t.at != nil {
+		t.at.line = line
+	}
 }
 
 func (t target) assign(e expression) statement {
@@ -137,7 +145,9 @@ func (t target) assign(e expression) statement {
 
 func (c *compiler) assignment(s *ast.AssignStmt) statement {
 	if len(s.Lhs) == 1 && len(s.Rhs) == 1 {
-		return c.target(s.Lhs[0]).assign(c.expression(s.Rhs[0]))
+		t, e := c.target(s.Lhs[0]), c.expression(s.Rhs[0])
+		t.endsIn(c.line)
+		return t.assign(e)
 	}
 	if len(s.Lhs) > localsMax {
 		c.refuse("function has more than %d variables in assignment", localsMax)
@@ -150,6 +160,9 @@ func (c *compiler) assignment(s *ast.AssignStmt) statement {
 		targets[i] = c.target(e)
 	}
 	right := c.list(s.Rhs)
+	for _, t := range targets {
+		t.endsIn(c.line)
+	}
 	return func(f *frame) flow {
 		values := make([]value, 0, 3*len(targets))
 		for _, t := range targets {
