@@ -18,6 +18,9 @@ func draws(types ...string) smtest.Draw {
 	return func(r *rand.Rand) (statemachine.Request, error) {
 		of := types[r.IntN(len(types))]
 		words := drawOf(r, forms[of]+"\n"+drawn[of])
+		if r.IntN(30) == 0 {
+			words = drawOf(r, "move K (1|15); copy K K db (1|15) replace; swapdb 0 (1|15)")
+		}
 		name := nameInLog(words)
 		if !fits(words) {
 			return statemachine.Request{}, errArity(name)
@@ -40,7 +43,9 @@ func standing() *store {
 
 func standingService() server.Service {
 	return server.RESPGroups(func(uint64) (statemachine.StateMachine[server.Command, any], error) {
-		return standing(), nil
+		s := standing()
+		s.SetDatabases(1<<databaseCount - 1)
+		return s, nil
 	}, specs()...)
 }
 

@@ -76,8 +76,11 @@ func (c *check) clocks() []variation {
 	return []variation{earlyClock, lateClock, nearClock(c.seed)}
 }
 
-// internalPackages is the prefix of the paths of Connect's internal packages.
-var internalPackages = strings.TrimSuffix(ownPackage, "statemachine/smtest.") + "internal/"
+// The prefixes of the paths of Connect's internal packages, and of those of its server.
+var (
+	internalPackages = strings.TrimSuffix(ownPackage, "statemachine/smtest.") + "internal/"
+	serverPackages   = strings.TrimSuffix(ownPackage, "statemachine/smtest.") + "server/internal/"
+)
 
 // concurrentPart returns the name of a type within t that belongs to the bubble in which it is used, or "".
 func concurrentPart(t reflect.Type) string {
@@ -86,6 +89,7 @@ func concurrentPart(t reflect.Type) string {
 		switch t := queue[i]; {
 		case t == nil, t.PkgPath() == "sync" && t != reflect.TypeFor[sync.WaitGroup]() && t != reflect.TypeFor[sync.Cond]():
 		case strings.HasPrefix(t.PkgPath(), internalPackages): // the parts of a Map
+		case strings.HasPrefix(t.PkgPath(), serverPackages): // what Channels and Tracking lead to; a copy has no clients
 		case t.Kind() == reflect.Chan, t.PkgPath() == "sync", t.PkgPath() == "context":
 			return t.String()
 		case t.Kind() == reflect.Struct:

@@ -12,6 +12,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -99,6 +100,28 @@ func TestChannelInTheState(t *testing.T) {
 		t.Cleanup(func() { close(j.done) })
 		return j
 	}, func(*rand.Rand) (statemachine.Request, error) { return note.With(0) })
+}
+
+// herald reaches the clients of its node, through channels that are none of its own.
+type herald struct {
+	channels server.Channels
+	tracking server.Tracking
+}
+
+func (h *herald) Snapshot(io.Writer) error { return nil }
+func (h *herald) Restore(io.Reader) error  { return nil }
+
+func TestAnnouncementsKeepOtherClocks(t *testing.T) {
+	t.Setenv("CONNECT_SEED", "1")
+	call := statemachine.Write("call", func(h *herald, _ meta, _ int) (bool, error) {
+		h.channels.Publish(nil, nil)
+		return h.tracking.IsActive(), nil
+	})
+	r := &recorder{TB: t}
+	smtest.Check(r, func() *herald { return new(herald) }, func(*rand.Rand) (statemachine.Request, error) { return call.With(0) })
+	if len(r.failures) > 0 || strings.Contains(r.log, "the state has a") {
+		t.Errorf("%q\n%s", r.failures, r.log)
+	}
 }
 
 func TestSnapshotsWithTheirTime(t *testing.T) {
