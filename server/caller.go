@@ -25,9 +25,9 @@ func (c Command) Caller() Caller {
 	return Caller(caller)
 }
 
-// AtEnd declares a write without arguments that the node makes when the connection of a Redis client has ended. It goes to each group to
-// which the connection has sent a write declared with [CommandSpec.WithCaller], and has the same [Caller.Connection]. Clients cannot
-// call it. A service has at most one.
+// AtEnd declares a write without arguments that the node makes when the connection of a Redis client has ended. It goes to each group and
+// database to which the connection has sent a write declared with [CommandSpec.WithCaller], and has the same [Caller.Connection]. Clients
+// cannot call it. A service has at most one.
 //
 // The node tries for limits.request_timeout, and Apply may get the command twice. It does not come if the node dies or stays cut off,
 // and a write that ended with UNKNOWN may be applied after it. So use it to give back early what also has a lease.

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -80,5 +81,39 @@ func TestCallersAndTheirEnd(t *testing.T) {
 			leaver.expectEnd()
 		}
 		watcher.expectFlat("guests", "+left/,ops/,ops/!")
+	})
+}
+
+// floors counts the ends that each database has learned of.
+type floors struct {
+	answering[server.Simple]
+	ends [3]byte
+}
+
+func (f *floors) Apply(_ statemachine.Meta, c server.Command) (server.Simple, error) {
+	if c.Name() == "gone" {
+		f.ends[c.Database()]++
+	}
+	return "OK", nil
+}
+
+func (f *floors) Query(server.Command) (server.Simple, error) {
+	return server.Simple(fmt.Sprint(f.ends)), nil
+}
+
+func TestEndReachesTheDatabasesOfItsWrites(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service := server.RESP(new(floors), server.Write("enter", 1).WithCaller(), server.AtEnd("gone"), server.Read("ends", 1))
+		cfg := anyPort(t)
+		cfg.Members[0].HTTP = ""
+		s := openWith(t, cfg, service.WithDatabases(3), server.Options{})
+		guest := dialAt(t, s.ClientAddr().String())
+		for _, command := range []string{"enter", "select 1", "enter", "enter", "select 2"} {
+			guest.expectFlat(command, "+OK")
+		}
+		guest.closeWrite()
+		guest.expectEnd()
+		dialAt(t, s.ClientAddr().String()).expectFlat("ends", "+[1 1 0]")
 	})
 }

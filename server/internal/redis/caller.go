@@ -14,8 +14,14 @@ import (
 
 // presence is what state machines know of a connection: see server.Caller and server.AtEnd. RESET does not change it.
 type presence struct {
-	id     string        // "" until a command has needed it
-	groups []*node.Group // that have to learn of the end
+	id     string  // "" until a command has needed it
+	places []place // that have to learn of the end
+}
+
+// place is a database of a group.
+type place struct {
+	group    *node.Group
+	database uint64
 }
 
 // endRetryPeriod is the pause between two attempts to report the end of a connection.
@@ -31,29 +37,32 @@ func (c *connection) settingFor(spec *commands.Spec) wire.Setting {
 	if p.id == "" {
 		p.id = rand.Text()
 	}
-	if c.atEnd != nil && spec != c.atEnd && spec.Kind == commands.Write && !slices.Contains(p.groups, c.client.group) {
-		p.groups = append(p.groups, c.client.group)
+	here := place{c.client.group, s.Database}
+	if c.atEnd != nil && spec != c.atEnd && spec.Kind == commands.Write && !slices.Contains(p.places, here) {
+		p.places = append(p.places, here)
 	}
 	s.Text = commands.Caller{User: c.client.grant.User(), Name: c.client.name, Connection: p.id}.Before(s.Text)
 	return s
 }
 
-// reportEnd tells the groups that know the connection that it has ended.
+// reportEnd tells the databases that know the connection that it has ended.
 func (c *connection) reportEnd() {
-	if len(c.presence.groups) == 0 {
+	if len(c.presence.places) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.port.Ended(), c.backend.Config.Limits.RequestTimeout)
 	defer cancel()
-	for _, group := range c.presence.groups {
-		if err := c.reportEndTo(ctx, group); err != nil {
-			c.backend.Logger.Warn("the service was not told that a connection has ended", "group", group.ID(), "error", err)
+	for _, at := range c.presence.places {
+		if err := c.reportEndTo(ctx, at); err != nil {
+			c.backend.Logger.Warn("the service was not told that a connection has ended", "group", at.group.ID(), "error", err)
 		}
 	}
 }
 
-func (c *connection) reportEndTo(ctx context.Context, group *node.Group) error {
-	command := wire.AppendCommandWith(nil, c.settingFor(c.atEnd), c.atEnd.Name, nil)
+func (c *connection) reportEndTo(ctx context.Context, at place) error {
+	group, setting := at.group, c.settingFor(c.atEnd)
+	setting.Database = at.database
+	command := wire.AppendCommandWith(nil, setting, c.atEnd.Name, nil)
 	if err := c.backend.CheckKnown(c.atEnd, command); err != nil {
 		return err
 	}
