@@ -150,6 +150,18 @@ func (n *Node) KnownElsewhere(ctx context.Context, command string) []Program {
 	return nil
 }
 
+// Unconfirmed returns the other members that have not announced that they know a command, in ascending order. Unlike
+// [Node.KnownElsewhere] it includes those that this node has not heard from since its start, and does not wait.
+func (n *Node) Unconfirmed(command string) []uint64 {
+	members, p := n.registry.members(), n.programs
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Sorted(slices.Values(lifeid.Members(slices.DeleteFunc(members, func(id uint64) bool {
+		_, isKnown := p.mu.announced[id].commands[command]
+		return isKnown
+	}))))
+}
+
 // KnowsPrograms reports whether KnownElsewhere returns without waiting for other members.
 func (n *Node) KnowsPrograms() bool {
 	select {

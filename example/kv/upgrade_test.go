@@ -159,3 +159,25 @@ func TestUpgradeOfAMixedBeginning(t *testing.T) {
 	afterSelect(t, c.Nodes[0], 1, "set k one")
 	wantNumbers(t, c, map[int]string{0: `"one"`, 1: `"one"`})
 }
+
+// TestUpgradeWhileAnOlderMemberIsDown wants no databases parted without a member's word, even in a cluster that has had no write.
+func TestUpgradeWhileAnOlderMemberIsDown(t *testing.T) {
+	c, _ := releasedCluster(t)
+	c.StartAll()
+	c.Ready()
+	for _, n := range c.Nodes {
+		afterSelect(t, n, 0, "get k")
+	}
+	for _, n := range c.Nodes {
+		c.Kill(n)
+	}
+	for _, n := range c.Nodes[:2] {
+		setProgram(c, n, proctest.Self(t))
+		c.Start(n)
+	}
+	afterSelect(t, c.Nodes[0], 1, "set k one")
+	newDialog(t, c.Nodes[0]).say("partdb 0 = (error) UPGRADING")
+	c.Start(c.Nodes[2])
+	c.Ready()
+	wantNumbers(t, c, map[int]string{0: `"one"`, 1: `"one"`})
+}

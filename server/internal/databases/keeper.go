@@ -51,8 +51,8 @@ func (k *Keeper) Stop() {
 // Count returns how many databases the service has.
 func (k *Keeper) Count() int { return k.count }
 
-// decide parts the databases of a new cluster. A cluster is new if it has had no write, has no other group, and all members know
-// databases. So no node may propose a write or create a group before it has decided: see Await.
+// decide parts the databases of a new cluster. A cluster is new if it has had no write, has no other group, and all members have said
+// that they know databases. So no node may propose a write or create a group before it has decided: see Await.
 func (k *Keeper) decide(ctx context.Context) {
 	defer close(k.ended)
 	for {
@@ -81,9 +81,9 @@ func (k *Keeper) partIfNew(ctx context.Context) error {
 	if groups, err := k.node.Catalog(ctx); err != nil || len(groups) > 1 {
 		return err
 	}
-	// A member that has just connected looks like an older one until its announcement arrives.
-	for begun := time.Now(); len(k.node.KnownElsewhere(ctx, Feature)) > 0; time.Sleep(retryPeriod) {
-		if ctx.Err() != nil || time.Since(begun) > k.timeout {
+	// A new cluster begins when all its members run, so their announcements are on their way. A silent member may run an older program.
+	for begun := time.Now(); len(k.node.Unconfirmed(Feature)) > 0; time.Sleep(retryPeriod) {
+		if ctx.Err() != nil || time.Since(begun) > 3*k.timeout {
 			return ctx.Err()
 		}
 	}

@@ -138,5 +138,12 @@ func (c *connection) admitPart(arg string) (keeper uint64, err error) {
 	if keeper, err = strconv.ParseUint(arg, 10, 1); err != nil {
 		return 0, errors.New("ERR want 0 or 1: the database that keeps the keys")
 	}
-	return keeper, c.backend.CheckFeature(databases.Feature, "databases that are apart")
+	if err = c.backend.CheckFeature(databases.Feature, "databases that are apart"); err != nil {
+		return 0, err
+	}
+	if silent := c.backend.Node.Unconfirmed(databases.Feature); len(silent) > 0 { // this step cannot be undone
+		return 0, fmt.Errorf("UPGRADING node %d has not told this node which program it runs; not applied, start the new one there "+
+			"or remove the member", silent[0])
+	}
+	return keeper, nil
 }
