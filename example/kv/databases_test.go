@@ -133,7 +133,9 @@ func TestDatabasesBesideGroups(t *testing.T) {
 	afterSelect(t, n, 2, "set k group")
 	early.say("set k lost = (error) ERR number 2 has gone to a group", "select 2 = OK", `get k = "group"`,
 		"move k 0 = (error) ERR there is only one database", "select 4 = OK", "move k 2 = (error) ERR that number is a group",
-		"copy k k db 2 = (error) ERR that number is a group", "swapdb 4 2 = (error) ERR that number is a group")
+		"copy k k db 2 = (error) ERR that number is a group", "swapdb 4 2 = (error) ERR that number is a group",
+		`eval "redis.call('select', 2)" 0 = (error) ERR that number is a group`, "select 2 = OK",
+		`eval "redis.call('select', 4)" 0 = (error) ERR there is only one database`)
 	o.Run("group remove 3 --admin", n.Admin)
 	newDialog(t, n).say("select 3 = (error) NOGROUP",
 		"partdb 0 = OK the databases were apart already: no key has moved. These numbers are groups: 2", "select 3 = OK")

@@ -66,7 +66,8 @@ func TestFirstRelease(t *testing.T) {
 func partOlder(t *testing.T, n *proctest.Node) {
 	t.Helper()
 	zero := newDialog(t, n).say(`config get databases = ["databases" "1"]`, "select 2 = (error) NOGROUP",
-		"move n 1 = (error) ERR there is only one database", "copy n m db 1 = (error) ERR syntax")
+		"move n 1 = (error) ERR there is only one database", "copy n m db 1 = (error) ERR syntax",
+		`eval "redis.call('select', 3)" 0 = (error) ERR there is only one database`)
 	one := newDialog(t, n).say("select 1 = OK", "watch n = OK").then(zero, "incr hits = (integer) 14").
 		say("multi = OK", "get n = QUEUED", `exec = ["42"]`, "watch n = OK").then(zero, "incr n = (integer) 43").
 		say("multi = OK", "exec = (nil array)", "watch none = OK")
