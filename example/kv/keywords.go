@@ -11,6 +11,9 @@ import (
 // movableKeys returns the function that finds the keys of a call, or nil if they have fixed positions. Clients in cluster mode refuse
 // a command whose keys they cannot learn.
 func (c *command) movableKeys() func(server.Command) []string {
+	if c.name == "sort" || c.older == "sort" {
+		return sortKeys
+	}
 	syntax := strings.Fields(c.syntax)
 	if at := slices.Index(syntax, "numkeys"); at >= 0 {
 		return func(call server.Command) []string {

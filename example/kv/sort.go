@@ -65,6 +65,14 @@ func parseSort(c server.Command, mayStore bool) (sortOptions, error) {
 	return o, nil
 }
 
+// sortKeys returns the key that a call of SORT sorts, and its destination if it has one.
+func sortKeys(c server.Command) []string {
+	if o, err := parseSort(c, true); err == nil && o.stores {
+		return []string{c.Arg(0), o.destination}
+	}
+	return []string{c.Arg(0)}
+}
+
 // sorter is a call of SORT.
 type sorter struct {
 	*request
@@ -97,6 +105,7 @@ func sortKey(mayStore bool) func(*request) (any, error) {
 		if !o.stores {
 			return all.result()
 		}
+		r.spend(0, int64(all.bytes)+int64(len(all.items))*storedWordBytes)
 		var stored list
 		for _, item := range all.items {
 			text, _ := item.(string) // what is missing becomes empty
@@ -170,6 +179,7 @@ func (s *sorter) weigh(element string) (weighed, error) {
 	if s.work += len(text); s.work > workBytesMax {
 		return weighed{}, errMuchWork
 	}
+	s.spend(int64(len(text))/8, 0)
 	if s.isAlpha {
 		return weighed{score: float64(oneIf(ok)), text: text}, nil // what is missing comes before what is empty
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
 )
 
@@ -22,4 +23,10 @@ func TestSortWritesOnlyWithStore(t *testing.T) {
 	if _, err := s.Query(server.NewCommand("sort", "l", "store", "m")); err == nil || !slices.Equal(before, snapshot(t, s)) {
 		t.Errorf("a read with STORE: got the error %v, or has changed the state", err)
 	}
+}
+
+func TestSortNamesItsDestination(t *testing.T) {
+	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
+		start(0, "command getkeys sort l get store; command getkeys sort l store m by store store n").expect("*1 $1 l *2 $1 l $1 n")
+	})
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -33,6 +34,7 @@ type claim struct {
 
 func (r *request) newClaim() (*claim, error) {
 	minIdle, err := r.claimNumber(3, "min-idle-time")
+	err = cmp.Or(err, checkName(r.Arg(2)))
 	return &claim{consumer: r.Arg(2), minIdle: minIdle, now: r.now, at: r.now, count: -1, room: writeRoom(), claimed: []any{}}, err
 }
 
@@ -171,12 +173,12 @@ func claimIdleEntries(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	next, removed := c.sweep(s, g, ids, count)
+	next, removed := c.sweep(r, s, g, ids, count)
 	return []any{next.String(), c.claimed, removed}, nil
 }
 
 // sweep claims or drops at most count deliveries of a range. next is the first that it has not looked at, or lowestID.
-func (c *claim) sweep(s *stream, g *consumerGroup, ids idRange, count int64) (next streamID, removed []any) {
+func (c *claim) sweep(r *request, s *stream, g *consumerGroup, ids idRange, count int64) (next streamID, removed []any) {
 	removed = []any{}
 	for looks := min(count*looksPerClaim, claimLooksMax); ; looks-- {
 		var d delivery
@@ -187,6 +189,7 @@ func (c *claim) sweep(s *stream, g *consumerGroup, ids idRange, count int64) (ne
 		if d.id == lowestID || looks == 0 || int64(len(c.claimed)+len(removed)) == count {
 			return d.id, removed
 		}
+		r.spend(elementSteps/2, 0)
 		switch e, exists := s.get(d.id); {
 		case exists && c.wants(d):
 			c.take(g, e, d.count)

@@ -12,6 +12,7 @@ var (
 	errZeroID         = errors.New("ERR The ID specified in XADD must be greater than 0-0")
 	errOldID          = errors.New("ERR The ID specified in XADD is equal or smaller than the target stream top item")
 	errNoIDsLeft      = errors.New("ERR The stream has exhausted the last possible ID, unable to add more items")
+	errLargeEntry     = errors.New("ERR the entry would not fit into an answer of 32 MiB and 1048576 elements, split it")
 	errAddedNegative  = errors.New("entries_added must be positive")
 	errAddedTooFew    = errors.New("ERR The entries_added specified in XSETID is smaller than the target stream length")
 	errBelowDeleted   = errors.New("ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
@@ -107,6 +108,9 @@ func addEntry(r *request) (any, error) {
 	}
 	for i := range e.fields {
 		e.fields[i] = r.Arg(a.firstField + i)
+	}
+	if room := writeRoom(); !room.takeEntry(e) { // consumers could not get past it
+		return nil, errLargeEntry
 	}
 	s.exists = true
 	s.add(e)

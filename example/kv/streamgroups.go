@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,9 +16,20 @@ import (
 var (
 	errGroupExists   = errors.New("BUSYGROUP Consumer Group name already exists")
 	errEntriesRead   = errors.New("value for ENTRIESREAD must be positive or -1")
+	errLongName      = errors.New("the name of a consumer or its group has more than 1024 bytes, choose a shorter one")
 	errGroupNeedsKey = errors.New("ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the " +
 		"MKSTREAM option to create an empty stream automatically.")
 )
+
+// nameBytesMax bounds the names of groups and consumers: one command may compare them millions of times.
+const nameBytesMax = 1024
+
+func checkName(name string) error {
+	if len(name) > nameBytesMax {
+		return errLongName
+	}
+	return nil
+}
 
 func errNoGroup(key, group string) error {
 	return fmt.Errorf("NOGROUP No such consumer group '%s' for key name '%s'", group, key)
@@ -105,7 +117,7 @@ func (r *request) groupOptions(isCreate bool) (read int64, mayCreate bool, err e
 
 func createGroup(r *request) (any, error) {
 	read, mayCreate, err := r.groupOptions(true)
-	if err != nil {
+	if err = cmp.Or(err, checkName(r.Arg(1))); err != nil {
 		return nil, err
 	}
 	s, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
@@ -165,7 +177,7 @@ func destroyGroup(r *request) (any, error) {
 
 func createConsumer(r *request) (any, error) {
 	_, g, err := r.namedGroup()
-	if err != nil {
+	if err = cmp.Or(err, checkName(r.Arg(2))); err != nil {
 		return nil, err
 	}
 	_, exists := g.consumers.Get(r.Arg(2))

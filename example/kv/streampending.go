@@ -59,6 +59,7 @@ func pendingEntries(r *request) (any, error) {
 		return nil, errNoKeyOrGroup(r.Arg(0), r.Arg(1))
 	}
 	if isSummary {
+		r.spend(int64(g.consumers.Len()), 0)
 		return g.summary()
 	}
 	items, room, now := []any{}, readRoom(), r.idleClock()

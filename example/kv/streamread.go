@@ -21,6 +21,7 @@ var (
 	errLastInRead = errors.New("ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this " +
 		"consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.")
 	errNewWithoutGroup = errors.New("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
+	errManyStreams     = errors.New("the names of the streams, each with that of the group, have more than 32 MiB, wait for fewer")
 	errStreamGone      = errors.New("UNBLOCKED the stream key no longer exists")
 	errGroupGone       = errors.New("NOGROUP the consumer group this client was blocked on no longer exists")
 )
@@ -113,7 +114,7 @@ func (x *streamRead) options() (err error) {
 			err = fmt.Errorf("ERR The %s option is only supported by XREADGROUP. You called XREAD instead.", strings.ToUpper(name))
 		case name == "group" && left > 1:
 			x.hasGroup, x.group, x.consumer = true, x.Arg(i+1), x.Arg(i+2)
-			i += 2
+			i, err = i+2, checkName(x.consumer)
 		case name == "noack":
 			x.noAck = true
 		case name == waitedOption && i == 0:
@@ -254,6 +255,9 @@ func (x *streamRead) wait() error {
 			keys[i] = groupKey(from.key, x.group)
 		} else {
 			args[x.firstKey+len(keys)+i] = from.after.String()
+		}
+		if !x.room.take(0, len(keys[i])) { // the keys travel as the answer of this attempt
+			return errManyStreams
 		}
 	}
 	err := server.NothingYet(x.timeout, server.NullArray, keys...)

@@ -2,8 +2,8 @@ package main
 
 // room is what is left of the bounds of an answer with nested arrays.
 type room struct {
-	items, bytes   int
-	isUsed, isFull bool
+	items, bytes int
+	isFull       bool
 }
 
 func readRoom() room { return room{items: answerItemsMax, bytes: answerBytesMax} }
@@ -11,13 +11,12 @@ func readRoom() room { return room{items: answerItemsMax, bytes: answerBytesMax}
 // writeRoom is the room for an answer that has to fit into a message between nodes.
 func writeRoom() room { return room{items: poppedItemsMax, bytes: poppedBytesMax} }
 
-// take reports whether a part of the answer fits. After one that does not, none does. The first always fits, so that a reader never
-// gets stuck at a large entry, which is no larger than the command that added it.
+// take reports whether a part of the answer fits. After one that does not, none does.
 func (r *room) take(items, bytes int) bool {
-	if r.isFull = r.isFull || r.isUsed && (items > r.items || bytes > r.bytes); r.isFull {
+	if r.isFull = r.isFull || items > r.items || bytes > r.bytes; r.isFull {
 		return false
 	}
-	r.items, r.bytes, r.isUsed = r.items-items, r.bytes-bytes, true
+	r.items, r.bytes = r.items-items, r.bytes-bytes
 	return true
 }
 

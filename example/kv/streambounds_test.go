@@ -1,0 +1,68 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// A name is compared for each delivery, and the name of a group is repeated for each stream that a consumer waits for.
+func TestNamesDoNotMultiplyWork(t *testing.T) {
+	s, longest, refused := newStore(), strings.Repeat("n", nameBytesMax), "error: "+errLongName.Error()
+	expectAt(t, s, 0, "xgroup create s "+longest+"x 0 mkstream", refused, "exists s", "0",
+		"xgroup create s g 0 mkstream", "OK", "xadd s 1 f v", "1-0",
+		"xgroup createconsumer s g "+longest+"x", refused,
+		"xreadgroup group g "+longest+"x streams s >", refused,
+		"xclaim s g "+longest+"x 0 1 force", refused,
+		"xautoclaim s g "+longest+"x 0 0", refused,
+		"xinfo consumers s g", "[]",
+		"xgroup create s "+longest+" $", "OK", "xgroup createconsumer s g "+longest, "1")
+	const streams = poppedBytesMax / nameBytesMax
+	got := run(s, "xreadgroup group "+longest+" ann block 0 streams"+strings.Repeat(" s", streams)+strings.Repeat(" >", streams))
+	if got != "error: "+errManyStreams.Error() {
+		t.Errorf("waiting for %d streams: got %v", streams, got)
+	}
+}
+
+// A script can make an entry that is larger than any command.
+func TestEveryEntryFitsIntoAnAnswer(t *testing.T) {
+	expectAt(t, newStore(), 0, fmt.Sprint("setrange half ", poppedBytesMax/2, " x"), fmt.Sprint(poppedBytesMax/2+1),
+		"eval return(redis.pcall('xadd','s','*',redis.call('get','half'),redis.call('get','half')).err) 0",
+		errLargeEntry.Error(), "exists s", "0")
+}
+
+// These commands do work that neither their words nor their answers show.
+func TestScriptsPayForHiddenWork(t *testing.T) {
+	const size = 2000
+	s := newStore()
+	run(s, "xgroup create s g 0 mkstream")
+	for i := range size {
+		run(s, "xadd s * f v")
+		run(s, fmt.Sprint("xgroup createconsumer s g c", i))
+	}
+	for _, line := range []string{"xreadgroup group g ann streams s >", "rpush names large", "setrange large 1048575 x"} {
+		run(s, line)
+	}
+	for line, least := range map[string]spent{
+		"xautoclaim s g bob 1000 0 count 1000":  {steps: size},
+		"xpending s g":                          {steps: size},
+		"sort names by * alpha":                 {steps: 1 << 20 / bytesPerStep},
+		"sort names by nosort get * store copy": {bytes: 1 << 20},
+	} {
+		c, call, err := resolve(strings.Fields(line))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var paid spent
+		r := request{Command: call, store: s, meter: &paid, inScript: true}
+		r.choose(0)
+		if _, err := r.runPriced(c); err != nil || paid.steps < least.steps || paid.bytes < least.bytes {
+			t.Errorf("%s: got %v and a price of %+v, want at least %+v", line, err, paid, least)
+		}
+	}
+}
+
+// spent is a meter without a bound.
+type spent struct{ steps, bytes int }
+
+func (s *spent) Spend(steps, bytes int) { s.steps, s.bytes = s.steps+steps, s.bytes+bytes }
