@@ -64,7 +64,7 @@ var commands, extensions = map[string]*command{}, map[string]*command{}
 // init fills the tables. An initializer cannot: scripts are commands that look into them.
 func init() {
 	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, acrossCommands, hashCommands,
-		bitCommands, hyperLogLogCommands, sortCommands, scriptCommands, functionCommands,
+		bitCommands, hyperLogLogCommands, sortCommands, memoryCommands, scriptCommands, functionCommands,
 		streamCommands, streamGroupCommands,
 		listCommands, listEndCommands, setCommands, setAlgebraCommands, sortedSetCommands,
 		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands, waitingCommands, publishCommands) {

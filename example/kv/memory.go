@@ -1,0 +1,79 @@
+package main
+
+import "strings"
+
+var memoryCommands = []command{
+	read("memory|usage key [SAMPLES count]", memoryUsage),
+	read("memory|help", listSubcommands),
+}
+
+// Scripts can store the answer of MEMORY USAGE, so it must not depend on the machine, or on how a node has come to its state.
+const (
+	elementOverhead = 48 // about what the store keeps around a key or an element
+	usageSamples    = 8
+)
+
+// memoryUsage estimates the bytes of a key and its value. It checks SAMPLES and ignores it, so its work is bounded.
+func memoryUsage(r *request) (any, error) {
+	for i := 1; i < r.Len(); i += 2 {
+		if !strings.EqualFold(r.Arg(i), "samples") || i+1 == r.Len() {
+			return nil, errSyntax
+		}
+		if count, ok := parseInteger(r.Arg(i + 1)); !ok {
+			return nil, errNotInteger
+		} else if count < 0 {
+			return nil, errSyntax
+		}
+	}
+	key := r.Arg(0)
+	text, exists := r.lookup(key)
+	if !exists {
+		return nil, nil
+	}
+	h, _ := r.others.Get(key)
+	return int64(elementOverhead+len(key)+len(text)) + usageOf(h.collection), nil
+}
+
+// usageOf estimates the bytes of the elements of a collection, which may be nil.
+func usageOf(c collection) int64 {
+	switch c := c.(type) {
+	case *hash:
+		return extrapolate(c.size(), func(i int) int {
+			field, text, _ := c.fields.GetAt(i)
+			return len(field) + len(text)
+		})
+	case *list:
+		return extrapolate(c.size(), func(i int) int {
+			_, text, _ := c.items.GetAt(i)
+			return len(text)
+		})
+	case *memberSet:
+		return extrapolate(c.size(), func(i int) int {
+			member, _ := c.members.GetAt(i)
+			return len(member)
+		})
+	case *sortedSet:
+		return extrapolate(c.size(), func(i int) int {
+			member, _, _ := c.scores.GetAt(i)
+			return len(member)
+		})
+	case *stream:
+		return extrapolate(c.blockCount(), func(i int) int {
+			b, _ := c.blocks.GetAt(i)
+			return (b.bytes/b.added + elementOverhead) * len(b.entries)
+		})
+	}
+	return 0
+}
+
+// extrapolate estimates the bytes of count elements from a few that are evenly spread.
+func extrapolate(count int, bytesAt func(i int) int) int64 {
+	if count == 0 {
+		return 0
+	}
+	samples, sum := min(count, usageSamples), int64(0)
+	for i := range samples {
+		sum += int64(elementOverhead + bytesAt(int(int64(i)*int64(count)/int64(samples))))
+	}
+	return sum * int64(count) / int64(samples)
+}
