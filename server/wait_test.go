@@ -228,8 +228,7 @@ func TestWaiterLeaves(t *testing.T) {
 		stays := waitWith(t, cfg, "take 0 a")
 		_ = closes.conn.Close()
 		ends.closeWrite()
-		expectPrefix(t, ends, "-CLOSED")
-		ends.expectEnd()
+		ends.expectEnd() // with no reply before it: BullMQ ends a wait this way, and would report an error
 		c := dial(t, cfg)
 		c.expect("put a x y\r\n", "+OK")
 		stays.expect("", "+x")

@@ -21,7 +21,7 @@ import (
 const waiterCheckPeriod = time.Second
 
 var (
-	errLeft        = errors.New("CLOSED the client has ended its side of the connection; not applied")
+	errLeft        = errors.New("the client has ended its side of the connection") // is never sent
 	errUnheard     = errors.New("CLOSED the connection would miss messages, and is closed; not applied")
 	errHoldsMemory = errors.New("OVERLOADED a command cannot wait so long if it is large, or has large input after it; not applied")
 )
@@ -42,12 +42,16 @@ func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 	reply, err := c.tryUntilAnswered(present, spec, command, mustEnd)
 	c.markUnblocked()
 	stop()
+	if err == errLeft { // libraries cancel a wait this way. They still read, and would report a reply as a failure
+		c.closing = true
+		return
+	}
 	if err != nil {
 		reply = resp.AppendError(nil, err.Error())
 	} else {
 		reply = commands.ForClient(reply)
 	}
-	c.closing = c.closing || err == errLeft || err == errUnheard // later commands may count on this one
+	c.closing = c.closing || err == errUnheard // later commands may count on this one
 	c.reply(reply)
 }
 
@@ -98,7 +102,7 @@ func (c *connection) attempt(present context.Context, spec *commands.Spec, comma
 	if c.isLate = err != nil && ctx.Err() != nil; err == nil {
 		return result, nil
 	}
-	if present.Err() != nil && node.OutcomeOf(err) == node.NotApplied {
+	if present.Err() != nil {
 		return result, errLeft
 	}
 	return result, c.failure(err, spec)
