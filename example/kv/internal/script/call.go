@@ -89,9 +89,10 @@ func (m *machine) callClosure(fn *function, args []value) []value {
 	t.calls = append(t.calls, f)
 	for stack := t.stack; ; {
 		p := fn.prototype
+		f.function = fn // the error of growStack names its chunk
 		m.growStack(t, (p.levels+4)*levelBytes+(p.slots+len(args))*valueBytes)
 		m.step(p.slots/4 + len(p.params))
-		f.function, f.slots, f.varargs = fn, make([]value, p.slots), args[min(len(p.params), len(args)):]
+		f.slots, f.varargs = make([]value, p.slots), args[min(len(p.params), len(args)):]
 		f.begin(p.params, args)
 		p.body(f)
 		t.stack = stack

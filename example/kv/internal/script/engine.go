@@ -11,6 +11,7 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"fmt"
+	"strings"
 	"sync"
 
 	lua "github.com/yuin/gopher-lua"
@@ -88,7 +89,7 @@ func (e *Engine) compile(text string, name *chunk) (*prototype, error) {
 	if e.weight += weight; e.compiled == nil || e.weight > compiledMax {
 		e.compiled, e.weight = map[string]*prototype{}, weight
 	}
-	e.compiled[text] = body
+	e.compiled[strings.Clone(text)] = body // without the first line of the source, which has no bound
 	return body, nil
 }
 

@@ -1,6 +1,8 @@
 package script
 
 import (
+	"math"
+
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 
@@ -285,11 +287,14 @@ func (c *compiler) table(fields []*ast.Field) expression {
 	at := c.site()
 	return func(f *frame) value {
 		t, array := f.newTable(items), make([]value, 0, items)
+		var indexed [][2]value // set after the items, which they may continue
 		for i, key := range keys {
 			if key == nil {
 				array = append(array, values[i](f))
+			} else if k, v := key(f), values[i](f); (items > 0 || rest != nil) && isIndex(k) {
+				indexed = append(indexed, [2]value{k, v})
 			} else {
-				f.rawSet(at, t, key(f), values[i](f))
+				f.rawSet(at, t, k, v)
 			}
 		}
 		if rest != nil {
@@ -300,6 +305,16 @@ func (c *compiler) table(fields []*ast.Field) expression {
 		for i, v := range array {
 			t.RawSetInt(i+1, v)
 		}
+		for _, field := range indexed {
+			if field[0].(lua.LNumber) > lua.LNumber(len(array)) {
+				f.rawSet(at, t, field[0], field[1])
+			}
+		}
 		return t
 	}
+}
+
+func isIndex(key value) bool {
+	n, ok := key.(lua.LNumber)
+	return ok && n >= 1 && float64(n) == math.Floor(float64(n))
 }

@@ -3,8 +3,11 @@ package script
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
+	"unsafe"
+	"weak"
 
 	"go.uber.org/goleak"
 )
@@ -54,6 +57,10 @@ func TestLanguage(t *testing.T) {
 		{"return {pcall(function() return ('x'):rep() end)}", "[<nil> user_script:1: bad argument #1 to 'rep' (number expected, got no value)]"},
 		{"x = 1", "ERR user_script:1: Attempt to modify a readonly table script: s, on @user_script:1."},
 		{"local function f() return 1 + f() end return {pcall(f)}", "[<nil> user_script:1: stack overflow]"},
+		{"local function f() return " + strings.Repeat("not ", 50) + "f() end return {pcall(f)}", "[<nil> user_script:1: stack overflow]"},
+		{"return {1, 2, [3] = 3}", "[1 2 3]"},
+		{"return {[3] = 3, [2] = 0, unpack({1, 2})}", "[1 2 3]"},
+		{"local t = {[2] = 'x', 'a', 'b'} t[2] = nil return {t[2] == nil, next(t, 1) == nil}", "[1 1]"},
 		{"local function f() ('x'):gsub('.', f) end return {pcall(f)}", "[<nil> user_script:1: C stack overflow]"},
 		{"return" + strings.Repeat(" -", 5000) + "1",
 			"ERR Error compiling script (new function): user_script:1: chunk has too many syntax levels"},
@@ -63,6 +70,17 @@ func TestLanguage(t *testing.T) {
 			t.Errorf("%.200s:\n got %.200s\nwant %s", c[0], got, c[1])
 		}
 	}
+}
+
+// TestCacheKeepsNoHeader has a source whose first line is far longer than what is compiled.
+func TestCacheKeepsNoHeader(t *testing.T) {
+	e, source := new(Engine), "#!lua"+strings.Repeat(" ", 1<<16)+"\nreturn 1"
+	kept := weak.Make(unsafe.StringData(source))
+	evaluate(e, source)
+	if runtime.GC(); kept.Value() != nil || len(e.compiled) != 1 {
+		t.Error("the cache keeps more than it counts")
+	}
+	runtime.KeepAlive(e)
 }
 
 // spender lets a script use up all but some of its steps with a command, so that a test need not wait for them.
