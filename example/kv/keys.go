@@ -161,6 +161,7 @@ func randomKey(r *request) (any, error) {
 		if r.values.Len() == 0 {
 			break
 		}
+		r.spend(elementSteps/2, 0)
 		key, _, _ := r.values.GetAt(r.below(r.values.Len()))
 		if _, exists := r.peek(key); exists {
 			return key, nil
@@ -192,7 +193,7 @@ func scanKeys(r *request) (any, error) {
 	}
 	return s.page(scanned{r.values.Len(), r.removed.stamp(), r.removed.since, func(page *answer, i int) {
 		key, _, _ := r.values.GetAt(i)
-		if _, exists := r.peek(key); exists && s.wants(key) && (s.kind == "" || s.kind == r.typeOf(key)) {
+		if _, exists := r.peek(key); s.wants(key) && exists && (s.kind == "" || s.kind == r.typeOf(key)) {
 			page.add(key)
 		}
 	}}), nil

@@ -38,7 +38,7 @@ func (r *request) peek(key string) (text string, ok bool) {
 		return "", false
 	}
 	if at, expires := r.expires.of(key); expires && at < r.now {
-		if !r.isRead {
+		if !r.isRead && !r.isScriptRead { // a read may be going through the keys
 			r.tracking.Expired(key)
 			r.remove(key)
 		}

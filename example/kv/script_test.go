@@ -86,6 +86,31 @@ func TestEndedScriptChangesNothing(t *testing.T) {
 	}
 }
 
+// TestScriptsListKeysAmongExpiredOnes needs reads that remove nothing. Otherwise they would skip keys, depending on the shape of a
+// node's tree.
+func TestScriptsListKeysAmongExpiredOnes(t *testing.T) {
+	for _, list := range []string{"redis.call('keys', '*')", "redis.call('scan', 0, 'count', 5000)[2]"} {
+		s := newStore()
+		perform(t, s, "eval", "for i = 1, 1000 do redis.call('set', i .. 'a', 1, 'px', 1) redis.call('set', i .. 'b', 1) end", "0")
+		got, err := s.Apply(statemachine.Meta{Time: recorded.Add(time.Second)}, server.NewCommand("eval", "return #"+list, "0"))
+		if got != int64(1000) || err != nil {
+			t.Errorf("%s: %v keys, %v; want 1000", list, got, err)
+		}
+	}
+}
+
+func TestScriptsPayForExpiredKeys(t *testing.T) {
+	s := newStore()
+	perform(t, s, "eval", "for i = 1, 1000 do redis.call('set', i, 1, 'px', 1) end", "0")
+	for _, words := range [][]string{{"randomkey"}, {"keys", "*"}, {"scan", "0", "count", "1000"}} {
+		var paid spent
+		h := host{request: request{store: s, database: &s.databases[0], now: recorded.UnixMilli() + 1000}}
+		if _, err := h.Run(words, &paid); err != nil || paid.steps < 1000 {
+			t.Errorf("%s costs %d steps, %v", words, paid.steps, err)
+		}
+	}
+}
+
 // TestCommandsOfScriptsArePriced has loops of few and short commands that would take minutes or gigabytes.
 func TestCommandsOfScriptsArePriced(t *testing.T) {
 	for _, source := range []string{
