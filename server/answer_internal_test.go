@@ -40,6 +40,12 @@ func TestAnswers(t *testing.T) {
 		{"", "$0\r\n\r\n", ""},
 		{Simple("OK"), "+OK\r\n", ""},
 		{Verbatim("a\nb"), "$3\r\na\nb\r\n", "=7\r\ntxt:a\nb\r\n"},
+		{Formatted{"mkd", "a"}, "$1\r\na\r\n", "=5\r\nmkd:a\r\n"},
+		{Formatted{"m", "a"}, "$1\r\na\r\n", "=5\r\nm  :a\r\n"},
+		{Formatted{"markdown", "a"}, "$1\r\na\r\n", "=5\r\nmar:a\r\n"},
+		{BigNumber("-12"), "$3\r\n-12\r\n", "(-12\r\n"},
+		{[]BigNumber{"1\r\n"}, "*1\r\n$3\r\n1\r\n\r\n", "*1\r\n(1  \r\n"},
+		{ExactError("my\nown"), "-my own\r\n", ""},
 		{[]byte("b"), "$1\r\nb\r\n", ""},
 		{[]byte(nil), "$-1\r\n", "_\r\n"},
 		{[]string{"a", "b"}, "*2\r\n$1\r\na\r\n$1\r\nb\r\n", ""},
@@ -117,6 +123,17 @@ func TestAnswersWithoutAForm(t *testing.T) {
 		seat{}, []any{}} {
 		if problem := answerProblem(reflect.TypeOf(answer), nil); problem != "" {
 			t.Errorf("%T is refused: %s", answer, problem)
+		}
+	}
+}
+
+func TestFinalAnswerOfWait(t *testing.T) {
+	if final, ok := FinalAnswer(RetryWith(NothingYet(time.Second, NullArray, "k"), "k")); final != NullArray || !ok {
+		t.Errorf("got %v, %v; want the null array", final, ok)
+	}
+	for _, err := range []error{nil, errors.New("another")} {
+		if _, ok := FinalAnswer(err); ok {
+			t.Errorf("%v has a final answer", err)
 		}
 	}
 }

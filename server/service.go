@@ -102,6 +102,7 @@ func (s Service) WithDatabases(count int) Service {
 //	Map, Set                     map, set, as they are    array
 //	Pairs                        array of arrays of two   array
 //	PairedMap                    map, as it is            array of arrays of two
+//	ExactError                   error, as it is          error, as it is
 //	nil, nil pointers            null                     null
 //	NullArray                    null                     null array
 //
