@@ -60,7 +60,7 @@ func TestRandomCommandsLeaveNoCachedAnswerStale(t *testing.T) {
 		for of := range forms {
 			for r, left := rand.New(rand.NewPCG(1, 1)), *trackedN; left > 0 && of != "waits"; left-- {
 				words := drawOf(r, forms[of])
-				command, _, err := resolve(words)
+				command, _, err := commands.resolve(words)
 				if err != nil || command.waits || slices.Contains(uncached, words[0]) {
 					continue
 				}

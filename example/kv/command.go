@@ -9,14 +9,15 @@ import (
 
 // command is a Redis command that the store implements.
 type command struct {
-	name   string
-	syntax string // its arguments, as people read them
-	arity  int    // counts as in package server
-	isRead bool
-	waits  bool
-	older  string                    // the command by whose name clients call this one; "" = none
-	takes  func(server.Command) bool // which calls of the older command this one takes; nil = all that fit its arity
-	run    func(*request) (any, error)
+	name      string
+	syntax    string // its arguments, as people read them
+	arity     int    // counts as in package server
+	isRead    bool
+	waits     bool
+	older     string                    // the command by whose name clients call this one; "" = none
+	takes     func(server.Command) bool // which calls of the older command this one takes; nil = all that fit its arity
+	extension *command                  // the command that extends this one; nil = none
+	run       func(*request) (any, error)
 }
 
 // write declares a command that changes the state by its name and its arguments. Brackets are around those that may
@@ -58,21 +59,26 @@ func arityOf(usage string) int {
 	return words
 }
 
-// commands has the commands by their names, and extensions by the names of the commands that they extend. Neither changes after init.
-var commands, extensions = map[string]*command{}, map[string]*command{}
+// commandTable has commands by their names.
+type commandTable map[string]*command
 
-// init fills the tables. An initializer cannot: scripts are commands that look into them.
-func init() {
+// commands never changes. Commands that look into it, such as scripts, do so through their store: Go allows no cycle of initializers.
+var commands = func() commandTable {
+	table := commandTable{}
 	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, acrossCommands, hashCommands,
 		bitCommands, hyperLogLogCommands, sortCommands, memoryCommands, scriptCommands, functionCommands,
 		streamCommands, streamGroupCommands,
 		listCommands, listEndCommands, setCommands, setAlgebraCommands, sortedSetCommands,
 		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands, waitingCommands, publishCommands) {
-		if commands[c.name] = &c; c.older != "" {
-			extensions[c.older] = &c
+		table[c.name] = &c
+	}
+	for _, c := range table {
+		if c.older != "" {
+			table[c.older].extension = c
 		}
 	}
-}
+	return table
+}()
 
 // specs declares all commands to the server.
 func specs() []server.CommandSpec {

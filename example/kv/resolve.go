@@ -14,19 +14,19 @@ var (
 )
 
 // resolve finds the command that some words call, as the server does for a client. There is at least one word.
-func resolve(words []string) (*command, server.Command, error) {
+func (t commandTable) resolve(words []string) (*command, server.Command, error) {
 	name, args := strings.ToLower(words[0]), words[1:]
 	if strings.Contains(name, " ") {
 		return nil, server.Command{}, errNoSuchCommand
 	}
-	c := commands[name]
+	c := t[name]
 	if c == nil && len(args) > 0 {
-		c, args = commands[name+" "+strings.ToLower(args[0])], args[1:]
+		c, args = t[name+" "+strings.ToLower(args[0])], args[1:]
 	}
 	if c == nil || c.older != "" {
 		return nil, server.Command{}, errNoSuchCommand
 	}
-	if e := extensions[c.name]; e != nil && e.accepts(len(words)) && (e.takes == nil || e.takes(server.NewCommand(e.name, args...))) {
+	if e := c.extension; e != nil && e.accepts(len(words)) && (e.takes == nil || e.takes(server.NewCommand(e.name, args...))) {
 		c = e
 	}
 	if !c.accepts(len(words)) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -13,9 +14,17 @@ func TestResolve(t *testing.T) {
 		"set.options k v NX":   errNoSuchCommand.Error(),
 		"nothing of this name": errNoSuchCommand.Error(),
 	} {
-		_, call, err := resolve(strings.Fields(line))
+		_, call, err := commands.resolve(strings.Fields(line))
 		if call.Name() != want && (err == nil || err.Error() != want) {
 			t.Errorf("%s is %q, %v; want %s", line, call.Name(), err, want)
+		}
+	}
+}
+
+func TestCommandsWithSubcommandsAreListed(t *testing.T) {
+	for name := range commands {
+		if first, _, ok := strings.Cut(name, " "); ok && !slices.Contains(withSubcommands, first) {
+			t.Errorf("withSubcommands lacks %s", first)
 		}
 	}
 }

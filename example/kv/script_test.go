@@ -19,7 +19,7 @@ import (
 // perform runs a command whose words may have spaces, and prints its answer or error.
 func perform(t testing.TB, s *store, words ...string) string {
 	t.Helper()
-	c, call, err := resolve(words)
+	c, call, err := commands.resolve(words)
 	if err != nil {
 		t.Fatal(words, err)
 	}

@@ -117,7 +117,7 @@ func payForKeys(r *request) {
 			r.spend(passes*elements*elementSteps, 0)
 			bytes = encodedBytes(h)
 		}
-		if r.spend(passes*bytes/8, 0); !commands[r.Name()].isRead {
+		if r.spend(passes*bytes/8, 0); !r.commands[r.Name()].isRead {
 			r.spend(0, bytes+elements*storedWordBytes)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/connectraft/connect/example/kv/internal/script"
 	"github.com/connectraft/connect/server"
@@ -35,7 +34,7 @@ func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, ru
 		return nil, fmt.Errorf("%w; it has changed nothing", err)
 	}
 	for _, h.Command = range h.messages {
-		_, _ = commands[h.Name()].run(&h.request) // cannot fail
+		_, _ = h.commands[h.Name()].run(&h.request) // cannot fail
 	}
 	return answer, err
 }
@@ -72,8 +71,8 @@ var onlyInScripts = []command{
 // find returns the command that some words call, or why a script cannot call it.
 func (h *host) find(words []string) (*command, server.Command, error) {
 	name := strings.ToLower(words[0])
-	c, call, err := resolve(words)
-	if err != nil && len(words) == 1 && withSubcommands()[name] {
+	c, call, err := h.commands.resolve(words)
+	if err != nil && len(words) == 1 && slices.Contains(withSubcommands, name) {
 		err = errWordCount
 	}
 	if slices.Contains(notInScripts, name) && !errors.Is(err, errWordCount) {
@@ -95,16 +94,8 @@ func (h *host) find(words []string) (*command, server.Command, error) {
 	return c, call, err
 }
 
-// withSubcommands returns the first words of the commands whose names have two.
-var withSubcommands = sync.OnceValue(func() map[string]bool {
-	names := map[string]bool{}
-	for name := range commands {
-		if first, _, ok := strings.Cut(name, " "); ok {
-			names[first] = true
-		}
-	}
-	return names
-})
+// withSubcommands has the first words of the commands whose names have two.
+var withSubcommands = []string{"function", "script", "xgroup", "xinfo"}
 
 // changes reports whether a command may change something. TIME is a write only to get the replicated time.
 func changes(c *command) bool { return !c.isRead && c.name != "time" }

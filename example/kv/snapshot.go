@@ -88,7 +88,7 @@ func (s *store) Restore(r io.Reader) error {
 	if count == moreFollows {
 		count, isOld = in.longNumber()
 	}
-	restored := &store{clients: s.clients, engine: s.engine, clock: s.clock, freezes: s.freezes, requests: s.requests}
+	restored := &store{clients: s.clients, commands: s.commands, engine: s.engine, clock: s.clock, freezes: s.freezes, requests: s.requests}
 	readTexts(in, count, &restored.databases[0].values)
 	if !isOld {
 		restored.readRest(in)

@@ -13,7 +13,7 @@ func TestSortWritesOnlyWithStore(t *testing.T) {
 		{"sort", "l"}: true, {"sort", "l", "get", "store", "alpha"}: true, {"sort", "l", "store"}: true,
 		{"sort", "l", "STORE", "m"}: false, {"sort", "l", "by", "store", "store", "m", "desc"}: false,
 	} {
-		if c, _, err := resolve(*words); err != nil || c.isRead != isRead {
+		if c, _, err := commands.resolve(*words); err != nil || c.isRead != isRead {
 			t.Errorf("%q: got %+v, %v", *words, c, err)
 		}
 	}

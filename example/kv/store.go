@@ -26,6 +26,7 @@ type store struct {
 	overdue time.Time // the due time, while Wake has left expired keys; else zero
 
 	clients
+	commands commandTable
 	engine   *script.Engine
 	clock    clock
 	requests *sync.Pool // of *request: allocating one takes longer than most commands
@@ -37,13 +38,14 @@ var (
 )
 
 func newStore() *store {
-	return &store{engine: new(script.Engine), clock: newClock(), requests: &sync.Pool{New: func() any { return new(request) }}}
+	return &store{commands: commands, engine: new(script.Engine), clock: newClock(),
+		requests: &sync.Pool{New: func() any { return new(request) }}}
 }
 
 // Apply executes a command that changes the state.
 func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 	s.setTime(meta.Time)
-	command := commands[c.Name()]
+	command := s.commands[c.Name()]
 	if command == nil || command.isRead {
 		return nil, fmt.Errorf("%s is not a write", c.Name())
 	}
@@ -80,7 +82,7 @@ func (s *store) anyExpires() bool {
 
 // Query answers a command that only reads.
 func (s *store) Query(c server.Command) (any, error) {
-	command := commands[c.Name()]
+	command := s.commands[c.Name()]
 	if command == nil || !command.isRead {
 		return nil, fmt.Errorf("%s is not a read", c.Name())
 	}

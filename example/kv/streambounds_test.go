@@ -49,7 +49,7 @@ func TestScriptsPayForHiddenWork(t *testing.T) {
 		"sort names by * alpha":                 {steps: 1 << 20 / bytesPerStep},
 		"sort names by nosort get * store copy": {bytes: 1 << 20},
 	} {
-		c, call, err := resolve(strings.Fields(line))
+		c, call, err := commands.resolve(strings.Fields(line))
 		if err != nil {
 			t.Fatal(err)
 		}

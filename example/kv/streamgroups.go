@@ -48,9 +48,9 @@ func (r *request) errSubcommandSyntax() error {
 // listSubcommands is the subcommand HELP. It answers with a line for each subcommand of the same command.
 func listSubcommands(r *request) (any, error) {
 	var lines []any
-	for _, name := range slices.Sorted(maps.Keys(commands)) {
+	for _, name := range slices.Sorted(maps.Keys(r.commands)) {
 		if strings.HasPrefix(name, strings.TrimSuffix(r.Name(), "help")) {
-			lines = append(lines, server.Simple(strings.TrimSpace(strings.ToUpper(name)+" "+commands[name].syntax)))
+			lines = append(lines, server.Simple(strings.TrimSpace(strings.ToUpper(name)+" "+r.commands[name].syntax)))
 		}
 	}
 	return lines, nil

@@ -80,7 +80,7 @@ func ask(t *testing.T, m statemachine.Machine, now time.Time, words []string) st
 
 // nameInLog returns the name under which a command reaches the store.
 func nameInLog(words []string) string {
-	if c, _, err := resolve(words); err == nil {
+	if c, _, err := commands.resolve(words); err == nil {
 		return c.name
 	}
 	if name := strings.ToLower(strings.Join(words[:min(2, len(words))], " ")); commands[name] != nil {
@@ -93,7 +93,7 @@ func argsInLog(words []string) []string { return words[1+strings.Count(nameInLog
 
 // fits reports whether the server takes a command of so many words.
 func fits(words []string) bool {
-	_, _, err := resolve(words)
+	_, _, err := commands.resolve(words)
 	return err == nil
 }
 
