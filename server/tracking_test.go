@@ -129,6 +129,19 @@ func TestTrackingOnALaggingFollower(t *testing.T) {
 	})
 }
 
+// As in Redis, the invalidation directly follows the reply to the client's own write, even though the leader answers before this node.
+func TestOwnWriteIsInvalidatedBeforeTheNextCommand(t *testing.T) {
+	onThreeRadios(t, nil, func(t *testing.T, _, follower, _ *radioNode) {
+		follower.lag.Store(int64(50 * time.Millisecond))
+		for _, options := range []string{"optin", "bcast"} {
+			c := tracker(t, follower.cfg, options)
+			c.expectFlat("client caching yes\nget k", "…", "+…")
+			c.expectFlat("set k own", ":1")
+			c.expectFlat("ping", invalidate("k"), "+PONG")
+		}
+	})
+}
+
 func TestTrackedKeysAreBounded(t *testing.T) {
 	onRadio(t, 64<<10, func(t *testing.T, cfg *config.Config, _ *server.Server) {
 		c, cached := tracker(t, cfg, ""), map[string]bool{}

@@ -109,6 +109,32 @@ func TestCachingClientsOfTheStore(t *testing.T) {
 	})
 }
 
+// With NOLOOP a client is not told of its own changes, so it may keep what its script has read afterwards, or has failed to change.
+func TestOwnScriptLeavesKeysTracked(t *testing.T) {
+	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
+		listener := start(1, "client id; subscribe __redis__:invalidate")
+		id := strings.TrimPrefix(show(t, listener.in, ""), "(integer) ")
+		show(t, listener.in, "")
+		other, c := start(1, "hset read f 1"), start(1, "client tracking on noloop redirect "+id+"; get undone")
+		other.expect(":1")
+		c.expect("+OK $-1")
+		c.ask("eval", "redis.call('hset', 'read', 'f', 2) return redis.call('hget', 'read', 'f')", "0")
+		if got := c.ask("eval", "redis.call('set', 'undone', 1) while true do end", "0"); !strings.Contains(got, "changed nothing") {
+			t.Fatalf("the endless script answers %s", got)
+		}
+		for _, key := range []string{"read", "undone"} {
+			other.ask("hset", key, "f", "3")
+			other.ask("dbsize") // the node has applied the write now
+			c.ask("ping")       // passes the invalidation on
+			if got := listener.ask("ping"); !strings.HasSuffix(got, `["`+key+`"]]`) {
+				t.Errorf("got %s, want the invalidation of %s", got, key)
+				continue
+			}
+			show(t, listener.in, "")
+		}
+	})
+}
+
 func TestPublishReachesAllNodesAndDatabases(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		near, far := start(0, "subscribe news"), start(1, "select 5; psubscribe n*")

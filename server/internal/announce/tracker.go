@@ -144,10 +144,10 @@ func (t *Tracker) forgetLocked(key string) {
 func (h *Hub) invalidateLocked(key string, cause []*expectation) {
 	var m *Message
 	for t := range h.keys[key] {
-		if t.forgetLocked(key); t.withholdsLocked(cause) {
-			continue
+		if t.withholdsLocked(cause) {
+			continue // the key stays tracked: the command may have read it after the change, or have been undone
 		}
-		if m == nil {
+		if t.forgetLocked(key); m == nil {
 			m = invalidation([]string{strings.Clone(key)})
 		}
 		t.postLocked(m)
@@ -156,6 +156,9 @@ func (h *Hub) invalidateLocked(key string, cause []*expectation) {
 
 // broadcastLocked sends one message for each prefix that some of the keys, which are sorted, begin with.
 func (h *Hub) broadcastLocked(keys []string, cause []*expectation) {
+	if len(keys) == 0 {
+		return
+	}
 	for prefix, trackers := range h.prefixes {
 		first, _ := slices.BinarySearch(keys, prefix)
 		end := first
