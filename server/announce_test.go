@@ -202,6 +202,16 @@ func TestChannels(t *testing.T) {
 	})
 }
 
+func TestTransactionCountsItsReceiversAtExec(t *testing.T) {
+	onRadio(t, 0, func(t *testing.T, cfg *config.Config, _ *server.Server) {
+		p := dial(t, cfg)
+		p.expectFlat("multi\npublish a one", "+OK", "+QUEUED")
+		c := subscriber(t, cfg, "a")
+		p.expectFlat("exec", "*1|:1")
+		c.expectFlat("", "*3|message|a|one")
+	})
+}
+
 func TestChannelsBelongToAGroup(t *testing.T) {
 	onRadio(t, 0, func(t *testing.T, cfg *config.Config, s *server.Server) {
 		first := subscriber(t, cfg, "a")
@@ -342,6 +352,21 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 		c.expectFlat("subscribe a b c d e f\nping", "-FOLLOWLIMIT…", "+PONG")
 		c.expectFlat("client tracking on bcast prefix "+strings.Repeat("x", 2<<10)+"\nclient getredir", "-FOLLOWLIMIT…", ":-1")
 		expectInfo(t, cfg, "pubsub_and_tracking_bytes:0")
+	})
+}
+
+// The apply stage compares each message with all patterns.
+func TestPatternsAreBounded(t *testing.T) {
+	onRadio(t, 0, func(t *testing.T, cfg *config.Config, _ *server.Server) {
+		a, b, long := dial(t, cfg), dial(t, cfg), strings.Repeat("x", 60<<10)
+		for i := range 4 {
+			a.expectFlat(fmt.Sprint("psubscribe *", i, long), "*3|psubscribe|…")
+		}
+		b.expectFlat("psubscribe *0"+long+"\npsubscribe "+long+"*\npsubscribe ["+long, "*3|psubscribe|…", "*3|psubscribe|…", "-FOLLOWLIMIT…")
+		a.expectFlat("punsubscribe *0"+long, "*3|punsubscribe|…")
+		b.expectFlat("psubscribe ["+long, "-FOLLOWLIMIT…")
+		a.expectFlat("punsubscribe *1"+long, "*3|punsubscribe|…")
+		b.expectFlat("psubscribe ["+long, "*3|psubscribe|…")
 	})
 }
 

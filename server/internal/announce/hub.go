@@ -30,6 +30,7 @@ type Hub struct {
 
 	topics     map[scope]map[string]set[*Subscription] // by channel or pattern
 	subscribed budget                                  // the subscriptions and the prefixes
+	wildBytes  int                                     // of the distinct patterns; see wildBytesMax
 
 	trackers set[*Tracker]
 	keys     map[string]set[*Tracker]

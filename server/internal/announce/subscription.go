@@ -6,6 +6,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/connectraft/connect/statemachine"
 )
@@ -36,16 +37,25 @@ type Subscription struct {
 	isCancelled bool // guarded by the lock of the hub
 }
 
-// Subscribe adds a subscription for each name, or none. They get the messages that this node applies from now on. The error wraps
-// statemachine.ErrFollowLimit.
+// Subscribe adds a subscription for each of the distinct names, or none. They get the messages that this node applies from now on. The
+// error wraps statemachine.ErrFollowLimit.
 func (m *Mailbox) Subscribe(group uint64, kind Kind, names []string) ([]*Subscription, error) {
 	h := m.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	scope, wildBytes := scope{group, kind}, h.wildBytes
+	for _, name := range names {
+		wildBytes += h.wildBytesLocked(scope, name)
+	}
+	if wildBytes > wildBytesMax {
+		return nil, fmt.Errorf("%w: their patterns would have more than %d bytes, each counted from its first * or [",
+			statemachine.ErrFollowLimit, wildBytesMax)
+	}
 	if err := h.admitLocked(names); err != nil {
 		return nil, err
 	}
-	added, scope := make([]*Subscription, len(names)), scope{group, kind}
+	h.wildBytes = wildBytes
+	added := make([]*Subscription, len(names))
 	for i, name := range names {
 		if h.topics[scope] == nil {
 			h.topics[scope] = map[string]set[*Subscription]{}
@@ -55,6 +65,21 @@ func (m *Mailbox) Subscribe(group uint64, kind Kind, names []string) ([]*Subscri
 	}
 	h.isSubscribed.Store(len(h.topics) > 0)
 	return added, nil
+}
+
+// wildBytesMax bounds the work of the apply stage for a message. It may compare each byte of the channel with all of a pattern from its
+// first * or [ on.
+const wildBytesMax = 256 << 10
+
+// wildBytesLocked returns what the first subscription to a name counts against wildBytesMax, or 0 if the name has one.
+func (h *Hub) wildBytesLocked(s scope, name string) int {
+	if s.kind != Pattern || h.topics[s][name] != nil {
+		return 0
+	}
+	if first := strings.IndexAny(name, "*["); first >= 0 {
+		return len(name) - first
+	}
+	return 0
 }
 
 // admitLocked reserves the memory of subscriptions or prefixes.
@@ -83,6 +108,7 @@ func (s *Subscription) Cancel() {
 	if remove(h.topics[scope], s.Name, s); len(h.topics[scope]) == 0 {
 		delete(h.topics, scope)
 	}
+	h.wildBytes -= h.wildBytesLocked(scope, s.Name)
 	h.isSubscribed.Store(len(h.topics) > 0)
 }
 

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +35,7 @@ type blockPart struct {
 	spec    *commands.Spec
 	command []byte // encoded for the log
 	builtin *builtin
-	words   [][]byte // of builtin
+	words   [][]byte // of builtin, or those that receiversOf needs at EXEC
 
 	receivers int // see receiversOf
 }
@@ -146,7 +147,9 @@ func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err err
 		if spec.Change != nil {
 			return q, errors.New(notInside)
 		}
-		q.spec, q.receivers = spec, c.receiversOf(spec, words)
+		if q.spec = spec; len(words) > 1 && (spec == c.publish || spec == c.shardPublish) {
+			q.words = [][]byte{nil, bytes.Clone(words[1])}
+		}
 		if q.command, err = c.admit(spec, words); err == nil && spec.Kind == commands.Read {
 			err = c.backend.CheckKnownInLog(spec, q.command)
 		}
@@ -280,12 +283,13 @@ func (c *connection) exec() {
 	}
 	all := block.Block{Guard: t.guard}
 	hasOwn := false
-	for _, part := range t.parts {
+	for i, part := range t.parts {
 		if part.spec != nil {
 			if err := c.permit(part.spec); err != nil { // the user's role has changed meanwhile
 				c.refuse(err.Error())
 				return
 			}
+			t.parts[i].receivers = c.receiversOf(part.spec, part.words)
 			all.Parts = append(all.Parts, block.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command})
 		}
 		hasOwn = hasOwn || part.builtin != nil
