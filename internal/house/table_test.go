@@ -435,7 +435,7 @@ func dependencies() []dependency {
 		{"github.com/prometheus/client_golang", "metrics",
 			[]string{"server", "server/internal/metrics"}},
 		{"golang.org/x/sync", "groups of goroutines",
-			[]string{"client", "node", "server/internal/adminport", "server/internal/backend", "server/internal/clientport", "server/internal/redis",
+			[]string{"client", "node", "server/internal/adminport", "server/internal/backend", "server/internal/clientport",
 				"server/internal/socket", "transport"}},
 		{"golang.org/x/sys", "calls of the operating system that os does not have",
 			[]string{"internal/test/proctest", "internal/vfs", "server/internal/socket"}},

@@ -56,7 +56,7 @@ type connection struct {
 }
 
 func (p *Protocol) newConn(client clientport.Client) *connection {
-	return &connection{Protocol: p, port: client.Port, conn: socket.NewDuplex(client.Conn, p.readAhead), in: client.In, mayProxy: true,
+	return &connection{Protocol: p, port: client.Port, conn: socket.NewDuplex(client.Conn, &p.readAhead), in: client.In, mayProxy: true,
 		listing: listing{id: client.ID, conn: client.Conn},
 		client:  newClientState(p.backend, client.ID), pipeline: pipeline{reads: windowReads},
 		parser: resp.NewParser(backend.CommandBytes(p.backend.Config))}

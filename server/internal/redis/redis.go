@@ -8,7 +8,7 @@
 package redis
 
 import (
-	"golang.org/x/sync/semaphore"
+	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/system/deadline"
 	"github.com/connectraft/connect/server/internal/backend"
@@ -25,7 +25,7 @@ type Protocol struct {
 	waiters  *waiting.Room
 	roster   roster
 	// readAhead is the budget for long pipelines. It is apart from that for large commands, which a client that never reads must not hold.
-	readAhead *semaphore.Weighted
+	readAhead atomic.Int64
 
 	publish, shardPublish *commands.Spec // nil = the service has no such command, or no channels
 	firstID               int64          // is added to the ids of the port
@@ -43,8 +43,8 @@ func New(b *backend.Backend) *Protocol {
 		builtins.addPart()
 	}
 	p := &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
-		atEnd: b.Commands.AtEnd(), waiters: waiting.New(b.Follow, b.ElectionTimeout()),
-		readAhead: semaphore.NewWeighted(b.Config.Limits.InflightBytes)}
+		atEnd: b.Commands.AtEnd(), waiters: waiting.New(b.Follow, b.ElectionTimeout())}
+	p.readAhead.Store(2 * b.Config.Limits.InflightBytes) // one client gets half
 	if b.Announced.HasChannels() {
 		builtins.addPubSub()
 		p.publish, p.shardPublish = b.Commands["publish"], b.Commands["spublish"]

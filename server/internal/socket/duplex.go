@@ -7,8 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 )
 
 const (
@@ -20,34 +18,42 @@ const (
 // reply. Once the buffers of the kernel are full in both directions, such a client and the server would wait for each other.
 //
 // Duplex keeps the input and not the replies, because a command of a few bytes may have a reply of a MiB. The memory comes from a
-// budget that all connections share. When that is used up, the write stays stuck until its deadline.
+// budget that all connections share, and that each may exceed by one piece. A connection reads ahead only while it holds less than is
+// free, so a client that hardly reads cannot take more than half. Otherwise its write stays stuck until the deadline.
 //
 // One Read and one Write may run at a time.
 type Duplex struct {
 	net.Conn
-	budget *semaphore.Weighted
+	free *atomic.Int64 // bytes of the budget
 
 	patience  time.Duration // a write that takes longer is stuck; 0 = nothing is read ahead
-	stuck     *time.Timer   // runs readAhead; nil until the first write
+	stuck     *time.Timer   // runs readAhead; nil while patience is 0
 	isWriting atomic.Bool
 
 	mu         sync.Mutex
 	readEnded  sync.Cond
 	pieces     [][]byte // read ahead, and not returned by Read yet
+	held       int64    // their memory
 	isReading  bool     // Read or readAhead waits for Conn
 	isAhead    bool     // readAhead runs
 	isReleased bool
 }
 
 // NewDuplex wraps conn. The caller calls Release after the last Read, and closes conn.
-func NewDuplex(conn net.Conn, budget *semaphore.Weighted) *Duplex {
-	d := &Duplex{Conn: conn, budget: budget}
+func NewDuplex(conn net.Conn, free *atomic.Int64) *Duplex {
+	d := &Duplex{Conn: conn, free: free}
 	d.readEnded.L = &d.mu
 	return d
 }
 
-// ReadAheadAfter turns reading ahead on, for writes that take longer than patience. It must not run during a Write.
-func (d *Duplex) ReadAheadAfter(patience time.Duration) { d.patience = patience }
+// ReadAheadAfter turns reading ahead on, for writes that take longer than patience. Only the first call counts. It must not run
+// during a Write.
+func (d *Duplex) ReadAheadAfter(patience time.Duration) {
+	if d.patience == 0 {
+		d.patience, d.stuck = patience, time.AfterFunc(time.Hour, d.readAhead)
+		d.stuck.Stop()
+	}
+}
 
 // NetConn returns the wrapped connection, for [Underlying].
 func (d *Duplex) NetConn() net.Conn { return d.Conn }
@@ -65,11 +71,7 @@ func (d *Duplex) Write(b []byte) (int, error) {
 		return d.Conn.Write(b)
 	}
 	d.isWriting.Store(true)
-	if d.stuck == nil {
-		d.stuck = time.AfterFunc(d.patience, d.readAhead)
-	} else {
-		d.stuck.Reset(d.patience)
-	}
+	d.stuck.Reset(d.patience)
 	n, err := d.Conn.Write(b)
 	d.stuck.Stop()
 	d.isWriting.Store(false)
@@ -91,7 +93,7 @@ func (d *Duplex) Read(b []byte) (int, error) {
 		d.pieces[0], d.pieces = nil, d.pieces[1:]
 		freed += pieceOverhead
 	}
-	d.budget.Release(int64(freed))
+	d.charge(-int64(freed))
 	return n, nil
 }
 
@@ -115,30 +117,40 @@ func (d *Duplex) readAhead() {
 	}
 	d.isAhead = true
 	defer func() { d.isAhead = false }()
-	buffer := make([]byte, pieceBytes)
+	var buffer []byte
 	for err := error(nil); err == nil; {
 		for d.isReading {
 			d.readEnded.Wait()
 		}
-		if !d.isWriting.Load() || !d.budget.TryAcquire(pieceBytes+pieceOverhead) {
+		if !d.isWriting.Load() {
 			return
+		}
+		if d.held >= d.free.Load() {
+			d.stuck.Reset(d.patience) // others may have returned memory by then
+			return
+		}
+		if buffer == nil {
+			buffer = make([]byte, pieceBytes)
 		}
 		var n int
 		if n, err = d.readConn(buffer); n == 0 || d.isReleased {
-			d.budget.Release(pieceBytes + pieceOverhead)
 			return
 		}
 		d.pieces = append(d.pieces, bytes.Clone(buffer[:n]))
-		d.budget.Release(int64(pieceBytes - n))
+		d.charge(int64(n + pieceOverhead)) // only now: the read may outlast the write for as long as the client is idle
 	}
+}
+
+// charge takes memory from the budget, or returns it if size is negative.
+func (d *Duplex) charge(size int64) {
+	d.held += size
+	d.free.Add(-size)
 }
 
 // Release returns the memory to the budget.
 func (d *Duplex) Release() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, piece := range d.pieces {
-		d.budget.Release(int64(len(piece) + pieceOverhead))
-	}
+	d.charge(-d.held)
 	d.pieces, d.isReleased = nil, true
 }

@@ -6,13 +6,18 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/connectraft/connect/internal/test/nettest"
 )
+
+func budgetOf(size int64) *atomic.Int64 {
+	free := new(atomic.Int64)
+	free.Store(size)
+	return free
+}
 
 // TestBothSidesWriteFirst has a client and a server write more than the network holds before they read.
 func TestBothSidesWriteFirst(t *testing.T) {
@@ -36,7 +41,7 @@ func TestBothSidesWriteFirst(t *testing.T) {
 						_, _ = io.Copy(io.Discard, client)
 					}
 				}()
-				budget := semaphore.NewWeighted(test.budget)
+				budget := budgetOf(test.budget)
 				d := NewDuplex(ours, budget)
 				d.ReadAheadAfter(test.patience)
 				_ = d.SetWriteDeadline(time.Now().Add(slowPeriod))
@@ -50,7 +55,7 @@ func TestBothSidesWriteFirst(t *testing.T) {
 				d.Release()
 				_ = d.Close()
 				time.Sleep(slowPeriod) // of the virtual clock
-				if !budget.TryAcquire(test.budget) {
+				if budget.Load() != test.budget {
 					t.Error("memory was not returned")
 				}
 			})
@@ -63,15 +68,54 @@ func TestDeadlineEndsAReadThatOutlastsTheWrite(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		ours, client := pair(t)
-		d := NewDuplex(ours, semaphore.NewWeighted(largeAnswer))
+		budget := budgetOf(largeAnswer)
+		d := NewDuplex(ours, budget)
 		d.ReadAheadAfter(slowPeriod / 4)
 		time.AfterFunc(slowPeriod, func() { _, _ = io.Copy(io.Discard, client) })
 		if _, err := d.Write(make([]byte, largeAnswer)); err != nil {
 			t.Fatal(err)
 		}
+		if budget.Load() != largeAnswer {
+			t.Error("an idle client holds memory")
+		}
 		_ = d.SetReadDeadline(time.Now().Add(slowPeriod))
 		if _, err := d.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("%v, want a missed deadline", err)
+		}
+	})
+}
+
+// TestClientsShareTheBudget has one client send more than the whole budget, and never read.
+func TestClientsShareTheBudget(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		request, budget := make([]byte, largeAnswer), budgetOf(4*largeAnswer)
+		exchange := func(requests int) (*Duplex, error) {
+			ours, client := pair(t)
+			go func() {
+				for range requests {
+					if _, err := client.Write(request); err != nil {
+						return
+					}
+				}
+				_, _ = io.Copy(io.Discard, client)
+			}()
+			d := NewDuplex(ours, budget)
+			d.ReadAheadAfter(slowPeriod / 8)
+			_ = d.SetWriteDeadline(time.Now().Add(slowPeriod))
+			_, err := d.Write(request)
+			return d, err
+		}
+		greedy, err := exchange(5)
+		if err == nil {
+			t.Fatal("the budget was exceeded")
+		}
+		if _, err := exchange(1); err != nil {
+			t.Fatalf("beside the greedy client: %v", err)
+		}
+		time.AfterFunc(slowPeriod/2, greedy.Release)
+		if _, err := exchange(1); err != nil {
+			t.Fatalf("when memory is returned during the write: %v", err)
 		}
 	})
 }
