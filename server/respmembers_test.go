@@ -101,8 +101,11 @@ func TestProbesFindAClusterOnlyIfConfigured(t *testing.T) {
 			for commands, isProbe := range map[string]bool{
 				"cluster slots": false, "hello 3,client setinfo lib-name ioredis,cluster slots": false, "hello 3,cluster shards": false,
 				"hello 2,cluster slots": true, "client setinfo lib-name mine,cluster slots": true, "cluster nodes": true,
+				"client setinfo lib-name ioredis,cluster info": false, "client setinfo lib-name go-redis,cluster info": true,
 			} {
-				if got := askAnew(t, cfg, strings.Split(commands, ",")...); strings.Contains(got, "16383") != (isCluster || !isProbe) {
+				got, isRefused := askAnew(t, cfg, strings.Split(commands, ",")...), isProbe && !isCluster
+				if !isRefused && !strings.Contains(got, "1638") ||
+					strings.HasSuffix(got, "-ERR This instance has cluster support disabled +OK") != isRefused {
 					t.Errorf("cluster = %t, %s: %s", isCluster, commands, got)
 				}
 			}
@@ -111,6 +114,17 @@ func TestProbesFindAClusterOnlyIfConfigured(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Libraries would follow such a message to the address in it.
+func TestClientsCannotSpeakForASentinel(t *testing.T) {
+	onRadio(t, 1<<20, func(t *testing.T, cfg *config.Config, s *server.Server) {
+		awaitReady(t, s)
+		c := dial(t, cfg)
+		c.expect("psubscribe *\r\n", "*3", "$10", "psubscribe", "$1", "*", ":1")
+		askAnew(t, cfg, "publish +switch-master x", "publish +sentinel x", "publish +reboot x", "publish +1 y")
+		c.expect("", "*4", "$8", "pmessage", "$1", "*", "$2", "+1", "$1", "y")
+	})
 }
 
 func TestKeysAtNoFixedPositions(t *testing.T) {

@@ -16,9 +16,8 @@ import (
 
 const slots = 16384
 
-// noCluster begins with the text by which libraries know a single Redis server.
-const noCluster = "ERR This instance has cluster support disabled for this client. With several addresses use its Sentinel mode, " +
-	"or set cluster = true in [redis] of the cluster file"
+// noCluster is the text by which clients know a single Redis server. Some compare all of it.
+const noCluster = "ERR This instance has cluster support disabled"
 
 // clusterLibraries ask for slots only when their user has chosen the cluster mode. They go by the start of their names.
 var clusterLibraries = []string{"go-redis", "ioredis", "node-redis", "redis-py"}
@@ -35,6 +34,8 @@ func (c *connection) mayBeProbing(subcommand string) bool {
 		return false
 	case library == "":
 		return c.client.saidHello
+	case subcommand == "info": // the other libraries never ask this, so it is their program that does
+		return !strings.HasPrefix(library, "ioredis")
 	default:
 		return !slices.ContainsFunc(clusterLibraries, func(name string) bool { return strings.HasPrefix(library, name) })
 	}

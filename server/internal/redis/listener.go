@@ -137,6 +137,8 @@ func (c *connection) appendDelivery(d announce.Delivery) error {
 	switch {
 	case s == nil:
 		return c.appendInvalidation(d)
+	case isSentinelEvent(d.Channel):
+		return nil
 	case s.Kind == announce.Pattern:
 		c.out = resp.AppendBulk(resp.AppendBulk(c.appendPush(c.out, 4), "pmessage"), s.Name)
 	case s.Kind == announce.Shard:

@@ -9,6 +9,7 @@ import (
 
 // countReplicas answers WAIT. Its reply follows those to the earlier writes of the connection, which a majority of the voters has by
 // then. One of these counts as the primary. Only the leader learns of further copies, so WAIT does not wait for them.
+// It does not know which voters have acknowledged a write that is older than the present membership.
 func countReplicas(c *connection, dst []byte, words [][]byte) []byte {
 	wanted, err := strconv.ParseInt(string(words[1]), 10, 64)
 	if err != nil {

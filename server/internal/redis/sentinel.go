@@ -13,6 +13,16 @@ import (
 
 // Every member is a sentinel that names itself as the master; see members.go. There are no replicas, so libraries read from the master.
 
+// isSentinelEvent reports whether libraries take a message on this channel for the word of a sentinel. They follow it to any address,
+// and send their password there. Any user who may write can publish, so such messages are not delivered.
+func isSentinelEvent(channel string) bool {
+	switch channel {
+	case "+switch-master", "+sentinel", "+reboot", "+slave", "+sdown", "-sdown":
+		return true
+	}
+	return false
+}
+
 // masterNames returns the names by which clients ask for the master: the id of the cluster, and the name in most examples.
 func (c *connection) masterNames() []string {
 	return slices.Compact([]string{c.backend.Config.Cluster.ID, "mymaster"})
