@@ -90,18 +90,17 @@ func drawSizes(random *rand.Rand) string {
 	return b.String()
 }
 
-// configure writes a node's cluster file, which lists the other nodes under the addresses of their
-// gateways. The file is not rewritten when members come and go.
+// configure writes a node's cluster file, which lists all nodes under the addresses of their gateways: a node
+// tells its peers where its file says that it is. The file is not rewritten when members come and go.
 func (c *cluster) configure(p *process, join bool) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "[cluster]\nid = \"torture\"\n")
 	for _, m := range c.nodes {
-		peer := c.network.gateways[m.number].address()
-		if m == p {
-			peer = p.peer
-		}
 		fmt.Fprintf(&b, "[[member]]\nid = %d\npeer = %q\nclient = %q\nadmin = %q\njoin = %t\n",
-			m.id(), peer, m.client, m.admin, join && m == p)
+			m.id(), c.network.gateways[m.number].address(), m.client, m.admin, join && m == p)
+		if m == p {
+			fmt.Fprintf(&b, "listen_peer = %q\n", p.peer)
+		}
 	}
 	b.WriteString(c.sizes)
 	return os.WriteFile(p.config, []byte(b.String()), 0o644)

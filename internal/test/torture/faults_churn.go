@@ -15,13 +15,11 @@ import (
 func (r *run) churn(ctx context.Context) (string, error) {
 	joins := r.spare()
 	r.cluster.nodes = append(r.cluster.nodes, joins)
-	a, err := r.newcomer(joins)
-	if err != nil {
+	if err := r.newcomer(joins); err != nil {
 		return "", err
 	}
-	defer a.close()
 	added, err := r.amidKills(ctx, func() *order {
-		return r.operator.start(ctx, "member", "add", a.address())
+		return r.operator.start(ctx, "member", "add", joins.admin)
 	})
 	if err == nil {
 		err = r.votes(ctx, joins, true)
@@ -168,22 +166,14 @@ func servesNobody(p *process) error {
 }
 
 // newcomer starts a joining node with a new id and an empty directory; p must be in cluster.nodes
-// already. The cluster reaches it through an alias, which the caller closes.
-func (r *run) newcomer(p *process) (*alias, error) {
+// already.
+func (r *run) newcomer(p *process) error {
 	if err := os.RemoveAll(p.dir); err != nil {
-		return nil, err
+		return err
 	}
 	r.cluster.assignID(p)
 	if err := r.cluster.configure(p, true); err != nil {
-		return nil, err
+		return err
 	}
-	a, err := newAlias(r.cluster, p)
-	if err != nil {
-		return nil, err
-	}
-	if err := p.start(); err != nil {
-		a.close()
-		return nil, err
-	}
-	return a, nil
+	return p.start()
 }
