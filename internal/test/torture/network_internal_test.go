@@ -231,3 +231,16 @@ func TestABypassIsNoticed(t *testing.T) {
 		t.Error("a connection around the links is not noticed")
 	}
 }
+
+// A connection that does not begin with a hello of a node that is known leads nowhere.
+func TestStrangersDoNotPass(t *testing.T) {
+	p := dialPair(t)
+	stranger := greet(t, p.network, 8, 1)
+	defer stranger.Close()
+	if _, err := io.ReadAll(stranger); err != nil {
+		t.Logf("the end: %v", err)
+	}
+	if got := p.network.links[0][1].accepted.Load(); got != 1 {
+		t.Errorf("%d connections passed, want one", got)
+	}
+}
