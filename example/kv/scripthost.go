@@ -95,7 +95,7 @@ func (h *host) find(words []string) (*command, server.Command, error) {
 }
 
 // withSubcommands has the first words of the commands whose names have two.
-var withSubcommands = []string{"function", "script", "xgroup", "xinfo"}
+var withSubcommands = []string{"function", "memory", "script", "xgroup", "xinfo"}
 
 // changes reports whether a command may change something. TIME is a write only to get the replicated time.
 func changes(c *command) bool { return !c.isRead && c.name != "time" }
