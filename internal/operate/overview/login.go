@@ -12,8 +12,8 @@ func (r *Row) loginAdvice() *Advice {
 	switch {
 	case strings.Contains(r.Error, "WRONGPASS"):
 		return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d runs, and refuses the token or password: its file of users "+
-			"does not have it. Use another one, or correct that file, which needs no login and no restart: see \"Locked out\" in "+
-			"docs/security.md.", r.ID)}
+			"does not have it. Use another one, or correct that file, which needs no login and no restart; a secret from the "+
+			"environment needs one. See \"Locked out\" in docs/security.md.", r.ID)}
 	case strings.Contains(r.Error, saysOtherCA):
 		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d runs, and does not trust the CA of the certificate that it is "+
 			"shown. %s", r.ID, alignCAs)}
