@@ -83,7 +83,11 @@ func (f *frame) loopNumber(at *site, v value, what string) float64 {
 
 func (c *compiler) iteratorLoop(s *ast.GenericForStmt) statement {
 	defer c.forget(len(c.scope.locals))
-	at := &site{max(c.line, s.Exprs[0].Line()), []origin{{name: "(for generator)"}}}
+	line := max(c.line, s.Exprs[0].Line())
+	if text, ok := s.Exprs[0].(*ast.StringExpr); ok { // Lua names the line in which the first token after "in" ends
+		line = max(line, c.ends[longString{text.Line(), text.Value}])
+	}
+	at := &site{line, []origin{{name: "(for generator)"}}}
 	values := c.list(s.Exprs)
 	declared, body := c.declare(s.Names...), c.loopBody(s.Stmts)
 	return func(f *frame) flow {

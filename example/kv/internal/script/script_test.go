@@ -54,6 +54,7 @@ func TestLanguage(t *testing.T) {
 		{"return {tostring(0/0), -7 % 3, 2^10, '10' + 1, 1/0 > 0, 2^63}", "[-nan 2 1024 11 1 -9223372036854775808]"},
 		{"return redis.call('x', 0.1)", "[x 0.10000000000000001]"},
 		{"local t = {}\nreturn t.a.b", "ERR user_script:2: attempt to index field 'a' (a nil value) script: s, on @user_script:2."},
+		{"for _ in [[\n]] do end", "ERR user_script:2: attempt to call a string value script: s, on @user_script:2."},
 		{"return {pcall(function() return ('x'):rep() end)}", "[<nil> user_script:1: bad argument #1 to 'rep' (number expected, got no value)]"},
 		{"x = 1", "ERR user_script:1: Attempt to modify a readonly table script: s, on @user_script:1."},
 		{"local function f() return 1 + f() end return {pcall(f)}", "[<nil> user_script:1: stack overflow]"},
