@@ -65,6 +65,10 @@ func TestMemberThatBeganAnotherClusterIsKeptOut(t *testing.T) {
 				}
 				if s.begin(other...); otherIsAhead {
 					s.age(other, other...)
+				} else if len(other) > 1 { // node 3 is going to stop, and the others would move on by an election of their own
+					if err := s.nodes[4].Group(1).Transfer(background(t), 4); err != nil {
+						t.Fatal(err)
+					}
 				}
 				time.Sleep(longEnough)
 				before := s.positions(other...)
