@@ -8,7 +8,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-func (l *Libraries) bitLibrary(L *lua.LState) *lua.LTable {
+func (l *Libraries) bitLibrary(L *lua.LState) *Table {
 	return l.library(L, []function{
 		{"tobit", func(c call) int { return c.giveWord(c.word(1)) }},
 		{"bnot", func(c call) int { return c.giveWord(^c.word(1)) }},

@@ -2,6 +2,8 @@ package lualib
 
 import (
 	"fmt"
+	"iter"
+	"math"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -69,8 +71,8 @@ func (c call) small(n int) int64 { return int64(int32(c.integer(n))) }
 
 func (c call) smallOr(n int, otherwise int64) int64 { return int64(int32(c.integerOr(n, otherwise))) }
 
-func (c call) table(n int) *lua.LTable {
-	t, ok := c.L.Get(n).(*lua.LTable)
+func (c call) table(n int) *Table {
+	t, ok := c.L.Get(n).(*Table)
 	if !ok {
 		c.badType(n, "table")
 	}
@@ -155,3 +157,44 @@ func (b *buffer) addByte(c byte) {
 }
 
 func (b *buffer) finish() int { return b.giveText(b.built.String()) }
+
+func (c call) newTable() *Table { return NewTable(c.meter, 0, 0) }
+
+func (c call) length(t *Table) int64 { return int64(t.Length(c.meter)) }
+
+func element(t *Table, i int64) lua.LValue {
+	if int64(int32(i)) != i {
+		return t.fields.get(lua.LNumber(i))
+	}
+	return t.RawGetInt(int(i))
+}
+
+// set is rawset.
+func (c call) set(t *Table, key, v lua.LValue) {
+	if n, ok := key.(lua.LNumber); ok && math.IsNaN(float64(n)) {
+		c.raise("table index is NaN")
+	} else if key == lua.LNil {
+		c.raise("table index is nil")
+	}
+	t.Set(c.meter, key, v)
+}
+
+func (c call) pairs(t *Table) iter.Seq2[lua.LValue, lua.LValue] {
+	return func(yield func(key, v lua.LValue) bool) {
+		key, v, ok := t.Next(c.meter, lua.LNil)
+		for key != lua.LNil && yield(key, v) {
+			if key, v, ok = t.Next(c.meter, key); !ok {
+				c.raise("invalid key to 'next'")
+			}
+		}
+	}
+}
+
+func (c call) metamethod(v lua.LValue, event string) lua.LValue {
+	if t, ok := v.(*Table); ok && t.Metatable != nil {
+		return t.Metatable.RawGetString(event)
+	} else if v.Type() == lua.LTString {
+		return c.StringMeta.RawGetString(event)
+	}
+	return lua.LNil
+}

@@ -32,7 +32,7 @@ func defaultJSON() jsonSettings {
 	return jsonSettings{sparseRatio: 2, sparseSafe: 10, encodeDepth: 1000, decodeDepth: 1000, precision: 14, keepBuffer: on, decodeInvalid: on}
 }
 
-func (l *Libraries) jsonLibrary(L *lua.LState, s *jsonSettings) *lua.LTable {
+func (l *Libraries) jsonLibrary(L *lua.LState, s *jsonSettings) *Table {
 	number := func(setting *int64, most int64) func(call) int {
 		return func(c call) int { return c.atMost(1).give(c.setNumber(1, setting, 1, most)) }
 	}
@@ -53,7 +53,7 @@ func (l *Libraries) jsonLibrary(L *lua.LState, s *jsonSettings) *lua.LTable {
 		{"encode_invalid_numbers", choice(&s.encodeInvalid, asNull)},
 		{"decode_invalid_numbers", choice(&s.decodeInvalid, on)},
 		{"new", func(c call) int {
-			c.spend(300, 3*hashBytes)
+			c.spend(300, 4<<10)
 			return c.give(l.jsonLibrary(c.L, new(defaultJSON())))
 		}},
 	})

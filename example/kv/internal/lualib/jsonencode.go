@@ -36,7 +36,7 @@ func (e *jsonEncoder) encode(v lua.LValue, depth int64) {
 		e.encodeNumber(v)
 	case lua.LBool:
 		e.add(v.String())
-	case *lua.LTable:
+	case *Table:
 		if depth > min(e.encodeDepth, maxNesting) {
 			e.fail("Cannot serialise, excessive nesting (%d)", depth)
 		}
@@ -87,7 +87,7 @@ func (e *jsonEncoder) encodeNumber(n lua.LNumber) {
 }
 
 // arrayLength returns 0 for a table that is written as an object.
-func (e *jsonEncoder) arrayLength(t *lua.LTable) int64 {
+func (e *jsonEncoder) arrayLength(t *Table) int64 {
 	count, highest := e.indexes(t)
 	if highest > math.MaxInt32 {
 		return 0
@@ -102,7 +102,7 @@ func (e *jsonEncoder) arrayLength(t *lua.LTable) int64 {
 }
 
 // indexes returns the number of keys and the highest one if all are positive integers, and otherwise -1 and 0.
-func (c call) indexes(t *lua.LTable) (count, highest int64) {
+func (c call) indexes(t *Table) (count, highest int64) {
 	for key := range c.pairs(t) {
 		n, _ := key.(lua.LNumber)
 		i := Truncate(float64(n))
@@ -114,7 +114,7 @@ func (c call) indexes(t *lua.LTable) (count, highest int64) {
 	return count, highest
 }
 
-func (e *jsonEncoder) encodeArray(t *lua.LTable, n, depth int64) {
+func (e *jsonEncoder) encodeArray(t *Table, n, depth int64) {
 	e.addByte('[')
 	for i := range n {
 		if i > 0 {
@@ -125,7 +125,7 @@ func (e *jsonEncoder) encodeArray(t *lua.LTable, n, depth int64) {
 	e.addByte(']')
 }
 
-func (e *jsonEncoder) encodeObject(t *lua.LTable, depth int64) {
+func (e *jsonEncoder) encodeObject(t *Table, depth int64) {
 	e.addByte('{')
 	separator := ""
 	for key, v := range e.pairs(t) {

@@ -17,20 +17,25 @@ type Meter interface {
 	Spend(steps, bytes int)
 }
 
+// free is the meter of work that no script pays for.
+type free struct{}
+
+func (free) Spend(int, int) {}
+
 // What values cost. These are constants, and not the sizes on this architecture, so that all replicas agree.
 const (
-	bytesPerStep   = 32   // bytes that are copied or compared in one step
-	valueBytes     = 32   // a string's header, or an element of an array
-	tableBytes     = 96   // an empty table
-	fieldBytes     = 160  // an element outside the array, which gopher-lua keeps in two maps and a slice
-	hashBytes      = 1536 // the room that gopher-lua makes with the first such element
-	smallHashBytes = 512  // or this, if the table was created with room for fields
-	fieldSteps     = 12   // to add such an element, or to find the next one
-	arrayBytes     = 512  // and with the first element of the array
+	bytesPerStep = 32  // bytes that are copied or compared in one step
+	valueBytes   = 32  // a string's header, or an element of an array with its value
+	tableBytes   = 112 // an empty table
+	tableSteps   = 8
+	fieldBytes   = 128 // a slot outside the array, with its key, its value and its entry in a map
+	fieldSteps   = 4   // to add a key there
 )
 
 // Libraries is what the libraries of one Lua state remember.
 type Libraries struct {
+	StringMeta *Table // the metatable of strings
+
 	meter    Meter
 	random   func() uint64
 	seeded   bool   // whether the script has called math.randomseed
@@ -40,21 +45,20 @@ type Libraries struct {
 	patterns map[string]*pattern
 }
 
-// Open sets the libraries as globals of L, and gives strings their methods. Until a script calls math.randomseed,
+// Open adds the libraries to globals. They take their arguments on the stack of L. Until a script calls math.randomseed,
 // math.random draws from random.
-func Open(L *lua.LState, meter Meter, random func() uint64) *Libraries {
-	l := &Libraries{meter: meter, random: random, null: L.NewUserData()}
+func Open(L *lua.LState, globals *Table, meter Meter, random func() uint64) *Libraries {
+	l := &Libraries{StringMeta: new(Table), meter: meter, random: random, null: L.NewUserData()}
 	l.Reset()
-	text, methods := l.stringLibrary(L), L.CreateTable(0, 1)
-	methods.RawSetString("__index", text)
-	L.SetMetatable(lua.LString(""), methods)
-	L.SetGlobal("table", l.tableLibrary(L))
-	L.SetGlobal("string", text)
-	L.SetGlobal("math", l.mathLibrary(L))
-	L.SetGlobal("cjson", l.jsonLibrary(L, &l.json))
-	L.SetGlobal("struct", l.structLibrary(L))
-	L.SetGlobal("cmsgpack", l.msgpackLibrary(L))
-	L.SetGlobal("bit", l.bitLibrary(L))
+	text := l.stringLibrary(L)
+	l.StringMeta.RawSetString("__index", text)
+	globals.RawSetString("table", l.tableLibrary(L))
+	globals.RawSetString("string", text)
+	globals.RawSetString("math", l.mathLibrary(L))
+	globals.RawSetString("cjson", l.jsonLibrary(L, &l.json))
+	globals.RawSetString("struct", l.structLibrary(L))
+	globals.RawSetString("cmsgpack", l.msgpackLibrary(L))
+	globals.RawSetString("bit", l.bitLibrary(L))
 	return l
 }
 
@@ -70,8 +74,8 @@ type function struct {
 }
 
 // library returns a table that has the functions in the given order.
-func (l *Libraries) library(L *lua.LState, functions []function) *lua.LTable {
-	t := L.CreateTable(0, len(functions))
+func (l *Libraries) library(L *lua.LState, functions []function) *Table {
+	t := new(Table)
 	for _, f := range functions {
 		t.RawSetString(f.name, l.function(L, f.run))
 	}

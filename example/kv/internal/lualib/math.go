@@ -8,7 +8,7 @@ import (
 )
 
 // Of package math, only functions with exact results are used: the others differ between architectures.
-func (l *Libraries) mathLibrary(L *lua.LState) *lua.LTable {
+func (l *Libraries) mathLibrary(L *lua.LState) *Table {
 	const radiansPerDegree = float64(math.Pi) / 180
 	t := l.library(L, []function{
 		{"abs", func(c call) int { return c.giveNumber(math.Abs(c.number(1))) }},

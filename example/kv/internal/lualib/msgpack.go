@@ -27,7 +27,7 @@ const (
 // packDepth is the depth at which cmsgpack writes nil for a table.
 const packDepth = 16
 
-func (l *Libraries) msgpackLibrary(L *lua.LState) *lua.LTable {
+func (l *Libraries) msgpackLibrary(L *lua.LState) *Table {
 	t := l.library(L, []function{
 		{"pack", msgpackPack},
 		{"unpack", func(c call) int { return msgpackUnpack(c, 0, 0) }},
@@ -69,7 +69,7 @@ func (p *packer) pack(v lua.LValue, depth int) {
 		} else {
 			p.addByte(packFalse)
 		}
-	case *lua.LTable:
+	case *Table:
 		p.packTable(v, depth)
 	default:
 		p.addByte(packNil)
@@ -110,7 +110,7 @@ func (p *packer) packCount(fixed, sized byte, n int64) {
 	}
 }
 
-func (p *packer) packTable(t *lua.LTable, depth int) {
+func (p *packer) packTable(t *Table, depth int) {
 	if depth == packDepth {
 		p.addByte(packNil)
 		return

@@ -6,7 +6,7 @@ import lua "github.com/yuin/gopher-lua"
 // leaves equal elements, so it makes the same comparisons as that of Lua 5.1.
 type sorter struct {
 	call
-	t     *lua.LTable
+	t     *Table
 	order *lua.LFunction // nil for <
 }
 
@@ -85,7 +85,7 @@ func (s sorter) less(a, b lua.LValue) bool {
 		s.spend(4, 0)
 		return lua.LVAsBool(invoke(s.L, s.order, a, b))
 	}
-	s.spend(min(keySteps(a), keySteps(b)), 0)
+	s.meter.Spend(min(keySteps(a), keySteps(b)), 0)
 	if a.Type() != b.Type() {
 		s.raise("attempt to compare " + a.Type().String() + " with " + b.Type().String())
 	}
@@ -95,12 +95,16 @@ func (s sorter) less(a, b lua.LValue) bool {
 	case lua.LString:
 		return a < b.(lua.LString)
 	}
-	method := s.L.GetMetaField(a, "__lt")
-	if method == lua.LNil || method != s.L.GetMetaField(b, "__lt") {
+	method := s.metamethod(a, "__lt")
+	if method == lua.LNil || method != s.metamethod(b, "__lt") {
 		s.raise("attempt to compare two " + a.Type().String() + " values")
 	}
-	if method.Type() != lua.LTFunction && s.L.GetMetaField(method, "__call").Type() != lua.LTFunction {
+	if method.Type() == lua.LTFunction {
+		return lua.LVAsBool(invoke(s.L, method, a, b))
+	}
+	handler := s.metamethod(method, "__call")
+	if handler.Type() != lua.LTFunction {
 		s.raise("attempt to call a " + method.Type().String() + " value")
 	}
-	return lua.LVAsBool(invoke(s.L, method, a, b))
+	return lua.LVAsBool(invoke(s.L, handler, method, a, b))
 }

@@ -8,7 +8,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-func (l *Libraries) stringLibrary(L *lua.LState) *lua.LTable {
+func (l *Libraries) stringLibrary(L *lua.LState) *Table {
 	t := l.library(L, []function{
 		{"byte", stringByte}, {"char", stringChar}, {"dump", stringDump}, {"find", stringFind}, {"format", stringFormat},
 		{"gmatch", stringGmatch}, {"gsub", stringGsub}, {"match", stringMatch}, {"rep", stringRep}, {"sub", stringSub},
@@ -195,7 +195,7 @@ func (m *matcher) replace(b *buffer, with lua.LValue) {
 	case lua.LString:
 		m.expand(b, string(with))
 		return
-	case *lua.LTable:
+	case *Table:
 		v = m.lookUp(with, m.captured(0))
 	default:
 		v = invoke(m.L, with, m.results(1)...)
@@ -212,9 +212,9 @@ func (m *matcher) replace(b *buffer, with lua.LValue) {
 // lookUp returns t[key], by the metamethod if need be.
 func (c call) lookUp(t, key lua.LValue) lua.LValue {
 	for range lua.MaxTableGetLoop {
-		method := c.L.GetMetaField(t, "__index")
-		if table, ok := t.(*lua.LTable); ok {
-			if v := Get(c.meter, table, key); v != lua.LNil || method == lua.LNil {
+		method := c.metamethod(t, "__index")
+		if table, ok := t.(*Table); ok {
+			if v := table.Get(c.meter, key); v != lua.LNil || method == lua.LNil {
 				return v
 			}
 		} else if method == lua.LNil {

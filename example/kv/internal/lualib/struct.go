@@ -8,7 +8,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-func (l *Libraries) structLibrary(L *lua.LState) *lua.LTable {
+func (l *Libraries) structLibrary(L *lua.LState) *Table {
 	return l.library(L, []function{{"pack", structPack}, {"unpack", structUnpack}, {"size", structSize}})
 }
 

@@ -1,104 +1,270 @@
 package lualib
 
-import lua "github.com/yuin/gopher-lua"
+import (
+	"math"
 
-func (l *Libraries) tableLibrary(L *lua.LState) *lua.LTable {
-	return l.library(L, []function{
-		{"concat", tableConcat}, {"foreach", tableForeach}, {"foreachi", tableForeachi}, {"insert", tableInsert},
-		{"maxn", tableMaxn}, {"remove", tableRemove}, {"setn", tableSetn}, {"sort", tableSort},
-		{"getn", func(c call) int { return c.giveNumber(float64(c.length(c.table(1)))) }},
-	})
+	lua "github.com/yuin/gopher-lua"
+)
+
+// Table is a table of Lua. The zero value is an empty one.
+//
+// Scripts can see how a table is laid out: if it has holes, #t, unpack and table.insert depend on the size of its array. So the
+// array and the fields have the sizes that they have in C Lua, and change them at the same moments. The tables of gopher-lua do not,
+// and their work cannot be priced.
+type Table struct {
+	Metatable  *Table
+	IsReadOnly bool // see Seal
+
+	array  []lua.LValue // t[1] and so on; an empty element is Go's nil
+	filled int          // elements that are not empty
+	reach  int          // no element after this one is filled
+	fields fields       // all other keys
 }
 
-func tableConcat(c call) int {
-	separator := ""
-	if c.has(2) {
-		separator = c.text(2)
+// NewTable returns a table with room for some elements and some other keys.
+func NewTable(m Meter, elements, others int) *Table {
+	m.Spend(tableSteps, tableBytes)
+	t := new(Table)
+	if elements > 0 || others > 0 {
+		t.resize(m, elements, others)
 	}
-	t, b := c.table(1), buffer{call: c}
-	first, last := c.smallOr(3, 1), c.smallOr(4, c.length(t))
-	for i := first; i <= last; i++ {
-		v := element(t, i)
-		s, ok := asText(c.meter, v)
-		if !ok {
-			c.fail("invalid value (%s) at index %d in table for 'concat'", v.Type(), i)
-		}
-		if b.add(s); i < last {
-			b.add(separator)
-		}
-	}
-	return b.finish()
+	return t
 }
 
-func tableForeach(c call) int {
-	t, f := c.table(1), c.callback(2)
-	for key, v := range c.pairs(t) {
-		if result := invoke(c.L, f, key, v); result != lua.LNil {
-			return c.give(result)
-		}
+func (t *Table) Type() lua.LValueType { return lua.LTTable }
+func (t *Table) String() string       { return "table" }
+
+// Seal marks a table without an array as read-only, with all tables that it leads to. The interpreter checks the mark.
+func (t *Table) Seal() {
+	if t == nil || t.IsReadOnly {
+		return
 	}
-	return 0
+	t.IsReadOnly = true
+	t.Metatable.Seal()
+	for _, s := range t.fields.slots {
+		inner, _ := s.value.(*Table)
+		inner.Seal()
+	}
 }
 
-func tableForeachi(c call) int {
-	t, f := c.table(1), c.callback(2)
-	for i := range c.length(t) {
-		c.spend(4, 0)
-		if result := invoke(c.L, f, lua.LNumber(i+1), element(t, i+1)); result != lua.LNil {
-			return c.give(result)
-		}
+// Get is rawget.
+func (t *Table) Get(m Meter, key lua.LValue) lua.LValue {
+	m.Spend(keySteps(key), 0)
+	if i := asIndex(key); i > 0 {
+		return t.RawGetInt(i)
 	}
-	return 0
+	return t.fields.get(key)
 }
 
-func tableInsert(c call) int {
-	t := c.table(1)
-	end := c.length(t) + 1
-	at := end
-	if n := c.L.GetTop(); n == 3 {
-		at = c.small(2)
-	} else if n != 2 {
-		c.fail("wrong number of arguments to 'insert'")
+// RawGetInt is Get without a price.
+func (t *Table) RawGetInt(i int) lua.LValue {
+	if 0 < i && i <= len(t.array) {
+		return orNil(t.array[i-1])
 	}
-	if v := c.L.Get(-1); 1 <= at && at < end {
-		c.spend(slots(t, arrayField)/4, valueBytes)
-		t.Insert(int(at), v)
-		joinSparse(c.meter, t)
+	if len(t.fields.slots) == 0 {
+		return lua.LNil
+	}
+	return t.fields.get(lua.LNumber(i))
+}
+
+// RawGetString is Get without a price.
+func (t *Table) RawGetString(name string) lua.LValue { return t.fields.at(t.fields.findName(name)) }
+
+// Set is rawset. The key is neither nil nor NaN. A new key takes room even if the value is nil.
+func (t *Table) Set(m Meter, key, v lua.LValue) {
+	m.Spend(2*keySteps(key), 0)
+	if i := asIndex(key); 0 < i && i <= len(t.array) {
+		t.setElement(i, v)
+	} else if at := t.fields.find(key); at >= 0 {
+		t.fields.slots[at].value = orEmpty(v)
 	} else {
-		for i := end; i > at; i-- {
-			c.set(t, lua.LNumber(i), element(t, i-1))
+		t.add(m, key, v)
+	}
+}
+
+// Put is Set for an index. It has no price while the array has room.
+func (t *Table) Put(m Meter, i int, v lua.LValue) {
+	if 0 < i && i <= len(t.array) {
+		t.setElement(i, v)
+	} else {
+		t.Set(m, lua.LNumber(i), v)
+	}
+}
+
+// RawSetString is Set without a price, for the tables that outlive a script.
+func (t *Table) RawSetString(name string, v lua.LValue) { t.Set(free{}, lua.LString(name), v) }
+
+func (t *Table) setElement(i int, v lua.LValue) {
+	if t.array[i-1] != nil {
+		t.filled--
+	}
+	if t.array[i-1] = orEmpty(v); t.array[i-1] != nil {
+		t.filled, t.reach = t.filled+1, max(t.reach, i)
+	} else if t.filled == 0 {
+		t.reach = 0
+	} else if i == t.reach {
+		t.reach--
+	}
+}
+
+// hasNoHoles reports whether the array is filled up to its reach.
+func (t *Table) hasNoHoles() bool { return t.filled == t.reach }
+
+// add sets a key that the table does not have. If the fields have no room, the table is laid out anew.
+func (t *Table) add(m Meter, key, v lua.LValue) {
+	m.Spend(fieldSteps+4*keySteps(key), 0)
+	s := slot{key, orEmpty(v), hashOf(key)}
+	if t.fields.place(m, s) {
+		return
+	}
+	elements, others := t.sizesWith(m, key)
+	t.resize(m, elements, others)
+	t.insert(m, s)
+}
+
+// insert adds a key for which there is room.
+func (t *Table) insert(m Meter, s slot) {
+	if i := asIndex(s.key); 0 < i && i <= len(t.array) {
+		t.setElement(i, orNil(s.value))
+	} else {
+		t.fields.place(m, s)
+	}
+}
+
+// sizesWith returns the room for the keys in use and one more. The array gets the largest power of two of which more than half is used.
+func (t *Table) sizesWith(m Meter, key lua.LValue) (elements, others int) {
+	m.Spend(len(t.fields.slots)/2, 0)
+	var indexes census
+	if t.hasNoHoles() {
+		indexes.addUpTo(t.filled)
+	} else {
+		m.Spend(t.reach/8, 0)
+		for i, v := range t.array[:t.reach] {
+			if v != nil {
+				indexes.add(i + 1)
+			}
 		}
-		c.set(t, lua.LNumber(at), v)
+	}
+	all := t.filled + 1
+	indexes.add(asIndex(key))
+	for _, s := range t.fields.slots {
+		if s.value != nil {
+			all++
+			indexes.add(asIndex(s.key))
+		}
+	}
+	elements, used := indexes.bestArray()
+	return elements, all - used
+}
+
+// Reserve lets the array have at least n elements.
+func (t *Table) Reserve(m Meter, n int) {
+	if n > len(t.array) {
+		t.resize(m, n, len(t.fields.slots))
+	}
+}
+
+// resize moves all values into an array and fields of the given sizes. The order of the moves decides which slots the keys get.
+func (t *Table) resize(m Meter, elements, others int) {
+	array, slots := t.array[:t.reach], t.fields.slots
+	t.fields.clear(m, others)
+	if elements != len(t.array) {
+		spend(m, int64(elements+len(array))/8, int64(max(elements-len(t.array), 0))*valueBytes)
+		t.array, t.reach = make([]lua.LValue, elements), min(t.reach, elements)
+		for i := copy(t.array, array); i < len(array); i++ {
+			if v := array[i]; v != nil {
+				key := lua.LNumber(i + 1)
+				t.filled--
+				t.fields.place(m, slot{key, v, hashOf(key)})
+			}
+		}
+	}
+	for i := len(slots) - 1; i >= 0; i-- {
+		if slots[i].value != nil {
+			m.Spend(keySteps(slots[i].key), 0)
+			t.insert(m, slots[i])
+		}
+	}
+}
+
+// Length returns #t, which is an index with a value that is followed by none, or 0.
+func (t *Table) Length(m Meter) int {
+	full, empty := 0, len(t.array)
+	switch {
+	case t.hasNoHoles() && (t.filled < empty || len(t.fields.slots) == 0):
+		return t.filled
+	case empty == 0 || t.array[empty-1] != nil: // The fields may continue the array.
+		for full, empty = empty, empty+1; t.Get(m, lua.LNumber(empty)) != lua.LNil; full, empty = empty, 2*empty {
+			if empty > math.MaxInt32/2 {
+				return t.firstBorder(m)
+			}
+		}
+	}
+	for empty-full > 1 {
+		m.Spend(1, 0)
+		if middle := full + (empty-full)/2; t.RawGetInt(middle) == lua.LNil {
+			empty = middle
+		} else {
+			full = middle
+		}
+	}
+	return full
+}
+
+func (t *Table) firstBorder(m Meter) (n int) {
+	for t.Get(m, lua.LNumber(n+1)) != lua.LNil {
+		n++
+	}
+	return n
+}
+
+// Next is next: it goes through the array, and then through the fields. ok is false if the table does not know the key.
+func (t *Table) Next(m Meter, key lua.LValue) (next, v lua.LValue, ok bool) {
+	m.Spend(keySteps(key), 0)
+	from := 0
+	if i := asIndex(key); key == lua.LNil || 0 < i && i <= len(t.array) {
+		for ; i < t.reach; i++ {
+			if t.array[i] != nil {
+				return lua.LNumber(i + 1), t.array[i], true
+			}
+			m.Spend(i&1, 0)
+		}
+	} else if from = t.fields.find(key) + 1; from == 0 {
+		return lua.LNil, lua.LNil, false
+	}
+	for i, s := range t.fields.slots[from:] {
+		if s.value != nil {
+			return s.key, s.value, true
+		}
+		m.Spend(i&1, 0)
+	}
+	return lua.LNil, lua.LNil, true
+}
+
+// asIndex returns a key that is a positive integer of 32 bits, and 0 for any other.
+func asIndex(key lua.LValue) int {
+	if n, ok := key.(lua.LNumber); ok && n >= 1 && n <= math.MaxInt32 && lua.LNumber(int(n)) == n {
+		return int(n)
 	}
 	return 0
 }
 
-func tableRemove(c call) int {
-	t := c.table(1)
-	last := c.length(t)
-	at := c.smallOr(2, last)
-	if at < 1 || at > last {
-		return 0
-	}
-	have := slots(t, arrayField)
-	c.spend((have-at)/8, 0)
-	removed := t.Remove(int(at))
-	t.RawSetInt(int(have), lua.LNil) // An array never shrinks, so that next knows its indexes.
-	return c.give(removed)
+// keySteps is the work of looking a key up.
+func keySteps(key lua.LValue) int {
+	s, _ := key.(lua.LString)
+	return 2 + len(s)/bytesPerStep
 }
 
-func tableMaxn(c call) int {
-	var highest lua.LNumber
-	for key := range c.pairs(c.table(1)) {
-		if n, ok := key.(lua.LNumber); ok && n > highest {
-			highest = n
-		}
+func orNil(v lua.LValue) lua.LValue {
+	if v == nil {
+		return lua.LNil
 	}
-	return c.give(highest)
+	return v
 }
 
-func tableSetn(c call) int {
-	c.table(1)
-	c.fail("'setn' is obsolete")
-	return 0
+func orEmpty(v lua.LValue) lua.LValue {
+	if _, isNil := v.(*lua.LNilType); isNil {
+		return nil
+	}
+	return v
 }

@@ -25,7 +25,7 @@ func (m *machine) toAnswer(v value, depth int) any {
 		} else if v {
 			return 1
 		}
-	case *lua.LTable:
+	case *lualib.Table:
 		if depth == answerDepth {
 			return errors.New("reached lua stack limit")
 		}
@@ -53,7 +53,7 @@ func (m *machine) answerText(text lua.LString) string {
 }
 
 // toSpecial converts a table that stands for another type of the protocol than an array.
-func (m *machine) toSpecial(t *lua.LTable, depth int) (answer any, ok bool) {
+func (m *machine) toSpecial(t *lualib.Table, depth int) (answer any, ok bool) {
 	m.step(tableSteps)
 	if text, ok := t.RawGetString("err").(lua.LString); ok {
 		return exactError(cText(m.answerText(text))), true
@@ -69,20 +69,20 @@ func (m *machine) toSpecial(t *lua.LTable, depth int) (answer any, ok bool) {
 	if text, ok := t.RawGetString("big_number").(lua.LString); ok {
 		return server.BigNumber(strings.ReplaceAll(strings.ReplaceAll(m.answerText(text), "\r", " "), "\n", " ")), true
 	}
-	if parts, ok := t.RawGetString("verbatim_string").(*lua.LTable); ok {
+	if parts, ok := t.RawGetString("verbatim_string").(*lualib.Table); ok {
 		format, hasFormat := parts.RawGetString("format").(lua.LString)
 		if text, ok := parts.RawGetString("string").(lua.LString); ok && hasFormat {
 			return server.Formatted{Format: string(format), Text: m.answerText(text)}, true
 		}
 	}
-	if entries, ok := t.RawGetString("map").(*lua.LTable); ok {
+	if entries, ok := t.RawGetString("map").(*lualib.Table); ok {
 		answer := server.Map{}
 		for key, v := m.next(entries, lua.LNil); key != lua.LNil; key, v = m.next(entries, key) {
 			answer = append(answer, m.toAnswer(key, depth), m.toAnswer(v, depth))
 		}
 		return answer, true
 	}
-	if members, ok := t.RawGetString("set").(*lua.LTable); ok {
+	if members, ok := t.RawGetString("set").(*lualib.Table); ok {
 		answer := server.Set{}
 		for key, _ := m.next(members, lua.LNil); key != lua.LNil; key, _ = m.next(members, key) {
 			answer = append(answer, m.toAnswer(key, depth))
@@ -96,7 +96,7 @@ func exactError(text string) error { return server.ExactError(strings.TrimRight(
 
 // errorText returns the text of what a script has thrown, beginning with a code.
 func (m *machine) errorText(v value) string {
-	t, isTable := v.(*lua.LTable)
+	t, isTable := v.(*lualib.Table)
 	if !isTable {
 		text, _ := m.text(m.toString(v))
 		return "ERR " + cText(m.answerText(lua.LString(text)))

@@ -29,8 +29,8 @@ func (a arguments) failType(i int, want string) {
 	a.m.failArgument(i+1, want+" expected, got "+got)
 }
 
-func (a arguments) table(i int) *lua.LTable {
-	t, ok := a.at(i).(*lua.LTable)
+func (a arguments) table(i int) *lualib.Table {
+	t, ok := a.at(i).(*lualib.Table)
 	if !ok {
 		a.failType(i, "table")
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
 // unpackMax is how many values C Lua lets a function have on its stack.
@@ -81,7 +83,7 @@ func (m *machine) pcall(a arguments) []value {
 		m.step(len(values))
 		return append(results(lua.LTrue), values...)
 	}
-	if t, ok := e.value.(*lua.LTable); ok {
+	if t, ok := e.value.(*lualib.Table); ok {
 		text := (&frame{machine: m}).index(&site{}, t, lua.LString("err"))
 		if lua.LVCanConvToString(text) {
 			return results(lua.LFalse, text)
@@ -169,7 +171,7 @@ func (m *machine) setMetatable(a arguments) []value {
 		m.failInNative("cannot change a protected metatable")
 	}
 	m.checkWritable(nil, t)
-	t.Metatable = a.at(1)
+	t.Metatable, _ = a.at(1).(*lualib.Table)
 	return a.values[:1]
 }
 

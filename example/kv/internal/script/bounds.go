@@ -60,8 +60,6 @@ const (
 	levelBytes      = 128 // the frame of a Go function
 	cellBytes       = 40
 	closureBytes    = 256
-	tableBytes      = 160
-	itemBytes       = 40 // in the array of a table, with room to grow
 	keyBytes        = 160
 	answerItemBytes = 24  // at least what the protocol puts around an item
 	doubleBytes     = 330 // the longest text of one

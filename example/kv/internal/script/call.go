@@ -2,6 +2,8 @@ package script
 
 import (
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
 // function is a closure of a script, or a native. Scripts and lualib hold it as a *lua.LFunction: see expose.
@@ -9,7 +11,7 @@ type function struct {
 	value     // the *lua.LFunction
 	prototype *prototype
 	cells     []*cell
-	globals   *lua.LTable
+	globals   *lualib.Table
 	native    func(arguments) []value
 }
 

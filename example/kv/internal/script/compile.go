@@ -8,6 +8,8 @@ import (
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 	"github.com/yuin/gopher-lua/parse"
+
+	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
 // The compiler turns a syntax tree into Go functions of these types. They hold no state, so all machines share them.
@@ -237,10 +239,8 @@ func (c *compiler) blockWithArg(body []ast.Stmt) statement {
 	needsTable := arg.isRead && !c.scope.usesDots
 	return func(f *frame) flow {
 		if arg.begin(f, lua.LNil); needsTable {
-			t := f.newTable(len(f.varargs))
-			for i, v := range f.varargs {
-				t.RawSetInt(i+1, v)
-			}
+			t := lualib.NewTable(&f.meter, len(f.varargs), 1)
+			f.store(t, 0, f.varargs)
 			f.rawSet(nil, t, lua.LString("n"), lua.LNumber(len(f.varargs)))
 			arg.set(f, t)
 		}

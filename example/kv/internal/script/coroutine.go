@@ -4,6 +4,8 @@ import (
 	"iter"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
 // coroutine is a value of the type thread. It runs on a goroutine of iter.Pull, so never beside the thread that has resumed it.
@@ -21,7 +23,7 @@ func (*coroutine) Type() lua.LValueType { return lua.LTThread }
 func (*coroutine) String() string       { return "thread" }
 
 func (m *machine) openCoroutines() {
-	m.globals.RawSetString("coroutine", m.register(m.state.CreateTable(0, 6),
+	m.globals.RawSetString("coroutine", m.register(new(lualib.Table),
 		native{"create", func(a arguments) []value { return results(m.newCoroutine(a)) }},
 		native{"resume", func(a arguments) []value { return m.resume(a.coroutine(), a.values[1:]) }},
 		native{"running", m.running},

@@ -1,8 +1,6 @@
 package script
 
 import (
-	"math"
-
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 
@@ -266,55 +264,4 @@ func (c *compiler) closure(params []string, e *ast.FunctionExpr) expression {
 		}
 		return f.expose(&function{prototype: p, cells: cells, globals: f.function.globals})
 	}
-}
-
-// table compiles a constructor. As in C Lua, an item without a key wins over one whose key is the same number.
-func (c *compiler) table(fields []*ast.Field) expression {
-	var rest func(*frame) []value
-	var keys, values []expression
-	items := 0
-	for i, field := range fields {
-		switch {
-		case field.Key != nil:
-			keys, values = append(keys, c.expression(field.Key)), append(values, c.expression(field.Value))
-		case i == len(fields)-1 && hasManyValues(field.Value):
-			rest = c.manyValues(field.Value)
-		default:
-			keys, values = append(keys, nil), append(values, c.expression(field.Value))
-			items++
-		}
-	}
-	at := c.site()
-	return func(f *frame) value {
-		t, array := f.newTable(items), make([]value, 0, items)
-		var indexed [][2]value // set after the items, which they may continue
-		for i, key := range keys {
-			if key == nil {
-				array = append(array, values[i](f))
-			} else if k, v := key(f), values[i](f); (items > 0 || rest != nil) && isIndex(k) {
-				indexed = append(indexed, [2]value{k, v})
-			} else {
-				f.rawSet(at, t, k, v)
-			}
-		}
-		if rest != nil {
-			more := rest(f)
-			f.Spend(len(more), len(more)*itemBytes)
-			array = append(array, more...)
-		}
-		for i, v := range array {
-			t.RawSetInt(i+1, v)
-		}
-		for _, field := range indexed {
-			if field[0].(lua.LNumber) > lua.LNumber(len(array)) {
-				f.rawSet(at, t, field[0], field[1])
-			}
-		}
-		return t
-	}
-}
-
-func isIndex(key value) bool {
-	n, ok := key.(lua.LNumber)
-	return ok && n >= 1 && float64(n) == math.Floor(float64(n))
 }

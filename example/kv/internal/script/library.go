@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
 // Library is what the source of a library declares.
@@ -74,14 +76,14 @@ func (e *Engine) compileLibrary(source string) (name string, body *prototype, er
 // openLoading makes the globals of libraries. They are empty, and lead to loading while the body runs and to the usual ones after it.
 func (m *machine) openLoading() {
 	redis := m.register(m.sharedRedis(), native{"register_function", m.registerFunction})
-	loading := m.state.CreateTable(0, 1)
+	loading := new(lualib.Table)
 	loading.RawSetString("redis", redis)
 	redis.Metatable, loading.Metatable = m.refuseMissing(), m.refuseMissing()
-	m.libraryGlobals = m.state.CreateTable(0, 0)
-	m.libraryMeta = m.state.CreateTable(0, 1)
+	m.libraryGlobals = new(lualib.Table)
+	m.libraryMeta = new(lualib.Table)
 	m.libraryMeta.RawSetString("__index", loading)
 	m.loading, m.libraryGlobals.Metatable = loading, m.libraryMeta
-	m.seal(m.libraryGlobals)
+	m.libraryGlobals.Seal()
 }
 
 // runLibrary runs the body of a library. The body can reach neither the store nor random numbers, so it registers the same every time.
@@ -140,7 +142,7 @@ func (m *machine) registeredText(v value, what string) string {
 }
 
 func (m *machine) namedArguments(v value) (fn Function, callback value) {
-	t, ok := v.(*lua.LTable)
+	t, ok := v.(*lualib.Table)
 	if !ok {
 		m.refuse("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
 	}
@@ -174,7 +176,7 @@ func (m *machine) namedArguments(v value) (fn Function, callback value) {
 }
 
 func (m *machine) functionFlags(v value) (flags Flags) {
-	t, ok := v.(*lua.LTable)
+	t, ok := v.(*lualib.Table)
 	if !ok {
 		m.refuse("flags argument to redis.register_function must be a table representing function flags")
 	}

@@ -31,14 +31,12 @@ func isTrue(v value) bool {
 // script can change is in run, and all tables that outlive a script are read-only.
 type machine struct {
 	state      *lua.LState // the stack on which the functions of lualib take their arguments
-	globals    *lua.LTable
-	stringMeta *lua.LTable
+	globals    *lualib.Table
+	stringMeta *lualib.Table
 	libraries  *lualib.Libraries
-	sealed     map[*lua.LTable]bool
-	sealMark   *lua.LTable // the metatable of sealed tables that have none, so that most tables need no look into sealed
 	enter      lua.LGFunction
 
-	libraryGlobals, libraryMeta, loading *lua.LTable // see openLoading
+	libraryGlobals, libraryMeta, loading *lualib.Table // see openLoading
 
 	run
 }
@@ -58,34 +56,33 @@ type run struct {
 }
 
 func newMachine() *machine {
-	m := &machine{sealed: map[*lua.LTable]bool{}}
+	m := new(machine)
 	// The bounds on calls and values keep a script far from these sizes.
 	m.state = lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: 3 * nativesMax,
 		RegistrySize: 256, RegistryGrowStep: valuesMax, RegistryMaxSize: 4 * nativesMax * valuesMax})
-	m.globals, m.sealMark, m.enter = m.state.G.Global, m.state.CreateTable(0, 0), m.enterFromLibrary
+	m.globals, m.enter = new(lualib.Table), m.enterFromLibrary
 	m.openLibraries()
 	m.openBase()
 	m.openCoroutines()
 	m.openRedis()
 	m.openLoading()
-	m.stringMeta = m.state.CreateTable(0, 1)
-	m.stringMeta.RawSetString("__index", m.globals.RawGetString("string"))
+	m.stringMeta = m.libraries.StringMeta
 	m.globals.RawSetString("KEYS", lua.LFalse) // so that their place in the order of pairs does not depend on earlier scripts
 	m.globals.RawSetString("ARGV", lua.LFalse)
 	m.globals.Metatable = m.refuseMissing()
-	m.seal(m.globals)
-	m.seal(m.stringMeta)
+	m.globals.Seal()
+	m.stringMeta.Seal()
 	m.reset()
 	return m
 }
 
 func (m *machine) openLibraries() {
-	m.libraries = lualib.Open(m.state, &m.meter, func() uint64 { return m.host.Random() })
-	table := m.globals.RawGetString("table").(*lua.LTable)
+	m.libraries = lualib.Open(m.state, m.globals, &m.meter, func() uint64 { return m.host.Random() })
+	table := m.globals.RawGetString("table").(*lualib.Table)
 	for _, name := range []string{"insert", "remove", "sort"} {
 		change := table.RawGetString(name).(*lua.LFunction).GFunction
 		table.RawSetString(name, m.state.NewFunction(func(L *lua.LState) int {
-			if t, ok := L.Get(1).(*lua.LTable); ok {
+			if t, ok := L.Get(1).(*lualib.Table); ok {
 				m.checkWritable(nil, t)
 			}
 			return change(L)
@@ -99,7 +96,7 @@ type native struct {
 	run  func(args arguments) []value
 }
 
-func (m *machine) register(t *lua.LTable, natives ...native) *lua.LTable {
+func (m *machine) register(t *lualib.Table, natives ...native) *lualib.Table {
 	for _, n := range natives {
 		t.RawSetString(n.name, m.native(n.run))
 	}
@@ -111,8 +108,8 @@ func (m *machine) native(run func(arguments) []value) value {
 }
 
 // refuseMissing returns a metatable with which reading a missing field is an error.
-func (m *machine) refuseMissing() *lua.LTable {
-	return m.register(m.state.CreateTable(0, 1), native{"__index", func(args arguments) []value {
+func (m *machine) refuseMissing() *lualib.Table {
+	return m.register(new(lualib.Table), native{"__index", func(args arguments) []value {
 		name, ok := m.text(args.at(1))
 		if !ok {
 			m.failInNative("Second argument to luaProtectedTableError must be a string or number")
@@ -122,23 +119,8 @@ func (m *machine) refuseMissing() *lua.LTable {
 	}})
 }
 
-// seal makes a table read-only, with all tables that it leads to.
-func (m *machine) seal(v value) {
-	t, ok := v.(*lua.LTable)
-	if !ok || m.sealed[t] {
-		return
-	}
-	m.sealed[t] = true
-	if m.seal(t.Metatable); t.Metatable == lua.LNil {
-		t.Metatable = m.sealMark
-	}
-	for key, field := t.Next(lua.LNil); key != lua.LNil; key, field = t.Next(key) {
-		m.seal(field)
-	}
-}
-
-func (m *machine) checkWritable(at *site, t *lua.LTable) {
-	if t.Metatable != lua.LNil && m.sealed[t] {
+func (m *machine) checkWritable(at *site, t *lualib.Table) {
+	if t.IsReadOnly {
 		m.fail(at, "Attempt to modify a readonly table")
 	}
 }

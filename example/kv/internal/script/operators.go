@@ -36,12 +36,10 @@ func (m *machine) text(v value) (string, bool) {
 	return "", false
 }
 
-func (m *machine) metatable(v value) *lua.LTable {
+func (m *machine) metatable(v value) *lualib.Table {
 	switch v := v.(type) {
-	case *lua.LTable:
-		if meta, ok := v.Metatable.(*lua.LTable); ok && meta != m.sealMark {
-			return meta
-		}
+	case *lualib.Table:
+		return v.Metatable
 	case lua.LString:
 		return m.stringMeta
 	}
@@ -131,7 +129,7 @@ func (f *frame) equal(at *site, a, b value) bool {
 	if f.rawEqual(a, b) {
 		return true
 	}
-	_, isTable := a.(*lua.LTable)
+	_, isTable := a.(*lualib.Table)
 	if !isTable || b.Type() != lua.LTTable {
 		return false
 	}
@@ -181,7 +179,7 @@ func (f *frame) length(at *site, v value) value {
 	switch v := v.(type) {
 	case lua.LString:
 		return lua.LNumber(len(v))
-	case *lua.LTable:
+	case *lualib.Table:
 		return lua.LNumber(f.border(v))
 	}
 	f.failOperand(at, 0, "get length of", v)

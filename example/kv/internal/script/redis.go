@@ -39,8 +39,8 @@ func (m *machine) openRedis() {
 }
 
 // sharedRedis returns the part of the table redis that the body of a library has too.
-func (m *machine) sharedRedis() *lua.LTable {
-	t := m.register(m.state.CreateTable(0, 0), native{"log", m.log})
+func (m *machine) sharedRedis() *lualib.Table {
+	t := m.register(new(lualib.Table), native{"log", m.log})
 	for level, name := range []string{"LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"} {
 		t.RawSetString(name, lua.LNumber(level))
 	}
@@ -50,7 +50,7 @@ func (m *machine) sharedRedis() *lua.LTable {
 }
 
 // errorTable returns the table for an error whose first word is its code. A single word gets the code ERR.
-func (m *machine) errorTable(text string) *lua.LTable {
+func (m *machine) errorTable(text string) *lualib.Table {
 	m.spendText(len(text))
 	code, message, ok := strings.Cut(cText(text), " ")
 	if !ok {

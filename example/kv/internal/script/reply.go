@@ -3,11 +3,13 @@ package script
 import (
 	"fmt"
 	"math"
+	"math/bits"
 	"strconv"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
 
+	"github.com/connectraft/connect/example/kv/internal/lualib"
 	"github.com/connectraft/connect/server"
 )
 
@@ -84,13 +86,13 @@ func (m *machine) fromRESP3(reply any) value {
 		m.rawSet(nil, t, lua.LString("format"), lua.LString("txt"))
 		return m.record("verbatim_string", t)
 	case server.Map:
-		t := m.newTable(0)
+		t := m.newTable()
 		for i := 0; i+1 < len(r); i += 2 {
 			m.rawSet(nil, t, m.fromReply(r[i]), m.fromReply(r[i+1]))
 		}
 		return m.record("map", t)
 	case server.Set:
-		t := m.newTable(0)
+		t := m.newTable()
 		for _, member := range r {
 			m.rawSet(nil, t, m.fromReply(member), lua.LTrue)
 		}
@@ -110,18 +112,26 @@ func (m *machine) checkNull(reply any) {
 	}
 }
 
-func arrayOf[T any](m *machine, items []T) *lua.LTable {
-	t := m.newTable(len(items))
+// newArray returns a table whose array is as large as n items would make it, if they were added one by one.
+func (m *machine) newArray(n int) *lualib.Table {
+	if n > 0 {
+		n = 1 << bits.Len(uint(n-1))
+	}
+	return lualib.NewTable(&m.meter, n, 0)
+}
+
+func arrayOf[T any](m *machine, items []T) *lualib.Table {
+	t := m.newArray(len(items))
 	for i, item := range items {
-		t.RawSetInt(i+1, m.fromReply(item))
+		t.Put(&m.meter, i+1, m.fromReply(item))
 	}
 	return t
 }
 
-func (m *machine) arrayOfPairs(items []any) *lua.LTable {
-	t := m.newTable(len(items) / 2)
+func (m *machine) arrayOfPairs(items []any) *lualib.Table {
+	t := m.newArray(len(items) / 2)
 	for i := range len(items) / 2 {
-		t.RawSetInt(i+1, arrayOf(m, items[2*i:2*i+2]))
+		t.Put(&m.meter, i+1, arrayOf(m, items[2*i:2*i+2]))
 	}
 	return t
 }

@@ -8,39 +8,31 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// newTable returns a table with room for some items, which are paid for.
-func (m *machine) newTable(items int) *lua.LTable {
-	m.Spend(tableSteps+items, tableBytes+items*itemBytes)
-	return m.state.CreateTable(max(items, 1), 1) // with 0, gopher-lua would later make room for 32
-}
+func (m *machine) newTable() *lualib.Table { return lualib.NewTable(&m.meter, 0, 0) }
 
 // record returns a table with one field.
-func (m *machine) record(name string, v value) *lua.LTable {
-	t := m.newTable(0)
+func (m *machine) record(name string, v value) *lualib.Table {
+	t := lualib.NewTable(&m.meter, 0, 1)
 	m.rawSet(nil, t, lua.LString(name), v)
 	return t
 }
 
-func (m *machine) rawGet(t *lua.LTable, key value) value { return lualib.Get(&m.meter, t, key) }
+func (m *machine) rawGet(t *lualib.Table, key value) value { return t.Get(&m.meter, key) }
 
-func (m *machine) rawSet(at *site, t *lua.LTable, key, v value) {
+func (m *machine) rawSet(at *site, t *lualib.Table, key, v value) {
 	m.checkWritable(at, t)
-	m.checkKey(at, key)
-	lualib.Set(&m.meter, t, key, v)
-}
-
-func (m *machine) checkKey(at *site, key value) {
 	if n, ok := key.(lua.LNumber); ok && math.IsNaN(float64(n)) {
 		m.fail(at, "table index is NaN")
 	} else if key == lua.LNil {
 		m.fail(at, "table index is nil")
 	}
+	t.Set(&m.meter, key, v)
 }
 
-func (m *machine) border(t *lua.LTable) int { return int(lualib.Length(&m.meter, t)) }
+func (m *machine) border(t *lualib.Table) int { return t.Length(&m.meter) }
 
-func (m *machine) next(t *lua.LTable, key value) (_, _ value) {
-	key, v, ok := lualib.Next(&m.meter, t, key)
+func (m *machine) next(t *lualib.Table, key value) (_, _ value) {
+	key, v, ok := t.Next(&m.meter, key)
 	if !ok {
 		m.fail(nil, "invalid key to 'next'")
 	}
@@ -50,7 +42,7 @@ func (m *machine) next(t *lua.LTable, key value) (_, _ value) {
 // index returns object[key].
 func (f *frame) index(at *site, object, key value) value {
 	for range indirectsMax {
-		t, isTable := object.(*lua.LTable)
+		t, isTable := object.(*lualib.Table)
 		if isTable {
 			if v := f.rawGet(t, key); v != lua.LNil {
 				return v
@@ -74,7 +66,7 @@ func (f *frame) index(at *site, object, key value) value {
 // assign carries out object[key] = v.
 func (f *frame) assign(at *site, object, key, v value) {
 	for range indirectsMax {
-		t, isTable := object.(*lua.LTable)
+		t, isTable := object.(*lualib.Table)
 		method := f.metamethod(object, "__newindex")
 		switch {
 		case isTable && (method == lua.LNil || f.rawGet(t, key) != lua.LNil):
@@ -83,7 +75,7 @@ func (f *frame) assign(at *site, object, key, v value) {
 		case method == lua.LNil:
 			f.failOperand(at, 0, "index", object)
 		case isTable:
-			f.checkKey(at, key)
+			f.rawSet(at, t, key, lua.LNil) // The key takes room, as in C Lua.
 		}
 		if method.Type() == lua.LTFunction {
 			f.callMetamethod(at, method, object, key, v)

@@ -1,0 +1,158 @@
+package lualib
+
+import (
+	"math"
+	"math/bits"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// fields has the keys of a table that are not in its array.
+//
+// A key gets the slot that it has in C Lua, because that decides when the fields are full, and the order of pairs. But it is found by
+// Go's maps and not by its hash, so keys that a script has made to collide cost no more than others.
+type fields struct {
+	slots  []slot // none, or a power of two
+	spare  int    // no slot from this one on is unused
+	names  map[string]int32
+	others map[lua.LValue]int32
+}
+
+// A slot keeps its key when the value is removed, so that next can go on from there. An unused slot has no key.
+type slot struct {
+	key, value lua.LValue
+	hash       uint32
+}
+
+// fewSlots are searched one by one, and have no maps.
+const fewSlots = 8
+
+// clear replaces the slots by enough unused ones for n keys. Only growth costs memory, since the old slots are dropped.
+func (f *fields) clear(m Meter, n int) {
+	if n > 0 {
+		n = 1 << bits.Len(uint(n-1))
+	}
+	spend(m, int64(n), int64(max(n-len(f.slots), 0))*fieldBytes)
+	*f = fields{slots: make([]slot, n), spare: n}
+}
+
+func (f *fields) get(key lua.LValue) lua.LValue { return f.at(f.find(key)) }
+
+func (f *fields) at(i int) lua.LValue {
+	if i < 0 {
+		return lua.LNil
+	}
+	return orNil(f.slots[i].value)
+}
+
+// find returns the slot of a key, or -1.
+func (f *fields) find(key lua.LValue) int {
+	if name, ok := key.(lua.LString); ok {
+		return f.findName(string(name))
+	}
+	if len(f.slots) > fewSlots {
+		return int(f.others[key]) - 1
+	}
+	for i := range f.slots {
+		if f.slots[i].key == key {
+			return i
+		}
+	}
+	return -1
+}
+
+func (f *fields) findName(name string) int {
+	if len(f.slots) > fewSlots {
+		return int(f.names[name]) - 1
+	}
+	for i := range f.slots {
+		if key, ok := f.slots[i].key.(lua.LString); ok && string(key) == name {
+			return i
+		}
+	}
+	return -1
+}
+
+// place adds a new key, or returns false if there is no room. The key gets its home, unless a key with a value is at home there.
+// Of two keys that want the same slot, the other one gets the last that is unused.
+func (f *fields) place(m Meter, s slot) bool {
+	if len(f.slots) == 0 {
+		return false
+	}
+	home := f.homeOf(s)
+	there := f.slots[home]
+	m.Spend(keySteps(there.key), 0)
+	if there.value == nil {
+		f.forget(there.key)
+		f.put(home, s)
+		return true
+	}
+	for f.spare > 0 && f.slots[f.spare-1].key != nil {
+		f.spare--
+	}
+	switch {
+	case f.spare == 0:
+		return false
+	case f.homeOf(there) == home:
+		f.put(f.spare-1, s)
+	default:
+		f.put(f.spare-1, there)
+		f.put(home, s)
+	}
+	return true
+}
+
+func (f *fields) homeOf(s slot) int {
+	last := uint32(len(f.slots) - 1)
+	switch s.key.(type) {
+	case lua.LString, lua.LBool:
+		return int(s.hash & last)
+	}
+	return int(s.hash % (last | 1))
+}
+
+// put fills a slot. The maps count slots from 1, so that a missing key is 0.
+func (f *fields) put(i int, s slot) {
+	if f.slots[i] = s; len(f.slots) <= fewSlots {
+		return
+	}
+	if name, ok := s.key.(lua.LString); ok {
+		if f.names == nil {
+			f.names = make(map[string]int32, len(f.slots)/2)
+		}
+		f.names[string(name)] = int32(i + 1)
+		return
+	}
+	if f.others == nil {
+		f.others = make(map[lua.LValue]int32, len(f.slots)/2)
+	}
+	f.others[s.key] = int32(i + 1)
+}
+
+func (f *fields) forget(key lua.LValue) {
+	if name, ok := key.(lua.LString); ok {
+		delete(f.names, string(name))
+	} else if key != nil {
+		delete(f.others, key)
+	}
+}
+
+// hashOf returns the hash of C Lua. Where that is an address, which differs between nodes, it returns 0.
+func hashOf(key lua.LValue) (hash uint32) {
+	switch key := key.(type) {
+	case lua.LString:
+		hash = uint32(len(key))
+		for i := len(key) - 1; i >= 0; i-- {
+			hash ^= hash<<5 + hash>>2 + uint32(key[i])
+		}
+	case lua.LNumber:
+		if word := math.Float64bits(float64(key)); key != 0 {
+			hash = uint32(word) + uint32(word>>32)
+		}
+	case lua.LBool:
+		if key {
+			hash = 1
+		}
+	}
+	return hash
+}

@@ -1,0 +1,65 @@
+package script
+
+import (
+	"math/bits"
+
+	"github.com/yuin/gopher-lua/ast"
+
+	"github.com/connectraft/connect/example/kv/internal/lualib"
+)
+
+// itemsAtOnce is how many items without a key C Lua collects before it stores them. They win over an earlier field with the same index.
+const itemsAtOnce = 50
+
+// table compiles a constructor.
+func (c *compiler) table(fields []*ast.Field) expression {
+	var rest func(*frame) []value
+	var keys, values []expression
+	items := 0
+	for i, field := range fields {
+		switch {
+		case field.Key != nil:
+			keys, values = append(keys, c.expression(field.Key)), append(values, c.expression(field.Value))
+		case i == len(fields)-1 && hasManyValues(field.Value):
+			rest = c.manyValues(field.Value)
+		default:
+			keys, values = append(keys, nil), append(values, c.expression(field.Value))
+			items++
+		}
+	}
+	at, elements, others := c.site(), roomFor(items), roomFor(len(keys)-items)
+	return func(f *frame) value {
+		t, held, stored := lualib.NewTable(&f.meter, elements, others), make([]value, 0, min(items, itemsAtOnce)), 0
+		for i, key := range keys {
+			if key != nil {
+				f.rawSet(at, t, key(f), values[i](f))
+			} else if held = append(held, values[i](f)); len(held) == itemsAtOnce {
+				f.store(t, stored, held)
+				held, stored = held[:0], stored+itemsAtOnce
+			}
+		}
+		if rest != nil {
+			more := rest(f)
+			f.step(len(more))
+			held = append(held, more...)
+		}
+		if len(held) > 0 || rest != nil {
+			f.store(t, stored, held)
+		}
+		return t
+	}
+}
+
+// store puts items into the array of a table, after the given index.
+func (m *machine) store(t *lualib.Table, after int, items []value) {
+	t.Reserve(&m.meter, after+len(items))
+	for i, v := range items {
+		t.Put(&m.meter, after+i+1, v)
+	}
+}
+
+// roomFor rounds a count up to four significant bits, as the instruction of C Lua that makes a table does.
+func roomFor(count int) int {
+	unit := 1 << max(bits.Len(uint(count))-4, 0)
+	return (count + unit - 1) / unit * unit
+}
