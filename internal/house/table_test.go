@@ -414,6 +414,8 @@ func edges() []edge {
 		{"example/kv", "statemachine", "an example implements a machine"},
 		{"example/kv", "example/kv/internal/script", "EVAL runs Lua"},
 		{"example/kv/internal/script", "example/kv/internal/lualib", "scripts have the libraries of Redis"},
+		{"example/kv/internal/script", "example/kv/internal/syntax", "the compiler takes a syntax tree"},
+		{"example/kv/internal/syntax", "example/kv/internal/lualib", "a number in the source reads as one in a string does"},
 		{"example/kv/internal/script", "server", "scripts take and give answers"},
 	}
 }
@@ -430,7 +432,7 @@ func dependencies() []dependency {
 		{"github.com/BurntSushi/toml", "the syntax of the configuration", []string{"config", "internal/security/access"}},
 		{"github.com/tidwall/btree", "a copy of a large state at no cost", []string{"example/kv", "statemachine"}},
 		{"github.com/tidwall/redcon", "the syntax of RESP", []string{"client"}},
-		{"github.com/yuin/gopher-lua", "the parser and the values of Lua",
+		{"github.com/yuin/gopher-lua", "the values of Lua",
 			[]string{"example/kv/internal/lualib", "example/kv/internal/script"}},
 		{"github.com/prometheus/client_golang", "metrics",
 			[]string{"server", "server/internal/metrics"}},

@@ -25,10 +25,6 @@ const (
 
 	sourceBytesMax = 1 << 20
 	tokensMax      = 200_000
-	nestingMax     = 1000
-	localsMax      = 200
-	capturesMax    = 60
-	operandsMax    = 250
 )
 
 // Prices in steps. A node of the syntax tree costs one.

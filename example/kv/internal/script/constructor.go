@@ -3,22 +3,22 @@ package script
 import (
 	"math/bits"
 
-	"github.com/yuin/gopher-lua/ast"
-
 	"github.com/connectraft/connect/example/kv/internal/lualib"
+	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
 // itemsAtOnce is how many items without a key C Lua collects before it stores them. They win over an earlier field with the same index.
 const itemsAtOnce = 50
 
 // table compiles a constructor.
-func (c *compiler) table(fields []*ast.Field) expression {
+func (c *compiler) table(fields []syntax.Field) expression {
 	var rest func(*frame) []value
 	var keys, values []expression
-	items := 0
+	items, sites := 0, make([]*site, len(fields))
 	for i, field := range fields {
 		switch {
 		case field.Key != nil:
+			sites[i] = c.site(field.Line)
 			keys, values = append(keys, c.expression(field.Key)), append(values, c.expression(field.Value))
 		case i == len(fields)-1 && hasManyValues(field.Value):
 			rest = c.manyValues(field.Value)
@@ -27,12 +27,12 @@ func (c *compiler) table(fields []*ast.Field) expression {
 			items++
 		}
 	}
-	at, elements, others := c.site(), roomFor(items), roomFor(len(keys)-items)
+	elements, others := roomFor(items), roomFor(len(keys)-items)
 	return func(f *frame) value {
 		t, held, stored := lualib.NewTable(&f.meter, elements, others), make([]value, 0, min(items, itemsAtOnce)), 0
 		for i, key := range keys {
 			if key != nil {
-				f.rawSet(at, t, key(f), values[i](f))
+				f.rawSet(sites[i], t, key(f), values[i](f))
 			} else if held = append(held, values[i](f)); len(held) == itemsAtOnce {
 				f.store(t, stored, held)
 				held, stored = held[:0], stored+itemsAtOnce

@@ -81,7 +81,7 @@ func (e *Engine) compile(text string, name *chunk) (*prototype, error) {
 	if body := e.compiled[text]; body != nil && *body.chunk == *name {
 		return body, nil
 	}
-	body, tokens, err := compile(text, name)
+	body, tokens, err := compile(text, name, 0)
 	if err != nil {
 		return nil, err
 	}

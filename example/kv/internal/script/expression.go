@@ -1,129 +1,147 @@
 package script
 
 import (
-	lua "github.com/yuin/gopher-lua"
-	"github.com/yuin/gopher-lua/ast"
+	"slices"
 
-	"github.com/connectraft/connect/example/kv/internal/lualib"
+	lua "github.com/yuin/gopher-lua"
+
+	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
-func (c *compiler) expression(e ast.Expr) expression {
-	c.enter(e)
-	defer c.leave()
-	switch e := e.(type) {
-	case *ast.NilExpr:
-		return constant(lua.LNil)
-	case *ast.TrueExpr:
-		return constant(lua.LTrue)
-	case *ast.FalseExpr:
-		return constant(lua.LFalse)
-	case *ast.StringExpr:
-		c.line = max(c.line, c.ends[longString{e.Line(), e.Value}])
-		return constant(lua.LString(e.Value))
-	case *ast.NumberExpr:
-		n, ok := lualib.ParseNumber(e.Value)
-		if !ok {
-			c.refuse("malformed number near '%.80s'", e.Value)
-		}
-		return c.numeral(e, n)
-	case *ast.Comma3Expr:
-		c.needVarargs()
-		return func(f *frame) value { return nth(f.varargs, 0) }
-	case *ast.IdentExpr:
-		return c.variable(e.Value)
-	case *ast.AttrGetExpr:
-		object, key, at := c.expression(e.Object), c.expression(e.Key), c.site(e.Object)
-		return func(f *frame) value { return f.index(at, object(f), key(f)) }
-	case *ast.FuncCallExpr:
-		prepare := c.call(e)
-		return func(f *frame) value { return nth(f.call(prepare(f)), 0) }
-	case *ast.FunctionExpr:
-		return c.closure(e.ParList.Names, e)
-	case *ast.TableExpr:
-		return c.table(e.Fields)
+// expression compiles an expression. It follows left operands in a loop, because the parser does not bound their depth.
+func (c *compiler) expression(e syntax.Expr) expression {
+	var chain []syntax.Expr
+	for c.enter(); leftOf(e) != nil; c.enter() {
+		chain, e = append(chain, e), leftOf(e)
 	}
-	return c.operation(e)
+	compiled := c.operand(e)
+	for _, link := range slices.Backward(chain) {
+		c.leave()
+		compiled = c.operation(link, compiled)
+	}
+	c.leave()
+	return compiled
 }
 
-func (c *compiler) operation(e ast.Expr) expression {
+// leftOf returns the operand that an operation begins with, or nil.
+func leftOf(e syntax.Expr) syntax.Expr {
 	switch e := e.(type) {
-	case *ast.LogicalOpExpr:
-		left, right, decides := c.expression(e.Lhs), c.expression(e.Rhs), e.Operator == "or"
+	case *syntax.Index:
+		return e.Object
+	case *syntax.Call:
+		return e.Callee
+	case *syntax.Binary:
+		if e.Operator != ".." {
+			return e.Left
+		}
+	}
+	return nil
+}
+
+// operand compiles an expression for which leftOf returns nil.
+func (c *compiler) operand(e syntax.Expr) expression {
+	switch e := e.(type) {
+	case *syntax.Constant:
+		switch v := e.Value.(type) {
+		case bool:
+			return constant(lua.LBool(v))
+		case float64:
+			return c.numeral(e, v)
+		case string:
+			return constant(lua.LString(v))
+		}
+		return constant(lua.LNil)
+	case *syntax.Name:
+		return c.variable(e)
+	case *syntax.Unary:
+		return c.unary(e)
+	case *syntax.Binary:
+		return c.concatenation(e)
+	case *syntax.Function:
+		return c.closure(e)
+	case *syntax.Table:
+		return c.table(e.Fields)
+	}
+	return func(f *frame) value { return nth(f.varargs, 0) }
+}
+
+// operation compiles an expression whose left operand has just been compiled.
+func (c *compiler) operation(e syntax.Expr, left expression) expression {
+	switch e := e.(type) {
+	case *syntax.Index:
+		key, at := c.expression(e.Key), c.site(e.Line, e.Object)
+		return func(f *frame) value { return f.index(at, left(f), key(f)) }
+	case *syntax.Call:
+		prepare := c.call(e, left)
+		return func(f *frame) value { return nth(f.call(prepare(f)), 0) }
+	}
+	switch e := e.(*syntax.Binary); e.Operator {
+	case "and", "or":
+		right, decides := c.expression(e.Right), e.Operator == "or"
 		return func(f *frame) value {
 			if v := left(f); isTrue(v) == decides {
 				return v
 			}
 			return right(f)
 		}
-	case *ast.RelationalOpExpr:
-		return c.comparison(e)
-	case *ast.ArithmeticOpExpr:
-		earlier := len(c.scope.zeros)
-		left, right, at, operator := c.expression(e.Lhs), c.expression(e.Rhs), c.site(e.Lhs, e.Rhs), e.Operator[0]
-		if folded := c.fold(e, operator, e.Lhs, e.Rhs); folded != nil {
-			return folded
-		}
-		if n, ok := c.numerals[e.Lhs]; ok && n == 0 { // C Lua makes the constants of the right side first
-			zeros := c.scope.zeros[earlier:]
-			second := min(1, len(zeros)-1)
-			zeros[0], zeros[second] = zeros[second], zeros[0]
-		}
-		if _, isName := e.Lhs.(*ast.IdentExpr); isName && at.operands[0].kind == "local" { // C Lua reads it last, and sees what a call on the right assigns to it
-			return func(f *frame) value {
-				b := right(f)
-				return f.arithmetic(at, operator, left(f), b)
-			}
-		}
-		return func(f *frame) value { return f.arithmetic(at, operator, left(f), right(f)) }
-	case *ast.StringConcatOpExpr:
-		return c.concatenation(e)
-	case *ast.UnaryMinusOpExpr:
-		operand, at := c.expression(e.Expr), c.site(e.Expr, e.Expr)
-		if folded := c.fold(e, negation, e.Expr, e.Expr); folded != nil {
-			return folded
-		}
+	case "+", "-", "*", "/", "%", "^":
+		return c.arithmetic(e, left)
+	default:
+		return c.comparison(e, left)
+	}
+}
+
+func (c *compiler) arithmetic(e *syntax.Binary, left expression) expression {
+	earlier := len(c.zeros)
+	right, at, operator := c.expression(e.Right), c.site(e.Line, e.Left, e.Right), e.Operator[0]
+	if folded := c.fold(e, operator, e.Left, e.Right); folded != nil {
+		return folded
+	}
+	if n, ok := c.numerals[e.Left]; ok && n == 0 && len(c.zeros) > earlier { // C Lua makes the constants of the right side first
+		c.zeros[earlier-1], c.zeros[earlier] = c.zeros[earlier], c.zeros[earlier-1]
+	}
+	if _, isName := e.Left.(*syntax.Name); isName && at.operands[0].kind == "local" { // C Lua reads it last, and sees what a call on the right assigns to it
 		return func(f *frame) value {
-			v := operand(f)
-			return f.arithmetic(at, negation, v, v)
+			b := right(f)
+			return f.arithmetic(at, operator, left(f), b)
 		}
-	case *ast.UnaryNotOpExpr:
-		operand := c.expression(e.Expr)
+	}
+	return func(f *frame) value { return f.arithmetic(at, operator, left(f), right(f)) }
+}
+
+func (c *compiler) unary(e *syntax.Unary) expression {
+	operand, at := c.expression(e.Operand), c.site(e.Line, e.Operand, e.Operand)
+	switch e.Operator {
+	case "not":
 		return func(f *frame) value { return lua.LBool(!isTrue(operand(f))) }
-	case *ast.UnaryLenOpExpr:
-		operand, at := c.expression(e.Expr), c.site(e.Expr)
+	case "#":
 		return func(f *frame) value { return f.length(at, operand(f)) }
 	}
-	c.refuse("unexpected expression")
-	return nil
+	if folded := c.fold(e, negation, e.Operand, e.Operand); folded != nil {
+		return folded
+	}
+	return func(f *frame) value {
+		v := operand(f)
+		return f.arithmetic(at, negation, v, v)
+	}
 }
 
 func constant(v value) expression { return func(*frame) value { return v } }
 
-func (c *compiler) needVarargs() {
-	c.scope.usesDots = true
-	if !c.scope.isVararg {
-		c.refuse("cannot use '...' outside a vararg function near '...'")
-	}
-}
-
-func (c *compiler) variable(name string) expression {
-	l := c.visible[name]
-	if l != nil {
-		l.isRead = true
-	}
+func (c *compiler) variable(e *syntax.Name) expression {
 	switch {
-	case l == nil:
-		key, at := value(lua.LString(name)), c.site(nil)
+	case e.Local == nil:
+		key, at := value(lua.LString(e.Text)), c.site(e.Line, nil)
 		return func(f *frame) value { return f.index(at, f.function.globals, key) }
-	case l.owner == c.scope.prototype:
-		return l.get
+	case e.Upvalue < 0:
+		return localOf(e.Local).get
 	}
-	i := c.capture(c.scope, l)
+	i := e.Upvalue
 	return func(f *frame) value { return f.function.cells[i].value }
 }
 
-func (c *compiler) comparison(e *ast.RelationalOpExpr) expression {
-	left, right, at := c.expression(e.Lhs), c.expression(e.Rhs), c.site()
+func (c *compiler) comparison(e *syntax.Binary, left expression) expression {
+	right, at := c.expression(e.Right), c.site(e.Line)
 	orEqual := len(e.Operator) == 2
 	switch e.Operator {
 	case "==", "~=":
@@ -139,13 +157,13 @@ func (c *compiler) comparison(e *ast.RelationalOpExpr) expression {
 }
 
 // concatenation compiles a whole chain of .. at once, so that no string is made for a part of it.
-func (c *compiler) concatenation(e *ast.StringConcatOpExpr) expression {
-	operands := []ast.Expr{e.Lhs}
-	for next, ok := e.Rhs.(*ast.StringConcatOpExpr); ok; next, ok = e.Rhs.(*ast.StringConcatOpExpr) {
-		operands, e = append(operands, next.Lhs), next
+func (c *compiler) concatenation(e *syntax.Binary) expression {
+	operands := []syntax.Expr{e.Left}
+	for next, ok := e.Right.(*syntax.Binary); ok && next.Operator == ".."; next, ok = e.Right.(*syntax.Binary) {
+		operands, e = append(operands, next.Left), next
 	}
-	operands = append(operands, e.Rhs)
-	parts, at := c.expressions(operands), c.site(operands...)
+	operands = append(operands, e.Right)
+	parts, at := c.expressions(operands), c.site(e.Line, operands...)
 	return func(f *frame) value {
 		values := make([]value, len(parts))
 		for i, part := range parts {
@@ -156,10 +174,7 @@ func (c *compiler) concatenation(e *ast.StringConcatOpExpr) expression {
 }
 
 // expressions compiles operands whose values are all held at a time.
-func (c *compiler) expressions(all []ast.Expr) []expression {
-	if len(all) > operandsMax {
-		c.refuse("function or expression too complex")
-	}
+func (c *compiler) expressions(all []syntax.Expr) []expression {
 	levels := 1 + len(all)*valueBytes/levelBytes
 	c.descend(levels)
 	defer c.descend(-levels)
@@ -171,7 +186,7 @@ func (c *compiler) expressions(all []ast.Expr) []expression {
 }
 
 // list compiles expressions of which the last one may have any number of values.
-func (c *compiler) list(all []ast.Expr) list {
+func (c *compiler) list(all []syntax.Expr) list {
 	isOpen := len(all) > 0 && hasManyValues(all[len(all)-1])
 	if isOpen {
 		all, last := all[:len(all)-1], all[len(all)-1]
@@ -193,7 +208,7 @@ func (c *compiler) list(all []ast.Expr) list {
 }
 
 // list1 compiles expressions that have one value each.
-func (c *compiler) list1(all []ast.Expr) list {
+func (c *compiler) list1(all []syntax.Expr) list {
 	each := c.expressions(all)
 	return func(f *frame, to []value) []value {
 		for _, e := range each {
@@ -203,63 +218,56 @@ func (c *compiler) list1(all []ast.Expr) list {
 	}
 }
 
-func hasManyValues(e ast.Expr) bool {
-	switch e := e.(type) {
-	case *ast.FuncCallExpr:
-		return !e.AdjustRet
-	case *ast.Comma3Expr:
-		return !e.AdjustRet
+func hasManyValues(e syntax.Expr) bool {
+	switch e.(type) {
+	case *syntax.Call, *syntax.Dots:
+		return !e.Info().InParens
 	}
 	return false
 }
 
 // manyValues compiles a call or the three dots. The caller of the result must not change the values.
-func (c *compiler) manyValues(e ast.Expr) func(*frame) []value {
-	c.enter(e)
+func (c *compiler) manyValues(e syntax.Expr) func(*frame) []value {
+	c.enter()
 	defer c.leave()
-	if call, ok := e.(*ast.FuncCallExpr); ok {
-		prepare := c.call(call)
+	if call, ok := e.(*syntax.Call); ok {
+		prepare := c.call(call, c.expression(call.Callee))
 		return func(f *frame) []value { return f.call(prepare(f)) }
 	}
-	c.needVarargs()
 	return func(f *frame) []value { return f.varargs }
 }
 
-// call compiles all that precedes a call: the result returns the function and its arguments.
-func (c *compiler) call(e *ast.FuncCallExpr) func(*frame) (value, []value) {
-	room := len(e.Args) + 1
-	if e.Func != nil {
-		callee, at := c.expression(e.Func), c.site(e.Func)
-		args := c.list(e.Args)
+// call compiles all that precedes a call, whose callee has just been compiled: the result returns the function and its arguments.
+func (c *compiler) call(e *syntax.Call, callee expression) func(*frame) (value, []value) {
+	args, room := c.list(e.Args), len(e.Args)+1
+	if e.Method == "" {
+		at := c.site(e.Line, e.Callee)
 		return func(f *frame) (value, []value) {
 			fn, values := callee(f), args(f, make([]value, 0, room))
 			f.at = at
 			return fn, values
 		}
 	}
-	receiver, lookup, name := c.expression(e.Receiver), c.site(e.Receiver), value(lua.LString(e.Method))
-	at := &site{c.line, []origin{{"method", e.Method}}}
-	args := c.list(e.Args)
+	lookup, name := c.site(e.MethodLine, e.Callee), value(lua.LString(e.Method))
+	at := &site{e.Line, []origin{{"method", e.Method}}}
 	return func(f *frame) (value, []value) {
-		self := receiver(f)
+		self := callee(f)
 		fn, values := f.index(lookup, self, name), args(f, append(make([]value, 0, room), self))
 		f.at = at
 		return fn, values
 	}
 }
 
-func (c *compiler) closure(params []string, e *ast.FunctionExpr) expression {
-	nodes := c.nodes
-	p := c.function(params, e.ParList.HasVargs, e.Stmts)
-	c.nodes = nodes
+func (c *compiler) closure(e *syntax.Function) expression {
+	p := compileFunction(e, c.chunk)
 	return func(f *frame) value {
 		f.Spend(closureSteps+len(p.captures), closureBytes+len(p.captures)*cellBytes)
 		cells := make([]*cell, len(p.captures))
 		for i, from := range p.captures {
-			if from.isSlot {
-				cells[i] = f.slots[from.index].(*cell)
+			if from.IsSlot {
+				cells[i] = f.slots[from.Index].(*cell)
 			} else {
-				cells[i] = f.function.cells[from.index]
+				cells[i] = f.function.cells[from.Index]
 			}
 		}
 		return f.expose(&function{prototype: p, cells: cells, globals: f.function.globals})

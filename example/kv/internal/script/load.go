@@ -30,29 +30,42 @@ func (m *machine) load(a arguments) []value {
 }
 
 func (m *machine) loadText(text, name string) []value {
-	size := 64 + min(len(text), sourceBytesMax) // the parser begins with buffers of some kilobytes
+	size := 64 + min(len(text), sourceBytesMax) // an empty text has a price too
 	m.Spend(size*sourceSteps+len(name)/bytesPerStep, size*sourceBytes)
-	p, _, err := compile(text, chunkNamed(cText(name)))
+	p, _, err := compile(text, chunkNamed(cText(name)), m.outerNatives+m.natives)
 	if err != nil {
 		return results(lua.LNil, lua.LString(err.Error()))
 	}
 	return results(m.expose(&function{prototype: p, globals: m.globals}))
 }
 
-// chunkNamed shortens a name as C Lua does.
-func chunkNamed(name string) *chunk {
-	const nameMax, textMax = 59, 43
-	if strings.HasPrefix(name, "=") || strings.HasPrefix(name, "@") {
-		return &chunk{name[1:min(len(name), 1+nameMax)], name}
+// The longest names of a source text in the messages of Lua.
+const (
+	runNameMax    = 59
+	syntaxNameMax = 79
+)
+
+func chunkNamed(name string) *chunk { return &chunk{shorten(name, runNameMax), name} }
+
+// shorten cuts a name as C Lua does: one after "=" keeps its start, a file name after "@" its end, and any other its first line.
+func shorten(name string, limit int) string {
+	if rest, ok := strings.CutPrefix(name, "="); ok {
+		return rest[:min(len(rest), limit)]
 	}
-	short := name[:min(len(name), textMax)]
+	if file, ok := strings.CutPrefix(name, "@"); ok {
+		if excess := len(file) - (limit - 7); excess > 0 {
+			return "..." + file[excess:]
+		}
+		return file
+	}
+	short := name[:min(len(name), limit-16)]
 	if end := strings.IndexAny(short, "\r\n"); end >= 0 {
 		short = short[:end]
 	}
 	if len(short) < len(name) {
 		short += "..."
 	}
-	return &chunk{`[string "` + short + `"]`, name}
+	return `[string "` + short + `"]`
 }
 
 // closureOf returns the closure that the first argument of getfenv or setfenv stands for, or nil if that is a Go function.

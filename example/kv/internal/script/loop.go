@@ -2,15 +2,9 @@ package script
 
 import (
 	lua "github.com/yuin/gopher-lua"
-	"github.com/yuin/gopher-lua/ast"
-)
 
-// loopBody compiles the statements of a loop. The caller ends their scope.
-func (c *compiler) loopBody(all []ast.Stmt) statement {
-	c.scope.loops++
-	defer func() { c.scope.loops-- }()
-	return c.statements(all)
-}
+	"github.com/connectraft/connect/example/kv/internal/syntax"
+)
 
 // afterLoop returns the flow of a loop whose body has ended with a break or a return.
 func afterLoop(end flow) flow {
@@ -20,9 +14,8 @@ func afterLoop(end flow) flow {
 	return end
 }
 
-func (c *compiler) whileLoop(s *ast.WhileStmt) statement {
-	defer c.forget(len(c.scope.locals))
-	condition, body := c.expression(s.Condition), c.loopBody(s.Stmts)
+func (c *compiler) whileLoop(s *syntax.Loop) statement {
+	condition, body := c.expression(s.Condition), c.block(s.Body)
 	steps := c.nodes
 	return func(f *frame) flow {
 		for isTrue(condition(f)) {
@@ -35,9 +28,8 @@ func (c *compiler) whileLoop(s *ast.WhileStmt) statement {
 	}
 }
 
-func (c *compiler) repeatLoop(s *ast.RepeatStmt) statement {
-	defer c.forget(len(c.scope.locals))
-	body, condition := c.loopBody(s.Stmts), c.expression(s.Condition)
+func (c *compiler) repeatLoop(s *syntax.Loop) statement {
+	body, condition := c.block(s.Body), c.expression(s.Condition)
 	steps := c.nodes
 	return func(f *frame) flow {
 		for {
@@ -52,13 +44,12 @@ func (c *compiler) repeatLoop(s *ast.RepeatStmt) statement {
 	}
 }
 
-func (c *compiler) countingLoop(s *ast.NumberForStmt) statement {
-	defer c.forget(len(c.scope.locals))
-	first, last, by := c.expression(s.Init), c.expression(s.Limit), constant(lua.LNumber(1))
-	if s.Step != nil {
-		by = c.expression(s.Step)
+func (c *compiler) countingLoop(s *syntax.For) statement {
+	first, last, by := c.expression(s.Values[0]), c.expression(s.Values[1]), constant(lua.LNumber(1))
+	if len(s.Values) > 2 {
+		by = c.expression(s.Values[2])
 	}
-	at, counter, body := c.site(), c.declare(s.Name)[0], c.loopBody(s.Stmts)
+	at, counter, body := c.site(s.Line), localOf(s.Locals[0]), c.block(s.Body)
 	return func(f *frame) flow {
 		a, b, c := first(f), last(f), by(f)
 		n, limit, step := f.loopNumber(at, a, "initial value"), f.loopNumber(at, b, "limit"), f.loopNumber(at, c, "step")
@@ -81,15 +72,9 @@ func (f *frame) loopNumber(at *site, v value, what string) float64 {
 	return n
 }
 
-func (c *compiler) iteratorLoop(s *ast.GenericForStmt) statement {
-	defer c.forget(len(c.scope.locals))
-	line := max(c.line, s.Exprs[0].Line())
-	if text, ok := s.Exprs[0].(*ast.StringExpr); ok { // Lua names the line in which the first token after "in" ends
-		line = max(line, c.ends[longString{text.Line(), text.Value}])
-	}
-	at := &site{line, []origin{{name: "(for generator)"}}}
-	values := c.list(s.Exprs)
-	declared, body := c.declare(s.Names...), c.loopBody(s.Stmts)
+func (c *compiler) iteratorLoop(s *syntax.For) statement {
+	at := &site{s.Line, []origin{{name: "(for generator)"}}}
+	values, declared, body := c.list(s.Values), localsOf(s.Locals), c.block(s.Body)
 	return func(f *frame) flow {
 		next, state, control := firstThree(values(f, make([]value, 0, 3)))
 		for {

@@ -4,22 +4,23 @@ import (
 	"math"
 
 	lua "github.com/yuin/gopher-lua"
-	"github.com/yuin/gopher-lua/ast"
+
+	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
 // numeral compiles an expression whose value is known. C Lua keeps one constant for 0 and -0, so all such zeros of a function are
 // like its first.
-func (c *compiler) numeral(e ast.Expr, n float64) expression {
+func (c *compiler) numeral(e syntax.Expr, n float64) expression {
 	if c.numerals[e] = n; n != 0 {
 		return constant(lua.LNumber(n))
 	}
-	p := c.scope.prototype
+	p := c.prototype
 	p.zeros = append(p.zeros, lua.LNumber(n))
 	return func(*frame) value { return p.zeros[0] }
 }
 
 // fold computes an operation on numerals that have just been compiled, where C Lua does. Otherwise it returns nil.
-func (c *compiler) fold(e ast.Expr, operator byte, left, right ast.Expr) expression {
+func (c *compiler) fold(e syntax.Expr, operator byte, left, right syntax.Expr) expression {
 	x, isNumeral := c.numerals[left]
 	y, ok := c.numerals[right]
 	if !ok || !isNumeral || operator == '^' || y == 0 && (operator == '/' || operator == '%') {
@@ -29,7 +30,7 @@ func (c *compiler) fold(e ast.Expr, operator byte, left, right ast.Expr) express
 	if math.IsNaN(n) {
 		return nil
 	}
-	p := c.scope.prototype
+	p := c.prototype
 	if x == 0 {
 		p.zeros = p.zeros[:len(p.zeros)-1]
 	}

@@ -63,7 +63,7 @@ func TestLanguage(t *testing.T) {
 		{"local function f() ('x'):gsub('.', f) end return {pcall(f)}", "[<nil> user_script:1: C stack overflow]"},
 		{"return" + strings.Repeat(" -", 5000) + "1",
 			"ERR Error compiling script (new function): user_script:1: chunk has too many syntax levels"},
-		{strings.Repeat("(", 300_000), "ERR Error compiling script (new function): user_script: the source has more than 1048576 bytes or 200000 tokens"},
+		{strings.Repeat("f()", 70_000), "ERR Error compiling script (new function): user_script: the source has more than 1048576 bytes or 200000 tokens"},
 	} {
 		if got := evaluate(e, c[0]); got != c[1] {
 			t.Errorf("%.200s:\n got %.200s\nwant %s", c[0], got, c[1])
@@ -127,7 +127,7 @@ func TestPricesStay(t *testing.T) {
 		for i = 1, 300 do t[i], t['k' .. i], s = i % 7, function() return i end, s .. 'abcdefgh' end
 		for k, v in pairs(t) do pcall(error, tostring(k)) end
 		coroutine.wrap(loadstring('return 2^0.5'))()
-		redis.call('set', redis.sha1hex(s), cjson.encode({s:find('h.a'), unpack(t)}))`, chunkNamed("=test"))
+		redis.call('set', redis.sha1hex(s), cjson.encode({s:find('h.a'), unpack(t)}))`, chunkNamed("=test"), 0)
 	if err != nil {
 		t.Fatal(err)
 	}

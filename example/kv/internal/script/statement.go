@@ -2,17 +2,12 @@ package script
 
 import (
 	lua "github.com/yuin/gopher-lua"
-	"github.com/yuin/gopher-lua/ast"
+
+	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
-// block compiles statements with a scope of their own.
-func (c *compiler) block(all []ast.Stmt) statement {
-	defer c.forget(len(c.scope.locals))
-	return c.statements(all)
-}
-
-// statements compiles a sequence. Each statement costs a step for every node of it, without the blocks and functions that it contains.
-func (c *compiler) statements(all []ast.Stmt) statement {
+// block compiles a sequence. Each statement costs a step for every node of it, without the blocks and functions that it contains.
+func (c *compiler) block(all []syntax.Stmt) statement {
 	type priced struct {
 		run   statement
 		steps int
@@ -37,57 +32,51 @@ func (c *compiler) statements(all []ast.Stmt) statement {
 	}
 }
 
-func (c *compiler) statement(s ast.Stmt) statement {
-	c.enter(s)
+func (c *compiler) statement(s syntax.Stmt) statement {
+	c.enter()
 	defer c.leave()
 	switch s := s.(type) {
-	case *ast.LocalAssignStmt:
+	case *syntax.Declare:
 		return c.locals(s)
-	case *ast.AssignStmt:
+	case *syntax.Assign:
 		return c.assignment(s)
-	case *ast.FuncDefStmt:
-		return c.definition(s)
-	case *ast.FuncCallStmt:
-		call := c.expression(s.Expr)
+	case *syntax.Call:
+		call := c.expression(s)
 		return func(f *frame) flow { call(f); return onward }
-	case *ast.DoBlockStmt:
-		return c.block(s.Stmts)
-	case *ast.IfStmt:
+	case *syntax.Do:
+		return c.block(s.Body)
+	case *syntax.If:
 		return c.choice(s)
-	case *ast.WhileStmt:
-		return c.whileLoop(s)
-	case *ast.RepeatStmt:
-		return c.repeatLoop(s)
-	case *ast.NumberForStmt:
-		return c.countingLoop(s)
-	case *ast.GenericForStmt:
-		return c.iteratorLoop(s)
-	case *ast.ReturnStmt:
-		return c.returning(s.Exprs)
-	case *ast.BreakStmt:
-		if c.scope.loops == 0 {
-			c.refuse("no loop to break")
+	case *syntax.Loop:
+		if s.TestsLast {
+			return c.repeatLoop(s)
 		}
-		return func(*frame) flow { return broke }
+		return c.whileLoop(s)
+	case *syntax.For:
+		if s.Counts {
+			return c.countingLoop(s)
+		}
+		return c.iteratorLoop(s)
+	case *syntax.Return:
+		return c.returning(s.Values)
 	}
-	c.refuse("Lua 5.1 has no goto")
-	return nil
+	return func(*frame) flow { return broke }
 }
 
-func (c *compiler) locals(s *ast.LocalAssignStmt) statement {
-	if s.LastLine() != 0 { // the parser sets it only for "local function", which sees its own name
-		l, closure := c.declare(s.Names...)[0], c.expression(s.Exprs[0])
+func (c *compiler) locals(s *syntax.Declare) statement {
+	if s.IsRecursive {
+		l, closure := localOf(s.Locals[0]), c.expression(s.Values[0])
 		return func(f *frame) flow {
 			l.begin(f, lua.LNil)
 			l.set(f, closure(f))
 			return onward
 		}
 	}
-	if len(s.Names) == 1 && len(s.Exprs) == 1 {
-		e, l := c.expression(s.Exprs[0]), c.declare(s.Names...)[0]
+	if len(s.Locals) == 1 && len(s.Values) == 1 {
+		e, l := c.expression(s.Values[0]), localOf(s.Locals[0])
 		return func(f *frame) flow { l.begin(f, e(f)); return onward }
 	}
-	values, declared := c.list(s.Exprs), c.declare(s.Names...)
+	values, declared := c.list(s.Values), localsOf(s.Locals)
 	c.nodes += len(declared)
 	return func(f *frame) flow {
 		f.begin(declared, values(f, make([]value, 0, len(declared))))
@@ -95,7 +84,7 @@ func (c *compiler) locals(s *ast.LocalAssignStmt) statement {
 	}
 }
 
-func (f *frame) begin(locals []*local, values []value) {
+func (f *frame) begin(locals []local, values []value) {
 	for i, l := range locals {
 		l.begin(f, nth(values, i))
 	}
@@ -104,36 +93,29 @@ func (f *frame) begin(locals []*local, values []value) {
 // target is the left side of an assignment. Its table and key, if it has them, are evaluated before the right side.
 type target struct {
 	table, key expression
-	at         *site // nil for a local
 	store      func(f *frame, table, key, v value)
 }
 
-func (c *compiler) target(e ast.Expr) target {
-	c.enter(e)
+// target compiles the left side of an assignment whose errors report the given line.
+func (c *compiler) target(e syntax.Expr, line int) target {
+	c.enter()
 	defer c.leave()
 	none := constant(lua.LNil)
-	if field, ok := e.(*ast.AttrGetExpr); ok {
-		table, key, at := c.expression(field.Object), c.expression(field.Key), c.site(field.Object)
-		return target{table, key, at, func(f *frame, table, key, v value) { f.assign(at, table, key, v) }}
+	if field, ok := e.(*syntax.Index); ok {
+		table, key, at := c.expression(field.Object), c.expression(field.Key), c.site(line, field.Object)
+		return target{table, key, func(f *frame, table, key, v value) { f.assign(at, table, key, v) }}
 	}
-	name := e.(*ast.IdentExpr).Value
-	l := c.visible[name]
+	name := e.(*syntax.Name)
 	switch {
-	case l == nil:
-		at := c.site(nil)
-		return target{none, constant(lua.LString(name)), at, func(f *frame, _, key, v value) { f.assign(at, f.function.globals, key, v) }}
-	case l.owner == c.scope.prototype:
-		return target{none, none, nil, func(f *frame, _, _, v value) { l.set(f, v) }}
+	case name.Local == nil:
+		at := c.site(line, nil)
+		return target{none, constant(lua.LString(name.Text)), func(f *frame, _, key, v value) { f.assign(at, f.function.globals, key, v) }}
+	case name.Upvalue < 0:
+		l := localOf(name.Local)
+		return target{none, none, func(f *frame, _, _, v value) { l.set(f, v) }}
 	}
-	i := c.capture(c.scope, l)
-	return target{none, none, nil, func(f *frame, _, _, v value) { f.function.cells[i].value = v }}
-}
-
-// endsIn sets the line of the target's errors, which is the last one of the assignment.
-func (t target) endsIn(line int) {
-	if t.at != nil {
-		t.at.line = line
-	}
+	i := name.Upvalue
+	return target{none, none, func(f *frame, _, _, v value) { f.function.cells[i].value = v }}
 }
 
 func (t target) assign(e expression) statement {
@@ -143,26 +125,18 @@ func (t target) assign(e expression) statement {
 	}
 }
 
-func (c *compiler) assignment(s *ast.AssignStmt) statement {
-	if len(s.Lhs) == 1 && len(s.Rhs) == 1 {
-		t, e := c.target(s.Lhs[0]), c.expression(s.Rhs[0])
-		t.endsIn(c.line)
-		return t.assign(e)
+func (c *compiler) assignment(s *syntax.Assign) statement {
+	if len(s.Targets) == 1 && len(s.Values) == 1 {
+		return c.target(s.Targets[0], s.Line).assign(c.expression(s.Values[0]))
 	}
-	if len(s.Lhs) > localsMax {
-		c.refuse("function has more than %d variables in assignment", localsMax)
-	}
-	levels := 3 * len(s.Lhs) * valueBytes / levelBytes
+	levels := 3 * len(s.Targets) * valueBytes / levelBytes
 	c.descend(levels)
 	defer c.descend(-levels)
-	targets := make([]target, len(s.Lhs))
-	for i, e := range s.Lhs {
-		targets[i] = c.target(e)
+	targets := make([]target, len(s.Targets))
+	for i, e := range s.Targets {
+		targets[i] = c.target(e, s.Line)
 	}
-	right := c.list(s.Rhs)
-	for _, t := range targets {
-		t.endsIn(c.line)
-	}
+	right := c.list(s.Values)
 	return func(f *frame) flow {
 		values := make([]value, 0, 3*len(targets))
 		for _, t := range targets {
@@ -176,28 +150,10 @@ func (c *compiler) assignment(s *ast.AssignStmt) statement {
 	}
 }
 
-func (c *compiler) definition(s *ast.FuncDefStmt) statement {
-	name, params := s.Name.Func, s.Func.ParList.Names
-	if name == nil {
-		name = &ast.AttrGetExpr{Object: s.Name.Receiver, Key: &ast.StringExpr{Value: s.Name.Method}}
-		params = append([]string{"self"}, params...)
-	}
-	return c.target(name).assign(c.closure(params, s.Func))
-}
-
-func (c *compiler) choice(s *ast.IfStmt) statement {
-	var conditions []expression
-	var blocks []statement
-	for {
-		conditions, blocks = append(conditions, c.expression(s.Condition)), append(blocks, c.block(s.Then))
-		if len(s.Else) != 1 {
-			break
-		}
-		next, ok := s.Else[0].(*ast.IfStmt) // an elseif
-		if !ok {
-			break
-		}
-		s = next
+func (c *compiler) choice(s *syntax.If) statement {
+	conditions, blocks := make([]expression, len(s.Blocks)), make([]statement, len(s.Blocks))
+	for i, block := range s.Blocks {
+		conditions[i], blocks[i] = c.expression(s.Conditions[i]), c.block(block)
 	}
 	otherwise := c.block(s.Else)
 	return func(f *frame) flow {
@@ -211,10 +167,10 @@ func (c *compiler) choice(s *ast.IfStmt) statement {
 }
 
 // returning compiles a return statement. It leaves a tail call to the machine, which makes it in place of this call.
-func (c *compiler) returning(all []ast.Expr) statement {
+func (c *compiler) returning(all []syntax.Expr) statement {
 	if len(all) == 1 && hasManyValues(all[0]) {
-		if call, ok := all[0].(*ast.FuncCallExpr); ok {
-			prepare := c.call(call)
+		if call, ok := all[0].(*syntax.Call); ok {
+			prepare := c.call(call, c.expression(call.Callee))
 			return func(f *frame) flow {
 				callee, args := prepare(f)
 				if fn := own(callee); fn != nil && fn.prototype != nil {

@@ -1,0 +1,237 @@
+package syntax
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/connectraft/connect/example/kv/internal/lualib"
+)
+
+// The kind of a keyword or a symbol is its text. These are the other kinds, as messages name them.
+const (
+	aName   = "<name>"
+	aNumber = "<number>"
+	aString = "<string>"
+	theEnd  = "<eof>"
+)
+
+const (
+	digits    = "0123456789"
+	wordBytes = digits + "_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	lineEnds  = "\r\n"
+)
+
+type token struct {
+	kind  string
+	text  string // as a message quotes it: a string has its delimiters, but its escapes are replaced
+	value any    // of a number or a string
+}
+
+// near returns the end of a message about the token.
+func (t token) near() string {
+	text, _, _ := strings.Cut(t.text, "\x00")
+	switch {
+	case text == "":
+		return ""
+	case text[0] < ' ' || text[0] == 0x7f:
+		text = fmt.Sprintf("char(%d)", text[0])
+	}
+	return " near '" + text + "'"
+}
+
+// lexer splits a text into tokens.
+type lexer struct {
+	rest string
+	line int // in which rest begins
+}
+
+// fail ends the parsing.
+func (l *lexer) fail(message string) { panic(&Error{l.line, message}) }
+
+func (l *lexer) failNear(message, text string) { l.fail(message + token{text: text}.near()) }
+
+func (l *lexer) scan() token {
+	l.skipBlanks()
+	switch {
+	case l.rest == "":
+		return token{kind: theEnd, text: theEnd}
+	case l.has(0, digits) || l.has(0, ".") && l.has(1, digits):
+		return l.number()
+	case l.has(0, wordBytes):
+		return l.word()
+	case l.has(0, `"'`):
+		return l.quoted()
+	case l.has(0, "[") && l.has(1, "[="):
+		return l.longString()
+	}
+	return l.symbol()
+}
+
+// has reports whether the byte at an offset is one of a set.
+func (l *lexer) has(at int, set string) bool {
+	return at < len(l.rest) && strings.IndexByte(set, l.rest[at]) >= 0
+}
+
+// span returns the first offset from the given one whose byte is not in a set.
+func (l *lexer) span(at int, set string) int {
+	for l.has(at, set) {
+		at++
+	}
+	return at
+}
+
+func (l *lexer) take(size int) (text string) {
+	text, l.rest = l.rest[:size], l.rest[size:]
+	return text
+}
+
+// takeLineEnd takes \n, \r or a pair of both, if one comes next.
+func (l *lexer) takeLineEnd() bool {
+	if !l.has(0, lineEnds) {
+		return false
+	}
+	if first := l.take(1); l.has(0, lineEnds) && l.rest[0] != first[0] {
+		l.take(1)
+	}
+	l.line++
+	return true
+}
+
+// skipBlanks skips white space and comments.
+func (l *lexer) skipBlanks() {
+	for {
+		if l.take(l.span(0, " \t\v\f")); l.takeLineEnd() {
+			continue
+		}
+		if !strings.HasPrefix(l.rest, "--") {
+			return
+		}
+		if l.take(2); l.has(0, "[") && l.has(l.span(1, "="), "[") {
+			l.bracketed("comment")
+		} else if end := strings.IndexAny(l.rest, lineEnds); end >= 0 {
+			l.take(end)
+		} else {
+			l.rest = ""
+		}
+	}
+}
+
+func (l *lexer) word() token {
+	text := strings.Clone(l.take(l.span(0, wordBytes))) // the tree must not keep the source in memory
+	switch text {
+	case "and", "break", "do", "else", "elseif", "end", "false", "for", "function", "if", "in",
+		"local", "nil", "not", "or", "repeat", "return", "then", "true", "until", "while":
+		return token{kind: text, text: text}
+	}
+	return token{kind: aName, text: text}
+}
+
+// number takes all that looks like a number, so that 3x is one mistake and not two tokens. Redis lets a zero byte pass for the letter
+// or the sign of an exponent, and ignores it with the rest of the token.
+func (l *lexer) number() token {
+	size := l.span(0, digits+".")
+	if l.has(size, "eE\x00") {
+		if size++; l.has(size, "+-\x00") {
+			size++
+		}
+	}
+	text := l.take(l.span(size, wordBytes))
+	n, ok := lualib.ParseNumber(text)
+	if !ok {
+		l.failNear("malformed number", text)
+	}
+	return token{aNumber, text, n}
+}
+
+// symbol takes an operator, or any other byte. After a dot, Redis lets a zero byte pass for another dot.
+func (l *lexer) symbol() token {
+	size := 1
+	if l.has(0, "=~<>") && l.has(1, "=") {
+		size = 2
+	}
+	for l.has(0, ".") && size < 3 && l.has(size, ".\x00") {
+		size++
+	}
+	text := strings.Clone(l.take(size))
+	if text[0] == '.' {
+		text = "..."[:size]
+	}
+	return token{kind: text, text: text}
+}
+
+func (l *lexer) quoted() token {
+	text := []byte(l.take(1))
+	for isClosed := false; !isClosed; {
+		switch {
+		case l.rest == "":
+			l.failNear("unfinished string", theEnd)
+		case l.has(0, lineEnds):
+			l.failNear("unfinished string", string(text))
+		case l.rest[0] == '\\':
+			l.take(1)
+			text = l.appendEscape(text)
+		default:
+			isClosed = l.rest[0] == text[0]
+			text = append(text, l.take(1)...)
+		}
+	}
+	whole := string(text)
+	return token{aString, whole, whole[1 : len(whole)-1]}
+}
+
+// appendEscape takes what follows a backslash, and appends the byte that it stands for.
+func (l *lexer) appendEscape(text []byte) []byte {
+	const letters, controls = "abfnrtv", "\a\b\f\n\r\t\v"
+	switch {
+	case l.rest == "":
+		return text
+	case l.takeLineEnd():
+		return append(text, '\n')
+	case l.has(0, letters):
+		return append(text, controls[strings.Index(letters, l.take(1))])
+	case !l.has(0, digits):
+		return append(text, l.take(1)...)
+	}
+	code := 0
+	for i := 0; i < 3 && l.has(0, digits); i++ {
+		code = 10*code + int(l.take(1)[0]-'0')
+	}
+	if code > 255 {
+		l.failNear("escape sequence too large", string(text))
+	}
+	return append(text, byte(code))
+}
+
+func (l *lexer) longString() token {
+	size := l.span(1, "=")
+	if !l.has(size, "[") {
+		l.failNear("invalid long string delimiter", l.rest[:size])
+	}
+	whole := l.bracketed("string")
+	return token{aString, whole, whole[size+1 : len(whole)-size-1]}
+}
+
+// bracketed takes a long string or comment, and returns it with its brackets. Every line end becomes \n, but one at the start is dropped.
+func (l *lexer) bracketed(what string) string {
+	opening := l.take(l.span(1, "=") + 1)
+	text := []byte(opening)
+	l.takeLineEnd()
+	for {
+		switch {
+		case l.rest == "":
+			l.failNear("unfinished long "+what, theEnd)
+		case opening == "[[" && strings.HasPrefix(l.rest, opening):
+			l.failNear("nesting of [[...]] is deprecated", "[")
+		case l.rest[0] == ']':
+			size := l.span(1, "=")
+			if size+1 == len(opening) && l.has(size, "]") {
+				return string(text) + l.take(size+1)
+			}
+			text = append(text, l.take(size)...)
+		case l.takeLineEnd():
+			text = append(text, '\n')
+		default:
+			text = append(text, l.take(1)...)
+		}
+	}
+}

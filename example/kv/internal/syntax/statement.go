@@ -1,0 +1,239 @@
+package syntax
+
+// block reads statements with a scope of their own.
+func (p *parser) block() []Stmt {
+	keep := len(p.scope.locals)
+	body := p.statements()
+	p.forget(keep)
+	return body
+}
+
+func (p *parser) statements() (all []Stmt) {
+	p.enter()
+	for isLast := false; !isLast && !p.atBlockEnd(); {
+		isLast = p.at("return") || p.at("break")
+		all = append(all, p.statement())
+		p.accept(";")
+		p.release(0)
+	}
+	p.leave()
+	return all
+}
+
+func (p *parser) atBlockEnd() bool {
+	return p.at("end") || p.at("else") || p.at("elseif") || p.at("until") || p.at(theEnd)
+}
+
+func (p *parser) statement() Stmt {
+	line := p.line
+	switch {
+	case p.accept("local"):
+		return p.declaration()
+	case p.accept("function"):
+		return p.definition(line)
+	case p.accept("if"):
+		return p.choice(line)
+	case p.accept("for"):
+		return p.forLoop(line)
+	case p.accept("while"):
+		s := &Loop{Condition: p.expression()}
+		p.expect("do")
+		s.Body = p.loopBody(nil, "while", line)
+		return s
+	case p.accept("repeat"):
+		return p.repeatLoop(line)
+	case p.accept("do"):
+		s := &Do{p.block()}
+		p.expectClosing("end", "do", line)
+		return s
+	case p.accept("return"):
+		return p.returning()
+	case p.accept("break"):
+		if p.scope.loops == 0 {
+			p.refuse("no loop to break")
+		}
+		return &Break{}
+	}
+	first := p.chain()
+	if call, ok := first.(*Call); ok && !call.InParens {
+		return call
+	}
+	return p.assignment(first)
+}
+
+func (p *parser) declaration() Stmt {
+	s := &Declare{IsRecursive: p.accept("function")}
+	s.Locals = p.addLocal(nil, p.expect(aName).text)
+	if s.IsRecursive {
+		p.show(s.Locals)
+		s.Values = []Expr{p.function(p.line, false)}
+		return s
+	}
+	for p.accept(",") {
+		s.Locals = p.addLocal(s.Locals, p.expect(aName).text)
+	}
+	if p.accept("=") {
+		s.Values = p.list()
+		p.hold(1)
+	}
+	p.show(s.Locals)
+	return s
+}
+
+func (p *parser) definition(line int) Stmt {
+	var target Expr = p.variable()
+	for p.at(".") {
+		target = p.field(target)
+	}
+	isMethod := p.at(":")
+	if isMethod {
+		target = p.field(target)
+	}
+	return &Assign{[]Expr{target}, []Expr{p.function(line, isMethod)}, line}
+}
+
+func (p *parser) assignment(target Expr) Stmt {
+	s := new(Assign)
+	for {
+		if !isVariable(target) {
+			p.refuse("syntax error")
+		}
+		if index, ok := target.(*Index); ok {
+			p.holdObject(index.Object)
+			p.holdOperand(index.Key)
+		}
+		if s.Targets = append(s.Targets, target); !p.accept(",") {
+			break
+		}
+		target = p.chain()
+		p.checkLimit(p.scope, len(s.Targets), levelsMax-p.levels, "variables in assignment")
+	}
+	p.expect("=")
+	s.Values = p.list()
+	if missing := len(s.Targets) - len(s.Values); missing != 0 {
+		p.hold(1 + max(missing, 0))
+	}
+	s.Line = p.lastLine
+	return s
+}
+
+func (p *parser) choice(line int) Stmt {
+	s := new(If)
+	for more := true; more; more = p.accept("elseif") {
+		s.Conditions = append(s.Conditions, p.expression())
+		p.expect("then")
+		s.Blocks = append(s.Blocks, p.block())
+	}
+	if p.accept("else") {
+		s.Else = p.block()
+	}
+	p.expectClosing("end", "if", line)
+	return s
+}
+
+// loopBody reads from after "do" to the end of a loop that has the given locals.
+func (p *parser) loopBody(locals []*Variable, opening string, line int) []Stmt {
+	keep := len(p.scope.locals)
+	p.show(locals)
+	p.scope.loops++
+	body := p.statements()
+	p.scope.loops--
+	p.forget(keep)
+	p.expectClosing("end", opening, line)
+	return body
+}
+
+// repeatLoop reads a loop whose condition sees the locals of the body.
+func (p *parser) repeatLoop(line int) Stmt {
+	keep := len(p.scope.locals)
+	p.scope.loops++
+	s := &Loop{Body: p.statements(), TestsLast: true}
+	p.scope.loops--
+	p.expectClosing("until", "repeat", line)
+	s.Condition = p.expression()
+	p.forget(keep)
+	return s
+}
+
+// loopState is how many hidden locals a for loop has. They count from its first name on, but take room only once they have values.
+const loopState = 3
+
+func (p *parser) forLoop(line int) Stmt {
+	first := p.expect(aName).text
+	if !p.at("=") && !p.at(",") && !p.at("in") {
+		p.refuse("'=' or 'in' expected")
+	}
+	p.scope.hidden += loopState
+	s := &For{Locals: p.addLocal(nil, first), Counts: p.accept("=")}
+	for !s.Counts && p.accept(",") {
+		s.Locals = p.addLocal(s.Locals, p.expect(aName).text)
+	}
+	p.release(-loopState)
+	if s.Counts {
+		s.Values = p.countingRange()
+		p.expect("do")
+		s.Line = p.lastLine
+	} else {
+		p.expect("in")
+		s.Line = p.line
+		s.Values = p.list()
+		p.hold(1 + loopState) // the last value, and a call of the iterator
+		p.expect("do")
+	}
+	p.release(0)
+	s.Body = p.loopBody(s.Locals, "for", line)
+	p.scope.hidden -= loopState
+	return s
+}
+
+// countingRange reads the start, the limit and perhaps the step of a loop.
+func (p *parser) countingRange() []Expr {
+	values := []Expr{p.expression()}
+	p.hold(1)
+	p.expect(",")
+	values = append(values, p.expression())
+	if p.hold(1); p.accept(",") {
+		values = append(values, p.expression())
+	}
+	return values
+}
+
+func (p *parser) returning() Stmt {
+	if p.atBlockEnd() || p.at(";") {
+		return &Return{}
+	}
+	s := &Return{p.list()}
+	p.hold(1)
+	return s
+}
+
+// function reads parameters and a body. Messages say that the function begins in the given line.
+func (p *parser) function(line int, isMethod bool) *Function {
+	f := new(Function)
+	s := &scope{Function: f, outer: p.scope, depth: p.scope.depth + 1, line: line}
+	p.scope = s
+	p.expect("(")
+	if isMethod {
+		f.Params = p.addLocal(nil, "self")
+	}
+	for more := !p.at(")"); more; more = !f.IsVararg && p.accept(",") {
+		if f.IsVararg = p.accept("..."); f.IsVararg {
+			f.Params = p.addLocal(f.Params, "arg")
+		} else if p.at(aName) {
+			f.Params = p.addLocal(f.Params, p.next().text)
+		} else {
+			p.refuse("<name> or '...' expected")
+		}
+	}
+	p.show(f.Params)
+	p.expect(")")
+	f.Body = p.statements()
+	p.expectClosing("end", "function", line)
+	if last := len(f.Params) - 1; f.IsVararg {
+		f.Params, f.Arg = f.Params[:last], f.Params[last]
+		f.FillsArg = f.Arg.isNamed && !s.usesDots
+	}
+	p.forget(0)
+	p.scope = s.outer
+	return f
+}
