@@ -125,6 +125,9 @@ func AppendInt(dst []byte, n int64) []byte {
 
 // AppendBulk appends a string of any bytes.
 func AppendBulk[T string | []byte](dst []byte, s T) []byte {
+	if cap(dst) == 0 { // the usual answer of a read: allocate once
+		dst = make([]byte, 0, len(s)+len("$1048576\r\n\r\n"))
+	}
 	return append(append(appendHead(dst, '$', len(s)), s...), "\r\n"...)
 }
 

@@ -107,6 +107,11 @@ func (p *Parser) nextLine(buffer []byte) (words [][]byte, size int, err error) {
 
 // nextArray looks for an array of bulk strings: "*2\r\n$3\r\nget\r\n$1\r\nk\r\n".
 func (p *Parser) nextArray(buffer []byte) (words [][]byte, size int, err error) {
+	if !p.scan.counted {
+		if words, size = p.usualArray(buffer); size > 0 {
+			return words, size, nil
+		}
+	}
 	isWhole, err := p.scanArray(buffer)
 	s := &p.scan
 	switch {
@@ -125,6 +130,35 @@ func (p *Parser) nextArray(buffer []byte) (words [][]byte, size int, err error) 
 	}
 	p.scan = scanState{}
 	return words, size, err
+}
+
+// usualArray reads in one pass what nearly all commands are: complete, correct, and of few words. For any other the size is 0.
+func (p *Parser) usualArray(buffer []byte) (words [][]byte, size int) {
+	count, rest := usualHeader(buffer, '*')
+	if count < 1 || count > min(wordsKeep, p.bytesMax) {
+		return nil, 0
+	}
+	left := min(p.bytesMax, bulkBytesMax)
+	for p.words = p.words[:0]; count > 0; count-- {
+		length, word := usualHeader(rest, '$')
+		if left -= length; length < 0 || left < 0 || len(word) < length+2 || word[length] != '\r' || word[length+1] != '\n' {
+			return nil, 0
+		}
+		p.words, rest = append(p.words, word[:length:length]), word[length+2:]
+	}
+	return p.words, len(buffer) - len(rest)
+}
+
+// usualHeader reads a complete header with one to nine digits, and returns what follows it. For any other the value is -1.
+func usualHeader(b []byte, kind byte) (value int, rest []byte) {
+	at := 1
+	for ; at < min(len(b), 10) && b[at]-'0' <= 9; at++ {
+		value = value*10 + int(b[at]-'0')
+	}
+	if at == 1 || at+2 > len(b) || b[0] != kind || b[at] != '\r' || b[at+1] != '\n' {
+		return -1, nil
+	}
+	return value, b[at+2:]
 }
 
 // scanArray continues to scan the headers of a command and reports whether all of it has arrived.

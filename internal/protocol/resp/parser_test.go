@@ -197,6 +197,17 @@ func TestGarbageNeverPanics(t *testing.T) {
 	}
 }
 
+// TestDamagedCommands changes each byte of some commands in turn. A command that arrives whole is parsed by other code than one in pieces.
+func TestDamagedCommands(t *testing.T) {
+	const stream = "*3\r\n$3\r\nset\r\n$0\r\n\r\n$000000010\r\n012\r\n56789\r\n*1\r\n$4\r\nping\r\n"
+	for at := range len(stream) {
+		for _, other := range []string{"", "*", "$", "-", "0", "1", "9", "99", "/", ":", "\r", "\n"} {
+			samePieces(t, stream[:at]+other+stream[at+1:], 1)
+			samePieces(t, stream[:at]+other+stream[at:], 1)
+		}
+	}
+}
+
 func BenchmarkParser(b *testing.B) {
 	stream := []byte("*3\r\n$3\r\nSET\r\n$16\r\nkey:000000000042\r\n$3\r\nxxx\r\n")
 	p := NewParser(1 << 20)
