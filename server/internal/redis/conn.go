@@ -238,7 +238,7 @@ func (c *connection) flush() error {
 	if len(c.out) == 0 {
 		return nil
 	}
-	err := socket.Write(c.conn, c.out, c.backend.Config.Limits.RequestTimeout)
+	err := c.conn.Send(c.out, c.backend.Config.Limits.RequestTimeout)
 	c.out = c.out[:0]
 	if cap(c.out) > outBytesKeep {
 		c.out = nil

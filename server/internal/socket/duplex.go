@@ -24,7 +24,8 @@ const (
 // One Read and one Write may run at a time.
 type Duplex struct {
 	net.Conn
-	free *atomic.Int64 // bytes of the budget
+	free        *atomic.Int64 // bytes of the budget
+	writeAtOnce func([]byte) int
 
 	patience  time.Duration // a write that takes longer is stuck; 0 = nothing is read ahead
 	stuck     *time.Timer   // runs readAhead; nil while patience is 0
@@ -41,7 +42,7 @@ type Duplex struct {
 
 // NewDuplex wraps conn. The caller calls Release after the last Read, and closes conn.
 func NewDuplex(conn net.Conn, free *atomic.Int64) *Duplex {
-	d := &Duplex{Conn: conn, free: free}
+	d := &Duplex{Conn: conn, free: free, writeAtOnce: writerAtOnce(conn)}
 	d.readEnded.L = &d.mu
 	return d
 }
@@ -64,6 +65,14 @@ func (d *Duplex) CloseWrite() error {
 		return half.CloseWrite()
 	}
 	return errors.ErrUnsupported
+}
+
+// Send is [Write] for this connection. The kernel takes nearly all replies at once, and those need neither a deadline nor a timer.
+func (d *Duplex) Send(b []byte, period time.Duration) error {
+	if b = b[d.writeAtOnce(b):]; len(b) == 0 {
+		return nil
+	}
+	return Write(d, b, period)
 }
 
 func (d *Duplex) Write(b []byte) (int, error) {

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"net"
 	"os"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 func budgetOf(size int64) *atomic.Int64 {
@@ -118,4 +120,30 @@ func TestClientsShareTheBudget(t *testing.T) {
 			t.Fatalf("when memory is returned during the write: %v", err)
 		}
 	})
+}
+
+// TestSendOverTCP uses a real socket, which takes a part of a large reply at once and the rest by ordinary writes.
+func TestSendOverTCP(t *testing.T) {
+	t.Parallel()
+	ours, client := pair(t)
+	reply := make([]byte, largeAnswer)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(reply)
+	d, received := NewDuplex(ours, budgetOf(0)), make(chan []byte)
+	go func() {
+		all, _ := io.ReadAll(client)
+		received <- all
+	}()
+	for _, part := range [][]byte{reply[:5], reply[5 : largeAnswer-5], reply[largeAnswer-5:]} {
+		_ = d.SetWriteDeadline(time.Unix(1, 0)) // as an earlier write leaves it
+		if err := d.Send(part, waittest.Patience); err != nil {
+			t.Error(err)
+		}
+	}
+	_ = d.Close()
+	if got := <-received; !bytes.Equal(got, reply) {
+		t.Errorf("the client got %d bytes that are not the %d of the reply", len(got), len(reply))
+	}
+	if err := d.Send(reply[:1], waittest.Patience); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("after Close: %v, want net.ErrClosed", err)
+	}
 }
