@@ -26,8 +26,9 @@ const (
 )
 
 const (
-	controlBytesMax = 256 << 10 // of a request
-	controlsAtOnce  = 64        // requests of peers that a node works on at a time
+	controlBytesMax = 256 << 10                            // of a request
+	answerBytesMax  = controlBytesMax + AnswerBytesMax*4/3 // JSON has bytes in base64
+	controlsAtOnce  = 64                                   // requests of peers that a node works on at a time
 )
 
 // The values of controlRequest.Ask.
@@ -41,6 +42,7 @@ const (
 	askKnows    = "knows"    // a notice: which commands the program of the sender knows; its group is 0
 	askCompare  = "compare"  // exchange the checksums after Version; see compare.go. Earlier releases send "sum", which is ignored
 	askPermit   = "cut"      // a notice: who writes a snapshot, and who may; see drive.PermitNote
+	askProgram  = "program"  // pass Question to Options.Answer; see question.go
 )
 
 type controlRequest struct {
@@ -56,6 +58,7 @@ type controlRequest struct {
 	Commands map[string]string `json:"commands,omitempty"` // see Options.Commands
 	Sums     *checksums        `json:"sums,omitempty"`     // of askCompare
 	Permit   *drive.PermitNote `json:"cut,omitempty"`
+	Question []byte            `json:"question,omitempty"` // of askProgram
 
 	ExtraSessions bool `json:"extra_sessions,omitempty"` // of askKnows: the sender can apply apply.OpenExtraSession
 
@@ -95,6 +98,8 @@ type controlAnswer struct {
 	GroupRemoved bool `json:"group_removed,omitempty"`
 	// Sums answers askCompare.
 	Sums *checksums `json:"sums,omitempty"`
+	// Answer answers askProgram.
+	Answer []byte `json:"answer,omitempty"`
 }
 
 // memberPosition is a member's progress as the leader knows it.
@@ -116,9 +121,10 @@ func (p memberPosition) isNear() bool {
 
 // control sends control requests to peers, and serves theirs.
 type control struct {
-	node   *Node
-	tokens chan struct{} // one for each request of a peer that is being served
-	out    *requests[asked]
+	node      *Node
+	tokens    chan struct{} // one for each request of a peer that is being served
+	questions chan struct{} // one for each call of AskOthers that is asking
+	out       *requests[asked]
 }
 
 // asked is a request that waits for its answer.
@@ -128,7 +134,8 @@ type asked struct {
 }
 
 func newControl(n *Node) *control {
-	return &control{node: n, tokens: make(chan struct{}, controlsAtOnce), out: newRequests[asked]()}
+	return &control{node: n, tokens: make(chan struct{}, controlsAtOnce), questions: make(chan struct{}, questionsAtOnce),
+		out: newRequests[asked]()}
 }
 
 // patience is how long a request may take: a change waits for an election timeout at most before it
@@ -204,7 +211,7 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 
 // handle takes a control frame of a peer. A notice is handled at once, a request on a goroutine of its own.
 func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte) error {
-	if len(payload) < 8 || len(payload) > controlBytesMax {
+	if len(payload) < 8 || len(payload) > answerBytesMax || kind == kindControl && len(payload) > controlBytesMax {
 		return drive.ErrFrame
 	}
 	id, body := binary.LittleEndian.Uint64(payload), payload[8:]
@@ -283,6 +290,8 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 			Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
 	case askCompare:
 		return g.serveCompare(r)
+	case askProgram:
+		return g.serveQuestion(ctx, r.Question)
 	case askLook:
 		if r.Confirm {
 			err = g.confirm(ctx)

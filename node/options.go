@@ -60,6 +60,10 @@ type Options struct {
 	// The map is sent to the other nodes; see [Node.KnownElsewhere].
 	Commands map[string]string
 
+	// Answer, if set, answers [Group.AskOthers] of another member, in at most AnswerBytesMax bytes; an
+	// empty result is no answer. It is called concurrently, and has to return soon after ctx ends.
+	Answer func(ctx context.Context, group uint64, question []byte) []byte
+
 	// CheckStorage, if set, is called by Open before the node speaks to a peer or starts a group. It may
 	// read the log and the snapshots, and must not change them. An error makes Open fail.
 	CheckStorage func(*wal.Log, *snap.Store) error

@@ -5,7 +5,8 @@
 //	source.go               └── trackers ───────┘   mailbox.go
 //
 // Every node applies every command, so every node serves its own clients, and nothing here is replicated. The apply stage only appends
-// to queues in memory. When they are full, the client that lags most loses its mailbox.
+// to queues in memory. When they are full, the client that lags most loses its mailbox. To count the subscriptions of all
+// nodes, one node asks the others; see [Census].
 //
 // A node that is partitioned applies nothing, and so announces nothing. A connection finds that out by following [ProbeQuery].
 package announce

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"iter"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/connectraft/connect/statemachine"
@@ -110,20 +108,6 @@ func (s *Subscription) Cancel() {
 	}
 	h.wildBytes -= h.wildBytesLocked(scope, s.Name)
 	h.isSubscribed.Store(len(h.topics) > 0)
-}
-
-// Names returns the channels or patterns that have subscriptions, in no order.
-func (h *Hub) Names(group uint64, kind Kind) []string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Collect(maps.Keys(h.topics[scope{group, kind}]))
-}
-
-// Subscribers returns how many subscriptions have a name.
-func (h *Hub) Subscribers(group uint64, kind Kind, name string) int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return len(h.topics[scope{group, kind}][name])
 }
 
 // Receivers returns how many subscriptions would get a message on a channel now. kind is Channel or Shard.

@@ -75,8 +75,8 @@ func (c *connection) answerBuiltin(words [][]byte) {
 	case !b.Accepts(len(words)):
 		c.refuse(commands.WrongArity(b.Name))
 	default:
-		if strings.HasSuffix(b.Name, "subscribe") {
-			c.awaitReplies() // an earlier command may publish
+		if strings.HasSuffix(b.Name, "subscribe") || b.Name == "pubsub" {
+			c.awaitReplies() // an earlier command may publish, and its timeout must not begin after a wait
 		}
 		c.backend.Metrics.Builtin.Inc()
 		c.lastCommand = &b.Spec

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/server/internal/announce"
@@ -31,7 +30,7 @@ func (t builtinTable) addPubSub() {
 			Spec:   declare(prefix+"unsubscribe", -1, "["+noun+" ...]", "Ends these subscriptions, or all of their kind."),
 			answer: func(c *connection, dst []byte, words [][]byte) []byte { return c.unsubscribeFrom(dst, kind, words[1:]) }}
 	}
-	t["pubsub"] = &builtin{Spec: declare("pubsub", -2, "subcommand [argument ...]", "Tells about the subscriptions on this node."),
+	t["pubsub"] = &builtin{Spec: declare("pubsub", -2, "subcommand [argument ...]", "Tells about the subscriptions on all nodes."),
 		answer: answerPubSub}
 }
 
@@ -151,41 +150,4 @@ func (c *connection) receiversOf(spec *commands.Spec, words [][]byte) int {
 // isPublished reports whether the answer to a command is to be replaced by the number of its receivers.
 func (p *Protocol) isPublished(spec *commands.Spec, answer []byte) bool {
 	return (spec == p.publish || spec == p.shardPublish) && bytes.HasPrefix(answer, []byte(":"))
-}
-
-// answerPubSub answers PUBSUB, with the subscriptions of this node in the selected group.
-func answerPubSub(c *connection, dst []byte, words [][]byte) []byte {
-	hub, group, args := c.backend.Announced, c.client.group.ID(), words[2:]
-	name, kind := strings.ToLower(string(words[1])), announce.Channel
-	if strings.HasPrefix(name, "shard") {
-		kind = announce.Shard
-	}
-	switch name {
-	case "channels", "shardchannels":
-		if len(args) > 1 {
-			return resp.AppendError(dst, "ERR unknown subcommand or wrong number of arguments for '"+string(words[1])+"'. Try PUBSUB HELP.")
-		}
-		names := hub.Names(group, kind)
-		if len(args) == 1 {
-			pattern := string(args[0])
-			names = slices.DeleteFunc(names, func(channel string) bool { return !announce.Matches(pattern, channel) })
-		}
-		slices.Sort(names)
-		return appendBulks(dst, names)
-	case "numsub", "shardnumsub":
-		dst = resp.AppendArray(dst, 2*len(args))
-		for _, channel := range args {
-			dst = resp.AppendInt(resp.AppendBulk(dst, channel), int64(hub.Subscribers(group, kind, string(channel))))
-		}
-		return dst
-	case "numpat":
-		if len(args) > 0 {
-			return resp.AppendError(dst, commands.WrongArity("pubsub|numpat"))
-		}
-		return resp.AppendInt(dst, int64(len(hub.Names(group, announce.Pattern))))
-	case "help":
-		return appendFlags(dst, resp.V2, "These subcommands tell about the subscriptions on this node:", "CHANNELS [pattern]",
-			"NUMSUB [channel ...]", "NUMPAT", "SHARDCHANNELS [pattern]", "SHARDNUMSUB [shardchannel ...]")
-	}
-	return unknownSubcommand(dst, words)
 }

@@ -3,8 +3,8 @@
 //
 // One goroutine serves a connection. conn.go reads and writes, and pipeline.go starts the commands and turns their answers
 // into replies. subscribe.go and push.go let a client follow reads, and waiter.go has the commands that wait. listener.go passes on
-// what a service announces: messages on channels (pubsub.go) and changes of keys (tracking.go). members.go explains what clients with
-// several addresses are told.
+// what a service announces: messages on channels (pubsub.go, census.go) and changes of keys (tracking.go). members.go explains what
+// clients with several addresses are told.
 package redis
 
 import (

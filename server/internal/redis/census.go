@@ -1,0 +1,85 @@
+package redis
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/announce"
+	"github.com/connectraft/connect/server/internal/commands"
+)
+
+// answerPubSub answers PUBSUB, with the subscriptions of all nodes in the selected group.
+func answerPubSub(c *connection, dst []byte, words [][]byte) []byte {
+	name, args := strings.ToLower(string(words[1])), words[2:]
+	census := announce.Census{Kind: announce.Channel, Pattern: "*"}
+	if strings.HasPrefix(name, "shard") {
+		census.Kind = announce.Shard
+	}
+	switch name {
+	case "channels", "shardchannels":
+		if len(args) > 1 {
+			return resp.AppendError(dst, "ERR unknown subcommand or wrong number of arguments for '"+string(words[1])+"'. Try PUBSUB HELP.")
+		}
+		if len(args) == 1 {
+			census.Pattern = string(args[0])
+		}
+		return c.appendCensus(dst, census, func(counts announce.Counts) []byte { return appendBulks(dst, slices.Sorted(maps.Keys(counts))) })
+	case "numsub", "shardnumsub":
+		if len(args) == 0 {
+			return resp.AppendArray(dst, 0)
+		}
+		for _, channel := range args {
+			census.Names = append(census.Names, string(channel))
+		}
+		return c.appendCensus(dst, census, func(counts announce.Counts) []byte {
+			dst = resp.AppendArray(dst, 2*len(args))
+			for _, channel := range census.Names {
+				dst = resp.AppendInt(resp.AppendBulk(dst, channel), counts[channel])
+			}
+			return dst
+		})
+	case "numpat":
+		if len(args) > 0 {
+			return resp.AppendError(dst, commands.WrongArity("pubsub|numpat"))
+		}
+		census.Kind = announce.Pattern
+		return c.appendCensus(dst, census, func(counts announce.Counts) []byte { return resp.AppendInt(dst, int64(len(counts))) })
+	case "help":
+		return appendFlags(dst, resp.V2, "These subcommands tell about the subscriptions on all nodes:", "CHANNELS [pattern]",
+			"NUMSUB [channel ...]", "NUMPAT", "SHARDCHANNELS [pattern]", "SHARDNUMSUB [shardchannel ...]")
+	}
+	return unknownSubcommand(dst, words)
+}
+
+const censusLate = "UNKNOWN no answer in time: the subscriptions were not counted, try again"
+
+// appendCensus counts on all nodes, and appends an error or lets appendCounts append the reply.
+func (c *connection) appendCensus(dst []byte, census announce.Census, appendCounts func(announce.Counts) []byte) []byte {
+	if c.isLate { // the commands of a batch share one timeout
+		return resp.AppendError(dst, censusLate)
+	}
+	ctx, g := c.timeout.Context(), c.client.group
+	answers, err := g.AskOthers(ctx, census.Question(node.QuestionBytesMax))
+	counts := c.backend.Announced.Count(ctx, g.ID(), census)
+	for _, answer := range answers {
+		err = cmp.Or(err, counts.Add(answer))
+	}
+	switch c.isLate = ctx.Err() != nil; {
+	case errors.Is(err, node.ErrTooLarge):
+		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE the pattern exceeds %d KiB", node.QuestionBytesMax>>10))
+	case errors.Is(err, announce.ErrTooManyNames):
+		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE %v: they exceed %d MiB; ask for fewer", err, node.AnswerBytesMax>>20))
+	case err != nil:
+		c.mayProxy = c.mayProxy || errors.Is(err, node.ErrRefused)
+		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
+	case c.isLate:
+		return resp.AppendError(dst, censusLate)
+	}
+	return appendCounts(counts)
+}
