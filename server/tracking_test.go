@@ -195,3 +195,17 @@ func TestCacheFollowsConcurrentWrites(t *testing.T) {
 		clients.Wait()
 	})
 }
+
+func TestBroadcastWatchesAGroupThatABatchHasOnlyVisited(t *testing.T) {
+	onRadio(t, 0, func(t *testing.T, cfg *config.Config, s *server.Server) {
+		if err := s.CreateGroup(t.Context(), 2); err != nil {
+			t.Fatal(err)
+		}
+		c := tracker(t, cfg, "bcast")
+		c.expectFlat("select 2\nget k\nselect 1", "+OK", "+", "+OK")
+		if err := s.Node().RemoveGroup(t.Context(), 2); err != nil { // ends the probe, as a partition from its leader does
+			t.Fatal(err)
+		}
+		c.expectEnd()
+	})
+}

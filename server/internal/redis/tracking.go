@@ -50,7 +50,7 @@ func (c *connection) expect(command []byte, kind commands.Kind) {
 		return
 	}
 	interest := c.interest(kind)
-	if interest.TracksReads {
+	if interest.TracksReads || t.isBroadcast {
 		if err := c.listener.join(c.client.group); err != nil {
 			c.distrustCache(err)
 		}
