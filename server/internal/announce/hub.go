@@ -24,6 +24,10 @@ type Hub struct {
 	isSubscribed atomic.Bool // there is a subscription
 	isTracked    atomic.Bool // there is a tracked key, a prefix or an expected command
 
+	// taking is locked before mu by a connection that looks for messages, so that an apply stage waits for one of them at most. Otherwise
+	// it would wait after each message of a burst for all the connections that the message has woken.
+	taking sync.Mutex
+
 	// mu guards the rest, and all mailboxes, subscriptions and trackers. It is never held across I/O.
 	mu        sync.Mutex
 	mailboxes map[int64]*Mailbox // by the id of the client

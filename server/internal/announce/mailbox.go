@@ -15,8 +15,9 @@ type Mailbox struct {
 	wake chan struct{}
 
 	// Guarded by the lock of the hub:
-	queue []Delivery
-	bytes int64 // of queue, as if no message were shared
+	queue []run
+	count int   // of the messages in queue
+	bytes int64 // of queue, as if nothing were shared
 	err   error // why it takes no more messages
 }
 
@@ -38,11 +39,27 @@ type Delivery struct {
 	Tracker      *Tracker
 }
 
+// run is some consecutive deliveries of a mailbox that have the same reason. Mailboxes share the links between its messages, so a burst
+// on one channel takes the same memory however many clients wait for it.
+type run struct {
+	first, last  *link
+	subscription *Subscription
+	tracker      *Tracker
+}
+
+// link is a message on its way to the clients of one channel, pattern, key or prefix.
+type link struct {
+	*Message
+	next *link // nil unless a run has both, so that it keeps no message in memory that is not counted
+	runs int   // that have both
+}
+
 // How the memory of queues is counted.
 const (
-	messageBytes  = 96
-	keyBytes      = 16
-	deliveryBytes = 48
+	messageBytes = 96
+	keyBytes     = 16
+	runBytes     = 48
+	linkBytes    = 24
 )
 
 // NewMailbox returns an empty mailbox for the client with an id. It has to be closed.
@@ -67,7 +84,7 @@ func (h *Hub) Forward(id int64, keys []string) bool {
 	defer h.mu.Unlock()
 	m := h.mailboxes[id]
 	if m != nil {
-		m.postLocked(Delivery{Message: invalidation(keys)})
+		m.postLocked(invalidation(keys), nil, nil)
 	}
 	return m != nil
 }
@@ -85,9 +102,11 @@ func (m *Mailbox) Wake() <-chan struct{} { return m.wake }
 
 // Len returns how many messages wait.
 func (m *Mailbox) Len() int {
+	m.hub.taking.Lock()
+	defer m.hub.taking.Unlock()
 	m.hub.mu.Lock()
 	defer m.hub.mu.Unlock()
-	return len(m.queue)
+	return m.count
 }
 
 // takeBytes bounds what one call of Take returns, apart from its last message. Those messages no longer count against the budget.
@@ -96,6 +115,8 @@ const takeBytes = 16 << 10
 // Take removes the oldest messages and appends them to dst. An error says that the mailbox has missed messages after these, so the
 // client has to be disconnected.
 func (m *Mailbox) Take(dst []Delivery) ([]Delivery, error) {
+	m.hub.taking.Lock()
+	defer m.hub.taking.Unlock()
 	m.hub.mu.Lock()
 	defer m.hub.mu.Unlock()
 	for before := m.bytes; len(m.queue) > 0 && before-m.bytes < takeBytes; {
@@ -110,18 +131,22 @@ func (m *Mailbox) Take(dst []Delivery) ([]Delivery, error) {
 	return dst, nil
 }
 
-// postLocked queues a message. If the queues are full, it ends the mailboxes that lag most, which may include m.
-func (m *Mailbox) postLocked(d Delivery) {
+// postLocked queues a message for a subscription, a tracker or neither. If the queues are full, it ends the mailboxes that lag most,
+// which may include m.
+func (m *Mailbox) postLocked(l *link, s *Subscription, t *Tracker) {
 	if m.err != nil {
 		return
 	}
 	h := m.hub
-	if d.holders++; d.holders == 1 {
-		h.queued.used += d.bytes
+	if l.holders++; l.holders == 1 {
+		h.queued.used += l.bytes
 	}
-	h.queued.used += deliveryBytes
-	m.bytes += deliveryBytes + d.bytes
-	if m.queue = append(m.queue, d); len(m.queue) == 1 {
+	m.bytes += runBytes + l.bytes
+	if !m.extendLocked(l, s, t) {
+		h.queued.used += runBytes
+		m.queue = append(m.queue, run{l, l, s, t})
+	}
+	if m.count++; m.count == 1 {
 		m.Signal()
 	}
 	for h.queued.used > h.queued.limit {
@@ -136,16 +161,40 @@ func (m *Mailbox) postLocked(d Delivery) {
 	}
 }
 
+// extendLocked adds a message to the last run, and reports whether it could.
+func (m *Mailbox) extendLocked(l *link, s *Subscription, t *Tracker) bool {
+	if len(m.queue) == 0 {
+		return false
+	}
+	r := &m.queue[len(m.queue)-1]
+	if r.subscription != s || r.tracker != t || r.last.next != nil && r.last.next != l {
+		return false
+	}
+	if r.last.runs++; r.last.runs == 1 {
+		m.hub.queued.used += linkBytes
+	}
+	r.last.next = l
+	r.last = l
+	return true
+}
+
 func (m *Mailbox) popLocked() Delivery {
-	d := m.queue[0]
-	if m.queue[0], m.queue = (Delivery{}), m.queue[1:]; len(m.queue) == 0 {
-		m.queue = nil
+	h, r := m.hub, &m.queue[0]
+	l, d := r.first, Delivery{r.first.Message, r.subscription, r.tracker}
+	if l == r.last {
+		h.queued.used -= runBytes
+		if m.queue[0], m.queue = (run{}), m.queue[1:]; len(m.queue) == 0 {
+			m.queue = nil
+		}
+	} else if r.first, l.runs = l.next, l.runs-1; l.runs == 0 {
+		h.queued.used -= linkBytes
+		l.next = nil
 	}
-	if d.holders--; d.holders == 0 {
-		m.hub.queued.used -= d.bytes
+	if l.holders--; l.holders == 0 {
+		h.queued.used -= l.bytes
 	}
-	m.hub.queued.used -= deliveryBytes
-	m.bytes -= deliveryBytes + d.bytes
+	m.count--
+	m.bytes -= runBytes + l.bytes
 	return d
 }
 
@@ -169,10 +218,10 @@ func (m *Mailbox) Signal() {
 }
 
 // invalidation returns the message that these keys have changed; nil = all.
-func invalidation(keys []string) *Message {
+func invalidation(keys []string) *link {
 	m := &Message{Keys: keys, bytes: messageBytes}
 	for _, key := range keys {
 		m.bytes += keyBytes + int64(len(key))
 	}
-	return m
+	return &link{Message: m}
 }

@@ -131,8 +131,9 @@ func (h *Hub) publish(group uint64, kind Kind, channel string, text []byte) {
 		if m == nil {
 			m = &Message{Channel: channel, Text: bytes.Clone(text), bytes: int64(messageBytes + len(channel) + len(text))}
 		}
+		l := &link{Message: m}
 		for s := range subscriptions {
-			s.mailbox.postLocked(Delivery{Message: m, Subscription: s})
+			s.mailbox.postLocked(l, s, nil)
 		}
 	}
 }

@@ -112,7 +112,7 @@ func (t *Tracker) forgetSomeKeys() bool {
 	return left > 0
 }
 
-func (t *Tracker) postLocked(m *Message) { t.mailbox.postLocked(Delivery{Message: m, Tracker: t}) }
+func (t *Tracker) postLocked(m *link) { t.mailbox.postLocked(m, nil, t) }
 
 // trackLocked adds a key. To make room it invalidates other keys, of any tracker.
 func (t *Tracker) trackLocked(key string) {
@@ -142,7 +142,7 @@ func (t *Tracker) forgetLocked(key string) {
 
 // invalidateLocked tells the trackers of a key that it has changed. cause has the expectations of the command that has changed it.
 func (h *Hub) invalidateLocked(key string, cause []*expectation) {
-	var m *Message
+	var m *link
 	for t := range h.keys[key] {
 		if t.withholdsLocked(cause) {
 			continue // the key stays tracked: the command may have read it after the change, or have been undone
