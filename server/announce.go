@@ -6,7 +6,7 @@ import (
 )
 
 // Publisher is an optional capability of the state machine of a service of words: its commands publish messages. The server then
-// answers SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, their UN forms and PUBSUB for Redis clients.
+// answers SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, their UN forms and PUBSUB for Redis clients. PUBSUB counts on all nodes.
 //
 // The answers of a state machine have to be the same on all nodes, so it cannot learn how many clients a message has reached. If the
 // service has a write "publish" or "spublish" that answers with an integer, a Redis client gets in its place the number of

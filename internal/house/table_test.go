@@ -152,6 +152,7 @@ func edges() []edge {
 		{"server/internal/follow", "server/internal/wrap", "a machine is wrapped to see its changes"},
 		{"server/internal/follow", "statemachine", "the commands of a machine make reads stale"},
 
+		{"server/internal/announce", "internal/system/codec", "nodes send each other the counts of their subscriptions"},
 		{"server/internal/announce", "server/internal/wrap", "a machine is wrapped to see its commands and restores"},
 		{"server/internal/announce", "statemachine", "a machine announces while it applies"},
 

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/proctest"
+)
+
+// awaitSubscribers waits until a node can count the subscribers of the channel a. An error may come before that, and no other count.
+func awaitSubscribers(t *testing.T, c *proctest.Cluster, n *proctest.Node, want int) {
+	t.Helper()
+	d := newDialog(t, n)
+	c.Await("a count", func() bool {
+		got := show(t, d.say("pubsub numsub a").in, "")
+		if got[0] == '[' && got != fmt.Sprintf(`["a" (integer) %d]`, want) {
+			t.Fatalf("node %d counts %s, want %d", n.ID, got, want)
+		}
+		return got[0] == '['
+	})
+}
+
+func TestPubSubCountsWhileTheLeaderIsKilled(t *testing.T) {
+	t.Parallel()
+	c := proctest.New(t, proctest.Self(t), 3, "")
+	c.StartAll()
+	c.Ready()
+	for i, n := range c.Nodes {
+		newDialog(t, n).say(`subscribe a = ["subscribe"`)
+		awaitSubscribers(t, c, c.Nodes[(i+1)%3], i+1)
+	}
+	leader := c.AwaitLeader()
+	c.Kill(leader)
+	for _, n := range c.Nodes {
+		if n != leader {
+			awaitSubscribers(t, c, n, 2)
+		}
+	}
+	c.Start(leader)
+	c.Ready()
+	awaitSubscribers(t, c, leader, 2)
+}
+
+// TestUpgradeCountsNoSubscriberOnAnOlderNode also wants the older node unharmed by the question.
+func TestUpgradeCountsNoSubscriberOnAnOlderNode(t *testing.T) {
+	c, _ := releasedCluster(t)
+	c.Nodes[0].Program, c.Nodes[1].Program = proctest.Self(t), proctest.Self(t)
+	c.StartAll()
+	c.Ready()
+	newDialog(t, c.Nodes[0]).say(`subscribe a = ["subscribe"`)
+	awaitSubscribers(t, c, c.Nodes[1], 1)
+	afterSelect(t, c.Nodes[2], 0, "set k one")
+}
