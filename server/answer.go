@@ -19,6 +19,9 @@ type Formatted struct{ Format, Text string }
 // BigNumber is an answer that is an integer of any size, in decimal digits.
 type BigNumber string
 
+// Double is an answer that is a floating-point number in these digits, where those that a float64 gets will not do.
+type Double string
+
 // ExactError is an error that reaches the client without "ERR" before it, whatever its first word. Use it to pass on the errors of
 // others. Only a code of the cluster still gets the prefix.
 type ExactError = commands.ExactError
@@ -82,6 +85,8 @@ func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 		return v.AppendFormatted(dst, a.Format, a.Text), true
 	case BigNumber:
 		return v.AppendBigNumber(dst, string(a)), true
+	case Double:
+		return v.AppendDouble(dst, string(a)), true
 	case error:
 		return commands.AppendError(dst, a), true
 	case []byte:

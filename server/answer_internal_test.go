@@ -45,6 +45,8 @@ func TestAnswers(t *testing.T) {
 		{Formatted{"markdown", "a"}, "$1\r\na\r\n", "=5\r\nmar:a\r\n"},
 		{BigNumber("-12"), "$3\r\n-12\r\n", "(-12\r\n"},
 		{[]BigNumber{"1\r\n"}, "*1\r\n$3\r\n1\r\n\r\n", "*1\r\n(1  \r\n"},
+		{Double("1e+17"), "$5\r\n1e+17\r\n", ",1e+17\r\n"},
+		{[]Double{"1\r\n"}, "*1\r\n$3\r\n1\r\n\r\n", "*1\r\n,1  \r\n"},
 		{ExactError("my\nown"), "-my own\r\n", ""},
 		{[]byte("b"), "$1\r\nb\r\n", ""},
 		{[]byte(nil), "$-1\r\n", "_\r\n"},

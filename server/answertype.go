@@ -71,7 +71,7 @@ func (w *answerWriter) special(dst []byte, v reflect.Value) (_ []byte, ok bool) 
 		return dst, false
 	}
 	switch a := v.Interface().(type) {
-	case Simple, Verbatim, Formatted, BigNumber, error, []byte:
+	case Simple, Verbatim, Formatted, BigNumber, Double, error, []byte:
 		return appendAnswer(dst, w.version, a)
 	case *big.Int:
 		return w.version.AppendBigNumber(dst, a.String()), true

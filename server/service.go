@@ -95,6 +95,7 @@ func (s Service) WithDatabases(count int) Service {
 //	Simple                       simple string            simple string
 //	Verbatim, Formatted          verbatim text            bulk string
 //	BigNumber                    big number               bulk string
+//	Double                       double                   bulk string
 //	slices, arrays               array                    array
 //	map[K]V                      map, sorted by its keys  array of keys and values
 //	map[K]struct{}               set, sorted              array

@@ -80,6 +80,14 @@ func (v Version) AppendFloat(dst []byte, f float64) []byte {
 	return AppendBulk(dst, digits)
 }
 
+// AppendDouble appends a floating-point number by its digits.
+func (v Version) AppendDouble(dst []byte, digits string) []byte {
+	if v == V3 {
+		return appendLine(dst, ',', digits)
+	}
+	return AppendBulk(dst, digits)
+}
+
 // AppendVerbatim appends a verbatim string: text to be shown to people unchanged.
 func (v Version) AppendVerbatim(dst []byte, text string) []byte {
 	return v.AppendFormatted(dst, "txt", text)
