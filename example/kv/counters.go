@@ -75,7 +75,7 @@ func incrementFloat(r *request) (any, error) {
 	if !exists {
 		text = "0"
 	}
-	sum, err := addFloats(text, r.Arg(1))
+	sum, err := addFloats(r.decimal(text), r.decimal(r.Arg(1)))
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -48,10 +47,8 @@ func readGrammar(t *testing.T) grammar {
 type randomScript struct {
 	grammar
 	*rand.Rand
-	forms    string // of its commands
-	source   []byte
-	isAnswer bool   // whether it returns the answers of commands as they are
-	known    string // a known difference from Redis that it may show
+	forms  string // of its commands
+	source []byte
 }
 
 // draw returns the script with the given number.
@@ -73,24 +70,16 @@ func (s *randomScript) expand(rule string, depth int) {
 	case rule == "words" || rule == "unordered":
 		s.addCommand(rule == "unordered")
 		return
-	case rule == "command":
-		s.isAnswer = true
+	case rule == "nothing":
+		return
 	case (rule == "num" || rule == "str" || rule == "tab") && s.IntN(40) == 0:
-		if rule = "any"; bytes.HasSuffix(s.source, []byte("tostring(")) {
-			s.known = "address"
-		}
+		rule = "any"
 	}
 	alternatives := s.all[rule]
 	if depth > 5+s.IntN(8) && s.plain[rule] != nil {
 		alternatives = s.plain[rule]
 	}
 	rest := s.one(alternatives)
-	if marked, ok := strings.CutPrefix(rest, "‹"); ok {
-		known, after, _ := strings.Cut(marked, "›")
-		if rest = after; known != "" {
-			s.known = known
-		}
-	}
 	for rest != "" {
 		plain, after, found := strings.Cut(rest, "«")
 		if s.source = append(s.source, plain...); !found {
@@ -109,13 +98,9 @@ func (s *randomScript) addCommand(isUnordered bool) {
 			break
 		}
 	}
-	switch has := func(word string) bool { return slices.Contains(words, word) }; {
-	case strings.HasPrefix(words[0], "sort") && has("by") && has("alpha"): // of elements with equal weights
-		s.known = "order"
-	case words[0] == "pfcount":
-		s.known = "pfcount"
-	case s.isAnswer && bytes.Contains(s.source, []byte("setresp(3)")) && (has("idx") || has("xinfo") || has("streams")): // of a map
-		s.known = "order"
+	// Redis leaves members with equal weights in the order of a hash table, which differs from one start to the next. So sort the list.
+	if words[0] == "sort" && slices.Contains(words, "by") && slices.Contains(words, "alpha") && (words[1] == "d" || words[1] == "key:1") {
+		words[1] = "c"
 	}
 	for i, word := range words {
 		if i > 0 {

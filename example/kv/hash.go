@@ -131,7 +131,7 @@ func incrementField(r *request) (any, error) {
 }
 
 func incrementFieldFloat(r *request) (any, error) {
-	by, ok := parseLong(r.Arg(2))
+	by, ok := parseLong(r.decimal(r.Arg(2)))
 	if !ok {
 		return nil, errNotFloat
 	}
@@ -146,7 +146,7 @@ func incrementFieldFloat(r *request) (any, error) {
 	if !exists {
 		text = "0"
 	}
-	sum, err := addFloats(text, r.Arg(2))
+	sum, err := addFloats(r.decimal(text), r.decimal(r.Arg(2)))
 	if err == errNotFloat {
 		return nil, errHashFloat
 	}

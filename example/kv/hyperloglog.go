@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/binary"
 	"errors"
 	"math"
 	"math/bits"
@@ -36,6 +37,8 @@ const (
 
 	sketchMagic       = "HYLL"
 	sketchHeaderBytes = 16
+	cacheOffset       = 8
+	staleCache        = 0x80 // in the last byte of the header
 	denseForm         = 0
 	sparseForm        = 1
 	denseBytes        = sketchHeaderBytes + sketchRegisters*6/8
@@ -52,7 +55,7 @@ func addToSketch(r *request) (any, error) {
 		isChanged = s.add(r.Bytes(i)) || isChanged
 	}
 	if isChanged {
-		r.set(r.Arg(0), s.encode())
+		r.setSketch(s)
 	}
 	return oneIf(isChanged), nil
 }
@@ -62,7 +65,7 @@ func mergeSketches(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.set(r.Arg(0), s.encode())
+	r.setSketch(s)
 	return done, nil
 }
 
@@ -72,6 +75,31 @@ func countSketches(r *request) (any, error) {
 		return nil, err
 	}
 	return s.count(), nil
+}
+
+// countAndCache is PFCOUNT in a script. There it goes through the log, so it can keep the count of one key in the header, as Redis does.
+func countAndCache(r *request) (any, error) {
+	s, exists, err := r.union(r.Len())
+	if err != nil {
+		return nil, err
+	}
+	count := s.count()
+	if text, _, _ := r.text(r.Arg(0)); exists && r.Len() == 1 && text[sketchHeaderBytes-1]&staleCache != 0 {
+		b := []byte(text)
+		binary.LittleEndian.PutUint64(b[cacheOffset:], uint64(count))
+		r.set(r.Arg(0), string(b))
+	}
+	return count, nil
+}
+
+// setSketch stores a sketch at the first key. As in Redis, a cached count stays in the header and is marked as stale.
+func (r *request) setSketch(s *sketch) {
+	b := s.encode()
+	if before, ok, _ := r.text(r.Arg(0)); ok {
+		copy(b[cacheOffset:sketchHeaderBytes], before[cacheOffset:])
+		b[sketchHeaderBytes-1] |= staleCache
+	}
+	r.set(r.Arg(0), string(b))
 }
 
 // union merges the sketches that the first arguments name, and reports whether any of them exists.
@@ -147,18 +175,18 @@ func (s *sketch) mergeSparse(runs string) error {
 }
 
 // encode returns the sparse form if it is short and can hold all ranks, and else the dense one.
-func (s *sketch) encode() string {
+func (s *sketch) encode() []byte {
 	b := make([]byte, sketchHeaderBytes, denseBytes)
 	copy(b, sketchMagic)
-	b[sketchHeaderBytes-1] = 0x80 // no count is cached
+	b[sketchHeaderBytes-1] = staleCache
 	if sparse, ok := s.appendSparse(b); ok {
 		sparse[len(sketchMagic)] = sparseForm
-		return string(sparse)
+		return sparse
 	}
 	for r := range slices.Chunk(s[:], 4) {
 		b = append(b, r[0]|r[1]<<6, r[1]>>2|r[2]<<4, r[2]>>4|r[3]<<2)
 	}
-	return string(b)
+	return b
 }
 
 func (s *sketch) appendSparse(b []byte) (_ []byte, ok bool) {

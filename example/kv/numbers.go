@@ -68,6 +68,20 @@ func parseFloat(s string) (float64, bool) {
 	return f, err == nil && !math.IsNaN(f)
 }
 
+// decimal rewrites a hexadecimal number of a script, which Redis takes wherever it takes a float. It returns any other text as it is.
+// That of a client is refused, because the release 5b328008 refuses it in the same entry of the log.
+func (r *request) decimal(s string) string {
+	if !r.inScript || len(s) > 64 || !strings.ContainsAny(s, "xX") || strings.Contains(s, "_") {
+		return s
+	}
+	for _, exponent := range []string{"", "p0"} {
+		if f, err := strconv.ParseFloat(s+exponent, 64); err == nil {
+			return strconv.FormatFloat(f, 'g', 21, 64)
+		}
+	}
+	return s
+}
+
 // longBits is the precision in which INCRBYFLOAT and HINCRBYFLOAT add, like Redis on most machines: so 0.1 + 0.2 is
 // 0.3.
 const longBits = 64

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,9 +29,9 @@ var (
 const fillScript = `redis.call('set', 'a', '10') redis.call('hset', 'b', 'a', '1', 'c', 'x') redis.call('rpush', 'c', 'a', 'b', '1', 'a')
 redis.call('sadd', 'd', 'a', 'b', '2') redis.call('zadd', 'key:1', 1, 'a', 2.5, 'b', 2.5, 'c')`
 
-// dataScript returns all data, in an order that does not depend on the server.
+// dataScript returns the next random number and all data, in an order that does not depend on the server.
 const dataScript = `local function sorted(t) table.sort(t) return t end
-local all = {}
+local all = {math.random(1e9)}
 for _, key in ipairs(sorted(redis.call('keys', '*'))) do
 	local kind, value = redis.call('type', key).ok
 	if kind == 'string' then value = redis.call('get', key)
@@ -86,7 +87,7 @@ func TestRandomScriptsOnReplicas(t *testing.T) {
 }
 
 // TestRandomScriptsWithRedis compares the bytes that a node and a Redis server answer, in RESP2 and RESP3, and their data
-// after each script. It counts the known differences, and fails at any other.
+// after each script. It fails at any difference. The grammar says what scripts do not look at.
 func TestRandomScriptsWithRedis(t *testing.T) {
 	if *redis == "" {
 		t.Skip("needs a running Redis to compare with: give its address with -kv.redis")
@@ -96,40 +97,33 @@ func TestRandomScriptsWithRedis(t *testing.T) {
 	c.Ready()
 	g, ours, theirs := readGrammar(t), dialRaw(t, c.Nodes[0].Client), dialRaw(t, *redis)
 	const batch = 50
-	equal, failing, marked, differing := 0, 0, 0, map[string]int{}
+	equal, failing := 0, 0
 	for first, end := *firstScript, *firstScript+*scriptN; first < end; first += batch {
 		var scripts []*randomScript
-		commands := [][]string{{"hello", strconv.Itoa(2 + first/batch%2)}, {"script", "flush"}}
+		commands := [][]string{{"script", "flush"}}
 		for number := first; number < min(first+batch, end); number++ {
 			s := g.draw(number)
 			scripts = append(scripts, s)
-			commands = append(commands, []string{"flushall"}, []string{"eval", fillScript, "0"}, s.command(), []string{"eval", dataScript, "0"})
+			commands = append(commands, []string{"hello", strconv.Itoa(2 + number%2)}, []string{"flushall"},
+				[]string{"eval", "math.randomseed(ARGV[1]) " + fillScript, "0", strconv.Itoa(number)}, s.command(), []string{"eval", dataScript, "0"})
 		}
-		got, want := ours.pipeline(t, commands)[2:], theirs.pipeline(t, commands)[2:]
+		got, want := ours.pipeline(t, commands)[1:], theirs.pipeline(t, commands)[1:]
 		for i, s := range scripts {
-			got, want := strings.Join(got[4*i:4*i+4], ""), strings.Join(want[4*i:4*i+4], "")
-			if s.known == "" && (strings.Contains(want, "function: 0x") || strings.Contains(want, "table: 0x")) {
-				s.known = "address"
+			compared := func(answers []string) string {
+				return thrownAddress.ReplaceAllString(answers[5*i+3], "$1") + answers[5*i+4]
 			}
-			if s.known != "" {
-				marked++
-			}
-			switch {
-			case got == want:
-				if equal++; strings.HasPrefix(strings.SplitN(want, "\r\n", 3)[2], "-") {
-					failing++
-				}
-			case s.known != "":
-				differing[s.known]++
-			default:
-				differing["unknown"]++
-				t.Errorf("script %d, RESP%s:\n%s\n%s", first+i, commands[0][1], s.source, firstDifference(got, want))
+			if got, want := compared(got), compared(want); got != want {
+				t.Errorf("script %d, RESP%d:\n%s\n%s", first+i, 2+(first+i)%2, s.source, firstDifference(got, want))
+			} else if equal++; want[0] == '-' {
+				failing++
 			}
 		}
 	}
-	t.Logf("%d of %d scripts give the same, %d of them an error; %d could show a known difference; differing: %v",
-		equal, *scriptN, failing, marked, differing)
+	t.Logf("%d of %d scripts give the same, %d of them an error", equal, *scriptN, failing)
 }
+
+// thrownAddress matches the error of a script that has thrown a function, up to the end of its address.
+var thrownAddress = regexp.MustCompile(`^(-ERR function: 0x)[0-9a-f]+`)
 
 func firstDifference(got, want string) string {
 	at := 0

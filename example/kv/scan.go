@@ -34,7 +34,11 @@ type scan struct {
 
 // newScan reads the cursor, which is argument i.
 func (r *request) newScan(i int) (*scan, error) {
-	cursor, err := strconv.ParseUint(r.Arg(i), 10, 64)
+	digits := r.Arg(i)
+	if digits == "-0" { // which Lua makes of a 0 in a function that also has a -0
+		digits = "0"
+	}
+	cursor, err := strconv.ParseUint(digits, 10, 64)
 	if err != nil {
 		return nil, errCursor
 	}

@@ -68,7 +68,7 @@ func TestEndedScriptChangesNothing(t *testing.T) {
 	const source = `
 		redis.call('hset', 'h', 'f', 2) redis.call('rpop', 'l') redis.call('persist', 'e') redis.call('zadd', 'z', 2, 'm')
 		redis.call('xadd', 'x', '*', 'f', 2) redis.call('xreadgroup', 'group', 'g', 'c', 'streams', 'x', '>') redis.call('sadd', 'new', 1)
-		redis.call('move', 'h', 5) redis.call('swapdb', 0, 7) redis.call('flushall')
+		redis.call('move', 'h', 5) redis.call('swapdb', 0, 7) redis.call('flushall') math.random()
 		pcall(string.rep, 'x', 2^29)`
 	ended, other := newStore(), newStore()
 	for _, s := range []*store{ended, other} {
@@ -83,6 +83,22 @@ func TestEndedScriptChangesNothing(t *testing.T) {
 	}
 	if !bytes.Equal(snapshot(t, ended), snapshot(t, other)) || !ended.NextWake().Equal(other.NextWake()) {
 		t.Error("the script has changed the state")
+	}
+}
+
+// TestRandomNumbersGoOn has those of a Redis that has just started.
+func TestRandomNumbersGoOn(t *testing.T) {
+	s, restored := newStore(), newStore()
+	perform(t, s, "function", "load", "#!lua name=l\nredis.register_function('f', function() return math.random(1e9) end)")
+	if perform(t, s, "eval", "return 1", "0"); s.usesGenerator() {
+		t.Error("a script that draws nothing has added a section to the snapshot")
+	}
+	got := []string{perform(t, s, "eval_ro", "return math.random(1e9)", "0"), perform(t, s, "fcall", "f", "0")}
+	perform(t, s, "script", "flush")
+	perform(t, s, "flushall")
+	restore(t, restored, s)
+	if got = append(got, perform(t, restored, "fcall", "f", "0")); strings.Join(got, " ") != "396464774 840485370 353336098" {
+		t.Error(got)
 	}
 }
 

@@ -26,9 +26,10 @@ func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, ru
 		return nil, errMayWrite
 	}
 	h := &host{request: *r, untracked: keys, isReadOnly: isReadOnly || flags&script.NoWrites != 0}
+	generator := r.generator
 	answer, err := run(h)
 	if errors.Is(err, script.ErrEnded) {
-		if h.before != nil {
+		if r.generator = generator; h.before != nil {
 			r.rollBack(h.before)
 		}
 		return nil, fmt.Errorf("%w; it has changed nothing", err)
@@ -44,9 +45,10 @@ var notInScripts = strings.Fields(`acl auth blmove blpop brpop brpoplpush bzpopm
 	eval_ro evalsha evalsha_ro exec fcall fcall_ro function hello monitor multi psubscribe punsubscribe quit reset script shutdown
 	ssubscribe subscribe sunsubscribe unsubscribe unwatch wait watch`)
 
-// onlyInScripts has commands that the server answers for a client.
+// onlyInScripts has commands that the server answers for a client, or that do something else in a script.
 var onlyInScripts = []command{
 	read("echo message", func(r *request) (any, error) { return r.Arg(0), nil }),
+	write("pfcount key...", countAndCache),
 	read("ping [message]", func(r *request) (any, error) {
 		switch r.Len() {
 		case 0:
@@ -132,7 +134,7 @@ func (h *host) Run(words []string, meter script.Meter) (any, error) {
 
 // trackRead lets a caching client hear of the keys that its script reads. Redis 7.0 tracks the declared keys instead, so do both.
 func (h *host) trackRead(c *command) {
-	if h.isScriptRead = c.isRead; !c.isRead || !strings.Contains(c.syntax, "key") {
+	if h.isScriptRead = c.isRead || c.name == "pfcount"; !h.isScriptRead || !strings.Contains(c.syntax, "key") {
 		return
 	}
 	for _, key := range h.untracked {
@@ -141,6 +143,4 @@ func (h *host) trackRead(c *command) {
 	h.untracked = nil
 }
 
-func (h *host) Random() uint64 {
-	return uint64(h.below(1<<30))<<34 | uint64(h.below(1<<30))<<4 | uint64(h.below(1<<4))
-}
+func (h *host) Generator() *script.Generator { return &h.generator }

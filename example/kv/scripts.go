@@ -68,3 +68,9 @@ func (s *store) readScripts(in *reader) {
 		s.scripts.use(script.Digest(source), source)
 	}
 }
+
+func (s *store) usesGenerator() bool { return s.generator != 0 }
+
+func (s *store) writeGenerator(out *writer) { out.number(uint64(s.generator)) }
+
+func (s *store) readGenerator(in *reader) { s.generator = script.Generator(in.number()) }

@@ -20,6 +20,7 @@ const (
 	databasesTag = 1
 	scriptsTag   = 2
 	librariesTag = 3
+	generatorTag = 4
 )
 
 // sections has all sections, in the order of their tags.
@@ -27,6 +28,7 @@ var sections = []section{
 	{databasesTag, (*store).usesDatabases, (*store).writeDatabases, (*store).readDatabases},
 	{scriptsTag, (*store).usesScripts, (*store).writeScripts, (*store).readScripts},
 	{librariesTag, (*store).usesLibraries, (*store).writeLibraries, (*store).readLibraries},
+	{generatorTag, (*store).usesGenerator, (*store).writeGenerator, (*store).readGenerator},
 }
 
 func (s *store) usedSections() []section {

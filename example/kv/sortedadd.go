@@ -27,7 +27,11 @@ var sortedSetCommands = []command{
 }
 
 // addition has the options of ZADD.
-type addition struct{ ifNew, ifThere, ifHigher, ifLower, countChanges, increment bool }
+type addition struct {
+	ifNew, ifThere, ifHigher, ifLower, countChanges, increment bool
+
+	keepsSign bool // the answer for a new member may be -0
+}
 
 // addition reads the options of ZADD. They end at argument next.
 func (r *request) addition() (a addition, next int, err error) {
@@ -59,9 +63,10 @@ func addScores(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.keepsSign = r.inScript
 	scores := make([]float64, 0, (r.Len()-next)/2)
 	for i := next; i < r.Len(); i += 2 {
-		score, ok := parseFloat(r.Arg(i))
+		score, ok := parseFloat(r.decimal(r.Arg(i)))
 		if !ok {
 			return nil, errNotFloat
 		}
@@ -96,7 +101,7 @@ func addScores(r *request) (any, error) {
 // to gives one member a score, if the options allow it, and returns the new score.
 func (a *addition) to(s *sortedSet, member string, by float64) (score float64, isChanged, isWanted bool, err error) {
 	before, exists := s.scores.Get(member)
-	if score = by; a.increment {
+	if score = by; a.increment && (exists || !a.keepsSign) {
 		score += before
 	}
 	switch {
@@ -114,7 +119,7 @@ func (a *addition) to(s *sortedSet, member string, by float64) (score float64, i
 }
 
 func incrementScore(r *request) (any, error) {
-	by, ok := parseFloat(r.Arg(1))
+	by, ok := parseFloat(r.decimal(r.Arg(1)))
 	if !ok {
 		return nil, errNotFloat
 	}
@@ -122,7 +127,7 @@ func incrementScore(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := addition{increment: true}
+	a := addition{increment: true, keepsSign: r.inScript}
 	score, _, _, err := a.to(s, r.Arg(2), by)
 	if err != nil {
 		return nil, err
@@ -195,7 +200,7 @@ func scanScored(r *request) (any, error) {
 		return scanned{all.size(), all.stamp(), all.since, func(page *answer, i int) {
 			if member, score, _ := all.scores.GetAt(i); s.wants(member) {
 				page.add(member)
-				page.add(scoreText(score))
+				page.add(r.scoreText(score))
 			}
 		}}
 	})

@@ -67,6 +67,7 @@ type combination struct {
 	operands   []operand
 	aggregate  func(a, b float64) float64
 	withScores bool
+	keepsSign  bool // of a score that is -0
 }
 
 // aggregates has the ways to combine two scores. NaN never replaces a minimum or maximum.
@@ -124,7 +125,7 @@ func (r *request) combination(i int) (c combination, err error) {
 		case option == "weights" && !isDifference && i+len(c.operands) < r.Len():
 			for j := range c.operands {
 				i++
-				weight, ok := parseFloat(r.Arg(i))
+				weight, ok := parseFloat(r.decimal(r.Arg(i)))
 				if !ok {
 					return c, errWeight
 				}
@@ -141,7 +142,22 @@ func (r *request) combination(i int) (c combination, err error) {
 			return c, errSyntax
 		}
 	}
+	if r.inScript && !isDifference { // Redis adds in this order, which may change the last digit. A client keeps that of release 5b328008.
+		c.sortBySize()
+	}
 	return c, nil
+}
+
+func (c *combination) sortBySize() {
+	slices.SortStableFunc(c.operands, func(a, b operand) int { return a.size() - b.size() })
+}
+
+func (c *combination) set(result *sortedSet, member string, score float64) {
+	if c.keepsSign {
+		result.setSigned(member, score)
+	} else {
+		result.set(member, score)
+	}
 }
 
 func unionOf(c *combination) *sortedSet {
@@ -154,7 +170,7 @@ func unionOf(c *combination) *sortedSet {
 			if before, exists := result.scores.Get(member); exists {
 				score = c.aggregate(before, score)
 			}
-			result.set(member, score)
+			c.set(result, member, score)
 			return true
 		})
 	}
@@ -163,7 +179,7 @@ func unionOf(c *combination) *sortedSet {
 
 // eachCommon calls f for the members that all operands have, until it returns false. It begins with the smallest one.
 func (c *combination) eachCommon(f func(member string, score float64) bool) {
-	slices.SortStableFunc(c.operands, func(a, b operand) int { return a.size() - b.size() })
+	c.sortBySize()
 	c.operands[0].each(func(member string) bool {
 		total, _ := c.operands[0].score(member)
 		total = orZero(total)
@@ -181,7 +197,7 @@ func (c *combination) eachCommon(f func(member string, score float64) bool) {
 func commonOf(c *combination) *sortedSet {
 	result := new(sortedSet)
 	c.eachCommon(func(member string, score float64) bool {
-		result.set(member, score)
+		c.set(result, member, score)
 		return true
 	})
 	return result
@@ -208,6 +224,7 @@ func combinedScores(combine func(*combination) *sortedSet) func(*request) (any, 
 		if err != nil {
 			return nil, err
 		}
+		c.keepsSign = r.inScript
 		result := combine(&c)
 		var all answer
 		result.each(ranks{0, result.size()}, false, func(e scored) bool { return all.addScored(e, c.withScores) })

@@ -24,10 +24,10 @@ const (
 type rangeFinder func(*sortedSet) ranks
 
 // bounds reads two bounds.
-func (by order) bounds(low, high string) (rangeFinder, error) {
+func (r *request) bounds(by order, low, high string) (rangeFinder, error) {
 	switch by {
 	case byScore:
-		return scoreBounds(low, high)
+		return r.scoreBounds(low, high)
 	case byText:
 		return textBounds(low, high)
 	}
@@ -43,11 +43,11 @@ func (by order) bounds(low, high string) (rangeFinder, error) {
 }
 
 // scoreBounds parses bounds that are scores. A ( in front excludes the score itself.
-func scoreBounds(low, high string) (rangeFinder, error) {
+func (r *request) scoreBounds(low, high string) (rangeFinder, error) {
 	low, isLowOut := strings.CutPrefix(low, "(")
 	high, isHighOut := strings.CutPrefix(high, "(")
-	lowest, isLow := parseFloat(cmp.Or(low, "0")) // as Redis takes it
-	highest, isHigh := parseFloat(cmp.Or(high, "0"))
+	lowest, isLow := parseFloat(r.decimal(cmp.Or(low, "0"))) // as Redis takes it
+	highest, isHigh := parseFloat(r.decimal(cmp.Or(high, "0")))
 	if !isLow || !isHigh {
 		return nil, errScoreBound
 	}

@@ -71,7 +71,7 @@ func (r *request) selection(kind selection, first int) (s selection, err error) 
 	if s.isReversed && s.by != byRank {
 		low, high = high, low
 	}
-	s.parts, err = s.by.bounds(low, high)
+	s.parts, err = r.bounds(s.by, low, high)
 	return s, err
 }
 
@@ -139,7 +139,7 @@ func storeRange(r *request) (any, error) {
 
 func countRanked(by order) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		parts, err := by.bounds(r.Arg(1), r.Arg(2))
+		parts, err := r.bounds(by, r.Arg(1), r.Arg(2))
 		if err != nil {
 			return nil, err
 		}
@@ -153,7 +153,7 @@ func countRanked(by order) func(*request) (any, error) {
 
 func removeRanked(by order) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		parts, err := by.bounds(r.Arg(1), r.Arg(2))
+		parts, err := r.bounds(by, r.Arg(1), r.Arg(2))
 		if err != nil {
 			return nil, err
 		}

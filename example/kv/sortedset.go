@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/btree"
+
+	"github.com/connectraft/connect/example/kv/internal/script"
 )
 
 // sortedSet is a collection of members with scores. It is sorted by their scores, and by the members where those are
@@ -40,8 +42,10 @@ func (s *sortedSet) copy() collection {
 }
 
 // set gives a member a score. -0 is stored as 0.
-func (s *sortedSet) set(member string, score float64) {
-	score += 0 // -0 becomes 0
+func (s *sortedSet) set(member string, score float64) { s.setSigned(member, score+0) }
+
+// setSigned is set for a result that is not stored.
+func (s *sortedSet) setSigned(member string, score float64) {
 	if s.order == nil {
 		s.order = btree.NewBTreeGOptions(isLower, btree.Options{NoLocks: true})
 	}
@@ -119,8 +123,14 @@ func (a *answer) addScored(e scored, withScore bool) bool {
 	return isFine
 }
 
-// scoreText prints a score for an answer that has to be a text.
-func scoreText(score float64) string {
+// scoreText prints a score for an answer that has to be a text. A script gets the digits that Redis keeps in a small sorted set.
+func (r *request) scoreText(score float64) string {
+	if r.inScript {
+		if score != 0 && score == math.Trunc(score) && math.Abs(score) <= 1<<62 {
+			return strconv.FormatInt(int64(score), 10)
+		}
+		return script.Digits(score)
+	}
 	text := strconv.FormatFloat(score, 'f', -1, 64)
 	if math.IsInf(score, 0) {
 		return strings.ToLower(strings.TrimPrefix(text, "+"))

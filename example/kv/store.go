@@ -19,6 +19,7 @@ type store struct {
 
 	scripts   scripts
 	libraries libraries
+	generator script.Generator // of math.random
 
 	drawn   uint64    // random numbers drawn so far, for SPOP
 	made    uint64    // collections created so far

@@ -27,6 +27,14 @@ func Power(m Meter, x, y float64) float64 {
 	return power
 }
 
+// SmallPower returns x^y if that takes only a few multiplications.
+func SmallPower(x, y float64) (power float64, ok bool) {
+	if y != math.Trunc(y) || math.Abs(y) > 64 {
+		return 0, false
+	}
+	return Power(free{}, x, y), true
+}
+
 // wholePower multiplies, which is fast, and exact also where the result is halfway between two float64.
 func wholePower(x float64, n int) float64 {
 	power, square := precise(1), precise(x)

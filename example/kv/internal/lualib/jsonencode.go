@@ -88,9 +88,17 @@ func (e *jsonEncoder) encodeNumber(n lua.LNumber) {
 
 // arrayLength returns 0 for a table that is written as an object.
 func (e *jsonEncoder) arrayLength(t *Table) int64 {
-	count, highest := e.indexes(t)
-	if highest > math.MaxInt32 {
-		return 0
+	var count, highest int64
+	for key := range e.pairs(t) {
+		n, _ := key.(lua.LNumber)
+		switch count++; {
+		case n < 1 || math.Floor(float64(n)) != float64(n):
+			return 0
+		case n > math.MaxInt32: // It overflows in Redis, which then forgets the indexes before it.
+			highest = 0
+		default:
+			highest = max(highest, int64(n))
+		}
 	}
 	if e.sparseRatio > 0 && highest > count*e.sparseRatio && highest > e.sparseSafe {
 		if e.sparseAsObject == off {
@@ -99,19 +107,6 @@ func (e *jsonEncoder) arrayLength(t *Table) int64 {
 		return 0
 	}
 	return highest
-}
-
-// indexes returns the number of keys and the highest one if all are positive integers, and otherwise -1 and 0.
-func (c call) indexes(t *Table) (count, highest int64) {
-	for key := range c.pairs(t) {
-		n, _ := key.(lua.LNumber)
-		i := Truncate(float64(n))
-		if i < 1 || lua.LNumber(i) != n {
-			return -1, 0
-		}
-		count, highest = count+1, max(highest, i)
-	}
-	return count, highest
 }
 
 func (e *jsonEncoder) encodeArray(t *Table, n, depth int64) {

@@ -37,17 +37,15 @@ type Libraries struct {
 	StringMeta *Table // the metatable of strings
 
 	meter    Meter
-	random   func() uint64
-	seeded   bool   // whether the script has called math.randomseed
-	seed     uint64 // the state of the generator after that
+	random   func() *Generator
 	json     jsonSettings
 	null     *lua.LUserData // cjson.null
 	patterns map[string]*pattern
 }
 
-// Open adds the libraries to globals. They take their arguments on the stack of L. Until a script calls math.randomseed,
-// math.random draws from random.
-func Open(L *lua.LState, globals *Table, meter Meter, random func() uint64) *Libraries {
+// Open adds the libraries to globals. They take their arguments on the stack of L.
+// random returns the generator of the script that is running.
+func Open(L *lua.LState, globals *Table, meter Meter, random func() *Generator) *Libraries {
 	l := &Libraries{StringMeta: new(Table), meter: meter, random: random, null: L.NewUserData()}
 	l.Reset()
 	text := l.stringLibrary(L)
@@ -62,9 +60,9 @@ func Open(L *lua.LState, globals *Table, meter Meter, random func() uint64) *Lib
 	return l
 }
 
-// Reset forgets the settings, the seed and the patterns of a script. Call it before the state runs another one.
+// Reset forgets the settings and the patterns of a script. Call it before the state runs another one.
 func (l *Libraries) Reset() {
-	l.seeded, l.json, l.patterns = false, defaultJSON(), nil
+	l.json, l.patterns = defaultJSON(), nil
 }
 
 // A function pushes its results and returns their number.

@@ -121,35 +121,3 @@ func extreme(better func(x, best float64) bool) func(call) int {
 		return c.giveNumber(best)
 	}
 }
-
-// draw returns 31 random bits. After a seed they are those of POSIX's lrand48, as in Redis.
-func (l *Libraries) draw() uint64 {
-	if !l.seeded {
-		return l.random() >> 33
-	}
-	l.seed = (l.seed*0x5DEECE66D + 11) % (1 << 48)
-	return l.seed >> 17
-}
-
-func mathRandomseed(c call) int {
-	c.seed, c.seeded = uint64(uint32(c.small(1)))<<16|0x330E, true
-	return 0
-}
-
-func mathRandom(c call) int {
-	fraction := float64(c.draw()%math.MaxInt32) / math.MaxInt32
-	n, low := c.L.GetTop(), int64(1)
-	switch {
-	case n == 0:
-		return c.giveNumber(fraction)
-	case n == 2:
-		low = c.small(1)
-	case n > 2:
-		c.fail("wrong number of arguments")
-	}
-	high := c.small(n)
-	if low > high {
-		c.badArgument(n, "interval is empty")
-	}
-	return c.giveNumber(math.Floor(fraction*float64(int32(high-low+1))) + float64(low))
-}

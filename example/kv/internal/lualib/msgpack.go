@@ -115,16 +115,18 @@ func (p *packer) packTable(t *Table, depth int) {
 		p.addByte(packNil)
 		return
 	}
-	if count, highest := p.indexes(t); count == highest {
+	var count int64
+	highest, isArray := 0, true
+	for key := range p.pairs(t) {
+		i := asIndex(key)
+		count, highest, isArray = count+1, max(highest, i), isArray && i > 0
+	}
+	if isArray && count == int64(highest) {
 		p.packCount(packFixArray, packArray16, count)
 		for i := range count {
 			p.pack(element(t, i+1), depth+1)
 		}
 		return
-	}
-	var count int64
-	for range p.pairs(t) {
-		count++
 	}
 	p.packCount(packFixMap, packMap16, count)
 	for key, v := range p.pairs(t) {

@@ -63,8 +63,7 @@ func (m *machine) toSpecial(t *lualib.Table, depth int) (answer any, ok bool) {
 	}
 	if n, ok := t.RawGetString("double").(lua.LNumber); ok {
 		m.Spend(numberSteps, 0)
-		m.spendAnswer(doubleBytes)
-		return float64(n), true
+		return server.Double(m.answerText(lua.LString(Digits(float64(n))))), true
 	}
 	if text, ok := t.RawGetString("big_number").(lua.LString); ok {
 		return server.BigNumber(strings.ReplaceAll(strings.ReplaceAll(m.answerText(text), "\r", " "), "\n", " ")), true

@@ -57,8 +57,7 @@ const (
 	cellBytes       = 40
 	closureBytes    = 256
 	keyBytes        = 160
-	answerItemBytes = 24  // at least what the protocol puts around an item
-	doubleBytes     = 330 // the longest text of one
+	answerItemBytes = 24 // at least what the protocol puts around an item
 	coroutineBytes  = 16 << 10
 	sourceBytes     = 200 // for each byte that is compiled
 )

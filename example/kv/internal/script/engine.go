@@ -22,6 +22,9 @@ import (
 // Meter is the budget of a script. Spend does not return if the script cannot pay.
 type Meter = lualib.Meter
 
+// Generator is the state of math.random. The zero value is the first one.
+type Generator = lualib.Generator
+
 // Host is what a script sees of the store. It has to answer the same on all replicas, also while they run different releases: a command
 // that a later release adds has to stay unknown to scripts until all nodes have it.
 type Host interface {
@@ -30,8 +33,8 @@ type Host interface {
 	Run(words []string, meter Meter) (any, error)
 	// Check returns the error with which Run would refuse a command.
 	Check(words []string) error
-	// Random returns a random number.
-	Random() uint64
+	// Generator returns the state of math.random, which one script leaves to the next.
+	Generator() *Generator
 }
 
 // Call is what a script or a function is run with.

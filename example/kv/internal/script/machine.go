@@ -77,7 +77,7 @@ func newMachine() *machine {
 }
 
 func (m *machine) openLibraries() {
-	m.libraries = lualib.Open(m.state, m.globals, &m.meter, func() uint64 { return m.host.Random() })
+	m.libraries = lualib.Open(m.state, m.globals, &m.meter, func() *Generator { return m.host.Generator() })
 	table := m.globals.RawGetString("table").(*lualib.Table)
 	for _, name := range []string{"insert", "remove", "sort"} {
 		change := table.RawGetString(name).(*lua.LFunction).GFunction

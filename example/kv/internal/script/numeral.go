@@ -5,6 +5,7 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
+	"github.com/connectraft/connect/example/kv/internal/lualib"
 	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
@@ -23,11 +24,14 @@ func (c *compiler) numeral(e syntax.Expr, n float64) expression {
 func (c *compiler) fold(e syntax.Expr, operator byte, left, right syntax.Expr) expression {
 	x, isNumeral := c.numerals[left]
 	y, ok := c.numerals[right]
-	if !ok || !isNumeral || operator == '^' || y == 0 && (operator == '/' || operator == '%') {
+	if !ok || !isNumeral || y == 0 && (operator == '/' || operator == '%') {
 		return nil
 	}
 	n := calculate(operator, x, y)
-	if math.IsNaN(n) {
+	if operator == '^' {
+		n, ok = lualib.SmallPower(x, y) // Others take too long for a compiler, which does not pay for them.
+	}
+	if !ok || math.IsNaN(n) {
 		return nil
 	}
 	p := c.prototype

@@ -91,7 +91,7 @@ func (m *machine) words(a arguments) (words []string, problem string) {
 			words[i] = string(v)
 		case lua.LNumber:
 			m.step(numberSteps)
-			words[i] = lualib.Digits(float64(v), 17)
+			words[i] = Digits(float64(v))
 		default:
 			return nil, "Lua redis lib command arguments must be strings or integers"
 		}

@@ -2,9 +2,7 @@ package script
 
 import (
 	"fmt"
-	"math"
 	"math/bits"
-	"strconv"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -12,6 +10,9 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 	"github.com/connectraft/connect/server"
 )
+
+// Digits writes a double as Redis 7.0 does, with 17 digits.
+func Digits(x float64) string { return lualib.Digits(x, 17) }
 
 // fromReply converts the answer of a command, as a client would get it in the script's version of the protocol.
 func (m *machine) fromReply(reply any) value {
@@ -56,10 +57,7 @@ func (m *machine) fromRESP2(reply any) value {
 		return lua.LNumber(0)
 	case float64:
 		m.step(numberSteps)
-		if math.IsInf(r, 0) {
-			return lua.LString(strings.TrimPrefix(strings.ToLower(fmt.Sprint(r)), "+"))
-		}
-		return m.fromReply(strconv.FormatFloat(r, 'f', -1, 64))
+		return m.fromReply(Digits(r))
 	case server.Verbatim:
 		return m.fromReply(string(r))
 	case server.Map:

@@ -19,7 +19,7 @@ type echo struct{}
 
 func (echo) Run(words []string, _ Meter) (any, error) { return words, nil }
 func (echo) Check([]string) error                     { return nil }
-func (echo) Random() uint64                           { return 4 }
+func (echo) Generator() *Generator                    { return new(Generator) }
 
 func evaluate(e *Engine, source string) string {
 	s, err := e.Compile(source, "s")
