@@ -112,7 +112,7 @@ func loadLibrary(r *request) (any, error) {
 		}
 	}
 	source := r.Arg(last)
-	declared, err := r.engine.Inspect(source)
+	declared, err := r.engine.Inspect(source, &r.entry.budget)
 	if err != nil {
 		return nil, err
 	}

@@ -110,5 +110,5 @@ func (r *request) scriptCall(notNumber error) (call script.Call, err error) {
 	for i := range words {
 		words[i] = r.Arg(2 + i)
 	}
-	return script.Call{Keys: words[:keys], Args: words[keys:]}, nil
+	return script.Call{Keys: words[:keys], Args: words[keys:], Budget: &r.entry.budget}, nil
 }

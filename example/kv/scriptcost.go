@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"math"
 	"strings"
+
+	"github.com/connectraft/connect/example/kv/internal/script"
 )
 
 // What the commands of a script cost, beside their words and answers. Like the prices in package script, these decide which scripts of
@@ -16,6 +18,19 @@ const (
 	sketchSteps     = 3000 // to go through a HyperLogLog
 	bytesPerStep    = 32
 )
+
+// logEntry is the entry of the log that is being applied. Its scripts share a budget, because the group does nothing else until all of
+// them have ended. A transaction is always in one entry. Snapshots are taken between entries, so they need not have the budget.
+type logEntry struct {
+	index  uint64
+	budget script.Budget
+}
+
+func (e *logEntry) enter(index uint64) {
+	if e.index != index {
+		*e = logEntry{index: index}
+	}
+}
 
 // prices has the commands whose work does not follow from the lengths of their words and answers. Removing elements is free: it takes
 // no longer than adding or copying them did.

@@ -20,6 +20,7 @@ type store struct {
 	scripts   scripts
 	libraries libraries
 	generator script.Generator // of math.random
+	entry     logEntry
 
 	drawn   uint64    // random numbers drawn so far, for SPOP
 	made    uint64    // collections created so far
@@ -46,6 +47,7 @@ func newStore() *store {
 // Apply executes a command that changes the state.
 func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 	s.setTime(meta.Time)
+	s.entry.enter(meta.Index)
 	command := s.commands[c.Name()]
 	if command == nil || command.isRead {
 		return nil, fmt.Errorf("%s is not a write", c.Name())

@@ -11,6 +11,9 @@ const (
 	stepsMax = 25_000_000
 	bytesMax = 256 << 20 // all that a script allocates, whether or not it still uses it
 
+	sharedSteps = 100_000_000 // of a Budget
+	ownSteps    = 10_000      // of each script, which a Budget does not count
+
 	callsMax      = 20_000   // calls within each other, in one coroutine
 	stackBytesMax = 32 << 20 // what they take, by levelBytes and valueBytes
 	nativesMax    = 200      // how many of them may be of Go functions, in all coroutines that are active
@@ -67,9 +70,20 @@ var ErrEnded = errors.New("the script was ended")
 
 var (
 	errSteps  = fmt.Errorf("%w after %d steps, do less in one script", ErrEnded, stepsMax)
+	errShared = fmt.Errorf("%w because the scripts that arrived together with it need more than %d steps, send fewer at a time",
+		ErrEnded, sharedSteps)
 	errAnswer = fmt.Errorf("%w because its answer has more than %d MiB, return less", ErrEnded, answerBytesMax>>20)
 	errBytes  = fmt.Errorf("%w after allocating %d MiB, do less in one script", ErrEnded, bytesMax>>20)
 )
+
+// Budget bounds the steps of several scripts together. The first steps of each script are its own, so short scripts run however many
+// there are, and also after others have used up the budget. The zero value is a full budget.
+type Budget struct{ spent int }
+
+// allowance returns how many steps the next script may take.
+func (b *Budget) allowance() int { return min(stepsMax, ownSteps+sharedSteps-b.spent) }
+
+func (b *Budget) charge(steps int) { b.spent += max(0, steps-ownSteps) }
 
 // meter counts what a script may still use.
 type meter struct {

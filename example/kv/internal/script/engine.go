@@ -8,6 +8,7 @@
 package script
 
 import (
+	"cmp"
 	"crypto/sha1"
 	"encoding/hex"
 	"fmt"
@@ -19,14 +20,13 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// Meter is the budget of a script. Spend does not return if the script cannot pay.
+// Meter counts what one script uses. Spend does not return if the script cannot pay.
 type Meter = lualib.Meter
 
 // Generator is the state of math.random. The zero value is the first one.
 type Generator = lualib.Generator
 
-// Host is what a script sees of the store. It has to answer the same on all replicas, also while they run different releases: a command
-// that a later release adds has to stay unknown to scripts until all nodes have it.
+// Host is what a script sees of the store. It has to answer the same on all replicas, also if they run different releases.
 type Host interface {
 	// Run runs a command, and returns an answer as package server takes it. The words and the answer are paid for; Run charges
 	// the meter with any other work, and with the memory that the command keeps.
@@ -41,6 +41,7 @@ type Host interface {
 type Call struct {
 	Keys, Args []string
 	Host       Host
+	Budget     *Budget // nil = the script shares none
 }
 
 // Engine compiles and runs scripts. It only keeps what saves time, so the answers do not depend on what it has done before. The zero
@@ -98,7 +99,7 @@ func (e *Engine) compile(text string, name *chunk) (*prototype, error) {
 
 // Run runs a script. If the error is [ErrEnded], the script has stopped anywhere, perhaps within Host.Run.
 func (e *Engine) Run(s Script, c Call) (any, error) {
-	return e.use(c.Host, func(m *machine) (any, error) {
+	return e.use(c, func(m *machine) (any, error) {
 		m.globals.RawSetString("KEYS", arrayOf(m, c.Keys))
 		m.globals.RawSetString("ARGV", arrayOf(m, c.Args))
 		return m.answer(s.digest, m.expose(&function{prototype: s.body, globals: m.globals}))
@@ -118,18 +119,24 @@ func (m *machine) answer(name string, fn value, args ...value) (any, error) {
 	return answer, nil
 }
 
-// use lends a machine with a full budget.
-func (e *Engine) use(host Host, work func(*machine) (any, error)) (answer any, err error) {
+// use lends a machine for a call. A script that is ended pays for all the steps that it was allowed.
+func (e *Engine) use(c Call, work func(*machine) (any, error)) (answer any, err error) {
 	m, ok := e.machines.Get().(*machine)
 	if !ok {
 		m = newMachine()
 	}
-	m.run = run{meter: meter{steps: stepsMax, bytes: bytesMax}, thread: new(thread), host: host}
+	budget := cmp.Or(c.Budget, new(Budget))
+	allowed := budget.allowance()
+	m.run = run{meter: meter{steps: allowed, bytes: bytesMax}, thread: new(thread), host: c.Host}
 	if m.attempt(func() { answer, err = work(m) }) != nil { // by a __tostring of what the script has thrown
 		answer, err = nil, exactError("ERR error in error handling")
 	}
 	ended := m.ended
+	budget.charge(allowed - m.steps)
 	m.reset()
+	if ended == errSteps && allowed < stepsMax {
+		ended = errShared
+	}
 	if ended != nil {
 		return nil, ended // and the machine, which may be in any state, is dropped
 	}

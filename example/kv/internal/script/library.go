@@ -30,12 +30,12 @@ type registry struct {
 }
 
 // Inspect runs the body of a library, and returns what it declares or the error for the client.
-func (e *Engine) Inspect(source string) (library Library, err error) {
+func (e *Engine) Inspect(source string, budget *Budget) (library Library, err error) {
 	name, body, err := e.compileLibrary(source)
 	if err != nil {
 		return library, err
 	}
-	_, err = e.use(nil, func(m *machine) (any, error) {
+	_, err = e.use(Call{Budget: budget}, func(m *machine) (any, error) {
 		r, err := m.runLibrary(body)
 		library = Library{name, r.functions}
 		return nil, err
@@ -53,7 +53,7 @@ func (e *Engine) RunFunction(source, name string, c Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.use(c.Host, func(m *machine) (any, error) {
+	return e.use(c, func(m *machine) (any, error) {
 		r, err := m.runLibrary(body)
 		if err != nil {
 			return nil, err

@@ -133,7 +133,7 @@ func TestPricesStay(t *testing.T) {
 	}
 	e := new(Engine)
 	for range 2 { // with a new machine, and with a used one
-		left, err := e.use(echo{}, func(m *machine) (any, error) {
+		left, err := e.use(Call{Host: echo{}}, func(m *machine) (any, error) {
 			m.call(m.expose(&function{prototype: body, globals: m.globals}), nil)
 			return [2]int{m.steps, m.bytes}, nil
 		})

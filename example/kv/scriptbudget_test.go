@@ -1,0 +1,72 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+const (
+	endedAlone    = "the script was ended after 25000000 steps"
+	endedTogether = "the script was ended because the scripts that arrived together with it"
+
+	// costly pays about 8,000 steps for the length of the key and takes little time.
+	makeLarge = "setrange large 1000000 x"
+	costly    = "redis.call('bitcount', 'large', 0, 0)"
+	endless   = "while true do " + costly + " end"
+)
+
+func TestScriptsOfAnEntryShareTheirSteps(t *testing.T) {
+	const (
+		longer  = "for i = 1, 10000 do end"
+		library = "#!lua name=l\nredis.register_function('f', function() %s end) %s"
+	)
+	s, restored := newStore(), newStore()
+	expect := func(s *store, index uint64, want string, words ...string) {
+		t.Helper()
+		answer, err := s.Apply(statemachine.Meta{Index: index, Time: recorded}, server.NewCommand(words[0], words[1:]...))
+		if got := fmt.Sprint(answer, err); !strings.Contains(got, want) {
+			t.Fatalf("entry %d, %.60q: got %s, want %s", index, words, got, want)
+		}
+	}
+	run(s, makeLarge)
+	expect(s, 1, "l<nil>", "function load", fmt.Sprintf(library, longer, ""))
+	for range 15_000 { // more than the shared steps
+		expect(s, 2, "<nil> <nil>", "eval", costly, "0")
+	}
+	for range 3 {
+		expect(s, 2, endedAlone, "eval", endless, "0")
+	}
+	expect(s, 2, "<nil> <nil>", "eval", "for i = 1, 3000 do "+costly+" end", "0")
+	expect(s, 2, endedTogether, "eval", endless, "0")
+	expect(s, 2, endedTogether, "eval", "redis.call('set', 'k', 10) "+longer, "0")
+	expect(s, 2, endedTogether, "fcall", "f", "0")
+	expect(s, 2, endedTogether, "function load", "replace", fmt.Sprintf(library, "", longer))
+	expect(s, 2, "1 <nil>", "eval", "return redis.call('incr', 'k')", "0")
+
+	restore(t, restored, s)
+	for _, s := range []*store{s, restored} {
+		expect(s, 3, endedAlone, "eval", endless, "0")
+		expect(s, 3, "<nil> <nil>", "fcall", "f", "0")
+	}
+}
+
+// TestTransactionOfEndlessScripts counts the scripts that have used all their steps, which says how long the group was held up.
+func TestTransactionOfEndlessScripts(t *testing.T) {
+	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
+		c := start(1, makeLarge+"; multi"+strings.Repeat(`; eval "redis.call('incr', 'n') `+endless+`" 0`, 100)+
+			`; eval "return redis.call('incr', 'n')" 0; exec`)
+		c.expect(":1000001 +OK" + strings.Repeat(" +QUEUED", 101))
+		got := show(t, c.in, "exec")
+		if strings.Count(got, endedAlone) != 4 || strings.Count(got, endedTogether) != 96 || !strings.HasSuffix(got, "(integer) 1]") {
+			t.Error(got)
+		}
+		for node := range 3 {
+			start(node, "get n").expect("$1 1")
+		}
+	})
+}
