@@ -119,8 +119,11 @@ func (h *host) Run(words []string, meter script.Meter) (any, error) {
 		h.messages = append(h.messages, call)
 		return 0, nil
 	}
-	if h.before == nil && changes(c) {
-		h.before = h.checkpoint()
+	if changes(c) {
+		if h.before == nil {
+			h.before = h.checkpoint()
+		}
+		h.before.save(&h.request, c)
 	}
 	answer, err := h.runPriced(c)
 	if final, ok := server.FinalAnswer(err); ok {
