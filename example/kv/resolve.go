@@ -20,6 +20,9 @@ func (t commandTable) resolve(words []string) (*command, server.Command, error) 
 		return nil, server.Command{}, errNoSuchCommand
 	}
 	c := t[name]
+	if c == nil && len(args) == 0 && t.hasSubcommands(name) {
+		return nil, server.Command{}, errWordCount
+	}
 	if c == nil && len(args) > 0 {
 		c, args = t[name+" "+strings.ToLower(args[0])], args[1:]
 	}
@@ -33,4 +36,14 @@ func (t commandTable) resolve(words []string) (*command, server.Command, error) 
 		return nil, server.Command{}, errWordCount
 	}
 	return c, server.NewCommand(c.name, args...), nil
+}
+
+func (t commandTable) hasSubcommands(name string) bool {
+	prefix := name + " "
+	for full := range t {
+		if strings.HasPrefix(full, prefix) {
+			return true
+		}
+	}
+	return false
 }

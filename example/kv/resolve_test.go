@@ -1,7 +1,6 @@
 package main
 
 import (
-	"slices"
 	"strings"
 	"testing"
 )
@@ -11,20 +10,14 @@ func TestResolve(t *testing.T) {
 		"SET k v":              "set",
 		"set k v NX":           setWithOptions,
 		"set k":                errWordCount.Error(),
+		"XINFO":                errWordCount.Error(),
+		"xinf":                 errNoSuchCommand.Error(),
 		"set.options k v NX":   errNoSuchCommand.Error(),
 		"nothing of this name": errNoSuchCommand.Error(),
 	} {
 		_, call, err := commands.resolve(strings.Fields(line))
 		if call.Name() != want && (err == nil || err.Error() != want) {
 			t.Errorf("%s is %q, %v; want %s", line, call.Name(), err, want)
-		}
-	}
-}
-
-func TestCommandsWithSubcommandsAreListed(t *testing.T) {
-	for name := range commands {
-		if first, _, ok := strings.Cut(name, " "); ok && !slices.Contains(withSubcommands, first) {
-			t.Errorf("withSubcommands lacks %s", first)
 		}
 	}
 }

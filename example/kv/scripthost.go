@@ -74,9 +74,6 @@ var onlyInScripts = []command{
 func (h *host) find(words []string) (*command, server.Command, error) {
 	name := strings.ToLower(words[0])
 	c, call, err := h.commands.resolve(words)
-	if err != nil && len(words) == 1 && slices.Contains(withSubcommands, name) {
-		err = errWordCount
-	}
 	if slices.Contains(notInScripts, name) && !errors.Is(err, errWordCount) {
 		return nil, server.Command{}, script.ErrDenied
 	}
@@ -95,9 +92,6 @@ func (h *host) find(words []string) (*command, server.Command, error) {
 	}
 	return c, call, err
 }
-
-// withSubcommands has the first words of the commands whose names have two.
-var withSubcommands = []string{"function", "memory", "script", "xgroup", "xinfo"}
 
 // changes reports whether a command may change something. TIME is a write only to get the replicated time.
 func changes(c *command) bool { return !c.isRead && c.name != "time" }
