@@ -70,7 +70,8 @@ var onlyInScripts = []command{
 	}),
 }
 
-// find returns the command that some words call, or why a script cannot call it.
+// find returns the command that some words call, or why a script cannot call it. Its results must be the same in all releases: see
+// TestCommandsOfScriptsStay.
 func (h *host) find(words []string) (*command, server.Command, error) {
 	name := strings.ToLower(words[0])
 	c, call, err := h.commands.resolve(words)
