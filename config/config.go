@@ -58,7 +58,7 @@ type Member struct {
 	Join   bool   // not an initial member: the node waits until it is added
 
 	// The addresses that this member binds, each host:port or :port; "" = the matching address above. Set them when the
-	// address above is not local to the machine, as behind NAT or a port mapping.
+	// address above is not local to the machine, as with NAT or a port mapping.
 	ListenPeer   string
 	ListenClient string
 	ListenAdmin  string

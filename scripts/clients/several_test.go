@@ -173,7 +173,7 @@ func TestSeveralAddresses(t *testing.T) {
 }
 
 // TestLostReply closes the connection when a node has applied an INCR, as if it had been killed just then. The clients reach the node
-// through a relay, as they do behind NAT.
+// through a relay, as they do with NAT.
 func TestLostReply(t *testing.T) {
 	t.Parallel()
 	installedModes(t, func(t *testing.T, configuration string, modes []mode) {

@@ -31,7 +31,7 @@ func endpointOf(id uint64, address string) endpoint {
 	return endpoint{id: fmt.Sprintf("%040x", id), host: host, port: number}
 }
 
-// self returns this node, at the address that the cluster file gives to clients. That is the right one behind NAT too.
+// self returns this node, at the address that the cluster file gives to clients. Clients reach it also through NAT.
 func (c *connection) self() endpoint {
 	m := c.backend.Config.Self()
 	if e := endpointOf(m.ID, admin.Dialable(m.Client, m.Peer)); e.port != 0 {

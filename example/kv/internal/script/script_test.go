@@ -71,7 +71,7 @@ func TestLanguage(t *testing.T) {
 	}
 }
 
-// TestCacheKeepsNoHeader has a source whose first line is far longer than what is compiled.
+// TestCacheKeepsNoHeader checks that the cache of compiled scripts does not keep a long "#!lua" line alive, which it does not count.
 func TestCacheKeepsNoHeader(t *testing.T) {
 	e, source := new(Engine), "#!lua"+strings.Repeat(" ", 1<<16)+"\nreturn 1"
 	kept := weak.Make(unsafe.StringData(source))
