@@ -70,3 +70,25 @@ func TestTransactionOfEndlessScripts(t *testing.T) {
 		}
 	})
 }
+
+// BenchmarkEndlessScript tells how long all steps of a script take, for several kinds of work.
+func BenchmarkEndlessScript(b *testing.B) {
+	for _, kind := range [][2]string{
+		{"empty", "while true do end"},
+		{"arithmetic", "local x = 0 while true do x = x * 1.5 + 1 - x end"},
+		{"calls", "local function f(a) return a end while true do f(1) end"},
+		{"large table", "local t = {} for i = 1, 3e5 do t['k' .. i] = 1 end while true do for _ in pairs(t) do end end"},
+		{"patterns", "local s = ('ab '):rep(1000) while true do s:gsub('%w+', 'x') end"},
+		{"json", "while true do cjson.decode(cjson.encode({a = 1, b = {1, 2, 3}})) end"},
+		{"reads", "while true do redis.call('get', 'k') end"},
+		{"writes", "for i = 1, 1e9 do redis.call('set', i * 7919 % 1000003, 1, 'ex', 100) end"},
+	} {
+		b.Run(kind[0], func(b *testing.B) {
+			for b.Loop() {
+				if got := perform(b, newStore(), "eval", kind[1], "0"); !strings.HasPrefix(got, endedAlone) {
+					b.Fatal(got)
+				}
+			}
+		})
+	}
+}
