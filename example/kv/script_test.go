@@ -196,6 +196,7 @@ func TestScriptsKeepReplicasEqual(t *testing.T) {
 			"return redis.call('set', 'names', table.concat(all))",
 		"return redis.call('rpush', 'seen', math.random(1e9), tostring(type), cjson.encode({{redis.call('get', 'none')}}), gcinfo())",
 		"redis.call('sadd', 's', math.random(9), math.random(9)) return redis.call('rpush', 'seen', redis.call('srandmember', 's'))",
+		"redis.call('zadd', 'z', '-0', ('m'):rep(65)) return redis.call('rpush', 'seen', redis.call('zscore', 'z', ('m'):rep(65)))",
 		"redis.call('del', 'seen') return ('x'):rep(2^29)",
 	}
 	draw := func(r *rand.Rand) (statemachine.Request, error) {

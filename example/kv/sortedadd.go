@@ -30,7 +30,7 @@ var sortedSetCommands = []command{
 type addition struct {
 	ifNew, ifThere, ifHigher, ifLower, countChanges, increment bool
 
-	keepsSign bool // the answer for a new member may be -0
+	keepsSign bool // of a score that is -0
 }
 
 // addition reads the options of ZADD. They end at argument next.
@@ -114,7 +114,9 @@ func (a *addition) to(s *sortedSet, member string, by float64) (score float64, i
 	case exists && score == before:
 		return score, false, true, nil
 	}
-	s.set(member, score)
+	if s.set(member, score); a.keepsSign && score == 0 && math.Signbit(score) && !s.isCompact() {
+		s.setSigned(member, score)
+	}
 	return score, true, true, nil
 }
 
@@ -200,7 +202,7 @@ func scanScored(r *request) (any, error) {
 		return scanned{all.size(), all.stamp(), all.since, func(page *answer, i int) {
 			if member, score, _ := all.scores.GetAt(i); s.wants(member) {
 				page.add(member)
-				page.add(r.scoreText(score))
+				page.add(r.scoreText(all, score))
 			}
 		}}
 	})

@@ -44,7 +44,7 @@ func (s *sortedSet) copy() collection {
 // set gives a member a score. -0 is stored as 0.
 func (s *sortedSet) set(member string, score float64) { s.setSigned(member, score+0) }
 
-// setSigned is set for a result that is not stored.
+// setSigned is set for scripts, which see a -0 where Redis has one.
 func (s *sortedSet) setSigned(member string, score float64) {
 	if s.order == nil {
 		s.order = btree.NewBTreeGOptions(isLower, btree.Options{NoLocks: true})
@@ -54,6 +54,18 @@ func (s *sortedSet) setSigned(member string, score float64) {
 	}
 	s.order.Set(scored{score, member})
 	s.changes++
+}
+
+// isCompact reports whether Redis at its defaults would keep these members in a list. There it loses the sign of a -0, and
+// writes whole numbers without an exponent.
+func (s *sortedSet) isCompact() bool {
+	const membersMax, bytesMax = 128, 64
+	is := s.size() <= membersMax
+	s.scores.Scan(func(member string, _ float64) bool {
+		is = is && len(member) <= bytesMax
+		return is
+	})
+	return is
 }
 
 func (s *sortedSet) remove(member string) bool {
@@ -110,7 +122,7 @@ func (s *sortedSet) write(out *writer) {
 func (s *sortedSet) read(in *reader) {
 	for count := in.number(); count > 0 && in.err == nil; count-- {
 		member := in.text()
-		s.set(member, math.Float64frombits(in.number()))
+		s.setSigned(member, math.Float64frombits(in.number()))
 	}
 }
 
@@ -123,10 +135,10 @@ func (a *answer) addScored(e scored, withScore bool) bool {
 	return isFine
 }
 
-// scoreText prints a score for an answer that has to be a text. A script gets the digits that Redis keeps in a small sorted set.
-func (r *request) scoreText(score float64) string {
+// scoreText prints a score for an answer that has to be a text. A script gets the digits of Redis.
+func (r *request) scoreText(of *sortedSet, score float64) string {
 	if r.inScript {
-		if score != 0 && score == math.Trunc(score) && math.Abs(score) <= 1<<62 {
+		if size := math.Abs(score); 1e17 <= size && size <= 1<<62 && of.isCompact() {
 			return strconv.FormatInt(int64(score), 10)
 		}
 		return script.Digits(score)

@@ -27,12 +27,20 @@ func Power(m Meter, x, y float64) float64 {
 	return power
 }
 
-// SmallPower returns x^y if that takes only a few multiplications.
+// SmallPower returns x^y if that takes only a few multiplications: y is whole, and small or so large that the power vanishes.
 func SmallPower(x, y float64) (power float64, ok bool) {
-	if y != math.Trunc(y) || math.Abs(y) > 64 {
+	const vanishing = 4096
+	switch {
+	case y != math.Trunc(y) || !isFinite(x) || !isFinite(y):
 		return 0, false
+	case x == 0 || math.Abs(y) <= 1024:
+		return Power(free{}, x, y), true
+	case math.Abs(y) < vanishing || wholePower(x, int(math.Copysign(vanishing, y))) != 0:
+		return 0, false
+	case y/2 != math.Trunc(y/2):
+		return math.Copysign(0, x), true
 	}
-	return Power(free{}, x, y), true
+	return 0, true
 }
 
 // wholePower multiplies, which is fast, and exact also where the result is halfway between two float64.
