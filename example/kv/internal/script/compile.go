@@ -58,9 +58,9 @@ type origin struct{ kind, name string }
 // compiler compiles one function.
 type compiler struct {
 	*prototype
-	numerals map[syntax.Expr]float64
-	level    int
-	nodes    int // since the start of the statement, which costs as many steps
+	folded map[syntax.Expr]float64 // see fold
+	level  int
+	nodes  int // since the start of the statement, which costs as many steps
 }
 
 // compile returns the function that a source text is the body of, and how many tokens the text has. natives is how many calls of Go
@@ -84,7 +84,7 @@ func errTooLong(name *chunk) error {
 
 func compileFunction(e *syntax.Function, name *chunk) *prototype {
 	p := &prototype{chunk: name, params: localsOf(e.Params), slots: e.Slots, captures: e.Captures}
-	c := &compiler{prototype: p, numerals: map[syntax.Expr]float64{}}
+	c := &compiler{prototype: p, folded: map[syntax.Expr]float64{}}
 	if p.body = c.block(e.Body); e.Arg != nil {
 		p.body = withArg(localOf(e.Arg), e.FillsArg, p.body)
 	}
@@ -146,7 +146,7 @@ func (c *compiler) needsNoTest(e *syntax.Binary) bool {
 	if left, ok := e.Left.(*syntax.Constant); ok {
 		return (left.Value == nil || left.Value == false) == (e.Operator == "or")
 	}
-	_, isNumeral := c.numerals[e.Left]
+	_, isNumeral := c.folded[e.Left]
 	return isNumeral && e.Operator == "and"
 }
 

@@ -13,7 +13,7 @@ const itemsAtOnce = 50
 // table compiles a constructor.
 func (c *compiler) table(fields []syntax.Field) expression {
 	var rest func(*frame) []value
-	var keys, values []expression
+	keys, values := make([]expression, 0, len(fields)), make([]expression, 0, len(fields))
 	items, sites := 0, make([]*site, len(fields))
 	for i, field := range fields {
 		switch {

@@ -2,9 +2,9 @@
 // for its time and memory from a budget that does not depend on the machine, and sees nothing of the process or of earlier scripts.
 // The package knows no store. A [Host] runs the commands.
 //
-// The parser, the values and the tables are those of gopher-lua. Its compiler and virtual machine are not used. They have no
-// way to count memory, and in v1.1.2 they get common code wrong: "a, b = b, a" does not swap locals, and after an error that pcall
-// has caught, closures no longer share their variables. Instead the syntax tree is turned into Go closures.
+// The values are those of gopher-lua. Its compiler and virtual machine are not used. They have no way to count memory, and in
+// v1.1.2 they get common code wrong: "a, b = b, a" does not swap locals, and after an error that pcall has caught, closures no
+// longer share their variables. Instead package syntax reads the source, and its tree is turned into Go closures.
 package script
 
 import (

@@ -10,8 +10,12 @@ import (
 
 // expression compiles an expression. It follows left operands in a loop, because the parser does not bound their depth.
 func (c *compiler) expression(e syntax.Expr) expression {
-	var chain []syntax.Expr
-	for c.enter(); leftOf(e) != nil; c.enter() {
+	links := 0
+	for left := leftOf(e); left != nil; left = leftOf(left) {
+		links++
+	}
+	chain := make([]syntax.Expr, 0, links)
+	for c.enter(); len(chain) < links; c.enter() {
 		chain, e = append(chain, e), leftOf(e)
 	}
 	compiled := c.operand(e)
@@ -46,7 +50,7 @@ func (c *compiler) operand(e syntax.Expr) expression {
 		case bool:
 			return constant(lua.LBool(v))
 		case float64:
-			return c.numeral(e, v)
+			return c.numeral(v)
 		case string:
 			return constant(lua.LString(v))
 		}
@@ -97,7 +101,7 @@ func (c *compiler) arithmetic(e *syntax.Binary, left expression) expression {
 	if folded := c.fold(e, operator, e.Left, e.Right); folded != nil {
 		return folded
 	}
-	if n, ok := c.numerals[e.Left]; ok && n == 0 && len(c.zeros) > earlier { // C Lua makes the constants of the right side first
+	if n, ok := c.numberOf(e.Left); ok && n == 0 && len(c.zeros) > earlier { // C Lua makes the constants of the right side first
 		c.zeros[earlier-1], c.zeros[earlier] = c.zeros[earlier], c.zeros[earlier-1]
 	}
 	if _, isName := e.Left.(*syntax.Name); isName && at.operands[0].kind == "local" { // C Lua reads it last, and sees what a call on the right assigns to it

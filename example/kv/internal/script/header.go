@@ -1,6 +1,7 @@
 package script
 
 import (
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -36,14 +37,53 @@ func (f *Flags) add(name string) bool {
 	return i >= 0
 }
 
-// splitHeader returns the words of the first line, and the rest from the end of that line, so that lines keep their numbers.
+// splitHeader returns the words of the first line, and the rest from the end of that line, so that lines keep their numbers. ok is false
+// if the line has no end before a zero byte, and words is nil if its quotes are wrong.
 func splitHeader(source string) (words []string, rest string, ok bool) {
-	line, _, ok := strings.Cut(source, "\n")
-	words = strings.Fields(line)
-	for i, word := range words {
-		words[i] = strings.ReplaceAll(strings.ReplaceAll(word, `"`, ""), "'", "")
+	line, _, ok := strings.Cut(cText(source), "\n")
+	if !ok {
+		return nil, "", false
 	}
-	return words, source[len(line):], ok
+	for rest = source[len(line):]; line != ""; line = strings.TrimLeft(line, blanks) {
+		end := strings.IndexAny(line, " \t\r\"'")
+		if end < 0 {
+			return append(words, line), rest, true
+		}
+		word, quoted := line[:end], ""
+		if line = line[end:]; line[0] == '"' || line[0] == '\'' {
+			if quoted, line, ok = cutQuoted(line); !ok {
+				return nil, rest, true
+			}
+		}
+		words = append(words, word+quoted)
+	}
+	return words, rest, true
+}
+
+const blanks = " \t\r\v\f"
+
+// cutQuoted reads the quoted end of a word, with the escapes of Redis's inline commands.
+func cutQuoted(line string) (text, rest string, ok bool) {
+	var b []byte
+	for i, quote := 1, line[0]; i < len(line); i++ {
+		c := line[i]
+		if c == quote {
+			rest = line[i+1:]
+			return string(b), rest, rest == "" || strings.Contains(blanks, rest[:1])
+		}
+		if c == '\\' && i+1 < len(line) && (quote == '"' || line[i+1] == quote) {
+			i++
+			if code, _ := hex.DecodeString(line[i+1 : min(i+3, len(line))]); line[i] == 'x' && len(code) == 1 {
+				c, i = code[0], i+2
+			} else if control := strings.IndexByte("abnrt", line[i]); control >= 0 {
+				c = "\a\b\n\r\t"[control]
+			} else {
+				c = line[i]
+			}
+		}
+		b = append(b, c)
+	}
+	return "", "", false
 }
 
 // scriptHeader returns the flags of a script and its Lua text.
@@ -54,6 +94,9 @@ func scriptHeader(source string) (flags Flags, text string, err error) {
 	words, text, ok := splitHeader(source)
 	if !ok {
 		return flags, "", errors.New("ERR Invalid script shebang")
+	}
+	if words == nil {
+		return flags, "", errors.New("ERR Invalid engine in script shebang")
 	}
 	if words[0] != "#!lua" {
 		return flags, "", fmt.Errorf("ERR Unexpected engine in script shebang: %s", words[0])
@@ -78,8 +121,8 @@ func libraryHeader(source string) (name, text string, err error) {
 	if !strings.HasPrefix(source, "#!") {
 		return "", "", errors.New("ERR Missing library metadata")
 	}
-	words, text, ok := splitHeader(source)
-	if !ok {
+	words, text, _ := splitHeader(source)
+	if words == nil {
 		return "", "", errors.New("ERR Invalid library metadata")
 	}
 	const option = "name="

@@ -11,18 +11,26 @@ func (m *machine) load(a arguments) []value {
 	if a.at(0).Type() != lua.LTFunction {
 		a.failType(0, "function")
 	}
+	var source string
+	if e := m.attempt(func() { source = m.readPieces(a.at(0)) }); m.ended != nil {
+		m.end(m.ended)
+	} else if e != nil {
+		return results(lua.LNil, e.value)
+	}
+	return m.loadText(source, a.textOr(1, "=(load)"))
+}
+
+// readPieces calls a function until it returns nil or an empty string. C Lua calls it at least twice.
+func (m *machine) readPieces(reader value) string {
 	var source strings.Builder
-	for {
-		values, e := m.protect(a.at(0), nil)
-		if e != nil {
-			return results(lua.LNil, e.value)
+	for isFirst := true; ; isFirst = false {
+		v := nth(m.call(reader, nil), 0)
+		piece, ok := m.text(v)
+		if !ok && v != lua.LNil {
+			m.failInNative("reader function must return a string")
 		}
-		piece, ok := m.text(nth(values, 0))
-		if !ok && nth(values, 0) != lua.LNil {
-			return results(lua.LNil, lua.LString("reader function must return a string"))
-		}
-		if piece == "" {
-			return m.loadText(source.String(), a.textOr(1, "=(load)"))
+		if piece == "" && !isFirst {
+			return source.String()
 		}
 		m.spendText(2 * len(piece))
 		source.WriteString(piece)

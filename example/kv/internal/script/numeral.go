@@ -11,8 +11,8 @@ import (
 
 // numeral compiles an expression whose value is known. C Lua keeps one constant for 0 and -0, so all such zeros of a function are
 // like its first.
-func (c *compiler) numeral(e syntax.Expr, n float64) expression {
-	if c.numerals[e] = n; n != 0 {
+func (c *compiler) numeral(n float64) expression {
+	if n != 0 {
 		return constant(lua.LNumber(n))
 	}
 	p := c.prototype
@@ -20,10 +20,20 @@ func (c *compiler) numeral(e syntax.Expr, n float64) expression {
 	return func(*frame) value { return p.zeros[0] }
 }
 
+// numberOf returns the value of a compiled expression, if it is a numeral.
+func (c *compiler) numberOf(e syntax.Expr) (n float64, ok bool) {
+	if constant, isConstant := e.(*syntax.Constant); isConstant {
+		n, ok = constant.Value.(float64)
+	} else {
+		n, ok = c.folded[e]
+	}
+	return n, ok
+}
+
 // fold computes an operation on numerals that have just been compiled, where C Lua does. Otherwise it returns nil.
 func (c *compiler) fold(e syntax.Expr, operator byte, left, right syntax.Expr) expression {
-	x, isNumeral := c.numerals[left]
-	y, ok := c.numerals[right]
+	x, isNumeral := c.numberOf(left)
+	y, ok := c.numberOf(right)
 	if !ok || !isNumeral || y == 0 && (operator == '/' || operator == '%') {
 		return nil
 	}
@@ -41,5 +51,6 @@ func (c *compiler) fold(e syntax.Expr, operator byte, left, right syntax.Expr) e
 	if y == 0 && left != right {
 		p.zeros = p.zeros[:len(p.zeros)-1]
 	}
-	return c.numeral(e, n)
+	c.folded[e] = n
+	return c.numeral(n)
 }

@@ -105,6 +105,11 @@ func isVariable(e Expr) bool {
 	return false
 }
 
+func isDots(e Expr) bool {
+	_, ok := e.(*Dots)
+	return ok && !e.Info().InParens
+}
+
 // readNow gives a variable the line of the previous token. Lua reads a variable only when it sees what the value is for, so an error in
 // reading it reports the line of the operator, comma or bracket that follows.
 func (p *parser) readNow(e Expr) {
@@ -207,6 +212,10 @@ func (p *parser) arguments() (args []Expr) {
 	line := p.line
 	if p.next(); !p.at(")") {
 		args = p.list()
+		if isDots(args[len(args)-1]) { // they take their room before the closing parenthesis, other values after it
+			p.hold(1)
+			p.release(p.scope.held - 1)
+		}
 	}
 	p.expectClosing(")", "(", line)
 	return args

@@ -212,6 +212,7 @@ func (l *lexer) longString() token {
 }
 
 // bracketed takes a long string or comment, and returns it with its brackets. Every line end becomes \n, but one at the start is dropped.
+// Stock Lua 5.1 refuses [[ within [[...]]; Debian's Redis 7.0.15 takes it as text.
 func (l *lexer) bracketed(what string) string {
 	opening := l.take(l.span(1, "=") + 1)
 	text := []byte(opening)
@@ -220,8 +221,6 @@ func (l *lexer) bracketed(what string) string {
 		switch {
 		case l.rest == "":
 			l.failNear("unfinished long "+what, theEnd)
-		case opening == "[[" && strings.HasPrefix(l.rest, opening):
-			l.failNear("nesting of [[...]] is deprecated", "[")
 		case l.rest[0] == ']':
 			size := l.span(1, "=")
 			if size+1 == len(opening) && l.has(size, "]") {

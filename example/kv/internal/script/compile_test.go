@@ -1,0 +1,76 @@
+package script
+
+import (
+	"math/rand/v2"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestCompileSurvivesDamage changes a script at random. The result must compile, or be refused with a line of its own.
+func TestCompileSurvivesDamage(t *testing.T) {
+	words := strings.Fields(`local a , t = 0 , { 1 , x = -0 , [ 'k\n' ] = ... ; } local function f ( b , ... ) return a .. arg . n .. [==[s]==] end
+		function t . g ( ) a , t [ 1 ] = # t , not a end function t : m ( ) return self end --[[ c ]] for i = 1 , 0x2 , .5 do if i < 2 then break
+		elseif i ~= a or nil then f "s" else t : m { } end end for k , v in pairs ( t ) do while false do end end
+		repeat local z = 0 * -0 ^ 2 % 1e1 until z and true do return f ( ( f ( ) ) ) end`)
+	strays := append(strings.Fields(`[ [= [[ ]] ' " \ \300 -- --[[ . 0 e`), "\x00", "\r", "\n", "\xff")
+	refusal, r, e := regexp.MustCompile(`^ERR Error compiling script \(new function\): user_script:[1-9]: `), rand.New(rand.NewPCG(1, 2)), new(Engine)
+	compiled := 0
+	for range 10_000 {
+		damaged := slices.Clone(words)
+		for range 1 + r.IntN(2) {
+			other := [][]string{words, words, strays, {""}}[r.IntN(4)]
+			damaged[r.IntN(len(damaged))] = other[r.IntN(len(other))]
+		}
+		source := strings.Join(damaged, " ")
+		if r.IntN(8) == 0 {
+			source = source[:r.IntN(len(source))]
+		}
+		s, err := e.Compile("redis.call('spend') "+source, "s")
+		if err == nil {
+			compiled++
+			if _, err := e.Run(s, Call{Host: spender{leave: 10_000}}); err != nil && strings.Contains(err.Error(), "fault") {
+				t.Fatalf("%q: %v", source, err)
+			}
+		} else if !refusal.MatchString(err.Error()) {
+			t.Fatalf("%q: %v", source, err)
+		}
+	}
+	if compiled < 100 {
+		t.Errorf("only %d scripts compile", compiled)
+	}
+}
+
+func TestLongestChainsRun(t *testing.T) {
+	for source, want := range map[string]string{
+		"local a = 1 return a" + strings.Repeat("+a", 99_990):                                 "99991",
+		"local function f() return f end return type(f" + strings.Repeat("''", 199_980) + ")": "function",
+	} {
+		if got := evaluate(new(Engine), source); got != want {
+			t.Errorf("%.50s: got %s, want %s", source, got, want)
+		}
+	}
+}
+
+// TestCompileCostsWhatIsCharged compiles the densest sources. They may take an eighth more than their price, which the race detector needs.
+func TestCompileCostsWhatIsCharged(t *testing.T) {
+	fill := func(start, piece string, tokens int, end string) string {
+		return start + strings.Repeat(piece, tokensMax/8/tokens) + end
+	}
+	for _, source := range []string{
+		fill("return a", "+a", 2, ""), fill("f", "''", 1, ""), fill("f", ":m''", 3, ""), fill("return{", "0,", 2, "}"), fill("", "a=a ", 3, ""),
+		fill("local a return{", "function(...)return a end,", 8, "}"), fill("if a then ", "elseif a then ", 3, "end"),
+		fill("local a "+strings.Repeat("return function()", 90)+"f", "(a)", 3, strings.Repeat(" end", 90)),
+		fill("return[==[", "]=", 1, "]==]"), fill("return'", `\1\1\1`, 1, "'"), fill("", "--[[]]", 1, ""), fill("return ", "999999", 1, ""),
+	} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, _, err := compile(source, chunkNamed("=test"), 0)
+		runtime.ReadMemStats(&after)
+		if bytes := int(after.TotalAlloc - before.TotalAlloc); err != nil || bytes > sourceBytes*len(source)*9/8 {
+			t.Errorf("%.40s: %d bytes for each of the source, %v", source, bytes/len(source), err)
+		}
+	}
+}
