@@ -96,6 +96,7 @@ func compileOnly(r *rand.Rand, source string) []string {
 }
 
 // compareWithRedis sends the commands that draw returns for each number to a node and to Redis, and wants the same answer to the last.
+// It leaves a number out if the answers to its earlier commands differ.
 func compareWithRedis(t *testing.T, count int, draw func(number int, r *rand.Rand) [][]string) {
 	if *redis == "" {
 		t.Skip("needs a running Redis to compare with: give its address with -kv.redis")
@@ -105,30 +106,34 @@ func compareWithRedis(t *testing.T, count int, draw func(number int, r *rand.Ran
 	c.Ready()
 	ours, theirs := dialRaw(t, c.Nodes[0].Client), dialRaw(t, *redis)
 	const batch = 50
-	equal, refused := 0, 0
+	equal, refused, leftOut := 0, 0, 0
 	for first, end := *firstScript, *firstScript+count; first < end; first += batch {
-		commands, lasts := [][]string{{"script", "flush"}, {"function", "flush"}}, []int{}
+		commands, starts := [][]string{{"script", "flush"}}, []int{1}
 		for number := first; number < min(first+batch, end); number++ {
 			commands = append(commands, draw(number, rand.New(rand.NewPCG(uint64(number), 51)))...)
-			lasts = append(lasts, len(commands)-1)
+			starts = append(starts, len(commands))
 		}
 		got, want := ours.pipeline(t, commands), theirs.pipeline(t, commands)
-		for i, last := range lasts {
-			got, want := anAddress.ReplaceAllString(got[last], ""), anAddress.ReplaceAllString(want[last], "")
-			if got != want {
-				t.Errorf("script %d: %q\n%s", first+i, commands[last], firstDifference(got, want))
-			} else if equal++; aRefusal.MatchString(want) {
-				refused++
+		for i := range len(starts) - 1 {
+			switch start, last := starts[i], starts[i+1]-1; {
+			case !slices.Equal(got[start:last], want[start:last]):
+				leftOut++
+			case got[last] != want[last]:
+				t.Errorf("script %d: %q\n%s", first+i, commands[last], firstDifference(got[last], want[last]))
+			default:
+				if equal++; aRefusal.MatchString(want[last]) {
+					refused++
+				}
 			}
 		}
 	}
-	t.Logf("%d of %d scripts give the same, %d of them a syntax error", equal, count, refused)
+	t.Logf("%d of %d scripts give the same, %d of them a syntax error; %d were left out", equal, count, refused, leftOut)
+	if leftOut > 1+count/20 {
+		t.Error("too many scripts were left out")
+	}
 }
 
-var (
-	anAddress = regexp.MustCompile(`function: 0x[0-9a-f]+`)
-	aRefusal  = regexp.MustCompile(`Error compiling| near '|has more than|syntax levels`)
-)
+var aRefusal = regexp.MustCompile(`Error compiling| near '|has more than|syntax levels`)
 
 func TestRandomScriptsDamaged(t *testing.T) {
 	g := readGrammar(t)
@@ -144,13 +149,15 @@ func TestRandomScriptsDamaged(t *testing.T) {
 	})
 }
 
-// TestRandomScriptsOverManyLines compares the lines that errors report at run time.
+// TestRandomScriptsOverManyLines compares the lines that errors report at run time. It runs each script as it is drawn first, and
+// leaves those that differ then to TestRandomScriptsWithRedis.
 func TestRandomScriptsOverManyLines(t *testing.T) {
 	g := readGrammar(t)
-	compareWithRedis(t, *scriptN/4, func(number int, r *rand.Rand) [][]string {
-		command := g.draw(number).command()
-		command[1] = spread(r, command[1])
-		return [][]string{{"flushall"}, {"eval", "math.randomseed(1) " + fillScript, "0"}, command}
+	compareWithRedis(t, *scriptN/5, func(number int, r *rand.Rand) [][]string {
+		plain, fill := g.draw(number).command(), []string{"eval", "math.randomseed(1) " + fillScript, "0"}
+		long := slices.Clone(plain)
+		long[1] = spread(r, plain[1])
+		return [][]string{{"flushall"}, fill, plain, {"flushall"}, fill, long}
 	})
 }
 
