@@ -40,8 +40,8 @@ func (f *Flags) add(name string) bool {
 // splitHeader returns the words of the first line, and the rest from the end of that line, so that lines keep their numbers. ok is false
 // if the line has no end before a zero byte, and words is nil if its quotes are wrong.
 func splitHeader(source string) (words []string, rest string, ok bool) {
-	line, _, ok := strings.Cut(cText(source), "\n")
-	if !ok {
+	line, _, ok := strings.Cut(source, "\n")
+	if !ok || cText(line) != line {
 		return nil, "", false
 	}
 	for rest = source[len(line):]; line != ""; line = strings.TrimLeft(line, blanks) {
