@@ -102,6 +102,9 @@ func (s *randomScript) addCommand(isUnordered bool) {
 	if words[0] == "sort" && slices.Contains(words, "by") && slices.Contains(words, "alpha") && (words[1] == "d" || words[1] == "key:1") {
 		words[1] = "c"
 	}
+	if strings.HasPrefix(words[0], "sort") {
+		s.source = append(s.source, "redis.call('zadd', 'none', 'xx', 1, 'm') and "...) // see errno in the grammar
+	}
 	for i, word := range words {
 		if i > 0 {
 			s.source = append(s.source, ", "...)

@@ -130,9 +130,8 @@ func (c *compiler) origin(e syntax.Expr) origin {
 			}
 		}
 		return origin{"field", "?"}
-	case *syntax.Binary: // C Lua names the right side of "and" or "or" if there is no test before it, or the first test jumps to it
-		inner, ok := e.Left.(*syntax.Binary)
-		if isLogical(e) && (c.needsNoTest(e) || ok && isLogical(inner) && inner.Operator != e.Operator && !c.needsNoTest(inner)) {
+	case *syntax.Binary:
+		if isLogical(e) && c.reachesRight(e) {
 			return c.origin(e.Right)
 		}
 	}
@@ -141,13 +140,31 @@ func (c *compiler) origin(e syntax.Expr) origin {
 
 func isLogical(e *syntax.Binary) bool { return e.Operator == "and" || e.Operator == "or" }
 
-// needsNoTest reports whether the left side is a constant that cannot be the result.
-func (c *compiler) needsNoTest(e *syntax.Binary) bool {
-	if left, ok := e.Left.(*syntax.Constant); ok {
-		return (left.Value == nil || left.Value == false) == (e.Operator == "or")
+// reachesRight reports whether C Lua names the right side of "and" or "or". To find a name it follows the byte code, and takes the jump
+// after every test.
+func (c *compiler) reachesRight(e *syntax.Binary) bool {
+	decides := e.Operator == "or"
+	return c.outcome(e.Left, decides) != decides
+}
+
+// outcome returns whether a condition is true if all its jumps are taken. Its last test jumps on the given outcome.
+func (c *compiler) outcome(e syntax.Expr, jumpsOn bool) bool {
+	switch e := e.(type) {
+	case *syntax.Constant:
+		return e.Value != nil && e.Value != false
+	case *syntax.Unary:
+		if e.Operator == "not" {
+			return !c.outcome(e.Operand, !jumpsOn)
+		}
+	case *syntax.Binary:
+		if isLogical(e) && c.reachesRight(e) {
+			return c.outcome(e.Right, jumpsOn)
+		} else if isLogical(e) {
+			return e.Operator == "or"
+		}
 	}
-	_, isNumeral := c.folded[e.Left]
-	return isNumeral && e.Operator == "and"
+	_, isNumeral := c.folded[e]
+	return isNumeral || jumpsOn
 }
 
 // withArg begins the local arg of a vararg function before its body runs. It is a table of the arguments, or nil.
