@@ -181,10 +181,13 @@ func (c call) set(t *Table, key, v lua.LValue) {
 
 func (c call) pairs(t *Table) iter.Seq2[lua.LValue, lua.LValue] {
 	return func(yield func(key, v lua.LValue) bool) {
-		key, v, ok := t.Next(c.meter, lua.LNil)
-		for key != lua.LNil && yield(key, v) {
-			if key, v, ok = t.Next(c.meter, key); !ok {
+		for key := lua.LValue(lua.LNil); ; {
+			next, v, ok := t.Next(c.meter, key)
+			if !ok {
 				c.raise("invalid key to 'next'")
+			}
+			if key = next; key == lua.LNil || !yield(key, v) {
+				return
 			}
 		}
 	}
