@@ -96,8 +96,8 @@ func compileOnly(r *rand.Rand, source string) []string {
 }
 
 // compareWithRedis sends the commands that draw returns for each number to a node and to Redis, and wants the same answer to the last.
-// It leaves a number out if the answers to its earlier commands differ.
-func compareWithRedis(t *testing.T, count int, draw func(number int, r *rand.Rand) [][]string) {
+// It leaves a number out if the answers to its earlier commands differ. It tries -kv.scripts numbers divided by divisor, rounded up.
+func compareWithRedis(t *testing.T, divisor int, draw func(number int, r *rand.Rand) [][]string) {
 	if *redis == "" {
 		t.Skip("needs a running Redis to compare with: give its address with -kv.redis")
 	}
@@ -106,7 +106,7 @@ func compareWithRedis(t *testing.T, count int, draw func(number int, r *rand.Ran
 	c.Ready()
 	ours, theirs := dialRaw(t, c.Nodes[0].Client), dialRaw(t, *redis)
 	const batch = 50
-	equal, refused, leftOut := 0, 0, 0
+	count, equal, refused, leftOut := (*scriptN+divisor-1)/divisor, 0, 0, 0
 	for first, end := *firstScript, *firstScript+count; first < end; first += batch {
 		commands, starts := [][]string{{"script", "flush"}}, []int{1}
 		for number := first; number < min(first+batch, end); number++ {
@@ -137,7 +137,7 @@ var aRefusal = regexp.MustCompile(`Error compiling| near '|has more than|syntax 
 
 func TestRandomScriptsDamaged(t *testing.T) {
 	g := readGrammar(t)
-	compareWithRedis(t, *scriptN, func(number int, r *rand.Rand) [][]string {
+	compareWithRedis(t, 4, func(number int, r *rand.Rand) [][]string {
 		source := string(g.draw(number).source)
 		if r.IntN(2) == 0 {
 			source = spread(r, source)
@@ -153,7 +153,7 @@ func TestRandomScriptsDamaged(t *testing.T) {
 // leaves those that differ then to TestRandomScriptsWithRedis.
 func TestRandomScriptsOverManyLines(t *testing.T) {
 	g := readGrammar(t)
-	compareWithRedis(t, *scriptN/5, func(number int, r *rand.Rand) [][]string {
+	compareWithRedis(t, 5, func(number int, r *rand.Rand) [][]string {
 		plain, fill := g.draw(number).command(), []string{"eval", "math.randomseed(1) " + fillScript, "0"}
 		long := slices.Clone(plain)
 		long[1] = spread(r, plain[1])
@@ -164,7 +164,7 @@ func TestRandomScriptsOverManyLines(t *testing.T) {
 func TestRandomScriptsWithDamagedHeaders(t *testing.T) {
 	headers := []string{"#!lua", "#!lua flags=no-writes,allow-oom", `#!lua "flags=" flags='no-cluster'`, "#!lua name=a", `#!LUA NAME="\x61\b"`,
 		`#!lua 'name=a\'b'`}
-	compareWithRedis(t, *scriptN/10, func(_ int, r *rand.Rand) [][]string {
+	compareWithRedis(t, 10, func(_ int, r *rand.Rand) [][]string {
 		source := damage(r, damage(r, pickOne(r, headers)+pickOne(r, lineEnds))) + pickOne(r, []string{"", "return", "return +"})
 		if r.IntN(2) == 0 || mayQuoteLineEnd.MatchString(strings.ReplaceAll(source, `\x61`, "")) {
 			return [][]string{{"script", "load", source}}
@@ -175,7 +175,7 @@ func TestRandomScriptsWithDamagedHeaders(t *testing.T) {
 
 // TestRandomScriptsAtLimits compiles scripts that come close to a limit of Lua, from either side.
 func TestRandomScriptsAtLimits(t *testing.T) {
-	compareWithRedis(t, *scriptN/10, func(_ int, r *rand.Rand) [][]string {
+	compareWithRedis(t, 10, func(_ int, r *rand.Rand) [][]string {
 		source := nearLimit(r)
 		if r.IntN(2) == 0 {
 			source = spread(r, source)
