@@ -27,6 +27,7 @@ type frame struct {
 	at       *site // the last operation that may call or fail
 	isTail   bool  // it has replaced the frame of its caller
 
+	second  value // see inOrder
 	results []value
 	next    *function // of a tail call, whose arguments are in results
 }

@@ -19,7 +19,8 @@ func (c *compiler) table(fields []syntax.Field) expression {
 		switch {
 		case field.Key != nil:
 			sites[i] = c.site(field.Line)
-			keys, values = append(keys, c.expression(field.Key)), append(values, c.expression(field.Value))
+			key, item := inOrder(field.Key, c.expression(field.Key), c.expression(field.Value))
+			keys, values = append(keys, key), append(values, item)
 		case i == len(fields)-1 && hasManyValues(field.Value):
 			rest = c.manyValues(field.Value)
 		default:

@@ -74,6 +74,7 @@ func (c *compiler) operation(e syntax.Expr, left expression) expression {
 	switch e := e.(type) {
 	case *syntax.Index:
 		key, at := c.expression(e.Key), c.site(e.Line, e.Object)
+		left, key = inOrder(e.Object, left, key)
 		return func(f *frame) value { return f.index(at, left(f), key(f)) }
 	case *syntax.Call:
 		prepare := c.call(e, left)
@@ -104,12 +105,7 @@ func (c *compiler) arithmetic(e *syntax.Binary, left expression) expression {
 	if n, ok := c.numberOf(e.Left); ok && n == 0 && len(c.zeros) > earlier { // C Lua makes the constants of the right side first
 		c.zeros[earlier-1], c.zeros[earlier] = c.zeros[earlier], c.zeros[earlier-1]
 	}
-	if _, isName := e.Left.(*syntax.Name); isName && at.operands[0].kind == "local" { // C Lua reads it last, and sees what a call on the right assigns to it
-		return func(f *frame) value {
-			b := right(f)
-			return f.arithmetic(at, operator, left(f), b)
-		}
-	}
+	left, right = inOrder(e.Left, left, right)
 	return func(f *frame) value { return f.arithmetic(at, operator, left(f), right(f)) }
 }
 
@@ -146,6 +142,7 @@ func (c *compiler) variable(e *syntax.Name) expression {
 
 func (c *compiler) comparison(e *syntax.Binary, left expression) expression {
 	right, at := c.expression(e.Right), c.site(e.Line)
+	left, right = inOrder(e.Left, left, right)
 	orEqual := len(e.Operator) == 2
 	switch e.Operator {
 	case "==", "~=":

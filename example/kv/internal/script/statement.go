@@ -92,30 +92,52 @@ func (f *frame) begin(locals []local, values []value) {
 
 // target is the left side of an assignment. Its table and key, if it has them, are evaluated before the right side.
 type target struct {
-	table, key expression
-	store      func(f *frame, table, key, v value)
+	table, key     expression
+	tableAt, keyAt int // among the values of an assignment with several targets
+	store          func(f *frame, table, key, v value)
 }
 
-// target compiles the left side of an assignment whose errors report the given line.
-func (c *compiler) target(e syntax.Expr, line int) target {
+// target compiles one of the targets of an assignment.
+func (c *compiler) target(s *syntax.Assign, i int) target {
 	c.enter()
 	defer c.leave()
-	none := constant(lua.LNil)
-	if field, ok := e.(*syntax.Index); ok {
-		table, key, at := c.expression(field.Object), c.expression(field.Key), c.site(line, field.Object)
-		return target{table, key, func(f *frame, table, key, v value) { f.assign(at, table, key, v) }}
+	name, ok := s.Targets[i].(*syntax.Name)
+	if !ok {
+		return c.fieldTarget(s, i)
 	}
-	name := e.(*syntax.Name)
+	none := constant(lua.LNil)
+	t := target{table: none, key: none}
 	switch {
 	case name.Local == nil:
-		at := c.site(line, nil)
-		return target{none, constant(lua.LString(name.Text)), func(f *frame, _, key, v value) { f.assign(at, f.function.globals, key, v) }}
+		key, at := value(lua.LString(name.Text)), c.site(s.Line, nil)
+		t.store = func(f *frame, _, _, v value) { f.assign(at, f.function.globals, key, v) }
 	case name.Upvalue < 0:
 		l := localOf(name.Local)
-		return target{none, none, func(f *frame, _, _, v value) { l.set(f, v) }}
+		t.store = func(f *frame, _, _, v value) { l.set(f, v) }
+		if l.isCaptured {
+			t.table = l.get // see storedOperand
+		}
+	default:
+		upvalue := name.Upvalue
+		t.store = func(f *frame, _, _, v value) { f.function.cells[upvalue].value = v }
 	}
-	i := name.Upvalue
-	return target{none, none, func(f *frame, _, _, v value) { f.function.cells[i].value = v }}
+	return t
+}
+
+func (c *compiler) fieldTarget(s *syntax.Assign, i int) target {
+	field := s.Targets[i].(*syntax.Index)
+	table, key, at := c.expression(field.Object), c.expression(field.Key), c.site(s.Line, field.Object)
+	tableAt, rereadTable := storedOperand(field.Object, 2*i, s.Targets[i+1:])
+	keyAt, rereadKey := storedOperand(field.Key, 2*i+1, s.Targets[i+1:])
+	return target{table, key, tableAt, keyAt, func(f *frame, table, key, v value) {
+		if rereadTable != nil {
+			table = rereadTable(f)
+		}
+		if rereadKey != nil {
+			key = rereadKey(f)
+		}
+		f.assign(at, table, key, v)
+	}}
 }
 
 func (t target) assign(e expression) statement {
@@ -127,14 +149,14 @@ func (t target) assign(e expression) statement {
 
 func (c *compiler) assignment(s *syntax.Assign) statement {
 	if len(s.Targets) == 1 && len(s.Values) == 1 {
-		return c.target(s.Targets[0], s.Line).assign(c.expression(s.Values[0]))
+		return c.target(s, 0).assign(c.expression(s.Values[0]))
 	}
 	levels := 3 * len(s.Targets) * valueBytes / levelBytes
 	c.descend(levels)
 	defer c.descend(-levels)
 	targets := make([]target, len(s.Targets))
-	for i, e := range s.Targets {
-		targets[i] = c.target(e, s.Line)
+	for i := range targets {
+		targets[i] = c.target(s, i)
 	}
 	right := c.list(s.Values)
 	return func(f *frame) flow {
@@ -144,7 +166,8 @@ func (c *compiler) assignment(s *syntax.Assign) statement {
 		}
 		values = right(f, values)
 		for i := len(targets) - 1; i >= 0; i-- {
-			targets[i].store(f, values[2*i], values[2*i+1], nth(values, 2*len(targets)+i))
+			t := &targets[i]
+			t.store(f, values[t.tableAt], values[t.keyAt], nth(values, 2*len(targets)+i))
 		}
 		return onward
 	}
