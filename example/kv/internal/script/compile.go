@@ -63,17 +63,17 @@ type compiler struct {
 	nodes  int // since the start of the statement, which costs as many steps
 }
 
-// compile returns the function that a source text is the body of, and how many tokens the text has. natives is how many calls of Go
-// functions are under way.
+// compile returns the function that a source text is the body of, and how many tokens it has read, also if it fails. natives is how many
+// calls of Go functions are under way.
 func compile(text string, name *chunk, natives int) (p *prototype, tokens int, err error) {
 	if len(text) > sourceBytesMax {
 		return nil, 0, errTooLong(name)
 	}
 	main, tokens, err := syntax.Parse(text, tokensMax, natives)
 	if errors.Is(err, syntax.ErrTooLong) {
-		return nil, 0, errTooLong(name)
+		return nil, tokens, errTooLong(name)
 	} else if err != nil {
-		return nil, 0, fmt.Errorf("%s:%w", shorten(name.source, syntaxNameMax), err)
+		return nil, tokens, fmt.Errorf("%s:%w", shorten(name.source, syntaxNameMax), err)
 	}
 	return compileFunction(main, name), tokens, nil
 }

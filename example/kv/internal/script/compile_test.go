@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -72,5 +73,28 @@ func TestCompileCostsWhatIsCharged(t *testing.T) {
 		if bytes := int(after.TotalAlloc - before.TotalAlloc); err != nil || bytes > sourceBytes*len(source)*9/8 {
 			t.Errorf("%.40s: %d bytes for each of the source, %v", source, bytes/len(source), err)
 		}
+	}
+}
+
+// stackWatcher answers every command with the size of all stacks.
+type stackWatcher struct{ echo }
+
+func (stackWatcher) Run([]string, Meter) (any, error) {
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int64(stats.StackInuse), nil
+}
+
+// TestStackIsWhatIsCharged recurses until the stack overflows. Go ends the process if a stack grows over 128 MiB on a 32-bit machine.
+func TestStackIsWhatIsCharged(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection delays the freeing of outgrown stacks
+	runtime.GC()
+	e := new(Engine)
+	s, err := e.Compile("local function f() return "+strings.Repeat("{", 150)+"f()"+strings.Repeat("}", 150)+" end pcall(f) return redis.call('stack')", "s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if size, err := e.Run(s, Call{Host: stackWatcher{}}); err != nil || size.(int64) > 3*stackBytesMax {
+		t.Errorf("%v bytes of stack, %v", size, err)
 	}
 }

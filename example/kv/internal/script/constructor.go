@@ -10,8 +10,13 @@ import (
 // itemsAtOnce is how many items without a key C Lua collects before it stores them. They win over an earlier field with the same index.
 const itemsAtOnce = 50
 
+// constructorLevels pays for the Go frame of a constructor, which is larger than those of other expressions.
+const constructorLevels = 2
+
 // table compiles a constructor.
 func (c *compiler) table(fields []syntax.Field) expression {
+	c.descend(constructorLevels)
+	defer c.descend(-constructorLevels)
 	var rest func(*frame) []value
 	keys, values := make([]expression, 0, len(fields)), make([]expression, 0, len(fields))
 	items, sites := 0, make([]*site, len(fields))

@@ -93,7 +93,7 @@ func (e *Engine) compile(text string, name *chunk) (*prototype, error) {
 	if e.weight += weight; e.compiled == nil || e.weight > compiledMax {
 		e.compiled, e.weight = map[string]*prototype{}, weight
 	}
-	e.compiled[strings.Clone(text)] = body // without the first line of the source, which has no bound
+	e.compiled[strings.Clone(text)] = body // without the first line of the source, which the weight does not count
 	return body, nil
 }
 

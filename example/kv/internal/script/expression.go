@@ -110,11 +110,12 @@ func (c *compiler) arithmetic(e *syntax.Binary, left expression) expression {
 }
 
 func (c *compiler) unary(e *syntax.Unary) expression {
-	operand, at := c.expression(e.Operand), c.site(e.Line, e.Operand, e.Operand)
-	switch e.Operator {
-	case "not":
+	operand := c.expression(e.Operand)
+	if e.Operator == "not" { // without a site, which would walk a nested condition once for every level
 		return func(f *frame) value { return lua.LBool(!isTrue(operand(f))) }
-	case "#":
+	}
+	at := c.site(e.Line, e.Operand, e.Operand)
+	if e.Operator == "#" {
 		return func(f *frame) value { return f.length(at, operand(f)) }
 	}
 	if folded := c.fold(e, negation, e.Operand, e.Operand); folded != nil {

@@ -37,10 +37,13 @@ func (f *Flags) add(name string) bool {
 	return i >= 0
 }
 
+// headerBytesMax bounds the first line, which is read at every call of a script, for no steps.
+const headerBytesMax = 4 << 10
+
 // splitHeader returns the words of the first line, and the rest from the end of that line, so that lines keep their numbers. ok is false
-// if the line has no end before a zero byte, and words is nil if its quotes are wrong.
+// if the line has no end before a zero byte or within headerBytesMax, and words is nil if its quotes are wrong.
 func splitHeader(source string) (words []string, rest string, ok bool) {
-	line, _, ok := strings.Cut(source, "\n")
+	line, _, ok := strings.Cut(source[:min(len(source), headerBytesMax)], "\n")
 	if !ok || cText(line) != line {
 		return nil, "", false
 	}

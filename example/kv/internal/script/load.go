@@ -40,7 +40,8 @@ func (m *machine) readPieces(reader value) string {
 func (m *machine) loadText(text, name string) []value {
 	size := 64 + min(len(text), sourceBytesMax) // an empty text has a price too
 	m.Spend(size*sourceSteps+len(name)/bytesPerStep, size*sourceBytes)
-	p, _, err := compile(text, chunkNamed(cText(name)), m.outerNatives+m.natives)
+	p, tokens, err := compile(text, chunkNamed(cText(name)), m.outerNatives+m.natives)
+	m.step(max(tokens-size, 0) * sourceSteps) // some numerals count as more tokens than they have bytes
 	if err != nil {
 		return results(lua.LNil, lua.LString(err.Error()))
 	}

@@ -63,6 +63,10 @@ func TestLanguage(t *testing.T) {
 		{"local function f() ('x'):gsub('.', f) end return {pcall(f)}", "[<nil> user_script:1: C stack overflow]"},
 		{"return" + strings.Repeat(" -", 5000) + "1",
 			"ERR Error compiling script (new function): user_script:1: chunk has too many syntax levels"},
+		{"#!lua" + strings.Repeat(" flags=", 600) + "\nreturn 1", "ERR Invalid script shebang"},
+		{"return #{" + strings.Repeat("1e-99, 0xe100, ", 4000) + "}", "8000"},
+		{"return #{" + strings.Repeat("5e-324, ", 4000) + "}",
+			"ERR Error compiling script (new function): user_script: the source has more than 1048576 bytes or 200000 tokens"},
 		{strings.Repeat("f()", 70_000), "ERR Error compiling script (new function): user_script: the source has more than 1048576 bytes or 200000 tokens"},
 	} {
 		if got := evaluate(e, c[0]); got != c[1] {
@@ -73,7 +77,7 @@ func TestLanguage(t *testing.T) {
 
 // TestCacheKeepsNoHeader checks that the cache of compiled scripts does not keep a long "#!lua" line alive, which it does not count.
 func TestCacheKeepsNoHeader(t *testing.T) {
-	e, source := new(Engine), "#!lua"+strings.Repeat(" ", 1<<16)+"\nreturn 1"
+	e, source := new(Engine), "#!lua"+strings.Repeat(" ", 4000)+"\nreturn 1"
 	kept := weak.Make(unsafe.StringData(source))
 	evaluate(e, source)
 	if runtime.GC(); kept.Value() != nil || len(e.compiled) != 1 {
@@ -107,6 +111,7 @@ func TestNothingOutlastsTheBounds(t *testing.T) {
 		"local t = {} while true do t = {t} end",
 		"while true do coroutine.wrap(function() coroutine.yield() end)() end",
 		"while true do loadstring('return 1') end",
+		"loadstring('return {' .. ('1e309,'):rep(500) .. '}')", "loadstring('return {' .. ('1e309,'):rep(500))",
 		"local t = {} t[1], t[2] = t, t return t",
 		"local s, t = ('x'):rep(1e6), {} for i = 1, 100 do t[i] = s end return t",
 	} {
@@ -137,7 +142,7 @@ func TestPricesStay(t *testing.T) {
 			m.call(m.expose(&function{prototype: body, globals: m.globals}), nil)
 			return [2]int{m.steps, m.bytes}, nil
 		})
-		if want := [2]int{24717526, 268123456}; left != want || err != nil {
+		if want := [2]int{24717526, 268122944}; left != want || err != nil {
 			t.Errorf("steps and bytes left: %v, %v; want %v", left, err, want)
 		}
 	}

@@ -27,6 +27,18 @@ type token struct {
 	value any    // of a number or a string
 }
 
+// weight returns how many tokens this one counts as. With an exponent of three digits, a numeral can take as long to convert as
+// fifty tokens take to compile.
+func (t token) weight() int {
+	if t.kind != aNumber || strings.ContainsAny(t.text, "xX") {
+		return 1
+	}
+	if at := strings.LastIndexAny(t.text, "eE+-"); at >= 0 && len(t.text[at+1:]) >= 3 {
+		return 50
+	}
+	return 1
+}
+
 // near returns the end of a message about the token.
 func (t token) near() string {
 	text, _, _ := strings.Cut(t.text, "\x00")

@@ -40,12 +40,15 @@ type parser struct {
 	visible    map[string]*Variable
 }
 
-// Parse returns the function that a text is the body of, and the number of its tokens. The error is an [*Error] or [ErrTooLong].
+// Parse returns the function that a text is the body of, and the number of tokens that it has taken, also if it fails. A numeral
+// that is slow to convert counts as many. The error is an [*Error] or [ErrTooLong].
 //
 // Lua counts the calls of library functions that are under way against its limit on nesting; levels is their number. That limit does
 // not bound the depth of the tree along left operands, as in a+b+c or a.b.c.
 func Parse(text string, tokensMax, levels int) (main *Function, tokens int, err error) {
+	p := &parser{lexer: lexer{text, 1}, tokensLeft: tokensMax, levels: levels, visible: map[string]*Variable{}}
 	defer func() {
+		tokens = tokensMax - p.tokensLeft
 		r := recover()
 		if e, ok := r.(*Error); ok {
 			err = e
@@ -55,14 +58,13 @@ func Parse(text string, tokensMax, levels int) (main *Function, tokens int, err 
 			panic(r)
 		}
 	}()
-	p := &parser{lexer: lexer{text, 1}, tokensLeft: tokensMax, levels: levels, visible: map[string]*Variable{}}
 	p.scope = &scope{Function: &Function{IsVararg: true}}
 	p.token = p.scan()
 	p.scope.Body = p.block()
 	if !p.at(theEnd) {
 		p.refuse("'" + theEnd + "' expected")
 	}
-	return p.scope.Function, tokensMax - p.tokensLeft, nil
+	return p.scope.Function, tokens, nil
 }
 
 // refuse ends the parsing with a message about the next token.
@@ -71,7 +73,7 @@ func (p *parser) refuse(message string) { p.fail(message + p.token.near()) }
 func (p *parser) at(kind string) bool { return p.token.kind == kind }
 
 func (p *parser) next() token {
-	if p.tokensLeft--; p.tokensLeft < 0 {
+	if p.tokensLeft -= p.token.weight(); p.tokensLeft < 0 {
 		panic(ErrTooLong)
 	}
 	taken := p.token
