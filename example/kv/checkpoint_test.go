@@ -2,38 +2,79 @@ package main
 
 import (
 	"bytes"
+	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestRollBackUndoesAllCommands runs a few random commands as a script does, and rolls them back. Some of their keys have expired.
+// callAll runs the commands in ARGV, each after the count of its words. With a key it is then ended at a bound.
+const callAll = `local i = 1
+	while ARGV[i] do redis.pcall(unpack(ARGV, i + 1, i + ARGV[i])) i = i + ARGV[i] + 1 end
+	math.random() string.rep('x', #KEYS * 2^29)`
+
+// TestRollBackUndoesAllCommands runs random commands in scripts that are ended. Some of their keys have expired, and a snapshot is
+// being written. A twin gets only the other scripts, which shows damage that snapshots do not have, such as a wrong index.
 func TestRollBackUndoesAllCommands(t *testing.T) {
-	const more = "; move K 1; copy K K db 1; select (0|1); pexpire K 1; pexpire K 1; (swapdb 0 1|flushdb|mset (K V F V)+)"
-	for of, form := range forms {
-		s, r, now := newStore(), rand.New(rand.NewPCG(1, 1)), recorded
+	const more = `; move K 1; copy K K db 2; select (0|0|1|2); pexpire K 1; pexpire K 1; pexpire Y 1
+		(swapdb 0 (1|3)|flushdb|flushall|mset (K V F V)+|del a b c d e f g h i j k l m n o p q r s t);`
+	for _, of := range slices.Sorted(maps.Keys(forms)) {
+		s, twin, r, now := newStore(), newStore(), rand.New(rand.NewPCG(1, 1)), recorded
 		s.SetDatabases(1<<databaseCount - 1)
-		for range 700 {
-			if c, call, err := commands.resolve(drawOf(r, form+more)); err == nil && !c.isRead {
-				_, _ = s.Apply(statemachine.Meta{Time: now}, call) // any answer will do
+		twin.SetDatabases(1<<databaseCount - 1)
+		draw := func(keys ...string) []string {
+			words := append([]string{"eval", callAll}, keys...)
+			for range 1 + r.IntN(5) {
+				command := drawOf(r, forms[of]+more+drawn[of])
+				words = append(append(words, strconv.Itoa(len(command))), command...)
 			}
+			return words
+		}
+		apply := func(s *store, words []string) error {
+			_, call, _ := commands.resolve(words)
+			_, err := s.Apply(statemachine.Meta{Index: uint64(now.UnixMilli()), Time: now}, call)
+			return err
+		}
+		await := func() {}
+		for round := range 200 {
 			now = now.Add(time.Millisecond)
-			before, wake, drawn := snapshot(t, s), s.NextWake(), s.drawn
-			h := host{request: request{store: s, database: &s.databases[0], now: now.UnixMilli()}}
-			var script [][]string
-			for range 1 + r.IntN(4) {
-				script = append(script, drawOf(r, form+more))
-				_, _ = h.Run(script[len(script)-1], new(spent))
+			kept, ended := draw("0"), draw("1", "end")
+			if err, other := apply(s, kept), apply(twin, kept); err != nil || other != nil {
+				t.Fatalf("%s: %q: %v, %v", of, kept[3:], err, other)
 			}
-			if h.before != nil {
-				s.rollBack(h.before)
+			if round%10 == 0 {
+				await()
+				await = writeFrozen(t, s)
 			}
-			if s.drawn = drawn; !bytes.Equal(snapshot(t, s), before) || !s.NextWake().Equal(wake) {
-				t.Fatalf("%s: %q has changed the state", of, script)
+			if err := apply(s, ended); !strings.HasSuffix(fmt.Sprint(err), "it has changed nothing") {
+				t.Fatalf("%s: %q: %v", of, ended[4:], err)
 			}
+			if !bytes.Equal(snapshot(t, s), snapshot(t, twin)) || !s.NextWake().Equal(twin.NextWake()) {
+				t.Errorf("%s: the state has changed by %q, or by an earlier script", of, ended[4:])
+				break
+			}
+		}
+		await()
+	}
+}
+
+// writeFrozen writes a snapshot in the background. await writes it again, and checks that both are the state as it is now.
+func writeFrozen(t *testing.T, s *store) (await func()) {
+	want, write, isSame := snapshot(t, s), s.Freeze(), make(chan bool, 1)
+	check := func() bool {
+		var got bytes.Buffer
+		return write(&got) == nil && bytes.Equal(got.Bytes(), want)
+	}
+	go func() { isSame <- check() }()
+	return func() {
+		if !<-isSame || !check() {
+			t.Error("a frozen state has changed")
 		}
 	}
 }

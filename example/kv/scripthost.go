@@ -26,10 +26,10 @@ func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, ru
 		return nil, errMayWrite
 	}
 	h := &host{request: *r, untracked: keys, isReadOnly: isReadOnly || flags&script.NoWrites != 0}
-	generator := r.generator
+	generator, drawn := r.generator, r.drawn // reads draw numbers too
 	answer, err := run(h)
 	if errors.Is(err, script.ErrEnded) {
-		if r.generator = generator; h.before != nil {
+		if r.generator, r.drawn = generator, drawn; h.before != nil {
 			r.rollBack(h.before)
 		}
 		return nil, fmt.Errorf("%w; it has changed nothing", err)
