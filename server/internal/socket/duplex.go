@@ -26,6 +26,7 @@ type Duplex struct {
 	net.Conn
 	free        *atomic.Int64 // bytes of the budget
 	writeAtOnce func([]byte) int
+	sendErr     error // of the Send that has failed
 
 	patience  time.Duration // a write that takes longer is stuck; 0 = nothing is read ahead
 	stuck     *time.Timer   // runs readAhead; nil while patience is 0
@@ -68,11 +69,15 @@ func (d *Duplex) CloseWrite() error {
 }
 
 // Send is [Write] for this connection. The kernel takes nearly all replies at once, and those need neither a deadline nor a timer.
+// After a failure it sends nothing more: the client would take it for the rest of the reply that was cut off.
 func (d *Duplex) Send(b []byte, period time.Duration) error {
-	if b = b[d.writeAtOnce(b):]; len(b) == 0 {
-		return nil
+	if d.sendErr != nil {
+		return d.sendErr
 	}
-	return Write(d, b, period)
+	if b = b[d.writeAtOnce(b):]; len(b) > 0 {
+		d.sendErr = Write(d, b, period)
+	}
+	return d.sendErr
 }
 
 func (d *Duplex) Write(b []byte) (int, error) {

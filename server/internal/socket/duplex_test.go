@@ -147,3 +147,24 @@ func TestSendOverTCP(t *testing.T) {
 		t.Errorf("after Close: %v, want net.ErrClosed", err)
 	}
 }
+
+// A client that reads again after a reply was cut off must not take the next reply for the rest of it.
+func TestNothingIsSentAfterAFailure(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		ours, client := pair(t)
+		d, received := NewDuplex(ours, budgetOf(0)), make(chan []byte)
+		if err := d.Send(make([]byte, largeAnswer), slowPeriod); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("to a client that does not read: %v, want a timeout", err)
+		}
+		go func() {
+			all, _ := io.ReadAll(client)
+			received <- all
+		}()
+		err := d.Send([]byte("next"), waittest.Patience)
+		_ = d.Close()
+		if got := <-received; err == nil || bytes.HasSuffix(got, []byte("next")) {
+			t.Errorf("the next reply: error %v, and the client's input ends with %q", err, got[max(0, len(got)-8):])
+		}
+	})
+}
