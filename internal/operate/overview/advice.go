@@ -182,6 +182,11 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 			"network between their peer addresses, in both directions; their logs say what fails. To wait until all serve:", r.ID),
 			Command: waitCommand + ask}
 	}
+	if r.Role == "leader" && !r.serves {
+		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d leads, but does not serve, and says what it waits for. If its "+
+			"state machine has not returned, a command such as a script takes long. If that lasts, or if it does not catch up, see "+
+			"\"A leader that does not serve\" in docs/incidents.md. To wait until all serve:", r.ID), Command: waitCommand + ask, waits: true}
+	}
 	return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d does not serve yet, and says what it waits for. To wait until "+
 		"all serve:", r.ID), Command: waitCommand + ask, waits: true}
 }

@@ -13,6 +13,11 @@ import (
 func TestNextDoesNoHarm(t *testing.T) {
 	t.Parallel()
 	newDisk := func(a []overview.Answer) { loseLog(a, 3); a[2].Status.Self.Incarnation = 8 }
+	stall := func(answers []overview.Answer) {
+		for _, a := range answers {
+			a.Status.State, a.Status.Groups[0].NotReady = admin.StateNotReady, "group 1: the state machine has not returned for 6s"
+		}
+	}
 	for _, test := range []struct {
 		name         string
 		group        uint64
@@ -46,6 +51,9 @@ func TestNextDoesNoHarm(t *testing.T) {
 		{"another group has no leader", 1, func(a []overview.Answer) {
 			a[0].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
 		}, "connect status --group ID", "[logs-lost]"},
+		{"a long command holds up all members", 1, stall, "Member 1 leads, but does not serve", "no-leader"},
+		{"and one of them is down", 1, func(a []overview.Answer) { stall(a); silence(a, 3) }, "[member-down]", "no-leader"},
+		{"a leader has lost its followers", 1, func(a []overview.Answer) { stall(a); leaderless(a[1:]) }, "[no-leader]", "[no-majority]"},
 		{"a new disk can be admitted at once", 1, newDisk, "connect member replace 3=", "recover"},
 		{"but not without a leader", 1, func(a []overview.Answer) { leaderless(a); newDisk(a) }, "rejoins by itself", "replace"},
 		{"nor while the member runs elsewhere", 1, func(a []overview.Answer) {

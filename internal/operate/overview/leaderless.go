@@ -28,7 +28,7 @@ func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) 
 			len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)}, hidden
 	case currentGeneration(rows) == severalGenerations:
 		return aboutGenerations(rows), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
-	case len(stoppedMembers(rows)) > 0, isLedFromAfar(rows):
+	case len(stoppedMembers(rows)) > 0, isLedFromAfar(rows), hasFollowedLeader(rows, m):
 		return nil, rows
 	case slices.ContainsFunc(rows, func(r Row) bool { return r.member && (r.cannotStart() || r.logFull) }):
 		return nil, rows // a more likely cause than the network
@@ -71,6 +71,20 @@ func mayHaveMajority(m *admin.Membership, answers []Answer, hidden []Row) bool {
 func isLedFromAfar(rows []Row) bool {
 	return slices.ContainsFunc(rows, func(leader Row) bool {
 		return leader.ID != 0 && leader.Role == RoleUnreachable && slices.ContainsFunc(rows, func(r Row) bool { return r.Leader == leader.ID })
+	})
+}
+
+// hasFollowedLeader reports whether a majority follows a member that says that it leads. No election is missing then, and the leader's
+// own advice says why it may not serve.
+func hasFollowedLeader(rows []Row, m *admin.Membership) bool {
+	return slices.ContainsFunc(rows, func(leader Row) bool {
+		following := 0
+		for _, r := range rows {
+			if r.Leader == leader.ID && r.Term == leader.Term && slices.Contains(idsOf(m.Voters), r.ID) {
+				following++
+			}
+		}
+		return leader.Role == "leader" && following > len(m.Voters)/2
 	})
 }
 

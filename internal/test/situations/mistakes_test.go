@@ -2,6 +2,8 @@ package situations
 
 import (
 	"os"
+	"strings"
+	"time"
 
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -38,6 +40,25 @@ func serviceRows() []row {
 				d.StartAll()
 			},
 			byHand: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + hangs)) }},
+		{situation: overview.NotReady, variant: "all in one command", says: "leads, but does not serve", command: waits,
+			cause: func(d *drill) {
+				for _, n := range d.Nodes {
+					d.spoil(n, hangs)
+				}
+				d.await("the members are in a command", func() bool {
+					if conn, err := proctest.Dial(d.Nodes[0].Client); err == nil {
+						_, _ = conn.Do("incr", time.Second) // no reply comes
+						conn.Close()
+					}
+					d.try("connect status" + d.flags)
+					return strings.Contains(d.shown, "has not returned")
+				})
+			},
+			byHand: func(d *drill) {
+				for _, n := range d.Nodes {
+					d.must(os.Remove(n.Dir + hangs))
+				}
+			}},
 		{situation: overview.MembersDiffer, says: "Member 3 differs from the majority", byHand: correct(miscounts), cause: func(d *drill) {
 			d.spoil(d.Nodes[2], miscounts)
 			d.await("the members notice", func() bool {
