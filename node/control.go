@@ -26,9 +26,8 @@ const (
 )
 
 const (
-	controlBytesMax = 256 << 10                            // of a request
-	answerBytesMax  = controlBytesMax + AnswerBytesMax*4/3 // JSON has bytes in base64
-	controlsAtOnce  = 64                                   // requests of peers that a node works on at a time
+	controlBytesMax = 256 << 10 // of a request
+	controlsAtOnce  = 64        // requests of peers that a node works on at a time
 )
 
 // The values of controlRequest.Ask.
@@ -42,7 +41,7 @@ const (
 	askKnows    = "knows"    // a notice: which commands the program of the sender knows; its group is 0
 	askCompare  = "compare"  // exchange the checksums after Version; see compare.go. Earlier releases send "sum", which is ignored
 	askPermit   = "cut"      // a notice: who writes a snapshot, and who may; see drive.PermitNote
-	askProgram  = "program"  // pass Question to Options.Answer; see question.go
+	askProgram  = "program"  // pass Question to the server; see question.go
 )
 
 type controlRequest struct {
@@ -98,8 +97,8 @@ type controlAnswer struct {
 	GroupRemoved bool `json:"group_removed,omitempty"`
 	// Sums answers askCompare.
 	Sums *checksums `json:"sums,omitempty"`
-	// Answer answers askProgram.
-	Answer []byte `json:"answer,omitempty"`
+
+	payload []byte // of a frame of kindProgramAnswer
 }
 
 // memberPosition is a member's progress as the leader knows it.
@@ -123,7 +122,8 @@ func (p memberPosition) isNear() bool {
 type control struct {
 	node      *Node
 	tokens    chan struct{} // one for each request of a peer that is being served
-	questions chan struct{} // one for each call of AskOthers that is asking
+	asking    chan struct{} // one for each call of askOthers that is asking
+	answering chan struct{} // one for each question of a peer that is being answered
 	out       *requests[asked]
 }
 
@@ -134,8 +134,12 @@ type asked struct {
 }
 
 func newControl(n *Node) *control {
-	return &control{node: n, tokens: make(chan struct{}, controlsAtOnce), questions: make(chan struct{}, questionsAtOnce),
-		out: newRequests[asked]()}
+	c := &control{node: n, tokens: make(chan struct{}, controlsAtOnce), asking: make(chan struct{}, questionsAtOnce),
+		answering: make(chan struct{}, answersAtOnce), out: newRequests[asked]()}
+	if exchange := n.options.Questions; exchange != nil {
+		exchange.AskOthers = c.askOthers
+	}
+	return c
 }
 
 // patience is how long a request may take: a change waits for an election timeout at most before it
@@ -211,7 +215,7 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 
 // handle takes a control frame of a peer. A notice is handled at once, a request on a goroutine of its own.
 func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte) error {
-	if len(payload) < 8 || len(payload) > answerBytesMax || kind == kindControl && len(payload) > controlBytesMax {
+	if len(payload) < 8 || len(payload) > controlBytesMax {
 		return drive.ErrFrame
 	}
 	id, body := binary.LittleEndian.Uint64(payload), payload[8:]
@@ -238,6 +242,9 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 			c.node.registry.hear(from, group, r.Version, r.Members)
 		}
 		return nil
+	}
+	if r.Ask == askProgram && c.node.options.Questions != nil {
+		return c.hearQuestion(from, group, id, r.Question)
 	}
 	select {
 	case c.tokens <- struct{}{}:
@@ -290,8 +297,6 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 			Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
 	case askCompare:
 		return g.serveCompare(r)
-	case askProgram:
-		return g.serveQuestion(ctx, r.Question)
 	case askLook:
 		if r.Confirm {
 			err = g.confirm(ctx)

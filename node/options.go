@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/question"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -60,9 +61,8 @@ type Options struct {
 	// The map is sent to the other nodes; see [Node.KnownElsewhere].
 	Commands map[string]string
 
-	// Answer, if set, answers [Group.AskOthers] of another member, in at most AnswerBytesMax bytes; an
-	// empty result is no answer. It is called concurrently, and has to return soon after ctx ends.
-	Answer func(ctx context.Context, group uint64, question []byte) []byte
+	// Questions is for package server. Its type is internal, and it is not part of the API: leave it nil.
+	Questions *question.Exchange
 
 	// CheckStorage, if set, is called by Open before the node speaks to a peer or starts a group. It may
 	// read the log and the snapshots, and must not change them. An error makes Open fail.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,35 +12,36 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/question"
+	"github.com/connectraft/connect/transport"
 )
 
-// The limits of [Group.AskOthers], in bytes.
-const (
-	QuestionBytesMax = 128 << 10
-	AnswerBytesMax   = 4 << 20
-)
-
-// questionsAtOnce bounds the calls of AskOthers on a node. It leaves most of a peer's controlsAtOnce to changes of members, and most of
-// the queue of a connection to the log.
-const questionsAtOnce = 4
-
-// AskOthers asks the other members of the group for something that is not replicated, such as the subscriptions of their clients. It
-// returns the results of their [Options.Answer], in no order, and adds nothing to the log. A member may be asked more than once.
+// A question is a control request, which earlier releases refuse without a log line. Its answer may be large, and is read by the
+// goroutine that also delivers the peer's appends. So it has a frame of its own, which needs no decoding:
 //
-// It first catches up with the leader, so it knows all members, and fails on a node that is partitioned. It leaves out a member that has
-// been silent for an election timeout, does not run the group, or runs a release without this method. It waits for any other member, and
-// fails if ctx ends first.
-func (g *Group) AskOthers(ctx context.Context, question []byte) ([][]byte, error) {
-	if len(question) > QuestionBytesMax {
-		return nil, fmt.Errorf("%w: a question to other nodes has at most %d bytes", ErrTooLarge, QuestionBytesMax)
+//	u64 id │ the answer
+//
+// An error is an ordinary control answer.
+const kindProgramAnswer transport.Kind = 15
+
+// Any client can cause questions, so they have limits of their own, and leave controlsAtOnce to changes of members.
+const (
+	questionsAtOnce = 4
+	answersAtOnce   = 16
+)
+
+// askOthers is [question.Exchange.AskOthers].
+func (c *control) askOthers(ctx context.Context, group uint64, text []byte) ([][]byte, error) {
+	g := c.node.Group(group)
+	if g == nil {
+		return nil, drive.ErrNotHere
 	}
-	if err := g.CatchUp(ctx); err != nil {
-		return nil, err
+	if len(text) > question.BytesMax {
+		return nil, fmt.Errorf("%w: a question to other nodes has at most %d bytes", ErrTooLarge, question.BytesMax)
 	}
-	c := g.node.control
 	select {
-	case c.questions <- struct{}{}:
-		defer func() { <-c.questions }()
+	case c.asking <- struct{}{}:
+		defer func() { <-c.asking }()
 	case <-ctx.Done():
 		return nil, drive.UnknownFor("earlier questions to the other nodes are still unanswered")
 	}
@@ -51,7 +53,7 @@ func (g *Group) AskOthers(ctx context.Context, question []byte) ([][]byte, error
 	var asking errgroup.Group
 	for i, id := range others {
 		asking.Go(func() (err error) {
-			answers[i], err = c.askUntilSilent(ctx, g.id, id, question)
+			answers[i], err = c.askUntilSilent(ctx, group, id, text)
 			return err
 		})
 	}
@@ -69,7 +71,7 @@ func (c *control) isSilent(peer uint64) bool {
 
 // askUntilSilent returns the answer of a peer, or nil if the peer is to be left out. A broken connection does not show that the peer is
 // down, so the question is repeated.
-func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, question []byte) ([]byte, error) {
+func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, text []byte) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -78,9 +80,9 @@ func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, questi
 		cancel()
 	}()
 	for {
-		a, err := c.askPeer(ctx, group, peer, controlRequest{Ask: askProgram, Question: question})
+		a, err := c.askPeer(ctx, group, peer, controlRequest{Ask: askProgram, Question: text})
 		if err == nil || a.Code != "" && !errors.Is(err, drive.ErrBusy) {
-			return a.Answer, nil
+			return a.payload, nil
 		}
 		switch {
 		case c.pause(ctx):
@@ -103,13 +105,45 @@ func (c *control) pause(ctx context.Context) bool {
 	return false
 }
 
-// serveQuestion is the peer's side of AskOthers.
-func (g *Group) serveQuestion(ctx context.Context, question []byte) (a controlAnswer, err error) {
-	if answer := g.node.options.Answer; answer != nil {
-		a.Answer = answer(ctx, g.id, question)
+// hearQuestion answers a question on a goroutine of its own. A peer that is told that this node is busy asks again.
+func (c *control) hearQuestion(from, group, id uint64, text []byte) error {
+	busy := controlAnswerOf(controlAnswer{}, drive.ErrBusy)
+	select {
+	case c.answering <- struct{}{}:
+	default:
+		return c.send(from, group, kindAnswer, id, busy)
 	}
-	if ctx.Err() != nil {
-		return controlAnswer{}, drive.ErrBusy // the answer may be incomplete
+	c.node.background.Go(func() {
+		defer func() { <-c.answering }()
+		ctx, cancel := context.WithTimeout(c.node.ctx, c.patience())
+		defer cancel()
+		answer := c.node.options.Questions.Answer(ctx, group, text)
+		var err error
+		if ctx.Err() != nil || c.wouldDelayAppends(from, answer) { // the answer may be incomplete if ctx has ended
+			err = c.send(from, group, kindAnswer, id, busy)
+		} else {
+			err = c.node.transport.Send(from, group, kindProgramAnswer, append(binary.LittleEndian.AppendUint64(nil, id), answer...))
+		}
+		if err != nil {
+			c.node.log.Debug("control request not answered", "to", from, "err", err)
+		}
+	})
+	return nil
+}
+
+// wouldDelayAppends reports whether an answer is large and the link to a peer is congested. The peer asks again after a timeout, so on a
+// slow link the answers would otherwise fill the queue until it drops appends.
+func (c *control) wouldDelayAppends(peer uint64, answer []byte) bool {
+	return len(answer) > controlBytesMax && c.node.peer(peer).QueueBytes > question.AnswerBytesMax
+}
+
+// hearProgramAnswer passes an answer to its caller, if that still waits.
+func (c *control) hearProgramAnswer(from uint64, payload []byte) error {
+	if len(payload) < 8 || len(payload) > 8+question.AnswerBytesMax {
+		return drive.ErrFrame
 	}
-	return a, nil
+	if a, ok := c.out.Take(binary.LittleEndian.Uint64(payload), func(a asked) bool { return a.to == from }); ok {
+		a.answer <- controlAnswer{payload: payload[8:]}
+	}
+	return nil
 }

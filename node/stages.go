@@ -86,6 +86,8 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 		err = n.drive.HearReply(from, payload)
 	case kindControl, kindAnswer:
 		err = n.control.handle(from, group, kind, payload)
+	case kindProgramAnswer:
+		err = n.control.hearProgramAnswer(from, payload)
 	case drive.KindFetch, drive.KindEntries, drive.KindAskTerm, drive.KindTerm, drive.KindAskSnapshot:
 		if g := n.driven(group); g != nil {
 			err = g.HearStartup(from, kind, payload)

@@ -26,7 +26,9 @@ func open(o node.Options) (*node.Node, error) { return node.Open(onNetwork(o)) }
 
 // onNetwork puts a node on the network in memory. It panics if another listener has the node's address.
 func onNetwork(o node.Options) node.Options {
-	o.PeerDial = network.Dial
+	if o.PeerDial == nil {
+		o.PeerDial = network.Dial
+	}
 	for _, m := range o.Members {
 		if m.ID == o.ID && o.PeerListener == nil {
 			l, err := network.Listen(m.Address)

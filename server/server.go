@@ -188,9 +188,7 @@ func (s *Server) recover(ctx context.Context) error {
 	machines := s.service.servedMachines(s.backend.Announced)
 	options.Machines = s.backend.Follow.Watch(s.alarms.Watch(s.skipDropped(logFreezes(s.backend.Logger, machines))))
 	options.CheckStorage = s.admitProgram
-	options.Answer = func(ctx context.Context, group uint64, question []byte) []byte {
-		return s.backend.Announced.Answer(ctx, group, question, node.AnswerBytesMax)
-	}
+	options.Questions = &s.backend.Questions
 	options.Observer = s.backend.Observer()
 	s.backend.TLS.Configure(&options)
 	if d := s.options.Dialer; d != nil {

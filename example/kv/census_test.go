@@ -7,16 +7,13 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// awaitSubscribers waits until a node can count the subscribers of the channel a. An error may come before that, and no other count.
+// awaitSubscribers waits until a node counts so many subscribers of the channel a. A loaded machine may silence a live member for an
+// election timeout, so a lower count may come first. The tests of package server check on a virtual clock that it does not otherwise.
 func awaitSubscribers(t *testing.T, c *proctest.Cluster, n *proctest.Node, want int) {
 	t.Helper()
 	d := newDialog(t, n)
-	c.Await("a count", func() bool {
-		got := show(t, d.say("pubsub numsub a").in, "")
-		if got[0] == '[' && got != fmt.Sprintf(`["a" (integer) %d]`, want) {
-			t.Fatalf("node %d counts %s, want %d", n.ID, got, want)
-		}
-		return got[0] == '['
+	c.Await(fmt.Sprintf("node %d counts %d", n.ID, want), func() bool {
+		return show(t, d.say("pubsub numsub a").in, "") == fmt.Sprintf(`["a" (integer) %d]`, want)
 	})
 }
 

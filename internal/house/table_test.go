@@ -71,6 +71,7 @@ func edges() []edge {
 		{"internal/raft/drive", "statemachine", "a damaged state on disk is an error of its own"},
 		{"internal/raft/drive", "internal/raft/slow", "beats tell how slow a node is"},
 		{"internal/raft/slow", "internal/system/codec", "reports are read from bytes"},
+		{"node", "internal/raft/question", "the node carries the questions of its server"},
 		{"node", "internal/raft/slow", "a slow node hands its leaderships over"},
 		{"internal/raft/drive", "internal/raft/clocks", "the time that passes is told to the driver"},
 
@@ -152,6 +153,7 @@ func edges() []edge {
 		{"server/internal/follow", "server/internal/wrap", "a machine is wrapped to see its changes"},
 		{"server/internal/follow", "statemachine", "the commands of a machine make reads stale"},
 
+		{"server/internal/announce", "internal/raft/question", "a census has to fit into a question"},
 		{"server/internal/announce", "internal/system/codec", "nodes send each other the counts of their subscriptions"},
 		{"server/internal/announce", "server/internal/wrap", "a machine is wrapped to see its commands and restores"},
 		{"server/internal/announce", "statemachine", "a machine announces while it applies"},
@@ -164,6 +166,7 @@ func edges() []edge {
 		{"server/internal/backend", "internal/protocol/wire", "a failure has a status of the binary protocol"},
 		{"server/internal/backend", "internal/typed", "typed commands are checked before they enter the log"},
 		{"server/internal/backend", "internal/value", "arguments must fit the programs of all members"},
+		{"server/internal/backend", "internal/raft/question", "the ports ask the other nodes"},
 		{"server/internal/backend", "node", "commands go to the node"},
 		{"server/internal/backend", "server/internal/commands", "a command is checked against its declaration"},
 		{"server/internal/backend", "server/internal/guard", "all ports have the same users and certificates"},
@@ -188,6 +191,7 @@ func edges() []edge {
 		{"server/internal/redis", "internal/typed", "a channel shows the answers of a typed read"},
 		{"server/internal/redis", "internal/typed/block", "a transaction is one command of the log"},
 		{"server/internal/redis", "internal/value", "replies about members are trees"},
+		{"server/internal/redis", "internal/raft/question", "an error of PUBSUB names the limit"},
 		{"server/internal/redis", "node", "commands are started on groups"},
 		{"server/internal/redis", "server/internal/announce", "clients subscribe to channels and track keys"},
 		{"server/internal/redis", "server/internal/backend", "commands are admitted and counted as on all ports"},

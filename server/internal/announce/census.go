@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/connectraft/connect/internal/raft/question"
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
@@ -32,8 +33,16 @@ type Counts map[string]int64
 // Count takes a census of a group on this node. The result is incomplete if ctx has ended.
 func (h *Hub) Count(ctx context.Context, group uint64, c Census) Counts {
 	counts := Counts{}
+	if len(c.Names) == 0 {
+		select {
+		case h.scanning <- struct{}{}:
+			defer func() { <-h.scanning }()
+		case <-ctx.Done():
+			return counts
+		}
+	}
 	for _, t := range h.tally(scope{group, c.Kind}, c.Names) {
-		if t.count > 0 && ctx.Err() == nil && (len(c.Names) > 0 || Matches(c.Pattern, t.name)) {
+		if t.count > 0 && ctx.Err() == nil && (len(c.Names) > 0 || matches(ctx, c.Pattern, t.name)) {
 			counts[t.name] = int64(t.count)
 		}
 	}
@@ -61,20 +70,20 @@ func (h *Hub) tally(s scope, names []string) (list []tally) {
 	return list
 }
 
-// Question encodes the census. If its names exceed limit bytes, it asks for all names instead.
-func (c Census) Question(limit int) []byte {
-	question := codec.AppendString([]byte{byte(c.Kind)}, c.Pattern)
+// Question encodes the census. If its names do not fit, it asks for all names instead.
+func (c Census) Question() []byte {
+	text := codec.AppendString([]byte{byte(c.Kind)}, c.Pattern)
 	for _, name := range c.Names {
-		if question = codec.AppendString(question, name); len(question) > limit {
-			return Census{Kind: c.Kind, Pattern: "*"}.Question(limit)
+		if text = codec.AppendString(text, name); len(text) > question.BytesMax {
+			return Census{Kind: c.Kind, Pattern: "*"}.Question()
 		}
 	}
-	return question
+	return text
 }
 
-// Answer answers the question of another node in at most limit bytes. It returns nil for a question that it cannot read.
-func (h *Hub) Answer(ctx context.Context, group uint64, question []byte, limit int) []byte {
-	r := codec.NewReader(question)
+// Answer answers the question of another node. It returns nil for a question that it cannot read.
+func (h *Hub) Answer(ctx context.Context, group uint64, text []byte) []byte {
+	r := codec.NewReader(text)
 	c := Census{Kind: Kind(r.U8()), Pattern: r.String()}
 	for len(r.Rest()) > 0 {
 		c.Names = append(c.Names, r.String())
@@ -84,7 +93,7 @@ func (h *Hub) Answer(ctx context.Context, group uint64, question []byte, limit i
 	}
 	answer := []byte{isComplete}
 	for name, count := range h.Count(ctx, group, c) {
-		if answer = binary.AppendUvarint(codec.AppendString(answer, name), uint64(count)); len(answer) > limit {
+		if answer = binary.AppendUvarint(codec.AppendString(answer, name), uint64(count)); len(answer) > question.AnswerBytesMax {
 			return []byte{isTooLarge}
 		}
 	}

@@ -1,9 +1,14 @@
 package announce
 
+import "context"
+
 // Matches reports whether a text fits a pattern of Redis: * is any text, ? any byte, [a-c_] and [^a-c] one byte of a
 // class or not of it, and a backslash takes a special byte as it is. After a mismatch only the last * is extended, so
 // the time grows with the product of both lengths at most.
-func Matches(pattern, text string) bool {
+func Matches(pattern, text string) bool { return matches(context.Background(), pattern, text) }
+
+// matches is Matches, but gives up and reports false if ctx ends.
+func matches(ctx context.Context, pattern, text string) bool {
 	p, t := 0, 0
 	star, starText := -1, 0 // where the last * is, and the first byte of text after what it stands for
 	for t < len(text) {
@@ -18,7 +23,7 @@ func Matches(pattern, text string) bool {
 				continue
 			}
 		}
-		if star < 0 {
+		if star < 0 || starText%64 == 63 && ctx.Err() != nil {
 			return false
 		}
 		starText++

@@ -28,6 +28,9 @@ type Hub struct {
 	// it would wait after each message of a burst for all the connections that the message has woken.
 	taking sync.Mutex
 
+	// scanning has a token while a census looks at all names. So a flood of them takes one processor, and leaves mu to the apply stages.
+	scanning chan struct{}
+
 	// mu guards the rest, and all mailboxes, subscriptions and trackers. It is never held across I/O.
 	mu        sync.Mutex
 	mailboxes map[int64]*Mailbox // by the id of the client
@@ -52,7 +55,7 @@ const entryBytes = 384
 
 // New makes a hub that uses about so many bytes at most.
 func New(bytes int64) *Hub {
-	return &Hub{mailboxes: map[int64]*Mailbox{}, topics: map[scope]map[string]set[*Subscription]{},
+	return &Hub{scanning: make(chan struct{}, 1), mailboxes: map[int64]*Mailbox{}, topics: map[scope]map[string]set[*Subscription]{},
 		trackers: set[*Tracker]{}, keys: map[string]set[*Tracker]{}, prefixes: map[string]set[*Tracker]{},
 		expected: map[string]set[*expectation]{},
 		queued:   budget{limit: bytes / 4}, subscribed: budget{limit: bytes / 4}, tracked: budget{limit: bytes / 2}}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/question"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/announce"
 	"github.com/connectraft/connect/server/internal/commands"
@@ -42,8 +43,9 @@ type Backend struct {
 	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that
 	// have arrived.
 	Memory    *semaphore.Weighted
-	Follow    *follow.Hub   // the clients that follow reads
-	Announced *announce.Hub // the clients that subscribe to channels or track keys
+	Follow    *follow.Hub       // the clients that follow reads
+	Announced *announce.Hub     // the clients that subscribe to channels or track keys
+	Questions question.Exchange // counts those of other nodes
 
 	// These are set before any port starts.
 	Guard *guard.Guard // nil = everybody may do everything
@@ -95,6 +97,7 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 		Generation:      func() string { return b.Node.Generation() },
 	})
 	b.Announced = announce.New(cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes))
+	b.Questions.Answer = b.Announced.Answer
 	b.Metrics.AddSubscribers(b.Subscribers)
 	return b
 }

@@ -1,7 +1,7 @@
 package redis
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/raft/question"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/announce"
 	"github.com/connectraft/connect/server/internal/commands"
@@ -64,17 +65,13 @@ func (c *connection) appendCensus(dst []byte, census announce.Census, appendCoun
 	if c.isLate { // the commands of a batch share one timeout
 		return resp.AppendError(dst, censusLate)
 	}
-	ctx, g := c.timeout.Context(), c.client.group
-	answers, err := g.AskOthers(ctx, census.Question(node.QuestionBytesMax))
-	counts := c.backend.Announced.Count(ctx, g.ID(), census)
-	for _, answer := range answers {
-		err = cmp.Or(err, counts.Add(answer))
-	}
+	ctx := c.timeout.Context()
+	counts, err := c.countOnAllNodes(ctx, census)
 	switch c.isLate = ctx.Err() != nil; {
 	case errors.Is(err, node.ErrTooLarge):
-		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE the pattern exceeds %d KiB", node.QuestionBytesMax>>10))
+		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE the pattern exceeds %d KiB", question.BytesMax>>10))
 	case errors.Is(err, announce.ErrTooManyNames):
-		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE %v: they exceed %d MiB; ask for fewer", err, node.AnswerBytesMax>>20))
+		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE %v: they exceed %d MiB; ask for fewer", err, question.AnswerBytesMax>>20))
 	case err != nil:
 		c.mayProxy = c.mayProxy || errors.Is(err, node.ErrRefused)
 		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
@@ -82,4 +79,23 @@ func (c *connection) appendCensus(dst []byte, census announce.Census, appendCoun
 		return resp.AppendError(dst, censusLate)
 	}
 	return appendCounts(counts)
+}
+
+// countOnAllNodes takes a census of the selected group. The result is incomplete if ctx has ended.
+func (c *connection) countOnAllNodes(ctx context.Context, census announce.Census) (announce.Counts, error) {
+	g := c.client.group
+	if err := g.CatchUp(ctx); err != nil { // a partitioned node would find all others silent
+		return nil, err
+	}
+	answers, err := c.backend.Questions.AskOthers(ctx, g.ID(), census.Question())
+	if err != nil {
+		return nil, err
+	}
+	counts := c.backend.Announced.Count(ctx, g.ID(), census)
+	for _, answer := range answers {
+		if err := counts.Add(answer); err != nil {
+			return nil, err
+		}
+	}
+	return counts, nil
 }

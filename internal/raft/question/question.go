@@ -1,0 +1,25 @@
+// Package question lets a server ask the servers of the other members for something that is not replicated, such as the subscriptions
+// of their clients. Package node carries the questions. The types are here so that they are no part of its public API.
+package question
+
+import "context"
+
+// The limits of a question and of an answer, in bytes.
+const (
+	BytesMax       = 128 << 10
+	AnswerBytesMax = 4 << 20
+)
+
+// Exchange connects a server with its node. Each side sets one field.
+type Exchange struct {
+	// Answer is set by the server, and answers the question of a peer; an empty result is no answer. It is called concurrently, possibly
+	// more than once for a question, and has to return soon after ctx ends.
+	Answer func(ctx context.Context, group uint64, question []byte) []byte
+
+	// AskOthers is set by node.Open. It returns the answers of the other members of a group, in no order, and adds nothing to the log. The
+	// caller first catches up with the leader, so that the node knows all members.
+	//
+	// It leaves out a member that has been silent for an election timeout, or runs a release without questions. It waits for any other
+	// member, and fails if ctx ends first.
+	AskOthers func(ctx context.Context, group uint64, question []byte) ([][]byte, error)
+}
