@@ -89,6 +89,19 @@ func TestRandomScriptsOnReplicas(t *testing.T) {
 // TestRandomScriptsWithRedis compares the bytes that a node and a Redis server answer, in RESP2 and RESP3, and their data
 // after each script. It fails at any difference. The grammar says what scripts do not look at.
 func TestRandomScriptsWithRedis(t *testing.T) {
+	compareRuns(t, *scriptN, func(s *randomScript) [][]string { return [][]string{s.command()} })
+}
+
+// TestRandomScriptsAsFunctions does the same with each script as the body of a function.
+func TestRandomScriptsAsFunctions(t *testing.T) {
+	compareRuns(t, (*scriptN+9)/10, func(s *randomScript) [][]string {
+		library := "#!lua name=l\nredis.register_function('f', function(KEYS, ARGV) " + string(s.source) + "\nend)"
+		return [][]string{{"function", "flush"}, {"function", "load", library}, append([]string{"fcall", "f"}, s.command()[2:]...)}
+	})
+}
+
+// compareRuns compares the answers to the commands that run each of count scripts, and the data after them.
+func compareRuns(t *testing.T, count int, run func(*randomScript) [][]string) {
 	if *redis == "" {
 		t.Skip("needs a running Redis to compare with: give its address with -kv.redis")
 	}
@@ -98,28 +111,33 @@ func TestRandomScriptsWithRedis(t *testing.T) {
 	g, ours, theirs := readGrammar(t), dialRaw(t, c.Nodes[0].Client), dialRaw(t, *redis)
 	const batch = 50
 	equal, failing := 0, 0
-	for first, end := *firstScript, *firstScript+*scriptN; first < end; first += batch {
+	for first, end := *firstScript, *firstScript+count; first < end; first += batch {
 		var scripts []*randomScript
+		var spans [][2]int // of the commands whose answers are compared
 		commands := [][]string{{"script", "flush"}}
 		for number := first; number < min(first+batch, end); number++ {
 			s := g.draw(number)
-			scripts = append(scripts, s)
 			commands = append(commands, []string{"hello", strconv.Itoa(2 + number%2)}, []string{"flushall"},
-				[]string{"eval", "math.randomseed(ARGV[1]) " + fillScript, "0", strconv.Itoa(number)}, s.command(), []string{"eval", dataScript, "0"})
+				[]string{"eval", "math.randomseed(ARGV[1]) " + fillScript, "0", strconv.Itoa(number)})
+			start := len(commands)
+			commands = append(append(commands, run(s)...), []string{"eval", dataScript, "0"})
+			scripts, spans = append(scripts, s), append(spans, [2]int{start, len(commands)})
 		}
-		got, want := ours.pipeline(t, commands)[1:], theirs.pipeline(t, commands)[1:]
+		got, want := ours.pipeline(t, commands), theirs.pipeline(t, commands)
 		for i, s := range scripts {
+			start, end := spans[i][0], spans[i][1]
 			compared := func(answers []string) string {
-				return thrownAddress.ReplaceAllString(answers[5*i+3], "$1") + answers[5*i+4]
+				answers[end-2] = thrownAddress.ReplaceAllString(answers[end-2], "$1")
+				return strings.Join(answers[start:end], "")
 			}
-			if got, want := compared(got), compared(want); got != want {
-				t.Errorf("script %d, RESP%d:\n%s\n%s", first+i, 2+(first+i)%2, s.source, firstDifference(got, want))
-			} else if equal++; want[0] == '-' {
+			if ours, theirs := compared(got), compared(want); ours != theirs {
+				t.Errorf("script %d, RESP%d:\n%s\n%s", first+i, 2+(first+i)%2, s.source, firstDifference(ours, theirs))
+			} else if equal++; want[end-2][0] == '-' {
 				failing++
 			}
 		}
 	}
-	t.Logf("%d of %d scripts give the same, %d of them an error", equal, *scriptN, failing)
+	t.Logf("%d of %d scripts give the same, %d of them an error", equal, count, failing)
 }
 
 // thrownAddress matches the error of a script that has thrown a function, up to the end of its address.

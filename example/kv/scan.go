@@ -35,7 +35,7 @@ type scan struct {
 // newScan reads the cursor, which is argument i.
 func (r *request) newScan(i int) (*scan, error) {
 	digits := r.Arg(i)
-	if digits == "-0" { // which Lua makes of a 0 in a function that also has a -0
+	if r.inScript && digits == "-0" { // which Lua makes of a 0 in a function that also has a -0
 		digits = "0"
 	}
 	cursor, err := strconv.ParseUint(digits, 10, 64)

@@ -53,6 +53,11 @@ func TestScriptsSeeTheStore(t *testing.T) {
 		{"fcall", "f", "1", "k", "a", "[1 k a]"},
 		{"fcall", "F", "1", "k", "a", "[1 k a]"},
 		{"fcall_ro", "f", "0", "ERR Can not execute a script with write flag"},
+		{"function", "load", "#!lua name=m\nredis.register_function('g', function() return type(redis.replicate_commands) end)", "m"},
+		{"fcall", "g", "0", "nil"},
+		{"eval", "return type(redis.replicate_commands)", "0", "function"},
+		{"eval", "return redis.call('scan', '-0')", "0", "[0 [k]]"},
+		{"scan", "-0", errCursor.Error()}, // as in release 5b328008
 		{"function", "delete", "l", "OK"},
 		{"fcall", "f", "0", "ERR Function not found"},
 	} {

@@ -100,6 +100,7 @@ func (e *Engine) compile(text string, name *chunk) (*prototype, error) {
 // Run runs a script. If the error is [ErrEnded], the script has stopped anywhere, perhaps within Host.Run.
 func (e *Engine) Run(s Script, c Call) (any, error) {
 	return e.use(c, func(m *machine) (any, error) {
+		m.globals.RawSetString("redis", m.scriptRedis)
 		m.globals.RawSetString("KEYS", arrayOf(m, c.Keys))
 		m.globals.RawSetString("ARGV", arrayOf(m, c.Args))
 		return m.answer(s.digest, m.expose(&function{prototype: s.body, globals: m.globals}))

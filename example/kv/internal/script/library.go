@@ -58,6 +58,7 @@ func (e *Engine) RunFunction(source, name string, c Call) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		m.globals.RawSetString("redis", m.functionRedis)
 		return m.answer(name, r.callbacks[strings.ToLower(name)], arrayOf(m, c.Keys), arrayOf(m, c.Args))
 	})
 }

@@ -37,6 +37,7 @@ type machine struct {
 	enter      lua.LGFunction
 
 	libraryGlobals, libraryMeta, loading *lualib.Table // see openLoading
+	scriptRedis, functionRedis           *lualib.Table // the global redis of EVAL and of FCALL
 
 	run
 }

@@ -18,14 +18,23 @@ var (
 )
 
 func (m *machine) openRedis() {
+	m.functionRedis = m.runningRedis()
+	m.scriptRedis = m.register(m.runningRedis(),
+		native{"breakpoint", func(arguments) []value { return results(lua.LFalse) }},
+		native{"debug", func(arguments) []value { return nil }},
+		native{"replicate_commands", func(arguments) []value { return results(lua.LTrue) }},
+	)
+	m.functionRedis.Seal()
+	m.globals.RawSetString("redis", m.scriptRedis)
+}
+
+// runningRedis returns the part of the table redis that scripts and functions have.
+func (m *machine) runningRedis() *lualib.Table {
 	redis := m.register(m.sharedRedis(),
 		native{"call", func(a arguments) []value { return m.command(a, true) }},
 		native{"pcall", func(a arguments) []value { return m.command(a, false) }},
 		native{"acl_check_cmd", m.mayCall},
-		native{"breakpoint", func(arguments) []value { return results(lua.LFalse) }},
-		native{"debug", func(arguments) []value { return nil }},
 		native{"error_reply", m.errorReply},
-		native{"replicate_commands", func(arguments) []value { return results(lua.LTrue) }},
 		native{"set_repl", m.setReplication},
 		native{"setresp", m.setProtocol},
 		native{"sha1hex", m.sha1Hex},
@@ -35,7 +44,7 @@ func (m *machine) openRedis() {
 		redis.RawSetString(name, lua.LNumber(flags))
 	}
 	redis.RawSetString("REPL_SLAVE", redis.RawGetString("REPL_REPLICA"))
-	m.globals.RawSetString("redis", redis)
+	return redis
 }
 
 // sharedRedis returns the part of the table redis that the body of a library has too.
