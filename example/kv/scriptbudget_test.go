@@ -78,6 +78,7 @@ func BenchmarkEndlessScript(b *testing.B) {
 		{"arithmetic", "local x = 0 while true do x = x * 1.5 + 1 - x end"},
 		{"calls", "local function f(a) return a end while true do f(1) end"},
 		{"large table", "local t = {} for i = 1, 3e5 do t['k' .. i] = 1 end while true do for _ in pairs(t) do end end"},
+		{"full table", "local t, n = {}, 2^16 for i = 1, 1e9 do t['k' .. i] = 1 if i >= n then t['k' .. i - n + 1] = nil end end"},
 		{"patterns", "local s = ('ab '):rep(1000) while true do s:gsub('%w+', 'x') end"},
 		{"json", "while true do cjson.decode(cjson.encode({a = 1, b = {1, 2, 3}})) end"},
 		{"reads", "while true do redis.call('get', 'k') end"},

@@ -199,10 +199,11 @@ func randomScored(r *request) (any, error) {
 // scanScored visits the members in the order of their names, so a new score does not move them.
 func scanScored(r *request) (any, error) {
 	return scanCollection(r, func(all *sortedSet, s *scan) scanned {
+		isCompact := r.inScript && all.isCompact()
 		return scanned{all.size(), all.stamp(), all.since, func(page *answer, i int) {
 			if member, score, _ := all.scores.GetAt(i); s.wants(member) {
 				page.add(member)
-				page.add(r.scoreText(all, score))
+				page.add(r.scoreText(score, isCompact))
 			}
 		}}
 	})

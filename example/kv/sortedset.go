@@ -136,9 +136,9 @@ func (a *answer) addScored(e scored, withScore bool) bool {
 }
 
 // scoreText prints a score for an answer that has to be a text. A script gets the digits of Redis.
-func (r *request) scoreText(of *sortedSet, score float64) string {
+func (r *request) scoreText(score float64, isCompact bool) string {
 	if r.inScript {
-		if size := math.Abs(score); 1e17 <= size && size <= 1<<62 && of.isCompact() {
+		if size := math.Abs(score); 1e17 <= size && size <= 1<<62 && isCompact {
 			return strconv.FormatInt(int64(score), 10)
 		}
 		return script.Digits(score)

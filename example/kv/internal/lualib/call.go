@@ -182,6 +182,7 @@ func (c call) set(t *Table, key, v lua.LValue) {
 func (c call) pairs(t *Table) iter.Seq2[lua.LValue, lua.LValue] {
 	return func(yield func(key, v lua.LValue) bool) {
 		for key := lua.LValue(lua.LNil); ; {
+			c.spend(pairSteps, 0)
 			next, v, ok := t.Next(c.meter, key)
 			if !ok {
 				c.raise("invalid key to 'next'")

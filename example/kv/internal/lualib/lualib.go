@@ -30,6 +30,7 @@ const (
 	tableSteps   = 8
 	fieldBytes   = 128 // a slot outside the array, with its key, its value and its entry in a map
 	fieldSteps   = 4   // to add a key there
+	pairSteps    = 5   // for a library to go to the next key, which in a large table misses the processor's caches
 )
 
 // Libraries is what the libraries of one Lua state remember.

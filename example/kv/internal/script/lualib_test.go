@@ -58,6 +58,7 @@ func TestEveryLibraryCallIsBounded(t *testing.T) {
 		`local t = {} for i = 1, 1024 do t[-i] = i end for i = 1, 1e4 do t[-i], t[-i - 1024] = nil, i end`,
 		`local t = {} for i = 1, 3e4 do t[i] = i end t[1] = nil for i = 1, 1e3 do t[-i] = 1 t[-i] = nil t[i / 7] = nil end`,
 		`local t = {} for i = 1, 4e3 do t[-i] = i end for k in pairs(t) do t[k] = nil end for i = 1, 1e3 do next(t) end`,
+		`local t = {} for i = 1, 1e3 do t[-i] = i end for i = 1, 50 do table.maxn(t) end`,
 	} {
 		if source[0] == '(' {
 			source = "return " + source
