@@ -82,6 +82,16 @@ func (r *request) decimal(s string) string {
 	return s
 }
 
+// terminated cuts a number of a script at a zero byte, where Redis stops reading bounds of scores and weights of SORT.
+func (r *request) terminated(s string) string {
+	if r.inScript {
+		s, _, _ = strings.Cut(s, "\x00")
+	}
+	return s
+}
+
+const whiteSpace = " \t\n\v\f\r"
+
 // longBits is the precision in which INCRBYFLOAT and HINCRBYFLOAT add, like Redis on most machines: so 0.1 + 0.2 is
 // 0.3.
 const longBits = 64

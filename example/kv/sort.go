@@ -183,7 +183,8 @@ func (s *sorter) weigh(element string) (weighed, error) {
 	if s.isAlpha {
 		return weighed{score: float64(oneIf(ok)), text: text}, nil // what is missing comes before what is empty
 	}
-	score, isNumber := parseFloat(s.decimal(strings.TrimLeft(text, " \t\n\v\f\r")))
+	text = s.terminated(text)
+	score, isNumber := parseFloat(s.decimal(strings.TrimLeft(text, whiteSpace)))
 	if !isNumber && text != "" {
 		return weighed{}, errNotScore
 	}

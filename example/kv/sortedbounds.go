@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"errors"
+	"strconv"
 	"strings"
 )
 
@@ -46,8 +47,8 @@ func (r *request) bounds(by order, low, high string) (rangeFinder, error) {
 func (r *request) scoreBounds(low, high string) (rangeFinder, error) {
 	low, isLowOut := strings.CutPrefix(low, "(")
 	high, isHighOut := strings.CutPrefix(high, "(")
-	lowest, isLow := parseFloat(r.decimal(cmp.Or(low, "0"))) // as Redis takes it
-	highest, isHigh := parseFloat(r.decimal(cmp.Or(high, "0")))
+	lowest, isLow := r.scoreBound(low)
+	highest, isHigh := r.scoreBound(high)
 	if !isLow || !isHigh {
 		return nil, errScoreBound
 	}
@@ -57,6 +58,18 @@ func (r *request) scoreBounds(low, high string) (rangeFinder, error) {
 			s.rankOf(func(e scored) bool { return e.score < highest || !isHighOut && e.score == highest }),
 		}
 	}, nil
+}
+
+// scoreBound parses one bound. An empty one is 0. That of a script may also begin with white space or overflow, as in Redis.
+func (r *request) scoreBound(text string) (float64, bool) {
+	if r.inScript {
+		text = r.terminated(text)
+		text = r.decimal(cmp.Or(strings.TrimLeft(text, whiteSpace), text))
+		if f, err := strconv.ParseFloat(text, 64); errors.Is(err, strconv.ErrRange) && !strings.Contains(text, "_") {
+			return f, true
+		}
+	}
+	return parseFloat(cmp.Or(text, "0"))
 }
 
 // textBounds parses bounds that are members: [ in front includes the member, ( excludes it, and - and + are the ends.
