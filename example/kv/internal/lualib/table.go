@@ -181,7 +181,7 @@ func (t *Table) resize(m Meter, elements, others int) {
 	}
 	for i := len(slots) - 1; i >= 0; i-- {
 		if slots[i].value != nil {
-			m.Spend(keySteps(slots[i].key), 0)
+			m.Spend(fieldSteps+keySteps(slots[i].key), 0)
 			t.insert(m, slots[i])
 		}
 	}

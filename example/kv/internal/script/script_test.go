@@ -142,7 +142,7 @@ func TestPricesStay(t *testing.T) {
 			m.call(m.expose(&function{prototype: body, globals: m.globals}), nil)
 			return [2]int{m.steps, m.bytes}, nil
 		})
-		if want := [2]int{24717526, 268122944}; left != want || err != nil {
+		if want := [2]int{24711945, 268122944}; left != want || err != nil {
 			t.Errorf("steps and bytes left: %v, %v; want %v", left, err, want)
 		}
 	}
