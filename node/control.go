@@ -168,23 +168,31 @@ func (c *control) askSoon(group, to uint64, r controlRequest) (controlAnswer, er
 }
 
 func (c *control) askPeer(ctx context.Context, group, to uint64, r controlRequest) (controlAnswer, error) {
+	return c.askRepeatedly(ctx, group, to, r, nil)
+}
+
+// askRepeatedly sends the request once, and once more whenever again delivers. It takes the first answer to any of them.
+func (c *control) askRepeatedly(ctx context.Context, group, to uint64, r controlRequest, again <-chan time.Time) (controlAnswer, error) {
 	member := lifeid.Member(to)
 	answered := make(chan controlAnswer, 1)
 	id := c.out.Add(asked{to, answered})
 	defer c.out.Take(id, func(asked) bool { return true })
-	if err := c.send(to, group, kindControl, id, r); err != nil {
-		return controlAnswer{}, fmt.Errorf("%w: node %d cannot be asked: %w", drive.ErrNotLeader, member, err)
-	}
-	select {
-	case a, ok := <-answered:
-		if !ok {
-			return a, drive.UnknownFor(fmt.Sprintf("the connection to node %d broke", member))
+	for {
+		if err := c.send(to, group, kindControl, id, r); err != nil {
+			return controlAnswer{}, fmt.Errorf("%w: node %d cannot be asked: %w", drive.ErrNotLeader, member, err)
 		}
-		return a, a.err(member)
-	case <-ctx.Done():
-		return controlAnswer{}, drive.UnknownFor(fmt.Sprintf("node %d did not answer", member))
-	case <-c.node.stopping:
-		return controlAnswer{}, drive.UnknownFor("this node is closing")
+		select {
+		case a, ok := <-answered:
+			if !ok {
+				return a, drive.UnknownFor(fmt.Sprintf("the connection to node %d broke", member))
+			}
+			return a, a.err(member)
+		case <-ctx.Done():
+			return controlAnswer{}, drive.UnknownFor(fmt.Sprintf("node %d did not answer", member))
+		case <-c.node.stopping:
+			return controlAnswer{}, drive.UnknownFor("this node is closing")
+		case <-again:
+		}
 	}
 }
 

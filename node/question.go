@@ -70,7 +70,8 @@ func (c *control) isSilent(peer uint64) bool {
 }
 
 // askUntilSilent returns the answer of a peer, or nil if the peer is to be left out. A broken connection does not show that the peer is
-// down, so the question is repeated.
+// down, so the question is repeated. It is also repeated now and then without a sign of trouble: the answer comes over the peer's own
+// connection, and this node does not learn that it was dropped there.
 func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, text []byte) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -79,8 +80,10 @@ func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, text [
 		}
 		cancel()
 	}()
+	again := time.NewTicker(c.node.drive.ElectionTimeout() / 2)
+	defer again.Stop()
 	for {
-		a, err := c.askPeer(ctx, group, peer, controlRequest{Ask: askProgram, Question: text})
+		a, err := c.askRepeatedly(ctx, group, peer, controlRequest{Ask: askProgram, Question: text}, again.C)
 		if err == nil || a.Code != "" && !errors.Is(err, drive.ErrBusy) {
 			return a.payload, nil
 		}

@@ -66,6 +66,21 @@ func TestPubSubLeavesOutOnlyASilentMember(t *testing.T) {
 	})
 }
 
+// TestPubSubOutlivesALostAnswer asks a member that gets the question, but has no connection for its answer at that moment.
+func TestPubSubOutlivesALostAnswer(t *testing.T) {
+	onThreeRadios(t, nil, func(t *testing.T, _, follower, third *radioNode) {
+		subscriber(t, third.cfg, "a")
+		c, tick := dial(t, follower.cfg), follower.cfg.Raft.Tick
+		time.Sleep(time.Minute) // of the virtual clock
+		third.dialer.block(follower.cfg.Self().Peer)
+		time.Sleep(tick)
+		c.send("pubsub numsub a\n")
+		time.Sleep(tick)
+		third.dialer.block("")
+		c.expectFlat("", "*2|a|:1")
+	})
+}
+
 func TestPubSubFailsRatherThanCountTooFew(t *testing.T) {
 	usualTimeout := func(cfg *config.Config) { cfg.Limits.RequestTimeout = config.Default().Limits.RequestTimeout }
 	onThreeRadios(t, usualTimeout, func(t *testing.T, leader, follower, third *radioNode) {
