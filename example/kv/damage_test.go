@@ -118,7 +118,7 @@ func compareWithRedis(t *testing.T, divisor int, draw func(number int, r *rand.R
 			switch start, last := starts[i], starts[i+1]-1; {
 			case !slices.Equal(got[start:last], want[start:last]):
 				leftOut++
-			case got[last] != want[last]:
+			case got[last] != inOneLine(want[last]):
 				t.Errorf("script %d: %q\n%s", first+i, commands[last], firstDifference(got[last], want[last]))
 			default:
 				if equal++; aRefusal.MatchString(want[last]) {
@@ -131,6 +131,14 @@ func compareWithRedis(t *testing.T, divisor int, draw func(number int, r *rand.R
 	if leftOut > 1+count/20 {
 		t.Error("too many scripts were left out")
 	}
+}
+
+// inOneLine replaces the carriage returns within an error, as the store does. Redis quotes them from a damaged first line.
+func inOneLine(answer string) string {
+	if answer[0] != '-' {
+		return answer
+	}
+	return strings.ReplaceAll(strings.TrimSuffix(answer, "\r\n"), "\r", " ") + "\r\n"
 }
 
 var aRefusal = regexp.MustCompile(`Error compiling| near '|has more than|syntax levels`)

@@ -120,6 +120,8 @@ func overLimits() [][2]string {
 		{withUpvalues(61), "3: function at line 2 has more than 60 upvalues"},
 		{withTargets(201), "1: main function has more than 199 variables in assignment"},
 		{withArguments(249), "1: function or expression too complex near '<eof>'"},
+		{"f(" + strings.Repeat("1, ", 248) + "-x)", "1: function or expression too complex near ')'"},
+		{"f(" + strings.Repeat("1, ", 248) + "not x and y)", "1: function or expression too complex near 'and'"},
 		{withLocals(100) + withArguments(200), "1: function or expression too complex near '1'"},
 	}
 }

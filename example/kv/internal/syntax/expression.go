@@ -71,12 +71,24 @@ func (p *parser) binary(left Expr) Expr {
 	return e
 }
 
+func (p *parser) unary() Expr {
+	held, operator := p.scope.held, p.next().kind
+	operand := p.operation(prefix)
+	e := &Unary{Node{Line: p.lastLine, isNumeric: operator == "-" && operand.Info().isNumeric}, operator, operand}
+	switch {
+	case operator == "not":
+		p.holdOperand(operand)
+	case !e.isNumeric:
+		p.holdObject(operand)
+	}
+	p.release(held)
+	return e
+}
+
 func (p *parser) operand() Expr {
 	switch kind := p.token.kind; kind {
 	case "-", "not", "#":
-		p.next()
-		operand := p.operation(prefix)
-		return &Unary{Node{Line: p.lastLine, isNumeric: kind == "-" && operand.Info().isNumeric}, kind, operand}
+		return p.unary()
 	case "nil", aNumber, aString:
 		return &Constant{Node{isNumeric: kind == aNumber}, p.next().value}
 	case "true", "false":

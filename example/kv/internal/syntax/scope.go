@@ -100,9 +100,18 @@ func (p *parser) release(keep int) { p.scope.held = keep }
 
 // holdOperand holds an operand, unless it is a constant or a local, which an operator uses where it is.
 func (p *parser) holdOperand(e Expr) {
-	if _, isConstant := e.(*Constant); !isConstant && !e.Info().isNumeric {
+	if !isConstant(e) {
 		p.holdObject(e)
 	}
+}
+
+// isConstant reports whether Lua computes a value while it compiles.
+func isConstant(e Expr) bool {
+	for u, ok := e.(*Unary); ok && u.Operator == "not"; u, ok = e.(*Unary) {
+		e = u.Operand
+	}
+	_, ok := e.(*Constant)
+	return ok || e.Info().isNumeric
 }
 
 // holdObject holds what is indexed, unless it is a local.
