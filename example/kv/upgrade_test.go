@@ -111,7 +111,7 @@ func TestUpgradeAndPart(t *testing.T) {
 	empty := func() {
 		c.LoseDirectory(third)
 		c.Start(third)
-		c.AwaitVotes(third, 2)
+		c.AwaitReturn(third, 2)
 		c.Ready()
 	}
 	empty()

@@ -85,20 +85,6 @@ func (c *Cluster) AwaitReturn(n *Node, groups int) {
 	}
 }
 
-// AwaitVotes waits until a node that has lost its log is a voter in the given number of groups, whatever its /readyz says meanwhile.
-func (c *Cluster) AwaitVotes(n *Node, groups int) {
-	c.t.Helper()
-	n.Await(fmt.Sprintf("node %d votes in %d groups", n.ID, groups), func() bool {
-		s, votes := n.Report(), 0
-		for _, g := range s.Groups {
-			if hasVoter(&g.Membership, s.Self) {
-				votes++
-			}
-		}
-		return votes == groups
-	})
-}
-
 func hasVoter(m *admin.Membership, node admin.Member) bool {
 	found, votes := m.Find(node.ID)
 	return votes && found.Incarnation == node.Incarnation
