@@ -114,7 +114,7 @@ func isConstant(e Expr) bool {
 	return ok || e.Info().isNumeric
 }
 
-// holdObject holds what is indexed, unless it is a local.
+// holdObject counts a value against the limit of hold. A local is already counted.
 func (p *parser) holdObject(e Expr) {
 	if name, ok := e.(*Name); !ok || name.Local == nil || name.Upvalue >= 0 {
 		p.hold(1)
