@@ -95,6 +95,40 @@ func TestNotReadyWithAGroupThatCannotStart(t *testing.T) {
 	})
 }
 
+// A node learns of a group from the first one, and starts it afterwards. In between it serves only a part of its clients. With a new
+// disk it also has no vote in that group, so whatever waits for /readyz must not take the next member down.
+func TestNotReadyUntilAKnownGroupHasStarted(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		asked, made := make(chan struct{}), make(chan struct{})
+		s, cfg := open(t, func() server.Service {
+			return server.RESPGroups(
+				func(group uint64) (statemachine.StateMachine[server.Command, any], error) {
+					if group == 2 {
+						close(asked)
+						<-made
+					}
+					return new(counter), nil
+				},
+				server.Write("incr", 1), server.Read("get", 1))
+		}, "")
+		waitReady(t, cfg)
+		created := make(chan error)
+		go func() { created <- s.CreateGroup(t.Context(), 2) }()
+		<-asked
+		for _, path := range []string{"/readyz", "/readyz?group=2"} {
+			if code, text := get(t, cfg, path); code != http.StatusServiceUnavailable || !strings.Contains(text, "group 2 is starting") {
+				t.Errorf("%s answers %d: %s", path, code, text)
+			}
+		}
+		close(made)
+		if err := <-created; err != nil {
+			t.Fatal(err)
+		}
+		waitReady(t, cfg)
+	})
+}
+
 // writing is a counter that writes a snapshot until the test lets it end.
 type writing struct {
 	counter

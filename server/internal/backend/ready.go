@@ -3,7 +3,6 @@ package backend
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/connectraft/connect/internal/operate/admin"
@@ -54,8 +53,8 @@ func (b *Backend) Ready(only uint64) error {
 	if only != 0 {
 		g := b.Node.Group(only)
 		if g == nil {
-			if err := b.Node.Unstarted()[only]; err != nil {
-				return notStarted(only, err)
+			if slices.Contains(b.Node.KnownGroups(), only) {
+				return b.notStarted(only)
 			}
 			return fmt.Errorf("group %d does not run on this node", only)
 		}
@@ -96,15 +95,22 @@ func (b *Backend) Recovery() error {
 
 // checkOtherGroups returns an error that names a group, other than the first, which this node should serve and does
 // not. It ignores groups that the node is no member of, and groups without a leader: one group without a majority would
-// make every node unready.
+// make every node unready. The first group must have caught up, so that the node knows which groups exist.
 func (b *Backend) checkOtherGroups() (first error) {
-	unstarted := b.Node.Unstarted()
-	count := len(unstarted)
-	if count > 0 {
-		id := slices.Min(slices.Collect(maps.Keys(unstarted)))
-		first = notStarted(id, unstarted[id])
+	groups, count := b.Node.Groups(), 0
+	runs := make(map[uint64]bool, len(groups))
+	for _, g := range groups {
+		runs[g.ID()] = true
 	}
-	for _, g := range b.Node.Groups() {
+	for _, id := range b.Node.KnownGroups() { // after Groups, so that a group that is removed meanwhile does not count
+		if runs[id] {
+			continue
+		}
+		if count++; first == nil {
+			first = b.notStarted(id)
+		}
+	}
+	for _, g := range groups {
 		err := g.Ready()
 		if g == b.First || err == nil || isExternal(err) {
 			continue
@@ -119,9 +125,12 @@ func (b *Backend) checkOtherGroups() (first error) {
 	return first
 }
 
-// notStarted is the error for a group of the cluster that this node could not start.
-func notStarted(group uint64, err error) error {
-	return fmt.Errorf("group %d could not be started: %w", group, err)
+// notStarted is the error for a group of the cluster that does not run on this node yet.
+func (b *Backend) notStarted(group uint64) error {
+	if err := b.Node.Unstarted()[group]; err != nil {
+		return fmt.Errorf("group %d could not be started: %w", group, err)
+	}
+	return fmt.Errorf("group %d is starting", group)
 }
 
 // isExternal reports whether the reason why a group does not serve lies outside of this node.
