@@ -23,7 +23,7 @@ import (
 // that is late starts empty. It must not end the life: members that are each late in a different group could end a majority.
 
 // lateTimeouts is for how many election timeouts a first member still waits for answers after it has heard of an election. The others
-// have heard this node before they started, so their answers are usually on the way.
+// answer before they start, so their answers are usually on the way.
 const lateTimeouts = 2
 
 // PeerPosition is how far a peer has come.
@@ -58,6 +58,7 @@ func (r *Startup) decideEmptyLog() bool {
 	case refusal != "":
 		// The peer does not look for this member here, so it may be of another cluster.
 	case !r.heardOfOlderCluster() && len(r.silentFounders()) == 0 && len(r.silentJoiners()) == 0:
+		r.answerAll()
 		return true
 	case !r.heardOfElection():
 		r.newUntil = r.now
@@ -72,6 +73,16 @@ func (r *Startup) decideEmptyLog() bool {
 	r.logMissing()
 	r.countTick()
 	return false
+}
+
+// answerAll tells every peer that nothing has happened here, at the last moment at which that is true. Their questions may have come
+// while this node could not answer, and the first election does not wait until they ask again.
+func (r *Startup) answerAll() {
+	for _, id := range r.peers() {
+		if err := r.driver.serveTerm(id); err != nil {
+			r.driver.Log.Debug("peer not answered", "peer", id, "err", err)
+		}
+	}
 }
 
 // endLifeIfRefused ends the life if the group has started empty and the cluster knows this member with another directory. It reports

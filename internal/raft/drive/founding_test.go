@@ -156,6 +156,21 @@ func TestFounderAsksBackBeforeItAnswers(t *testing.T) {
 	}
 }
 
+// A founder leaves questions unanswered while it waits for a joining node. Its election may come before they are repeated, and the
+// members that asked would then take their directories for lost.
+func TestFounderAnswersBeforeItBegins(t *testing.T) {
+	a := newAsker(t, 1, 2, 3)
+	a.group.Node.Joining, a.peers = []uint64{4}, []uint64{2, 3, 4}
+	a.hear(PeerPosition{}, 2, 3)
+	if got := a.wait(1); got != waiting || len(a.asked(3)) > 0 {
+		t.Fatalf("%s, and answers with %v", got, a.sent)
+	}
+	a.hear(PeerPosition{}, 4)
+	if got := a.wait(1); got != hasBegun || !slices.Equal(a.sent, []transport.Kind{KindTerm, KindTerm, KindTerm}) {
+		t.Errorf("%s, and has sent %v; want an answer for each peer", got, a.sent)
+	}
+}
+
 // Otherwise members that have lost their logs would begin a second cluster with each other.
 func TestWhoNeverSaysThatNothingHasHappened(t *testing.T) {
 	knows, over, refused := newAsker(t, 1, 2, 3), newAsker(t, 1, 2, 3), newAsker(t, 1, 2, 3)
