@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -124,6 +125,7 @@ type control struct {
 	tokens    chan struct{} // one for each request of a peer that is being served
 	asking    chan struct{} // one for each call of askOthers that is asking
 	answering chan struct{} // one for each question of a peer that is being answered
+	heard     sync.Map      // has the questionID of each of those
 	out       *requests[asked]
 }
 

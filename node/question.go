@@ -108,16 +108,25 @@ func (c *control) pause(ctx context.Context) bool {
 	return false
 }
 
+// questionID is the same for a peer's question and its repetitions.
+type questionID struct{ from, id uint64 }
+
 // hearQuestion answers a question on a goroutine of its own. A peer that is told that this node is busy asks again.
 func (c *control) hearQuestion(from, group, id uint64, text []byte) error {
+	key := questionID{from, id}
+	if _, isRepeated := c.heard.Load(key); isRepeated {
+		return nil // the answer is still being worked on
+	}
 	busy := controlAnswerOf(controlAnswer{}, drive.ErrBusy)
 	select {
 	case c.answering <- struct{}{}:
 	default:
 		return c.send(from, group, kindAnswer, id, busy)
 	}
+	c.heard.Store(key, nil)
 	c.node.background.Go(func() {
 		defer func() { <-c.answering }()
+		defer c.heard.Delete(key)
 		ctx, cancel := context.WithTimeout(c.node.ctx, c.patience())
 		defer cancel()
 		answer := c.node.options.Questions.Answer(ctx, group, text)

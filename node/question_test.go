@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,15 +32,38 @@ func TestSlowAnswersLeaveRoomForOtherRequests(t *testing.T) {
 			}}
 		})
 		p.lead(t, startGroup(t, n))
-		for range 100 {
-			p.request(t, 1, "program")
+		for id := range uint64(100) {
+			p.request(t, 1+id, "program")
 			for len(p.frames) > 0 {
 				<-p.frames
 			}
 		}
-		p.request(t, 2, "members")
+		p.request(t, 101, "members")
 		if answer := string(p.next(t).payload[8:]); !strings.HasPrefix(answer, `{"leader":2`) {
 			t.Errorf("the request for the members got %s", answer)
+		}
+	})
+}
+
+// A peer repeats its question while it waits. If each copy were worked on, slow answers would become slower, and the refusal of a
+// copy would make the peer give up the answer that is under way.
+func TestRepeatedQuestionIsWorkedOnOnce(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		var calls atomic.Int64
+		counted := make(chan struct{})
+		_, p := besideFakeLeader(t, func(o *node.Options) {
+			o.Questions = &question.Exchange{Answer: func(context.Context, uint64, []byte) []byte {
+				calls.Add(1)
+				<-counted
+				return []byte("counts")
+			}}
+		})
+		for range 20 {
+			p.request(t, 1, "program")
+		}
+		close(counted)
+		if answer := string(p.next(t).payload[8:]); answer != "counts" || calls.Load() != 1 {
+			t.Errorf("the question was worked on %d times, and got %s", calls.Load(), answer)
 		}
 	})
 }
@@ -70,8 +94,8 @@ func TestLargeAnswersLeaveRoomForAppends(t *testing.T) {
 				return congested{conn, t.Context()}, nil
 			}
 		})
-		for range 20 {
-			p.request(t, 1, "program")
+		for id := range uint64(20) {
+			p.request(t, 1+id, "program")
 		}
 		if queued := n.Peers()[0].QueueBytes; queued < question.AnswerBytesMax || queued > 2*question.AnswerBytesMax {
 			t.Errorf("%d bytes wait for the peer, want one answer", queued)
