@@ -13,9 +13,11 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// InspectOptions says what [Inspect] looks at. FS and Dir are required.
+// InspectOptions says what [Inspect] looks at. Dir is required.
 type InspectOptions struct {
-	FS  vfs.FS
+	// FS is the file system. Nil means that of the operating system.
+	FS vfs.FS
+	// Dir is the directory of the log.
 	Dir string
 	// Visit, if not nil, is called for each frame in log order, and for each lost region. If it returns an
 	// error, Inspect stops and returns that error. The frame is valid until Visit returns.
@@ -113,7 +115,7 @@ func startInspection(o InspectOptions) (*inspection, error) {
 }
 
 func newInspection(o InspectOptions) *inspection {
-	l := newLog(Options{FS: readOnlyFS{o.FS}, Dir: o.Dir, Repair: true, Inline: true, Now: time.Now,
+	l := newLog(Options{FS: readOnlyFS{orOS(o.FS)}, Dir: o.Dir, Repair: true, Inline: true, Now: time.Now,
 		Progress: o.Progress, Logger: slog.New(slog.DiscardHandler)}, nil)
 	n := &inspection{visit: o.Visit, segments: make(map[uint64]*SegmentReport),
 		damagedFrames: make(map[*lostRegion]header)}

@@ -37,9 +37,9 @@ func Open(o Options) (*Log, error) {
 const lockName = "lock"
 
 // Lock prevents the log in dir from being opened until the result is closed. It returns [ErrLocked] if the log
-// is open.
+// is open. A nil fs means the operating system's.
 func Lock(fs vfs.FS, dir string) (io.Closer, error) {
-	lock, err := fs.Lock(filepath.Join(dir, lockName))
+	lock, err := orOS(fs).Lock(filepath.Join(dir, lockName))
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil, fmt.Errorf("%w: %s", ErrLocked, dir)
 	}

@@ -22,9 +22,11 @@ type Identity struct {
 	Incarnation uint64
 }
 
-// Options configures Open. FS, Dir and Identity are required.
+// Options configures Open. Dir and Identity are required.
 type Options struct {
-	FS  vfs.FS
+	// FS is the file system. Nil means that of the operating system; only Connect's own tests use another.
+	FS vfs.FS
+	// Dir is the directory of the log. Open creates it if necessary.
 	Dir string
 	// Identity of the log. A new log takes Incarnation from here, or draws it from Rand if it is
 	// 0. An existing one must have the same ClusterID and NodeID, else Open returns an
@@ -79,6 +81,7 @@ const (
 
 // withDefaults returns the options with every unset field filled in.
 func (o Options) withDefaults() Options {
+	o.FS = orOS(o.FS)
 	o.Rand = cmp.Or(o.Rand, rand.Reader)
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, segmentBytesDefault)
 	o.CacheBytes = cmp.Or(o.CacheBytes, cacheBytesDefault)
@@ -90,11 +93,12 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
+// orOS returns fs, or the file system of the operating system if fs is nil.
+func orOS(fs vfs.FS) vfs.FS { return cmp.Or[vfs.FS](fs, vfs.OS{}) }
+
 // validate names the first field that is out of its range.
 func (o Options) validate() error {
 	switch n := len(o.Identity.ClusterID); {
-	case o.FS == nil:
-		return fmt.Errorf("%w: Options.FS is nil", ErrInvalid)
 	case o.Dir == "":
 		return fmt.Errorf("%w: Options.Dir is empty", ErrInvalid)
 	case n < 1 || n > clusterIDBytesMax:
