@@ -253,6 +253,7 @@ func edges() []edge {
 		{"server/internal/adminport", "server/internal/guard", "requests need a role"},
 		{"server/internal/adminport", "server/internal/metrics", "the port serves /metrics and the history"},
 		{"server/internal/adminport", "internal/operate/page", "the port has a page"},
+		{"server/internal/adminport", "server/internal/profiles", "the port serves /debug/pprof"},
 		{"server/internal/adminport", "server/internal/process", "operators change the level of the log"},
 		{"server/internal/adminport", "server/internal/socket", "connections are bounded"},
 
@@ -441,6 +442,7 @@ func dependencies() []dependency {
 			[]string{"example/kv/internal/lualib", "example/kv/internal/script"}},
 		{"github.com/prometheus/client_golang", "metrics",
 			[]string{"server", "server/internal/metrics"}},
+		{"github.com/google/pprof", "the difference of two profiles", []string{"server/internal/profiles"}},
 		{"golang.org/x/sync", "groups of goroutines",
 			[]string{"client", "node", "server/internal/adminport", "server/internal/backend", "server/internal/clientport",
 				"server/internal/socket", "transport"}},

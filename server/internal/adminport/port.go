@@ -9,13 +9,13 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/page"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/metrics"
+	"github.com/connectraft/connect/server/internal/profiles"
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
@@ -64,11 +64,7 @@ func New(b *backend.Backend, l net.Listener, options Options) *Port {
 	mux.HandleFunc("GET /readyz", a.readyz)
 	mux.HandleFunc("GET /status", a.whenOpened(a.getPlainStatus))
 	mux.HandleFunc("GET /metrics", a.getMetrics)
-	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-	mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
-	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+	profiles.Register(mux)
 	mux.HandleFunc("/v1/", a.whenOpened(a.operations().ServeHTTP))
 	handler := requireCertificate(b.TLS, b.Guard.HTTP(adminRules(), mux))
 	a.HTTPServer = socket.NewHTTPServer("admin", b.TLS.Listener(l, b.TLS.Operators), handler, b.Logger,
