@@ -33,6 +33,8 @@ example.com/queue; the directory is then queue.
 
   connect new queue && cd queue && go test ./... && connect dev
 
+If this program was built from a checkout, go.mod gets a replace directive that points to it.
+
 Exit codes: 0 written; 1 the directory exists, or the modules cannot be had; 2 wrong command line.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error { return writeService(c, args[0]) }}
@@ -88,7 +90,8 @@ func writeService(c *cobra.Command, module string) error {
 			return bad("%w", err)
 		}
 	}
-	files := map[string]string{"cluster.toml": cluster, "go.mod": goMod(module), ".gitignore": ignored}
+	source := sourceDir()
+	files := map[string]string{"cluster.toml": cluster, "go.mod": goMod(module, source), ".gitignore": ignored}
 	for name, from := range map[string]string{
 		"main.go":                                "main.go.tmpl",
 		"cmd/worker/main.go":                     "worker.go.tmpl",
@@ -105,7 +108,12 @@ func writeService(c *cobra.Command, module string) error {
 			return bad("%w", err)
 		}
 	}
-	if err := getModules(c.Context(), c, dir); err != nil {
+	if source != "" {
+		fmt.Fprintf(c.OutOrStdout(), "%s has a replace directive: it takes Connect from the checkout %s.\n"+
+			"To build the service on another machine, run 'go mod vendor' in it, or change the directive.\n",
+			filepath.Join(dir, "go.mod"), source)
+	}
+	if err := getModules(c.Context(), dir); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(c.OutOrStdout(), "%s is a service. Next:\n  cd %s && go test ./... && connect dev\n"+
@@ -123,13 +131,13 @@ func (s service) fill(name string) (string, error) {
 	return b.String(), err
 }
 
-// goMod names this very version of the framework: the source that this program was built from, if that is here, and else
-// the version that it was installed as.
-func goMod(module string) string {
+// goMod returns a go.mod that requires the version of Connect that this program was built from: the checkout in the
+// directory source, or the installed version if source is empty.
+func goMod(module, source string) string {
 	version := strings.TrimPrefix(runtime.Version(), "go")
 	version, _, _ = strings.Cut(version, " ")
 	text := fmt.Sprintf("module %s\n\ngo %s\n\n", module, version)
-	if source := sourceDir(); source != "" {
+	if source != "" {
 		if strings.ContainsAny(source, " \t") {
 			source = strconv.Quote(source)
 		}
@@ -153,7 +161,7 @@ func sourceDir() string {
 }
 
 // getModules has the go command find what the service needs.
-func getModules(ctx context.Context, c *cobra.Command, dir string) error {
+func getModules(ctx context.Context, dir string) error {
 	tidy := exec.CommandContext(ctx, "go", "mod", "tidy")
 	tidy.Dir = dir
 	out, err := tidy.CombinedOutput()
