@@ -175,7 +175,6 @@ func TestTutorial(t *testing.T) {
 	for _, code := range blocks(t, "tutorial.md", "sh") {
 		script += expecting(code)
 	}
-	script = strings.ReplaceAll(script, "go install github.com/connectraft/connect/cmd/connect@latest\n", "")
 	script = strings.ReplaceAll(script, "connect status --wait", "connect status --wait --timeout "+waittest.Max.String())
 	before, after, ok := strings.Cut(script, "connect dev |")
 	if !ok {
