@@ -15,11 +15,15 @@
 // check first, then write. Keys are iterated in sorted order, which is the same on every node. Bucket names that begin
 // with a zero byte are reserved.
 //
-// Each node commits the transaction at a different moment, which affects two operations of bbolt. To keep the nodes equal:
+// Each node commits the transaction at a different moment, and some operations of bbolt depend on that. To keep the nodes equal:
 //
-//   - Do not change a bucket while a cursor or ForEach iterates over it: keys may be skipped. Collect the keys first,
-//     then delete them.
+//   - Use [Last] and [Descend] instead of Cursor.Last and Cursor.Prev.
+//   - To change a bucket while iterating over it, use [Ascend] or [Descend] instead of a cursor or ForEach.
+//   - Use [MoveBucket] instead of the methods of that name, and [BucketNames] instead of Tx.ForEach and Tx.Cursor.
+//   - Count keys with Bucket.Inspect or a counter, not with Bucket.Stats.
 //   - For a key without a value, put an empty value, not nil: Get returns nil for a nil value until the next commit.
+//
+// docs/services.md classifies every method. connect vet, smtest.Vet and smtest.CheckDurable report the unsafe calls.
 //
 // A read has a transaction of its own. It may take long: commands are applied meanwhile, and the file grows by the
 // pages that they replace.
