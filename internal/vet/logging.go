@@ -35,6 +35,9 @@ func (p *program) flowsToLogs(n ast.Node, seen map[types.Object]bool) bool {
 			if p.isLogging(outer) || p.isMetric(outer) {
 				return true
 			}
+			if p.call(outer, "statemachine.Write statemachine.Read") != nil { // the value is the command's response
+				return false
+			}
 			for param, arg := range p.bindings(outer) {
 				if arg == n && through(param) {
 					return true
