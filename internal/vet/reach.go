@@ -92,6 +92,7 @@ func (p *program) checkReach() {
 					variables.check(id, s)
 				}
 			}
+			p.checkBolt(r.kind, s)
 			if r.kind == write {
 				p.checkCopies(r, s)
 			}

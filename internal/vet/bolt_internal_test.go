@@ -1,0 +1,82 @@
+package vet
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.etcd.io/bbolt"
+)
+
+// TestEveryBoltMethodIsClassified fails when bbolt gains a method or field that the table in the docs does not have, and when
+// the table and the rules disagree.
+func TestEveryBoltMethodIsClassified(t *testing.T) {
+	page, err := os.ReadFile("../../docs/services.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	isUnsafe := map[string]bool{}
+	for _, row := range regexp.MustCompile(`(?m)^\| (.*) \| (safe|unsafe)\b`).FindAllStringSubmatch(string(page), -1) {
+		for name := range strings.FieldsSeq(strings.ReplaceAll(row[1], "`", "")) {
+			isUnsafe[name] = row[2] == "unsafe"
+		}
+	}
+	embedded := reflect.TypeOf(bbolt.Bucket{}.InBucket)
+	for _, typ := range []reflect.Type{reflect.TypeFor[bbolt.Tx](), reflect.TypeFor[bbolt.Bucket](), reflect.TypeFor[bbolt.Cursor]()} {
+		var members []string
+		for method := range reflect.PointerTo(typ).Methods() {
+			members = append(members, method.Name)
+		}
+		for _, field := range reflect.VisibleFields(typ) {
+			if field.IsExported() {
+				members = append(members, field.Name)
+			}
+		}
+		for _, member := range members {
+			name := typ.Name() + "." + member
+			declared := name
+			if _, isPromoted := embedded.MethodByName(member); isPromoted && typ.Name() == "Bucket" {
+				declared = "InBucket." + member
+			}
+			hasRule := slices.ContainsFunc(boltRules, func(r boltRule) bool { return matches(declared, r.methods) })
+			if want, ok := isUnsafe[name]; !ok {
+				t.Errorf("%s is not classified: read its source, and add it to docs/services.md", name)
+			} else if hasRule != want {
+				t.Errorf("%s: unsafe in the docs: %t, has a rule: %t", name, want, hasRule)
+			}
+			delete(isUnsafe, name)
+		}
+	}
+	for name := range isUnsafe {
+		t.Errorf("the docs classify %s, which bbolt does not have", name)
+	}
+}
+
+func TestBoltFindingsAreTheMarkedLines(t *testing.T) {
+	t.Parallel()
+	name := filepath.FromSlash("testdata/jobs/jobs.go")
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	findings, err := Check(t.Context(), "testdata/jobs", ".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := map[int]string{}
+	for _, f := range findings {
+		found[f.Line] = f.String()
+	}
+	for i, line := range strings.Split(string(text), "\n") {
+		_, want, isMarked := strings.Cut(line, "// want ")
+		got := found[i+1]
+		if isMarked != strings.HasPrefix(got, fmt.Sprintf("%s:%d: ", name, i+1)) || !strings.Contains(got, want) {
+			t.Errorf("line %d: got %q, want %q", i+1, got, want)
+		}
+	}
+}
