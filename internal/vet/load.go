@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -32,11 +33,11 @@ type listed struct {
 	Error                   *struct{ Err string }
 }
 
-// isOwn reports whether the package is the user's. In the framework's module only the examples are.
+// isOwn reports whether the package is the user's. In the framework's module only the examples and external tests are.
 func (l *listed) isOwn() bool {
 	rest, isFramework := strings.CutPrefix(l.ImportPath, framework)
 	return l.Module != nil && l.Module.Main && len(l.GoFiles) > 0 && len(l.CgoFiles) == 0 &&
-		(!isFramework || strings.HasPrefix(rest, "example/") || strings.Contains(rest, "/testdata/"))
+		(!isFramework || strings.HasPrefix(rest, "example/") || strings.Contains(rest, "/testdata/") || strings.HasSuffix(rest, "_test"))
 }
 
 type importerFunc func(path string) (*types.Package, error)
@@ -44,12 +45,12 @@ type importerFunc func(path string) (*types.Package, error)
 func (f importerFunc) Import(path string) (*types.Package, error) { return f(path) }
 
 // load type-checks the user's packages from their source, and takes all others from the compiler's export data.
-func load(ctx context.Context, dir string, patterns []string) (*program, error) {
+func load(ctx context.Context, dir string, patterns []string, withTests bool) (*program, error) {
 	here, err := os.Getwd()
 	if err != nil {
 		return nil, err
 	}
-	packages, err := list(ctx, dir, patterns)
+	packages, err := list(ctx, dir, patterns, withTests)
 	if err != nil {
 		return nil, err
 	}
@@ -84,8 +85,9 @@ func load(ctx context.Context, dir string, patterns []string) (*program, error) 
 	return p, nil
 }
 
-func list(ctx context.Context, dir string, patterns []string) (packages []listed, err error) {
-	args := []string{"list", "-e", "-export", "-deps", "-buildvcs=false", "-json=ImportPath,Dir,Export,GoFiles,CgoFiles,Module,Error", "--"}
+func list(ctx context.Context, dir string, patterns []string, withTests bool) (packages []listed, err error) {
+	args := []string{"list", "-e", "-export", "-deps", "-buildvcs=false", fmt.Sprint("-test=", withTests),
+		"-json=ImportPath,Dir,Export,GoFiles,CgoFiles,Module,Error", "--"}
 	command := exec.CommandContext(ctx, "go", append(args, patterns...)...)
 	var stderr bytes.Buffer
 	command.Dir, command.Stderr = dir, &stderr
@@ -103,6 +105,14 @@ func list(ctx context.Context, dir string, patterns []string) (packages []listed
 			return nil, fmt.Errorf("%w: %s", ErrNoSource, strings.TrimSpace(l.Error.Err))
 		case l.Error != nil:
 			return nil, fmt.Errorf("%s does not build:\n%s", l.ImportPath, strings.TrimSpace(l.Error.Err))
+		}
+		if withTests && strings.HasSuffix(l.ImportPath, ".test") { // the generated main package
+			continue
+		}
+		// The variant "p [q.test]" is compiled for the tests of q. It comes after p and replaces it.
+		if path, _, isVariant := strings.Cut(l.ImportPath, " ["); isVariant {
+			l.ImportPath = path
+			packages = slices.DeleteFunc(packages, func(plain listed) bool { return plain.ImportPath == path })
 		}
 		packages = append(packages, l)
 	}

@@ -44,12 +44,8 @@ const allowMark = "//connect:allow"
 // Check returns the mistakes in the packages that the patterns name in dir, and in the packages of the same module that they
 // import. It does not read tests. There is at most one finding for a line.
 func Check(ctx context.Context, dir string, patterns ...string) (findings []Finding, err error) {
-	defer func() { // a fault of a rule must not end connect dev and its nodes
-		if r := recover(); r != nil {
-			err = fmt.Errorf("the checker has failed, which is a fault of Connect: %v\n%s", r, debug.Stack())
-		}
-	}()
-	p, err := load(ctx, dir, patterns)
+	defer recoverInto(&err)
+	p, err := load(ctx, dir, patterns, false)
 	if err != nil {
 		return nil, err
 	}
@@ -59,9 +55,20 @@ func Check(ctx context.Context, dir string, patterns ...string) (findings []Find
 	p.checkChanges()
 	p.checkDeclarations()
 	p.checkCallers()
+	return p.sortedFindings(), nil
+}
+
+// recoverInto turns a panic into an error, so that a bug in a rule does not end connect dev and its nodes. It must be deferred.
+func recoverInto(err *error) {
+	if r := recover(); r != nil {
+		*err = fmt.Errorf("the checker has failed, which is a fault of Connect: %v\n%s", r, debug.Stack())
+	}
+}
+
+func (p *program) sortedFindings() []Finding {
 	return slices.SortedFunc(maps.Values(p.findings), func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line))
-	}), nil
+	})
 }
 
 // line is a line of a source file.

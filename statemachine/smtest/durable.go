@@ -28,6 +28,7 @@ const (
 // CheckDurable tests whether a machine keeps what [statemachine.Durable] promises. It applies random commands in
 // processes that kill themselves at any moment, in a commit or while a snapshot is restored, and fails the test if
 //
+//   - the source of a command uses bbolt in a way that depends on when a node commits; see package bolt;
 //   - a commit that has returned is lost, or a commit is stored only in part;
 //   - the state gives different answers after a crash than without one;
 //   - later commands change what the functions from View and Freeze see;
@@ -64,7 +65,13 @@ type durability struct {
 }
 
 func (d *durability) run(t testing.TB) error {
+	if err := d.checkBolt(); err != nil { // before any command runs, because some unsafe calls never return
+		return err
+	}
 	if err := d.prepare(d.onDisk); err != nil {
+		return err
+	}
+	if err := d.checkBolt(); err != nil { // for the commands that are drawn only with answers from Earlier
 		return err
 	}
 	if err := d.checkReads(t, d.onDisk); err != nil {

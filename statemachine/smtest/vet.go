@@ -1,7 +1,12 @@
 package smtest
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/connectraft/connect/internal/vet"
@@ -9,7 +14,8 @@ import (
 
 // Vet reads the source of the package under test, and of the packages of its module that it imports. It fails the test for each
 // line where a command uses a clock, a random source, a file or anything else outside its state, where a change is lost or half
-// done, or where a caller cannot work. A comment //connect:allow REASON at the end of a line silences its finding.
+// done, where a use of bbolt is unsafe, or where a caller cannot work. A comment //connect:allow REASON at the end of a line
+// silences its finding.
 //
 // It skips the test if there is no go command or no source. The command connect vet does the same for a whole module.
 func Vet(t testing.TB) {
@@ -27,4 +33,39 @@ func Vet(t testing.TB) {
 	if len(findings) > 0 {
 		t.Log(vet.Hint)
 	}
+}
+
+// testedSource reads the source of the running test, once for all tests.
+var testedSource = sync.OnceValues(func() (*vet.Tested, error) { return vet.LoadTested(context.Background(), startDir) })
+
+// checkBolt applies the rules of [Vet] for bbolt to the commands of the seed, also to those that test files declare. Random
+// commands rarely produce the page layout that makes an unsafe call fail.
+func (c *check) checkBolt() error {
+	var report strings.Builder
+	seen := map[string]bool{}
+	for _, r := range c.requests {
+		d := r.Declaration()
+		if d == nil || seen[d.Name] || reflect.TypeOf(d.Func).In(0).String() != "*bbolt.Tx" {
+			continue
+		}
+		seen[d.Name] = true
+		source, err := testedSource()
+		if err != nil {
+			c.warn("the commands were not checked for unsafe uses of bbolt: %v", err)
+			return nil
+		}
+		_, file, line := locate(d.Func)
+		findings, err := source.CheckBolt(vet.Command{Name: d.Name, IsRead: d.IsRead, IsVolatile: d.IsVolatile, File: file, Line: line})
+		if err != nil {
+			return err
+		}
+		for _, f := range findings {
+			fmt.Fprintln(&report, f)
+		}
+	}
+	if report.Len() == 0 {
+		return nil
+	}
+	return fmt.Errorf("commands depend on when a node commits its bbolt transaction, and each node does so at a different moment:\n%s%s",
+		&report, vet.Hint)
 }
