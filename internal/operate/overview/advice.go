@@ -145,6 +145,8 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 		return r.cannotStartAdvice(ask)
 	case r.cause == causeTLS:
 		return r.tlsAdvice()
+	case r.isSilent() && r.peerConnected && !r.timedOut: // a frozen process also keeps its connections
+		return r.adminMovedAdvice(ask)
 	case r.isSilent() && !mayReplace:
 		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it has stopped by itself, its log output "+
 			"says why. %s. To wait until all serve:", r.startIt(), lastResort), Command: waitCommand + ask}

@@ -60,3 +60,19 @@ func (r *Row) movedAdvice(ask string) *Advice {
 		"that lasts, and it runs on its own data directory and not on an older copy, tell them:", r.ID, r.elsewhere.peer),
 		Command: "connect member readdress " + Word(r.Admin) + ask}
 }
+
+// isPeerConnected reports whether any member that responds has a connection to a member.
+func isPeerConnected(id uint64, answers []Answer) bool {
+	return slices.ContainsFunc(answers, func(a Answer) bool {
+		return a.Status != nil && slices.ContainsFunc(a.Status.Peers, func(p admin.Peer) bool { return p.ID == id && p.Connected })
+	})
+}
+
+// adminMovedAdvice is for a member that its peers reach, but that is not at its admin address. Only the operator knows the
+// new address, so the command is part of the text.
+func (r *Row) adminMovedAdvice(ask string) *Advice {
+	return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d is connected to its peers, but does not respond at %s. If "+
+		"its cluster file has another admin address, give that to connect member readdress HOST:PORT%s. Otherwise check the "+
+		"network, or start the member again if it has just stopped. To wait until all serve:", r.ID, r.Admin, ask),
+		Command: waitCommand + ask}
+}

@@ -60,6 +60,8 @@ type Row struct {
 	// cause says why there is no status, if Role is RoleUnreachable.
 	cause    cause
 	timedOut bool // with ErrNoAnswer
+	// peerConnected says that another member has a connection to this one's peer address.
+	peerConnected bool
 	// elsewhere says where the others expect a member that has no leader.
 	elsewhere elsewhere
 	// namesake: the node does not serve because its cluster file names another cluster with the same id.
@@ -145,6 +147,7 @@ func Rows(answers []Answer, group uint64) []Row {
 		r.admitted = membership != nil && slices.Contains(membership.NewDisks, r.ID) && (r.Leader != 0 || len(r.Transfers) > 0)
 		r.moved, r.hasTwin = hasMoved(&answers[i], membership), hasTwin(&answers[i], answers)
 		r.elsewhere = expectedElsewhere(&answers[i], answers, group)
+		r.peerConnected = isPeerConnected(r.ID, answers)
 		r.newDir = hasNewDirectory(&answers[i], membership)
 		if led := asLeaderHas(answers, group); led != nil && r.hasData() && r.Leader == 0 {
 			// The newest membership may be this member's own, from another restore of the same backup.

@@ -1,0 +1,30 @@
+package overview_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+func TestMemberWithAnotherAdminAddress(t *testing.T) {
+	for _, test := range []struct {
+		name      string
+		connected bool
+		err       error
+		want      string
+	}{
+		{"moved", true, errSilent, "connect member readdress HOST:PORT --admin 127.0.0.1:7201"},
+		{"down", false, errSilent, "start it on its data directory"},
+		{"frozen", true, overview.ErrNoAnswer, "kill it first"},
+	} {
+		answers := three()
+		answers[0].Status.Peers = []admin.Peer{{ID: 2, Connected: true}, {ID: 3, Connected: test.connected}}
+		answers[2].Status, answers[2].Err = nil, test.err
+		advice := overview.Next(answers, overview.Rows(answers, 1), 1)
+		if len(advice) != 1 || !strings.Contains(advice[0].Text, test.want) {
+			t.Errorf("%s: got %+v, want %q", test.name, advice, test.want)
+		}
+	}
+}
