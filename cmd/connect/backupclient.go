@@ -52,7 +52,7 @@ func (t *backupClient) take(ctx context.Context, wanted *admin.Backup,
 	answers := t.survey(ctx, firstGroup)
 	sources := sourcesOf(answers)
 	if len(sources) == 0 {
-		return nil, noAnswer(answers)
+		return nil, t.noSource(ctx, answers)
 	}
 	if others := passedOver(answers, sources); len(others) > 0 {
 		t.say("warning: this backup lacks the writes of members %s. They serve an earlier generation, and a backup is always of the "+
@@ -73,6 +73,16 @@ func (t *backupClient) take(ctx context.Context, wanted *admin.Backup,
 		}
 	}
 	return nil, bad("no backup: %w", errors.Join(errs...))
+}
+
+// noSource says why no member can deliver a backup.
+func (t *backupClient) noSource(ctx context.Context, answers []answer) error {
+	if m := overview.Newest(answers, firstGroup); m != nil {
+		if err := t.askVoters(ctx, m); err != nil {
+			return bad("no backup: %w", err)
+		}
+	}
+	return noAnswer(answers)
 }
 
 func (t *backupClient) takeOnce(ctx context.Context, m admin.Member, wanted *admin.Backup,

@@ -190,19 +190,20 @@ func cutShort(answers []answer) error {
 	return nil
 }
 
-// noAnswer says that no member can be asked.
+// noAnswer says that no member responds, or that those which respond are not ready.
 func noAnswer(answers []answer) error {
 	if err := cutShort(answers); err != nil {
 		return err
 	}
 	var errs []error
+	summary := "no member answers; name one that runs with --admin HOST:PORT"
 	for _, a := range answers {
 		err := a.Err
 		if err == nil {
+			summary = "no member is ready; connect status says what to do"
 			err = errors.New(a.Status.NotReady)
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", a.Member.Admin, err))
 	}
-	return bad("no member answers; name one that runs with --admin HOST:PORT\n%w",
-		errors.Join(errs...))
+	return bad("%s\n%w", summary, errors.Join(errs...))
 }
