@@ -25,8 +25,8 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Types, data Da
 		return admin.ProgramCheck{}, err
 	} else if c.unread != nil {
 		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("a part of "+
-			"the data cannot be read: %v; after the next write to that group run connect snapshot --all-groups on this member, "+
-			"and check again", c.unread)}
+			"the data cannot be read: %v; after the next write to that group run connect snapshot ID --all-groups "+
+			"with the ID of this member, and check again", c.unread)}
 	}
 	eachDifference(running, next, func(subject string, _ *value.Difference) {
 		answer.MustNotBeUsed = append(answer.MustNotBeUsed, subject)
@@ -61,7 +61,7 @@ func (c *check) needSnapshots(ctx context.Context, data Data) error {
 		if d := c.state.Differences[i]; hasWrites {
 			return &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("in the state, %s (stored: %s, "+
 				"this program: %s), and group %d has no snapshot that shows whether this affects a value: run connect snapshot "+
-				"--all-groups on this member, and check again", d.What, d.Stored, d.Now, group)}
+				"ID --all-groups with the ID of this member, and check again", d.What, d.Stored, d.Now, group)}
 		}
 	}
 	return nil
