@@ -60,12 +60,14 @@ Exit codes: 0 the backup is whole, 1 there is none, 2 wrong command line.`}
 			}
 			kept = &period
 		}
+		ctx, stop := withCleanExit(ctx)
+		defer stop()
 		t := &backupClient{cluster: c, rate: bytes}
 		if dir != "" {
 			return follow(ctx, t, dir, every, kept)
 		}
-		if output == "-" {
-			return t.toOutput(ctx)
+		if isStdout(output) {
+			return untilInterrupted(ctx, func() error { return t.toOutput(ctx) })
 		}
 		return t.toFile(ctx, output)
 	})
@@ -73,9 +75,17 @@ Exit codes: 0 the backup is whole, 1 there is none, 2 wrong command line.`}
 	return command
 }
 
-// toOutput writes a backup to stdout, and its summary to stderr.
+// isStdout reports whether a value of --output means standard output: "-", or a name such as /dev/stdout.
+func isStdout(path string) bool {
+	named, namedErr := os.Stat(path)
+	out, outErr := os.Stdout.Stat()
+	isSame := namedErr == nil && outErr == nil && os.SameFile(named, out)
+	return path == "-" || isSame
+}
+
+// toOutput writes a backup to stdout, and its summary to stderr. It bypasses the command's buffer, so that it reports a
+// write error instead of the summary.
 func (t *backupClient) toOutput(ctx context.Context) error {
-	out := t.OutOrStdout()
 	if isTerminal(os.Stdout) {
 		return errors.New("the backup would go to the terminal: name a file with --output FILE")
 	}
@@ -85,7 +95,7 @@ func (t *backupClient) toOutput(ctx context.Context) error {
 			return nil, errors.New("standard output has a part of a backup already, which nothing reads as a whole one")
 		}
 		begun = true
-		return out, nil
+		return os.Stdout, nil
 	})
 	if err != nil {
 		return err
@@ -102,6 +112,7 @@ func (t *backupClient) toFile(ctx context.Context, path string) error {
 	if err != nil { // there is nothing yet
 		target = path
 	}
+	removeAbandoned(filepath.Dir(target))
 	t.accepts = func(h *backup.Header) error { return checkAnew(target, h) }
 	s, err := t.save(ctx, &admin.Backup{}, target)
 	if err != nil {
@@ -151,7 +162,7 @@ func checkAnew(path string, h *backup.Header) error {
 
 // save takes a backup and makes it durable under its name, unless there is no group in it.
 func (t *backupClient) save(ctx context.Context, wanted *admin.Backup, path string) (*backup.Summary, error) {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*"+partSuffix)
+	f, err := createTemp(path)
 	if err != nil {
 		return nil, bad("%w", err)
 	}
@@ -166,13 +177,10 @@ func (t *backupClient) save(ctx context.Context, wanted *admin.Backup, path stri
 		err = publish(f, path, s)
 	}
 	if err != nil || len(s.Groups) == 0 {
-		_, _ = f.Close(), os.Remove(f.Name())
+		removeTemp(f)
 	}
 	return s, err
 }
-
-// partSuffix ends the name of a file that is not whole yet.
-const partSuffix = ".part"
 
 // publish verifies a file by reading it back, and gives it its final name.
 func publish(f *os.File, path string, s *backup.Summary) error {
@@ -187,8 +195,8 @@ func publish(f *os.File, path string, s *backup.Summary) error {
 	if err == nil && written.Digest != s.Digest {
 		err = errors.New("another backup was written to the same file")
 	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = vfs.OS{}.Rename(f.Name(), path)
+	if err == nil {
+		err = releaseTemp(f, func(name string) error { return vfs.OS{}.Rename(name, path) })
 	}
 	if err == nil {
 		err = vfs.OS{}.SyncName(path)

@@ -45,6 +45,7 @@ func TestNoNodeStartsWhileARestoreReads(t *testing.T) {
 		t.Fatal(err)
 	}
 	restore := exec.Command(proctest.Self(t), "restore", pipe, "--config", config, "--id", "1", "--data", data)
+	restore.Env = append(os.Environ(), "TMPDIR="+dir) // for its copy of the pipe
 	if err := restore.Start(); err != nil {
 		t.Fatal(err)
 	}

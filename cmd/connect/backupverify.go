@@ -65,9 +65,6 @@ Exit codes: 0 it is whole, 1 it is damaged or too old, 2 it is no backup or cann
 // verifyDirectory reads the files of the newest state, and the history before them.
 func verifyDirectory(dir string) (*verifiedBackup, error) {
 	v, err := verifyBackup(dir)
-	if errors.Is(err, os.ErrNotExist) { // connect backup --follow has replaced the files with a new whole backup
-		v, err = verifyBackup(dir)
-	}
 	kept, unread := timeline.Survey(dir)
 	switch {
 	case unread != nil:
@@ -90,7 +87,12 @@ func verifyFile(name string) (*backup.Summary, error) {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }()
-	s, err := backup.Verify(f, nil)
+	return verifyStream(name, f)
+}
+
+// verifyStream reads a backup to its end. name is for errors.
+func verifyStream(name string, r io.Reader) (*backup.Summary, error) {
+	s, err := backup.Verify(r, nil)
 	if damage, ok := errors.AsType[*backup.DamageError](err); ok {
 		return nil, bad("%s is DAMAGED: %w", name, damage)
 	}
@@ -116,6 +118,15 @@ type verifiedBackup struct {
 
 // verifyBackup reads the files that have the newest state.
 func verifyBackup(path string) (*verifiedBackup, error) {
+	v, err := verifyChain(path)
+	if errors.Is(err, os.ErrNotExist) { // connect backup --follow may have replaced the files with a new whole backup
+		return verifyChain(path)
+	}
+	return v, err
+}
+
+// verifyChain makes one attempt for verifyBackup.
+func verifyChain(path string) (*verifiedBackup, error) {
 	checked := backup.ReadChecked(path)
 	files, err := backup.Chain(path)
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -22,6 +22,8 @@ const (
 	followBytes = 256 << 20
 	// wholePause is the wait after a whole backup has failed. Each attempt makes a member write snapshots.
 	wholePause = 10 * time.Second
+	// lockName is the file that the process which follows a directory keeps locked.
+	lockName = "lock"
 )
 
 // chain is a directory that is kept up to date with a cluster: see chain.go of package backup for its files. The log is
@@ -33,6 +35,10 @@ type chain struct {
 	keep   time.Duration // for how long every moment can be restored; 0 = since the last whole backup
 	number uint64        // of the last file that was begun
 	newest uint64        // the highest number of a complete file
+
+	lock      os.FileInfo // of the lock file that this process holds
+	needed    []string    // the files of the newest state: a whole backup, and the log after it
+	lastCheck int         // the index in needed of the file that was checked last
 
 	asOf time.Time // when a member that did not lag has last answered
 	lags int       // answers since then, from the present source
@@ -62,16 +68,39 @@ type wholeTaken struct {
 
 // follow keeps a directory up to date until ctx ends. keep is nil if --keep is not given.
 func follow(ctx context.Context, t *backupClient, dir string, every time.Duration, keep *time.Duration) error {
-	if err := (vfs.OS{}).MkdirAll(dir); err != nil {
+	var number uint64 // never reused, because a copy of the directory may still have the deleted files
+	for {
+		c := &chain{backupClient: t, dir: dir, every: every, number: number}
+		err := c.run(ctx, keep)
+		if !errors.Is(err, errLockLost) {
+			return err
+		}
+		t.say("%s: %v: starting again", dir, err)
+		number = c.number
+		if c.keep > 0 {
+			keep = &c.keep
+		}
+	}
+}
+
+// run locks the directory and follows the cluster, until ctx ends or the lock is lost.
+func (c *chain) run(ctx context.Context, keep *time.Duration) error {
+	if err := (vfs.OS{}).MkdirAll(c.dir); err != nil {
 		return bad("%w", err)
 	}
-	lock, err := vfs.OS{}.Lock(filepath.Join(dir, "lock"))
+	lockPath := filepath.Join(c.dir, lockName)
+	lock, err := vfs.OS{}.Lock(lockPath)
+	if errors.Is(err, vfs.ErrLocked) {
+		return bad("%s is kept up to date by another process: %w", c.dir, err)
+	}
 	if err != nil {
-		return bad("%s is kept up to date by another process: %w", dir, err)
+		return bad("%w", err)
 	}
 	defer func() { _ = lock.Close() }()
-	c := &chain{backupClient: t, dir: dir, every: every}
-	t.accepts, t.lagged = c.check, make(map[uint64]time.Time)
+	if c.lock, err = os.Stat(lockPath); err != nil {
+		return bad("%w", err)
+	}
+	c.accepts, c.lagged = c.check, make(map[uint64]time.Time)
 	c.mu.have, c.mu.lost = make(map[uint64]backup.Position), make(map[uint64]bool)
 	if err := c.resume(); err != nil {
 		return err
@@ -102,24 +131,16 @@ func follow(ctx context.Context, t *backupClient, dir string, every time.Duratio
 
 // resume continues where the directory ends. A damaged directory keeps its files until a new whole backup is complete.
 func (c *chain) resume() error {
-	entries, err := os.ReadDir(c.dir)
+	removeAbandoned(c.dir)
+	files, err := backup.ListAll(c.dir)
 	if err != nil {
 		return bad("%w", err)
 	}
-	for _, e := range entries {
-		number, _, ok := backup.ParseFileName(e.Name())
-		if ok {
-			c.number = max(c.number, number)
-		} else if strings.HasSuffix(e.Name(), partSuffix) {
-			if err := os.Remove(filepath.Join(c.dir, e.Name())); err != nil {
-				return bad("%w", err)
-			}
-		}
-	}
-	if c.number == 0 {
+	if len(files) == 0 {
 		return nil
 	}
-	c.newest = c.number
+	c.newest = files[len(files)-1].Number
+	c.number = max(c.number, c.newest)
 	c.recall()
 	v, err := verifyBackup(c.dir)
 	if err != nil {
@@ -127,6 +148,7 @@ func (c *chain) resume() error {
 		return nil
 	}
 	c.whole, c.at, c.since, c.asOf = v.whole, v.whole.Taken, v.logBytes, v.asOf()
+	c.needed = v.files
 	for group, end := range v.ends {
 		if end.IsLost {
 			c.mu.lost[group], c.wants = true, true
@@ -162,6 +184,9 @@ func (c *chain) recall() {
 
 // step does the work that is due. It returns only errors that a retry cannot mend.
 func (c *chain) step(ctx context.Context) error {
+	if err := c.checkFiles(); err != nil {
+		return err
+	}
 	select {
 	case w := <-c.taken:
 		c.taken = nil
@@ -219,7 +244,7 @@ func (c *chain) endWhole(w *wholeTaken) error {
 	if errors.Is(w.err, errOtherHistory) {
 		return w.err
 	}
-	if w.unpruned != nil {
+	if w.unpruned != nil && !errors.Is(w.unpruned, os.ErrNotExist) { // checkFiles handles a deleted directory
 		return bad("%w", w.unpruned)
 	}
 	if w.err != nil {
@@ -228,7 +253,16 @@ func (c *chain) endWhole(w *wholeTaken) error {
 		return nil
 	}
 	c.whole, c.newest = w.Summary, max(c.newest, w.number)
-	return c.report(backup.FileName(w.number, true), w.Summary)
+	name := backup.FileName(w.number, true)
+	c.needed = slices.DeleteFunc(c.needed, func(path string) bool {
+		number, _, _ := backup.ParseFileName(filepath.Base(path))
+		return number < w.number
+	})
+	c.needed = slices.Insert(c.needed, 0, filepath.Join(c.dir, name))
+	if err := c.report(name, w.Summary); err != nil {
+		c.say("the backups continue, but cannot be reported: %v", err)
+	}
+	return nil
 }
 
 // check refuses a backup of another history, in which the same index and term may mean another entry.
@@ -273,6 +307,7 @@ func (c *chain) followLog(ctx context.Context) error {
 	c.number++
 	c.newest = c.number
 	c.since += s.Bytes
+	c.needed = append(c.needed, filepath.Join(c.dir, name))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, g := range s.Groups {

@@ -27,15 +27,20 @@ func (c *chain) settleKeep(given *time.Duration) error {
 	case given != nil:
 		c.wants = c.wants || *given < c.keep // the attempt frees the space, which the operator may be waiting for
 		c.keep = *given
-		if err := vfs.ReplaceFile(vfs.OS{}, path, []byte(c.keep.String()+"\n")); err != nil {
-			c.say("--keep is not recorded, so give it at the next start too: %v", err)
-		}
+		c.recordKeep()
 	case err != nil && !errors.Is(err, os.ErrNotExist):
 		return bad("%s does not say how long to keep the history (%w): give --keep", path, err)
 	case c.keep > 0:
 		c.say("keeping %s of history, as --keep has said before", ageText(c.keep))
 	}
 	return nil
+}
+
+// recordKeep writes the value of --keep to the directory.
+func (c *chain) recordKeep() {
+	if err := vfs.ReplaceFile(vfs.OS{}, filepath.Join(c.dir, keepName), []byte(c.keep.String()+"\n")); err != nil {
+		c.say("--keep is not recorded, so give it at the next start too: %v", err)
+	}
 }
 
 // prune removes what is no longer to be kept, after an attempt at a whole backup. While the cluster is down or has been

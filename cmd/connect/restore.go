@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/operate/restore"
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 func newRestore() *cobra.Command {
@@ -46,6 +48,8 @@ Exit codes: 0 written; 1 not written, the backup is damaged, or it lacks the mom
 	f.StringVar(&until, "until", "",
 		"restore the state of just before this `time`, such as 2026-12-22T14:03:00+01:00 (default the newest state)")
 	command.RunE = func(c *cobra.Command, args []string) error {
+		ctx, stop := withCleanExit(c.Context())
+		defer stop()
 		moment, err := momentFlag(c, "until", until)
 		if err != nil {
 			return err
@@ -62,14 +66,35 @@ Exit codes: 0 written; 1 not written, the backup is damaged, or it lacks the mom
 		for _, m := range members { // a supervisor may start the nodes while a large backup is read
 			free := restore.Reserve(m.Dir)
 			defer func() {
-				if !isWriting {
+				if !isWriting && ctx.Err() == nil {
 					free()
 				}
 			}()
+			lock, err := os.Open(m.Dir)
+			if err != nil {
+				continue // restore.Write reports why
+			}
+			defer func() { _ = lock.Close() }()
+			if errors.Is(vfs.TryLock(lock), vfs.ErrLocked) {
+				return bad("nothing was written: another connect restore is writing %s", m.Dir)
+			}
 		}
-		source, err := sourceOf(args[0], moment)
-		if err != nil {
+		path := args[0]
+		if isPipe(path) && moment.IsZero() {
+			spooled, err := spool(ctx, path)
+			if err != nil {
+				return explainInterrupt(ctx, err)
+			}
+			defer removeTemp(spooled)
+			path = spooled.Name()
+		}
+		var source *restoreSource
+		err = untilInterrupted(ctx, func() (err error) {
+			source, err = sourceOf(path, moment)
 			return err
+		})
+		if err != nil {
+			return explainInterrupt(ctx, err)
 		}
 		// Only members of the same generation accept each other. So it must be the same on every machine, and differ for
 		// another attempt, another backup or another moment.
@@ -88,14 +113,50 @@ Exit codes: 0 written; 1 not written, the backup is damaged, or it lacks the mom
 			}
 		}
 		isWriting = true // from now on, repeating the command resumes it
-		if err := writeMembers(c.OutOrStdout(), c.ErrOrStderr(), members, source.files); err != nil {
-			return err
+		if err := writeMembers(ctx, c.OutOrStdout(), c.ErrOrStderr(), members, source.files); err != nil {
+			return explainInterrupt(ctx, err)
 		}
 		_, err = fmt.Fprintf(c.OutOrStdout(), "generation %s, which must be the same for all members\n%s"+
 			"to replace this cluster later with another moment or backup, add --after %[1]s\n", g, source.report)
 		return err
 	}
 	return command
+}
+
+// explainInterrupt replaces the error of a restore that a signal has ended.
+func explainInterrupt(ctx context.Context, err error) error {
+	if ctx.Err() == nil {
+		return err
+	}
+	return bad("interrupted: no node starts on an unfinished data directory until you run the same command again")
+}
+
+func isPipe(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode()&os.ModeNamedPipe != 0
+}
+
+// spool copies a backup from a pipe to a temporary file, because a restore reads it more than once.
+func spool(ctx context.Context, pipe string) (*os.File, error) {
+	removeAbandoned(os.TempDir())
+	f, err := createTemp(filepath.Join(os.TempDir(), "restore"))
+	if err != nil {
+		return nil, bad("%w", err)
+	}
+	err = untilInterrupted(ctx, func() error {
+		in, err := os.Open(pipe)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = in.Close() }()
+		_, err = verifyStream(pipe, io.TeeReader(in, f))
+		return err
+	})
+	if err != nil {
+		removeTemp(f)
+		return nil, err
+	}
+	return f, nil
 }
 
 // restoreSource is the state that a restore writes.
@@ -136,12 +197,12 @@ func restoredState(v *verifiedBackup) string {
 }
 
 // writeMembers writes the data directories that an interrupted command has not written already.
-func writeMembers(out, warnings io.Writer, members []restore.Target, backups []string) error {
+func writeMembers(ctx context.Context, out, warnings io.Writer, members []restore.Target, backups []string) error {
 	for _, m := range members {
 		what := "is ready to start"
 		if restore.IsWritten(m) {
 			what = "was written before the interruption, and stays as it is"
-		} else if err := restore.Write(m, backups); err != nil {
+		} else if err := restore.Write(ctx, m, backups); err != nil {
 			return bad("%w", err)
 		}
 		keepOwner(warnings, m.Dir)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 )
 
 // OS is the file system of the host. The zero value is ready for use.
@@ -123,6 +124,15 @@ func (OS) Lock(name string) (io.Closer, error) {
 		return nil, errors.Join(&fs.PathError{Op: "lock", Path: name, Err: err}, heldLock{File: f}.Close())
 	}
 	return heldLock{File: f, dir: dir}, nil
+}
+
+// TryLock takes an exclusive advisory lock on an open file or directory, until it is closed. It returns [ErrLocked] if another
+// handle has the lock. It does nothing on Windows, where a lock would block readers, and an open file cannot be deleted.
+func TryLock(f *os.File) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+	return lockFile(f)
 }
 
 // heldLock is a file that is locked, with its directory unless that is nil.

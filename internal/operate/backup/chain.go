@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -63,6 +64,19 @@ type File struct {
 	IsWhole bool
 }
 
+// timestampMin is the lowest number that may be a time in a file name, as in 1798345847.log or 2026122704.log.
+const timestampMin = 1_000_000_000
+
+// isForeign reports whether a file is another program's log, named after a time. A file with a lower number counts as a
+// backup whatever its content, so that corruption is reported.
+func (f File) isForeign() bool {
+	if f.IsWhole || f.Number < timestampMin {
+		return false
+	}
+	_, err := ReadHeader(f.Path)
+	return errors.Is(err, ErrForeign)
+}
+
 // List returns the oldest whole backup of a directory and all files after it, in order.
 func List(dir string) ([]File, error) {
 	files, err := ListAll(dir)
@@ -82,8 +96,10 @@ func ListAll(dir string) ([]File, error) {
 	entries, err := os.ReadDir(dir)
 	var files []File
 	for _, e := range entries {
-		if number, isWhole, ok := ParseFileName(e.Name()); ok {
-			files = append(files, File{filepath.Join(dir, e.Name()), number, isWhole})
+		number, isWhole, ok := ParseFileName(e.Name())
+		f := File{filepath.Join(dir, e.Name()), number, isWhole}
+		if ok && !f.isForeign() {
+			files = append(files, f)
 		}
 	}
 	slices.SortStableFunc(files, func(a, b File) int { return cmp.Compare(a.Number, b.Number) })

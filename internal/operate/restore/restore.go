@@ -17,6 +17,7 @@
 package restore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -52,8 +53,8 @@ type Target struct {
 
 // Write writes the data directory of a member from backups, each of which continues the previous ones. The caller must
 // have checked them with [backup.Verify], and calls [Finish] afterwards. After an error no partly written directory is
-// left for a node to start on.
-func Write(m Target, backups []string) error {
+// left for a node to start on. If ctx ends, Write removes what it has written, and the directory stays reserved.
+func Write(ctx context.Context, m Target, backups []string) error {
 	if err := CheckEmpty(m.Dir); err != nil {
 		return err
 	}
@@ -66,10 +67,13 @@ func Write(m Target, backups []string) error {
 		err = generation.Write(temp, m.Generation)
 	}
 	if err == nil {
-		err = write(m, temp, backups)
+		err = write(ctx, m, temp, backups)
 	}
 	if err == nil {
 		err = publish(m.Dir, temp)
+	}
+	if err != nil && ctx.Err() != nil {
+		return errors.Join(ctx.Err(), discard(m.Dir, temp))
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("restore member %d in %s: %w", m.ID, m.Dir, err), discard(m.Dir, temp),
@@ -212,7 +216,7 @@ type writer struct {
 	terms   uint64 // see termsSince
 }
 
-func write(m Target, dir string, backups []string) (err error) {
+func write(ctx context.Context, m Target, dir string, backups []string) (err error) {
 	w := &writer{Target: m, members: &pb.ConfState{Voters: slices.Sorted(slices.Values(m.Voters))},
 		ends: make(backup.Ends), terms: termsSince(m.Generation.Time())}
 	if w.snaps, err = snap.Open(filepath.Join(dir, "snap"), snap.Options{}); err != nil {
@@ -229,7 +233,7 @@ func write(m Target, dir string, backups []string) (err error) {
 		w.session = firstSession(m.Generation)
 	}
 	for _, name := range backups {
-		if err := w.writeBackup(name); err != nil {
+		if err := w.writeBackup(ctx, name); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -261,12 +265,17 @@ func (w *writer) hardState(p backup.Position) *wal.State {
 	return &wal.State{Term: p.Term + w.terms, Commit: p.Index}
 }
 
-func (w *writer) writeBackup(name string) error {
+func (w *writer) writeBackup(ctx context.Context, name string) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	f, err := os.Open(name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+	stop := context.AfterFunc(ctx, func() { _ = f.Close() }) // the next read fails
+	defer stop()
 	b, err := backup.NewReader(f)
 	if err != nil {
 		return err

@@ -115,7 +115,7 @@ func TestWrite(t *testing.T) {
 				files = append(files, write(t, sections...))
 			}
 			m := member(dir)
-			err := restore.Write(m, files)
+			err := restore.Write(t.Context(), m, files)
 			if test.index == 0 {
 				if left, _ := os.ReadDir(dir); err == nil || len(left) > 0 {
 					t.Errorf("written, with %v left in the directory: %v", left, err)
@@ -142,7 +142,7 @@ func serve(t *testing.T, g generation.ID, files ...string) *node.Node {
 	t.Helper()
 	m := member(t.TempDir())
 	m.Voters, m.Generation = []uint64{m.ID}, g
-	if err := errors.Join(restore.Write(m, files), restore.Finish(m.Dir)); err != nil {
+	if err := errors.Join(restore.Write(t.Context(), m, files), restore.Finish(m.Dir)); err != nil {
 		t.Fatal(err)
 	}
 	n, err := node.Open(node.Options{ClusterID: m.Cluster, ID: m.ID, Dir: m.Dir,
@@ -217,7 +217,7 @@ func TestTermsGoOnWithTheTime(t *testing.T) {
 	t.Parallel()
 	m := member(t.TempDir())
 	m.Generation = generation.Of("", time.Now().Add(-time.Hour), nil)
-	if err := restore.Write(m, []string{write(t, state(40, 3, "forty")), write(t, log(40, 3, 45, 4))}); err != nil {
+	if err := restore.Write(t.Context(), m, []string{write(t, state(40, 3, "forty")), write(t, log(40, 3, 45, 4))}); err != nil {
 		t.Fatal(err)
 	}
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(m.Dir, "wal"), SegmentBytes: m.SegmentBytes,
@@ -245,7 +245,7 @@ func TestWriteKeepsWhatIsThere(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("mine"), 0o644)); err != nil {
 			t.Fatal(err)
 		}
-		err := restore.Write(member(dir), []string{file})
+		err := restore.Write(t.Context(), member(dir), []string{file})
 		if isFree {
 			if err != nil {
 				t.Errorf("%s is in the way: %v", name, err)
@@ -263,11 +263,11 @@ func TestWriteGoesOnAfterAnInterruption(t *testing.T) {
 	t.Parallel()
 	file, dir := write(t, state(40, 3, "forty")), t.TempDir()
 	temp := filepath.Join(dir, "state", "restoring")
-	if err := errors.Join(restore.Write(member(dir), []string{file}), os.MkdirAll(temp, 0o755),
+	if err := errors.Join(restore.Write(t.Context(), member(dir), []string{file}), os.MkdirAll(temp, 0o755),
 		os.Rename(filepath.Join(dir, "wal"), filepath.Join(temp, "wal"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := restore.Write(member(dir), []string{file}); err != nil {
+	if err := restore.Write(t.Context(), member(dir), []string{file}); err != nil {
 		t.Fatal(err)
 	}
 	var restored text
@@ -297,7 +297,7 @@ func TestReservedDirectoryStaysReserved(t *testing.T) {
 	defer reserved.Close()
 	before, err := reserved.Stat()
 	if err == nil {
-		err = restore.Write(member(dir), []string{write(t, state(40, 3, "forty"))})
+		err = restore.Write(t.Context(), member(dir), []string{write(t, state(40, 3, "forty"))})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -324,7 +324,7 @@ func TestNoNodeStartsOnAnUnfinishedDirectory(t *testing.T) {
 	if !strings.Contains(err.Error(), "connect restore again") {
 		t.Errorf("it does not say what to do: %v", err)
 	}
-	if err := restore.Write(member(dir), []string{write(t, state(40, 3, "forty"))}); err != nil {
+	if err := restore.Write(t.Context(), member(dir), []string{write(t, state(40, 3, "forty"))}); err != nil {
 		t.Errorf("the restore cannot be repeated: %v", err)
 	}
 }

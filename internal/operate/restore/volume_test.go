@@ -29,7 +29,7 @@ func TestLogOnAnotherVolume(t *testing.T) {
 			t.Errorf("a node may start before the restore has ended: %v", err)
 		}
 		m, restored := member(dir), text("")
-		must(restore.Write(m, []string{file}))
+		must(restore.Write(t.Context(), m, []string{file}))
 		if _, err := replay.Run(replay.Options{Dir: dir, Group: 1, Machine: &restored}); err != nil || restored != "forty" {
 			t.Errorf("the directory leads to %q, %v", restored, err)
 		}
@@ -43,7 +43,7 @@ func TestLogOnAnotherVolume(t *testing.T) {
 
 	// An attempt was interrupted, but the log on the volume is not its copy.
 	must(os.Mkdir(filepath.Join(dir, generation.Restoring, "wal"), 0o700))
-	if err := restore.Write(member(dir), []string{file}); !errors.Is(err, restore.ErrNotEmpty) {
+	if err := restore.Write(t.Context(), member(dir), []string{file}); !errors.Is(err, restore.ErrNotEmpty) {
 		t.Errorf("a restore over another log ends with %v", err)
 	}
 	// Now it is.

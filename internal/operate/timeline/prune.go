@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"time"
@@ -35,7 +36,7 @@ func RemoveBefore(dir string, number uint64) error {
 			if f.IsWhole != isWhole {
 				continue
 			}
-			if err := os.Remove(f.Path); err != nil {
+			if err := os.Remove(f.Path); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
 			}
 		}
