@@ -436,7 +436,7 @@ func dependencies() []dependency {
 			[]string{"internal/raft/apply", "internal/raft/drive", "internal/operate/recovery", "internal/raft/replica", "internal/test/sim", "node", "snap", "transport", "wal"}},
 		{"go.etcd.io/bbolt", "snapshots, and states on disk", []string{"example/stock/stock", "snap", "statemachine/bolt"}},
 		{"github.com/BurntSushi/toml", "the syntax of the configuration", []string{"config", "internal/security/access"}},
-		{"github.com/tidwall/btree", "a copy of a large state at no cost", []string{"example/kv", "statemachine"}},
+		{"github.com/tidwall/btree", "a copy of a large state at no cost", []string{"example/kv", "statemachine", "server/internal/waiting"}},
 		{"github.com/tidwall/redcon", "the syntax of RESP", []string{"client"}},
 		{"github.com/yuin/gopher-lua", "the values of Lua",
 			[]string{"example/kv/internal/lualib", "example/kv/internal/script"}},

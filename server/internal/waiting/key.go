@@ -1,9 +1,12 @@
 package waiting
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/tidwall/btree"
 
 	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/node"
@@ -23,9 +26,15 @@ type key struct {
 	state   subscription
 	askedAt time.Time // since when the hub has not served the key
 	retryAt time.Time // of an unsubscribed key
-	err     error     // ends its waiters
 
-	usedIn, claimedIn uint64 // the last pass in which a waiter had the key, and in which one kept others from it
+	cohorts btree.Map[uint64, *cohort] // that wait for the key, by the arrival of their first waiters
+	seenBy  map[uint64]int             // how many of them have seen each version
+	isHeld  bool                       // one of its waiters has the turn
+
+	// The due cohorts get their turns in rounds, in the order of arrival. If each change began a new round, a state that keeps changing
+	// would give all turns to the first waiters.
+	position uint64 // the arrival of the last waiter that had a turn in this round
+	round    uint64 // the pass of the queue in which the round began; 0 = none is under way
 }
 
 type subscription uint8
@@ -47,19 +56,50 @@ func (s sighting) contradicts(earlier sighting) bool {
 	return s.at > earlier.at && s.version != earlier.version
 }
 
-// hasChangedSince reports whether the newest sighting contradicts that of a waiter.
-func (k *key) hasChangedSince(seen sighting) bool {
-	if k.tried.at > k.told.at {
-		return k.tried.contradicts(seen)
+// isOutdated reports whether the key has changed since an attempt saw a version. For the whole state, that is the attempt's moment.
+func (k *key) isOutdated(version uint64) bool {
+	switch {
+	case k.query == lastChangeQuery:
+		return k.changedAt > moment(version)
+	case k.tried.at > k.told.at:
+		return k.tried.version != version
 	}
-	return k.told.contradicts(seen)
+	return k.told.version != version
 }
+
+// nextDue returns the next cohort that has seen an outdated version of the key, or nil.
+func (k *key) nextDue(pass uint64) (due *cohort) {
+	isAnyDue := false
+	for version := range k.seenBy { // usually all have seen the same one, which saves scanning the cohorts
+		if isAnyDue = k.isOutdated(version); isAnyDue {
+			break
+		}
+	}
+	if !isAnyDue {
+		k.endRound()
+		return nil
+	}
+	k.round = cmp.Or(k.round, pass)
+	k.cohorts.Ascend(k.position+1, func(_ uint64, c *cohort) bool {
+		if k.isOutdated(c.versions[k]) {
+			due = c
+		}
+		return due == nil
+	})
+	if due == nil {
+		k.endRound()
+		return k.nextDue(pass)
+	}
+	return due
+}
+
+func (k *key) endRound() { k.position, k.round = 0, 0 }
 
 // checkAgainstHub has the key subscribed to anew if an attempt has seen a version that the hub has not told. The hub sends only answers
 // that differ from its last one. So if a lock is taken and released between two runs of the read, the hub stays silent, and a command
 // that has failed in between would wait for ever. The first answer of a new subscriber is linearizable, so it is newer than the attempt.
-func (k *key) checkAgainstHub(seen sighting) {
-	if k.state == served && (seen.contradicts(k.told) || k.tried.contradicts(k.told)) {
+func (k *key) checkAgainstHub() {
+	if k.state == served && k.tried.contradicts(k.told) {
 		k.state, k.askedAt = unsubscribed, time.Now()
 	}
 }
@@ -71,13 +111,18 @@ func (q *queue) key(query string) *key {
 	k := q.byQuery[query]
 	if k == nil {
 		q.lastTag++
-		k = &key{query: query, tag: q.lastTag, askedAt: time.Now()}
+		k = &key{query: query, tag: q.lastTag, askedAt: time.Now(), seenBy: map[uint64]int{}}
 		q.byQuery[query], q.byTag[k.tag] = k, k
 	}
 	return k
 }
 
+// drop forgets a key that has no cohorts.
 func (q *queue) drop(k *key) {
+	delete(q.pending, k)
+	if q.byTag[k.tag] == nil { // it has failed, and its query may have a new key by now
+		return
+	}
 	q.outbox.Cancel(k.tag)
 	delete(q.byQuery, k.query)
 	delete(q.byTag, k.tag)
@@ -100,6 +145,7 @@ func (q *queue) follow(k *key) (hasPaused bool) {
 
 // receive takes a message about a key.
 func (q *queue) receive(k *key, m follow.Message) {
+	q.pending[k] = true
 	switch {
 	case m.Err != nil:
 		q.fail(k, m.Err)
@@ -137,7 +183,15 @@ func (q *queue) fail(k *key, err error) {
 		// Only the text of err: no attempt is in flight, so the outcome is not unknown.
 		err = fmt.Errorf("%w: %v", node.ErrNoLeader, err)
 	}
-	k.err = err
+	for _, c := range k.cohorts.Values() {
+		for _, w := range c.waiters.Values() {
+			q.leaveCohort(w)
+			if !w.hasTurn { // otherwise its attempt is under way, and if that fails the key is added again
+				w.hasTurn = true
+				w.turn <- err
+			}
+		}
+	}
 	q.drop(k)
 	q.signal()
 }

@@ -1,15 +1,15 @@
 // Package waiting decides when a command that has nothing yet is tried again; see server.NothingYet.
 //
 // An attempt is an ordinary write or read, which the connection of the client makes. A failed attempt answers with a commands.Wait, which
-// has the versions of the keys that it has seen. The waiter then stands in the queue of its group (queue.go). The queue follows each
-// distinct key through package follow (key.go), and gives a waiter its turn when one of its keys has another version.
+// has the versions of the keys that it has seen. The waiter then stands in the queue of its group (queue.go), in one cohort with the
+// waiters that have an equal command (cohort.go). The queue follows each distinct key through package follow (key.go), and gives a waiter
+// its turn when one of its keys has another version. The work for an event depends on the keys that it concerns, and only
+// logarithmically on the number of waiters.
 //
 // Waiters exist only in the memory of the node that has their clients. The log and the other nodes know nothing of them.
 package waiting
 
 import (
-	"cmp"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,17 +43,10 @@ type Waiter struct {
 	arrival uint64
 	turn    chan error
 
-	queue    *queue   // nil until an attempt has failed
-	seen     *attempt // the last failed attempt of this command, by any waiter
-	hasTurn  bool     // turn has delivered, or is about to
-	dueSince uint64   // the pass of the queue since which an attempt is due; 0 = none is
-}
-
-// attempt is what a failed attempt has seen.
-type attempt struct {
-	at       moment
-	versions []commands.Version
-	keys     []*key // one for each version, or else the whole state
+	queue   *queue  // nil until an attempt has failed
+	cohort  *cohort // nil = it is in none
+	hasTurn bool    // turn has delivered, or is about to
+	held    []*key  // the keys that its turn keeps other waiters from
 }
 
 // Arrive fixes the place of an encoded command in the order of arrival. Call it before the first attempt, and Leave after the last.
@@ -77,14 +70,14 @@ func (w *Waiter) Wait(index uint64, versions []commands.Version) <-chan error {
 	defer r.mu.Unlock()
 	if w.queue == nil {
 		w.queue = r.queueLocked(w.group)
-		w.queue.waiters = slices.Insert(w.queue.waiters, w.place(), w)
+		w.queue.waiters++
 	}
-	seen := &attempt{at: after(index), versions: versions}
+	seen := attempt{at: after(index), versions: versions}
 	if w.kind == commands.Write {
 		seen.at = within(index)
 	}
-	w.seen, w.hasTurn, w.dueSince = seen, false, 0
-	w.queue.record(w.command, seen)
+	w.queue.remove(w)
+	w.queue.add(w, seen)
 	w.queue.signal()
 	return w.turn
 }
@@ -94,18 +87,11 @@ func (w *Waiter) Leave() {
 	w.room.mu.Lock()
 	defer w.room.mu.Unlock()
 	if q := w.queue; q != nil {
-		i := w.place()
-		q.waiters, w.queue = slices.Delete(q.waiters, i, i+1), nil
+		q.remove(w)
+		q.waiters--
+		w.queue = nil
 		q.signal()
 	}
-}
-
-// place returns the index in the queue that the waiter has, or should get.
-func (w *Waiter) place() int {
-	i, _ := slices.BinarySearchFunc(w.queue.waiters, w.arrival, func(other *Waiter, arrival uint64) int {
-		return cmp.Compare(other.arrival, arrival)
-	})
-	return i
 }
 
 // moment orders the states of a group. An entry may have many commands, so a write sees a state within its entry, and a read sees the
