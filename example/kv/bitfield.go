@@ -48,21 +48,16 @@ func runBitFields(mayWrite bool) func(*request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		if lastWritten/8 >= textBytesMax {
+			return nil, errTooLong
+		}
 		answers := make([]any, len(steps))
-		if lastWritten < 0 {
-			for i, s := range steps {
-				answers[i] = fieldOf(text, s.bitField)
-			}
-			return answers, nil
-		}
-		b, err := withBit(text, lastWritten)
-		if err != nil {
-			return nil, err
-		}
 		for i, s := range steps {
-			answers[i] = s.run(b)
+			answers[i], text = s.run(text)
 		}
-		r.set(r.Arg(0), string(b))
+		if lastWritten >= 0 { // the value grows even if the steps have failed
+			r.setValue(r.Arg(0), text.with(int(lastWritten/8)+1, nil))
+		}
 		return answers, nil
 	}
 }
@@ -115,12 +110,29 @@ func parseBitField(encoding, offset string) (f bitField, err error) {
 	return f, err
 }
 
-func fieldOf[T string | []byte](text T, f bitField) int64 {
+// bytes returns a copy of the bytes that have the bits of the field, and the offset of the first.
+func (f bitField) bytes(text stringValue) (b []byte, start int) {
+	b, start = make([]byte, (f.offset%8+f.width+7)/8), int(f.offset/8)
+	copy(b, text.slice(start, start+len(b)))
+	return b, start
+}
+
+func (f bitField) get(text stringValue) int64 {
+	b, _ := f.bytes(text)
 	var n int64
 	for i := range f.width {
-		n = n<<1 | int64(bitAt(text, f.offset+i))
+		n = n<<1 | int64(bitAt(b, f.offset%8+i))
 	}
 	return f.wrap(n)
+}
+
+// put returns the value with the field set to n.
+func (f bitField) put(text stringValue, n int64) stringValue {
+	b, start := f.bytes(text)
+	for i := range f.width {
+		putBit(b, f.offset%8+i, byte(n>>(f.width-1-i)&1))
+	}
+	return text.with(start, b)
 }
 
 // wrap returns the value of the field whose bits are the lowest ones of n.
@@ -132,23 +144,20 @@ func (f bitField) wrap(n int64) int64 {
 	return int64(uint64(n) << unused >> unused)
 }
 
-// run carries out a step on a value that is long enough for it, and returns its answer.
-func (s fieldStep) run(b []byte) any {
-	before := fieldOf(b, s.bitField)
+// run executes a step, and returns its response and the new value.
+func (s fieldStep) run(text stringValue) (any, stringValue) {
+	before := s.get(text)
 	if s.operation == "get" {
-		return before
+		return before, text
 	}
 	after, ok := s.result(before)
 	if !ok {
-		return nil
-	}
-	for i := range s.width {
-		putBit(b, s.offset+i, byte(after>>(s.width-1-i)&1))
+		return nil, text
 	}
 	if s.operation == "set" {
-		return before
+		return before, s.put(text, after)
 	}
-	return after
+	return after, s.put(text, after)
 }
 
 // result returns the new value of the field. ok is false if it does not fit and the step has to fail.

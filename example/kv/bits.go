@@ -40,27 +40,14 @@ func parseBitOffset(s string, unit int64) (int64, error) {
 	return n * unit, nil
 }
 
-// bitAt returns a bit of a value, which is 0 beyond its end. Bit 0 is the highest bit of the first byte.
+// bitAt returns a bit. Bit 0 is the highest bit of the first byte.
 func bitAt[T string | []byte](text T, offset int64) byte {
-	if offset/8 >= int64(len(text)) {
-		return 0
-	}
 	return text[offset/8] >> (7 - offset%8) & 1
 }
 
 func putBit(b []byte, offset int64, bit byte) {
 	shift := 7 - offset%8
 	b[offset/8] = b[offset/8]&^(1<<shift) | bit<<shift
-}
-
-// withBit returns a copy of a value, with zero bytes added until it has the bit.
-func withBit(text string, offset int64) ([]byte, error) {
-	if offset/8 >= textBytesMax {
-		return nil, errTooLong
-	}
-	b := make([]byte, max(len(text), int(offset/8)+1))
-	copy(b, text)
-	return b, nil
 }
 
 func setBit(r *request) (any, error) {
@@ -75,16 +62,15 @@ func setBit(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	before, bit := bitAt(text, offset), r.Bytes(2)[0]-'0'
-	if before == bit && offset/8 < int64(len(text)) {
+	field, bit := bitField{offset: offset, width: 1}, int64(r.Bytes(2)[0]-'0')
+	before := field.get(text)
+	if before == bit && offset/8 < int64(text.size()) {
 		return int(before), nil
 	}
-	b, err := withBit(text, offset)
-	if err != nil {
-		return nil, err
+	if offset/8 >= textBytesMax {
+		return nil, errTooLong
 	}
-	putBit(b, offset, bit)
-	r.set(r.Arg(0), string(b))
+	r.setValue(r.Arg(0), field.put(text, bit))
 	return int(before), nil
 }
 
@@ -94,12 +80,12 @@ func getBit(r *request) (any, error) {
 		return nil, err
 	}
 	text, _, err := r.text(r.Arg(0))
-	return int(bitAt(text, offset)), err
+	return int(bitField{offset: offset, width: 1}.get(text)), err
 }
 
 // bitRange converts inclusive indexes into the bits [from, to) of a value. They count bytes, unless the argument unitArg is there and
 // says BIT. As in GETRANGE, an end before the beginning of the value stands for its first byte or bit.
-func (r *request) bitRange(text string, first, last int64, unitArg int) (from, to int64, err error) {
+func (r *request) bitRange(text stringValue, first, last int64, unitArg int) (from, to int64, err error) {
 	unit := 8
 	switch {
 	case r.Len() <= unitArg || strings.EqualFold(r.Arg(unitArg), "byte"):
@@ -108,7 +94,7 @@ func (r *request) bitRange(text string, first, last int64, unitArg int) (from, t
 	default:
 		return 0, 0, errSyntax
 	}
-	size := len(text) * (8 / unit)
+	size := text.size() * (8 / unit)
 	if last < 0 {
 		last = max(0, last+int64(size))
 	}
@@ -133,14 +119,16 @@ func countOnes(r *request) (any, error) {
 	}
 	from, to, err := r.bitRange(text, first, last, 3)
 	count := 0
-	for ; from < to && from%8 != 0; from++ {
-		count += int(bitAt(text, from))
-	}
-	for ; from < to && to%8 != 0; to-- {
-		count += int(bitAt(text, to-1))
-	}
-	for _, b := range []byte(text[from/8 : to/8]) {
-		count += bits.OnesCount8(b)
+	for start, piece := range text.pieces(int(from/8), int((to+7)/8)) {
+		for _, b := range []byte(piece) {
+			count += bits.OnesCount8(b)
+		}
+		if start == int(from/8) {
+			count -= bits.OnesCount8(piece[0] >> (8 - from%8))
+		}
+		if start+len(piece) > int(to/8) {
+			count -= bits.OnesCount8(piece[len(piece)-1] << (to % 8))
+		}
 	}
 	return count, err
 }
@@ -163,11 +151,14 @@ func findBit(r *request) (any, error) {
 		return -1, err
 	}
 	without := byte(wanted - 1) // the byte that lacks the wanted bit
-	for at := from; at < to; at++ {
-		if text[at/8] == without {
-			at |= 7
-		} else if bitAt(text, at) == byte(wanted) {
-			return at, nil
+	for start, piece := range text.pieces(int(from/8), int((to+7)/8)) {
+		first := 8 * int64(start)
+		for at, end := max(from-first, 0), min(to-first, 8*int64(len(piece))); at < end; at++ {
+			if piece[at/8] == without {
+				at |= 7
+			} else if bitAt(piece, at) == byte(wanted) {
+				return first + at, nil
+			}
 		}
 	}
 	if wanted == 0 && r.Len() < 4 {
@@ -177,7 +168,7 @@ func findBit(r *request) (any, error) {
 }
 
 // searchedBits reads the range of BITPOS, and checks its arguments in the order of Redis.
-func (r *request) searchedBits(text string) (from, to int64, err error) {
+func (r *request) searchedBits(text stringValue) (from, to int64, err error) {
 	if r.Len() > 5 {
 		return 0, 0, errSyntax
 	}
@@ -204,14 +195,14 @@ func combineBits(r *request) (any, error) {
 	case operation == "not" && r.Len() > 3:
 		return nil, errOneSource
 	}
-	var sources []string
+	var sources []stringValue
 	work := 0
 	for i := 2; i < r.Len(); i++ {
 		text, _, err := r.text(r.Arg(i))
 		if err != nil {
 			return nil, err
 		}
-		if work += len(text); work > workBytesMax {
+		if work += text.size(); work > workBytesMax {
 			return nil, errMuchWork
 		}
 		sources = append(sources, text)
@@ -226,10 +217,10 @@ func combineBits(r *request) (any, error) {
 }
 
 // bitwise returns the result of BITOP. Shorter sources count as filled up with zeros.
-func bitwise(operation string, sources []string) []byte {
-	shortest, longest := len(sources[0]), 0
+func bitwise(operation string, sources []stringValue) []byte {
+	shortest, longest := sources[0].size(), 0
 	for _, text := range sources {
-		shortest, longest = min(shortest, len(text)), max(longest, len(text))
+		shortest, longest = min(shortest, text.size()), max(longest, text.size())
 	}
 	result := make([]byte, longest)
 	if operation == "and" || operation == "not" {
@@ -238,14 +229,17 @@ func bitwise(operation string, sources []string) []byte {
 		}
 	}
 	for _, text := range sources {
-		for i, b := range []byte(text) {
-			switch operation {
-			case "and":
-				result[i] &= b
-			case "or":
-				result[i] |= b
-			default:
-				result[i] ^= b
+		for start, piece := range text.pieces(0, text.size()) {
+			part := result[start:]
+			for i, b := range []byte(piece) {
+				switch operation {
+				case "and":
+					part[i] &= b
+				case "or":
+					part[i] |= b
+				default:
+					part[i] ^= b
+				}
 			}
 		}
 	}

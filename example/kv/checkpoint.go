@@ -19,7 +19,7 @@ type savedKey struct {
 	removed  removals // of the database
 
 	exists     bool
-	text       string
+	text       stringValue
 	collection held // zero for a string
 	expires    bool
 	at         int64

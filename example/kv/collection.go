@@ -56,7 +56,7 @@ func find[C collection](r *request, key string) (c C, err error) {
 	if !ok {
 		return c.empty().(C), nil
 	}
-	if text == "" {
+	if text.size() == 0 {
 		h, _ := r.others.Get(key)
 		if c, ok := h.collection.(C); ok {
 			return c, nil
@@ -113,7 +113,7 @@ func (r *request) keep(key string, c collection) {
 func (r *request) add(key string, c collection) {
 	r.made++
 	c.past().made = r.made
-	r.values.Set(key, "")
+	r.values.Set(key, stringValue{})
 	r.tracking.Changed(key)
 	r.others.Set(key, held{c, r.freezes})
 }

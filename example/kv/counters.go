@@ -21,7 +21,7 @@ var counterCommands = []command{
 
 // count adds to the number that a key holds.
 func (r *request) count(by int64) (any, error) {
-	text, exists, err := r.text(r.Arg(0))
+	text, exists, err := r.shortText(r.Arg(0), integerBytesMax)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func decrement(r *request) (any, error) {
 }
 
 func incrementFloat(r *request) (any, error) {
-	text, exists, err := r.text(r.Arg(0))
+	text, exists, err := r.shortText(r.Arg(0), longBytesMax)
 	if err != nil {
 		return nil, err
 	}

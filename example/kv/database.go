@@ -7,8 +7,8 @@ const databaseCount = 16
 
 // database is a set of keys with their values. Its trees are copy-on-write, so snapshots can be written while commands are applied.
 type database struct {
-	values  btree.Map[string, string] // of all keys; empty for a key whose value is in others
-	others  btree.Map[string, held]   // the values that are not strings
+	values  btree.Map[string, stringValue] // of all keys; empty for a key whose value is in others
+	others  btree.Map[string, held]        // the values that are not strings
 	expires deadlines
 	removed removals
 }

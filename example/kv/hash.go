@@ -32,11 +32,18 @@ func (h *hash) remove(field string) {
 
 func (h *hash) write(out *writer) {
 	out.number(uint64(h.fields.Len()))
-	writeTexts(out, &h.fields)
+	h.fields.Scan(func(field, text string) bool {
+		out.text(field)
+		out.text(text)
+		return out.err == nil
+	})
 }
 
 func (h *hash) read(in *reader) {
-	readTexts(in, in.number(), &h.fields)
+	for count := in.number(); count > 0 && in.err == nil; count-- {
+		field := in.text()
+		h.fields.Set(field, in.text())
+	}
 }
 
 var (

@@ -43,6 +43,7 @@ const (
 	sparseForm        = 1
 	denseBytes        = sketchHeaderBytes + sketchRegisters*6/8
 	sparseBytesMax    = 3000
+	sketchBytesMax    = sketchHeaderBytes + 2*sketchRegisters // sparse, with a run of two bytes for each register
 )
 
 func addToSketch(r *request) (any, error) {
@@ -84,7 +85,7 @@ func countAndCache(r *request) (any, error) {
 		return nil, err
 	}
 	count := s.count()
-	if text, _, _ := r.text(r.Arg(0)); exists && r.Len() == 1 && text[sketchHeaderBytes-1]&staleCache != 0 {
+	if text, _, _ := r.shortText(r.Arg(0), sketchBytesMax); exists && r.Len() == 1 && text[sketchHeaderBytes-1]&staleCache != 0 {
 		b := []byte(text)
 		binary.LittleEndian.PutUint64(b[cacheOffset:], uint64(count))
 		r.set(r.Arg(0), string(b))
@@ -95,7 +96,7 @@ func countAndCache(r *request) (any, error) {
 // setSketch stores a sketch at the first key. As in Redis, a cached count stays in the header and is marked as stale.
 func (r *request) setSketch(s *sketch) {
 	b := s.encode()
-	if before, ok, _ := r.text(r.Arg(0)); ok {
+	if before, ok, _ := r.shortText(r.Arg(0), sketchHeaderBytes); ok {
 		copy(b[cacheOffset:sketchHeaderBytes], before[cacheOffset:])
 		b[sketchHeaderBytes-1] |= staleCache
 	}
@@ -106,7 +107,7 @@ func (r *request) setSketch(s *sketch) {
 func (r *request) union(keys int) (s *sketch, exists bool, err error) {
 	s = new(sketch)
 	for i, work := 0, 0; i < keys; i++ {
-		text, ok, err := r.text(r.Arg(i))
+		text, ok, err := r.shortText(r.Arg(i), sketchBytesMax)
 		if ok {
 			exists, work, err = true, work+sketchRegisters, s.merge(text)
 		}

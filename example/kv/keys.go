@@ -61,7 +61,7 @@ func (r *request) typeOf(key string) string {
 	if !exists {
 		return "none"
 	}
-	if text == "" {
+	if text.size() == 0 {
 		if h, ok := r.others.Get(key); ok {
 			return h.kind().name()
 		}
@@ -105,7 +105,7 @@ func (r *request) duplicate(from string, target *request, to string) {
 	if isCollection {
 		target.add(to, h.copy())
 	} else {
-		target.set(to, text)
+		target.setValue(to, text)
 	}
 	if at, expires := r.expires.of(from); expires {
 		target.expires.set(to, at)
@@ -173,7 +173,7 @@ func randomKey(r *request) (any, error) {
 func keysLike(r *request) (any, error) {
 	var keys answer
 	pattern := r.Arg(0)
-	r.values.Scan(func(key, _ string) bool {
+	r.values.Scan(func(key string, _ stringValue) bool {
 		if !r.matches(pattern, key) {
 			return true
 		}

@@ -26,8 +26,8 @@ type lcsOptions struct {
 
 // commonSubsequence is LCS.
 func commonSubsequence(r *request) (any, error) {
-	a, _, errA := r.text(r.Arg(0))
-	b, _, errB := r.text(r.Arg(1))
+	first, _, errA := r.text(r.Arg(0))
+	second, _, errB := r.text(r.Arg(1))
 	if errA != nil || errB != nil {
 		return nil, errNotStrings
 	}
@@ -35,8 +35,12 @@ func commonSubsequence(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if int64(len(a))*int64(len(b)) > lcsPairsMax {
+	if int64(first.size())*int64(second.size()) > lcsPairsMax {
 		return nil, errManyPairs
+	}
+	var a, b string
+	if first.size() > 0 && second.size() > 0 { // otherwise the bound allows any length
+		a, b = first.String(), second.String()
 	}
 	runs := commonRuns(a, b)
 	var common strings.Builder

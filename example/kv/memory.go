@@ -31,7 +31,7 @@ func memoryUsage(r *request) (any, error) {
 		return nil, nil
 	}
 	h, _ := r.others.Get(key)
-	return int64(elementOverhead+len(key)+len(text)) + usageOf(h.collection), nil
+	return int64(elementOverhead+len(key)+text.size()) + usageOf(h.collection), nil
 }
 
 // usageOf estimates the bytes of the elements of a collection, which may be nil.

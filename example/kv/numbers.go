@@ -14,9 +14,15 @@ var (
 	errInfinite   = errors.New("increment would produce NaN or Infinity")
 )
 
+// The longest texts that parseInteger and parseLong accept.
+const (
+	integerBytesMax = len("-9223372036854775808")
+	longBytesMax    = 5 * 1024
+)
+
 // parseInteger accepts only the canonical form of an integer: like Redis it refuses "+1", "01" and " 1".
 func parseInteger(s string) (int64, bool) {
-	if len(s) > len("-9223372036854775808") { // the error would have a copy of it
+	if len(s) > integerBytesMax { // the error would have a copy of it
 		return 0, false
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
@@ -121,7 +127,7 @@ func addFloats(a, b string) (string, error) {
 const longExponentMax = 4932
 
 func parseLong(s string) (*big.Float, bool) {
-	if len(s) > 5*1024 || strings.ContainsAny(s, "xXpP_") {
+	if len(s) > longBytesMax || strings.ContainsAny(s, "xXpP_") {
 		return nil, false
 	}
 	if _, exponent, ok := strings.Cut(strings.ToLower(s), "e"); ok {

@@ -5,8 +5,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// request is a command that is being carried out. A key changes only in its methods set, remove, keep, add, expire and persist, and in
-// the commands that replace a whole database.
+// request is a command that is being carried out. A key changes only in its methods setValue, remove, keep, add, expire and persist,
+// and in the commands that replace a whole database.
 type request struct {
 	server.Command
 	*store
@@ -25,7 +25,7 @@ type request struct {
 
 // lookup returns the value of a key, which is empty for a collection, and whether there is such a key. An expired key
 // counts as missing. A write also removes it, so that nothing of it carries over to a new value.
-func (r *request) lookup(key string) (text string, ok bool) {
+func (r *request) lookup(key string) (text stringValue, ok bool) {
 	if r.isRead || r.isScriptRead {
 		r.tracking.Read(key)
 	}
@@ -33,31 +33,39 @@ func (r *request) lookup(key string) (text string, ok bool) {
 }
 
 // peek is lookup for a key that the client has not named, and so does not cache.
-func (r *request) peek(key string) (text string, ok bool) {
+func (r *request) peek(key string) (text stringValue, ok bool) {
 	if text, ok = r.values.Get(key); !ok {
-		return "", false
+		return stringValue{}, false
 	}
 	if at, expires := r.expires.of(key); expires && at < r.now {
 		if !r.isRead && !r.isScriptRead { // a read may be going through the keys
 			r.tracking.Expired(key)
 			r.remove(key)
 		}
-		return "", false
+		return stringValue{}, false
 	}
 	return text, true
 }
 
 // text returns the value of a key that has to be a string. ok is false if there is no such key.
-func (r *request) text(key string) (text string, ok bool, err error) {
+func (r *request) text(key string) (text stringValue, ok bool, err error) {
 	text, ok = r.lookup(key)
-	if ok && text == "" && r.isCollection(key) {
-		return "", false, errWrongType
+	if ok && text.size() == 0 && r.isCollection(key) {
+		return stringValue{}, false, errWrongType
 	}
 	return text, ok, nil
 }
 
+// shortText is text for a command that rejects long values. It returns at most one byte more than bytesMax, to avoid a long copy.
+func (r *request) shortText(key string, bytesMax int) (text string, ok bool, err error) {
+	value, ok, err := r.text(key)
+	return value.slice(0, bytesMax+1), ok, err
+}
+
 // set stores a string under a key, whatever the key held before. The key keeps its expiry.
-func (r *request) set(key, text string) {
+func (r *request) set(key, text string) { r.setValue(key, stringValue{flat: text}) }
+
+func (r *request) setValue(key string, text stringValue) {
 	if r.others.Len() > 0 {
 		r.others.Delete(key)
 	}

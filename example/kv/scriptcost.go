@@ -73,7 +73,7 @@ func (r *request) lengthOf(arg int) int64 {
 		return 0
 	}
 	text, _ := r.values.Get(r.Arg(arg))
-	return int64(len(text))
+	return int64(text.size())
 }
 
 func (r *request) wordBytes() (sum int64) {

@@ -64,7 +64,7 @@ func (s *store) writeDatabases(out *writer) {
 		if d := &s.databases[i]; d.isUsed() {
 			out.number(uint64(i))
 			out.number(uint64(d.values.Len()))
-			writeTexts(out, &d.values)
+			d.writeValues(out)
 			d.removed.write(out)
 			d.expires.write(out)
 			d.writeCollections(out)
@@ -82,7 +82,7 @@ func (s *store) readDatabases(in *reader) {
 		}
 		d := &s.databases[i]
 		s.highest = max(s.highest, int(i))
-		readTexts(in, in.number(), &d.values)
+		d.readValues(in, in.number())
 		d.removed.read(in)
 		d.expires.read(in)
 		d.readCollections(in, s.freezes)

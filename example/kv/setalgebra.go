@@ -85,13 +85,12 @@ func union(sets []*memberSet) *memberSet {
 }
 
 func difference(sets []*memberSet) *memberSet {
+	operands := make([]operand, len(sets))
+	for i, s := range sets {
+		operands[i].set = s
+	}
 	result := new(memberSet)
-	sets[0].members.Scan(func(member string) bool {
-		if !slices.ContainsFunc(sets[1:], func(s *memberSet) bool { return s.members.Contains(member) }) {
-			result.members.Insert(member)
-		}
-		return true
-	})
+	eachRemaining(operands, result.members.Insert)
 	return result
 }
 

@@ -35,7 +35,7 @@ func setOptions(r *request) (any, error) {
 		if exists && r.isCollection(key) {
 			return nil, errWrongType
 		}
-		answer = orNull(before, exists)
+		answer = orNull(before.String(), exists)
 	}
 	if o.ifNew && exists || o.ifThere && !exists {
 		if o.get {
@@ -73,7 +73,7 @@ func getExpiring(r *request) (any, error) {
 	case o.persist:
 		r.persist(r.Arg(0))
 	}
-	return text, nil
+	return text.String(), nil
 }
 
 // options reads the options of SET or GETEX from an argument on. They may be in any order.

@@ -7,8 +7,6 @@ import (
 	"io"
 	"math"
 	"time"
-
-	"github.com/tidwall/btree"
 )
 
 // A snapshot has all keys of database 0 in their order with their values, followed by the rest of the state:
@@ -48,7 +46,7 @@ func (s *store) Snapshot(w io.Writer) error {
 		out.number(moreFollows)
 	}
 	out.longNumber(uint64(first.values.Len()))
-	writeTexts(out, &first.values)
+	first.writeValues(out)
 	out.number(format)
 	out.number(uint64(s.clock.last))
 	first.removed.write(out)
@@ -73,10 +71,13 @@ func (d *database) writeCollections(out *writer) {
 	})
 }
 
-func writeTexts(out *writer, texts *btree.Map[string, string]) {
-	texts.Scan(func(key, text string) bool {
+func (d *database) writeValues(out *writer) {
+	d.values.Scan(func(key string, text stringValue) bool {
 		out.text(key)
-		out.text(text)
+		out.number(uint64(text.size()))
+		for _, piece := range text.pieces(0, text.size()) {
+			out.piece(piece)
+		}
 		return out.err == nil
 	})
 }
@@ -89,7 +90,7 @@ func (s *store) Restore(r io.Reader) error {
 		count, isOld = in.longNumber()
 	}
 	restored := &store{clients: s.clients, commands: s.commands, engine: s.engine, clock: s.clock, freezes: s.freezes, requests: s.requests}
-	readTexts(in, count, &restored.databases[0].values)
+	restored.databases[0].readValues(in, count)
 	if !isOld {
 		restored.readRest(in)
 	}
@@ -100,10 +101,10 @@ func (s *store) Restore(r io.Reader) error {
 	return nil
 }
 
-func readTexts(in *reader, count uint64, texts *btree.Map[string, string]) {
+func (d *database) readValues(in *reader, count uint64) {
 	for ; count > 0 && in.err == nil; count-- {
 		key := in.text()
-		texts.Set(key, in.text())
+		d.values.Set(key, stringValue{flat: in.text()})
 	}
 }
 

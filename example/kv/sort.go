@@ -229,6 +229,6 @@ func (s *sorter) substitute(pattern, element string) (text string, ok bool) {
 		}
 		return h.fields.Get(field)
 	}
-	text, ok, _ = s.text(before + element + after) // another type counts as missing
-	return text, ok
+	value, ok, _ := s.text(before + element + after) // another type counts as missing
+	return value.String(), ok
 }

@@ -203,17 +203,35 @@ func commonOf(c *combination) *sortedSet {
 	return result
 }
 
+// eachRemaining calls f for the members that only the first operand has. It compares the first with each other one by scanning the
+// smaller of the two, so the number of lookups is at most the sum of the sizes.
+func eachRemaining(operands []operand, f func(member string)) {
+	first, excluded := &operands[0], map[string]bool{}
+	for i := 1; i < len(operands) && len(excluded) < first.size(); i++ {
+		smaller, larger := first, &operands[i]
+		if larger.size() < smaller.size() {
+			smaller, larger = larger, smaller
+		}
+		smaller.each(func(member string) bool {
+			if _, exists := larger.score(member); exists {
+				excluded[member] = true
+			}
+			return true
+		})
+	}
+	first.each(func(member string) bool {
+		if !excluded[member] {
+			f(member)
+		}
+		return true
+	})
+}
+
 func differenceOf(c *combination) *sortedSet {
 	result := new(sortedSet)
-	c.operands[0].each(func(member string) bool {
-		for i := range c.operands[1:] {
-			if _, exists := c.operands[1+i].score(member); exists {
-				return true
-			}
-		}
+	eachRemaining(c.operands, func(member string) {
 		score, _ := c.operands[0].score(member)
 		result.set(member, score)
-		return true
 	})
 	return result
 }

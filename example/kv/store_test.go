@@ -152,7 +152,7 @@ func TestTruncatedSnapshotChangesNothing(t *testing.T) {
 
 func TestMgetIsBounded(t *testing.T) {
 	s := newStore()
-	s.databases[0].values.Set("large", strings.Repeat("x", answerBytesMax/4))
+	s.databases[0].values.Set("large", stringValue{flat: strings.Repeat("x", answerBytesMax/4)})
 	if got := run(s, "mget"+strings.Repeat(" large", 4)); len(got.([]any)) != 4 {
 		t.Fatalf("four times a quarter of the limit: %.80v", got)
 	}

@@ -63,7 +63,7 @@ func setNew(r *request) (any, error) {
 
 func get(r *request) (any, error) {
 	text, ok, err := r.text(r.Arg(0))
-	return orNull(text, ok), err
+	return orNull(text.String(), ok), err
 }
 
 func orNull(text string, ok bool) any {
@@ -78,7 +78,7 @@ func getSet(r *request) (any, error) {
 	if err == nil {
 		r.setAnew(r.Arg(0), r.Arg(1))
 	}
-	return orNull(text, ok), err
+	return orNull(text.String(), ok), err
 }
 
 func getDelete(r *request) (any, error) {
@@ -86,7 +86,7 @@ func getDelete(r *request) (any, error) {
 	if ok {
 		r.remove(r.Arg(0))
 	}
-	return orNull(text, ok), err
+	return orNull(text.String(), ok), err
 }
 
 // getMany answers with null for each key that is missing or not a string.
@@ -94,9 +94,12 @@ func getMany(r *request) (any, error) {
 	var values answer
 	for key := range r.Args() {
 		if text, ok, err := r.text(key); ok && err == nil {
-			values.add(text)
+			values.add(text.String())
 		} else {
 			values.addNull()
+		}
+		if !values.isFine() {
+			break
 		}
 	}
 	return values.result()
@@ -127,7 +130,7 @@ func setManyNew(r *request) (any, error) {
 
 func length(r *request) (any, error) {
 	text, _, err := r.text(r.Arg(0))
-	return len(text), err
+	return text.size(), err
 }
 
 func appendText(r *request) (any, error) {
@@ -135,12 +138,12 @@ func appendText(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(text)+len(r.Bytes(1)) > textBytesMax {
+	if text.size()+len(r.Bytes(1)) > textBytesMax {
 		return nil, errTooLong
 	}
-	text += string(r.Bytes(1))
-	r.set(r.Arg(0), text)
-	return len(text), nil
+	text = text.with(text.size(), r.Bytes(1))
+	r.setValue(r.Arg(0), text)
+	return text.size(), nil
 }
 
 // setRange overwrites a part of a value, which grows with zero bytes if it is too short.
@@ -155,16 +158,14 @@ func setRange(r *request) (any, error) {
 	text, _, err := r.text(r.Arg(0))
 	part := r.Bytes(2)
 	if err != nil || len(part) == 0 {
-		return len(text), err
+		return text.size(), err
 	}
 	if offset > int64(textBytesMax-len(part)) {
 		return nil, errTooLong
 	}
-	b := make([]byte, max(len(text), int(offset)+len(part)))
-	copy(b, text)
-	copy(b[offset:], part)
-	r.set(r.Arg(0), string(b))
-	return len(b), nil
+	text = text.with(int(offset), part)
+	r.setValue(r.Arg(0), text)
+	return text.size(), nil
 }
 
 // getRange returns a part of a value. As in Redis, an end before the beginning of the value stands for its first
@@ -176,8 +177,8 @@ func getRange(r *request) (any, error) {
 	}
 	text, _, err := r.text(r.Arg(0))
 	if isBackward := first < 0 && last < 0 && first > last; !isBackward && last < 0 {
-		last = max(0, last+int64(len(text)))
+		last = max(0, last+int64(text.size()))
 	}
-	from, to := between(first, last, len(text))
-	return text[from:to], err
+	from, to := between(first, last, text.size())
+	return text.slice(from, to), err
 }

@@ -14,7 +14,9 @@ func (s *store) VersionIn(database int, key string) uint64 {
 		return d.groupVersion(key)
 	}
 	sum := fnv.New64a()
-	_, _ = io.WriteString(sum, text) // cannot fail
+	for _, piece := range text.pieces(0, text.size()) {
+		_, _ = io.WriteString(sum, piece) // cannot fail
+	}
 	version := mix(sum.Sum64())
 	if h, ok := d.others.Get(key); ok {
 		version = mix(version + h.past().made)

@@ -29,6 +29,11 @@ func (w *writer) longNumber(n uint64) {
 
 func (w *writer) text(s string) {
 	w.number(uint64(len(s)))
+	w.piece(s)
+}
+
+// piece writes a string without its length.
+func (w *writer) piece(s string) {
 	if w.err == nil {
 		_, w.err = w.WriteString(s)
 	}
