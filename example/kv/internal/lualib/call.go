@@ -140,23 +140,60 @@ func asText(m Meter, v lua.LValue) (string, bool) {
 	return "", false
 }
 
-// A buffer builds a string and pays for it as it grows.
+// A buffer builds a string and pays for it as it grows. It joins its pieces only at the end: a growing array would take several times the
+// memory that is paid for.
 type buffer struct {
 	call
-	built strings.Builder
+	pieces []string
+	last   []byte // short additions that follow the pieces
+	size   int
 }
+
+const (
+	sharedBytesMin = 256 // a buffer keeps an addition of this length without a copy
+	pieceBytes     = 64 << 10
+)
 
 func (b *buffer) add(s string) {
 	b.spend(1+int64(len(s)/bytesPerStep), int64(len(s)))
-	b.built.WriteString(s)
+	b.size += len(s)
+	if len(s) >= sharedBytesMin {
+		b.endPiece()
+		b.pieces = append(b.pieces, s)
+		return
+	}
+	b.reserve(len(s))
+	b.last = append(b.last, s...)
 }
 
 func (b *buffer) addByte(c byte) {
 	b.spend(1, 1)
-	b.built.WriteByte(c)
+	b.size++
+	b.reserve(1)
+	b.last = append(b.last, c)
 }
 
-func (b *buffer) finish() int { return b.giveText(b.built.String()) }
+func (b *buffer) reserve(bytes int) {
+	if len(b.last)+bytes > pieceBytes {
+		b.endPiece()
+	}
+}
+
+func (b *buffer) endPiece() {
+	if len(b.last) > 0 {
+		b.pieces, b.last = append(b.pieces, string(b.last)), b.last[:0]
+	}
+}
+
+func (b *buffer) String() string {
+	if b.pieces == nil {
+		return string(b.last)
+	}
+	b.endPiece()
+	return strings.Join(b.pieces, "")
+}
+
+func (b *buffer) finish() int { return b.giveText(b.String()) }
 
 func (c call) newTable() *Table { return NewTable(c.meter, 0, 0) }
 

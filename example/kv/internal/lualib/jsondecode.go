@@ -139,7 +139,7 @@ func (d *jsonDecoder) nextString() token {
 		switch c, i := byteAt(d.source, end), strings.IndexByte(jsonLetters, letter); {
 		case c == '"':
 			d.at++
-			return token{stringToken, start, d.value(b.built.String())}
+			return token{stringToken, start, d.value(b.String())}
 		case c == 0:
 			return d.take("unexpected end of string", 0, nil)
 		case i >= 0:

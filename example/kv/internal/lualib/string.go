@@ -2,7 +2,6 @@ package lualib
 
 import (
 	"math"
-	"slices"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -13,9 +12,9 @@ func (l *Libraries) stringLibrary(L *lua.LState) *Table {
 		{"byte", stringByte}, {"char", stringChar}, {"dump", stringDump}, {"find", stringFind}, {"format", stringFormat},
 		{"gmatch", stringGmatch}, {"gsub", stringGsub}, {"match", stringMatch}, {"rep", stringRep}, {"sub", stringSub},
 		{"len", func(c call) int { return c.giveNumber(float64(len(c.text(1)))) }},
-		{"lower", func(c call) int { return c.giveMapped(lower) }},
-		{"upper", func(c call) int { return c.giveMapped(upper) }},
-		{"reverse", stringReverse},
+		{"lower", func(c call) int { return c.giveMapped(func(s string, i int) byte { return lower(s[i]) }) }},
+		{"upper", func(c call) int { return c.giveMapped(func(s string, i int) byte { return upper(s[i]) }) }},
+		{"reverse", func(c call) int { return c.giveMapped(func(s string, i int) byte { return s[len(s)-1-i] }) }},
 	})
 	t.RawSetString("gfind", t.RawGetString("gmatch"))
 	return t
@@ -74,24 +73,16 @@ func stringDump(c call) int {
 	return 0
 }
 
-func (c call) copyOfText(n int) []byte {
-	s := c.text(n)
+// giveMapped returns a string as long as the first argument, whose byte i is f(argument, i).
+func (c call) giveMapped(f func(s string, i int) byte) int {
+	s := c.text(1)
 	c.spend(int64(len(s)/8), int64(len(s)))
-	return []byte(s)
-}
-
-func (c call) giveMapped(f func(byte) byte) int {
-	b := c.copyOfText(1)
-	for i := range b {
-		b[i] = f(b[i])
+	var b strings.Builder
+	b.Grow(len(s))
+	for i := range len(s) {
+		b.WriteByte(f(s, i))
 	}
-	return c.giveText(string(b))
-}
-
-func stringReverse(c call) int {
-	b := c.copyOfText(1)
-	slices.Reverse(b)
-	return c.giveText(string(b))
+	return c.giveText(b.String())
 }
 
 func stringRep(c call) int {

@@ -83,7 +83,7 @@ func structPack(c call) int {
 	l, b := c.newLayout(), buffer{call: c}
 	c.L.Push(lua.LNil) // Redis calls the first missing argument nil.
 	for n := 2; l.format != ""; n++ {
-		option, size, padding := l.next(int64(b.built.Len()))
+		option, size, padding := l.next(int64(b.size))
 		b.addInteger(0, int(padding), false)
 		switch {
 		case strings.IndexByte(integerOptions, option) >= 0:
