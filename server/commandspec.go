@@ -80,6 +80,17 @@ func (s CommandSpec) When(takes func(Command) bool) CommandSpec {
 	return s
 }
 
+// AroundTransaction declares a write that the node puts before the commands of a Redis transaction with the argument "begin", and after
+// them with "end". So a state machine can bound the work of a transaction as a whole. Clients cannot call it, and do not get its responses.
+//
+// The node adds it if needs returns true for the names of the transaction's commands, and all members have announced that they know it.
+// Other transactions, such as those of earlier releases in the log, are applied without it. needs may be called concurrently.
+func AroundTransaction(name string, needs func(names []string) bool) CommandSpec {
+	s := Write(name, 2).Later()
+	s.spec.Encloses = new(commands.EnclosesFunc(needs))
+	return s
+}
+
 // newTable checks the declarations of a service of words.
 func newTable(declared []CommandSpec) (commands.Table, error) {
 	specs := make([]*commands.Spec, len(declared))

@@ -36,7 +36,7 @@ func (t Table) named(name []byte) *Spec {
 		var buffer [32]byte
 		spec = t[string(AppendLower(buffer[:0], name))]
 	}
-	if spec == nil || spec.isSubcommand || spec.IsAtEnd {
+	if spec == nil || spec.isSubcommand || spec.IsInternal() {
 		return nil
 	}
 	return spec

@@ -59,6 +59,8 @@ type Spec struct {
 	HasCaller bool // its setting begins with a Caller
 	IsAtEnd   bool // the node makes it when a connection has ended, and clients cannot
 
+	Encloses *EnclosesFunc // nil = the node does not put the command around transactions
+
 	IsLater   bool      // the first release of the service did not have the command
 	Extends   string    // the older command by whose name clients call this one; "" = none
 	Extension *Spec     // the command that extends this one; nil = none
@@ -74,6 +76,12 @@ type CheckFunc func(Words) error
 // ChangeFunc runs a command that changes the state of a Redis connection. It returns the next state and the reply in
 // version v of the protocol.
 type ChangeFunc func(state string, w Words, v resp.Version) (next string, reply []byte, err error)
+
+// EnclosesFunc reports whether a transaction with commands of these names needs the command that has the function.
+type EnclosesFunc func(names []string) bool
+
+// IsInternal reports whether only the node makes the command, so that clients cannot call it.
+func (s *Spec) IsInternal() bool { return s.IsAtEnd || s.Encloses != nil }
 
 // KeysFunc returns the keys of a call.
 type KeysFunc func(Words) []string

@@ -163,7 +163,7 @@ func (t Table) CheckWords(payload []byte, databases int, user string) (Admitted,
 		err = fmt.Errorf("ERR '%s' is for connections of the Redis protocol", spec.Name)
 	case parsed.Setting.Text != "": // only a command declared with Connection sets it, after the service has agreed
 		err = errors.New("ERR the state of a connection is for connections of the Redis protocol")
-	case spec.IsAtEnd:
+	case spec.IsInternal():
 		err = errors.New(Unknown([]byte(spec.Name), nil))
 	case spec.HasCaller:
 		parsed.HasCaller, parsed.Setting.Text = true, Caller{User: user}.Before("")

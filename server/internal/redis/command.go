@@ -46,7 +46,7 @@ func (p *Protocol) allCommands() map[string]*commands.Spec {
 		all[name] = &b.Spec
 	}
 	for name, spec := range p.backend.Commands {
-		if spec.Extends == "" && spec.NameWords() == 1 && !spec.IsAtEnd {
+		if spec.Extends == "" && spec.NameWords() == 1 && !spec.IsInternal() {
 			all[name] = withExtension(spec)
 		}
 	}

@@ -55,6 +55,7 @@ type replyForm struct {
 	spec    *commands.Spec // nil for a block
 	block   blockForm
 	parts   []blockPart // of a block
+	hidden  int         // how many responses at the start of the block belong to no part; see enclose
 
 	receivers int // see receiversOf
 }

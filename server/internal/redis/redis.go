@@ -8,6 +8,8 @@
 package redis
 
 import (
+	"maps"
+	"slices"
 	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/system/deadline"
@@ -27,9 +29,10 @@ type Protocol struct {
 	// readAhead is the budget for long pipelines. It is apart from that for large commands, which a client that never reads must not hold.
 	readAhead atomic.Int64
 
-	publish, shardPublish *commands.Spec // nil = the service has no such command, or no channels
-	firstID               int64          // is added to the ids of the port
-	atEnd                 *commands.Spec // nil = the service has no command for the end of a connection
+	publish, shardPublish *commands.Spec   // nil = the service has no such command, or no channels
+	firstID               int64            // is added to the ids of the port
+	atEnd                 *commands.Spec   // nil = the service has no command for the end of a connection
+	enclosing             []*commands.Spec // see server.AroundTransaction
 }
 
 var _ clientport.Protocol = (*Protocol)(nil)
@@ -45,6 +48,11 @@ func New(b *backend.Backend) *Protocol {
 	p := &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
 		atEnd: b.Commands.AtEnd(), waiters: waiting.New(b.Follow, b.ElectionTimeout())}
 	p.readAhead.Store(2 * b.Config.Limits.InflightBytes) // one client gets half
+	for _, name := range slices.Sorted(maps.Keys(b.Commands)) {
+		if spec := b.Commands[name]; spec.Encloses != nil {
+			p.enclosing = append(p.enclosing, spec)
+		}
+	}
 	if b.Announced.HasChannels() {
 		builtins.addPubSub()
 		p.publish, p.shardPublish = b.Commands["publish"], b.Commands["spublish"]

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
@@ -311,10 +313,32 @@ func (c *connection) exec() {
 		c.refuse(err.Error())
 		return
 	}
-	c.start(all.Append(nil), commands.Write, replyForm{version: c.client.version, block: execBlock, parts: t.parts})
+	hidden := c.enclose(&all, t.parts)
+	c.start(all.Append(nil), commands.Write, replyForm{version: c.client.version, block: execBlock, parts: t.parts, hidden: hidden})
 	if hasOwn {
 		c.awaitReplies()
 	}
+}
+
+// enclose adds the commands of server.AroundTransaction to the block of a transaction, and returns how many precede its parts.
+func (c *connection) enclose(all *block.Block, parts []blockPart) (count int) {
+	names := make([]string, 0, len(parts))
+	for _, part := range parts {
+		if part.spec != nil {
+			names = append(names, part.spec.Name)
+		}
+	}
+	for _, spec := range c.enclosing {
+		if !(*spec.Encloses)(names) || len(c.backend.Node.Unconfirmed(spec.Name)) > 0 {
+			continue
+		}
+		with := func(arg string) []block.Part {
+			return []block.Part{{Command: wire.AppendCommand(nil, spec.Name, [][]byte{[]byte(arg)})}}
+		}
+		all.Parts = slices.Concat(with("begin"), all.Parts, with("end"))
+		count++
+	}
+	return count
 }
 
 // appendBlock appends the reply to EXEC, or those to the commands that were held.
@@ -328,7 +352,7 @@ func (c *connection) appendBlock(dst []byte, f *replyForm, answer []byte) []byte
 	case f.block == execBlock:
 		dst = resp.AppendArray(dst, len(f.parts))
 	}
-	return c.appendAnswers(dst, f.version, f.parts, answers)
+	return c.appendAnswers(dst, f.version, f.parts, answers[min(f.hidden, len(answers)):])
 }
 
 // appendAnswers appends the answers to the parts of a block, and executes the builtin commands among them.
