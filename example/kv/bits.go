@@ -207,6 +207,7 @@ func combineBits(r *request) (any, error) {
 		}
 		sources = append(sources, text)
 	}
+	r.countWork(work / readBytesPerStep)
 	result := bitwise(operation, sources)
 	if len(result) == 0 {
 		r.remove(r.Arg(1))

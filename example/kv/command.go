@@ -86,7 +86,7 @@ func specs() []server.CommandSpec {
 	for _, c := range commands {
 		list = append(list, c.spec())
 	}
-	return list
+	return append(list, budgetSpec())
 }
 
 // firstRelease has the writes of the first release. Any other is refused until all members are upgraded.

@@ -109,6 +109,7 @@ func (r *request) union(keys int) (s *sketch, exists bool, err error) {
 	for i, work := 0, 0; i < keys; i++ {
 		text, ok, err := r.shortText(r.Arg(i), sketchBytesMax)
 		if ok {
+			r.countWork(sketchSteps)
 			exists, work, err = true, work+sketchRegisters, s.merge(text)
 		}
 		if err != nil {

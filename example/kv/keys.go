@@ -139,6 +139,9 @@ func copyKey(r *request) (any, error) {
 	if _, exists := target.lookup(to); exists && !mayReplace {
 		return 0, nil
 	}
+	if h, ok := r.others.Get(from); ok { // the copy is made lazily, when either of the two changes
+		r.countWork(elementCount(h.collection) * elementSteps)
+	}
 	r.duplicate(from, target, to)
 	return 1, nil
 }

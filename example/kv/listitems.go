@@ -112,6 +112,7 @@ func insertItem(r *request) (any, error) {
 	}
 	found, pivot := -1, r.Arg(2)
 	l.each(0, l.size(), func(i int, text string) bool {
+		r.countWork(compareSteps(pivot))
 		if text == pivot {
 			found = i
 		}
@@ -138,6 +139,7 @@ func removeItems(r *request) (any, error) {
 	var places []int64
 	text := r.Arg(2)
 	collect := func(place int64, item string) bool {
+		r.countWork(compareSteps(text))
 		if item == text {
 			places = append(places, place)
 		}

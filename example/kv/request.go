@@ -69,7 +69,8 @@ func (r *request) setValue(key string, text stringValue) {
 	if r.others.Len() > 0 {
 		r.others.Delete(key)
 	}
-	r.values.Set(key, text)
+	before, _ := r.values.Set(key, text)
+	r.countWork(max(text.size()-before.size(), 0) / grownBytesPerStep)
 	r.tracking.Changed(key)
 }
 

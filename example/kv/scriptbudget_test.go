@@ -62,11 +62,11 @@ func TestTransactionOfEndlessScripts(t *testing.T) {
 			`; eval "return redis.call('incr', 'n')" 0; exec`)
 		c.expect(":1000001 +OK" + strings.Repeat(" +QUEUED", 101))
 		got := show(t, c.in, "exec")
-		if strings.Count(got, endedAlone) != 4 || strings.Count(got, endedTogether) != 96 || !strings.HasSuffix(got, "(integer) 1]") {
+		if strings.Count(got, endedAlone) != 4 || strings.Count(got, errTransactionSteps.Error()) != 97 {
 			t.Error(got)
 		}
 		for node := range 3 {
-			start(node, "get n").expect("$1 1")
+			start(node, "get n").expect("$-1")
 		}
 	})
 }

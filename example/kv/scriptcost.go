@@ -22,8 +22,9 @@ const (
 // logEntry is the entry of the log that is being applied. Its scripts share a budget, because the group does nothing else until all of
 // them have ended. A transaction is always in one entry. Snapshots are taken between entries, so they need not have the budget.
 type logEntry struct {
-	index  uint64
-	budget script.Budget
+	index       uint64
+	budget      script.Budget
+	transaction transactionBudget
 }
 
 func (e *logEntry) enter(index uint64) {

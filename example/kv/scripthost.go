@@ -27,7 +27,9 @@ func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, ru
 	}
 	h := &host{request: *r, untracked: keys, isReadOnly: isReadOnly || flags&script.NoWrites != 0}
 	generator, drawn := r.generator, r.drawn // reads draw numbers too
+	before := r.entry.budget.Total()
 	answer, err := run(h)
+	r.countWork(int(r.entry.budget.Total() - before))
 	if errors.Is(err, script.ErrEnded) {
 		if r.generator, r.drawn = generator, drawn; h.before != nil {
 			r.rollBack(h.before)

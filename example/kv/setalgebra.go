@@ -50,6 +50,7 @@ func storeCombined(combine func([]*memberSet) *memberSet) func(*request) (any, e
 		if err != nil {
 			return nil, err
 		}
+		r.countCombining(operandsOf(sets))
 		result := combine(sets)
 		r.replace(r.Arg(0), result)
 		return result.size(), nil
@@ -85,13 +86,17 @@ func union(sets []*memberSet) *memberSet {
 }
 
 func difference(sets []*memberSet) *memberSet {
+	result := new(memberSet)
+	eachRemaining(operandsOf(sets), result.members.Insert)
+	return result
+}
+
+func operandsOf(sets []*memberSet) []operand {
 	operands := make([]operand, len(sets))
 	for i, s := range sets {
 		operands[i].set = s
 	}
-	result := new(memberSet)
-	eachRemaining(operands, result.members.Insert)
-	return result
+	return operands
 }
 
 // countCommon is SINTERCARD.

@@ -90,6 +90,7 @@ func sortKey(mayStore bool) func(*request) (any, error) {
 			return nil, errors.New("with STORE this command is the write sort.store")
 		}
 		s := sorter{request: r, sortOptions: o}
+		defer func() { r.countWork(s.work / readBytesPerStep) }()
 		elements, err := s.sorted()
 		if err != nil {
 			return nil, err
@@ -106,6 +107,7 @@ func sortKey(mayStore bool) func(*request) (any, error) {
 			return all.result()
 		}
 		r.spend(0, int64(all.bytes)+int64(len(all.items))*storedWordBytes)
+		r.countWork(all.bytes / grownBytesPerStep)
 		var stored list
 		for _, item := range all.items {
 			text, _ := item.(string) // what is missing becomes empty
@@ -144,6 +146,7 @@ type weighed struct {
 
 func (s *sorter) sorted() ([]string, error) {
 	elements, err := s.elements(s.Arg(0))
+	s.countWork(len(elements) * 2 * elementSteps)
 	if err != nil || s.keepsOrder {
 		if s.isDescending {
 			slices.Reverse(elements)
@@ -194,6 +197,7 @@ func (s *sorter) weigh(element string) (weighed, error) {
 // fetch returns what the patterns of GET name for each element.
 func (s *sorter) fetch(elements []string) (all answer, err error) {
 	for _, element := range elements {
+		s.countWork(len(s.gets) * elementSteps)
 		for _, pattern := range s.gets {
 			if text, ok := s.substitute(pattern, element); ok {
 				all.add(text)

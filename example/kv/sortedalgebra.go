@@ -259,6 +259,7 @@ func storeScores(combine func(*combination) *sortedSet) func(*request) (any, err
 		if err != nil {
 			return nil, err
 		}
+		r.countCombining(c.operands)
 		result := combine(&c)
 		r.replace(r.Arg(0), result)
 		return result.size(), nil

@@ -133,6 +133,7 @@ func storeRange(r *request) (any, error) {
 		result.set(e.member, e.score)
 		return true
 	})
+	r.countWork(result.size() * elementSteps)
 	r.replace(r.Arg(0), result)
 	return result.size(), nil
 }

@@ -48,9 +48,16 @@ func newStore() *store {
 func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 	s.setTime(meta.Time)
 	s.entry.enter(meta.Index)
+	if c.Name() == budgetCommand {
+		s.entry.transaction = transactionBudget{isOpen: c.Arg(0) == "begin"}
+		return done, nil
+	}
 	command := s.commands[c.Name()]
 	if command == nil || command.isRead {
 		return nil, fmt.Errorf("%s is not a write", c.Name())
+	}
+	if s.entry.transaction.rejects(command.name) {
+		return nil, errTransactionSteps
 	}
 	answer, err := s.run(command, request{Command: c, store: s, now: meta.Time.UnixMilli()})
 	if s.opened != nil {

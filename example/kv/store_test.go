@@ -179,7 +179,8 @@ func TestLposIsBounded(t *testing.T) {
 func TestPoppedIsBounded(t *testing.T) {
 	s := newStore()
 	run(s, "setrange large "+fmt.Sprint(poppedBytesMax/2-1)+" x")
-	text, _ := s.databases[0].values.Get("large")
+	large, _ := s.databases[0].values.Get("large")
+	text := large.String()
 	for _, push := range []string{"rpush l a b", "sadd s", "zadd z 1"} {
 		words := strings.Fields(push)
 		for _, end := range []string{"1", "2", "3"} {

@@ -190,6 +190,7 @@ func (c *claim) sweep(r *request, s *stream, g *consumerGroup, ids idRange, coun
 			return d.id, removed
 		}
 		r.spend(elementSteps/2, 0)
+		r.countWork(elementSteps)
 		switch e, exists := s.get(d.id); {
 		case exists && c.wants(d):
 			c.take(g, e, d.count)

@@ -78,6 +78,7 @@ func readStreams(r *request) (any, error) {
 	var found server.PairedMap
 	for _, from := range x.sources {
 		if entries, ok := x.take(from); ok && (len(entries) > 0 || !x.room.isFull) {
+			r.countWork(len(entries) * elementSteps)
 			found = append(found, from.key, entries)
 		}
 	}

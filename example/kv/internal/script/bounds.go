@@ -78,12 +78,21 @@ var (
 
 // Budget bounds the steps of several scripts together. The first steps of each script are its own, so short scripts run however many
 // there are, and also after others have used up the budget. The zero value is a full budget.
-type Budget struct{ spent int }
+type Budget struct {
+	spent int
+	total int64
+}
+
+// Total returns the work of all scripts so far, in steps. It includes their own first steps, and the copying of their memory.
+func (b *Budget) Total() int64 { return b.total }
 
 // allowance returns how many steps the next script may take.
 func (b *Budget) allowance() int { return min(stepsMax, ownSteps+sharedSteps-b.spent) }
 
-func (b *Budget) charge(steps int) { b.spent += max(0, steps-ownSteps) }
+func (b *Budget) charge(steps, bytes int) {
+	b.spent += max(0, steps-ownSteps)
+	b.total += int64(steps + bytes/bytesPerStep)
+}
 
 // meter counts what a script may still use.
 type meter struct {

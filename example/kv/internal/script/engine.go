@@ -133,7 +133,7 @@ func (e *Engine) use(c Call, work func(*machine) (any, error)) (answer any, err 
 		answer, err = nil, exactError("ERR error in error handling")
 	}
 	ended := m.ended
-	budget.charge(allowed - m.steps)
+	budget.charge(allowed-m.steps, bytesMax-m.bytes)
 	m.reset()
 	if ended == errSteps && allowed < stepsMax {
 		ended = errShared
