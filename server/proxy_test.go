@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
@@ -91,6 +92,7 @@ func testANodeWithoutDataIsAProxy(t *testing.T) {
 		t.Fatalf("remove: %d %s", code, answer)
 	}
 	says("connect member add")
+	time.Sleep(time.Second) // the proxy caches the result of its last search for a member for 100 ms
 	dial(t, lost).expect("get\r\n", noMember)
 	c.expect("get\r\n", ":3")
 	closeServer(t, proxy)
