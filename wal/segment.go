@@ -213,6 +213,8 @@ func ignoreMissing(err error) error {
 
 const fillStepBytes = 1 << 20
 
+var fillZeros [fillStepBytes]byte // read-only
+
 func fillSegment(f vfs.File, size int64, how filling, between func() error) error {
 	if err := f.Truncate(0); err != nil {
 		return err
@@ -235,10 +237,8 @@ func fillSegment(f vfs.File, size int64, how filling, between func() error) erro
 // If between is nil, or once it returns errAwaited, an append is waiting for this segment, so the rest is
 // synced only once, at the end.
 func writeZeros(f vfs.File, from, to int64, between func() error) error {
-	buf := make([]byte, min(fillStepBytes, to-from))
-	for at := from; at < to; at += int64(len(buf)) {
-		n := min(int64(len(buf)), to-at)
-		if _, err := f.WriteAt(buf[:n], at); err != nil {
+	for at := from; at < to; at += fillStepBytes {
+		if _, err := f.WriteAt(fillZeros[:min(fillStepBytes, to-at)], at); err != nil {
 			return err
 		}
 		if between == nil {
