@@ -413,7 +413,10 @@ func TestNewDiskGetsThePartOfItsMember(t *testing.T) {
 
 func TestPersonLetsANewDiskIn(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, func(o *node.Options) { o.ReplaceAfter = -1 })
+		c := newTestCluster(t, 3, func(o *node.Options) {
+			o.ReplaceAfter = -1
+			o.Tick = 250 * time.Millisecond // each tick of the long wait costs CPU time
+		})
 		c.ready()
 		c.add(1, 2)
 		before := c.registered()

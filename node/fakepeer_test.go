@@ -101,7 +101,7 @@ func besideFakeLeader(t *testing.T, change func(*node.Options)) (*node.Node, *fa
 	t.Helper()
 	own, other := listen(t), listen(t)
 	o := node.Options{ClusterID: "test", ID: 1, Dir: t.TempDir(), PeerListener: own,
-		Tick: tick, ElectionTicks: 10_000, SegmentBytes: 1 << 20,
+		Tick: tick, ElectionTicks: 10_000, SegmentBytes: segmentBytes,
 		Members: []node.Member{{ID: 1, Address: own.Addr().String()},
 			{ID: 2, Address: other.Addr().String()}},
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}

@@ -17,7 +17,7 @@ func pair(t *testing.T) (first, joins node.Options) {
 	t.Helper()
 	one, two := node.Member{ID: 1, Address: network.Address()}, node.Member{ID: 2, Address: network.Address()}
 	o := node.Options{ClusterID: "test", Tick: tick, SyncTimeout: waitMax,
-		SegmentBytes: 1 << 20, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+		SegmentBytes: segmentBytes, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	first, joins = o, o
 	first.ID, first.Dir, first.Members, first.Others = 1, t.TempDir(), []node.Member{one}, []node.Member{two}
 	joins.ID, joins.Dir, joins.Members, joins.Others = 2, t.TempDir(), []node.Member{two}, []node.Member{one}

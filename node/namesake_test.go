@@ -38,7 +38,7 @@ func newSite(t *testing.T) *site {
 func (s *site) start(id uint64, first []uint64, joining ...uint64) {
 	s.t.Helper()
 	s.stop(id)
-	o := node.Options{ClusterID: "test", ID: id, Dir: filepath.Join(s.dir, fmt.Sprint(id)), Tick: tick, SegmentBytes: 1 << 20,
+	o := node.Options{ClusterID: "test", ID: id, Dir: filepath.Join(s.dir, fmt.Sprint(id)), Tick: tick, SegmentBytes: segmentBytes,
 		ReplaceAfter: s.replaceAfter, Join: slices.Contains(joining, id), Logger: slog.New(slog.NewTextHandler(s.t.Output(), nil))}
 	for _, other := range slices.Concat(first, joining) {
 		m := node.Member{ID: other, Address: s.addresses[other]}

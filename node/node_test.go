@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"testing"
@@ -18,6 +19,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -32,10 +34,14 @@ const tick = 20 * time.Millisecond
 // replaceAfter is for how long a member with a new disk waits in most clusters here.
 const replaceAfter = 2 * time.Second
 
-// TestMain gives the tests more processors than a small machine has, because a goroutine that syncs a file keeps its processor
-// for a while.
+// segmentBytes is small because a node fills four WAL segments with zeros, and reads them at each restart.
+const segmentBytes = 128 << 10
+
 func TestMain(m *testing.M) {
-	runtime.GOMAXPROCS(max(8, runtime.GOMAXPROCS(0)))
+	if !disktest.PreferMemory() {
+		runtime.GOMAXPROCS(max(8, runtime.GOMAXPROCS(0))) // a goroutine keeps its processor for a while during an fsync
+	}
+	debug.SetGCPercent(400) // the live heap is small, so the default would collect very often
 	goleak.VerifyTestMain(m)
 }
 
@@ -106,7 +112,7 @@ func newTestCluster(t *testing.T, size int, change func(*node.Options)) *testClu
 	t.Helper()
 	c := &testCluster{t: t, dir: t.TempDir(), nodes: map[uint64]*node.Node{},
 		groups: map[uint64]*node.Group{}, joining: map[uint64]node.Member{}}
-	c.options = node.Options{ClusterID: "test", Tick: tick, SegmentBytes: 1 << 20, ReplaceAfter: replaceAfter}
+	c.options = node.Options{ClusterID: "test", Tick: tick, SegmentBytes: segmentBytes, ReplaceAfter: replaceAfter}
 	for id := range uint64(size) {
 		c.options.Members = append(c.options.Members,
 			node.Member{ID: id + 1, Address: network.Address()})

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -113,7 +114,9 @@ func TestNodeThatBeganAloneIsNotAdded(t *testing.T) {
 		s.age([]uint64{1, 2, 3}, 1, 2, 3)
 		s.begin(4)
 		before := s.positions(4)
-		if _, err := s.nodes[1].Group(1).Change(background(t), node.Change{Add: []node.Member{{ID: 4, Address: s.addresses[4]}}}, nil); err == nil {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*longEnough)
+		defer cancel()
+		if _, err := s.nodes[1].Group(1).Change(ctx, node.Change{Add: []node.Member{{ID: 4, Address: s.addresses[4]}}}, nil); err == nil {
 			t.Error("the node was added")
 		}
 		if after := s.positions(4); after != before {

@@ -18,7 +18,7 @@ import (
 func TestMemberThatCannotTellItsCommands(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		own, other := listen(t), listen(t)
-		o := node.Options{ClusterID: "test", ID: 1, Dir: t.TempDir(), PeerListener: own, Tick: tick, SegmentBytes: 1 << 20,
+		o := node.Options{ClusterID: "test", ID: 1, Dir: t.TempDir(), PeerListener: own, Tick: tick, SegmentBytes: segmentBytes,
 			Commands: map[string]string{"pay": "int"},
 			Members:  []node.Member{{ID: 1, Address: own.Addr().String()}, {ID: 2, Address: other.Addr().String()}},
 			Logger:   slog.New(slog.NewTextHandler(t.Output(), nil))}

@@ -16,7 +16,7 @@ import (
 // memory. The clock is real too, so the election timeout is longer than the test: it elects the leader itself.
 func TestCommandsAndReadsOverTCP(t *testing.T) {
 	t.Parallel()
-	o := node.Options{ClusterID: "test", Tick: tick, ElectionTicks: 100_000, SegmentBytes: 1 << 20,
+	o := node.Options{ClusterID: "test", Tick: tick, ElectionTicks: 100_000, SegmentBytes: segmentBytes,
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	for i, address := range porttest.Addresses(t, 3) {
 		o.Members = append(o.Members, node.Member{ID: uint64(i + 1), Address: address})

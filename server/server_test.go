@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -34,6 +36,8 @@ func TestMain(m *testing.M) {
 		server.Main(programService())
 	}
 	proctest.Overlap()
+	disktest.PreferMemory()
+	debug.SetGCPercent(400) // the live heap is small, so the default would collect very often
 	bulkEnvironment()
 	goleak.VerifyTestMain(m)
 }

@@ -447,7 +447,7 @@ func dependencies() []dependency {
 			[]string{"client", "node", "server/internal/adminport", "server/internal/backend", "server/internal/clientport",
 				"server/internal/socket", "transport"}},
 		{"golang.org/x/sys", "calls of the operating system that os does not have",
-			[]string{"internal/test/proctest", "internal/vfs", "server/internal/socket"}},
+			[]string{"internal/test/disktest", "internal/test/proctest", "internal/vfs", "server/internal/socket"}},
 		{"github.com/spf13/cobra", "the command line", []string{"cmd/connect"}},
 		{"golang.org/x/term", "a terminal that does not show a password", []string{"cmd/connect"}},
 		{"github.com/anishathalye/porcupine", "the search for an order that explains a history",

@@ -1,4 +1,4 @@
-// Package disktest scales the timeouts of tests to the speed of the disk they run on.
+// Package disktest scales the timeouts of tests to the speed of the disk they run on, or keeps their files in memory.
 package disktest
 
 import (
