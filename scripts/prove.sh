@@ -63,14 +63,14 @@ prove "broken transfers of snapshots, 4 rounds" ./server -run 'TransfersThatBrea
 prove "lost majorities, 6 rounds" ./example/kv -run 'TestLostMajority$' -recover.rounds=6
 prove "subscribers of killed nodes, 20 rounds" ./server/internal/follow -run 'TestSubscribersOutliveKills$' -follow.rounds=20
 prove "scripts and commands that wait, 60 killed leaders" ./internal/test/torture -run 'TestStructuresOutliveLeaders$' -torture.kills=60
-prove "crash images, 20,000 of them, and a fault in every operation" ./wal -run 'TestCrashEnumeration|TestFault' \
-	-wal.images=20000 -wal.faults=1
+prove "crash images, 20,000 of them, and a fault in every operation" ./wal -wal.images=20000 -wal.faults=1 -wal.long
 prove "random trials, 300 seeds, and their mutants" ./internal/raft/replica -run 'TestRandom$|Mutants' \
 	-random.seeds=300 -random.mutants
 prove_by "random scripts, 100,000 of them, beside Redis" random_scripts
 # Seeds that go test ./... has not run.
+prove "simulation, seeds 31 to 60" ./internal/test/sim -run 'TestSeeds$' -sim.seed=31 -sim.seeds=30
 prove "simulation, 3,000 seeds" ./internal/test/sim -run 'TestSeeds$' -sim.seed=1000 -sim.seeds=3000
-prove "simulation, mutants" ./internal/test/sim -run 'TestSourceMutantsAreCaught$' -sim.mutants
+prove "simulation, mutants" ./internal/test/sim -run 'MutantsAreCaught$' -sim.mutants
 # In the foreground, or Ctrl-C would not reach it.
 prove_by "torture, 3 minutes" timeout --foreground "$limit" scripts/torture.sh -duration 3m
 prove_by "torture, 40 rounds of accidents" timeout --foreground "$limit" scripts/torture.sh -rounds 40

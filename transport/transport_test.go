@@ -2,6 +2,7 @@ package transport_test
 
 import (
 	"errors"
+	"runtime/debug"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -11,7 +12,10 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the live heap is small, so the default would collect very often
+	goleak.VerifyTestMain(m)
+}
 
 func appendMessage(from, to, index uint64, data ...[]byte) *raftpb.Message {
 	m := &raftpb.Message{

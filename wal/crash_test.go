@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-var imagesMax = flag.Int("wal.images", 2000,
+var imagesMax = flag.Int("wal.images", 1000,
 	"how many crash images the enumeration checks, besides those of recoveries; 0 is without limit")
 
 // crashImages is how many images the workloads have in any case; only recordings decide how many more.

@@ -360,7 +360,7 @@ var damages = []damage{
 	{"cut", func(data []byte, at int) []byte { return data[:at] }},
 }
 
-// TestDamageIsNeverSilent spoils each file of a closed log at every 61st byte. The log must hold
+// TestDamageIsNeverSilent spoils each file of a closed log at regular offsets. The log must hold
 // all it held, or Open must name the damage; with Repair the groups that are not fenced are whole,
 // and a fenced one is whole up to its hole and mends.
 func TestDamageIsNeverSilent(t *testing.T) {
@@ -375,7 +375,7 @@ func TestDamageIsNeverSilent(t *testing.T) {
 		for _, name := range names {
 			path := filepath.Join(crashDir, name)
 			size := len(fileBytes(t, w.fs, path))
-			for at := 0; at < size; at += 61 {
+			for at := 0; at < size; at += shortOrLong(181, 61) {
 				fs := visible(w.fs)
 				spoil(t, fs, path, at, d)
 				err := w.expectWholeOrDamaged(visible(fs))

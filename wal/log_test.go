@@ -2,6 +2,8 @@ package wal_test
 
 import (
 	"errors"
+	"flag"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"testing"
@@ -17,6 +19,16 @@ import (
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400) // little is alive, much is made
 	goleak.VerifyTestMain(m)
+}
+
+var long = flag.Bool("wal.long", false, "give the model and corruption tests more seeds and offsets")
+
+// shortOrLong returns the size of a test by default, or with -wal.long.
+func shortOrLong(short, full int) int {
+	if *long {
+		return full
+	}
+	return short
 }
 
 func TestRoundTrip(t *testing.T) {
@@ -294,7 +306,8 @@ func TestManyGroups(t *testing.T) {
 
 // TestProgress opens a log of more than two steps and watches.
 func TestProgress(t *testing.T) {
-	t.Parallel()
+	// The test runs alone and frees its log. Otherwise the next collection would wait for five times its size.
+	t.Cleanup(runtime.GC)
 	o := testOptions(vfs.NewMem())
 	o.SegmentBytes = 16 << 20
 	l := open(t, o)

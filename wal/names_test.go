@@ -42,7 +42,7 @@ func TestNamesOfKilledProcessBecomeDurable(t *testing.T) {
 			more = killed(fs, n, func() { _, _ = wal.Open(o) })
 			fs.Kill()
 			died := killed(fs, m, func() { _, _ = wal.Open(o) })
-			for seed := range uint64(12) {
+			for seed := range uint64(shortOrLong(4, 12)) {
 				o.FS = fs.Crash(seed)
 				l, err := wal.Open(o)
 				if err != nil {

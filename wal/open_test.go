@@ -298,7 +298,7 @@ func TestGroupMadeAnewAfterCrash(t *testing.T) {
 // TestModel runs random calls against the log and a naive model, with restarts and kills between.
 func TestModel(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(40) {
+	for seed := range uint64(shortOrLong(12, 40)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runModel(t, seed) })
 	}
 }

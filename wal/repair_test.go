@@ -17,14 +17,14 @@ import (
 func TestRepairModel(t *testing.T) {
 	t.Parallel()
 	seeds := []uint64{416, 2921, 3160, 3363, 6968, 8941} // found something once
-	for seed := range uint64(150) {
+	for seed := range uint64(shortOrLong(60, 150)) {
 		seeds = append(seeds, seed)
 	}
 	fenced := 0
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { fenced += repairModel(t, seed) })
 	}
-	if fenced < 50 {
+	if fenced < shortOrLong(20, 50) {
 		t.Errorf("only %d groups were fenced", fenced)
 	}
 }

@@ -53,11 +53,11 @@ func sendEarly(kind string) []mutanttest.Edit {
 
 // TestRandomFindsMutants shows that TestRandom would find faults like these.
 func TestRandomFindsMutants(t *testing.T) {
-	for i, m := range randomMutants {
+	for _, m := range randomMutants {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // each is processes of its own
 			changed := mutanttest.Of(t, ".", m.edits)
-			if i > 0 && !*randomFlags.mutants {
+			if !*randomFlags.mutants {
 				t.Skip("only its place in the source was looked for: -random.mutants builds it")
 			}
 			m.find(t, changed)

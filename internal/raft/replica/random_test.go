@@ -17,18 +17,22 @@ var randomFlags = struct {
 	wish    *string
 	mutants *bool
 }{
-	seeds:   flag.Int("random.seeds", 100, "how many seeds TestRandom runs, 0 = until it is stopped"),
+	seeds:   flag.Int("random.seeds", 50, "how many seeds TestRandom runs, 0 = until it is stopped"),
 	seed:    flag.Uint64("random.seed", 1, "the first seed"),
 	brief:   flag.Bool("random.brief", false, "only name violations, and go on with the next seed"),
 	shown:   flag.Int("random.events", 80, "how many of the last events a report shows"),
 	wish:    flag.String("random.troubles", "", "names of troubles, separated by commas; default is a draw for each seed"),
-	mutants: flag.Bool("random.mutants", false, "have TestRandomFindsMutants build all mutants, not only the first"),
+	mutants: flag.Bool("random.mutants", false, "have TestRandomFindsMutants build and run the mutants"),
+}
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // the live heap is small, so the default would collect very often
+	m.Run()
 }
 
 // TestRandom runs groups of cores whose members, links, disks and troubles are drawn from a seed. The same seed
 // gives the same trial.
 func TestRandom(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // little is alive, much is made
 	var wish []trouble
 	if *randomFlags.wish != "" {
 		var err error

@@ -5,11 +5,17 @@ import "testing"
 // catchSeeds is how many seeds a mutant may survive.
 const catchSeeds = 500
 
+// quickMutants is how many mutants run without -sim.mutants.
+const quickMutants = 5
+
 // TestMutantsAreCaught puts each mutant into the product and expects a violation. A mutant that
 // lives means that the simulation does not see what it should.
 func TestMutantsAreCaught(t *testing.T) {
 	for m := noMutant + 1; m < mutants; m++ {
 		t.Run(m.String(), func(t *testing.T) {
+			if m > noMutant+quickMutants && !*flags.mutants {
+				t.Skip("runs with -sim.mutants")
+			}
 			for seed := uint64(1); seed <= catchSeeds; seed++ {
 				p := m.runs().draw(seed)
 				r := simulate(t, seed, p, m, nil)

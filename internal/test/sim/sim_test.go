@@ -23,7 +23,7 @@ type settings struct {
 }
 
 var flags = settings{
-	seeds:   flag.Int("sim.seeds", 60, "how many seeds to run"),
+	seeds:   flag.Int("sim.seeds", 30, "how many seeds to run"),
 	seed:    flag.Uint64("sim.seed", 1, "the first seed"),
 	seconds: flag.Int("sim.seconds", 20, "virtual seconds with faults"),
 	faults: flag.String("sim.faults", "", "kinds of faults, separated by commas, for three nodes; "+
@@ -31,8 +31,13 @@ var flags = settings{
 	first:   flag.Bool("sim.first", false, "end with the first violation, and only name it"),
 	brief:   flag.Bool("sim.brief", false, "name violations only, do not look for what they need"),
 	mutant:  flag.String("sim.mutant", "", "run as for this source mutant, but without it"),
-	mutants: flag.Bool("sim.mutants", false, "build a simulation for each source mutant, and expect it to be caught"),
+	mutants: flag.Bool("sim.mutants", false, "expect all mutants to be caught, also those that need a build"),
 	traces:  flag.String("sim.traces", "", "directory for traces; default is that for temporary files"),
+}
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(1600) // the live heap is small, so the default would collect very often
+	m.Run()
 }
 
 // only is the kinds of faults that are asked for; nil means no wish.
@@ -63,7 +68,6 @@ func (s settings) length() time.Duration { return time.Duration(*s.seconds) * ti
 
 // TestSeeds runs seeds, each with a cluster, a load and faults of its own.
 func TestSeeds(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // little is alive, much is made
 	var virtual time.Duration
 	var total stats
 	began, elections, committed, events, hash := time.Now(), 0, 0, uint64(0), uint64(0)
