@@ -16,7 +16,13 @@ import (
 // have not changed for a long time: see [waittest.Until].
 func (c *Cluster) Await(what string, condition func() bool) {
 	c.t.Helper()
-	if err := waittest.Until(c.progress, condition); err != nil {
+	begun := time.Now()
+	paced := func() bool {
+		// Most conditions send requests to the nodes, so a long wait checks less often.
+		time.Sleep(min(time.Since(begun)/8, 150*time.Millisecond))
+		return condition()
+	}
+	if err := waittest.Until(c.progress, paced); err != nil {
 		c.t.Fatalf("waited in vain until %s: %v", what, err)
 	}
 }

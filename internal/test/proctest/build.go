@@ -48,7 +48,7 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-// Overlap lets twice as many parallel tests run at a time as there are processors, unless -parallel says
+// Overlap lets four times as many parallel tests run at a time as there are processors, unless -parallel says
 // otherwise. It is for TestMain of packages whose tests mostly wait for elections, disks and timeouts.
 func Overlap() {
 	flag.Parse()
@@ -57,7 +57,7 @@ func Overlap() {
 	if chosen {
 		return
 	}
-	if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(4*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err) // there is no such flag outside of a test binary
 	}
 }
@@ -65,7 +65,7 @@ func Overlap() {
 // Build compiles a main package of the module and returns the path of the binary.
 func Build(t testing.TB, pkg string) string {
 	t.Helper()
-	compile := func() (string, error) { return build(t.TempDir(), pkg) }
+	compile := func() (string, error) { return build(filepath.Join(t.TempDir(), "program"), pkg) }
 	if shared != nil {
 		compile = shared.once(pkg)
 	}
@@ -81,15 +81,15 @@ func (p *programs) once(pkg string) func() (string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.made[pkg] == nil {
-		dir := filepath.Join(p.dir, strconv.Itoa(len(p.made)))
-		p.made[pkg] = sync.OnceValues(func() (string, error) { return build(dir, pkg) })
+		binary := filepath.Join(p.dir, "program"+strconv.Itoa(len(p.made)))
+		p.made[pkg] = sync.OnceValues(func() (string, error) { return build(binary, pkg) })
 	}
 	return p.made[pkg]
 }
 
-func build(dir, pkg string) (string, error) {
-	binary := filepath.Join(dir, "program")
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", binary, pkg).CombinedOutput(); err != nil {
+// build copies the binary out of the build cache. Only go run keeps binaries there; go build would link it again each time.
+func build(binary, pkg string) (string, error) {
+	if out, err := exec.Command("go", "run", "-exec", "cp", pkg, binary).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}
 	return binary, nil

@@ -16,7 +16,7 @@ import (
 // second.
 const QuickReturn = "[raft]\nreplace_after = \"1s\"\n"
 
-// WithQuickReturn writes a copy of the cluster file with QuickReturn, which the releases do not know, and returns its path.
+// WithQuickReturn writes a copy of the cluster file with QuickReturn, which releases before 0.3 reject, and returns its path.
 func (c *Cluster) WithQuickReturn() string {
 	c.t.Helper()
 	text, err := os.ReadFile(c.Config)
