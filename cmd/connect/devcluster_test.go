@@ -2,13 +2,13 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -55,21 +55,10 @@ func TestDevFollowsEdits(t *testing.T) {
 	dev.await("warning: main.go:21: a read changes the state")
 }
 
-// buildDevService returns the path of an executable of testdata/devservice.
-func buildDevService(t *testing.T) string {
-	program := filepath.Join(t.TempDir(), "service")
-	build := exec.Command("go", "build", "-o", program, ".")
-	build.Dir = filepath.Join(sourceDir(), "cmd/connect/testdata/devservice")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return program
-}
-
 // TestDevMovesToFreePorts runs two copies of a folder, so even the cluster id does not tell the services apart.
 func TestDevMovesToFreePorts(t *testing.T) {
 	t.Parallel()
-	program := buildDevService(t)
+	program := proctest.Build(t, "./testdata/devservice")
 	f, other := newDevFolder(t, 2, 1), &devFolder{T: t, dir: t.TempDir()}
 	file, nodes := f.read("cluster.toml"), f.members("cluster.toml")
 	other.write("cluster.toml", file)
@@ -115,7 +104,7 @@ func TestDevMovesToFreePorts(t *testing.T) {
 // TestDevGoesOnWithoutANode whose data it cannot use, and --fresh removes the data of all nodes and nothing else.
 func TestDevGoesOnWithoutANode(t *testing.T) {
 	t.Parallel()
-	program := buildDevService(t)
+	program := proctest.Build(t, "./testdata/devservice")
 	f := newDevFolder(t, 3, 0)
 	nodes := f.members("cluster.toml")
 	dev := f.dev("--watch=false", program)

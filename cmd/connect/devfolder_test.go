@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/children"
@@ -125,6 +126,7 @@ func (f *devFolder) call(m config.Member, command, want string) {
 type devRun struct {
 	*devFolder
 	output string // the file
+	work   string // the directory in which its go commands have files while they run
 	seen   int    // bytes of it that await has passed
 	stop   func()
 }
@@ -138,10 +140,12 @@ func (f *devFolder) dev(args ...string) *devRun {
 	defer out.Close()
 	command, starter := f.command(append([]string{"dev"}, args...)...), children.New()
 	command.Stdout, command.Stderr = out, out
+	r := &devRun{devFolder: f, output: out.Name(), work: f.TempDir()}
+	// The service is linked after each edit, which is faster without debug information.
+	command.Env = append(os.Environ(), "GOTMPDIR="+r.work, "GOFLAGS="+os.Getenv("GOFLAGS")+" -ldflags=-s")
 	if err := starter.Start(command); err != nil {
 		f.Fatal(err)
 	}
-	r := &devRun{devFolder: f, output: out.Name()}
 	r.stop = sync.OnceFunc(func() {
 		defer starter.Close()
 		_ = command.Process.Signal(os.Interrupt) // Wait tells if it has ended before
@@ -161,13 +165,24 @@ func (r *devRun) await(texts ...string) string {
 	r.Helper()
 	from := r.seen
 	for _, text := range texts {
-		proctest.Within(r, waittest.Max/2, "connect dev prints "+text, func() bool { // a build shows no progress
+		err := waittest.Until(r.progress, func() bool {
 			i := strings.Index(r.read(r.output)[r.seen:], text)
 			if i >= 0 {
 				r.seen += i + len(text)
 			}
 			return i >= 0
 		})
+		if err != nil {
+			r.Fatalf("connect dev does not print %q: %v", text, err)
+		}
 	}
 	return r.read(r.output)[from:r.seen]
+}
+
+// progress changes when connect dev prints something, and all the time during a build, which prints nothing.
+func (r *devRun) progress() string {
+	if files, err := os.ReadDir(r.work); err == nil && len(files) > 0 {
+		return fmt.Sprint("building at ", time.Now())
+	}
+	return r.read(r.output)
 }
