@@ -1,7 +1,10 @@
 package main_test
 
 import (
+	"bytes"
 	"flag"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/connectraft/connect/client"
@@ -64,6 +67,28 @@ func TestUpgradeWithAnEmptyDisk(t *testing.T) {
 	}
 }
 
+// withoutRejoin returns a cluster file with which a node of the release does not rejoin by itself. Releases before 0.3 never do,
+// and reject the key.
+func withoutRejoin(t *testing.T, c *proctest.Cluster) string {
+	t.Helper()
+	program, err := os.ReadFile(*released)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Contains(program, []byte("replace_after")) {
+		return c.Config
+	}
+	text, err := os.ReadFile(c.Config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(c.Dir, "never.toml")
+	if err := os.WriteFile(path, append(text, "[raft]\nreplace_after = \"never\"\n"...), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 // upgradeWithAnEmptyDisk upgrades the nodes in their order. The one whose turn is given has lost its directory.
 func upgradeWithAnEmptyDisk(t *testing.T, turn int) {
 	c := releasedCluster(t)
@@ -71,6 +96,7 @@ func upgradeWithAnEmptyDisk(t *testing.T, turn int) {
 	l.progressed(t, c)
 	empty := c.Nodes[turn]
 	c.LoseDirectory(empty)
+	empty.Config = withoutRejoin(t, c)
 	c.Start(empty)
 	empty.AwaitNotReady("member replace")
 	l.progressed(t, c)

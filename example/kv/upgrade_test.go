@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
+	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -23,6 +25,26 @@ func releasedCluster(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
 		n.Program = *released
 	}
 	return c, proctest.NewOperator(t, "../../cmd/connect")
+}
+
+// releaseHasDatabases reports whether the release has separate databases, as 0.3 and later ones do.
+func releaseHasDatabases(t *testing.T) bool {
+	t.Helper()
+	program, err := os.ReadFile(*released)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return bytes.Contains(program, []byte("partdb"))
+}
+
+// clusterWithoutDatabases is releasedCluster for tests of the releases in which SELECT 0 and SELECT 1 have the same keys.
+func clusterWithoutDatabases(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
+	t.Helper()
+	c, o := releasedCluster(t)
+	if releaseHasDatabases(t) {
+		t.Skip("this release has databases: see TestUpgradeKeepsDatabases")
+	}
+	return c, o
 }
 
 func setProgram(c *proctest.Cluster, n *proctest.Node, program string) {
@@ -56,25 +78,54 @@ func wantNumbers(t *testing.T, c *proctest.Cluster, want map[int]string) {
 	}
 }
 
+// TestUpgradeKeepsDatabases takes a cluster of a release with databases through an upgrade, a downgrade and a backup. Each number
+// keeps its keys, whether it is a database or a group.
+func TestUpgradeKeepsDatabases(t *testing.T) {
+	c, o := releasedCluster(t)
+	if !releaseHasDatabases(t) {
+		t.Skip("this release has no databases: see TestUpgradeKeepsNumbers")
+	}
+	c.StartAll()
+	c.Ready()
+	afterSelect(t, c.Nodes[0], 15, "set k first")
+	o.Run("group create 2 --admin", c.Nodes[0].Admin)
+	step := func(n *proctest.Node, value string) {
+		t.Helper()
+		want := map[int]string{3: "(nil)", 15: `"first"`}
+		for number := range 3 {
+			afterSelect(t, n, number, fmt.Sprintf("set k %s-%d", value, number))
+			want[number] = fmt.Sprintf(`"%s-%d"`, value, number)
+		}
+		wantNumbers(t, c, want)
+	}
+	upgradeDowngradeAndRestore(t, c, o, step)
+}
+
 // TestUpgradeKeepsNumbers takes a cluster of a release through an upgrade, back, and through a backup. SELECT means the same all the time.
 func TestUpgradeKeepsNumbers(t *testing.T) {
-	c, o := releasedCluster(t)
+	c, o := clusterWithoutDatabases(t)
 	c.StartAll()
 	c.Ready()
 	o.Run("group create 2 --admin", c.Nodes[0].Admin)
 	afterSelect(t, c.Nodes[0], 2, "set k group")
-	step := func(n *proctest.Node, value string) {
+	// The first group has had no write so far.
+	upgradeDowngradeAndRestore(t, c, o, func(n *proctest.Node, value string) {
 		t.Helper()
 		afterSelect(t, n, 1, "set k "+value)
 		wantNumbers(t, c, map[int]string{0: `"` + value + `"`, 1: `"` + value + `"`, 2: `"group"`})
 		newDialog(t, n).say("select 3 = (error) NOGROUP")
-	}
-	for i, n := range c.Nodes { // the first group has had no write so far
-		restartWith(t, c, proctest.Self(t), n)
-		step(n, fmt.Sprint("up", i))
-		if i < 2 {
+		if value == "up0" || value == "up1" { // a member still runs the release
 			newDialog(t, n).say("partdb 0 = (error) UPGRADING")
 		}
+	})
+}
+
+// upgradeDowngradeAndRestore upgrades the nodes one after the other, downgrades them, and restores a backup of the upgraded cluster.
+// After each change it calls step with the node and a name of the change: up0 to up2, down0 to down2, and restored.
+func upgradeDowngradeAndRestore(t *testing.T, c *proctest.Cluster, o *proctest.Operator, step func(*proctest.Node, string)) {
+	for i, n := range c.Nodes {
+		restartWith(t, c, proctest.Self(t), n)
+		step(n, fmt.Sprint("up", i))
 	}
 	for i, n := range c.Nodes {
 		if i == 1 { // the first replays its log
@@ -98,7 +149,7 @@ func TestUpgradeKeepsNumbers(t *testing.T) {
 
 // TestUpgradeAndPart parts the databases of a cluster that a release has begun, while clients are connected.
 func TestUpgradeAndPart(t *testing.T) {
-	c, o := releasedCluster(t)
+	c, o := clusterWithoutDatabases(t)
 	c.StartAll()
 	c.Ready()
 	first, second, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
@@ -150,19 +201,23 @@ func TestUpgradeAndPart(t *testing.T) {
 	wantNumbers(t, c, parted)
 }
 
-// TestUpgradeOfAMixedBeginning begins a cluster with both programs. It is an older one.
+// TestUpgradeOfAMixedBeginning bootstraps a cluster with both programs. It has databases only if the release has them.
 func TestUpgradeOfAMixedBeginning(t *testing.T) {
 	c, _ := releasedCluster(t)
 	c.Nodes[0].Program, c.Nodes[1].Program = proctest.Self(t), proctest.Self(t)
 	c.StartAll()
 	c.Ready()
 	afterSelect(t, c.Nodes[0], 1, "set k one")
-	wantNumbers(t, c, map[int]string{0: `"one"`, 1: `"one"`})
+	want := map[int]string{0: `"one"`, 1: `"one"`}
+	if releaseHasDatabases(t) {
+		want[0] = "(nil)"
+	}
+	wantNumbers(t, c, want)
 }
 
 // TestUpgradeWhileAnOlderMemberIsDown wants no databases parted without a member's word, even in a cluster that has had no write.
 func TestUpgradeWhileAnOlderMemberIsDown(t *testing.T) {
-	c, _ := releasedCluster(t)
+	c, _ := clusterWithoutDatabases(t)
 	c.StartAll()
 	c.Ready()
 	for _, n := range c.Nodes {
