@@ -30,13 +30,16 @@ type drill struct {
 	meanwhile func()
 }
 
+// smallSegments is for rows without a configuration of their own. A node fills four segments with zeros when it starts.
+const smallSegments = "[log]\nsegment = \"256KiB\"\n[limits]\nentry = \"32KiB\"\ncommand = \"32KiB\"\n"
+
 // newDrill starts a cluster, and returns when it has acknowledged one write and knows the directories of its members.
 func newDrill(t *testing.T, r *row) *drill {
 	d := &drill{t: t, secure: r.secure, home: filepath.Join(t.TempDir(), "Ann's files")}
 	d.must(os.MkdirAll(filepath.Join(d.home, "bin"), 0o700))
 	d.must(os.Symlink(proctest.Build(t, "../../../cmd/connect"), filepath.Join(d.home, "bin", "connect")))
 	config := fmt.Sprintf("[raft]\ntick = \"%v\"\nreplace_after = %q\nbalance = false\n%s",
-		disktest.Tick(40*time.Millisecond), cmp.Or(r.replaceAfter, "1s"), r.config)
+		disktest.Tick(40*time.Millisecond), cmp.Or(r.replaceAfter, "1s"), cmp.Or(r.config, smallSegments))
 	if r.secure {
 		config += fmt.Sprintf("[tls]\ncert = %q\nkey = %q\nca = %q\nclients = \"off\"\n[access]\nusers = %q\n",
 			d.file("node-{id}.crt"), d.file("node-{id}.key"), d.file("ca.crt"), d.file("users.toml"))
@@ -75,7 +78,7 @@ func (d *drill) must(err error) {
 // try gives a line to a shell, and returns its exit code.
 func (d *drill) try(line string) int {
 	shell := exec.CommandContext(d.t.Context(), "/bin/sh", "-c", line)
-	shell.Dir, shell.Env = d.file("bin"), []string{"PATH=" + d.file("bin")}
+	shell.Dir, shell.Env = d.file("bin"), []string{"PATH=" + d.file("bin"), "GOMAXPROCS=1"}
 	out, err := shell.CombinedOutput()
 	d.shown = string(out)
 	return proctest.ExitCode(err)

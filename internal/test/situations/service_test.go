@@ -21,6 +21,10 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv("CONNECT_TOKEN", secret); err != nil { // for the nodes; the operator's shell does not get it
 		panic(err)
 	}
+	// Many clusters run at a time and mostly wait. With one processor a node wakes fewer threads, which saves CPU time.
+	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
+		panic(err)
+	}
 	proctest.Main(m)
 }
 

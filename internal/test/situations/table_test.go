@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // row brings a situation about in a healthy cluster, and gets out of it by doing what connect status says and nothing else.
@@ -34,22 +35,48 @@ func table() []row {
 		memberRows(),
 		movedRows(),
 		slowRows(),
-		fileRows(), apartRows(), rotatedRows(),
+		fileRows(), apartRows(),
 		accessRows(),
 		serviceRows(),
 		fullDiskRows(),
 		generationRows(),
 
-		newDiskRows(),
+		newDiskRows(), rotatedRows(),
 	)
 }
 
+// TestNextStepHelps runs the first row of each situation.
 func TestNextStepHelps(t *testing.T) {
+	first, _ := splitTable()
+	runRows(t, first)
+}
+
+func TestNextStepHelpsInVariants(t *testing.T) {
+	proctest.Long(t)
+	_, others := splitTable()
+	runRows(t, others)
+}
+
+// splitTable returns the first row of each situation, and the other rows.
+func splitTable() (first, others []row) {
+	seen := map[overview.Situation]bool{}
+	for _, r := range table() {
+		if seen[r.situation] {
+			others = append(others, r)
+		} else {
+			first = append(first, r)
+		}
+		seen[r.situation] = true
+	}
+	return first, others
+}
+
+func runRows(t *testing.T, rows []row) {
 	if runtime.GOOS == "windows" {
 		t.Skip("commands are printed for a POSIX shell")
 	}
 	t.Parallel()
-	for _, r := range table() {
+	for _, r := range rows {
 		t.Run(strings.TrimSpace(string(r.situation)+" "+r.variant), func(t *testing.T) {
 			t.Parallel()
 			d := newDrill(t, &r)
