@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -49,13 +52,24 @@ func standingService() server.Service {
 	}, specs()...)
 }
 
+func newStandingMachine([]statemachine.Request) (statemachine.Machine, error) {
+	return standingService().NewMachine()
+}
+
+// useOneSeed limits smtest to its first seed in this test, unless the user has chosen a seed.
+func useOneSeed(t *testing.T) { t.Setenv("CONNECT_SEED", cmp.Or(os.Getenv("CONNECT_SEED"), "1")) }
+
 // TestReplicasAreEqual looks for whatever would let the nodes differ.
 func TestReplicasAreEqual(t *testing.T) {
-	newMachine := func([]statemachine.Request) (statemachine.Machine, error) { return standingService().NewMachine() }
+	smtest.CheckMachine(t, newStandingMachine, draws(allTypes()...))
+}
+
+// TestReplicasAreEqualForEachType draws the commands of one type at a time, so that they build on each other more often.
+func TestReplicasAreEqualForEachType(t *testing.T) {
+	proctest.Long(t)
 	for of := range forms {
-		t.Run(of, func(t *testing.T) { smtest.CheckMachine(t, newMachine, draws(of)) })
+		t.Run(of, func(t *testing.T) { smtest.CheckMachine(t, newStandingMachine, draws(of)) })
 	}
-	t.Run("all", func(t *testing.T) { smtest.CheckMachine(t, newMachine, draws(allTypes()...)) })
 }
 
 // TestFaults runs the store in simulated clusters.

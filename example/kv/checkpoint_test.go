@@ -22,6 +22,7 @@ const callAll = `local i = 1
 // TestRollBackUndoesAllCommands runs random commands in scripts that are ended. Some of their keys have expired, and a snapshot is
 // being written. A twin gets only the other scripts, which shows damage that snapshots do not have, such as a wrong index.
 func TestRollBackUndoesAllCommands(t *testing.T) {
+	t.Parallel()
 	const more = `; move K 1; copy K K db 2; select (0|0|1|2); pexpire K 1; pexpire K 1; pexpire Y 1
 		(swapdb 0 (1|3)|flushdb|flushall|mset (K V F V)+|del a b c d e f g h i j k l m n o p q r s t);`
 	for _, of := range slices.Sorted(maps.Keys(forms)) {

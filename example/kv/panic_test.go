@@ -18,6 +18,7 @@ var anyCommands = flag.Int("kv.any", 200_000, "how many commands TestNoCommandPa
 // TestNoCommandPanics gives the store commands with any arguments. One that panicked would stop every member, and again
 // after each restart.
 func TestNoCommandPanics(t *testing.T) {
+	t.Parallel()
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(commands)), func(name string) bool {
 		return strings.HasPrefix(name, "flush") // of which there would be too many for anything to grow
 	})

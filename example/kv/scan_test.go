@@ -19,6 +19,7 @@ var scans = []struct{ scan, add, remove string }{
 // TestScanReturnsWhatStays scans while elements come and go. Those that are there all the time are returned, however
 // many others were removed, and the scan ends.
 func TestScanReturnsWhatStays(t *testing.T) {
+	t.Parallel()
 	for _, of := range scans {
 		t.Run(of.scan, func(t *testing.T) {
 			for seed := range uint64(50) {

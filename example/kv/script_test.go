@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/kv/internal/script"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -134,6 +135,7 @@ func TestScriptsPayForExpiredKeys(t *testing.T) {
 
 // TestCommandsOfScriptsArePriced has loops of few and short commands that would take minutes or gigabytes.
 func TestCommandsOfScriptsArePriced(t *testing.T) {
+	t.Parallel()
 	for _, source := range []string{
 		"for i = 1, 1000 do redis.call('setrange', 'k' .. i, 30e6, 'x') end",
 		"redis.call('setrange', 'k', 30e6, 'x') for i = 1, 1000 do redis.call('copy', 'k', i) redis.call('append', i, 'x') end",
@@ -190,8 +192,18 @@ func TestRestoredStoreEvictsTheSameScript(t *testing.T) {
 	}
 }
 
-// TestScriptsKeepReplicasEqual has scripts that try to leave something in the interpreter, and others that store what they see of it.
 func TestScriptsKeepReplicasEqual(t *testing.T) {
+	useOneSeed(t)
+	checkScriptsOnReplicas(t)
+}
+
+func TestScriptsKeepReplicasEqualWithAllSeeds(t *testing.T) {
+	proctest.Long(t)
+	checkScriptsOnReplicas(t)
+}
+
+// checkScriptsOnReplicas has scripts that try to leave something in the interpreter, and others that store what they see of it.
+func checkScriptsOnReplicas(t *testing.T) {
 	sources := []string{
 		"math.randomseed(7) cjson.encode_max_depth(1) redis.setresp(3) return tostring({})",
 		"pcall(rawset, _G, 'x', 1) pcall(table.insert, redis, 1) pcall(setmetatable, string, {}) getmetatable('').x = 1",
@@ -212,7 +224,7 @@ func TestScriptsKeepReplicasEqual(t *testing.T) {
 			client.Command("function load", "replace", library), client.Command("fcall", "f", "0"),
 		}[r.IntN(5)]}, nil
 	}
-	smtest.CheckMachine(t, func([]statemachine.Request) (statemachine.Machine, error) { return standingService().NewMachine() }, draw)
+	smtest.CheckMachine(t, newStandingMachine, draw)
 }
 
 // BenchmarkLockScript takes and releases a lock among 100,000 keys that expire.

@@ -162,6 +162,7 @@ func TestMgetIsBounded(t *testing.T) {
 }
 
 func TestLposIsBounded(t *testing.T) {
+	t.Parallel()
 	s, l := newStore(), new(list)
 	for i := range int64(answerItemsMax + 1) {
 		l.items.Load(i, "x")

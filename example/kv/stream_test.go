@@ -121,6 +121,7 @@ func TestStreamAnswersAreBounded(t *testing.T) {
 
 // Copies of a stream share its blocks and groups, with each other and with the snapshots that are being written.
 func TestCopiesOfStreamsStayApart(t *testing.T) {
+	t.Parallel()
 	shared, apart, r := standing(), standing(), rand.New(rand.NewPCG(1, 2))
 	var writing sync.WaitGroup
 	defer writing.Wait()
