@@ -17,7 +17,10 @@ import (
 
 var crowd = flag.Int("stock.clients", 4500, "how many clients TestOnceWithManyClients has")
 
-func TestOnceThroughKills(t *testing.T) { countThroughKills(t, 8, 2) }
+func TestOnceThroughKills(t *testing.T) {
+	t.Parallel()
+	countThroughKills(t, 8, 2)
+}
 
 // TestOnceWithManyClients has more clients than the 4,096 sessions that a group keeps at first.
 func TestOnceWithManyClients(t *testing.T) {

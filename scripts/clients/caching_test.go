@@ -17,6 +17,7 @@ func rueidisOn(n *proctest.Node) rueidis.ClientOption {
 }
 
 func TestRueidisCaches(t *testing.T) {
+	t.Parallel()
 	ctx, cluster := t.Context(), start(t)
 	var dbs [2]rueidis.Client
 	for i := range dbs {
@@ -44,6 +45,7 @@ func TestRueidisCaches(t *testing.T) {
 
 // A client that waits for a lock of rueidislock is woken only by an invalidation.
 func TestRueidisLock(t *testing.T) {
+	t.Parallel()
 	ctx, cluster := t.Context(), start(t)
 	var lockers [2]rueidislock.Locker
 	for i := range lockers {
@@ -71,6 +73,7 @@ func TestRueidisLock(t *testing.T) {
 }
 
 func TestNodeRedisCaches(t *testing.T) {
+	t.Parallel()
 	need(t, "node", "-e", "require('redis')")
 	cluster := start(t)
 	run(t, command(t, "node", "caching.js", cluster.Nodes[0].Client, cluster.Nodes[1].Client))

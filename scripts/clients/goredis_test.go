@@ -9,6 +9,7 @@ import (
 )
 
 func TestGoRedis(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	db := redis.NewClient(patient(&redis.Options{Addr: start(t).Nodes[1].Client}))
 	defer db.Close()

@@ -10,16 +10,19 @@ import (
 const python = "/usr/bin/python3"
 
 func TestRedisPy(t *testing.T) {
+	t.Parallel()
 	need(t, python, "-c", "import redis")
 	run(t, command(t, python, "clients.py", start(t).Nodes[1].Client))
 }
 
 func TestIORedis(t *testing.T) {
+	t.Parallel()
 	need(t, "node", "-e", "require('ioredis')")
 	run(t, command(t, "node", "clients.js", "ioredis", start(t).Nodes[1].Client))
 }
 
 func TestNodeRedis(t *testing.T) {
+	t.Parallel()
 	need(t, "node", "-e", "require('redis')")
 	run(t, command(t, "node", "clients.js", "redis", start(t).Nodes[1].Client))
 }
@@ -51,6 +54,7 @@ EXEC                        | 1) OK 2) "won"
 `
 
 func TestRedisCLI(t *testing.T) {
+	t.Parallel()
 	need(t, "redis-cli", "--version")
 	var commands, answers strings.Builder
 	for line := range strings.Lines(strings.TrimSpace(session)) {
@@ -70,6 +74,7 @@ func TestRedisCLI(t *testing.T) {
 // TestRedisBenchmark runs all tests of redis-benchmark, which ends at the first error. It does not measure, so it
 // sends few requests.
 func TestRedisBenchmark(t *testing.T) {
+	t.Parallel()
 	need(t, "redis-benchmark", "--version")
 	args := append(options(t, start(t).Nodes[1]), "-P", "16", "-n", "10000", "--csv")
 	out := run(t, command(t, "redis-benchmark", args...))

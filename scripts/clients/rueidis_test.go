@@ -8,6 +8,7 @@ import (
 )
 
 func TestRueidis(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	db, err := rueidis.NewClient(patientRueidis(rueidis.ClientOption{InitAddress: []string{start(t).Nodes[1].Client}}))
 	if err != nil {

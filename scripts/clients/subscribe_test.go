@@ -14,6 +14,7 @@ import (
 
 // TestSubscribe has each client follow a seat of example/seats. The libraries go on after their node has restarted.
 func TestSubscribe(t *testing.T) {
+	t.Parallel()
 	c := proctest.New(t, proctest.Build(t, "./example/seats"), 1, "")
 	c.StartAll()
 	c.Ready()

@@ -32,6 +32,7 @@ func startWithUsers(t *testing.T) *proctest.Cluster {
 }
 
 func TestClientsWithPasswords(t *testing.T) {
+	t.Parallel()
 	ctx, address := t.Context(), startWithUsers(t).Nodes[1].Client
 	web := redis.NewClient(patient(&redis.Options{Addr: address, Username: "web", Password: "pass of web"}))
 	defer web.Close()

@@ -17,6 +17,7 @@ func seatsService() server.Service { return server.Typed(seats.New, seats.Reserv
 
 // TestCluster kills the leader, cuts off the next one, and keeps every command.
 func TestCluster(t *testing.T) {
+	t.Parallel()
 	c := smtest.NewCluster(t, seatsService(), 3)
 	reserve := func(seat string) {
 		t.Helper()

@@ -89,6 +89,7 @@ func asUser(t *testing.T, dir, subtest string) (output string, runs int) {
 }
 
 func TestChildRunsOnlyWithAReason(t *testing.T) {
+	t.Parallel()
 	withMain := t.TempDir()
 	if err := os.WriteFile(filepath.Join(withMain, "main_test.go"), []byte("package p\nfunc TestMain(m *testing.M) {}\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -104,6 +105,7 @@ func TestChildRunsOnlyWithAReason(t *testing.T) {
 }
 
 func TestChildThatWaitsIsEnded(t *testing.T) {
+	t.Parallel()
 	output, _ := asUser(t, ".", "locked")
 	for _, want := range []string{"--- PASS: TestOfAUser/locked", "call smtest.OneProcess(t)", "an earlier one did not end"} {
 		if !strings.Contains(output, want) {
@@ -113,6 +115,7 @@ func TestChildThatWaitsIsEnded(t *testing.T) {
 }
 
 func TestWriteThatNeverReturns(t *testing.T) {
+	t.Parallel()
 	output, _ := asUser(t, ".", "endless")
 	for _, want := range []string{"--- FAIL: TestOfAUser/endless", "does not return", `"count":-1`, "(process_test.go:"} {
 		if !strings.Contains(output, want) {

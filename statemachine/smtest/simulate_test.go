@@ -38,6 +38,7 @@ func TestMistake(t *testing.T) {
 
 // TestSimulate runs a test that has to fail.
 func TestSimulate(t *testing.T) {
+	t.Parallel()
 	const seed = "CONNECT_SEED="
 	for mistake, want := range map[string]string{"clock": seed, "map": seed, "snapshot": seed, "clock in a read": seed,
 		"never drawn": "draw never yields it"} {

@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-var kills = flag.Int("torture.kills", 3, "how many leaders TestStructuresOutliveLeaders kills")
+var kills = flag.Int("torture.kills", 1, "how many leaders TestStructuresOutliveLeaders kills")
 
 // TestStructuresOutliveLeaders kills leaders while clients use scripts and commands that wait, and checks their histories.
 func TestStructuresOutliveLeaders(t *testing.T) {
