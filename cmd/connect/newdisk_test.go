@@ -443,7 +443,8 @@ func TestOneNodeBecomesThree(t *testing.T) {
 	for _, id := range []uint64{2, 3} {
 		proctest.Within(t, waittest.Max, "the node waits to be added", func() bool {
 			why := s.get(id, "/readyz")
-			if strings.Contains(why, "removed") {
+			// The advice about another member that responds late has the word too.
+			if strings.Contains(strings.ReplaceAll(why, "unless it was removed", ""), "removed") {
 				t.Fatalf("node %d never was a member, and says: %s", id, why)
 			}
 			return strings.Contains(why, "connect member add "+s.admin(id))
