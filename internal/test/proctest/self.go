@@ -18,6 +18,10 @@ func AsProgram(main func()) {
 	if err := os.Setenv(asProgram, "1"); err != nil {
 		panic(err)
 	}
+	// Under the race detector each of these processes would sleep for a second before it exits.
+	if err := os.Setenv("GORACE", "atexit_sleep_ms=0 "+os.Getenv("GORACE")); err != nil {
+		panic(err)
+	}
 }
 
 // Self returns the path of the test binary, which acts as its package's program when a test starts it;
