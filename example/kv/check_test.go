@@ -73,4 +73,12 @@ func TestReplicasAreEqualForEachType(t *testing.T) {
 }
 
 // TestFaults runs the store in simulated clusters.
-func TestFaults(t *testing.T) { smtest.Simulate(t, standingService(), draws(allTypes()...)) }
+func TestFaults(t *testing.T) {
+	useOneSeed(t)
+	smtest.Simulate(t, standingService(), draws(allTypes()...))
+}
+
+func TestFaultsWithAllSeeds(t *testing.T) {
+	proctest.Long(t)
+	smtest.Simulate(t, standingService(), draws(allTypes()...))
+}
