@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -82,19 +81,33 @@ func (g *Group) admit(c *drive.Call, command bool) error {
 	return groupEnvironment{g}.Reserve(c)
 }
 
-// awaitAdmission reserves room for a call, and waits for it in the order of arrival.
+// awaitAdmission reserves capacity for a call, and waits for it in the order of arrival. It rejects a call whose context has
+// ended: once the call is queued, withdrawing it would race with the event loop.
 func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, command bool) error {
 	if err := g.drive.Check(&c.Call, command); err != nil {
 		return err
 	}
 	switch err := g.admission.wait(ctx, len(c.Payload)); err {
 	case nil:
+		if ctx.Err() != nil {
+			g.admission.leave(len(c.Payload))
+			return c.Withdraw(context.Cause(ctx))
+		}
 		return nil
 	case errAdmissionClosed:
 		return g.drive.StopError()
 	default:
-		return fmt.Errorf("%w: no room before %w", ErrOverloaded, err)
+		return capacityError(ctx, "too many commands are in flight")
 	}
+}
+
+// capacityError is the error of a call whose context ended while it waited for capacity. A cancellation is not overload: the
+// call might have been admitted a moment later.
+func capacityError(ctx context.Context, reason string) error {
+	if ctx.Err() == context.Canceled {
+		return fmt.Errorf("%w: %w", ErrWithdrawn, context.Cause(ctx))
+	}
+	return fmt.Errorf("%w: %s: %w", ErrOverloaded, reason, context.Cause(ctx))
 }
 
 // Reserve reserves room for a call, if there is room and no other call is waiting for it.
@@ -135,7 +148,7 @@ func (c Call) WaitWhile(ctx context.Context, look <-chan time.Time, isWanted fun
 	return c.call.wait(ctx, look, isWanted)
 }
 
-var errLeft = errors.New("its caller left")
+var errLeft = fmt.Errorf("the caller has left: %w", context.Canceled)
 
 func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
 	c.awaited()

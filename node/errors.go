@@ -22,6 +22,9 @@ var (
 	// ErrOverloaded: the group has as many commands in flight as the options allow. Not applied;
 	// try again later, on any node.
 	ErrOverloaded = drive.ErrOverloaded
+	// ErrWithdrawn: the caller's context ended before the call was started, for example while it was queued
+	// behind a slow command. The error also matches the context's cause. Not applied.
+	ErrWithdrawn = drive.ErrWithdrawn
 	// ErrTooLarge: the command exceeds Options.CommandBytes. Not applied; it never will be.
 	ErrTooLarge = drive.ErrTooLarge
 	// ErrDiskFull: the leader's disk has no room for the command, or this node's for a snapshot.
@@ -156,6 +159,7 @@ type Advice struct {
 //	ErrNoLeader        no        yes                      anyone, later
 //	ErrBehind          no        yes                      anyone, later
 //	ErrOverloaded      no        yes                      anyone, later
+//	ErrWithdrawn       no        yes                      anyone, later
 //	ErrDiskFull        no        yes                      anyone, later
 //	ErrTooLarge        no        of no use
 //	ErrClosed          no        yes                      another node

@@ -29,6 +29,7 @@ var advised = map[string]struct {
 	"ErrNoLeader":       {node.ErrNoLeader, later},
 	"ErrBehind":         {node.ErrBehind, later},
 	"ErrOverloaded":     {node.ErrOverloaded, later},
+	"ErrWithdrawn":      {node.ErrWithdrawn, later},
 	"ErrDiskFull":       {node.ErrDiskFull, later},
 	"ErrTooLarge":       {node.ErrTooLarge, never},
 	"ErrClosed":         {node.ErrClosed, elsewhere},

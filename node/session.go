@@ -146,8 +146,7 @@ func (s *Session) call(ctx context.Context, command []byte) (*pooledCall, error)
 		select {
 		case <-s.room:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: the session has %d commands in flight: %w", ErrOverloaded,
-				apply.SessionWindow, context.Cause(ctx))
+			return nil, capacityError(ctx, fmt.Sprintf("the session has %d commands in flight", apply.SessionWindow))
 		}
 	}
 }

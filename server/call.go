@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/connectraft/connect/node"
@@ -81,6 +82,9 @@ func (s *Server) withDefaultTimeout(ctx context.Context) (context.Context, conte
 // Start sends a command to the first group and returns without its answer; see [Server.Call]. Each command must be waited
 // for once.
 func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine.Pending {
+	if ctx.Err() != nil {
+		return pending{err: fmt.Errorf("%w: %w", node.ErrWithdrawn, context.Cause(ctx))}
+	}
 	a, err := s.admitRequest(r)
 	if err == nil && !s.backend.Numbers.IsDecided() {
 		ctx, cancel := s.withDefaultTimeout(ctx)

@@ -29,9 +29,10 @@
 //	CLUSTERDOWN  not applied: no leader until the request timeout ended
 //	NOTLEADER    not applied: the node that was asked as the leader is not; names the leader
 //	OVERLOADED   not applied: too many commands in flight, or too many large ones arriving; try again later
+//	QUEUETIMEOUT not applied: it timed out behind earlier commands, such as one slow command; try again later
 //	TOOLARGE     not applied: larger than limits.command
 //	DISKFULL     not applied: no room on the leader's disk; reads go on
-//	CLOSED       not applied: the node is shutting down, or is no member; ask another
+//	CLOSED       not applied: the node is shutting down or is no member, or the client has closed its side
 //	FAILED       not applied: the service stopped on this node; ask another
 //	NOGROUP      not applied: the group does not run on this node, or was removed
 //	UPGRADING    not applied: the program of some member does not know the command, or an argument of it,

@@ -101,7 +101,7 @@ func TestClientLeavesAStoppedNode(t *testing.T) {
 	if err := node.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	if answers, err := io.ReadAll(waits); !strings.HasPrefix(string(answers), ":0\r\n-OVERLOADED ") || err != nil {
+	if answers, err := io.ReadAll(waits); !strings.HasPrefix(string(answers), ":0\r\n-CLOSED ") || err != nil {
 		t.Errorf("a client that waits for answers got %q, %v", answers, err)
 	}
 	c.Await("the node has dealt with the connection that ended", func() bool {

@@ -11,7 +11,7 @@ import (
 // docs/errors.md. ERR is not among them, because services use it too. Neither are the codes of the binary protocol alone,
 // whose clients go by a status.
 var clusterCodes = [...]string{"CLOSED", "CLUSTERDOWN", "DISKFULL", "EXECABORT", "FAILED", "FOLLOWLIMIT", "NOAUTH", "NOGROUP",
-	"NOPERM", "NOPROTO", "NOTLEADER", "OVERLOADED", "TOOLARGE", "UNKNOWN", "UPGRADING", "WRONGPASS"}
+	"NOPERM", "NOPROTO", "NOTLEADER", "OVERLOADED", "QUEUETIMEOUT", "TOOLARGE", "UNKNOWN", "UPGRADING", "WRONGPASS"}
 
 // redisRefusals are those of clusterCodes that a service of words may answer with, as Redis does: the first release had left them
 // to services, and no client sends a write again because of them.

@@ -18,7 +18,8 @@ const (
 	KindNoQuorum   = "no quorum"  // too few of the new voters are reachable to form a quorum
 	KindNoLeader   = "no leader"  // the group has no leader; ask again later
 	KindNotFound   = "not found"  // this node does not know the group or the path
-	KindOverloaded = "overloaded" // too much under way on this node; ask again later, or another
+	KindOverloaded = "overloaded" // too many requests, or the node is starting; ask again later, or another node
+	KindDiskFull   = "disk full"  // the disk has too little free space
 	KindStopping   = "stopping"   // this node shuts down; ask another
 	KindOther      = "other"      // see the message
 	KindTimeout    = "timeout"    // not finished in time

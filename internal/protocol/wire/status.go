@@ -38,7 +38,8 @@ const (
 	// SessionFull: too many answers of the session are kept; try again when earlier ones are
 	// acknowledged.
 	SessionFull Status = 13
-	// Behind: the node has not applied the index of an AtLeast read in time; ask another node.
+	// Behind: the node has not applied the index of an AtLeast read in time, or has not started a queued
+	// request in time; ask another node.
 	Behind Status = 14
 	// FollowLimit: the node has no room for another followed read, or for its answer; ask another node.
 	FollowLimit Status = 15

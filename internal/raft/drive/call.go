@@ -204,7 +204,7 @@ func (c *Call) withdrawnError(cause error) error {
 	if c.Group.Leader.Load() == 0 {
 		return fmt.Errorf("%w before %w", ErrNoLeader, cause)
 	}
-	return fmt.Errorf("%w: not begun before %w", ErrOverloaded, cause)
+	return fmt.Errorf("%w: %w", ErrWithdrawn, cause)
 }
 
 // retry queues calls to be proposed again at the next tick.

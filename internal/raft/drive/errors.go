@@ -14,6 +14,7 @@ var (
 	ErrNoLeader       = errors.New("node: no leader")
 	ErrBehind         = errors.New("node: the index is not applied here")
 	ErrOverloaded     = errors.New("node: overloaded")
+	ErrWithdrawn      = errors.New("node: not started")
 	ErrTooLarge       = errors.New("node: command too large")
 	ErrDiskFull       = errors.New("node: disk full")
 	ErrClosed         = errors.New("node: closed")
@@ -107,6 +108,7 @@ var errorTable = []struct {
 	{ErrNoLeader, 8, "", Fate{NotApplied, true, AskAnyone}},
 	{ErrBehind, 0, "", Fate{NotApplied, true, AskAnyone}},
 	{ErrOverloaded, 3, "", Fate{NotApplied, true, AskAnyone}},
+	{ErrWithdrawn, 0, "", Fate{NotApplied, true, AskAnyone}},
 	{ErrDiskFull, 5, "", Fate{NotApplied, true, AskAnyone}},
 	{ErrTooLarge, 4, "", Fate{NotApplied, true, AskNobody}},
 	{ErrClosed, 6, "closed", Fate{NotApplied, true, AskAnother}},

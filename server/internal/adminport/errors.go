@@ -32,7 +32,7 @@ var operationErrors = []struct {
 	{node.ErrNoLeader, admin.KindNoLeader, http.StatusServiceUnavailable},
 	{node.ErrClosed, admin.KindStopping, http.StatusServiceUnavailable},
 	{node.ErrOverloaded, admin.KindOverloaded, http.StatusServiceUnavailable},
-	{node.ErrDiskFull, admin.KindOverloaded, http.StatusServiceUnavailable},
+	{node.ErrDiskFull, admin.KindDiskFull, http.StatusServiceUnavailable},
 	{node.ErrUnknown, admin.KindOther, http.StatusGatewayTimeout},
 	{context.DeadlineExceeded, admin.KindTimeout, http.StatusGatewayTimeout},
 	{context.Canceled, admin.KindStopping, http.StatusServiceUnavailable},

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -33,6 +34,8 @@ var certainFailures = [...]struct {
 		"CLUSTERDOWN no leader in time; not applied, try again"}},
 	{node.ErrOverloaded, Failure{wire.Overloaded,
 		"OVERLOADED too many commands in flight; not applied, try again later"}},
+	{node.ErrWithdrawn, Failure{wire.Behind, // a status that clients of all releases know as not applied
+		"QUEUETIMEOUT the command timed out while it was queued behind earlier ones; not applied, try again later"}},
 	{node.ErrTooLarge, Failure{wire.TooLarge,
 		"TOOLARGE the command exceeds limits.command; not applied"}},
 	{node.ErrDiskFull, Failure{wire.DiskFull,
@@ -58,6 +61,10 @@ func notMember() Failure {
 // failureOf translates an error of the node. address gives the client address of a node.
 func failureOf(err error, kind commands.Kind, address func(id uint64) string) Failure {
 	isUnknown := errors.Is(err, node.ErrUnknown) // takes precedence over any error that it wraps
+	isCanceled := errors.Is(err, node.ErrWithdrawn) && errors.Is(err, context.Canceled)
+	if isCanceled && !isUnknown { // a port cancels a call only when its connection ends
+		return Failure{wire.Closed, "CLOSED the connection was closed before the command started; not applied"}
+	}
 	for _, f := range certainFailures {
 		if !isUnknown && errors.Is(err, f.err) {
 			return f.Failure

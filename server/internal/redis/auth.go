@@ -100,4 +100,4 @@ func (c *connection) limitSize() {
 	c.parser.Limit(most)
 }
 
-var errLeftInStall = errors.New("OVERLOADED the node stood still until the client had ended its side; not applied")
+var errLeftInStall = errors.New("CLOSED the client closed its side of the connection while the node was stalled; not applied")

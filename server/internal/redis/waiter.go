@@ -23,7 +23,7 @@ const waiterCheckPeriod = time.Second
 var (
 	errLeft        = errors.New("the client has ended its side of the connection") // is never sent
 	errUnheard     = errors.New("CLOSED the connection would miss messages, and is closed; not applied")
-	errHoldsMemory = errors.New("OVERLOADED a command cannot wait so long if it is large, or has large input after it; not applied")
+	errHoldsMemory = errors.New("TOOLARGE a command cannot wait so long if it is large, or has large input after it; not applied")
 )
 
 // answerWaiting runs a command that may wait, and appends its reply.
