@@ -32,6 +32,9 @@ import (
 // shutdownTime is how long Close waits for commands in flight before it ends them.
 const shutdownTime = 5 * time.Second
 
+// closeTime bounds Close as a whole. A running function of the service cannot be interrupted, and neither can an fsync.
+const closeTime = 2 * shutdownTime
+
 // handOverTime is how long Close tries to hand the leadership to another node.
 const handOverTime = 2 * time.Second
 
@@ -98,7 +101,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	s.alarms = alarms.New(b)
 	s.balancer = balance.NewBalancer(b)
 	if err := s.open(ctx); err != nil {
-		return nil, errors.Join(err, s.Close())
+		return nil, errors.Join(err, s.closeAndWait())
 	}
 	logger.Info("serving", "node", cfg.Node.ID, "cluster", cfg.Cluster.ID, "version", s.backend.Version,
 		"client", s.clients.Addr(), "admin", s.admin.Addr(), "data", dataDir(cfg, logger))
@@ -231,9 +234,26 @@ func (s *Server) Done() <-chan struct{} { return s.backend.Node.Done() }
 // Err returns why the node cannot go on, or nil.
 func (s *Server) Err() error { return s.backend.Node.Err() }
 
-// Close stops accepting, lets commands in flight finish for at most five seconds, and ends
-// everything that Open started. What was acknowledged is on disk. Close may be called again.
+// Close stops accepting, gives the commands of clients five seconds to finish, and ends everything that Open started.
+// What was acknowledged is on disk.
+//
+// Close returns within ten seconds. If a function of the service or a disk operation is still running then, the error
+// matches [context.DeadlineExceeded]. The shutdown continues in the background, and the data directory stays locked until
+// it completes. Close may be called again, and then waits again.
 func (s *Server) Close() error {
+	closed := make(chan error, 1)
+	go func() { closed <- s.closeAndWait() }()
+	select {
+	case err := <-closed:
+		return err
+	case <-time.After(closeTime):
+		return fmt.Errorf("server: not closed after %v: a command of the service or a disk operation is still running: %w",
+			closeTime, context.DeadlineExceeded)
+	}
+}
+
+// closeAndWait is Close without a time limit, for callers that cannot return a server to wait on.
+func (s *Server) closeAndWait() error {
 	s.closeOnce.Do(func() { s.closeErr = s.close() })
 	return s.closeErr
 }
@@ -299,7 +319,8 @@ func (s *Server) handOver() {
 	}
 }
 
-// Run opens a server and serves until ctx ends, which is no error, or the node fails.
+// Run opens a server and serves until ctx ends, which is no error, or the node fails. It returns when the shutdown is
+// complete, however long a running command takes.
 func Run(ctx context.Context, cfg *config.Config, service Service, logger *slog.Logger) error {
 	return runWith(ctx, cfg, service, Options{Logger: logger})
 }
@@ -325,7 +346,7 @@ func runWith(ctx context.Context, cfg *config.Config, service Service, o Options
 	case <-s.Done():
 		err = s.Err()
 	}
-	if err = errors.Join(err, s.Close()); err == nil {
+	if err = errors.Join(err, s.closeAndWait()); err == nil {
 		logger.Info("stopped")
 	}
 	return err
