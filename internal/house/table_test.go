@@ -20,6 +20,7 @@ func edges() []edge {
 		{"client", "internal/system/input", "and addresses"},
 		{"cmd/connect", "internal/system/input", "and flags"},
 		{"server", "internal/system/input", "a data directory with a strange name gets a warning"},
+		{"server/internal/httpapi", "internal/system/input", "a body may begin with a byte order mark"},
 		{"config", "internal/raft/lifeid", "the ids of later lives are no numbers of members"},
 		{"internal/security/access", "internal/system/positions", "a problem of the file names its line"},
 		{"internal/security/access", "internal/vfs", "one place knows how a name is made durable"},

@@ -93,8 +93,13 @@ func screen(security *guard.TLS, next http.Handler) http.Handler {
 func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		command, err := a.readCommand(w, r, spec)
-		if err == socket.ErrNoMemory {
-			a.refuse(w, http.StatusServiceUnavailable, err.Error())
+		if errors.Is(err, socket.ErrNoMemory) {
+			a.refuse(w, http.StatusServiceUnavailable, socket.ErrNoMemory.Error())
+			return
+		}
+		if errors.Is(err, errEncoding) {
+			w.Header().Set("Accept-Encoding", "gzip")
+			a.refuse(w, http.StatusUnsupportedMediaType, commands.RefusalText(err))
 			return
 		}
 		if err != nil {
@@ -174,34 +179,14 @@ func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands
 	if r.URL.RawQuery != "" {
 		return nil, errors.New("want the arguments in the body, and not in the URL")
 	}
-	body, err := a.readBody(http.MaxBytesReader(w, r.Body, a.backend.Config.Limits.Command), r.ContentLength)
+	body, err := a.decodeBody(w, r)
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, statemachine.NewError("TOOLARGE", fmt.Sprintf("the body exceeds limits.command, %d bytes", tooLarge.Limit))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return spec.Declaration.EncodeJSON(body)
-}
-
-// readBody reads a body; size is -1 if it is not known. A large body holds memory from the budget of all clients while
-// it arrives.
-func (a *api) readBody(body io.Reader, size int64) (begun []byte, err error) {
-	if size < 0 {
-		begun, err = io.ReadAll(io.LimitReader(body, socket.LargeBytes))
-		if err != nil || len(begun) < socket.LargeBytes {
-			return begun, err
-		}
-		size = a.backend.Config.Limits.Command
-	}
-	if size = min(size, a.backend.Config.Limits.Command); size > socket.LargeBytes {
-		if !a.backend.Memory.TryAcquire(size) {
-			return nil, socket.ErrNoMemory
-		}
-		defer a.backend.Memory.Release(size)
-	}
-	rest, err := io.ReadAll(body)
-	return append(begun, rest...), err
+	return spec.Declaration.EncodeJSON(withoutByteOrderMark(body))
 }
 
 // answerClusterError answers an error of the node.

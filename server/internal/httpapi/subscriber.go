@@ -38,7 +38,6 @@ func subscribersOf(connections int) int { return max(1, connections-max(1, conne
 
 // follow answers a request that follows a read.
 func (a *api) follow(w http.ResponseWriter, r *http.Request, spec *commands.Spec, to follow.Subscription, f following) {
-	w.Header().Set("Cache-Control", "no-store")
 	select {
 	case a.subscribers <- struct{}{}:
 		defer func() { <-a.subscribers }()

@@ -69,10 +69,11 @@ func NewHTTPServer(name string, l net.Listener, handler http.Handler, logger *sl
 	return h
 }
 
-// bounded lets Close wait for requests, and gives each body a time to arrive. A read timeout for the whole server would
-// also end slow answers, such as a profile, because net/http keeps reading during an answer.
+// bounded lets Close wait for requests, forbids caching, and gives each body a time to arrive. A read timeout for the whole
+// server would also end slow answers, such as a profile, because net/http keeps reading during an answer.
 func (h *HTTPServer) bounded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store") // a caching proxy would serve stale reads
 		select {
 		case h.slots <- struct{}{}:
 			defer func() { <-h.slots }()
