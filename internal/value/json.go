@@ -27,6 +27,15 @@ func (t *Type) ParseJSON(src []byte, v reflect.Value) error {
 }
 
 func (t *Type) parseJSON(src []byte, v reflect.Value, name string, left *budget) error {
+	tree, err := decodeJSON(src)
+	if err != nil {
+		return fmt.Errorf("%sthis is no JSON: %w", prefix(name), err)
+	}
+	return t.fromJSON(tree, v, name, left)
+}
+
+// decodeJSON is readJSON for a text that has exactly one value.
+func decodeJSON(src []byte) (any, error) {
 	decoder := json.NewDecoder(bytes.NewReader(src))
 	decoder.UseNumber()
 	tree, err := readJSON(decoder, 0)
@@ -38,10 +47,7 @@ func (t *Type) parseJSON(src []byte, v reflect.Value, name string, left *budget)
 	if !utf8.Valid(src) || err == nil && hasLoneSurrogate(src) { // encoding/json would replace invalid characters
 		err = errors.New("want UTF-8")
 	}
-	if err != nil {
-		return fmt.Errorf("%sthis is no JSON: %w", prefix(name), err)
-	}
-	return t.fromJSON(tree, v, name, left)
+	return tree, err
 }
 
 // hasLoneSurrogate reports whether valid JSON contains an unpaired UTF-16 surrogate. JavaScript writes one for a string
@@ -104,7 +110,7 @@ func readJSON(d *json.Decoder, depth int) (any, error) {
 			if err != nil {
 				return nil, err
 			}
-			object = append(object, Member{name.(string), item}) // the decoder takes no other name
+			object = append(object, Member{Name: name.(string), Value: item}) // the decoder takes no other name
 		}
 		_, err = readJSON(d, depth)
 		return object, err
@@ -236,7 +242,7 @@ func (t *Type) fromObject(object []Member, v reflect.Value, name string, left *b
 			err = t.unknownField(path)
 		default:
 			taken = append(taken, f)
-			err = f.fromJSON(m.Value, v.Field(f.index), path, left)
+			err = f.fromJSON(f.unquote(m.Value), v.Field(f.index), path, left)
 		}
 		if err != nil {
 			return err

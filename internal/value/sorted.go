@@ -81,7 +81,7 @@ func (t *Type) treeOfSorted(v reflect.Value) any {
 	s := t.sorted(address(v))
 	members := make([]Member, 0, s.Len())
 	s.Each(func(key, elem reflect.Value) {
-		members = append(members, Member{word(t.key.Tree(key)), t.elem.Tree(elem)})
+		members = append(members, Member{Name: word(t.key.Tree(key)), Value: t.elem.Tree(elem)})
 	})
 	return t.mapOrSet(members)
 }

@@ -16,6 +16,8 @@ import (
 type Member struct {
 	Name  string
 	Value any
+
+	isOmitted, isQuoted bool // in JSON, because of the field's tag
 }
 
 // Set is a map to struct{} in what Tree returns: its keys.
@@ -75,7 +77,8 @@ func (t *Type) treeOfParts(v reflect.Value) any {
 		members := make([]Member, len(t.fields))
 		for i := range t.fields {
 			f := &t.fields[i]
-			members[i] = Member{f.name, f.Tree(v.Field(f.index))}
+			part := v.Field(f.index)
+			members[i] = Member{Name: f.name, Value: f.Tree(part), isOmitted: f.isOmitted(part), isQuoted: f.quotedType() != nil}
 		}
 		return members
 	case kindArray:
@@ -118,7 +121,7 @@ func (t *Type) treeOfMap(v reflect.Value) any {
 		elem.SetIterValue(iter)
 		start := len(keys.out)
 		t.key.encode(&keys, address(key))
-		sorted = append(sorted, encodedMember{keys.out[start:], Member{word(t.key.Tree(key)), t.elem.Tree(elem)}})
+		sorted = append(sorted, encodedMember{keys.out[start:], Member{Name: word(t.key.Tree(key)), Value: t.elem.Tree(elem)}})
 	}
 	slices.SortFunc(sorted, func(a, b encodedMember) int { return bytes.Compare(a.key, b.key) })
 	members := make([]Member, len(sorted))
@@ -191,23 +194,35 @@ func AppendJSON(dst []byte, tree any) []byte {
 		}
 		return append(dst, ']')
 	case []Member:
-		dst = append(dst, '{')
-		for i, member := range v {
-			if i > 0 {
-				dst = append(dst, ',')
-			}
-			dst = append(appendString(dst, member.Name), ':')
-			dst = AppendJSON(dst, member.Value)
-		}
-		return append(dst, '}')
+		return appendObject(dst, v)
 	case Set:
 		members := make([]Member, len(v))
 		for i, name := range v {
-			members[i] = Member{name, []Member{}}
+			members[i] = Member{Name: name, Value: []Member{}}
 		}
 		return AppendJSON(dst, members)
 	}
 	return append(dst, "null"...) // Tree returns nothing else
+}
+
+func appendObject(dst []byte, members []Member) []byte {
+	dst = append(dst, '{')
+	start := len(dst)
+	for _, m := range members {
+		if m.isOmitted {
+			continue
+		}
+		if len(dst) > start {
+			dst = append(dst, ',')
+		}
+		dst = append(appendString(dst, m.Name), ':')
+		if m.isQuoted && m.Value != nil {
+			dst = appendString(dst, string(AppendJSON(nil, m.Value)))
+		} else {
+			dst = AppendJSON(dst, m.Value)
+		}
+	}
+	return append(dst, '}')
 }
 
 func appendString(dst []byte, s string) []byte {

@@ -64,6 +64,7 @@ type field struct {
 	index  int
 	offset uintptr // from the address of the struct
 	name   string  // as people write it
+	tag    tagOptions
 }
 
 // Of returns how values of a type are encoded. It refuses a type that cannot be encoded without loss, and names the
@@ -238,7 +239,7 @@ func (b *builder) structure(result *Type, t reflect.Type, path string) {
 			continue
 		}
 		result.fields = append(result.fields, field{Type: b.of(f.Type, at), index: f.Index[0], offset: f.Offset,
-			name: FieldName(f)})
+			name: FieldName(f), tag: tagOptionsOf(f)})
 	}
 }
 

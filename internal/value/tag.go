@@ -1,0 +1,77 @@
+package value
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// tagOptions are the options in the json tag of a field. They mean what they mean in encoding/json, and affect only JSON: the
+// stored encoding and RESP always have all fields.
+type tagOptions struct{ quoted, omitEmpty, omitZero bool }
+
+func tagOptionsOf(f reflect.StructField) tagOptions {
+	options := strings.Split(f.Tag.Get("json"), ",")[1:]
+	return tagOptions{quoted: slices.Contains(options, "string"), omitEmpty: slices.Contains(options, "omitempty"),
+		omitZero: slices.Contains(options, "omitzero")}
+}
+
+// quotedType returns the type of the value that the option "string" puts inside a JSON string, or nil. The option applies to
+// booleans, numbers and strings, and to pointers to them.
+func (f *field) quotedType() *Type {
+	t := f.Type
+	if t.kind == kindPointer {
+		t = t.elem
+	}
+	if !f.tag.quoted || t.kind > kindString || t.isText {
+		return nil
+	}
+	return t
+}
+
+// unquote undoes the option "string" on what readJSON has returned. A value without the extra quotes is accepted as it is,
+// because clients of earlier releases send it.
+func (f *field) unquote(tree any) any {
+	text, isString := tree.(string)
+	t := f.quotedType()
+	if !isString || t == nil {
+		return tree
+	}
+	if t.kind == kindString && !strings.HasPrefix(text, `"`) {
+		return tree
+	}
+	if inner, err := decodeJSON([]byte(text)); err == nil {
+		return inner
+	}
+	return tree
+}
+
+// isOmitted reports whether JSON leaves out the field if it has the value v, which must be addressable.
+func (f *field) isOmitted(v reflect.Value) bool {
+	if f.tag.omitEmpty && isEmpty(v) {
+		return true
+	}
+	return f.tag.omitZero && isZero(v)
+}
+
+func isEmpty(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.Array, reflect.Map, reflect.Slice:
+		return v.Len() == 0
+	case reflect.Struct:
+		return false
+	}
+	return v.IsZero()
+}
+
+// isZero prefers the IsZero method of the value's type.
+func isZero(v reflect.Value) bool {
+	pointer := v
+	if v.Kind() != reflect.Pointer {
+		pointer = v.Addr()
+	}
+	if z, ok := pointer.Interface().(interface{ IsZero() bool }); ok && !pointer.IsNil() {
+		return z.IsZero()
+	}
+	return v.IsZero()
+}
