@@ -18,7 +18,8 @@ import (
 type Options struct {
 	// Addresses are the client addresses (host:port) of members; one running member is enough. Reads that any node can
 	// answer go to the first address that works, so list the nearest first. White space and quotes around an
-	// address are ignored.
+	// address are ignored. A name may have the addresses of several members: when a node cannot serve, the client
+	// resolves the name again and tries its other addresses.
 	Addresses []string
 	// TLS is for clusters with [tls]; nil = plain TCP. RootCAs holds the cluster's authority, and Certificates holds
 	// the client's certificate if the cluster asks for one. A node's certificate must match the host in its address.
@@ -36,7 +37,8 @@ type Options struct {
 	// User and Password are for a cluster with users; an empty User means the user "default". A cluster without users
 	// accepts any password.
 	User, Password string
-	// Dialer opens the connections to nodes; nil = TCP. TLS runs over the connections that it returns.
+	// Dialer opens the connections to nodes; nil = TCP. TLS runs over the connections that it returns. Unless it
+	// is a *net.Dialer, it gets names unresolved and chooses among their addresses itself.
 	Dialer Dialer
 	// AtMostOnce makes Call and Start send writes without a session, as Write does. A write then ends with ErrUnknown as
 	// soon as its connection breaks or its leader dies. By default the client sends it again, and it is applied once.

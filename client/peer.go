@@ -22,6 +22,7 @@ var errNotSent = errors.New("not sent")
 type peer struct {
 	address string
 	options Options
+	name    *nameDialer   // nil unless the client resolves the address itself
 	window  chan struct{} // one token for each request in flight
 
 	dialing chan struct{}   // one token: held while a connection is made
@@ -43,7 +44,11 @@ type peer struct {
 }
 
 func newPeer(closing context.Context, address string, o Options) *peer {
-	return &peer{address: address, options: o, window: make(chan struct{}, o.Inflight),
+	name := newNameDialer(o.Dialer, address)
+	if name != nil {
+		o.Dialer = name
+	}
+	return &peer{address: address, options: o, name: name, window: make(chan struct{}, o.Inflight),
 		dialing: make(chan struct{}, 1), closing: closing}
 }
 
@@ -125,6 +130,9 @@ func (p *peer) noteResult(conn *connection, reply *wire.Frame, err error) error 
 	p.noteSilence(err)
 	if err == nil && reply.Status == wire.Closed {
 		p.retire(conn) // the node is stopping, and may not read further requests: their outcome would be unknown
+	}
+	if p.name.claimSwitch(reply, err) {
+		p.retire(conn)
 	}
 	if err == nil && p.options.hasLogin() && needsLogin(reply) {
 		// Log in on a new connection: here the login would delay the requests after it, and the node closes a connection after a

@@ -1,0 +1,114 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/dial"
+)
+
+const (
+	// switchPeriod is the least time between two switches to another address of a name. During an election every node rejects
+	// requests, and each new connection costs a handshake and a login.
+	switchPeriod = time.Second
+	// addressTimeMin is the least time that one address of a name gets to accept a connection.
+	addressTimeMin = 500 * time.Millisecond
+)
+
+// nameDialer dials one host name, which may stand for several nodes. Each dial resolves the name again, and begins with the address
+// that was tried least recently. A net.Dialer would return to the first address that accepts connections, even if that node is
+// partitioned from the others.
+type nameDialer struct {
+	dialer *net.Dialer
+	mu     struct {
+		sync.Mutex
+		addresses []string // of the last lookup, the least recently tried first
+		switched  time.Time
+	}
+}
+
+// newNameDialer returns nil for an IP address, and for a custom Dialer, which may resolve names in its own way.
+func newNameDialer(d Dialer, address string) *nameDialer {
+	host, _, _ := net.SplitHostPort(address)
+	_, notIP := netip.ParseAddr(host)
+	dialer, isStandard := dial.Or(d).(*net.Dialer)
+	if host == "" || notIP == nil || !isStandard {
+		return nil
+	}
+	return &nameDialer{dialer: dialer}
+}
+
+// DialContext connects to one of the name's addresses. ctx must have a deadline.
+func (d *nameDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	host, port, _ := net.SplitHostPort(address)
+	addresses, err := d.dialer.Resolver.LookupHost(ctx, host) // a nil Resolver is the default one
+	if err != nil {
+		return nil, err
+	}
+	d.update(addresses)
+	end, _ := ctx.Deadline()
+	share := max(time.Until(end)/time.Duration(len(addresses)), addressTimeMin)
+	for range addresses {
+		one, cancel := context.WithTimeout(ctx, share)
+		conn, failure := d.dialer.DialContext(one, network, net.JoinHostPort(d.next(), port))
+		cancel()
+		if failure == nil {
+			return conn, nil
+		}
+		err = cmp.Or(err, failure)
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return nil, err
+}
+
+// update takes the result of a lookup. New addresses come first, and known ones keep their order.
+func (d *nameDialer) update(addresses []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	known := d.mu.addresses
+	d.mu.addresses = slices.SortedStableFunc(slices.Values(addresses), func(a, b string) int {
+		return slices.Index(known, a) - slices.Index(known, b)
+	})
+}
+
+// next returns the least recently tried address, and moves it to the end.
+func (d *nameDialer) next() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	address := d.mu.addresses[0]
+	d.mu.addresses = append(d.mu.addresses[1:], address)
+	return address
+}
+
+// claimSwitch reports whether the caller should give up the connection after a reply or an error, so that the next request may
+// reach another node. d may be nil.
+func (d *nameDialer) claimSwitch(reply *wire.Frame, err error) bool {
+	if d == nil || (err == nil && reply.Status == wire.OK) {
+		return false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var isUseful bool
+	switch {
+	case err != nil:
+		isUseful = len(d.mu.addresses) > 1 && errors.Is(err, context.DeadlineExceeded)
+	case reply.Status == wire.NoLeader, reply.Status == wire.Failed:
+		isUseful = true // even with one address: it may have changed, or belong to a load balancer
+	case reply.Status == wire.Unknown, reply.Status == wire.NoGroup, reply.Status == wire.Behind:
+		isUseful = len(d.mu.addresses) > 1
+	}
+	if !isUseful || time.Since(d.mu.switched) < switchPeriod {
+		return false
+	}
+	d.mu.switched = time.Now()
+	return true
+}
