@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"net"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/system/input"
 )
 
 // value converts one key between TOML and a field of Config.
@@ -71,30 +71,16 @@ type address struct {
 	example string
 }
 
-var hostPattern = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9_.])?$`)
-
 func (a address) set(v any) bool {
 	s, ok := v.(string)
 	if !ok {
 		return false
 	}
-	host, port, err := net.SplitHostPort(s)
-	if err != nil || !isHost(host) || !isPort(port) {
+	if host, _, ok := input.SplitAddress(s); !ok || host == "" { // port 0 means any free port
 		return false
 	}
 	*a.field = s
 	return true
-}
-
-func isHost(s string) bool {
-	_, err := netip.ParseAddr(s)
-	return err == nil || hostPattern.MatchString(s)
-}
-
-// isPort also accepts 0, which means any free port.
-func isPort(s string) bool {
-	_, err := strconv.ParseUint(s, 10, 16)
-	return err == nil
 }
 
 // hasPortZero reports whether an address has port 0.
@@ -120,8 +106,7 @@ func (a listenAddress) set(v any) bool {
 	if !ok {
 		return false
 	}
-	host, port, err := net.SplitHostPort(s)
-	if err != nil || host != "" && !isHost(host) || !isPort(port) || hasPortZero(s) {
+	if _, port, ok := input.SplitAddress(s); !ok || port == 0 {
 		return false
 	}
 	*a.field = s

@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/system/dial"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -195,8 +195,8 @@ func replaceFile(path string, text []byte, mode os.FileMode) error {
 func hostsOf(m *config.Member) []string {
 	hosts := []string{"localhost", "127.0.0.1", "::1"}
 	for _, address := range []string{m.Client, m.HTTP, m.Admin, m.Peer} {
-		host, _, err := net.SplitHostPort(address)
-		if ip, ipErr := netip.ParseAddr(host); err != nil || host == "" || ipErr == nil && ip.IsUnspecified() {
+		host := dial.CertificateHost(address)
+		if host == "" || net.ParseIP(host).IsUnspecified() {
 			continue
 		}
 		if !slices.Contains(hosts, host) {

@@ -6,10 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -184,8 +182,7 @@ func checkAddress(address string) error {
 	if flaw := input.AddressFlaw(address); flaw != "" {
 		return fmt.Errorf("%q: want host:port, and it %s", address, flaw)
 	}
-	host, port, err := net.SplitHostPort(address)
-	if number, wrong := strconv.ParseUint(port, 10, 16); err != nil || host == "" || wrong != nil || number == 0 {
+	if host, port, ok := input.SplitAddress(address); !ok || host == "" || port == 0 {
 		return fmt.Errorf("%q: want host:port", address)
 	}
 	return nil

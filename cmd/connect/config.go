@@ -88,11 +88,9 @@ func clusterFile(cluster string, hosts []string, http bool) (string, error) {
 	b.WriteString("# Each node is started with its own -id, and on one machine with its own -data.\n[node]\nid = 1\ndata = \"data\"\n")
 	isPublic, before := false, map[string]int{}
 	for i, host := range hosts {
-		if flaw := input.AddressFlaw(host); flaw != "" {
-			return "", fmt.Errorf("host %q: want a name or an IP address, and it %s", host, flaw)
-		}
-		if strings.ContainsAny(host, "[]/ \t\"") {
-			return "", fmt.Errorf("host %q: want a name or an IP address", host)
+		host, err := parseHost(host)
+		if err != nil {
+			return "", err
 		}
 		shift := before[host]
 		before[host]++
@@ -114,4 +112,17 @@ func clusterFile(cluster string, hosts []string, http bool) (string, error) {
 	}
 	_, err := config.Parse("the cluster file", []byte(b.String()), config.Overrides{})
 	return b.String(), err
+}
+
+// parseHost returns the host that an argument names. An IPv6 address may have brackets, as in the cluster file.
+func parseHost(arg string) (string, error) {
+	for _, address := range []string{arg + ":0", net.JoinHostPort(arg, "0")} {
+		if host, _, ok := input.SplitAddress(address); ok && host != "" {
+			return host, nil
+		}
+	}
+	if flaw := input.AddressFlaw(arg); flaw != "" {
+		return "", fmt.Errorf("host %q: want a name or an IP address, and it %s", arg, flaw)
+	}
+	return "", fmt.Errorf("host %q: want a name or an IP address", arg)
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/dial"
 )
 
 const (
@@ -199,7 +200,7 @@ func (n *devNode) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	way := n.dev.members.way
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, way.scheme+"://"+n.adminAddress()+"/readyz", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, dial.URL(way.scheme, n.adminAddress())+"/readyz", nil)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/dial"
 )
 
 const (
@@ -52,7 +53,7 @@ func (c *cluster) request(ctx context.Context, method, address, path string, in 
 		}
 		body = bytes.NewReader(data)
 	}
-	request, err := http.NewRequestWithContext(ctx, method, c.way.scheme+"://"+address+path, body)
+	request, err := http.NewRequestWithContext(ctx, method, dial.URL(c.way.scheme, address)+path, body)
 	if err != nil {
 		return nil, &wayError{address: address, err: err}
 	}

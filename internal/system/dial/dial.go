@@ -5,6 +5,8 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"net/url"
+	"strings"
 )
 
 // Dialer opens connections, as a [net.Dialer] does.
@@ -29,7 +31,7 @@ func TLS(ctx context.Context, d Dialer, address string, config *tls.Config) (net
 	}
 	if config.ServerName == "" {
 		config = config.Clone()
-		config.ServerName, _, _ = net.SplitHostPort(address) // without a host the handshake fails
+		config.ServerName = CertificateHost(address) // without a host the handshake fails
 	}
 	conn := tls.Client(socket, config)
 	if err := conn.HandshakeContext(ctx); err != nil {
@@ -37,4 +39,20 @@ func TLS(ctx context.Context, d Dialer, address string, config *tls.Config) (net
 		return nil, err
 	}
 	return conn, nil
+}
+
+// CertificateHost returns the host of host:port as a certificate names it: without the zone of an IPv6 address.
+func CertificateHost(address string) string {
+	host, _, _ := net.SplitHostPort(address)
+	host, _, _ = strings.Cut(host, "%")
+	return host
+}
+
+// URL returns the URL of host:port, without a path. A URL is stricter than a dialer: it escapes the zone of an IPv6 address, and
+// has brackets only around such an address.
+func URL(scheme, address string) string {
+	if host, port, err := net.SplitHostPort(address); err == nil {
+		address = net.JoinHostPort(host, port)
+	}
+	return (&url.URL{Scheme: scheme, Host: address}).String()
 }

@@ -112,6 +112,9 @@ func firstOf(flaws []flaw, value string) string {
 
 // AddressFlaw is Flaw for host:port.
 func AddressFlaw(address string) string {
+	if _, _, ok := SplitAddress(address); ok { // the zone of an IPv6 address may have any character
+		return ""
+	}
 	if f := Flaw(address); f != "" || !strings.ContainsAny(address, ", \t") {
 		return f
 	}

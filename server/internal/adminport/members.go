@@ -5,14 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/netip"
-	"strconv"
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
 )
@@ -229,11 +228,8 @@ func checkMember(where string, m *admin.Member, bad func(format string, args ...
 // isDialable reports whether an address is host:port of one host. If any is true, it also accepts a wildcard such as
 // 0.0.0.0.
 func isDialable(address string, any bool) bool {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil || host == "" || len(address) > 300 {
-		return false
-	}
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
+	host, port, ok := input.SplitAddress(address)
+	if !ok || host == "" || port == 0 || len(address) > 300 {
 		return false
 	}
 	ip, err := netip.ParseAddr(host)

@@ -12,8 +12,8 @@ import (
 func (b *Backend) AskAdmin(ctx context.Context, id uint64, address, path string,
 	onBehalfOf *http.Request,
 ) (*http.Response, error) {
-	scheme, transport := b.TLS.ToAdmin(id)
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+address+path, nil)
+	url, transport := b.TLS.ToAdmin(id, address)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+path, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -95,12 +95,12 @@ func (s *TLS) toNode(id uint64) *tls.Config {
 func (s *TLS) OperatorsNeedTLS() bool { return s.Operators != TLSOff && s.Operators != TLSOptional }
 
 // ToAdmin returns the beginning of the URLs of a node's admin port, and a transport for one request to it.
-func (s *TLS) ToAdmin(id uint64) (scheme string, _ http.RoundTripper) {
-	scheme, config := "http://", (*tls.Config)(nil)
+func (s *TLS) ToAdmin(id uint64, address string) (url string, _ http.RoundTripper) {
+	scheme, config := "http", (*tls.Config)(nil)
 	if s.OperatorsNeedTLS() {
-		scheme, config = "https://", s.toNode(id)
+		scheme, config = "https", s.toNode(id)
 	}
-	return scheme, &http.Transport{DisableKeepAlives: true, DialContext: s.dialer.DialContext,
+	return dial.URL(scheme, address), &http.Transport{DisableKeepAlives: true, DialContext: s.dialer.DialContext,
 		DialTLSContext: overview.DialTLS(s.dialer, config)}
 }
 
@@ -121,7 +121,7 @@ func (s *TLS) ForClients() *tls.Config {
 
 // LackingHost returns the host of the node's client address if clients that dial it would refuse the certificate, else "".
 func (s *TLS) LackingHost(address string) string {
-	host, _, _ := net.SplitHostPort(address)
+	host := dial.CertificateHost(address)
 	if s.Keeper == nil || s.Clients == TLSOff || host == "" || net.ParseIP(host).IsUnspecified() || !s.Keeper.Set().Lacks(host) {
 		return ""
 	}
