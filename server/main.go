@@ -11,6 +11,7 @@ import (
 	"os"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/boot"
@@ -58,6 +59,7 @@ func Main(service Service) {
 
 func run(ctx context.Context, name string, args []string, service Service,
 	stdout, stderr, log io.Writer) int {
+	stderr = escape.Writer{Raw: stderr}
 	flags := flag.NewFlagSet(name, flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	file := flags.String("config", "", "cluster `file` (default $CONNECT_CONFIG or cluster.toml)")
@@ -90,7 +92,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 		return 0
 	}
 	if *replayTo != "" {
-		if err := replayLog(stdout, stderr, service, *data, *group, *replayTo, flags.Args()); err != nil {
+		if err := replayLog(escape.Writer{Raw: stdout}, stderr, service, *data, *group, *replayTo, flags.Args()); err != nil {
 			_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
 			return exitFailure
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/operate/stored"
+	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
@@ -80,7 +81,8 @@ func (s Service) readOf(words []string) (commands.Admitted, error) {
 	return a, err
 }
 
-// answerRead prints the answer to a read: as JSON if the command is typed, else in RESP.
+// answerRead prints the answer to a read: as JSON if the command is typed, else in RESP. RESP has no escapes, so
+// a pipe or a file gets it unchanged.
 func answerRead(out io.Writer, machine statemachine.Machine, read *commands.Admitted) error {
 	answer, err := machine.Query(read.Command)
 	if err != nil {
@@ -95,7 +97,19 @@ func answerRead(out io.Writer, machine statemachine.Machine, read *commands.Admi
 			return fmt.Errorf("%s %s", failure.Code, failure.Text)
 		}
 		answer = append(value.AppendJSON(nil, tree), '\n')
+	} else if !isTerminal(escape.Raw(out)) {
+		out = escape.Raw(out)
 	}
 	_, err = out.Write(answer)
 	return err
+}
+
+// isTerminal takes any character device for a terminal, which saves every service a dependency.
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -224,9 +223,7 @@ func (d *dev) say(format string, args ...any) {
 	d.saying.Lock()
 	defer d.saying.Unlock()
 	_, _ = fmt.Fprintln(d.out, printable(fmt.Sprintf(format, args...)))
-	if b, ok := d.out.(*bufio.Writer); ok {
-		_ = b.Flush() // the next line may come much later
-	}
+	_ = flush(d.out) // the next line may come much later
 }
 
 // printable escapes what a terminal would interpret, except for the ends of lines.

@@ -17,6 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/system/escape"
 )
 
 // lookPeriod is the time between two searches for members that are new or have come back.
@@ -125,7 +126,7 @@ func (f *follower) print(line []byte) error {
 }
 
 func flush(w io.Writer) error {
-	if b, ok := w.(interface{ Flush() error }); ok {
+	if b, ok := escape.Raw(w).(interface{ Flush() error }); ok {
 		return b.Flush()
 	}
 	return nil

@@ -43,6 +43,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/connectraft/connect/internal/system/escape"
 )
 
 // Exit codes of every command.
@@ -96,7 +98,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	out := bufio.NewWriterSize(stdout, 64<<10)
 	root := newRoot()
 	root.SetArgs(longConfig(args))
-	root.SetOut(out)
+	// Any output may have text from users, nodes or files.
+	stderr = escape.Writer{Raw: stderr}
+	root.SetOut(escape.Writer{Raw: out})
 	root.SetErr(stderr)
 	command, err := root.ExecuteContextC(ctx)
 	lost := out.Flush()

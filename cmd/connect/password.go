@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/system/input"
 )
 
@@ -38,7 +39,7 @@ func askPassword(c *cobra.Command, user string) (string, error) {
 	}
 	answered := make(chan answer, 1)
 	go func() { // ends with the process at the latest
-		password, err := typeTwice(term.NewTerminal(conversation{in, c.ErrOrStderr()}, ""), user)
+		password, err := typeTwice(term.NewTerminal(conversation{in, escape.Raw(c.ErrOrStderr())}, ""), user)
 		answered <- answer{password, err}
 	}()
 	var a answer

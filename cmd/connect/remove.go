@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/escape"
 )
 
 func newMemberRemove() *cobra.Command {
@@ -98,7 +99,7 @@ func (c *cluster) confirmRemoval(ctx context.Context, group uint64, list []uint6
 // yes asks on the terminal, if there is one, whether to go on in spite of a warning.
 func (c *cluster) yes(ctx context.Context, warning error) bool {
 	in := c.InOrStdin()
-	if !isTerminal(in) || !isTerminal(c.ErrOrStderr()) {
+	if !isTerminal(in) || !isTerminal(escape.Raw(c.ErrOrStderr())) {
 		return false
 	}
 	c.say("%v\ngo on? [y/N]", warning)

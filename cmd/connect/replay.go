@@ -2,10 +2,13 @@ package main
 
 import (
 	"errors"
+	"os"
 	"os/exec"
 	"strconv"
 
 	"github.com/spf13/cobra"
+
+	"github.com/connectraft/connect/internal/system/escape"
 )
 
 func newReplay() *cobra.Command {
@@ -28,6 +31,9 @@ Exit codes: 0 done; 1 the log cannot be replayed so far; 2 wrong command line.`}
 		given := []string{"-data", args[1], "-replay", strconv.FormatUint(to, 10), "-group", strconv.FormatUint(group, 10), "--"}
 		run := exec.CommandContext(c.Context(), binary, append(given, args[2:]...)...)
 		run.Stdout, run.Stderr = c.OutOrStdout(), c.ErrOrStderr()
+		if len(args) > 2 && !isTerminal(os.Stdout) {
+			run.Stdout = escape.Raw(run.Stdout) // the response to a read may be in RESP, which has no escapes
+		}
 		err = run.Run()
 		if err != nil && c.Context().Err() != nil {
 			return bad("interrupted")

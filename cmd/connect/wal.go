@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -82,7 +83,7 @@ func logDir(dir string) (string, error) {
 // read reads the log. The report has the ids of members where the log has those of their lives.
 func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
 	began := time.Now()
-	p := newProgress(n.ErrOrStderr(), began)
+	p := newProgress(escape.Raw(n.ErrOrStderr()), began)
 	r, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: n.dir, Visit: visit,
 		Progress: p.show})
 	p.clear()

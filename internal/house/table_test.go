@@ -10,7 +10,7 @@ type edge struct{ from, to, reason string }
 // At the bottom, without a line of their own, are the packages that import nothing of the module:
 // internal/operate/admin, server/internal/balance, internal/system/children, internal/raft/clocks, internal/operate/load, internal/system/logqueue,
 // internal/system/deadline, internal/operate/page, internal/test/porttest, internal/test/memnet, internal/test/disktest, internal/system/codec, internal/system/positions,
-// internal/system/input, internal/system/dial, internal/protocol/resp, internal/stop, internal/vfs and internal/test/waittest.
+// internal/system/input, internal/system/dial, internal/system/escape, internal/protocol/resp, internal/stop, internal/vfs and internal/test/waittest.
 func edges() []edge {
 	return []edge{
 		{"config", "internal/system/positions", "a problem of the file names its line"},
@@ -20,6 +20,8 @@ func edges() []edge {
 		{"client", "internal/system/input", "and addresses"},
 		{"cmd/connect", "internal/system/input", "and flags"},
 		{"server", "internal/system/input", "a data directory with a strange name gets a warning"},
+		{"cmd/connect", "internal/system/escape", "all output passes through it"},
+		{"server", "internal/system/escape", "a replay prints the text of users"},
 		{"server/internal/adminport", "internal/system/input", "addresses have one parser"},
 		{"server/internal/httpapi", "internal/system/input", "a body may begin with a byte order mark"},
 		{"config", "internal/raft/lifeid", "the ids of later lives are no numbers of members"},
