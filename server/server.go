@@ -57,7 +57,8 @@ type Server struct {
 	balancer *balance.Balancer
 
 	closeOnce sync.Once
-	closeErr  error
+	closed    chan struct{}
+	closeErr  error // is set before closed is closed
 }
 
 // Open starts the node that cfg describes and serves the service: it checks that the ports are free, locks the data
@@ -241,11 +242,9 @@ func (s *Server) Err() error { return s.backend.Node.Err() }
 // matches [context.DeadlineExceeded]. The shutdown continues in the background, and the data directory stays locked until
 // it completes. Close may be called again, and then waits again.
 func (s *Server) Close() error {
-	closed := make(chan error, 1)
-	go func() { closed <- s.closeAndWait() }()
 	select {
-	case err := <-closed:
-		return err
+	case <-s.beginClose():
+		return s.closeErr
 	case <-time.After(closeTime):
 		return fmt.Errorf("server: not closed after %v: a command of the service or a disk operation is still running: %w",
 			closeTime, context.DeadlineExceeded)
@@ -254,8 +253,20 @@ func (s *Server) Close() error {
 
 // closeAndWait is Close without a time limit, for callers that cannot return a server to wait on.
 func (s *Server) closeAndWait() error {
-	s.closeOnce.Do(func() { s.closeErr = s.close() })
+	<-s.beginClose()
 	return s.closeErr
+}
+
+// beginClose starts the shutdown once, and returns the channel that is closed when it is complete.
+func (s *Server) beginClose() <-chan struct{} {
+	s.closeOnce.Do(func() {
+		s.closed = make(chan struct{})
+		go func() {
+			defer close(s.closed)
+			s.closeErr = s.close()
+		}()
+	})
+	return s.closed
 }
 
 func (s *Server) close() error {
