@@ -1,0 +1,48 @@
+package main_test
+
+import (
+	"bufio"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/proctest"
+)
+
+const (
+	controlText = "a\x1b[2J\u009b\u202e\x9b"
+	escapedText = `a\x1b[2J\u009b\u202e\x9b`
+)
+
+func TestErrorsAreEscaped(t *testing.T) {
+	t.Parallel()
+	if r := expect(t, 2, "wal", "stat", controlText); !strings.Contains(r.stderr, escapedText) {
+		t.Errorf("stderr is %q", r.stderr)
+	}
+}
+
+// The program escapes nothing itself, like one that was built with an earlier release.
+func TestReplayIsEscaped(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "program") // not in parallel: a concurrent fork would keep the file open for writing
+	if err := os.WriteFile(program, []byte("#!/bin/sh\necho \"$2\"; echo \"$2\" >&2\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if r := expect(t, 0, "replay", program, controlText); r.stdout != escapedText+"\n" || r.stderr != escapedText+"\n" {
+		t.Errorf("stdout is %q, stderr %q", r.stdout, r.stderr)
+	}
+	if r := expect(t, 0, "replay", program, controlText, "get"); r.stdout != controlText+"\n" {
+		t.Errorf("a pipe gets the response to a read as %q", r.stdout)
+	}
+	tty, screen := terminal(t)
+	defer tty.Close()
+	command := exec.Command(proctest.Self(t), "replay", program, controlText, "get")
+	command.Stdout = tty
+	if err := command.Run(); err != nil {
+		t.Fatal(err)
+	}
+	if line, err := bufio.NewReader(screen).ReadString('\n'); strings.TrimSpace(line) != escapedText {
+		t.Errorf("a terminal gets the response to a read as %q, %v", line, err)
+	}
+}
