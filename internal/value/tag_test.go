@@ -26,7 +26,7 @@ type taggedFields struct {
 	Flag    bool            `json:"flag,string"`
 	Text    string          `json:"text,string"`
 	Pointer *int64          `json:"pointer,string"`
-	Address netip.Addr      `json:"address,string,omitzero"`
+	Address netip.Addr      `json:"address,omitzero"`
 	List    []int           `json:"list,omitempty"`
 	Nil     []int           `json:"nil,omitzero"`
 	Map     map[string]int  `json:"map,omitempty"`
