@@ -232,6 +232,11 @@ var sourceMutants = []sourceMutant{
 	// Lives, and the door.
 	{"life goes on without the end of its log", []mutanttest.Edit{
 		{"internal/raft/drive/life.go", "			_ = n.EndLife(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"}},
+		// The log rejects Unfence, so the fault shows only if an intact group starts before the corrupted one.
+		under(faultFlip).with(lives(3, 4), pace(500, 200))},
+	{"life goes on without the end of its log, and the log accepts writes", []mutanttest.Edit{
+		{"internal/raft/drive/life.go", "			_ = n.EndLife(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"},
+		{"wal/open.go", "l.o.KeepIfEndLost && l.hasLostEnd()", "false"}},
 		under(faultFlip).with(lives(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
 	{"life goes on although its state is ahead of its log", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
