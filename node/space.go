@@ -15,7 +15,8 @@ import (
 const spaceInterval = time.Second
 
 // spaceKeeper keeps a node from filling its own disk. One goroutine measures the disk and sets the level of shortage
-// (spaceplan.go), and another frees space (spacerelief.go). Commands only read the level.
+// (spaceplan.go), and another frees space (spacerelief.go). Commands are checked against the level, and against the
+// allowance that lasts until the next measurement (drive.SpaceLimit).
 type spaceKeeper struct {
 	node *Node
 	wake chan struct{}
@@ -30,7 +31,12 @@ type spaceKeeper struct {
 }
 
 func newSpaceKeeper(n *Node) *spaceKeeper {
-	return &spaceKeeper{node: n, wake: make(chan struct{}, 1), relief: make(chan struct{}, 1)}
+	k := &spaceKeeper{node: n, wake: make(chan struct{}, 1), relief: make(chan struct{}, 1)}
+	// No group has started yet. Until the first check, assume that all files are one snapshot.
+	u := k.measure()
+	u.newest, u.largest = u.files, u.files
+	n.drive.Disk.Limit.Set(max(1, k.plan.allowance(&u)))
+	return k
 }
 
 func (k *spaceKeeper) run() {
@@ -65,7 +71,9 @@ func (k *spaceKeeper) logged(updates []wal.Update) {
 func (k *spaceKeeper) check(interval bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	n, u := k.node, k.measure()
+	n := k.node
+	finished := n.drive.Disk.Limit.Finished() // read first: the measurement may miss commands that finish later
+	u := k.measure()
 	// A large file loses its name before its blocks are free. Its space counts as free for an interval all the same.
 	removed := k.previous.files - u.files
 	missing := min(removed, removed+k.previous.free-u.free)
@@ -74,6 +82,7 @@ func (k *spaceKeeper) check(interval bool) {
 	}
 	u.files += max(0, missing)
 	level := k.plan.shortage(&u)
+	n.drive.Disk.Limit.Set(finished + k.plan.allowance(&u))
 	k.last.Store(&u)
 	k.measureAt.Store(k.written.Load() + u.measureAfter())
 	n.wal().SaveSpace(level >= drive.Tight)

@@ -16,6 +16,8 @@ const (
 	logSegmentsSpare = 3
 	// sharedFree is the free space with which a node refuses nothing on a disk that mostly holds other files.
 	sharedFree = 1 << 30
+	// commandCost is the most room that one byte of a command takes: one in the log, and up to two in the next snapshot or commit.
+	commandCost = 3
 )
 
 // usage is one measurement of the file system that holds the snapshots, in bytes. The fields for the log and the states are
@@ -56,10 +58,12 @@ func (u *usage) isTight() bool {
 	return u.logFull || u.room()-u.newest-u.covered-max(u.excess, logSegmentsSpare*u.segment) < 2*u.reserve()
 }
 
-// isOwnFault reports whether the data of the service is what makes the disk short, so that refusing commands helps.
-func (u *usage) isOwnFault() bool {
-	isShared := u.free >= sharedFree && u.files+u.states < u.total/4
-	return !isShared && u.newest+u.growth+u.states >= u.reserve()
+// untilOwnFault is how much the data of the service may grow before it counts as the cause of a shortage. Until then the disk
+// mostly holds other files or the state is small, and rejecting commands would not help.
+func (u *usage) untilOwnFault() int64 {
+	whileShared := min(u.free-sharedFree, u.total/4-u.files-u.states)
+	whileSmall := u.reserve() - u.newest - u.growth - u.states
+	return max(whileShared, whileSmall)
 }
 
 // spacePlan turns measurements into a level of shortage.
@@ -75,10 +79,20 @@ type spacePlan struct {
 	refusing bool
 }
 
+// allowance is how many bytes of large commands may be logged before they are rejected.
+func (p *spacePlan) allowance(u *usage) int64 {
+	threshold := min(u.reserve(), max(p.best, u.room())/2)
+	spare := max(u.room()-threshold, u.untilOwnFault())
+	if spare <= 0 {
+		return 0
+	}
+	return 1 + spare/commandCost
+}
+
 func (p *spacePlan) shortage(u *usage) drive.Shortage {
 	room := u.room()
 	p.best = max(p.best, room)
-	if room >= min(u.reserve(), p.best/2) || !u.isOwnFault() {
+	if p.allowance(u) > 0 {
 		p.refusing = false
 		if u.isTight() {
 			return drive.Tight

@@ -48,6 +48,8 @@ type Call struct {
 	Err     error
 	// batch is set if another node has forwarded the call. The outcome then goes into the reply, not to Waiter.
 	batch *receivedBatch
+	// holdsSpace is set while the command counts against the SpaceLimit.
+	holdsSpace bool
 }
 
 const (
@@ -126,6 +128,7 @@ func (c *Call) Finish(r Result, err error) {
 		}
 		err = c.Session.finalError(err)
 	}
+	c.Group.Node.Disk.Limit.release(c)
 	c.Group.Env.Release(c)
 	c.setOutcome(r, err)
 }

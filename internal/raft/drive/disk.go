@@ -16,6 +16,8 @@ type Disk struct {
 	stopped atomic.Bool // an append waits for room; the log writer sets it
 	refused bool        // Refuses as of the last tick; only the first event loop uses it
 
+	// Limit is set together with the Shortage.
+	Limit    SpaceLimit
 	shortage atomic.Int32 // a Shortage
 	received atomic.Int64 // bytes of entries from leaders since the log writer last finished a write
 

@@ -75,7 +75,7 @@ func (d *Driver) Turn(in *Input) {
 	// found in the core and can be failed.
 	d.retries = append(d.retries, in.retries...)
 	if len(in.calls) > 0 {
-		d.core.Propose(in.calls)
+		d.propose(in.calls)
 	}
 	if len(in.reads) > 0 {
 		d.core.Read(d.passReads(in.reads))
@@ -242,7 +242,7 @@ func (d *Driver) tick(diskHung bool) {
 	d.tendState()
 	if calls := d.retries; len(calls) > 0 {
 		d.retries = nil
-		d.core.Propose(calls)
+		d.propose(calls)
 	}
 	// Sweep even if a leader is known, because that leader may not answer: a learner may still follow a former leader.
 	withdrawn, reads := d.core.Sweep()

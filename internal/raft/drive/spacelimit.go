@@ -1,0 +1,69 @@
+package drive
+
+import (
+	"sync/atomic"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// SpaceLimit bounds the bytes of large commands that a node proposes between two measurements of its disk. A Shortage alone
+// takes effect too late: the commands in flight can exceed the disk, and use up the space that is reserved for deletes.
+//
+// The zero value has no limit.
+type SpaceLimit struct {
+	// reserved and finished are running totals, in bytes. Their difference is in flight.
+	reserved, finished atomic.Int64
+	limit              atomic.Pointer[int64] // for reserved
+}
+
+// Finished returns the total size of the large commands that have finished. A measurement that starts later includes them.
+func (s *SpaceLimit) Finished() int64 { return s.finished.Load() }
+
+// Set limits the total size of large commands, counted like Finished.
+func (s *SpaceLimit) Set(limit int64) { s.limit.Store(&limit) }
+
+// reserve reports whether c may be proposed. The last command may exceed the limit, so that a filling disk reaches OnlySmall and
+// the status reports it.
+func (s *SpaceLimit) reserve(c *Call) bool {
+	if len(c.Payload) <= SmallCommandBytes || c.System || c.holdsSpace {
+		return true
+	}
+	size := int64(len(c.Payload))
+	before := s.reserved.Add(size) - size
+	if limit := s.limit.Load(); limit != nil && before >= *limit {
+		s.reserved.Add(-size)
+		return false
+	}
+	c.holdsSpace = true
+	return true
+}
+
+// release counts c as finished.
+func (s *SpaceLimit) release(c *Call) {
+	if c.holdsSpace {
+		c.holdsSpace = false
+		s.finished.Add(int64(len(c.Payload)))
+	}
+}
+
+// propose passes commands to the core, and rejects those that exceed the SpaceLimit. Admission is too early for this check:
+// a command may wait there, or be retried after this node has become the leader.
+func (d *Driver) propose(calls []replica.Proposal) {
+	disk := &d.Node.Disk
+	// During an election the core queues commands, and appends them if it wins. A node that already rejects commands does not keep
+	// the leadership, so it must still be able to forward them.
+	mayWin := d.Leader.Load() == 0 && !disk.Refuses()
+	if !d.Leads() && !mayWin {
+		d.core.Propose(calls)
+		return
+	}
+	accepted := calls[:0]
+	for _, p := range calls {
+		if c := p.(*Call); disk.Limit.reserve(c) {
+			accepted = append(accepted, p)
+		} else {
+			c.Finish(Result{}, ErrDiskFull)
+		}
+	}
+	d.core.Propose(accepted)
+}
