@@ -88,6 +88,10 @@ func (g *Group) Membership() Membership {
 	return m.public()
 }
 
+// HasRemovedReplica reports whether a member was ever removed from the group, or replaced by itself with a new log. Unlike
+// Membership.Removed it covers the second case.
+func (g *Group) HasRemovedReplica() bool { return len(g.drive.Applier.Membership().Removed) > 0 }
+
 // membership is Membership with ids of lives, which is the form that peers exchange.
 func (g *Group) membership() Membership {
 	d := g.drive.Applier.Membership()

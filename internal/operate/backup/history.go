@@ -42,7 +42,8 @@ func (h *History) Add(next *Header) error {
 // opposite, because a new cluster and a member of the old one refuse each other.
 //
 // If all members or all directories are new, either they replaced the old ones one by one, or they began an empty
-// cluster. In the first case the log has only grown, and the membership has changed since the previous backup.
+// cluster. In the first case the log has only grown, a replica was removed, and the membership has changed
+// since the previous backup.
 func (h *History) isAnew(next *Header) bool {
 	hasChanged := false
 	for member, incarnation := range next.Incarnations {
@@ -51,6 +52,9 @@ func (h *History) isAnew(next *Header) bool {
 			return false
 		}
 		hasChanged = hasChanged || ok
+	}
+	if next.AllIncarnations && len(h.incarnations) > 0 {
+		return true
 	}
 	if h.applied != 0 && next.MembersChanged > h.applied {
 		return false

@@ -41,8 +41,10 @@ type Header struct {
 	Incarnations map[uint64]uint64 `json:"incarnations,omitempty"`
 	// Applied is the index up to which that member had applied the log of the first group when the backup was begun.
 	Applied uint64 `json:"applied,omitempty"`
-	// MembersChanged is the index in that log of the last change of the members.
+	// MembersChanged is the index in that log of the last change of the members. It is 0 until a replica has been removed.
 	MembersChanged uint64 `json:"members_changed,omitempty"`
+	// AllIncarnations says that Incarnations has every data directory that was ever a member of the cluster.
+	AllIncarnations bool `json:"all_incarnations,omitempty"`
 	// Lags says that the member could not catch up with the leaders in time. The entries that it sends are committed, but
 	// writes that were acknowledged before Taken may be missing.
 	Lags bool `json:"lags,omitempty"`

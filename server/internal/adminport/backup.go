@@ -51,12 +51,9 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 		b.have[h.Group] = h
 	}
 	h := backup.Header{Cluster: a.backend.Config.Cluster.ID, Generation: a.backend.Node.Generation(),
-		Member: a.backend.Config.Node.ID, Taken: a.backend.Node.Now().UTC().Truncate(time.Millisecond), Program: a.backend.Version,
-		Incarnations: a.incarnations()}
+		Member: a.backend.Config.Node.ID, Taken: a.backend.Node.Now().UTC().Truncate(time.Millisecond), Program: a.backend.Version}
 	h.Lags, h.Only = !b.catchUp(r.Context()), wanted.Only
-	if first := a.backend.Node.Group(backend.FirstGroup); first != nil {
-		h.MembersChanged, h.Applied = first.Membership().Version, first.Applied()
-	}
+	a.addHistory(&h)
 	b.out, err = backup.NewWriter(backupWriter{s}, h)
 	if err != nil {
 		return // the caller has left
@@ -69,20 +66,29 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 	_ = b.out.Close()
 }
 
-// incarnations returns the incarnations of the members, as far as this node knows them. The cluster registers them once
-// all its first members have met; this node always knows its own.
-func (a *Port) incarnations() map[uint64]uint64 {
-	known := make(map[uint64]uint64)
-	if first := a.backend.Node.Group(backend.FirstGroup); first != nil {
-		m := first.Membership()
-		for _, member := range slices.Concat(m.Voters, m.Learners, m.Leaving) {
-			if member.Incarnation != 0 {
-				known[member.ID] = member.Incarnation
-			}
+// addHistory fills in the fields by which backup.History tells this cluster from another one with the same name. The cluster
+// registers the incarnations of its initial members after the bootstrap; this node always knows its own.
+func (a *Port) addHistory(h *backup.Header) {
+	h.Incarnations = map[uint64]uint64{a.backend.Config.Node.ID: a.backend.Node.Incarnation()}
+	first := a.backend.Node.Group(backend.FirstGroup)
+	if first == nil {
+		return
+	}
+	m := first.Membership()
+	h.Applied, h.AllIncarnations = first.Applied(), len(m.Voters) > 0
+	for _, member := range slices.Concat(m.Voters, m.Learners, m.Leaving) {
+		switch {
+		case member.ID == a.backend.Config.Node.ID:
+		case member.Incarnation == 0:
+			h.AllIncarnations = false
+		default:
+			h.Incarnations[member.ID] = member.Incarnation
 		}
 	}
-	known[a.backend.Config.Node.ID] = a.backend.Node.Incarnation()
-	return known
+	// Registration changes the membership too, but only a removal explains why an earlier data directory is gone.
+	if first.HasRemovedReplica() {
+		h.MembersChanged, h.AllIncarnations = m.Version, false
+	}
 }
 
 // backupWriter sets a new deadline for each write, and flushes it.

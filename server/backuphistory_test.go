@@ -1,0 +1,62 @@
+package server_test
+
+import (
+	"errors"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/test/nettest"
+)
+
+func backupHeaderOf(t *testing.T, cfg *config.Config) *backup.Header {
+	t.Helper()
+	code, body := operate(t, cfg, "POST", "/v1/backup", "{}")
+	r, err := backup.NewReader(strings.NewReader(body))
+	if code != http.StatusOK || err != nil {
+		t.Fatalf("backup: status %d, %v", code, err)
+	}
+	return new(r.Header())
+}
+
+// Registering the members of a new cluster is a membership change too. It must not pass for the replacement of the members of an
+// earlier cluster whose log was shorter. A real replacement must.
+func TestBackupTellsANewClusterFromReplacedMembers(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		servers, configs := openThree(t, groupsService)
+		awaitRegistered(t, configs[0])
+		first := backupHeaderOf(t, configs[0])
+		follows := func(incarnations map[uint64]uint64, applied uint64, next *backup.Header) error {
+			var h backup.History
+			return errors.Join(h.Add(&backup.Header{Cluster: next.Cluster, Incarnations: incarnations, Applied: applied}), h.Add(next))
+		}
+		for name, earlier := range map[string]map[uint64]uint64{"the same IDs": {1: 10, 2: 20, 3: 30}, "other IDs": {4: 40}} {
+			if err := follows(earlier, 2, first); !errors.Is(err, backup.ErrBegunAnew) {
+				t.Errorf("after a young cluster with %s: %v, want %v", name, err, backup.ErrBegunAnew)
+			}
+		}
+		lostDirectory := map[uint64]uint64{3: first.Incarnations[3]}
+		if err := follows(lostDirectory, 2, first); err != nil {
+			t.Errorf("after a backup from before the registration: %v", err)
+		}
+
+		closeServer(t, servers[2])
+		if err := os.RemoveAll(configs[2].Node.Data); err != nil {
+			t.Fatal(err)
+		}
+		configs[2].Raft.ReplaceAfter = time.Second
+		servers[2] = serve(t, configs[2], groupsService)
+		await(t, "the new directory has replaced the lost one", func() bool {
+			m := servers[0].Node().Group(1).Membership()
+			return m.Voters[2].Incarnation == servers[2].Node().Incarnation() && len(m.NewDisks) == 0 && !m.Joint
+		})
+		if err := follows(lostDirectory, first.Applied, backupHeaderOf(t, configs[0])); err != nil {
+			t.Errorf("after all known directories were replaced: %v", err)
+		}
+	})
+}
