@@ -126,7 +126,7 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 				r.unclear = append(r.unclear, fmt.Sprintf("the node that runs on %s does not say how it is: stop it, and run "+
 					"the command again", dir))
 			}
-		case err != nil && named:
+		case err != nil && named && !errors.Is(err, recovery.ErrNoLog):
 			return bad("%w", err)
 		case err != nil:
 			r.say("left out: %v", err)

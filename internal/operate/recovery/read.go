@@ -30,8 +30,11 @@ const (
 	entryBytes = 4 << 20 // read at once
 )
 
+// ErrNoLog is returned for a node's data directory whose log was never started, or is completely lost. It has nothing to recover.
+var ErrNoLog = errors.New("its log was never started, or is completely lost")
+
 // Read inspects the data directory of a stopped node, and changes nothing. The error is [wal.ErrLocked] if the node
-// runs.
+// runs, and [ErrNoLog] if it has no log.
 func Read(dir string) (*Survivor, error) {
 	s, err := read(dir)
 	for _, ended := range []string{filepath.Join(dir, logDir+".ended"), filepath.Join(dir, logDir, "ended")} {
@@ -49,6 +52,9 @@ func Read(dir string) (*Survivor, error) {
 
 func read(dir string) (*Survivor, error) {
 	s := &Survivor{Dir: dir, Groups: map[uint64]*Group{}}
+	if isMissing(filepath.Join(dir, logDir)) && !isMissing(filepath.Join(dir, snapDir)) {
+		return nil, fmt.Errorf("%s: %w", dir, ErrNoLog)
+	}
 	if _, err := os.Stat(filepath.Join(dir, logDir)); err != nil {
 		return nil, fmt.Errorf("%s has no log, so it is not the data directory of a node: %w", dir, err)
 	}
@@ -64,6 +70,9 @@ func read(dir string) (*Survivor, error) {
 		return nil, err
 	}
 	view := func(id wal.Identity, groups map[uint64]*wal.Group) error {
+		if id == (wal.Identity{}) {
+			return fmt.Errorf("%s: %w", dir, ErrNoLog)
+		}
 		s.ID, s.Life, s.Incarnation, s.Cluster = lifeid.Member(id.NodeID), id.NodeID, id.Incarnation, id.ClusterID
 		s.Origin = generation.ReadOrigin(vfs.OS{}, filepath.Join(dir, logDir), id.Incarnation)
 		for group, log := range groups {

@@ -1,0 +1,35 @@
+package main_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// A node that is killed while it replaces its log leaves a directory without one. connect status names it for connect recover.
+func TestRecoverLeavesOutDirectoriesWithoutALog(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, 1)
+	f.nodes[1].server.Close()
+	root := t.TempDir()
+	survivor, unstarted, missing := filepath.Join(root, "1"), filepath.Join(root, "2"), filepath.Join(root, "3")
+	leave(t, survivor, 1, 1)
+	for _, dir := range []string{filepath.Join(unstarted, "wal"), filepath.Join(missing, "snap")} {
+		must(os.MkdirAll(dir, 0o700))
+	}
+	command := []string{"recover", "--apply", "--admin=" + f.address(1)}
+	for _, dir := range []string{unstarted, missing} {
+		r := expect(t, 0, append(command, survivor, dir)...)
+		if !strings.Contains(r.stdout, "member 1 goes on alone") || !strings.Contains(r.stderr, "left out: "+dir) {
+			t.Errorf("recover prints %q and %q", r.stdout, r.stderr)
+		}
+	}
+	if r := expect(t, 1, append(command, unstarted, missing)...); !strings.Contains(r.stderr, "no survivor has anything") {
+		t.Errorf("without a survivor, recover prints %q", r.stderr)
+	}
+	// An empty directory may be a disk that is not mounted.
+	if r := expect(t, 1, append(command, survivor, t.TempDir())...); !strings.Contains(r.stderr, "not the data directory") {
+		t.Errorf("for an empty directory, recover prints %q", r.stderr)
+	}
+}
