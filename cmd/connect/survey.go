@@ -28,22 +28,31 @@ func (c *cluster) survey(ctx context.Context, group uint64) []answer {
 		asking.Wait()
 		answers = append(answers, news...)
 		for i := range news {
-			if g := news[i].Group(group); g != nil {
+			s, g := news[i].Status, news[i].Group(group)
+			if g != nil {
 				c.learn(&g.Membership)
 			}
-			s := news[i].Status
 			if e, ok := errors.AsType[*overview.StrangerError](news[i].Err); ok && e.ID != 0 { // the file may have a wrong id
 				c.learn(&admin.Membership{Voters: []admin.Member{{ID: e.ID, Admin: news[i].Member.Admin}}})
 			}
 			if s != nil && c.id == "" {
 				c.id = s.Cluster
 			}
-			if s != nil && (s.State == admin.StateWaiting || s.State == admin.StateRefused) {
+			if s != nil && !knowsMembers(s, g) {
 				c.learn(&admin.Membership{Voters: s.Configured})
 			}
 		}
 	}
 	return overview.OneForEach(answers)
+}
+
+// knowsMembers reports whether a node can be relied on for the members of a group. g is nil if the group does not run there. A
+// group that waits for a repair or a new log has not loaded its membership.
+func knowsMembers(s *admin.Status, g *admin.Group) bool {
+	if s.State == admin.StateWaiting || s.State == admin.StateRefused {
+		return false
+	}
+	return g == nil || len(g.Membership.Voters) > 0
 }
 
 // groups returns the ids of all groups, in order, as the leader of the first group knows them. Another member may lag,

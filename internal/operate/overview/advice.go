@@ -55,7 +55,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	current := currentGeneration(rows)
 	isFull := func(r Row) bool { return r.full && r.Role == "leader" } // a leader that refuses writes
 	m := Newest(answers, group)
-	if a := aboutLostLogs(rows, m, ask); a != nil {
+	if a := aboutLostLogs(answers, rows, m, ask); a != nil {
 		return a
 	}
 	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isSilent() }) {

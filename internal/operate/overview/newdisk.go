@@ -13,9 +13,10 @@ import (
 
 // The situations of members that have lost their logs.
 const (
-	LogsLost     Situation = "logs-lost"
-	NewDisk      Situation = "new-disk"
-	NewDiskWaits Situation = "new-disk-waits"
+	LogsLost      Situation = "logs-lost"
+	LogsCorrupted Situation = "logs-corrupted"
+	NewDisk       Situation = "new-disk"
+	NewDiskWaits  Situation = "new-disk-waits"
 )
 
 // hasLostLog reports whether a node has lost its log of a group, and has no vote there yet.
@@ -82,12 +83,39 @@ func partOf(done, all int64) string {
 	return fmt.Sprintf("%d of %d %s", done, all, units[0])
 }
 
-// aboutLostLogs returns the only advice when so many voters have lost their logs that the others are no majority, else nil.
-// Without a membership all rows count as voters. Every member has to answer: one that does not may serve under a membership that
-// the others do not know.
-func aboutLostLogs(rows []Row, m *admin.Membership, ask string) []Advice {
-	var lost []uint64
+// needsRepair reports whether a group waits for a peer to supply log entries or a snapshot, and is not receiving one. It goes by
+// the text, which all releases report.
+func needsRepair(g *admin.Group) bool {
+	isCorrupted := strings.Contains(g.NotReady, "the log is damaged, asking") || strings.Contains(g.NotReady, "its snapshots are lost, asking")
+	return isCorrupted && len(g.Transfers) == 0
+}
+
+// unaskedPeers counts the peers of the responding nodes for which there is no row.
+func unaskedPeers(answers []Answer, rows []Row) int {
+	unasked := map[uint64]bool{}
+	for _, a := range answers {
+		if a.Status == nil {
+			continue
+		}
+		for _, p := range a.Status.Peers {
+			unasked[p.ID] = true
+		}
+	}
+	for _, r := range rows {
+		delete(unasked, r.ID)
+	}
+	return len(unasked)
+}
+
+// aboutLostLogs returns the only advice when so many voters have lost or corrupted logs that the others are no quorum, else nil.
+// Without a membership all rows count as voters, and peers that were not asked count as intact voters. Every member that was
+// asked has to respond: one that does not may serve under a membership that the others do not know.
+func aboutLostLogs(answers []Answer, rows []Row, m *admin.Membership, ask string) []Advice {
+	var lost, corrupted []uint64
 	voters := 0
+	if m == nil {
+		voters = unaskedPeers(answers, rows)
+	}
 	for _, r := range rows {
 		if r.Leader != 0 || r.Role == RoleUnreachable {
 			return nil
@@ -101,10 +129,20 @@ func aboutLostLogs(rows []Row, m *admin.Membership, ask string) []Advice {
 		}
 		if votes && r.lostLog {
 			lost = append(lost, r.ID)
+		} else if votes && r.needsRepair {
+			corrupted = append(corrupted, r.ID)
 		}
 	}
-	if len(lost) == 0 || voters-len(lost) > voters/2 {
+	unable := slices.Sorted(slices.Values(slices.Concat(lost, corrupted)))
+	if len(unable) == 0 || voters-len(unable) > voters/2 {
 		return nil
+	}
+	if voters-len(lost) > voters/2 { // a repair could still restore the quorum
+		return []Advice{{Situation: LogsCorrupted, Text: fmt.Sprintf("No quorum: %d of the %d voters have corrupted or lost data (%s), "+
+			"and no peer has supplied what is missing on %s. If one can, the repair starts within seconds. If this lasts, "+
+			"waiting does not help: stop all nodes and continue with what is left in their data directories, or restore a backup. See "+
+			"\"A lost majority\" in docs/incidents.md.", len(unable), voters, IDs(unable), membersText(corrupted)),
+			Command: "connect recover " + directories(rows)}}
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return strings.Contains(r.Error, "files that look like segments") }) {
 		return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No majority: %d of the %d voters have lost their log or its end (%s), "+

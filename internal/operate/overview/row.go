@@ -67,6 +67,8 @@ type Row struct {
 	// namesake: the node does not serve because its cluster file names another cluster with the same id.
 	namesake bool
 	lostLog  bool // has lost its log of the group, and does not vote yet
+	// needsRepair: cannot start the group until a peer supplies what is corrupted or missing on its disk.
+	needsRepair bool
 	// needsReplace: has lost its log, and only an operator gets it admitted.
 	needsReplace bool
 	admitted     bool   // has lost its log, and a leader sends it the data
@@ -219,7 +221,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 		r.Lag = commits[s.Generation] - min(g.Applied, commits[s.Generation])
 		r.LogBytes, r.SnapshotIndex, r.SnapshotBytes = g.LogBytes, g.SnapshotIndex, g.SnapshotBytes
 		r.SnapshotAge, r.SnapshotTook, r.Standstill = g.SnapshotAge, g.SnapshotTook, g.Standstill
-		r.Transfers = g.Transfers
+		r.Transfers, r.needsRepair = g.Transfers, needsRepair(g)
 		if s.State == admin.StateServing || s.State == admin.StateNotReady {
 			r.Role = g.Role
 		}

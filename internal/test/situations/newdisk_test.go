@@ -35,15 +35,18 @@ func newDiskRows() []row {
 				d.StartAll()
 			}},
 		{situation: overview.LogsLost, cause: loseTwoLogs, says: "stop all nodes", byHand: kill(1, 2, 3), command: "connect recover /",
-			then: func(d *drill) {
-				d.paste(d.printed("connect recover --apply"))
-				d.StartAll()
-				for _, n := range d.Nodes {
-					d.Await("the node has started", func() bool { return n.Report().Self.ID != 0 })
-				}
-				d.paste(d.printed("connect member add"))
-			}},
+			then: recoverAndAddMembers},
 	}
+}
+
+// recoverAndAddMembers follows the steps that a dry run of connect recover has printed.
+func recoverAndAddMembers(d *drill) {
+	d.paste(d.printed("connect recover --apply"))
+	d.StartAll()
+	for _, n := range d.Nodes {
+		d.Await("the node has started", func() bool { return n.Report().Self.ID != 0 })
+	}
+	d.paste(d.printed("connect member add"))
 }
 
 // loseHighID adds a member whose id has no room for later lives, and restarts it on an empty directory.

@@ -42,6 +42,7 @@ func table() []row {
 		generationRows(),
 
 		newDiskRows(), rotatedRows(),
+		corruptionRows(),
 	)
 }
 

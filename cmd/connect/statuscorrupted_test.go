@@ -1,0 +1,37 @@
+package main_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// A node that has lost the end of its log knows no membership. Its status alone says nothing about the quorum.
+func TestStatusAskedAtACorruptedNode(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, 3, 1)
+	const reason = "node: new disk: the log has lost its end"
+	for name, test := range map[string]struct {
+		configured []admin.Member
+		says       string
+	}{
+		"its cluster file names the others": {[]admin.Member{f.nodes[1].self, f.nodes[2].self}, "a leader serves"},
+		"it has no admin address of theirs": {[]admin.Member{{ID: 1}, {ID: 2}}, "[new-disk]"},
+	} {
+		corrupted := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_ = json.NewEncoder(w).Encode(admin.Status{Cluster: f.cluster, Self: admin.Member{ID: 3, Admin: r.Host},
+				State: admin.StateNotReady, NotReady: reason, NewDisk: true, Configured: test.configured,
+				Peers:  []admin.Peer{{ID: 1}, {ID: 2}},
+				Groups: []admin.Group{{Group: 1, Role: "follower", NotReady: reason, NewDisk: true}}})
+		}))
+		r := expect(t, 1, "status", "--admin", corrupted.Listener.Addr().String())
+		corrupted.Close()
+		if said := r.stdout + r.stderr; !strings.Contains(said, test.says) || strings.Contains(said, "connect recover") {
+			t.Errorf("%s: want %q, and no advice to recover:\n%s", name, test.says, said)
+		}
+	}
+}
