@@ -225,16 +225,12 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 
 // handle takes a control frame of a peer. A notice is handled at once, a request on a goroutine of its own.
 func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte) error {
-	if len(payload) < 8 || len(payload) > controlBytesMax {
-		return drive.ErrFrame
-	}
-	id, body := binary.LittleEndian.Uint64(payload), payload[8:]
 	if kind == kindAnswer {
-		return c.answered(from, id, body)
+		return c.answered(from, payload)
 	}
-	var r controlRequest
-	if err := json.Unmarshal(body, &r); err != nil {
-		return fmt.Errorf("%w: %w", drive.ErrFrame, err)
+	id, r, err := decodeControl(payload)
+	if err != nil {
+		return err
 	}
 	r.from = from
 	g := c.node.Group(group)
@@ -274,7 +270,31 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 	return nil
 }
 
-func (c *control) answered(from, id uint64, body []byte) error {
+// splitControl returns the ID and the JSON of a control request or response.
+func splitControl(payload []byte) (id uint64, body []byte, err error) {
+	if len(payload) < 8 || len(payload) > controlBytesMax {
+		return 0, nil, drive.ErrFrame
+	}
+	return binary.LittleEndian.Uint64(payload), payload[8:], nil
+}
+
+// decodeControl decodes a frame of kindControl.
+func decodeControl(payload []byte) (id uint64, r controlRequest, err error) {
+	id, body, err := splitControl(payload)
+	if err != nil {
+		return 0, r, err
+	}
+	if err := json.Unmarshal(body, &r); err != nil {
+		return 0, r, fmt.Errorf("%w: %w", drive.ErrFrame, err)
+	}
+	return id, r, nil
+}
+
+func (c *control) answered(from uint64, payload []byte) error {
+	id, body, err := splitControl(payload)
+	if err != nil {
+		return err
+	}
 	a, ok := c.out.Take(id, func(a asked) bool { return a.to == from })
 	if !ok {
 		return nil // no caller waits for it any more

@@ -112,10 +112,15 @@ func (n *Node) beganApart(origin string) bool {
 // hasHadLeader reports whether a majority has ever shared this log's origin. If not, the mistake is probably in this node's options.
 func (n *Node) hasHadLeader() bool { return n.wal().Group(apply.FirstGroup).LastIndex() > 1 }
 
+// HandleForeign drops every frame of another cluster, except read-only requests and the responses to this node's requests.
 func (h handler) HandleForeign(from, group uint64, kind transport.Kind, payload []byte) {
 	switch kind {
-	case kindControl, kindAnswer, drive.KindAskTerm, drive.KindTerm:
+	case kindAnswer, drive.KindAskTerm, drive.KindTerm:
 		h.HandleRequest(from, group, kind, payload)
+	case kindControl:
+		if _, r, err := decodeControl(payload); err == nil && (r.Ask == askMembers || r.Ask == askLook) {
+			h.HandleRequest(from, group, kind, payload)
+		}
 	}
 }
 

@@ -1,0 +1,45 @@
+package node_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/node"
+)
+
+// Two clusters have the same name and different initial members, so their origins differ. An operator of the second one adds a
+// node of the first by mistake, sees that it does not catch up, and removes it again. The first cluster must not be affected.
+func TestRemovalInAnotherClusterRemovesNoMember(t *testing.T) {
+	for name, joining := range map[string][]uint64{"its file names the node": {3}, "only the change names it": nil} {
+		t.Run(name, virtually(func(t *testing.T) {
+			s, all := newSite(t), []uint64{1, 2, 3}
+			s.begin(all...)
+			s.age(all, all...)
+			if err := s.nodes[3].Group(1).Transfer(background(t), 3); err != nil {
+				t.Fatal(err)
+			}
+			s.begin(4, 5)
+			s.age([]uint64{4, 5}, 4, 5)
+			s.start(4, []uint64{4, 5}, joining...)
+			s.start(5, []uint64{4, 5}, joining...)
+			time.Sleep(longEnough)
+
+			other := s.nodes[4].Group(1)
+			ctx, cancel := context.WithTimeout(t.Context(), longEnough)
+			defer cancel()
+			if _, err := other.Change(ctx, node.Change{Add: []node.Member{{ID: 3, Address: s.addresses[3]}}}, nil); err == nil {
+				t.Fatal("the node was added")
+			}
+			if s.serve(all...); t.Failed() {
+				t.Fatal("the attempt to add the node has disturbed its cluster")
+			}
+			changeMembers(t, other, node.Change{Remove: []uint64{3}})
+			time.Sleep(longEnough)
+			s.stop(4, 5)
+
+			time.Sleep(3 * time.Minute)
+			s.serve(all...)
+		}))
+	}
+}
