@@ -22,12 +22,13 @@ func (s groupEnvironment) Started(first bool) {
 	if d := s.drive.Applier.Membership(); s.id == apply.FirstGroup && d.Version == 1 {
 		s.node.beginOrigin(d.State.GetVoters())
 	}
-	if first && !s.drive.Created {
+	// A group that is added to a running cluster does not make that cluster new.
+	if first && !s.drive.Created && !s.node.drive.KnowsElection() {
 		s.drive.Startup.CompareAndSwap(nil, drive.NewStartup(s.drive)) // collects the answers for checkForeignCluster
 		s.founded.Store(new(time.Now()))
-		if s.id == 1 { // other groups may also begin in a cluster that has data
-			s.log.Info("a new cluster begins, without data; if there should be some, stop the nodes and check their data directories")
-		}
+	}
+	if first && s.id == apply.FirstGroup {
+		s.log.Info("a new cluster begins, without data; if there should be some, stop the nodes and check their data directories")
 	}
 	s.tasks.begin()
 }

@@ -41,7 +41,7 @@ type Group struct {
 
 	starting    sync.WaitGroup
 	startupWake chan struct{}              // holds a token when a peer has answered
-	founded     atomic.Pointer[time.Time]  // when this run founded the group, nil = it did not
+	founded     atomic.Pointer[time.Time]  // when this process bootstrapped the cluster with this group; nil if it did not
 	toldMembers atomic.Pointer[Membership] // the newest membership from a peer that reported this node's removal
 }
 

@@ -103,8 +103,8 @@ func (d *Driver) endLifeIfRefused() bool {
 
 func (n *Node) isLogEmpty() bool { return len(n.Wal().Groups()) == 0 }
 
-// knowsElection reports whether the log has an election of any group.
-func (n *Node) knowsElection() bool {
+// KnowsElection reports whether the log has an election of any group.
+func (n *Node) KnowsElection() bool {
 	log := n.Wal()
 	return slices.ContainsFunc(log.Groups(), func(id uint64) bool { return log.Group(id).State().Term > bootstrapTerm })
 }

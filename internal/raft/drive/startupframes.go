@@ -101,7 +101,7 @@ func (g *Group) serveTerm(from uint64) error {
 	if p.isNew() && lifeid.IsLater(g.Node.ID()) && !g.Created {
 		return nil
 	}
-	if p.isNew() && g.Node.knowsElection() {
+	if p.isNew() && g.Node.KnowsElection() {
 		p.Last = 1 - p.Term
 	}
 	payload := binary.LittleEndian.AppendUint64(nil, p.Term)

@@ -1,0 +1,55 @@
+package node_test
+
+import (
+	"testing"
+	"time"
+)
+
+// A machine is left over from an earlier cluster of the same name, and dials the members. The present cluster is old, and ignores it.
+// Then the next version of the program starts a second group. The members must still ignore that machine.
+func TestSecondGroupDoesNotLetANonMemberFenceLogs(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s, all := newSite(t), []uint64{1, 2, 3}
+		s.begin(1, 2, 3, 4)
+		s.stop(1, 2, 3, 4)
+		for _, id := range all {
+			s.wipe(id)
+		}
+		s.begin(all...)
+		s.age(all, all...) // after a restart the cluster is no longer watched as a new one
+
+		s.start(4, []uint64{1, 2, 3, 4})
+		time.Sleep(5 * longEnough)
+		if s.serve(all...); t.Failed() {
+			t.Fatal("the stranger has stopped the cluster without a second group")
+		}
+
+		upgrade := func() {
+			s.stop(4)
+			for _, id := range all {
+				s.start(id, all)
+				if _, err := s.nodes[id].StartGroup(2, &sum{}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(5 * longEnough)
+		}
+		upgrade()
+		s.serve(all...)
+		s.start(4, []uint64{1, 2, 3, 4})
+		time.Sleep(5 * longEnough)
+		for _, id := range all {
+			if err := s.nodes[id].Err(); err != nil {
+				t.Errorf("node %d has stopped: %v", id, err)
+			}
+		}
+
+		upgrade()
+		time.Sleep(3 * time.Minute)
+		for _, id := range all {
+			if err := s.nodes[id].Group(1).Ready(); err != nil {
+				t.Errorf("the stranger is gone and all have restarted, and node %d says: %v", id, err)
+			}
+		}
+	})
+}
