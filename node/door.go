@@ -72,13 +72,17 @@ func (d *door) run() {
 			n.renew(e)
 		}
 		d.findSuccessor()
-		if !lifeid.IsLater(n.id()) && !n.registry.hasOtherLife(n.id()) {
+		// Peers that dial this address for another replica ID may have replaced this replica in some of the groups.
+		partlyReplaced := len(d.seeks(time.Time{})) > 0 && n.drive.InAnyGroup()
+		if !partlyReplaced && !lifeid.IsLater(n.id()) && !n.registry.hasOtherLife(n.id()) {
 			continue
 		}
 		var knocks errgroup.Group
 		knocks.SetLimit(groupsAtOnce)
 		for _, g := range n.Groups() {
-			if g.drive.Knocks() && (!g.drive.HasNoPart() || round%absentRounds == 0) {
+			isReplaced := partlyReplaced && g.drive.MayBeReplaced()
+			isDue := !g.drive.HasNoPart() || round%absentRounds == 0
+			if isDue && (isReplaced || g.drive.Knocks()) {
 				knocks.Go(func() error { return d.knock(g) })
 			}
 		}
@@ -183,13 +187,16 @@ func (d *door) isSought(now *Membership, life uint64) bool {
 	})
 }
 
-// findSuccessor ends this life if the cluster has replaced it with another life and keeps dialling this address for
-// that one. This happens when the disk of the newer life is lost and the older disk has come back.
+// findSuccessor fences the log if no group has this replica any more, and the cluster keeps dialling this address for
+// another replica of the member. This happens when the disk of the newer replica is lost and the older disk is back.
 func (d *door) findSuccessor() {
 	n := d.node
 	replaces := func(s seek) bool {
 		if slices.Contains(n.refusals.peers(), s.peer) && d.refusedByMajority() {
 			return true
+		}
+		if n.drive.InAnyGroup() {
+			return false
 		}
 		return slices.ContainsFunc(n.Groups(), func(g *Group) bool {
 			now, isRemoved := g.toldMembers.Load(), g.drive.NodeRemoved()

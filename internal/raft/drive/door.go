@@ -65,6 +65,31 @@ func (g *Group) WaitsToBeAdded() bool {
 	return !lifeid.IsLater(g.Node.ID()) && g.Applier.Applied() == 0 && g.Leader.Load() == 0
 }
 
+// InAnyGroup reports whether some group may still have this replica as a voter or learner. A learner counts, because its
+// promotion may be committed and not yet applied here.
+//
+// All groups share the log. So a replica that was replaced in one group keeps its log and its ID while InAnyGroup is true, and
+// rejoins that group. This is safe because the log is intact: Raft sees a removed member that is added again.
+func (n *Node) InAnyGroup() (found bool) {
+	n.Process.Each(func(g *Group) {
+		if g.NodeRemoved() {
+			return
+		}
+		if g.Begun.Load() {
+			found = found || IsMember(g.Applier.Membership().State, n.ID())
+		} else { // the membership is not loaded yet
+			found = found || n.Wal().Group(g.ID).LastIndex() > 0
+		}
+	})
+	return found
+}
+
+// MayBeReplaced reports whether the group runs without this replica, so that another replica of the member may have its place.
+func (g *Group) MayBeReplaced() bool {
+	isOut := g.NodeRemoved() || g.WaitsToBeAdded()
+	return isOut && g.Begun.Load() && g.Failure() == nil
+}
+
 // Next returns the change to request from the leader, on the reported version of the membership. It returns nil when there is none
 // now.
 func (d *Door) Next(g *Group, l LeaderReport) (steps []*pb.ConfChangeSingle) {
@@ -83,10 +108,11 @@ func (d *Door) Next(g *Group, l LeaderReport) (steps []*pb.ConfChangeSingle) {
 	}
 	k.waits = catchingUp
 	votes := func(id uint64) bool { return slices.Contains(l.Members.GetVoters(), id) }
+	rejoins := g.NodeRemoved() && d.node.InAnyGroup()
 	switch {
 	case len(l.Members.GetVotersOutgoing()) > 0:
 		return nil
-	case !isIn && IsMember(g.Applier.Membership().State, self):
+	case !isIn && IsMember(g.Applier.Membership().State, self) && !rejoins:
 		return nil // it has been in: it was removed, or its log is of another cluster
 	case !isIn:
 		steps = append(steps, single(pb.ConfChangeAddLearnerNode, self))

@@ -50,8 +50,11 @@ func (p *process) doorRound() {
 			p.doorPause(p.doorRound)
 		}
 	}
+	partlyReplaced := p.hasSeek(-1, func(seek) bool { return true }) && p.node.InAnyGroup()
 	for _, g := range p.groups {
-		if g.drive.Knocks() && (!g.drive.HasNoPart() || p.door.rounds%absentRounds == 0) {
+		isReplaced := partlyReplaced && g.drive.MayBeReplaced()
+		isDue := !g.drive.HasNoPart() || p.door.rounds%absentRounds == 0
+		if isDue && (isReplaced || g.drive.Knocks()) {
 			open++
 			g.findLeader(done)
 		}
@@ -136,6 +139,9 @@ func (p *process) findSuccessor() {
 	replaces := func(s seek) bool {
 		if g := p.registry.lowest; g != nil && g.drive.Leader.Load() == 0 && p.registry.refusals[s.peer] != admitted {
 			return true
+		}
+		if p.node.InAnyGroup() {
+			return false
 		}
 		return slices.ContainsFunc(p.groups, func(g *group) bool {
 			now, isOut := g.told, g.drive.NodeRemoved()
