@@ -37,6 +37,9 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	if a := aboutNamesakes(rows); a != nil {
 		return a
 	}
+	if a := aboutSecondBootstrap(answers); a != nil {
+		return a
+	}
 	if a := aboutSplitBrain(rows); a != nil {
 		return a
 	}
