@@ -18,7 +18,7 @@ func aboutSecondBootstrap(answers []Answer) []Advice {
 		}
 		var conflicting []uint64
 		for j := range answers {
-			if b := &answers[j]; isRegistered(b) && knowsOtherDirectory(a, b) && knowsOtherDirectory(b, a) {
+			if b := &answers[j]; isRegistered(b) && haveNoCommonDirectory(a, b) {
 				conflicting = append(conflicting, b.Status.Self.ID)
 			}
 		}
@@ -41,12 +41,26 @@ func isRegistered(a *Answer) bool {
 	if g == nil || a.Status.Generation != "" {
 		return false
 	}
-	self, _ := g.Membership.Find(a.Status.Self.ID)
-	return self != nil && self.Incarnation != 0 && self.Incarnation == a.Status.Self.Incarnation
+	self := a.Status.Self
+	return self.Incarnation != 0 && self.Incarnation == incarnationIn(&g.Membership, self.ID)
 }
 
-// knowsOtherDirectory reports whether the membership of a has the member of b with another data directory than b runs on.
-func knowsOtherDirectory(a, b *Answer) bool {
-	known, _ := a.Group(firstGroup).Membership.Find(b.Status.Self.ID)
-	return known != nil && known.Incarnation != 0 && known.Incarnation != b.Status.Self.Incarnation
+// haveNoCommonDirectory reports whether each of two nodes has the other's member registered, and their memberships agree on
+// no data directory. A replaced directory of the same cluster still shares the members that were not replaced.
+func haveNoCommonDirectory(a, b *Answer) bool {
+	ofA, ofB := &a.Group(firstGroup).Membership, &b.Group(firstGroup).Membership
+	if incarnationIn(ofA, b.Status.Self.ID) == 0 || incarnationIn(ofB, a.Status.Self.ID) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(slices.Concat(ofA.Voters, ofA.Learners), func(m admin.Member) bool {
+		return m.Incarnation != 0 && m.Incarnation == incarnationIn(ofB, m.ID)
+	})
+}
+
+// incarnationIn returns the registered incarnation of a member, or 0.
+func incarnationIn(m *admin.Membership, id uint64) uint64 {
+	if member, _ := m.Find(id); member != nil {
+		return member.Incarnation
+	}
+	return 0
 }

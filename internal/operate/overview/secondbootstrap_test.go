@@ -35,7 +35,7 @@ func TestAdviceKeepsTheDataOfAnEarlierBootstrap(t *testing.T) {
 		!strings.Contains(list[0].Text, "Node 3 and members 1") || strings.Contains(list[0].Text, "empty") {
 		t.Errorf("a directory of another bootstrap: %+v", list)
 	}
-	if list := adviceFor(11, 12, 23); len(list) == 0 || list[0].Situation == overview.TwoClusters {
+	if list := adviceFor(11, 22, 23); len(list) == 0 || list[0].Situation == overview.TwoClusters {
 		t.Errorf("a replaced directory of the same cluster: %+v", list)
 	}
 }
