@@ -187,11 +187,15 @@ func (d *door) isSought(now *Membership, life uint64) bool {
 	})
 }
 
-// findSuccessor fences the log if no group has this replica any more, and the cluster keeps dialling this address for
-// another replica of the member. This happens when the disk of the newer replica is lost and the older disk is back.
+// findSuccessor fences the log if the cluster keeps dialling this address for another replica of the member, and either no
+// group has this replica any more, or it has no leader and a quorum rejects it. This happens when the disk of the newer
+// replica is lost and the older disk is back.
 func (d *door) findSuccessor() {
 	n := d.node
 	replaces := func(s seek) bool {
+		if n.drive.FollowsAnyLeader() {
+			return false
+		}
 		if slices.Contains(n.refusals.peers(), s.peer) && d.refusedByMajority() {
 			return true
 		}

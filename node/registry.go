@@ -297,7 +297,7 @@ func (r *registry) sweep() {
 		case !isReplaced && !mayRefuse(id):
 			r.node.transport.Readmit(id)
 		case !time.Now().After(until):
-		case isReplaced: // a replaced life never returns
+		case isReplaced: // a replica that was replaced in every group never returns
 			r.node.transport.RemovePeer(id)
 			delete(r.mu.removedUntil, id)
 		default:

@@ -70,15 +70,23 @@ func (g *Group) WaitsToBeAdded() bool {
 //
 // All groups share the log. So a replica that was replaced in one group keeps its log and its ID while InAnyGroup is true, and
 // rejoins that group. This is safe because the log is intact: Raft sees a removed member that is added again.
-func (n *Node) InAnyGroup() (found bool) {
+func (n *Node) InAnyGroup() bool {
+	isOut := map[uint64]bool{}
 	n.Process.Each(func(g *Group) {
-		if g.NodeRemoved() {
-			return
-		}
-		if g.Begun.Load() {
-			found = found || IsMember(g.Applier.Membership().State, n.ID())
-		} else { // the membership is not loaded yet
-			found = found || n.Wal().Group(g.ID).LastIndex() > 0
+		isListed := !g.Begun.Load() || IsMember(g.Applier.Membership().State, n.ID()) // the membership may not be loaded yet
+		isOut[g.ID] = g.NodeRemoved() || !isListed
+	})
+	// The log also has the groups that the program has not started yet.
+	log := n.Wal()
+	return slices.ContainsFunc(log.Groups(), func(id uint64) bool { return !isOut[id] && log.Group(id).LastIndex() > 0 })
+}
+
+// FollowsAnyLeader reports whether this replica is a member of a group that has a leader. That outweighs the rejections by
+// members of other groups.
+func (n *Node) FollowsAnyLeader() (found bool) {
+	n.Process.Each(func(g *Group) {
+		if g.Leader.Load() != 0 && !g.NodeRemoved() && IsMember(g.Applier.Membership().State, n.ID()) {
+			found = true
 		}
 	})
 	return found
@@ -108,12 +116,11 @@ func (d *Door) Next(g *Group, l LeaderReport) (steps []*pb.ConfChangeSingle) {
 	}
 	k.waits = catchingUp
 	votes := func(id uint64) bool { return slices.Contains(l.Members.GetVoters(), id) }
-	rejoins := g.NodeRemoved() && d.node.InAnyGroup()
 	switch {
 	case len(l.Members.GetVotersOutgoing()) > 0:
 		return nil
-	case !isIn && IsMember(g.Applier.Membership().State, self) && !rejoins:
-		return nil // it has been in: it was removed, or its log is of another cluster
+	case !isIn && IsMember(g.Applier.Membership().State, self) && !g.NodeRemoved():
+		return nil // it has been in: it has missed its removal, or its log is of another cluster
 	case !isIn:
 		steps = append(steps, single(pb.ConfChangeAddLearnerNode, self))
 		others = slices.DeleteFunc(others, votes) // they stay until this life can vote

@@ -137,6 +137,9 @@ var errSuccessor = errors.New("sim: the cluster has gone on with another directo
 // host for that one.
 func (p *process) findSuccessor() {
 	replaces := func(s seek) bool {
+		if p.node.FollowsAnyLeader() {
+			return false
+		}
 		if g := p.registry.lowest; g != nil && g.drive.Leader.Load() == 0 && p.registry.refusals[s.peer] != admitted {
 			return true
 		}
