@@ -62,6 +62,7 @@ func (d *Driver) propose(calls []replica.Proposal) {
 		if c := p.(*Call); disk.Limit.reserve(c) {
 			accepted = append(accepted, p)
 		} else {
+			c.Claim() // only a claimed call of a session is resubmitted if an earlier attempt may have been applied
 			c.Finish(Result{}, ErrDiskFull)
 		}
 	}
