@@ -43,12 +43,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	if a := aboutSplitBrain(rows); a != nil {
 		return a
 	}
-	ask := ""
-	for _, r := range rows {
-		if r.Term != 0 && (ask == "" || r.serves) {
-			ask = " --admin " + Word(r.Admin)
-		}
-	}
+	ask := adminFlag(rows)
 	if a := aboutLastCopies(rows, ask); a != nil {
 		return a
 	}
@@ -108,6 +103,21 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		return 1
 	})
 	return list
+}
+
+// adminFlag returns the flag that sends a suggested command to a member with data, preferably the leader. If no such member has
+// responded, it names one that was too slow, because a command from a node's log must work without a cluster file.
+func adminFlag(rows []Row) string {
+	for _, fits := range []func(Row) bool{
+		func(r Row) bool { return r.Term != 0 && r.serves },
+		func(r Row) bool { return r.Term != 0 },
+		func(r Row) bool { return r.timedOut && r.Admin != "" },
+	} {
+		if i := slices.IndexFunc(rows, fits); i >= 0 {
+			return " --admin " + Word(rows[i].Admin)
+		}
+	}
+	return ""
 }
 
 // aboutNamesakes returns the only advice while the rows may be of two clusters, nil when they are not. Any command could move a

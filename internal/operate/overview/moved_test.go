@@ -28,3 +28,24 @@ func TestMemberWithAnotherAdminAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandsNameAMemberWhenAllWithDataAreSlow(t *testing.T) {
+	answers := three()
+	loseLog(answers, 3)
+	for i := range 2 {
+		answers[i].Status, answers[i].Err = nil, overview.ErrNoAnswer
+	}
+	commands := 0
+	for _, advice := range overview.Next(answers, overview.Rows(answers, 1), 1) {
+		if advice.Command == "" {
+			continue
+		}
+		commands++
+		if !strings.Contains(advice.Command, "--admin 127.0.0.1:7201") {
+			t.Errorf("%s: %q names no member", advice.Situation, advice.Command)
+		}
+	}
+	if commands == 0 {
+		t.Error("no advice has a command")
+	}
+}
