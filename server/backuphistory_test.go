@@ -29,6 +29,9 @@ func TestBackupTellsANewClusterFromReplacedMembers(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		servers, configs := openThree(t, groupsService)
+		if early := backupHeaderOf(t, configs[0]); len(early.Incarnations) != 3 {
+			t.Errorf("before the registration the header is %+v, want the incarnations of the connected members", early)
+		}
 		awaitRegistered(t, configs[0])
 		first := backupHeaderOf(t, configs[0])
 		follows := func(incarnations map[uint64]uint64, applied uint64, next *backup.Header) error {

@@ -81,6 +81,7 @@ func (a *Port) addHistory(h *backup.Header) {
 		case member.ID == a.backend.Config.Node.ID:
 		case member.Incarnation == 0:
 			h.AllIncarnations = false
+			a.addConnected(h.Incarnations, member.ID)
 		default:
 			h.Incarnations[member.ID] = member.Incarnation
 		}
@@ -88,6 +89,16 @@ func (a *Port) addHistory(h *backup.Header) {
 	// Registration changes the membership too, but only a removal explains why an earlier data directory is gone.
 	if first.HasRemovedReplica() {
 		h.MembersChanged, h.AllIncarnations = m.Version, false
+	}
+}
+
+// addConnected adds the incarnation of a member that is not registered yet, if it is connected. Otherwise two early backups from
+// different members would have no member in common to compare.
+func (a *Port) addConnected(incarnations map[uint64]uint64, member uint64) {
+	for _, p := range a.backend.Node.Peers() {
+		if p.ID == member && p.Connected && p.Incarnation != 0 {
+			incarnations[member] = p.Incarnation
+		}
 	}
 }
 
