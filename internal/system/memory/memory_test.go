@@ -1,0 +1,81 @@
+package memory
+
+import (
+	"log/slog"
+	"runtime/debug"
+	"testing"
+	"testing/fstest"
+)
+
+func TestCgroupLimit(t *testing.T) {
+	const v1, v2, none = "sys/fs/cgroup/memory/", "sys/fs/cgroup/", "9223372036854771712\n"
+	for name, test := range map[string]struct {
+		groups string
+		files  map[string]string
+		want   int64
+	}{
+		"no cgroups":      {"", nil, 0},
+		"v2 in container": {"0::/\n", map[string]string{v2 + "memory.max": "1000\n"}, 1000},
+		"v2 without":      {"0::/a\n", map[string]string{v2 + "a/memory.max": "max\n"}, 0},
+		"v2 of a parent":  {"0::/a/b\n", map[string]string{v2 + "a/b/memory.max": "3000\n", v2 + "a/memory.max": "2000\n"}, 2000},
+		"v1":              {"5:cpu:/b\n4:memory:/a\n0::/\n", map[string]string{v1 + "a/memory.limit_in_bytes": "1000\n"}, 1000},
+		"v1 without":      {"4:memory:/\n", map[string]string{v1 + "memory.limit_in_bytes": none}, 0},
+		"v1 of the host":  {"4:cpu,memory:/docker/1\n", map[string]string{v1 + "memory.limit_in_bytes": "1000\n"}, 1000},
+		"malformed":       {"x\n::..\n", map[string]string{v2 + "memory.max": ""}, 0},
+	} {
+		root := fstest.MapFS{"proc/self/cgroup": {Data: []byte(test.groups)}}
+		for file, text := range test.files {
+			root[file] = &fstest.MapFile{Data: []byte(text)}
+		}
+		if got := cgroupLimit(root); got != test.want {
+			t.Errorf("%s: %d, want %d", name, got, test.want)
+		}
+	}
+}
+
+func TestConfiguredLimitPrecedesThatOfTheRuntime(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(5 << 30))
+	if configured, other := Limit(7<<30), Limit(0); configured != 7<<30 || other != 5<<30 {
+		t.Errorf("the limits are %d and %d, want 7 and 5 GiB", configured, other)
+	}
+}
+
+func TestDecisions(t *testing.T) {
+	const percent = 100 << 20
+	m := NewMonitor(100*percent, slog.New(slog.DiscardHandler))
+	for _, step := range []struct {
+		name           string
+		release        bool
+		live, total    int64
+		full, collects bool
+	}{
+		{name: "ample", live: 30, total: 60},
+		{name: "garbage or growth", live: 30, total: 75, collects: true},
+		{name: "a burst", live: 30, total: 95, full: true, collects: true},
+		{name: "it was garbage", live: 30, total: 30},
+		{name: "little was allocated since the collection", live: 69, total: 72},
+		{name: "growth", live: 71, total: 71, full: true},
+		{name: "too little is freed", live: 67, total: 67, full: true},
+		{name: "enough is freed", live: 64, total: 64},
+		{name: "growth again", live: 72, total: 72, full: true},
+		{name: "released", release: true, live: 79, total: 79},
+		{name: "the release is used up", live: 81, total: 81, full: true},
+		{name: "a second release adds nothing", release: true, live: 81, total: 81, full: true},
+		{name: "freed after the release", live: 60, total: 60},
+		{name: "the release has ended", live: 71, total: 71, full: true},
+	} {
+		m.measure = func() usage { return usage{step.live * percent, step.total * percent} }
+		if step.release {
+			m.Release()
+		} else {
+			m.updateLocked()
+		}
+		collects := len(m.collect) > 0
+		if collects {
+			<-m.collect
+		}
+		if m.Full() != step.full || collects != step.collects {
+			t.Errorf("%s: full %v and collects %v, want %v and %v", step.name, m.Full(), collects, step.full, step.collects)
+		}
+	}
+}

@@ -1,0 +1,165 @@
+// Package memory finds the memory limit of the process, and decides when the heap is too close to it for the state to grow.
+package memory
+
+import (
+	"context"
+	"log/slog"
+	"runtime"
+	"runtime/metrics"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Thresholds, in percent of the limit. The memory above rejectPercent is for garbage, for commands and responses in flight, and
+// for the copies that commands make while a snapshot is written.
+const (
+	rejectPercent   = 70 // of live memory: the monitor becomes full
+	releasedPercent = 80 // replaces rejectPercent after Release
+	resumePercent   = 65 // of live memory: the monitor is no longer full, and a Release ends
+	// burstPercent includes garbage. It stops writes that allocate faster than the collector can tell what is live.
+	burstPercent = 90
+	// garbagePercent, and at least garbageMin bytes, are allocated between two collections that the monitor forces under load.
+	garbagePercent = 5
+	garbageMin     = 4 << 20
+)
+
+const (
+	samplePeriod = time.Millisecond // the shortest time between two samples of Observe
+	idlePeriod   = time.Second      // the longest time between two samples
+	// A full monitor forces collections to notice freed memory, but for at most 1/collectShare of the time.
+	collectShare = 10
+)
+
+// Monitor measures the heap of the process. Its methods may be called from any goroutine.
+type Monitor struct {
+	limit   int64 // 0 = none
+	log     *slog.Logger
+	measure func() usage // tests replace it
+	full    atomic.Bool
+	collect chan struct{} // holds a token while a collection is needed
+
+	mu       sync.Mutex // guards the fields below
+	sampled  time.Time
+	over     bool // live memory has passed the threshold, and has not fallen below resumePercent since
+	released bool
+}
+
+// usage is the size of the heap objects and the stacks, in bytes.
+type usage struct {
+	live  int64 // as of the last collection
+	total int64 // now, including garbage
+}
+
+// NewMonitor returns a monitor for a limit in bytes. With a limit of 0 it is never full.
+func NewMonitor(limit int64, log *slog.Logger) *Monitor {
+	return &Monitor{limit: limit, log: log, measure: measure, collect: make(chan struct{}, 1)}
+}
+
+// Limit returns the limit in bytes, or 0.
+func (m *Monitor) Limit() int64 { return m.limit }
+
+// Live returns the bytes that are compared with the limit.
+func (m *Monitor) Live() int64 { return m.measure().live }
+
+// Full reports whether writes that may grow the state have to be rejected.
+func (m *Monitor) Full() bool { return m.full.Load() }
+
+// Observe takes a sample, unless the last one is recent. The caller has just done work that may have grown the heap.
+func (m *Monitor) Observe() {
+	if m.limit == 0 || !m.mu.TryLock() {
+		return
+	}
+	defer m.mu.Unlock()
+	if time.Since(m.sampled) >= samplePeriod {
+		m.updateLocked()
+	}
+}
+
+// Release lets a full monitor accept writes up to releasedPercent, for a service whose deletes are rejected like other writes.
+func (m *Monitor) Release() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.over {
+		m.over, m.released = false, true
+		m.updateLocked()
+	}
+}
+
+// Run forces the garbage collections that the decision needs, until ctx ends.
+func (m *Monitor) Run(ctx context.Context) {
+	if m.limit == 0 {
+		return
+	}
+	timer := time.NewTimer(idlePeriod)
+	defer timer.Stop()
+	for {
+		needsCollection := true
+		select {
+		case <-m.collect:
+		case <-timer.C:
+			needsCollection = m.Full()
+		case <-ctx.Done():
+			return
+		}
+		begun := time.Now()
+		if needsCollection {
+			runtime.GC()
+		}
+		timer.Reset(max(idlePeriod, collectShare*time.Since(begun)))
+		m.mu.Lock()
+		select {
+		case <-m.collect: // requested during the collection; the next line requests it again if it is still needed
+		default:
+		}
+		m.updateLocked()
+		m.mu.Unlock()
+	}
+}
+
+// updateLocked takes a sample and decides on it.
+func (m *Monitor) updateLocked() {
+	u := m.measure()
+	m.sampled = time.Now()
+	threshold := m.share(rejectPercent)
+	if m.released {
+		threshold = m.share(releasedPercent)
+	}
+	switch {
+	case u.live > threshold:
+		m.over = true
+	case u.live < m.share(resumePercent):
+		m.over, m.released = false, false
+	}
+	m.setFull(m.over || u.total > m.share(burstPercent), u)
+
+	// Only a collection tells whether the recent allocations are state or garbage.
+	if u.total > max(threshold, u.live+max(m.share(garbagePercent), garbageMin)) {
+		select {
+		case m.collect <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (m *Monitor) setFull(full bool, u usage) {
+	switch was := m.full.Swap(full); {
+	case full && !was:
+		m.log.Error("memory is nearly full: writes that may grow the state are rejected", "live", u.live, "total", u.total, "limit", m.limit)
+	case was && !full:
+		m.log.Info("memory is available again", "live", u.live, "limit", m.limit)
+	}
+}
+
+func (m *Monitor) share(percent int64) int64 { return m.limit / 100 * percent }
+
+func measure() usage {
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/stacks:bytes"},
+	}
+	metrics.Read(samples)
+	live, objects, stacks := samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64()
+	return usage{live: int64(live + stacks), total: int64(objects + stacks)}
+}
