@@ -112,6 +112,7 @@ type Limits struct {
 	RequestTimeout   time.Duration // after which a client is told that the outcome is unknown
 	Subscribers      int           // reads that clients follow, counted once for each client; 0 = the default
 	SubscribedBytes  int64         // the memory of those reads and their answers; 0 = the default
+	Memory           int64         // of the process; 0 = GOMEMLIMIT, else the limit of the cgroup
 }
 
 // Listen says from where the listeners can be reached.

@@ -69,6 +69,7 @@ func (c *Config) sections() []section {
 				10 * time.Millisecond, 10 * time.Minute}},
 			{"subscribers", number[int]{&c.Limits.Subscribers, 0, 16 * million}},
 			{"subscribed_bytes", size{&c.Limits.SubscribedBytes, 0, 1024 * gib}},
+			{"memory", size{&c.Limits.Memory, 0, 16384 * gib}},
 		}},
 		{"listen", []setting{{"public", boolean{&c.Listen.Public}}}},
 		{redisTable, []setting{{"cluster", boolean{&c.Redis.Cluster}}}},

@@ -27,9 +27,10 @@ type Call struct {
 // has returned the outcome.
 type pooledCall struct {
 	drive.Call
-	uses atomic.Uint32 // how often Wait was called on it
-	node *Node
-	done chan struct{} // holds one token when the call is finished
+	uses  atomic.Uint32 // how often Wait was called on it
+	group *Group
+	node  *Node
+	done  chan struct{} // holds one token when the call is finished
 
 	answer answerTimer
 }
@@ -152,20 +153,21 @@ var errLeft = fmt.Errorf("the caller has left: %w", context.Canceled)
 
 func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
 	c.awaited()
+	c.Response.IsAwaited.Store(true)
 	late := ctx.Done()
 	if late == nil && look == nil {
 		<-c.done
-		return c.takeOutcome()
+		return c.takeOutcome(ctx)
 	}
 	select {
 	case <-c.done:
-		return c.takeOutcome()
+		return c.takeOutcome(ctx)
 	default:
 	}
 	for {
 		select {
 		case <-c.done:
-			return c.takeOutcome()
+			return c.takeOutcome(ctx)
 		case <-late:
 			return Result{}, c.Abandon(context.Cause(ctx))
 		case <-look:
@@ -181,7 +183,11 @@ func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted f
 
 // takeOutcome returns the outcome of a finished call and puts its memory back into the pool, which is safe because no
 // stage holds a finished call. An abandoned call is never reused: a stage may still hold it.
-func (c *pooledCall) takeOutcome() (Result, error) {
+func (c *pooledCall) takeOutcome(ctx context.Context) (Result, error) {
+	if dropped, ok := c.Err.(*drive.DroppedReadError); ok {
+		return c.group.repeatRead(ctx, &c.Call, dropped.Bytes)
+	}
+	c.ReleaseResponse()
 	result, err, n := Result(c.Result), error(nil), c.node
 	if c.Err != nil {
 		err = public(c.Err)
@@ -190,7 +196,7 @@ func (c *pooledCall) takeOutcome() (Result, error) {
 	n.signals.Put(c.done)
 	c.done = nil
 	if c.Session == nil { // a call of a session is part of a larger allocation: see newSessionCall
-		c.Call = drive.Call{}
+		c.Call, c.group = drive.Call{}, nil
 		n.calls.Put(c)
 	}
 	return result, err
@@ -211,7 +217,7 @@ func newCall(g *Group, payload []byte) *pooledCall {
 
 func (c *pooledCall) begin(g *Group, payload []byte, done chan struct{}) {
 	c.Group, c.Payload, c.Waiter = g.drive.Group, payload, c
-	c.node, c.done = g.node, done
+	c.group, c.node, c.done = g, g.node, done
 }
 
 // newSystemCall makes a call for a command that is not for the state machine. Such commands are safe to retry after any

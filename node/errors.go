@@ -30,6 +30,9 @@ var (
 	// ErrDiskFull: the leader's disk has no room for the command, or this node's for a snapshot.
 	// Not applied; reads go on, and writes resume by themselves when there is room. See [DiskShortage].
 	ErrDiskFull = drive.ErrDiskFull
+	// ErrMemoryFull: a member is near its memory limit, and the command may grow the state. Not applied;
+	// reads and commands that free memory still work, and writes resume when memory is available.
+	ErrMemoryFull = drive.ErrMemoryFull
 	// ErrClosed: the node is shutting down. Not applied; ask another node.
 	ErrClosed = drive.ErrClosed
 	// ErrGroupFailed: the group's state machine or its storage failed on this node; Status says
@@ -161,6 +164,7 @@ type Advice struct {
 //	ErrOverloaded      no        yes                      anyone, later
 //	ErrWithdrawn       no        yes                      anyone, later
 //	ErrDiskFull        no        yes                      anyone, later
+//	ErrMemoryFull      no        yes                      anyone, later
 //	ErrTooLarge        no        of no use
 //	ErrClosed          no        yes                      another node
 //	ErrGroupFailed     no        yes                      another node

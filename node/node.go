@@ -138,7 +138,8 @@ func open(o Options) (*Node, error) {
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.forwarded.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.drive = &drive.Node{Options: n.driveOptions(), Log: n.log, Clock: clocks.New(o.readClocks),
-		Process: process{n}, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch]()}
+		Process: process{n}, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
+		Memory: drive.Memory{Full: o.Memory.Full, Frees: o.Frees}, Responses: o.Responses}
 	n.drive.BeginLife(log)
 	if lost := n.renewal.lostLog; lost != nil {
 		_ = n.drive.EndLife(0, lost)
@@ -163,6 +164,7 @@ func open(o Options) (*Node, error) {
 	n.background.Go(n.space.run)
 	n.background.Go(n.space.relieve)
 	n.background.Go(n.slowWatch.run)
+	n.background.Go(func() { o.Memory.Run(n.ctx) })
 	n.transport.Start()
 	n.starting.Go(n.door.run)
 	n.background.Go(func() { n.programs.wait(context.Background()) }) // start the timeout now, not at the first command
@@ -296,6 +298,9 @@ func (n *Node) LogStats() wal.Stats { return n.wal().Stats() }
 // DiskFull reports whether this node's disk is full. The node then accepts no commands, or only small ones (see
 // [Node.DiskShortage]), and leads a group only if no other member can.
 func (n *Node) DiskFull() bool { return n.drive.Disk.Refuses() }
+
+// MemoryFull reports whether this node or another member is near its memory limit: see [ErrMemoryFull].
+func (n *Node) MemoryFull() bool { return n.drive.MemoryFullAt() != 0 }
 
 // Done is closed when the node cannot go on; Err says why.
 func (n *Node) Done() <-chan struct{} { return n.done }

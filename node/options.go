@@ -15,6 +15,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/question"
+	"github.com/connectraft/connect/internal/system/inflight"
+	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -63,6 +65,11 @@ type Options struct {
 
 	// Questions is for package server. Its type is internal, and it is not part of the API: leave it nil.
 	Questions *question.Exchange
+	// Memory, Frees and Responses are likewise for package server. While Memory is full, only the commands
+	// for which Frees returns true are accepted. Responses bounds the bytes of responses in flight.
+	Memory    *memory.Monitor
+	Frees     func(command []byte) bool
+	Responses *inflight.Responses
 
 	// CheckStorage, if set, is called by Open before the node speaks to a peer or starts a group. It may
 	// read the log and the snapshots, and must not change them. An error makes Open fail.
@@ -158,6 +165,7 @@ func (o Options) withDefaults() Options {
 	o.NodeInflightCommands = cmp.Or(o.NodeInflightCommands, min(4*o.InflightCommands, inflightCommandsMax))
 	o.NodeInflightBytes = cmp.Or(o.NodeInflightBytes, min(4*o.InflightBytes, inflightBytesMax))
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Memory = cmp.Or(o.Memory, memory.NewMonitor(0, o.Logger))
 	if o.logFS == nil {
 		o.logFS = vfs.OS{}
 	}

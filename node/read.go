@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -72,6 +73,18 @@ func (g *Group) runRead(ctx context.Context, c *pooledCall) (Result, error) {
 	return c.wait(ctx, nil, nil)
 }
 
+// repeatRead runs a read again whose response of so many bytes was dropped, once there is room for it.
+func (g *Group) repeatRead(ctx context.Context, dropped *drive.Call, bytes int) (Result, error) {
+	budget := g.node.options.Responses.Of(true)
+	if err := budget.Reserve(ctx, bytes); err != nil {
+		return Result{}, fmt.Errorf("%w before %w", dropped.Err, err)
+	}
+	defer budget.Release(bytes)
+	c := newRead(g, dropped.Payload, ReadLevel{level: dropped.Level})
+	c.Response.IsReserved = true
+	return g.runRead(ctx, c)
+}
+
 // CatchUp returns when this node has applied everything that was acknowledged anywhere before the call. Afterwards
 // [Group.Membership] and [Node.Catalog] are at least that recent. It is a linearizable read without a query.
 func (g *Group) CatchUp(ctx context.Context) error {
@@ -83,6 +96,6 @@ func (g *Group) CatchUp(ctx context.Context) error {
 
 func newRead(g *Group, query []byte, level ReadLevel) *pooledCall {
 	c := newCall(g, query)
-	c.Level = level.level
+	c.Level, c.Response.IsRead = level.level, true
 	return c
 }

@@ -383,6 +383,7 @@ func (g *Group) apply(t drive.Task) {
 	begun := time.Now()
 	g.drive.Applier.Begin()
 	g.drive.Applier.Do(t)
+	g.node.options.Memory.Observe()
 	g.node.slow(StageApply, g.id, begun)
 }
 

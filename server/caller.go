@@ -32,7 +32,7 @@ func (c Command) Caller() Caller {
 // The node tries for limits.request_timeout, and Apply may get the command twice. It does not come if the node dies or stays cut off,
 // and a write that ended with UNKNOWN may be applied after it. So use it to give back early what also has a lease.
 func AtEnd(name string) CommandSpec {
-	s := Write(name, 1).WithCaller()
+	s := Write(name, 1).WithCaller().Frees()
 	s.spec.IsAtEnd = true
 	return s
 }

@@ -54,6 +54,13 @@ func (s CommandSpec) Check(check func(Command) error) CommandSpec {
 	return s
 }
 
+// Frees declares that a write does not grow the state, as is usual for one that deletes data. A cluster that is near its memory
+// limit rejects all other writes.
+func (s CommandSpec) Frees() CommandSpec {
+	s.spec.Frees = true
+	return s
+}
+
 // Later marks a command that the first release of the service did not have. Some versions of Connect do not report
 // which commands their programs know. During an upgrade from such a version the command is refused until every node
 // runs the new program, because it would stop the service on an old one.

@@ -32,6 +32,7 @@
 //	QUEUETIMEOUT not applied: it timed out behind earlier commands, such as one slow command; try again later
 //	TOOLARGE     not applied: larger than limits.command
 //	DISKFULL     not applied: no room on the leader's disk; reads go on
+//	MEMORYFULL   not applied: a member is near its memory limit; reads and commands that free memory still work
 //	CLOSED       not applied: the node is shutting down or is no member, or the client has closed its side
 //	FAILED       not applied: the service stopped on this node; ask another
 //	NOGROUP      not applied: the group does not run on this node, or was removed

@@ -13,6 +13,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/system/logqueue"
+	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/boot"
 	"github.com/connectraft/connect/server/internal/process"
@@ -118,6 +119,8 @@ func run(ctx context.Context, name string, args []string, service Service,
 	logger, endLog := logqueue.Protect(slog.New(process.NewLogHandler(log, cfg.Output, from)))
 	defer endLog()
 	warnOfOtherData(clusterFile(*file), cfg.Node.Data, logger)
+	cfg.Limits.Memory = memory.Limit(cfg.Limits.Memory) // before the next line changes the limit of the runtime
+	process.LimitHeap(cfg.Limits.Memory)
 	go process.BoundGarbage(ctx)
 	err = runWith(ctx, cfg, service, Options{Logger: logger, Level: from, waiter: &boot.Waiter{Limit: limit, Logger: logger}})
 	if wrong, ok := errors.AsType[*config.Error](err); ok { // in the file of users

@@ -86,6 +86,13 @@ func (c *Command[S, A, R]) Volatile() *Command[S, A, R] {
 	return c
 }
 
+// Frees declares that a write does not grow the state, as is usual for one that deletes data, and returns the command. A cluster that
+// is near its memory limit rejects all other writes.
+func (c *Command[S, A, R]) Frees() *Command[S, A, R] {
+	c.declaration.Frees = true
+	return c
+}
+
 // Request is an encoded command with its arguments, ready to be sent.
 type Request struct {
 	// Command is the encoding that is stored in the log.

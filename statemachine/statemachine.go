@@ -39,7 +39,8 @@ type StateMachine[C, R any] interface {
 	Apply(meta Meta, command C) (R, error)
 	// Snapshot writes the whole state to w.
 	Snapshot(w io.Writer) error
-	// Restore replaces the whole state by what Snapshot wrote. The machine may hold an older state.
+	// Restore replaces the whole state by what Snapshot wrote. The machine may hold an older state: drop it before
+	// reading, or the node needs memory for both.
 	Restore(r io.Reader) error
 }
 

@@ -24,6 +24,7 @@ type Declaration struct {
 	Func    any    // the function of the service that runs it
 
 	IsVolatile bool // a read whose answer may change without a write
+	Frees      bool // a write that is accepted while memory is short
 
 	args, answer *value.Type
 	isForeign    bool         // args have their own marshalers, which may not round-trip

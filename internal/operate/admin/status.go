@@ -57,6 +57,8 @@ type Status struct {
 	Files   Files   `json:"files,omitzero"`
 	// Differing has the first groups in which this node differs from another member, at most 16.
 	Differing []uint64 `json:"differing,omitempty"`
+	// Memory is zero from a node of a release that does not measure it.
+	Memory Memory `json:"memory,omitzero"`
 	// Subscribers is nil from a node of a release that cannot follow reads.
 	Subscribers *Subscribers `json:"subscribers,omitempty"`
 	// Configured are the members in the cluster file of this node: the nodes to ask while this node is not a member
@@ -184,6 +186,13 @@ const (
 	ShortageOnlySmall  = "only_small"
 	ShortageNoCommands = "no_commands"
 )
+
+// Memory is the memory of a node's process.
+type Memory struct {
+	LiveBytes  int64 `json:"live_bytes"`  // heap and stacks, as of the last garbage collection
+	LimitBytes int64 `json:"limit_bytes"` // 0 = none
+	Full       bool  `json:"full"`        // writes that may grow the state are rejected because of this node
+}
 
 // Subscribers are the figures of the followed reads on one node, over all its groups.
 type Subscribers struct {

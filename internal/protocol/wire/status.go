@@ -19,7 +19,7 @@ const (
 	Overloaded Status = 4
 	// TooLarge: the request exceeds the cluster's limit.
 	TooLarge Status = 5
-	// DiskFull: no room for more commands.
+	// DiskFull: no room for more commands, on disk or in memory. The text tells which.
 	DiskFull Status = 6
 	// Closed: the node is shutting down; ask another.
 	Closed Status = 7

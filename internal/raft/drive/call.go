@@ -36,16 +36,17 @@ type Waiter interface {
 //
 // Every call gets its outcome exactly once: from Finish if it was admitted, else from Refuse.
 type Call struct {
-	state   atomic.Uint32
-	Group   *Group
-	Payload []byte // the command or the query
-	Level   Level  // of a read
-	Retry   bool   // retry the command if a change of leader has certainly lost it
-	System  bool   // a command that is not for the state machine, or a read that only waits for this node to catch up
-	Session *SessionCall
-	Waiter  Waiter
-	Result  Result
-	Err     error
+	state    atomic.Uint32
+	Group    *Group
+	Payload  []byte // the command or the query
+	Level    Level  // of a read
+	Retry    bool   // retry the command if a change of leader has certainly lost it
+	System   bool   // a command that is not for the state machine, or a read that only waits for this node to catch up
+	Session  *SessionCall
+	Waiter   Waiter
+	Result   Result
+	Err      error
+	Response Response
 	// batch is set if another node has forwarded the call. The outcome then goes into the reply, not to Waiter.
 	batch *receivedBatch
 	// holdsSpace is set while the command counts against the SpaceLimit.
@@ -92,6 +93,9 @@ func (g *Group) Check(c *Call, command bool) error {
 	if n, limit := len(c.Payload), g.Node.CommandBytes; n > limit {
 		return fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrTooLarge, n, limit)
 	}
+	if command {
+		return g.Node.checkMemory(c)
+	}
 	return nil
 }
 
@@ -122,6 +126,9 @@ func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClai
 // Finish releases the room of an admitted call and sets its outcome. A failed command of a session may be resubmitted
 // instead; then Finish is called again later.
 func (c *Call) Finish(r Result, err error) {
+	if dropped := c.holdResponse(len(r.Answer)); dropped != nil {
+		r, err = Result{}, dropped
+	}
 	if err != nil && c.Session != nil {
 		if c.resubmit(err) {
 			return
@@ -185,6 +192,7 @@ func (c *Call) Abandon(cause error) error {
 			return err
 		}
 		if c.state.CompareAndSwap(callClaimed, callAbandoned) {
+			c.ReleaseResponse()
 			return UnknownFor(cause.Error())
 		}
 	}

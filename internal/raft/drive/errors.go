@@ -3,6 +3,7 @@ package drive
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/lifeid"
@@ -17,6 +18,7 @@ var (
 	ErrWithdrawn      = errors.New("node: not started")
 	ErrTooLarge       = errors.New("node: command too large")
 	ErrDiskFull       = errors.New("node: disk full")
+	ErrMemoryFull     = errors.New("node: memory full")
 	ErrClosed         = errors.New("node: closed")
 	ErrGroupFailed    = errors.New("node: group failed")
 	ErrQueryPanic     = errors.New("node: panic in a query")
@@ -110,6 +112,7 @@ var errorTable = []struct {
 	{ErrOverloaded, 3, "", Fate{NotApplied, true, AskAnyone}},
 	{ErrWithdrawn, 0, "", Fate{NotApplied, true, AskAnyone}},
 	{ErrDiskFull, 5, "", Fate{NotApplied, true, AskAnyone}},
+	{ErrMemoryFull, 5, "", Fate{NotApplied, true, AskAnyone}}, // a new code would be unknown to earlier releases: see leaderError
 	{ErrTooLarge, 4, "", Fate{NotApplied, true, AskNobody}},
 	{ErrClosed, 6, "closed", Fate{NotApplied, true, AskAnother}},
 	{ErrGroupFailed, 7, "group failed", Fate{NotApplied, true, AskAnother}},
@@ -203,6 +206,14 @@ func repliedError(reply byte) error {
 		}
 	}
 	return nil
+}
+
+// leaderError returns the error for a known reply code and its text. The text tells ErrMemoryFull from ErrDiskFull.
+func leaderError(reply byte, text string) error {
+	if where, ok := strings.CutPrefix(text, ErrMemoryFull.Error()); ok {
+		return fmt.Errorf("%w%s", ErrMemoryFull, where)
+	}
+	return fmt.Errorf("%w (leader: %s)", repliedError(reply), text)
 }
 
 // leaderless reports whether a reply means that the node cannot lead now and has applied nothing, so another node can

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/system/inflight"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -199,28 +201,42 @@ func (f *receivedBatch) replyIfLast() {
 	if f.unfinished.Add(-1) > 0 {
 		return
 	}
+	defer func() {
+		for _, c := range f.calls {
+			c.ReleaseResponse() // the queue of the transport has its own limit
+		}
+	}()
 	payload := f.encode(encodeOutcome)
 	err := f.node.Network.Send(f.from, f.group, KindReply, payload)
 	if err == nil {
 		return
 	}
-	// The answers may be too large for a frame. Send those that fit, and report the others as unknown. If that fails
-	// too, the forwarding node times out.
+	// The answers may be too large for a frame, or for the room in the queue. Send those that fit, and report the others as
+	// unknown. If that fails too, the forwarding node times out.
 	f.node.Log.Warn("reply not sent", "to", f.from, "group", f.group, "bytes", len(payload), "err", err)
-	room := replyBytesMax
-	payload = f.encode(func(c *Call) (byte, []byte) {
-		reply, body := encodeOutcome(c)
-		if len(body) > room {
-			return replyUnknown, []byte(err.Error())
+	for _, room := range [...]int{replyBytesMax, inflight.SmallBytes * len(f.calls)} {
+		payload = f.encode(func(c *Call) (byte, []byte) {
+			reply, body := encodeOutcome(c)
+			if len(body) > room {
+				return replyUnknown, []byte(err.Error())
+			}
+			room -= len(body)
+			return reply, body
+		})
+		if f.node.Network.Send(f.from, f.group, KindReply, payload) == nil {
+			return
 		}
-		room -= len(body)
-		return reply, body
-	})
-	_ = f.node.Network.Send(f.from, f.group, KindReply, payload)
+	}
 }
 
 // replyBytesMax is how many bytes of answers surely fit a frame.
 const replyBytesMax = 32 << 20
+
+// endBytes is the usual limit of what a reply adds to each answer.
+const endBytes = 16
+
+// sharedBytesMax is the size of a reply up to which its answers share its memory. One answer would keep all of a larger one alive.
+const sharedBytesMax = 1 << 20
 
 // encodeOutcome returns the code and the bytes that the reply has for a call.
 func encodeOutcome(c *Call) (reply byte, body []byte) {
@@ -231,7 +247,11 @@ func encodeOutcome(c *Call) (reply byte, body []byte) {
 }
 
 func (f *receivedBatch) encode(end func(*Call) (reply byte, body []byte)) []byte {
-	payload := binary.LittleEndian.AppendUint64(nil, f.id)
+	size := 0 // an estimate: growing a large reply step by step would allocate several times its size
+	for _, c := range f.calls {
+		size += len(c.Result.Answer) + endBytes
+	}
+	payload := binary.LittleEndian.AppendUint64(make([]byte, 0, endBytes+min(size, replyBytesMax)), f.id)
 	payload = binary.AppendUvarint(payload, uint64(len(f.calls)))
 	for _, c := range f.calls {
 		reply, body := end(c)
@@ -263,6 +283,9 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 		case d.Failed():
 			c.Finish(Result{}, UnknownFor("the leader's reply is malformed"))
 		case reply == replyApplied:
+			if len(payload) > sharedBytesMax && count > 1 {
+				body = bytes.Clone(body)
+			}
 			c.Finish(Result{Index: index, Answer: body}, nil)
 		case f.kind == KindQuery && elsewhere:
 			reads = append(reads, c)
@@ -272,7 +295,7 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 		case leaderless(reply):
 			c.Finish(Result{}, &NotLeaderError{Leader: f.group.Leader.Load()})
 		case repliedError(reply) != nil:
-			c.Finish(Result{}, fmt.Errorf("%w (leader: %s)", repliedError(reply), body))
+			c.Finish(Result{}, leaderError(reply, string(body)))
 		default:
 			c.Finish(Result{}, UnknownFor(fmt.Sprintf("the leader answered with code %d", reply)))
 		}

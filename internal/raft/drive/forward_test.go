@@ -25,7 +25,8 @@ func TestRepliesKeepTheClassOfAnError(t *testing.T) {
 		if v.reply <= replyNotLeader {
 			continue
 		}
-		if got := repliedError(replyOf(fmt.Errorf("%w: because", v.err))); got != v.err {
+		sent := fmt.Errorf("%w: because", v.err)
+		if got := leaderError(replyOf(sent), sent.Error()); errors.Unwrap(got) != v.err {
 			t.Errorf("%v comes back as %v", v.err, got)
 		}
 	}

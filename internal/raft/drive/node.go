@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/slow"
+	"github.com/connectraft/connect/internal/system/inflight"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
@@ -86,9 +87,12 @@ type Node struct {
 	Process  Process
 	Peers    *Peers
 	Disk     Disk
+	Memory   Memory
 	Forwards Forwards
 	Closing  atomic.Bool
 	Failed   atomic.Bool
+	// Responses bounds the responses that their receivers have not taken yet; nil = no bound.
+	Responses *inflight.Responses
 	// Report is sent with each beat; nil = none yet.
 	Report atomic.Pointer[slow.Report]
 	// ExtraSessions holds a Support: whether the other members can apply apply.OpenExtraSession.
@@ -103,6 +107,7 @@ type Node struct {
 func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.watchDisk(full, syncing)
 	n.beatPeers()
+	n.watchPeerMemory()
 	n.expireForwards()
 }
 

@@ -28,6 +28,8 @@ type peer struct {
 	slowest atomic.Int64
 	refusal atomic.Uint32               // Disk.refusal of the peer; 0 likewise
 	report  atomic.Pointer[slow.Report] // nil if its last beat had none
+	// memoryFull is set if its last beat had beatMemoryFull.
+	memoryFull atomic.Bool
 }
 
 // NewPeers returns the Peers of one run of a node. run must differ from that of the node's other runs.
@@ -165,7 +167,11 @@ func (n *Node) Beat(peers ...uint64) {
 	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.run)
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Disk.slowest.Load()))
-	beat = n.Report.Load().Append(append(beat, n.Disk.refusal()))
+	refusal := n.Disk.refusal()
+	if n.Memory.isFull() {
+		refusal |= beatMemoryFull
+	}
+	beat = n.Report.Load().Append(append(beat, refusal))
 	for _, peer := range peers {
 		_ = n.Network.SendUrgent(peer, 0, KindBeat, beat)
 	}
@@ -193,7 +199,8 @@ func (n *Node) hearBeat(from uint64, payload []byte) error {
 	news := n.Peers.recordBeat(from, run)
 	known := (*n.Peers.known.Load())[from]
 	known.slowest.Store(slowest)
-	known.refusal.Store(uint32(refusal))
+	known.refusal.Store(uint32(refusal &^ beatMemoryFull))
+	known.memoryFull.Store(refusal&beatMemoryFull != 0)
 	known.report.Store(slow.ParseReport(d.Rest()))
 	if news {
 		n.wakeFor(from)

@@ -75,7 +75,7 @@ func respOutcome(r reply) outcome {
 	switch word {
 	case "", "ERR":
 		return applied
-	case "CLUSTERDOWN", "NOTLEADER", "OVERLOADED", "QUEUETIMEOUT", "TOOLARGE", "DISKFULL", "CLOSED", "FAILED", "UPGRADING":
+	case "CLUSTERDOWN", "NOTLEADER", "OVERLOADED", "QUEUETIMEOUT", "TOOLARGE", "DISKFULL", "MEMORYFULL", "CLOSED", "FAILED", "UPGRADING":
 		return notApplied
 	}
 	return unknown

@@ -9,7 +9,7 @@ import (
 )
 
 // postSnapshot writes a snapshot of a group on this node, and answers when it is on disk. A large state takes long, so
-// there is no timeout. It is also the operator's step when the node refuses commands for lack of space.
+// there is no timeout. It is also the operator's step when the node rejects commands for lack of space or memory.
 func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
 	var wanted admin.CutSnapshot
 	err := decode(w, r, &wanted)
@@ -24,6 +24,7 @@ func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		index, err = g.Snapshot(r.Context())
 		a.backend.Node.ReleaseDiskReserve() // also if the snapshot does not fit: clients have to delete data then
+		a.backend.Heap.Release()
 	}
 	if err != nil {
 		answerError(w, err)

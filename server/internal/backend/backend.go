@@ -18,6 +18,8 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/question"
+	"github.com/connectraft/connect/internal/system/inflight"
+	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/announce"
 	"github.com/connectraft/connect/server/internal/commands"
@@ -29,6 +31,9 @@ import (
 
 // FirstGroup is the group that every cluster has. Commands go to it unless the client names another one.
 const FirstGroup = 1
+
+// responseBytesMin is the least budget for responses. A low limits.inflight_bytes is meant for commands.
+const responseBytesMin = 16 << 20
 
 // Backend is the state that the ports of a server share. Package server fills it in while it opens; no field changes
 // once it is set.
@@ -43,9 +48,11 @@ type Backend struct {
 	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that
 	// have arrived.
 	Memory    *semaphore.Weighted
-	Follow    *follow.Hub       // the clients that follow reads
-	Announced *announce.Hub     // the clients that subscribe to channels or track keys
-	Questions question.Exchange // counts those of other nodes
+	Heap      *memory.Monitor     // decides when writes are rejected for lack of memory
+	Responses *inflight.Responses // see HoldResponse
+	Follow    *follow.Hub         // the clients that follow reads
+	Announced *announce.Hub       // the clients that subscribe to channels or track keys
+	Questions question.Exchange   // counts those of other nodes
 
 	// These are set before any port starts.
 	Guard *guard.Guard // nil = everybody may do everything
@@ -88,6 +95,8 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 	for _, m := range cfg.Members {
 		b.members[m.ID] = m
 	}
+	b.Heap = memory.NewMonitor(memory.Limit(cfg.Limits.Memory), logger)
+	b.Responses = inflight.New(max(cfg.Limits.InflightBytes, responseBytesMin))
 	limits := config.Default().Limits
 	b.Follow = follow.New(follow.Options{
 		Subscribers:     cmp.Or(cfg.Limits.Subscribers, limits.Subscribers),
@@ -172,6 +181,13 @@ func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, sp
 	return r, err
 }
 
+// HoldResponse counts a response that a port has taken from the node, until the port has written it and calls release.
+func (b *Backend) HoldResponse(kind commands.Kind, bytes int) (release func()) {
+	budget := b.Responses.Of(kind == commands.Read)
+	budget.Add(bytes)
+	return func() { budget.Release(bytes) }
+}
+
 // Observe counts a finished command. It logs a slow write if another node leads the group; the leader logs its own
 // through Observer. spec is nil for a block.
 func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
@@ -207,7 +223,8 @@ func (b *Backend) ClientAddress(id uint64) string {
 
 // NodeCollector returns a collector for the node, whose log has to be open. groups selects groups; nil = all.
 func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {
-	return &metrics.NodeCollector{Node: b.EarlyNode(), Dir: b.Config.Node.Data, Certificates: b.TLS.Keeper, Groups: groups}
+	return &metrics.NodeCollector{Node: b.EarlyNode(), Dir: b.Config.Node.Data, Certificates: b.TLS.Keeper, Groups: groups,
+		Heap: b.Heap}
 }
 
 // Subscribers returns the figures of the followed reads, as the metrics, the admin API and INFO report them.

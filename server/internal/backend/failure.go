@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
@@ -69,6 +70,10 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 		if !isUnknown && errors.Is(err, f.err) {
 			return f.Failure
 		}
+	}
+	if errors.Is(err, node.ErrMemoryFull) && !isUnknown { // clients of earlier releases take a new status for an unknown outcome
+		return Failure{wire.DiskFull, fmt.Sprintf("MEMORYFULL %s; not applied, reads and commands that free memory still work",
+			strings.TrimPrefix(err.Error(), "node: "))}
 	}
 	if errors.Is(err, statemachine.ErrFollowLimit) {
 		return Failure{wire.FollowLimit, fmt.Sprintf("FOLLOWLIMIT %v; not applied, ask another node", err)}

@@ -55,6 +55,7 @@ type Spec struct {
 
 	IsQuick *atomic.Bool // the last read of this command, and those pipelined with it, took little time
 
+	Frees     bool // it is accepted while memory is short
 	Waits     bool // its answer may be a Wait
 	HasCaller bool // its setting begins with a Caller
 	IsAtEnd   bool // the node makes it when a connection has ended, and clients cannot
@@ -94,7 +95,7 @@ type Doc struct{ Syntax, Summary string }
 
 // typedSpec describes a typed command, with the arity that it has when it is called with words.
 func typedSpec(d *typed.Declaration) *Spec {
-	spec := &Spec{Name: d.Name, Declaration: d, Kind: Write, IsQuick: new(atomic.Bool)}
+	spec := &Spec{Name: d.Name, Declaration: d, Kind: Write, Frees: d.Frees, IsQuick: new(atomic.Bool)}
 	if d.IsRead {
 		spec.Kind = Read
 	}

@@ -72,6 +72,7 @@ type connection struct {
 type outgoing struct {
 	wire.Frame
 	reserved int64
+	written  chan struct{} // if not nil, the writer closes it when the frame is written
 }
 
 // pendingCall is a request that waits for its answer.
@@ -351,10 +352,22 @@ func (c *connection) awaitAnswers(calls <-chan *pendingCall) {
 		if call.kind == commands.Read {
 			c.readBudget.recordAnswer(len(result.Answer), call.reserved)
 		}
-		c.replies <- outgoing{c.reply(call, result, err), call.reserved}
+		c.send(outgoing{Frame: c.reply(call, result, err), reserved: call.reserved}, call.kind)
 		c.unanswered.Add(-1)
 	}
 	cancel()
+}
+
+// send passes a reply to the writer. It waits until a large one is written, so that a slow client holds only one for each queue.
+func (c *connection) send(reply outgoing, kind commands.Kind) {
+	if len(reply.Payload) < writeBytes {
+		c.replies <- reply
+		return
+	}
+	defer c.backend.HoldResponse(kind, len(reply.Payload))()
+	reply.written = make(chan struct{})
+	c.replies <- reply
+	<-reply.written
 }
 
 // reply makes the frame for the outcome of a call.

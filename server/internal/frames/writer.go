@@ -79,6 +79,9 @@ func (w *writer) sendReplies(f outgoing) {
 			w.out = wire.AppendFrame(w.out, f.Frame)
 			reserved += f.reserved
 		}
+		if f.written != nil {
+			defer close(f.written)
+		}
 		if len(w.out) >= writeBytes {
 			break
 		}

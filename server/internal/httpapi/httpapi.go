@@ -139,6 +139,7 @@ func (a *api) execute(w http.ResponseWriter, r *http.Request, spec *commands.Spe
 		a.answerClusterError(w, err, spec.Kind)
 		return
 	}
+	defer a.backend.HoldResponse(spec.Kind, len(result.Answer))()
 	if spec.Kind == commands.Read {
 		answer := follow.Answer{Bytes: result.Answer}
 		w.Header().Set(idHeader, answerID{index: result.Index, digest: answer.Digest(), generation: a.backend.Node.Generation()}.String())

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/node"
 )
 
@@ -20,8 +21,9 @@ const groupSeriesMax = 100
 type NodeCollector struct {
 	Node         *node.Node
 	Certificates *certs.Keeper // nil = no TLS
-	Dir          string        // of its data
-	Groups       []uint64      // that were asked for; nil = all, summed if there are many
+	Heap         *memory.Monitor
+	Dir          string   // of its data
+	Groups       []uint64 // that were asked for; nil = all, summed if there are many
 	// OperatorExpires is the end of the certificate that came with the scrape; zero = there was none.
 	OperatorExpires time.Time
 }
@@ -35,10 +37,18 @@ func (c NodeCollector) Describe(chan<- *prometheus.Desc) {}
 func (c NodeCollector) Collect(metrics chan<- prometheus.Metric) {
 	c.collectGroups(metrics)
 	c.collectLog(metrics)
+	c.collectMemory(metrics)
 	c.collectPeers(metrics)
 	c.collectClocks(metrics)
 	c.collectSlowness(metrics)
 	c.collectCertificates(metrics)
+}
+
+func (c NodeCollector) collectMemory(metrics chan<- prometheus.Metric) {
+	plain := sample{metrics: metrics}
+	plain.gauge("connect_memory_live_bytes", "Live heap and stacks, as of the last garbage collection.", float64(c.Heap.Live()))
+	plain.gauge("connect_memory_limit_bytes", "The memory limit of the node; 0 if it has none.", float64(c.Heap.Limit()))
+	plain.gauge("connect_memory_full", "1 while writes are rejected because this node is near its memory limit.", zeroOrOne(c.Heap.Full()))
 }
 
 func (c NodeCollector) collectCertificates(metrics chan<- prometheus.Metric) {

@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"math"
 	"os"
 	"runtime/debug"
 	runtimemetrics "runtime/metrics"
@@ -17,6 +18,14 @@ const (
 	garbageMax    = 192 << 20
 	garbagePeriod = time.Second // between two adjustments
 )
+
+// LimitHeap has the garbage collector keep the process within a limit in bytes, unless that is 0 or the runtime has a limit
+// already. A tenth is left for memory that the runtime does not count, such as the program and mapped files.
+func LimitHeap(limit int64) {
+	if limit != 0 && debug.SetMemoryLimit(-1) == math.MaxInt64 {
+		debug.SetMemoryLimit(limit / 10 * 9)
+	}
+}
 
 // BoundGarbage adapts the garbage collector to the heap until ctx ends, unless the environment sets GOGC.
 func BoundGarbage(ctx context.Context) {

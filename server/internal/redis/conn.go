@@ -58,7 +58,7 @@ type connection struct {
 func (p *Protocol) newConn(client clientport.Client) *connection {
 	return &connection{Protocol: p, port: client.Port, conn: socket.NewDuplex(client.Conn, &p.readAhead), in: client.In, mayProxy: true,
 		listing: listing{id: client.ID, conn: client.Conn},
-		client:  newClientState(p.backend, client.ID), pipeline: pipeline{reads: windowReads},
+		client:  newClientState(p.backend, client.ID), pipeline: pipeline{reads: windowInitial, writes: windowInitial},
 		parser: resp.NewParser(backend.CommandBytes(p.backend.Config))}
 }
 
@@ -237,6 +237,9 @@ func (c *connection) flushIfFull() {
 func (c *connection) flush() error {
 	if len(c.out) == 0 {
 		return nil
+	}
+	if len(c.out) > outBytesKeep {
+		defer c.backend.HoldResponse(c.pipeline.kind, len(c.out))()
 	}
 	err := c.conn.Send(c.out, c.backend.Config.Limits.RequestTimeout)
 	c.out = c.out[:0]

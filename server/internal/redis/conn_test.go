@@ -70,9 +70,8 @@ func TestWindowOfReadsFitsTheAnswers(t *testing.T) {
 		{"few and large", 1024, 2, 4 * windowBytes, 1},
 		{"small again", 1, 1, 100, 2},
 	} {
-		p := &pipeline{reads: test.reads}
-		if p.adaptWindow(test.count, test.bytes); p.reads != test.later {
-			t.Errorf("%s: %d reads, want %d", test.name, p.reads, test.later)
+		if got := adaptWindow(test.reads, test.count, test.bytes); got != test.later {
+			t.Errorf("%s: %d reads, want %d", test.name, got, test.later)
 		}
 	}
 }

@@ -34,7 +34,7 @@ type held struct {
 // submit starts a command, or holds it back if it would have to wait for the calls in flight.
 func (c *connection) submit(part blockPart) {
 	p, kind := &c.pipeline, part.spec.Kind
-	if len(p.held.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !p.mayHold()) {
+	if len(p.held.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !c.mayHold()) {
 		c.startPart(&part)
 		return
 	}
@@ -68,8 +68,11 @@ func (c *connection) blockReadsMax() int {
 	return int(max(1, heldAnswers/c.backend.Config.Limits.Command))
 }
 
-// mayHold reports whether the last answers were so small that those of a block are likely to fit one message.
-func (p *pipeline) mayHold() bool { return p.isAdapted && p.reads >= heldReadsMin }
+// mayHold reports whether the last answers were so small that those of a block are likely to fit one message. While memory
+// is short nothing is held, because a write that frees memory would be rejected with the other writes of its block.
+func (c *connection) mayHold() bool {
+	return c.pipeline.isAdapted && c.pipeline.reads >= heldReadsMin && !c.backend.Node.MemoryFull()
+}
 
 // startHeld starts the held commands: as one block if there are both reads and writes.
 func (c *connection) startHeld() {

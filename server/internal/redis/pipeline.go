@@ -13,8 +13,8 @@ import (
 
 const (
 	windowCommands = 1024    // started and not answered, per connection
-	windowReads    = 16      // the initial limit for reads; see adaptWindow
-	windowBytes    = 1 << 20 // the aim for the answers to one window of reads
+	windowInitial  = 16      // the initial limit for reads and for writes; see adaptWindow
+	windowBytes    = 1 << 20 // the aim for the responses to one window
 	arenaBytesMin  = 256     // commands are encoded into arenas, each twice as large as the previous one,
 	arenaBytes     = 4 << 10 // up to this: a connection that sends little keeps little
 )
@@ -29,8 +29,11 @@ type pipeline struct {
 	held    held
 
 	reads     int  // how many reads may be in flight, at most windowCommands
+	writes    int  // likewise
 	isAdapted bool // reads was adapted to real answers
 	inBlocks  int  // reads inside the blocks among calls; a block counts as a write
+
+	readIndex uint64 // the highest index that a read among calls has returned
 
 	early map[int]outcome // outcomes that were awaited out of order, by index in calls
 }
@@ -44,7 +47,7 @@ type outcome struct {
 // pendingReply is a reply that waits for its turn: that of a call, or one that is finished already.
 type pendingReply struct {
 	call    node.Call
-	payload []byte // of a write
+	payload []byte
 	reply   []byte
 	form    replyForm
 }
@@ -194,19 +197,31 @@ func (p *pipeline) window(kind commands.Kind) int {
 	if kind == commands.Read {
 		return p.reads
 	}
-	return windowCommands
+	return p.writes
 }
 
-// adaptWindow fits the window of reads to the answers of the last window. The answers of a window are in memory
-// together, and a read of a few bytes may have an answer of a MiB. So the window shrinks for large answers, and doubles
-// for small ones.
-func (p *pipeline) adaptWindow(count, bytes int) {
-	p.isAdapted = true
+// adaptWindow returns the window that follows one in which count commands had responses of so many bytes. The responses of a
+// window are in memory together, and a command of a few bytes may have a response of a MiB. So the window shrinks for large
+// responses, and doubles for small ones.
+func adaptWindow(window, count, bytes int) int {
 	switch {
 	case bytes > windowBytes:
-		p.reads = max(1, min(p.reads, count*windowBytes/bytes))
-	case count >= p.reads:
-		p.reads = min(2*p.reads, windowCommands)
+		return max(1, min(window, count*windowBytes/bytes))
+	case count >= window:
+		return min(2*window, windowCommands)
+	}
+	return window
+}
+
+// adapt fits the windows to the calls that have ended. all is the size of their responses, and inBlocks that of the mixed blocks.
+func (p *pipeline) adapt(all, inBlocks int) {
+	if p.kind == commands.Read {
+		p.reads, p.isAdapted = adaptWindow(p.reads, len(p.calls), all), true
+		return
+	}
+	p.writes = adaptWindow(p.writes, len(p.calls), all)
+	if p.inBlocks > 0 {
+		p.reads, p.isAdapted = adaptWindow(p.reads, p.inBlocks, inBlocks), true
 	}
 }
 
@@ -219,7 +234,7 @@ func (c *connection) awaitReplies() {
 	}
 	ctx, end := c.beginWait()
 	defer end()
-	answers := 0
+	allBytes, blockBytes := 0, 0
 	for i := range p.calls {
 		waiting := &p.calls[i]
 		if waiting.call == (node.Call{}) {
@@ -227,23 +242,18 @@ func (c *connection) awaitReplies() {
 			continue
 		}
 		o := c.wait(ctx, i)
-		if p.kind == commands.Read || waiting.form.block == mixedBlock {
-			answers += len(o.answer)
-		}
+		allBytes += len(o.answer)
 		if waiting.form.block == mixedBlock {
+			blockBytes += len(o.answer)
 			c.answerMixed(ctx, i, o)
 		} else {
 			c.appendReply(&waiting.form, p.kind, o)
 		}
 		c.flushIfFull()
 	}
-	if p.kind == commands.Read {
-		p.adaptWindow(len(p.calls), answers)
-	} else if p.inBlocks > 0 {
-		p.adaptWindow(p.inBlocks, answers)
-	}
+	p.adapt(allBytes, blockBytes)
 	c.settle(ctx)
-	p.inBlocks, p.early = 0, nil
+	p.inBlocks, p.readIndex, p.early = 0, 0, nil
 	clear(p.calls)
 	p.calls = p.calls[:0]
 }

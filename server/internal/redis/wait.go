@@ -56,6 +56,12 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 		// it again keeps the order.
 		result, err = c.proposeAgain(ctx, waiting.payload)
 	}
+	if p.kind == commands.Read && err == nil {
+		if result.Index < p.readIndex { // the node has repeated an earlier read, and this one must not show an older state
+			result, err = c.client.group.Read(ctx, waiting.payload, node.AtLeast(p.readIndex))
+		}
+		p.readIndex = max(p.readIndex, result.Index)
+	}
 	c.isLate = c.isLate || err != nil && ctx.Err() != nil // ctx may also have ended while a slow client read the earlier replies
 	c.noteAnswer(waiting.payload, p.kind, result, err)
 	return outcome{result.Answer, err}

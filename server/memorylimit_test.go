@@ -1,0 +1,229 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// depot counts its writes, and responds with as many bytes as it is asked for. A response begins with the count.
+type depot struct{ Writes int }
+
+type depotArgs struct{ Bytes int }
+
+func (d *depot) read(a depotArgs) (string, error) {
+	return fmt.Sprintf("%04d", d.Writes) + strings.Repeat("x", a.Bytes), nil
+}
+
+func (d *depot) write(_ statemachine.Meta, a depotArgs) (string, error) {
+	d.Writes++
+	return d.read(a)
+}
+
+var (
+	depotGrow = statemachine.Write("grow", (*depot).write)
+	depotFree = statemachine.Write("free", (*depot).write).Frees()
+	depotRead = statemachine.Read("read", (*depot).read)
+)
+
+func depotService() server.Service {
+	return server.Typed(func() *depot { return new(depot) }, depotGrow, depotFree, depotRead)
+}
+
+// openDepots opens three nodes, of which the first leads.
+func openDepots(t *testing.T, change func(*config.Config)) (nodes []*server.Server) {
+	for _, cfg := range threeConfigs(t) {
+		cfg.Raft.Balance, cfg.Members[cfg.Node.ID-1].HTTP = false, nettest.Address(t)
+		change(cfg)
+		nodes = append(nodes, serve(t, cfg, depotService))
+	}
+	for _, s := range nodes {
+		awaitReady(t, s)
+	}
+	if !nodes[0].Leading() {
+		if err := nodes[0].Node().Group(1).Transfer(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	await(t, "all know the leader", func() bool { return nodes[1].Node().Group(1).Leader() == 1 })
+	return nodes
+}
+
+func TestOneFullMemberStopsGrowthOnEveryPort(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		nodes := openDepots(t, func(cfg *config.Config) {
+			if cfg.Node.ID == 3 {
+				cfg.Limits.Memory = 1 << 10 // less than the stacks of any process
+			}
+		})
+		await(t, "the others know of the shortage", func() bool { return nodes[0].Node().MemoryFull() && nodes[1].Node().MemoryFull() })
+		const rejected = "-MEMORYFULL memory full on node 3; not applied…"
+		for _, s := range nodes {
+			_, err := depotGrow.Call(t.Context(), s, depotArgs{})
+			if !errors.Is(err, node.ErrMemoryFull) || node.OutcomeOf(err) != node.NotApplied {
+				t.Errorf("in the process: %v", err)
+			}
+			c := dialAt(t, s.ClientAddr().String())
+			c.expectFlat("read 0\nread 0", "…", "…") // after which a pipeline may be sent as one block
+			c.expectFlat("free 0\nread 0\ngrow 0\nread 0\nfree 0", "0…", "0…", rejected, "0…", "0…")
+			c.expectFlat("multi\nfree 0\ngrow 0\nexec", "+OK", "+QUEUED", "+QUEUED", rejected)
+			c.expectFlat("multi\nfree 0\nread 0\nexec", "+OK", "+QUEUED", "+QUEUED", "*2|…")
+
+			request, _ := http.NewRequest(http.MethodPost, "http://"+s.HTTPAddr().String()+"/grow", strings.NewReader(`{"Bytes":0}`))
+			if status, body := do(t, request); status != http.StatusServiceUnavailable || !strings.Contains(body, "MEMORYFULL") {
+				t.Errorf("over HTTP: %d %s", status, body)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		_, err := depotGrow.Call(ctx, openClient(t, nodes[0].ClientAddr().String()), depotArgs{})
+		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "MEMORYFULL") {
+			t.Errorf("with the Go client: %v", err)
+		}
+		if count, err := depotRead.Call(t.Context(), nodes[0], depotArgs{}); count != "0009" {
+			t.Errorf("%s writes were applied, want the 9 that free memory: %v", count, err)
+		}
+
+		closeServer(t, nodes[2])
+		await(t, "a member that is down does not count", func() bool {
+			_, err := depotGrow.Call(t.Context(), nodes[1], depotArgs{})
+			return err == nil
+		})
+	})
+}
+
+// With the least budget, 16 MiB of responses to pipelined writes fit, and 8 MiB of those to reads.
+func leastBudget(cfg *config.Config) { cfg.Limits.InflightBytes = 1 << 20 }
+
+const largeResponse = 2 << 20
+
+func TestResponsesToWritesAreBounded(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		nodes := openDepots(t, leastBudget)
+		for _, s := range nodes[:2] { // the leader and a follower. Both rounds need the whole budget, so none may leak
+			var waits []func(context.Context) (string, error)
+			for range 12 {
+				waits = append(waits, depotGrow.Start(t.Context(), s, depotArgs{largeResponse}))
+			}
+			time.Sleep(time.Second) // virtual
+			delivered := 0
+			for _, wait := range waits {
+				switch _, err := wait(t.Context()); {
+				case err == nil:
+					delivered++
+				case node.OutcomeOf(err) != node.Unknown || !strings.Contains(err.Error(), "was dropped"):
+					t.Error(err)
+				}
+			}
+			if delivered != 8 {
+				t.Errorf("%d responses were kept, want 8", delivered)
+			}
+		}
+		if count, err := depotRead.Call(t.Context(), nodes[0], depotArgs{}); count != "0024" {
+			t.Errorf("%s writes were applied, want all 24: %v", count, err)
+		}
+	})
+}
+
+func TestAbandonedCallsReturnTheirBudget(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		s := openDepots(t, leastBudget)[0]
+		wait := depotGrow.Start(t.Context(), s, depotArgs{16 << 20})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Nanosecond) // less than a round trip
+		defer cancel()
+		if _, err := wait(ctx); node.OutcomeOf(err) != node.Unknown {
+			t.Fatalf("the call was not abandoned in the log: %v", err)
+		}
+		wait = depotGrow.Start(t.Context(), s, depotArgs{64 << 10})
+		time.Sleep(time.Second) // virtual
+		if _, err := wait(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// The client does not read while a write is applied. The reads that were dropped run again, and so see it. The small read after them
+// was not dropped, and must not show the older state.
+func TestDroppedReadsAreRepeatedInOrder(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg := anyPort(t)
+		leastBudget(cfg)
+		s := openWith(t, cfg, depotService(), server.Options{})
+		c := dial(t, cfg)
+		c.send(strings.Repeat(fmt.Sprintf("read %d\n", largeResponse), 12) + "read 0\n")
+		time.Sleep(time.Second) // virtual
+		if _, err := depotGrow.Call(t.Context(), s, depotArgs{}); err != nil {
+			t.Fatal(err)
+		}
+		c.expectFlat("", "0000x…")
+		for range 10 {
+			c.expectFlat("", "000…")
+		}
+		c.expectFlat("", "0001x…", "0001")
+	})
+}
+
+// Clients that do not read hold the budget of reads. A further large read waits for them, and small reads and writes do not.
+func TestSlowClientsOfEveryPortShareOneBudget(t *testing.T) {
+	const bytes = 16 << 20
+	for name, ask := range map[string]func(*testing.T, *server.Server) *rawClient{
+		"RESP": func(t *testing.T, s *server.Server) *rawClient {
+			c := dialAt(t, s.ClientAddr().String())
+			c.send(fmt.Sprintf("read %d\n", bytes))
+			return c
+		},
+		"HTTP": func(t *testing.T, s *server.Server) *rawClient {
+			c := dialAt(t, s.HTTPAddr().String())
+			c.send(fmt.Sprintf("GET /read?Bytes=%d HTTP/1.1\r\nHost: a\r\n\r\n", bytes))
+			return c
+		},
+		"binary": func(t *testing.T, s *server.Server) *rawClient {
+			request, _ := depotRead.With(depotArgs{bytes})
+			c := dialAt(t, s.ClientAddr().String())
+			c.send(string(wire.AppendFrame(wire.AppendPreamble(nil), wire.Frame{ID: 1, Kind: wire.Read, Payload: request.Command})))
+			return c
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nettest.Virtual(t, func(t *testing.T) {
+				cfg := anyPort(t)
+				leastBudget(cfg)
+				s := openWith(t, cfg, depotService(), server.Options{})
+				slow := ask(t, s)
+				time.Sleep(time.Second) // virtual
+				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+				defer cancel()
+				if _, err := depotRead.Call(ctx, s, depotArgs{64 << 10}); !errors.Is(err, node.ErrOverloaded) {
+					t.Errorf("a large read: %v, want %v", err, node.ErrOverloaded)
+				}
+				if _, err := depotRead.Call(t.Context(), s, depotArgs{}); err != nil {
+					t.Errorf("a small read: %v", err)
+				}
+				if _, err := depotGrow.Call(t.Context(), s, depotArgs{64 << 10}); err != nil {
+					t.Errorf("a large write: %v", err)
+				}
+				time.AfterFunc(50*time.Millisecond, func() { _ = slow.conn.Close() })
+				if _, err := depotRead.Call(t.Context(), s, depotArgs{64 << 10}); err != nil {
+					t.Errorf("a large read when the client leaves: %v", err)
+				}
+			})
+		})
+	}
+}
