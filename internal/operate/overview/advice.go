@@ -82,6 +82,7 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	}
 	list = append(list, aboutSuccessors(list, rows, ask)...)
 	list = append(list, aboutDisks(answers, rows, ask)...)
+	list = append(list, aboutMemory(rows, ask)...)
 	list = append(list, aboutOtherGroups(rows)...)
 	list = append(list, aboutDifferences(rows, group, ask)...)
 	list = append(list, aboutSlowMembers(rows, ask)...)
@@ -184,7 +185,7 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 			"directory aside. To get it back, start it on an empty one; connect status then has the command that adds it.", r.ID)}
 	case !r.member: // it has left only this group
 		return nil
-	case r.full: // see aboutDisks
+	case r.full, r.Error == memoryProblem: // see aboutDisks and aboutMemory
 		return nil
 	case r.Role == RoleNone, r.Stop != nil: // see aboutStops
 		return nil

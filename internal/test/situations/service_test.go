@@ -40,6 +40,7 @@ const (
 	hangs     = ".hangs"
 	miscounts = ".miscounts"
 	bloats    = ".bloats" // its snapshots have 3.5 MiB more
+	hoards    = ".hoards" // each write leaves it with 750 MiB of live heap, which is never touched
 )
 
 func has(mistake string) bool {
@@ -47,7 +48,10 @@ func has(mistake string) bool {
 	return err == nil
 }
 
-type counter struct{ n int64 }
+type counter struct {
+	n     int64
+	hoard []byte
+}
 
 func (c *counter) Apply(statemachine.Meta, server.Command) (int64, error) {
 	if has(panics) {
@@ -55,6 +59,10 @@ func (c *counter) Apply(statemachine.Meta, server.Command) (int64, error) {
 	}
 	for has(hangs) {
 		time.Sleep(10 * time.Millisecond)
+	}
+	c.hoard = nil
+	if has(hoards) {
+		c.hoard = make([]byte, 750<<20)
 	}
 	if has(miscounts) {
 		c.n++

@@ -31,6 +31,7 @@ func table() []row {
 	return slices.Concat(
 		bootRows(),
 		shortDiskRows(),
+		memoryRows(),
 
 		memberRows(),
 		movedRows(),

@@ -1,0 +1,30 @@
+package situations
+
+import (
+	"os"
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+// The counter declares no command that frees memory, so only the printed command lets a write through.
+func memoryRows() []row {
+	return []row{{situation: overview.MemoryFull,
+		config: "[limits]\nmemory = \"1GiB\"\n",
+		cause:  fillMemory, says: "nearly full on member 3", command: "connect snapshot 3 ",
+		byHand: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + hoards)) },
+		then: func(d *drill) {
+			d.write()
+			d.Await("the member has freed its memory", func() bool { return !d.Nodes[2].Report().Memory.Full })
+		}}}
+}
+
+// fillMemory fills the memory of the third node only.
+func fillMemory(d *drill) {
+	d.must(os.WriteFile(d.Nodes[2].Dir+hoards, nil, 0o600))
+	d.write()
+	d.Await("the member is full", func() bool { return d.Nodes[2].Report().Memory.Full })
+	if reply := d.send(d.Nodes[2], "incr"); !strings.HasPrefix(reply, "-MEMORYFULL") {
+		d.t.Fatalf("the full member responds to a write with %q", reply)
+	}
+}
