@@ -90,6 +90,7 @@ func (s *store) Restore(r io.Reader) error {
 		count, isOld = in.longNumber()
 	}
 	restored := &store{clients: s.clients, commands: s.commands, engine: s.engine, clock: s.clock, freezes: s.freezes, requests: s.requests}
+	*s = *restored // drops the old state: a follower that installs a snapshot may have no memory for both
 	restored.databases[0].readValues(in, count)
 	if !isOld {
 		restored.readRest(in)

@@ -136,7 +136,7 @@ func TestEmptySnapshot(t *testing.T) {
 	}
 }
 
-func TestTruncatedSnapshotChangesNothing(t *testing.T) {
+func TestTruncatedSnapshotLeavesAnEmptyStore(t *testing.T) {
 	s := newStore()
 	run(s, "set key value")
 	whole := snapshot(t, s)
@@ -144,7 +144,7 @@ func TestTruncatedSnapshotChangesNothing(t *testing.T) {
 		if err := s.Restore(bytes.NewReader(whole[:n])); err == nil {
 			t.Fatalf("%d of %d bytes restored", n, len(whole))
 		}
-		if got := run(s, "get key"); got != "value" {
+		if got := run(s, "get key"); got != nil {
 			t.Fatalf("%d of %d bytes left %v", n, len(whole), got)
 		}
 	}
