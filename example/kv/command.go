@@ -92,6 +92,12 @@ func specs() []server.CommandSpec {
 // firstRelease has the writes of the first release. Any other is refused until all members are upgraded.
 var firstRelease = []string{"set", "del", "incr"}
 
+// freeing has the writes that are accepted while memory is short. They remove data, let it expire, or only read.
+var freeing = strings.Fields(`del unlink getdel flushdb flushall expire pexpire expireat pexpireat getex time
+	hdel lpop rpop lmpop blpop brpop blmpop lrem ltrim srem spop
+	zrem zpopmin zpopmax zmpop bzpopmin bzpopmax bzmpop zremrangebyrank zremrangebyscore zremrangebylex
+	xdel xtrim xack publish spublish xgroup|destroy xgroup|delconsumer script|flush function|delete function|flush`)
+
 func (c *command) spec() server.CommandSpec {
 	declare := server.Write
 	if c.isRead {
@@ -107,6 +113,9 @@ func (c *command) spec() server.CommandSpec {
 	}
 	if keys := c.movableKeys(); keys != nil {
 		spec = spec.KeysBy(keys)
+	}
+	if slices.Contains(freeing, strings.Replace(c.name, " ", "|", 1)) {
+		spec = spec.Frees()
 	}
 	if c.takes != nil {
 		spec = spec.When(c.takes)

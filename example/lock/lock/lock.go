@@ -94,6 +94,6 @@ func (s *State) Wake(m statemachine.Meta) {
 // The commands of the service.
 var (
 	Acquire = statemachine.Write("acquire", (*State).acquire)
-	Release = statemachine.Write("release", (*State).release)
+	Release = statemachine.Write("release", (*State).release).Frees()
 	Holder  = statemachine.Read("holder", (*State).holder)
 )

@@ -37,9 +37,9 @@ func New() *State { return new(State) }
 // The commands of the service, and its errors.
 var (
 	Submit = statemachine.Write("submit", (*State).submit)
-	Claim  = statemachine.Write("claim", (*State).claim)
-	Renew  = statemachine.Write("renew", (*State).renew)
-	Finish = statemachine.Write("finish", (*State).finish)
+	Claim  = statemachine.Write("claim", (*State).claim).Frees() // workers must be able to empty a queue that has filled the memory
+	Renew  = statemachine.Write("renew", (*State).renew).Frees()
+	Finish = statemachine.Write("finish", (*State).finish).Frees()
 	Offers = statemachine.Read("offers", (*State).offers)
 	Size   = statemachine.Read("size", (*State).size)
 

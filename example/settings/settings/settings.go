@@ -30,7 +30,7 @@ func New() *State { return new(State) }
 // The commands of the service, and its errors.
 var (
 	Set     = statemachine.Write("set", (*State).set)
-	Delete  = statemachine.Write("delete", (*State).delete)
+	Delete  = statemachine.Write("delete", (*State).delete).Frees()
 	Get     = statemachine.Read("get", (*State).get)
 	List    = statemachine.Read("list", (*State).list)
 	Changes = statemachine.Read("changes", (*State).changes)
