@@ -162,6 +162,22 @@ groups:
           summary: "{{ $labels.instance }} keeps only one snapshot to save disk space"
           description: "Enlarge the disk or delete data, before the node has to refuse writes."
 
+      - alert: ConnectMemoryHigh
+        expr: connect_memory_live_bytes / (connect_memory_limit_bytes > 0) > 0.6
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The live heap of {{ $labels.instance }} is above 60 % of its memory limit"
+          description: "Raise the limit or delete data. Writes are rejected at 70 %."
+
+      - alert: ConnectMemoryFull
+        expr: connect_memory_full > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is near its memory limit: the cluster rejects writes that may grow the state"
+          description: "Delete data, or raise the limit. connect status has the steps."
+
       # Most damage is found when a node starts, before Prometheus has seen its counter at 0.
       - alert: ConnectDamageFound
         expr: >

@@ -64,6 +64,11 @@ tests:
       - {series: 'connect_log_full{job="connect", instance="a"}', values: "1x150"}
       - {series: 'connect_disk_shortage{job="connect", instance="a"}', values: "2x150"}
       - {series: 'connect_disk_shortage{job="connect", instance="b"}', values: "1x150"}
+      - {series: 'connect_memory_full{job="connect", instance="a"}', values: "1x150"}
+      - {series: 'connect_memory_live_bytes{job="connect", instance="a"}', values: "750x150"}
+      - {series: 'connect_memory_limit_bytes{job="connect", instance="a"}', values: "1000x150"}
+      - {series: 'connect_memory_live_bytes{job="connect", instance="b"}', values: "750x150"}
+      - {series: 'connect_memory_limit_bytes{job="connect", instance="b"}', values: "0x150"}
       - {series: 'connect_slow{job="connect", instance="a", cause="disk"}', values: "1x150"}
       - {series: 'connect_peer_clock_offset_seconds{job="connect", instance="a", peer="2"}', values: "-1.5x150"}
       - {series: 'connect_peer_connected{job="connect", instance="a", peer="2"}', values: "0x150"}
@@ -91,6 +96,8 @@ tests:
           - {labels: '{alertname="ConnectLeaderChangesOften"}', value: 1}
           - {labels: '{alertname="ConnectMemberLags"}', value: 1}
           - {labels: '{alertname="ConnectMemberSlow"}', value: 1}
+          - {labels: '{alertname="ConnectMemoryFull"}', value: 1}
+          - {labels: '{alertname="ConnectMemoryHigh"}', value: 1}
           - {labels: '{alertname="ConnectNoLeader"}', value: 1}
           - {labels: '{alertname="ConnectNodeDown"}', value: 1}
           - {labels: '{alertname="ConnectNodeNotReady"}', value: 1}
