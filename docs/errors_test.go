@@ -37,7 +37,9 @@ func TestThePageHasEveryClientError(t *testing.T) {
 		t.Errorf("the server sends the codes\n%v\nand errors.md has\n%v", sent, listed)
 	}
 
-	table := slices.DeleteFunc(captured("(?m)^\\| `([A-Z]+)` \\|", page), func(code string) bool { return code == "ERR" })
+	table := slices.DeleteFunc(captured("(?m)^\\| `([A-Z]+)` \\|", page), func(code string) bool {
+		return slices.Contains([]string{"ERR", "MEMORYFULL", "QUEUETIMEOUT"}, code) // these are not reserved
+	})
 	if codes := typed.ClusterCodes(); !slices.Equal(codes, table) {
 		t.Errorf("services must not use the codes\n%v\nand the table of errors.md has\n%v", codes, table)
 	}

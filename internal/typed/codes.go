@@ -9,9 +9,9 @@ import (
 
 // clusterCodes are the codes with which the cluster tells a client what became of its command: those in the table of
 // docs/errors.md. ERR is not among them, because services use it too. Neither are the codes of the binary protocol alone,
-// whose clients go by a status.
-var clusterCodes = [...]string{"CLOSED", "CLUSTERDOWN", "DISKFULL", "EXECABORT", "FAILED", "FOLLOWLIMIT", "MEMORYFULL", "NOAUTH", "NOGROUP",
-	"NOPERM", "NOPROTO", "NOTLEADER", "OVERLOADED", "QUEUETIMEOUT", "TOOLARGE", "UNKNOWN", "UPGRADING", "WRONGPASS"}
+// whose clients go by a status, nor MEMORYFULL and QUEUETIMEOUT: programs written for 0.3 may use these, and must keep working.
+var clusterCodes = [...]string{"CLOSED", "CLUSTERDOWN", "DISKFULL", "EXECABORT", "FAILED", "FOLLOWLIMIT", "NOAUTH", "NOGROUP",
+	"NOPERM", "NOPROTO", "NOTLEADER", "OVERLOADED", "TOOLARGE", "UNKNOWN", "UPGRADING", "WRONGPASS"}
 
 // redisRefusals are those of clusterCodes that a service of words may answer with, as Redis does: the first release had left them
 // to services, and no client sends a write again because of them.
