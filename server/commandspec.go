@@ -93,7 +93,7 @@ func (s CommandSpec) When(takes func(Command) bool) CommandSpec {
 // The node adds it if needs returns true for the names of the transaction's commands, and all members have announced that they know it.
 // Other transactions, such as those of earlier releases in the log, are applied without it. needs may be called concurrently.
 func AroundTransaction(name string, needs func(names []string) bool) CommandSpec {
-	s := Write(name, 2).Later()
+	s := Write(name, 2).Later().Frees() // the other commands decide whether the transaction may grow the state
 	s.spec.Encloses = new(commands.EnclosesFunc(needs))
 	return s
 }
