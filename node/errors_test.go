@@ -31,6 +31,7 @@ var advised = map[string]struct {
 	"ErrOverloaded":     {node.ErrOverloaded, later},
 	"ErrWithdrawn":      {node.ErrWithdrawn, later},
 	"ErrDiskFull":       {node.ErrDiskFull, later},
+	"ErrMemoryFull":     {node.ErrMemoryFull, later},
 	"ErrTooLarge":       {node.ErrTooLarge, never},
 	"ErrClosed":         {node.ErrClosed, elsewhere},
 	"ErrGroupFailed":    {node.ErrGroupFailed, elsewhere},
