@@ -209,8 +209,10 @@ func noAnswer(answers []answer) error {
 	for _, a := range answers {
 		err := a.Err
 		if err == nil {
-			summary = "no member is ready; connect status says what to do"
 			err = errors.New(a.Status.NotReady)
+		}
+		if a.Status != nil && a.Status.State != admin.StateWaiting && !a.IsOut() {
+			summary = "no member is ready; connect status says what to do"
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", a.Member.Admin, err))
 	}
