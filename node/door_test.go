@@ -353,7 +353,7 @@ func TestDiskIsAwayDuringTheFirstElection(t *testing.T) {
 }
 
 // An old disk comes back after another one has got the member's place in a group of which the old one has nothing. No leader of that
-// group ever talks to it.
+// group ever talks to it. It is still a voter of group 1, so it keeps its log and rejoins group 2.
 func TestOldDiskHasNothingOfAGroup(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -369,10 +369,11 @@ func TestOldDiskHasNothingOfAGroup(t *testing.T) {
 		c.swapDisk(3, disk)
 		c.start(3)
 		c.startOther(2, 3)
-		c.within("the old life stops", func() bool { return c.nodes[3].Err() != nil })
-		c.stop(3)
-		c.start(3)
-		c.startOther(2, 3)
+		c.within("the old disk has the vote in group 2", func() bool {
+			m := c.nodes[1].Group(2).Membership()
+			self, _ := m.Member(3)
+			return !m.Joint && self.Incarnation == c.nodes[3].Incarnation()
+		})
 		c.serves(2, 3)
 		c.needs(3, 0)
 	})
