@@ -80,7 +80,7 @@ func (s *Server) withDefaultTimeout(ctx context.Context) (context.Context, conte
 }
 
 // Start sends a command to the first group and returns without its answer; see [Server.Call]. Each command must be waited
-// for once.
+// for once: until then its response counts against the node's budget for responses.
 func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine.Pending {
 	if ctx.Err() != nil {
 		return pending{err: fmt.Errorf("%w: %w", node.ErrWithdrawn, context.Cause(ctx))}

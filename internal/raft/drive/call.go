@@ -126,11 +126,13 @@ func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClai
 // Finish releases the room of an admitted call and sets its outcome. A failed command of a session may be resubmitted
 // instead; then Finish is called again later.
 func (c *Call) Finish(r Result, err error) {
+	mayResubmit := true
 	if dropped := c.holdResponse(len(r.Answer)); dropped != nil {
 		r, err = Result{}, dropped
+		mayResubmit = c.Response.IsAwaited.Load() // only a waiting caller has a deadline that ends the attempts
 	}
 	if err != nil && c.Session != nil {
-		if c.resubmit(err) {
+		if mayResubmit && c.resubmit(err) {
 			return
 		}
 		err = c.Session.finalError(err)

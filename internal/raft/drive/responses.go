@@ -30,7 +30,8 @@ func (c *Call) holdResponse(bytes int) error {
 	if bytes <= inflight.SmallBytes || budgets == nil || r.IsReserved {
 		return nil
 	}
-	if !budgets.Of(r.IsRead).TryAdd(bytes, r.IsAwaited.Load()) {
+	isAwaited := r.IsAwaited.Load() || c.batch != nil // the response to a forwarded call does not wait for a client
+	if !budgets.Of(r.IsRead).TryAdd(bytes, isAwaited) {
 		if r.IsRead {
 			return &DroppedReadError{bytes}
 		}

@@ -23,7 +23,7 @@ type Responses struct{ reads, writes Budget }
 // New returns budgets of limit bytes for reads, and twice that for writes.
 func New(limit int64) *Responses {
 	return &Responses{
-		reads:  Budget{limit: limit, turn: make(chan struct{}, 1)},
+		reads:  Budget{limit: limit, isRepeatable: true, turn: make(chan struct{}, 1)},
 		writes: Budget{limit: 2 * limit, turn: make(chan struct{}, 1)},
 	}
 }
@@ -39,19 +39,24 @@ func (r *Responses) Of(isRead bool) *Budget {
 // Budget counts bytes of responses. It has room while it is below its limit, so a response of any size fits eventually. Only Reserve
 // blocks or uses a clock.
 type Budget struct {
-	limit int64
-	used  atomic.Int64
-	turn  chan struct{} // holds a token while a caller of Reserve polls; the others queue for it
+	limit        int64
+	isRepeatable bool // a dropped response can be produced again
+	used         atomic.Int64
+	turn         chan struct{} // holds a token while a caller of Reserve polls; the others queue for it
 }
 
 // TryAdd counts a response if there is room. A response that its caller is not waiting for yet, as in a pipeline, may use only half
 // of the budget. So one client that reads slowly cannot take all of it, and a caller never waits for its own later responses.
 func (b *Budget) TryAdd(bytes int, isAwaited bool) bool {
-	limit := b.limit
+	used, limit := b.used.Load(), b.limit
 	if !isAwaited {
+		// The caller may have to repeat an earlier read before it takes this response, so this one must not fill the budget.
+		if b.isRepeatable && used+int64(bytes) >= limit {
+			return false
+		}
 		limit /= 2
 	}
-	if b.used.Load() >= limit {
+	if used >= limit {
 		return false
 	}
 	b.Add(bytes)

@@ -33,6 +33,7 @@ var operationErrors = []struct {
 	{node.ErrClosed, admin.KindStopping, http.StatusServiceUnavailable},
 	{node.ErrOverloaded, admin.KindOverloaded, http.StatusServiceUnavailable},
 	{node.ErrDiskFull, admin.KindDiskFull, http.StatusServiceUnavailable},
+	{node.ErrMemoryFull, admin.KindOther, http.StatusServiceUnavailable},
 	{node.ErrUnknown, admin.KindOther, http.StatusGatewayTimeout},
 	{context.DeadlineExceeded, admin.KindTimeout, http.StatusGatewayTimeout},
 	{context.Canceled, admin.KindStopping, http.StatusServiceUnavailable},
