@@ -193,7 +193,8 @@ func (s *Server) recover(ctx context.Context) error {
 	options.Machines = s.backend.Follow.Watch(s.alarms.Watch(s.skipDropped(logFreezes(s.backend.Logger, machines))))
 	options.CheckStorage = s.admitProgram
 	options.Questions = &s.backend.Questions
-	options.Memory, options.Frees, options.Responses = s.backend.Heap, s.service.commands.Frees, s.backend.Responses
+	options.Memory, options.Responses = s.backend.Heap, s.backend.Responses
+	options.Frees = func(command []byte) bool { return s.service.commands.Frees(command) || databases.Commands.Frees(command) }
 	options.Observer = s.backend.Observer()
 	s.backend.TLS.Configure(&options)
 	if d := s.options.Dialer; d != nil {

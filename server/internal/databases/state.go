@@ -31,8 +31,8 @@ const Feature = " databases"
 // Commands has these commands. It never changes.
 var Commands = commands.Table{
 	getCommand:     {Name: getCommand, Arity: 1, Kind: commands.Read},
-	partCommand:    {Name: partCommand, Arity: 3, Kind: commands.Write},
-	reserveCommand: {Name: reserveCommand, Arity: 2, Kind: commands.Write},
+	partCommand:    {Name: partCommand, Arity: 3, Kind: commands.Write, Frees: true},
+	reserveCommand: {Name: reserveCommand, Arity: 2, Kind: commands.Write, Frees: true},
 }
 
 // IsCommand reports whether a name is in Commands. It is faster than the map.
