@@ -194,7 +194,9 @@ func (s *Server) recover(ctx context.Context) error {
 	options.CheckStorage = s.admitProgram
 	options.Questions = &s.backend.Questions
 	options.Memory, options.Responses = s.backend.Heap, s.backend.Responses
-	options.Frees = func(command []byte) bool { return s.service.commands.Frees(command) || databases.Commands.Frees(command) }
+	options.Frees = func(command []byte) bool {
+		return s.service.commands.Frees(command) || databases.Commands.Frees(command)
+	}
 	options.Observer = s.backend.Observer()
 	s.backend.TLS.Configure(&options)
 	if d := s.options.Dialer; d != nil {
