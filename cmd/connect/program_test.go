@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
@@ -20,5 +21,6 @@ func TestMain(m *testing.M) {
 		}
 	}
 	proctest.Overlap()
+	disktest.PreferMemory()
 	goleak.VerifyTestMain(m)
 }

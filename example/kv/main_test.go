@@ -3,10 +3,12 @@ package main
 import (
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 func TestMain(m *testing.M) {
 	proctest.AsProgram(main)
+	disktest.PreferMemory()
 	proctest.Main(m)
 }
