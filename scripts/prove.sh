@@ -58,6 +58,7 @@ random_scripts() {
 step "prepare" prepare
 # shellcheck disable=SC2046
 prove "long tests of real processes" $(long_tests) -processes
+prove "race detector, slow packages" -race "${slow_under_race[@]}"
 prove "nodes on a network with jitter, 3 times" ./node -count=3 -node.jitter
 prove "broken transfers of snapshots, 4 rounds" ./server -run 'TransfersThatBreak' -transfer.rounds=4
 prove "lost majorities, 6 rounds" ./example/kv -run 'TestLostMajority$' -recover.rounds=6

@@ -67,6 +67,9 @@ fetch_promtool() {
 # limit is only there to end what hangs, be it the tests of one package or a script.
 limit=${limit:-20m}
 
+# slow_under_race has the packages that take minutes under the race detector.
+slow_under_race=(./cmd/connect ./internal/test/situations ./internal/test/torture ./node ./statemachine/smtest)
+
 # module is the directory of the module that is tested.
 module=.
 
