@@ -247,11 +247,16 @@ func TestMembersAreToldToSubscribers(t *testing.T) {
 			}
 		}
 		theirs := c.startWatched(other)
-		for i, m := range addresses {
-			if m.ID != other {
-				links[m.ID].target.Store(&addresses[i].Address)
+		// A rejection by a peer that has not dialled this node yet may come from another cluster, and gets other advice.
+		c.within("a peer has dialled the node", func() (dialled bool) {
+			for _, p := range c.nodes[other].Peers() {
+				if p.DialledBy != 0 {
+					links[p.ID].target.Store(&addresses[p.ID-1].Address)
+					dialled = true
+				}
 			}
-		}
+			return dialled
+		})
 		for name, s := range map[string]*node.Subscription{"a member": s, "the refused node": theirs} {
 			if e, _ := await(t, s, node.PeerRefused); !strings.Contains(e.Detail, "takes the member's place") {
 				t.Errorf("%s is told %q, want what to do", name, e.Detail)
