@@ -284,7 +284,8 @@ func TestFullNodeSaysSo(t *testing.T) {
 		_, full := open(t, counterService, "[limits]\nconnections = 1\n")
 		dial(t, full).expect("ping\r\n", "+PONG")
 		for _, password := range []string{"", "any"} { // with a password the client logs in first
-			c := openClientWith(t, client.Options{Addresses: []string{full.Self().Client}, Password: password, Timeout: time.Second})
+			// The time ends in the pause after the first attempt. If it ended during a later attempt, the outcome would be unknown.
+			c := openClientWith(t, client.Options{Addresses: []string{full.Self().Client}, Password: password, Timeout: 2 * time.Millisecond})
 			_, err := c.Write(t.Context(), client.Command("incr"))
 			if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "max number of clients reached") {
 				t.Errorf("password %q: %v", password, err)
