@@ -217,7 +217,7 @@ func TestDamagedSnapshotsAreRemoved(t *testing.T) {
 		}
 		c.start(1)
 		c.ready()
-		c.growBeyond(1, 200)
+		c.growBeyond(1, c.groups[1].Status().LastIndex+140) // the first growth may have gone far beyond its target
 		c.within("the damaged snapshot is removed", func() bool {
 			return !slices.Contains(c.snapshotFiles(1, firstGroup), damaged)
 		})
