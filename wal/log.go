@@ -68,6 +68,9 @@ type Log struct {
 	buf      buffer
 	cache    cache
 	super    superblockState
+	// metadata is part of every superblock. hasSuperblock is false if Open has found none in an existing log.
+	metadata      []byte
+	hasSuperblock bool
 }
 
 // Identity returns the owner of the log.

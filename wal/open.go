@@ -104,6 +104,9 @@ func (l *Log) recover() error {
 	if err != nil {
 		return err
 	}
+	if super != nil {
+		l.metadata, l.hasSuperblock = super.metadata, true
+	}
 	r := &recovery{log: l, super: super, sequence: 1,
 		replay: &replay{log: l, info: make(map[*Group]*groupReplay)}}
 	err = r.readLog()

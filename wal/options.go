@@ -32,6 +32,8 @@ type Options struct {
 	// 0. An existing one must have the same ClusterID and NodeID, else Open returns an
 	// *IdentityError; Incarnation is then ignored.
 	Identity Identity
+	// Metadata is the initial [Log.Metadata] of a new log. It is ignored for an existing one.
+	Metadata []byte
 	// Rand is read when a log is created. Nil means crypto/rand.Reader.
 	Rand io.Reader
 	// SegmentBytes is the size of a segment file, 4 KiB to 1 GiB. 0 means 64 MiB. A single append

@@ -86,7 +86,11 @@ func (r *recovery) createLog() error {
 	if err := l.super.create(l.o.FS, l.o.Dir); err != nil {
 		return err
 	}
-	s := superblock{counter: 1, identity: l.identity, sequence: 1}
+	l.metadata, l.hasSuperblock = l.o.Metadata, true
+	if err := l.super.reserve(superblockSize(0, l.metadata)); err != nil {
+		return wrapDiskFull(err)
+	}
+	s := superblock{counter: 1, identity: l.identity, sequence: 1, metadata: l.metadata}
 	l.super.counter = 1
 	if err := l.super.write(s.encode()); err != nil {
 		return fmt.Errorf("wal: %w", err)

@@ -20,7 +20,7 @@ import (
 // one file only (see superblockrefresh.go). Little endian:
 //
 //	  0  [8]  "connsup\n"
-//	  8  u32  format version, 1           12  u32  total bytes, a multiple of 8
+//	  8  u32  format version, 1 or 2      12  u32  total bytes, a multiple of 8
 //	 16  u64  counter
 //	 24  u64  node id                     32  u64  incarnation
 //	 40  u64  segment                     48  u64  durable offset in it
@@ -29,12 +29,15 @@ import (
 //	 72  u8   bytes of cluster id         73  [63] cluster id
 //	136  groups, 64 bytes each: id, sequence, term, vote, commit, last index, last term, floor + 1
 //	     of its fence or 0
+//	     in version 2, u32 bytes of metadata, the metadata, and zeros up to a multiple of 8
 //	     then u32 id of the segment that is ready to be used next (0: not known), u32 CRC32C of
 //	     everything before
 //
 // Everything that a superblock describes was durable before it was written. Clean means that nothing was
-// written after the durable offset.
+// written after the durable offset. A log without metadata is written as version 1, which all releases read.
 const (
+	superblockVersionMetadata = 2
+
 	superblockMagic      = "connsup\n"
 	superblockHeadBytes  = 136
 	superblockGroupBytes = 64
@@ -55,7 +58,8 @@ type superblock struct {
 	clean    bool
 	groups   []superblockGroup
 	// next is the id of a prepared segment whose file is durable, or 0.
-	next uint64
+	next     uint64
+	metadata []byte
 }
 
 // superblockGroup records how far one group was durable.
@@ -88,21 +92,39 @@ func (s *superblock) encode() []byte {
 			b = le.AppendUint64(b, v)
 		}
 	}
+	if len(s.metadata) > 0 {
+		le.PutUint32(b[8:], superblockVersionMetadata)
+		section := make([]byte, metadataSectionBytes(int64(len(s.metadata))))
+		le.PutUint32(section, uint32(len(s.metadata)))
+		copy(section[4:], s.metadata)
+		b = append(b, section...)
+	}
 	b = le.AppendUint32(b, uint32(s.next))
 	le.PutUint32(b[12:], uint32(len(b)+4))
 	return le.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
+// metadataSectionBytes returns the space that metadata of a given length takes in a superblock.
+func metadataSectionBytes(length int64) int64 { return (4 + length + 7) &^ 7 }
+
+// superblockSize returns the most bytes that a superblock with so many groups takes.
+func superblockSize(groups int, metadata []byte) int64 {
+	return superblockHeadBytes + superblockGroupBytes*int64(groups) + metadataSectionBytes(int64(len(metadata))) + 8
+}
+
 // decodeSuperblock reports false unless b begins with a valid superblock.
 func decodeSuperblock(b []byte) (*superblock, bool) {
 	le := binary.LittleEndian
-	if len(b) < superblockHeadBytes+8 || string(b[:8]) != superblockMagic ||
-		le.Uint32(b[8:]) != formatVersion || b[72] > clusterIDBytesMax {
+	if len(b) < superblockHeadBytes+8 || string(b[:8]) != superblockMagic || b[72] > clusterIDBytesMax {
 		return nil, false
 	}
 	size, count := int64(le.Uint32(b[12:])), int64(le.Uint32(b[68:]))
-	if size > int64(len(b)) || size != superblockHeadBytes+count*superblockGroupBytes+8 ||
-		crc32.Checksum(b[:size-4], castagnoli) != le.Uint32(b[size-4:]) {
+	groupsEnd := superblockHeadBytes + count*superblockGroupBytes
+	if size > int64(len(b)) || size < groupsEnd+8 || crc32.Checksum(b[:size-4], castagnoli) != le.Uint32(b[size-4:]) {
+		return nil, false
+	}
+	metadata, ok := decodeMetadata(le.Uint32(b[8:]), b[groupsEnd:size-8])
+	if !ok {
 		return nil, false
 	}
 	s := &superblock{
@@ -110,7 +132,7 @@ func decodeSuperblock(b []byte) (*superblock, bool) {
 		identity: Identity{ClusterID: string(b[73 : 73+int(b[72])]), NodeID: le.Uint64(b[24:]),
 			Incarnation: le.Uint64(b[32:])},
 		sequence: le.Uint64(b[56:]), clean: le.Uint32(b[64:])&superblockClean != 0,
-		next: uint64(le.Uint32(b[size-8:])),
+		next: uint64(le.Uint32(b[size-8:])), metadata: metadata,
 	}
 	for i := range count {
 		var v [8]uint64
@@ -124,6 +146,21 @@ func decodeSuperblock(b []byte) (*superblock, bool) {
 	return s, true
 }
 
+// decodeMetadata decodes the section after the groups of a superblock.
+func decodeMetadata(version uint32, section []byte) (metadata []byte, ok bool) {
+	if version == formatVersion {
+		return nil, len(section) == 0
+	}
+	if version != superblockVersionMetadata || len(section) < 8 {
+		return nil, false
+	}
+	length := int64(binary.LittleEndian.Uint32(section))
+	if metadataSectionBytes(length) != int64(len(section)) {
+		return nil, false
+	}
+	return slices.Clone(section[4 : 4+length]), true
+}
+
 // checkSuperblockVersion returns an error if b is an intact superblock of another format version.
 func checkSuperblockVersion(b []byte) error {
 	le := binary.LittleEndian
@@ -135,8 +172,8 @@ func checkSuperblockVersion(b []byte) error {
 		crc32.Checksum(b[:size-4], castagnoli) != le.Uint32(b[size-4:]) {
 		return nil
 	}
-	if v := le.Uint32(b[8:]); v != formatVersion {
-		return fmt.Errorf("format version %d, this program reads %d", v, formatVersion)
+	if v := le.Uint32(b[8:]); v != formatVersion && v != superblockVersionMetadata {
+		return fmt.Errorf("format version %d, this program reads up to %d", v, superblockVersionMetadata)
 	}
 	return nil
 }
@@ -292,7 +329,7 @@ func (l *Log) reserveSuperblock() error {
 	if groups == len(l.super.listed) {
 		return nil
 	}
-	err := l.super.reserve(superblockHeadBytes + superblockGroupBytes*int64(groups) + 8)
+	err := l.super.reserve(superblockSize(groups, l.metadata))
 	if err != nil {
 		return l.allocationError(err)
 	}
@@ -397,7 +434,7 @@ func (l *Log) nextSuperblock(clean bool) []byte {
 // encodeSuperblock describes the log, all of which must be durable.
 func (l *Log) encodeSuperblock(counter uint64, clean bool) []byte {
 	s := superblock{counter: counter, identity: l.identity, segment: l.active.id,
-		durable: l.durable, sequence: l.sequence, clean: clean, next: l.nextSegment()}
+		durable: l.durable, sequence: l.sequence, clean: clean, next: l.nextSegment(), metadata: l.metadata}
 	l.super.listed, l.super.unlisted = make(map[uint64]bool), false
 	for _, g := range l.sortedGroups() {
 		if g.sequence == 0 {

@@ -1,0 +1,45 @@
+package wal
+
+import (
+	"errors"
+	"slices"
+)
+
+// Metadata returns the bytes that the owner of the log has stored with it, nil if there are none. ok is false if that is unknown,
+// because both superblocks were lost. The caller must not modify the result.
+func (l *Log) Metadata() (metadata []byte, ok bool) {
+	l.appender.Lock()
+	defer l.appender.Unlock()
+	return l.metadata, l.hasSuperblock
+}
+
+// SetMetadata atomically and durably replaces the metadata. It should be small, because every superblock repeats it. Releases up to
+// 0.3 cannot open a log that has metadata.
+func (l *Log) SetMetadata(metadata []byte) error {
+	l.appender.Lock()
+	defer l.appender.Unlock()
+	if err := l.usable(); err != nil {
+		return err
+	}
+	if err := l.super.reserve(superblockSize(len(l.sortedGroups()), metadata)); err != nil {
+		return l.allocationError(err)
+	}
+	if err := l.syncActive(); err != nil {
+		return err
+	}
+	l.metadata, l.hasSuperblock = slices.Clone(metadata), true
+	if err := l.writeSuperblock(false); err != nil {
+		return l.poison(err)
+	}
+	return nil
+}
+
+// ReadMetadata returns the [Log.Metadata] of the log in o.Dir, without opening the log. It returns nil if there is no superblock.
+func ReadMetadata(o InspectOptions) ([]byte, error) {
+	var files superblockState
+	s, err := files.open(readOnlyFS{orOS(o.FS)}, o.Dir, true)
+	if err = errors.Join(err, files.close()); err != nil || s == nil {
+		return nil, err
+	}
+	return s.metadata, nil
+}
