@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // section is a table of the file.
@@ -40,7 +40,7 @@ func (c *Config) sections() []section {
 	return []section{
 		{"cluster", []setting{{"id", clusterID{&c.Cluster.ID}}}},
 		{nodeTable, []setting{
-			{"id", number[uint64]{&c.Node.ID, 1, lifeid.MemberMax}},
+			{"id", number[uint64]{&c.Node.ID, 1, replicaid.MemberMax}},
 			{"data", path{&c.Node.Data}},
 		}},
 		{"raft", []setting{
@@ -86,7 +86,7 @@ func (c *Config) sections() []section {
 // settings returns the keys of [[member]]. See required for those that may be left out.
 func (m *Member) settings() []setting {
 	return []setting{
-		{"id", number[uint64]{&m.ID, 1, lifeid.MemberMax}},
+		{"id", number[uint64]{&m.ID, 1, replicaid.MemberMax}},
 		{"peer", address{&m.Peer, "127.0.0.1:7101"}},
 		{"client", address{&m.Client, "127.0.0.1:7001"}},
 		{"admin", address{&m.Admin, "127.0.0.1:7201"}},

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/input"
 )
 
@@ -131,7 +131,7 @@ func (n number[T]) set(v any) bool {
 }
 
 func (n number[T]) want() string {
-	if uint64(n.max) == lifeid.MemberMax {
+	if uint64(n.max) == replicaid.MemberMax {
 		return fmt.Sprintf("a number of %d or more, below 2^62", n.min)
 	}
 	return fmt.Sprintf("a number from %d to %d", n.min, n.max)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -278,7 +278,7 @@ func (n *Node) startCreated(created apply.CreatedGroup) error {
 	isNew := false
 	for _, f := range created.Founders {
 		first = append(first, f.ID)
-		isNew = isNew || f.ID == n.id() && (f.Incarnation == n.Incarnation() || lifeid.IsLater(f.ID))
+		isNew = isNew || f.ID == n.id() && (f.Incarnation == n.Incarnation() || replicaid.IsRandom(f.ID))
 	}
 	g := n.newGroup(created.ID, machine, first)
 	g.drive.Created = true

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // Change is everything that is to become different in the membership of a group. To replace a node, Add the new one and
@@ -102,7 +102,7 @@ func (c *Change) check() error {
 	used := map[uint64]string{}
 	for _, part := range c.parts() {
 		for _, id := range part.ids {
-			if id == 0 || id > lifeid.MemberMax {
+			if id == 0 || id > replicaid.MemberMax {
 				return bad("%s node %d: ids are 1 to 2^62-1", part.name, id)
 			}
 			if before := used[id]; before != "" && (before != "add" || part.name != "remove") {
@@ -203,27 +203,27 @@ func (c *Change) contradicts(now *Membership, seen map[uint64]bool) error {
 		is, ok := now.Member(m.ID)
 		switch {
 		case !ok && seen[m.ID]:
-			return fmt.Errorf("%w: another change has removed node %d meanwhile", ErrConflict, lifeid.Member(m.ID))
+			return fmt.Errorf("%w: another change has removed node %d meanwhile", ErrConflict, replicaid.Member(m.ID))
 		case ok && is.Address != "" && is.Address != m.Address:
 			return fmt.Errorf("%w: node %d is a member already, at %s: readdress it, or give the "+
-				"new node another id", ErrInvalidChange, lifeid.Member(m.ID), is.Address)
+				"new node another id", ErrInvalidChange, replicaid.Member(m.ID), is.Address)
 		}
 		for _, other := range now.all() {
 			if other.ID != m.ID && other.Address == m.Address &&
 				!slices.Contains(c.Remove, other.ID) {
 				return fmt.Errorf("%w: node %d is at %s already, so node %d can only replace it", ErrInvalidChange,
-					lifeid.Member(other.ID), m.Address, lifeid.Member(m.ID))
+					replicaid.Member(other.ID), m.Address, replicaid.Member(m.ID))
 			}
 		}
 	}
 	for _, m := range c.Learn {
 		if now.votes(m.ID) {
-			return fmt.Errorf("%w: node %d is a voter; remove it instead", ErrInvalidChange, lifeid.Member(m.ID))
+			return fmt.Errorf("%w: node %d is a voter; remove it instead", ErrInvalidChange, replicaid.Member(m.ID))
 		}
 	}
 	for _, id := range slices.Concat(c.Promote, idsOf(c.Readdress)) {
 		if !now.has(id) {
-			return fmt.Errorf("%w: node %d is no member; add it first", ErrInvalidChange, lifeid.Member(id))
+			return fmt.Errorf("%w: node %d is no member; add it first", ErrInvalidChange, replicaid.Member(id))
 		}
 	}
 	for _, m := range now.Voters {

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/clocks"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // machineClocks returns a function that reads this machine's clocks with one time.Now. That is enough to
@@ -27,8 +27,8 @@ func (n *Node) Now() time.Time { return time.Unix(0, n.drive.Clock.Now().Trusted
 func (n *Node) ClockOffsets() map[uint64]time.Duration {
 	offsets := map[uint64]time.Duration{}
 	for id, offset := range n.drive.Clock.Offsets() {
-		if _, known := offsets[lifeid.Member(id)]; !known || n.drive.Peers.Alive(id) {
-			offsets[lifeid.Member(id)] = offset
+		if _, known := offsets[replicaid.Member(id)]; !known || n.drive.Peers.Alive(id) {
+			offsets[replicaid.Member(id)] = offset
 		}
 	}
 	return offsets

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -175,7 +175,7 @@ func (c *control) askPeer(ctx context.Context, group, to uint64, r controlReques
 
 // askRepeatedly sends the request once, and once more whenever again delivers. It takes the first answer to any of them.
 func (c *control) askRepeatedly(ctx context.Context, group, to uint64, r controlRequest, again <-chan time.Time) (controlAnswer, error) {
-	member := lifeid.Member(to)
+	member := replicaid.Member(to)
 	answered := make(chan controlAnswer, 1)
 	id := c.out.Add(asked{to, answered})
 	defer c.out.Take(id, func(asked) bool { return true })
@@ -361,4 +361,10 @@ func (a *controlAnswer) err(from uint64) error {
 		return nil
 	}
 	return fmt.Errorf("%w (node %d: %s)", drive.NamedError(a.Code), from, a.Error)
+}
+
+// membersAt asks a peer for the members that it knows, and waits a few ticks for the answer.
+func (g *Group) membersAt(peer uint64) (a controlAnswer, ok bool) {
+	a, err := g.node.control.askSoon(g.id, peer, controlRequest{Ask: askMembers})
+	return a, err == nil && a.Now != nil
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // Difference says how another member's replica differs from this one. It does not say which of the two is right.
@@ -246,7 +246,7 @@ func (c *comparison) difference(peer uint64) Difference {
 		answer = c.excused
 	}
 	first := cmp.Or(answer, c.state)
-	d := Difference{Member: lifeid.Member(peer), Found: c.found, Index: first.index, What: first.what}
+	d := Difference{Member: replicaid.Member(peer), Found: c.found, Index: first.index, What: first.what}
 	if answer.index != 0 && c.state.index != 0 {
 		d.Index, d.What = min(answer.index, c.state.index), answer.what+" and "+c.state.what
 	}

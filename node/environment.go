@@ -4,10 +4,10 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
-	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -18,20 +18,7 @@ var _ drive.Environment = groupEnvironment{}
 
 func (s groupEnvironment) FollowMembers(d *apply.Membership, same bool) { s.followMembers(d, same) }
 
-func (s groupEnvironment) Started(first bool) {
-	if d := s.drive.Applier.Membership(); s.id == apply.FirstGroup && d.Version == 1 {
-		s.node.beginOrigin(d.State.GetVoters())
-	}
-	// A group that is added to a running cluster does not make that cluster new.
-	if first && !s.drive.Created && !s.node.drive.KnowsElection() {
-		s.drive.Startup.CompareAndSwap(nil, drive.NewStartup(s.drive)) // collects the answers for checkForeignCluster
-		s.founded.Store(new(time.Now()))
-	}
-	if first && s.id == apply.FirstGroup {
-		s.log.Info("a new cluster begins, without data; if there should be some, stop the nodes and check their data directories")
-	}
-	s.tasks.begin()
-}
+func (s groupEnvironment) Started() { s.tasks.begin() }
 
 func (s groupEnvironment) Answered() { signal(s.startupWake) }
 
@@ -69,9 +56,11 @@ func (p process) Members() []uint64          { return p.registry.members() }
 func (p process) Yield()                     { runtime.Gosched() }
 func (p process) Each(do func(*drive.Group)) { p.groups.each(func(g *Group) { do(g.drive.Group) }) }
 
-func (p process) Refusal() (why string, dials bool) {
-	r := p.refusals.best()
-	return r.text, r.dials
+func (p process) Refusal() string { return p.refusals.ofIncarnation() }
+
+func (p process) SetIdentity(id transport.Identity) {
+	p.transport.SetIdentity(id)
+	p.refusals.clear()
 }
 
 // driven returns what package drive sees of a running group, nil when there is none.
@@ -97,8 +86,8 @@ func (n *Node) readForPeer(work func()) {
 	}
 	n.background.Go(func() {
 		defer func() { <-n.fetches }()
-		n.renewal.swap.RLock()
-		defer n.renewal.swap.RUnlock()
+		n.directory.exclusive.RLock()
+		defer n.directory.exclusive.RUnlock()
 		work()
 	})
 }
@@ -106,15 +95,19 @@ func (n *Node) readForPeer(work func()) {
 // fetchesAtOnce bounds the concurrent disk reads for peers.
 const fetchesAtOnce = 2
 
+// joinTimeouts is how many election timeouts a bootstrap waits for unreachable nodes of Options.Others: 15 s with the defaults.
+const joinTimeouts = 15
+
 // driveOptions converts the node's options to those of package drive.
 func (n *Node) driveOptions() drive.Options {
 	o := &n.options
 	d := drive.Options{ReplaceAfter: o.ReplaceAfter, Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
 		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
 		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
+		ClusterName: o.ClusterID, Member: o.ID, Initial: slices.Sorted(slices.Values(idsOf(o.Members))), Join: o.Join,
 		NamesOthers: n.namesOthers(), JoinTimeouts: joinTimeouts}
 	for _, m := range o.Others {
-		if m.ID != o.ID {
+		if !slices.Contains(d.Initial, m.ID) {
 			d.Joining = append(d.Joining, m.ID)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // Errors of commands and reads. [AdviceOf] tells whether the command may have been applied, whether
@@ -107,7 +107,7 @@ func (e *NotLeaderError) Unwrap() error { return &drive.NotLeaderError{Leader: e
 // public converts an error of the driver to the type that this package exports.
 func public(err error) error {
 	if e, ok := errors.AsType[*drive.NotLeaderError](err); ok && !errors.Is(err, ErrUnknown) {
-		return &NotLeaderError{Leader: lifeid.Member(e.Leader)}
+		return &NotLeaderError{Leader: replicaid.Member(e.Leader)}
 	}
 	return err
 }
@@ -213,7 +213,7 @@ func AdviceOf(err error) Advice {
 		return Advice{Outcome: NotApplied, RetrySafe: true}
 	}
 	fate, leader := drive.FateOf(err)
-	return Advice{Outcome(fate.Outcome), fate.RetrySafe, Ask(fate.Ask), lifeid.Member(leader)}
+	return Advice{Outcome(fate.Outcome), fate.RetrySafe, Ask(fate.Ask), replicaid.Member(leader)}
 }
 
 // OutcomeOf says what the error of Wait, Propose or Read means for the command; it is a part of

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // EventKind names what has happened. The values are part of the interface: they appear in JSON.
@@ -188,7 +188,7 @@ func (v *events) emit(e Event) {
 	if subscriptions == nil {
 		return
 	}
-	e.Time, e.Peer = time.Now(), lifeid.Member(e.Peer)
+	e.Time, e.Peer = time.Now(), replicaid.Member(e.Peer)
 	for _, s := range *subscriptions {
 		s.offer(e)
 	}

@@ -133,8 +133,8 @@ func (n *Node) checkSnapshotDir() {
 	if !w.suspect.Swap(false) {
 		return
 	}
-	n.renewal.swap.RLock() // a renewal moves the directory
-	defer n.renewal.swap.RUnlock()
+	n.directory.exclusive.RLock() // a log reset moves the directory
+	defer n.directory.exclusive.RUnlock()
 	if os.Mkdir(dir, 0o700) == nil {
 		_ = disk.SyncName(dir)
 	}

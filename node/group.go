@@ -4,11 +4,10 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -41,7 +40,6 @@ type Group struct {
 
 	starting    sync.WaitGroup
 	startupWake chan struct{}              // holds a token when a peer has answered
-	founded     atomic.Pointer[time.Time]  // when this process bootstrapped the cluster with this group; nil if it did not
 	toldMembers atomic.Pointer[Membership] // the newest membership from a peer that reported this node's removal
 }
 
@@ -73,7 +71,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64)
 func (g *Group) ID() uint64 { return g.id }
 
 // Leader returns the node that leads the group as far as this node knows, 0 = none.
-func (g *Group) Leader() uint64 { return lifeid.Member(g.leader()) }
+func (g *Group) Leader() uint64 { return replicaid.Member(g.leader()) }
 
-// leader returns the life id of the leader, 0 = none.
+// leader returns the replica ID of the leader, 0 = none.
 func (g *Group) leader() uint64 { return g.drive.Leader.Load() }

@@ -8,8 +8,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // Drain transfers every leadership of this node, each to the voter that lags least and, if possible, is not slow. It returns when
@@ -54,7 +54,7 @@ func (g *Group) Transfer(ctx context.Context, to uint64) error {
 	for {
 		a, leader, err := g.askLeader(ctx, controlRequest{Ask: askLook, Confirm: confirm})
 		answers := err == nil && a.Leader == leader
-		if answers && lifeid.Member(leader) == to {
+		if answers && replicaid.Member(leader) == to {
 			if confirm || handed { // handed: the previous leader has reported the transfer
 				return nil
 			}

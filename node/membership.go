@@ -10,7 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // Membership is the members of a group, as of one entry of its log.
@@ -69,7 +69,7 @@ func (m *Membership) String() string {
 			continue
 		}
 		fmt.Fprintf(&b, ", %s", part.name)
-		for _, id := range slices.Sorted(slices.Values(lifeid.Members(idsOf(part.list)))) {
+		for _, id := range slices.Sorted(slices.Values(replicaid.Members(idsOf(part.list)))) {
 			fmt.Fprintf(&b, " %d", id)
 		}
 	}
@@ -116,7 +116,7 @@ func (g *Group) Member(id uint64) (Member, bool) {
 	d := g.drive.Applier.Membership()
 	s := d.State
 	for _, part := range [][]uint64{s.GetVoters(), s.GetVotersOutgoing(), s.GetLearners()} {
-		if i := slices.IndexFunc(part, func(life uint64) bool { return lifeid.Member(life) == id }); i >= 0 {
+		if i := slices.IndexFunc(part, func(life uint64) bool { return replicaid.Member(life) == id }); i >= 0 {
 			stored, _ := d.Member(part[i])
 			m := g.node.registry.present(g.node.registry.fill(stored, part[i]))
 			m.ID = id

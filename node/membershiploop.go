@@ -5,33 +5,26 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 )
 
 // membershipLoop does a node's periodic work on members, every half election timeout and whenever a peer connects. It
-// disconnects removed members, registers incarnations, tells peers of new addresses, asks whether this node was
-// removed, and looks for foreign clusters. One goroutine runs it until the node closes.
+// disconnects removed members, registers incarnations, tells peers of new addresses, and asks whether this node was
+// removed. One goroutine runs it until the node closes.
 type membershipLoop struct {
 	node *Node
 	wake chan struct{}
 	// waited counts the rounds in which this node has led and some member without an incarnation was not ready to be
 	// registered. The first registration waits a while for these members, so that one entry registers all.
 	waited int
-	// contradictedSince is since when strangers contradict a group that was begun here: see foreigncluster.go.
-	contradictedSince map[uint64]time.Time
-	// namesakes has the last warning about each node of another cluster with the same id: see namesake.go.
-	namesakes map[uint64]string
 }
 
 const (
 	registerRounds = 6  // see waited
 	askedAtOnce    = 16 // groups for which askWhetherRemoved asks in one round
-	greetTimeouts  = 2  // election timeouts between two calls of greetRemoved
 )
 
 func newMembershipLoop(n *Node) *membershipLoop {
-	return &membershipLoop{node: n, wake: make(chan struct{}, 1),
-		contradictedSince: map[uint64]time.Time{}, namesakes: map[uint64]string{}}
+	return &membershipLoop{node: n, wake: make(chan struct{}, 1)}
 }
 
 // kick starts the next round at once.
@@ -40,7 +33,6 @@ func (s *membershipLoop) kick() { signal(s.wake) }
 func (s *membershipLoop) run() {
 	ticker := time.NewTicker(s.node.drive.ElectionTimeout() / 2)
 	defer ticker.Stop()
-	s.node.background.Go(s.runGreetings)
 	for {
 		select {
 		case <-ticker.C:
@@ -51,30 +43,13 @@ func (s *membershipLoop) run() {
 		s.node.registry.sweep()
 		s.node.removePartials()
 		s.node.programs.update()
-		s.node.copyOrigin()
 		s.register()
 		s.tellAddresses()
 		s.askWhetherRemoved()
-		s.checkForeignCluster()
-		s.findNamesakes()
 	}
 }
 
-// runGreetings has a goroutine of its own because it dials machines that may be off.
-func (s *membershipLoop) runGreetings() {
-	ticker := time.NewTicker(greetTimeouts * s.node.drive.ElectionTimeout())
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			s.node.registry.greetRemoved()
-		case <-s.node.stopping:
-			return
-		}
-	}
-}
-
-// register stores the incarnations of the members in the lowest group, if this node leads it: see identity.go.
+// register stores the incarnations of the members in the lowest group, if this node leads it: see drive.Admission.Incarnation.
 func (s *membershipLoop) register() {
 	g := s.node.registry.lowest()
 	if g == nil || !g.drive.Leads() {
@@ -116,14 +91,13 @@ func (s *membershipLoop) register() {
 }
 
 // runsOn reports whether the group has started on a member, in the directory with this incarnation. To be connected is not enough: a
-// node whose disk is not mounted yet is connected too, and once it is registered, its real directory is refused for ever.
+// node of an earlier release connects while its disk is not mounted, and its real directory would then be refused for ever.
 func (g *Group) runsOn(id, incarnation uint64) bool {
 	if id == g.node.id() {
 		return true
 	}
 	a, ok := g.membersAt(id)
-	isForeign := handler{g.node}.IsForeign(g.node.origins.ofPeers()[lifeid.Member(id)].origin)
-	return ok && a.Now.has(id) && !isForeign && g.node.incarnationOf(id) == incarnation
+	return ok && a.Now.has(id) && g.node.incarnationOf(id) == incarnation
 }
 
 // tellAddresses sends the members' addresses to peers that this node has dialled and that do not dial back. Such a peer

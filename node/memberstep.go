@@ -11,8 +11,8 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // confCall is one change of the raft configuration on its way through the core.
@@ -88,7 +88,7 @@ func stepOf(s *pb.ConfChangeSingle) memberStep {
 func (s memberStep) single() (*pb.ConfChangeSingle, error) {
 	kind := slices.Index(becomings(), s.Becomes)
 	if kind < 0 {
-		return nil, fmt.Errorf("%w: node %d cannot become %q", ErrInvalidChange, lifeid.Member(s.ID), s.Becomes)
+		return nil, fmt.Errorf("%w: node %d cannot become %q", ErrInvalidChange, replicaid.Member(s.ID), s.Becomes)
 	}
 	return &pb.ConfChangeSingle{Type: new(pb.ConfChangeType(kind)), NodeId: new(s.ID)}, nil
 }
@@ -104,7 +104,7 @@ func (g *Group) identify(members []apply.Member, id uint64) ([]apply.Member, err
 	}
 	incarnation := g.node.incarnationOf(id)
 	if incarnation == 0 {
-		return nil, fmt.Errorf("%w: node %d is not connected", ErrChangePending, lifeid.Member(id))
+		return nil, fmt.Errorf("%w: node %d is not connected", ErrChangePending, replicaid.Member(id))
 	}
 	members[i].Incarnation = incarnation
 	return members, nil

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -230,4 +231,15 @@ func (n *Node) dials(peer uint64) string {
 		return p.Address
 	}
 	return ""
+}
+
+// rest waits for half an election timeout, and reports whether the node is still running.
+func (n *Node) rest() bool {
+	select {
+	case <-time.After(n.drive.ElectionTimeout() / 2):
+		return true
+	case <-n.stopping:
+	case <-n.done:
+	}
+	return false
 }

@@ -9,12 +9,10 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 
-	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -38,14 +36,13 @@ type Node struct {
 	startupBatch startupBatch
 	control      *control
 	reconciler   *groupReconciler
-	door         *door
+	rejoiner     *rejoiner
 	space        *spaceKeeper
-	renewal      renewal
+	directory    directory
 	files        fileWatch
 	events       events
 	groups       groupTable
 
-	generation  atomic.Pointer[generation.ID] // of the cluster that the data directory belongs to
 	observation observation
 	slowWatch   *slowWatch
 
@@ -78,8 +75,6 @@ type others struct {
 	refusals       refusals        // why they refuse this node
 	programs       *programs       // which commands they know
 	comparer       *comparer       // whether they have the same states
-	generations    peerGenerations // of the peers whose generation is not this node's
-	origins        origins         // which cluster their logs began as
 }
 
 // spares recycles the memory of finished calls.
@@ -92,7 +87,7 @@ type spares struct {
 type lifecycle struct {
 	// claims is held while a group is registered, so that no group is registered once Close has begun.
 	claims     sync.Mutex
-	starting   sync.WaitGroup // starting groups and the door, which need the log writer
+	starting   sync.WaitGroup // starting groups and the rejoiner, which need the log writer
 	background sync.WaitGroup // transfers and snapshots
 	ctx        context.Context
 	cancel     context.CancelFunc
@@ -125,31 +120,27 @@ func Open(options Options) (*Node, error) {
 
 // open is Open after the defaults are filled in and validated.
 func open(o Options) (*Node, error) {
-	n := &Node{options: o, log: lifeid.Logger(o.Logger).With("node", o.ID), fetches: make(chan struct{}, fetchesAtOnce),
+	n := &Node{options: o, log: replicaid.Logger(o.Logger).With("node", o.ID), fetches: make(chan struct{}, fetchesAtOnce),
 		observation: observe(o.Observer)}
 	n.ready, n.pool = make(chan drive.Ready, readyChannelSize), newPool()
 	n.stopping, n.done = make(chan struct{}), make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	log, err := n.openStorage()
-	if err != nil {
+	n.directory.node = n
+	n.drive = &drive.Node{Options: n.driveOptions(), Log: n.log, Clock: clocks.New(o.readClocks), Process: process{n},
+		Directory: &n.directory, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
+		Memory: drive.Memory{Full: o.Memory.Full, Frees: o.Frees}, Responses: o.Responses}
+	if err := n.openStorage(); err != nil {
 		n.cancel()
 		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withRemedy(err)), o.closeListener())
 	}
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.forwarded.limit(o.NodeInflightCommands, o.NodeInflightBytes)
-	n.drive = &drive.Node{Options: n.driveOptions(), Log: n.log, Clock: clocks.New(o.readClocks),
-		Process: process{n}, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
-		Memory: drive.Memory{Full: o.Memory.Full, Frees: o.Frees}, Responses: o.Responses}
-	n.drive.BeginLife(log)
-	if lost := n.renewal.lostLog; lost != nil {
-		_ = n.drive.EndLife(0, lost)
-	}
 	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
-	n.programs, n.door, n.comparer, n.mover = newPrograms(n), newDoor(n), newComparer(n), newMover(n)
+	n.programs, n.rejoiner, n.comparer, n.mover = newPrograms(n), newRejoiner(n), newComparer(n), newMover(n)
 	n.workers = newWorkers(n)
 	n.appender, n.space, n.slowWatch = newAppender(n), newSpaceKeeper(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {
-		return nil, errors.Join(err, n.wal().Close(), n.renewal.unlock(), n.snaps.Close())
+		return nil, errors.Join(err, n.closeStorage())
 	}
 	n.drive.Network = n.transport
 	for _, w := range n.workers {
@@ -166,16 +157,12 @@ func open(o Options) (*Node, error) {
 	n.background.Go(n.slowWatch.run)
 	n.background.Go(func() { o.Memory.Run(n.ctx) })
 	n.transport.Start()
-	n.starting.Go(n.door.run)
+	n.starting.Go(n.rejoiner.run)
 	n.background.Go(func() { n.programs.wait(context.Background()) }) // start the timeout now, not at the first command
 	return n, nil
 }
 
 func (n *Node) openTransport() error {
-	if err := n.openGeneration(); err != nil {
-		return errors.Join(fmt.Errorf("node %d: %w", n.options.ID, n.withRemedy(err)), n.options.closeListener())
-	}
-	n.openOrigin()
 	self, _ := n.options.member(n.options.ID)
 	listener := n.options.PeerListener
 	if listener == nil {
@@ -185,9 +172,8 @@ func (n *Node) openTransport() error {
 		}
 	}
 	t, err := transport.New(transport.Options{
-		ClusterID:   n.generation.Load().Identity(n.options.ClusterID),
+		ClusterID:   n.options.ClusterID,
 		NodeID:      n.id(),
-		Incarnation: n.wal().Identity().Incarnation,
 		Address:     self.Address,
 		Listener:    listener,
 		Dial:        n.options.PeerDial,
@@ -201,6 +187,7 @@ func (n *Node) openTransport() error {
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
+	t.SetIdentity(n.drive.Identity().Handshake())
 	for _, m := range slices.Concat(n.options.Members, n.options.Others) {
 		t.SetPeer(m.ID, m.Address)
 	}
@@ -213,8 +200,8 @@ func (n *Node) openTransport() error {
 // now on. Starting can require the other members; until it is done, calls fail at once with ErrNoLeader.
 // [Group.Ready] reports when the group serves.
 //
-// The initial voters are the members with their original logs. So once a majority of them has had its
-// disks replaced, further groups can only be created with [Node.CreateGroup].
+// Only the members that have bootstrapped the cluster, and still have that log, vote from the start. A member that was added later
+// or has lost its disk joins afterwards. If those are a majority of Options.Members, use [Node.CreateGroup] for further groups.
 func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, error) {
 	if machine == nil {
 		return nil, fmt.Errorf("node %d: start group %d: machine = nil: want a state machine",
@@ -368,7 +355,7 @@ func (n *Node) close() error {
 	for _, g := range n.Groups() {
 		err = errors.Join(err, g.closeState())
 	}
-	err = errors.Join(err, n.snaps.Close(), n.wal().Close(), n.renewal.unlock())
+	err = errors.Join(err, n.closeStorage())
 	n.flushLog()
 	return err
 }
@@ -377,10 +364,10 @@ func (n *Node) close() error {
 type handler struct{ node *Node }
 
 var (
-	_ transport.Handler        = handler{}
-	_ transport.LifeHandler    = handler{}
-	_ transport.Admitter       = handler{}
-	_ transport.RefusalHandler = handler{}
+	_ transport.Handler          = handler{}
+	_ transport.HandshakeHandler = handler{}
+	_ transport.Admitter         = handler{}
+	_ transport.RefusalHandler   = handler{}
 )
 
 func (h handler) PeerLost(peer uint64) {
@@ -395,6 +382,15 @@ func (h handler) PeerUp(peer, _ uint64) {
 	h.node.drive.Beat(peer) // before any vote, which could make the peer leader
 	h.node.programs.announce(peer)
 	h.node.refusals.lifted(peer)
-	h.node.generations.forget(peer)
 	h.node.membershipLoop.kick()
+}
+
+// peer returns what the transport knows of a peer.
+func (n *Node) peer(id uint64) transport.PeerStats {
+	for _, p := range n.transport.Stats() {
+		if p.ID == id {
+			return p
+		}
+	}
+	return transport.PeerStats{}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 const (
@@ -37,6 +37,9 @@ func (g *Group) Change(ctx context.Context, c Change, progress func(ChangeProgre
 	o := &operation{group: g, asked: c, report: progress, seen: map[uint64]bool{}, runs: map[uint64]uint64{},
 		close: map[uint64]time.Time{}}
 	err := c.check()
+	if err == nil {
+		err = o.invite(ctx)
+	}
 	if err == nil {
 		_ = o.resolve() // for removedSelf if no leader answers; look resolves again and keeps the error
 		err = o.run(ctx)
@@ -245,7 +248,7 @@ func (o *operation) resolve() error {
 	c := Change{Version: asked.Version}
 	for _, member := range asked.Remove {
 		c.Remove = append(c.Remove, now.livesOf(member)...)
-		if self := o.group.node.id(); lifeid.Same(member, self) {
+		if self := o.group.node.id(); replicaid.Same(member, self) {
 			c.Remove = append(c.Remove, self) // even if it was removed already
 		}
 		c.Remove = append(c.Remove, member)
@@ -256,7 +259,7 @@ func (o *operation) resolve() error {
 			m.ID = now.lifeOf(member)
 			if connected[m.ID] == 0 && (slices.Contains(asked.Remove, member) || !now.votes(m.ID)) {
 				for id := range connected {
-					if lifeid.Same(id, member) {
+					if replicaid.Same(id, member) {
 						o.runs[member] = id
 					}
 				}
@@ -284,7 +287,7 @@ func (o *operation) resolve() error {
 	c.Remove = slices.Compact(c.Remove)
 	o.change = c
 	for _, m := range c.Add {
-		if member := lifeid.Member(m.ID); slices.Contains(asked.Remove, member) && (m.ID == member || connected[m.ID] == 0 && o.runs[member] == 0) {
+		if member := replicaid.Member(m.ID); slices.Contains(asked.Remove, member) && (m.ID == member || connected[m.ID] == 0 && o.runs[member] == 0) {
 			return fmt.Errorf("%w: node %d cannot be replaced by itself: no node with a new disk is connected as member %d; start it "+
 				"at the member's address, or give the new node another id: an id is never used again", ErrInvalidChange, member, member)
 		}
@@ -336,7 +339,7 @@ func (o *operation) tell(s step) {
 					Bytes: p.Bytes, Snapshot: p.Snapshot, Restoring: p.Restoring}
 			}
 		}
-		m.ID = lifeid.Member(id)
+		m.ID = replicaid.Member(id)
 		o.behind = append(o.behind, m)
 	}
 	if o.report != nil {
@@ -386,12 +389,12 @@ func (o *operation) transfer(ctx context.Context) error {
 			return errChanged // connections may come back
 		}
 		return fmt.Errorf("%w: no voter that stays answers the leader, node %d, which is to be "+
-			"removed", ErrNoQuorum, lifeid.Member(o.leader))
+			"removed", ErrNoQuorum, replicaid.Member(o.leader))
 	}
 	o.silent = time.Time{}
 	if o.transfers++; o.transfers > transfersMax {
 		return fmt.Errorf("%w: from node %d, which is to be removed: remove the others first, or "+
-			"transfer by hand: connect transfer", ErrTransferFailed, lifeid.Member(o.leader))
+			"transfer by hand: connect transfer", ErrTransferFailed, replicaid.Member(o.leader))
 	}
 	slices.SortFunc(stays, func(a, b memberPosition) int { return cmp.Compare(b.Match, a.Match) })
 	to := stays[(o.transfers-1)%len(stays)].ID

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/clocks"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/question"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/inflight"
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/vfs"
@@ -195,13 +195,13 @@ func (o Options) validate() error {
 	}
 	seen := map[uint64]bool{}
 	for _, m := range o.Members {
-		if m.ID == 0 || m.ID > lifeid.MemberMax || seen[m.ID] {
+		if m.ID == 0 || m.ID > replicaid.MemberMax || seen[m.ID] {
 			bad("Members", m.ID, "distinct ids from 1 to 2^62-1")
 		}
 		seen[m.ID] = true
 	}
 	for _, m := range o.Others {
-		if m.ID == 0 || m.ID > lifeid.MemberMax || seen[m.ID] && m.ID != o.ID {
+		if m.ID == 0 || m.ID > replicaid.MemberMax || seen[m.ID] && m.ID != o.ID {
 			bad("Others", m.ID, "distinct ids from 1 to 2^62-1 that are none of Members")
 		}
 		seen[m.ID] = true
@@ -247,7 +247,7 @@ func (o Options) member(id uint64) (Member, bool) { return find(o.Members, id) }
 
 // named returns the node with that id from Members or Others.
 func (o Options) named(id uint64) Member {
-	id = lifeid.Member(id)
+	id = replicaid.Member(id)
 	if m, ok := find(o.Members, id); ok {
 		return m
 	}

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // programs tracks which commands the services of the other members know. During an upgrade they differ,
@@ -72,7 +72,7 @@ func (p *programs) hear(peer uint64, r controlRequest) {
 	p.mu.Lock()
 	run, _ := p.node.drive.Peers.Run(peer)
 	p.mu.announced[peer] = announcement{run, p.node.drive.Peers.Ticks(), r.Commands, r.ExtraSessions}
-	isLast, tellers := true, lifeid.Members(slices.Collect(maps.Keys(p.mu.announced)))
+	isLast, tellers := true, replicaid.Members(slices.Collect(maps.Keys(p.mu.announced)))
 	for _, m := range p.node.options.Members {
 		isLast = isLast && (slices.Contains(tellers, m.ID) || m.ID == p.node.options.ID)
 	}
@@ -112,14 +112,14 @@ func (p *programs) update() {
 				continue // an old version that knows the command, or not heard since this node started
 			}
 			if form, ok := t.commands[name]; !ok || form != own {
-				elsewhere[name] = append(elsewhere[name], Program{lifeid.Member(id), ok, form})
+				elsewhere[name] = append(elsewhere[name], Program{replicaid.Member(id), ok, form})
 			}
 		}
 	}
 	for _, id := range members {
 		for name, form := range p.mu.announced[id].commands {
 			if _, known := p.node.options.Commands[name]; !known {
-				elsewhere[name] = append(elsewhere[name], Program{lifeid.Member(id), true, form})
+				elsewhere[name] = append(elsewhere[name], Program{replicaid.Member(id), true, form})
 			}
 		}
 	}
@@ -156,7 +156,7 @@ func (n *Node) Unconfirmed(command string) []uint64 {
 	members, p := n.registry.members(), n.programs
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Sorted(slices.Values(lifeid.Members(slices.DeleteFunc(members, func(id uint64) bool {
+	return slices.Sorted(slices.Values(replicaid.Members(slices.DeleteFunc(members, func(id uint64) bool {
 		_, isKnown := p.mu.announced[id].commands[command]
 		return isKnown
 	}))))

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/question"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -47,7 +47,7 @@ func (c *control) askOthers(ctx context.Context, group uint64, text []byte) ([][
 	}
 	m := g.membership()
 	others := slices.DeleteFunc(idsOf(slices.Concat(m.Voters, m.Leaving, m.Learners)), func(id uint64) bool {
-		return lifeid.Same(id, g.node.id()) || c.isSilent(id)
+		return replicaid.Same(id, g.node.id()) || c.isSilent(id)
 	})
 	answers := make([][]byte, len(others))
 	var asking errgroup.Group
@@ -92,7 +92,7 @@ func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, text [
 		case c.isSilent(peer):
 			return nil, nil
 		default:
-			return nil, drive.UnknownFor(fmt.Sprintf("node %d did not answer", lifeid.Member(peer)))
+			return nil, drive.UnknownFor(fmt.Sprintf("node %d did not answer", replicaid.Member(peer)))
 		}
 	}
 }

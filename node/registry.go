@@ -7,11 +7,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // registry has the members of all groups of this node. It keeps the transport's peers up to date, and decides for
@@ -28,18 +27,10 @@ type registry struct {
 	renumbered atomic.Bool
 	mu         struct {
 		sync.Mutex
-		moved  bool                         // Node.hasMoved for the lowest group
-		lowest uint64                       // group; 0 = none yet
-		groups map[uint64]*apply.Membership // of every group that has begun
-		placed map[uint64]bool              // members whose address the transport has from here
-		counts map[uint64]int               // how many groups have the member
-		// removedUntil has the members that no group has any more, each with the time until which its connections stay open
-		// so that messages on their way still arrive. An id stays here until a group has it again, or has another life of its
-		// member.
-		removedUntil map[uint64]time.Time
-		refused      map[uint64]uint64 // incarnation that was refused last, by id
-		// toGreet has the removed members that the options name, without this node: see greetRemoved.
-		toGreet map[uint64]bool
+		*drive.Admission
+		moved   bool              // Node.hasMoved for the lowest group
+		placed  map[uint64]bool   // members whose address the transport has from here
+		refused map[uint64]uint64 // incarnation that was refused last, by id
 		// heard has the addresses that a peer has reported, by id, as of version heardVersion of the lowest group. They count
 		// until that version is applied here.
 		heard        map[uint64]string
@@ -50,12 +41,9 @@ type registry struct {
 func newRegistry(n *Node) *registry {
 	r := &registry{node: n}
 	r.known.Store(&map[uint64]apply.Member{})
-	r.mu.groups = map[uint64]*apply.Membership{}
+	r.mu.Admission = drive.NewAdmission(n.drive)
 	r.mu.placed = map[uint64]bool{}
-	r.mu.counts = map[uint64]int{}
-	r.mu.removedUntil = map[uint64]time.Time{}
 	r.mu.refused = map[uint64]uint64{}
-	r.mu.toGreet = map[uint64]bool{}
 	return r
 }
 
@@ -64,18 +52,22 @@ func newRegistry(n *Node) *registry {
 func (r *registry) update(group uint64, d *apply.Membership) (removed []uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mu.lowest == 0 || group < r.mu.lowest {
-		r.setLowestLocked(group)
+	lowest := r.mu.Lowest
+	removed = r.mu.Update(group, d)
+	if r.mu.Lowest != lowest {
+		r.mu.heard, r.mu.heardVersion = nil, 0 // versions of different groups cannot be compared
 	}
-	removed = r.replaceLocked(group, d)
+	for _, id := range removed {
+		delete(r.mu.placed, id)
+	}
 	for _, m := range d.Members {
 		// Like learnLocked, for an incarnation that only this group has. The peer may have been admitted before the group began.
-		if group != r.mu.lowest && m.Incarnation != 0 && (*r.known.Load())[m.ID].Incarnation == 0 &&
+		if group != r.mu.Lowest && m.Incarnation != 0 && (*r.known.Load())[m.ID].Incarnation == 0 &&
 			r.node.peer(m.ID).Incarnation != m.Incarnation {
 			r.node.transport.Reconnect(m.ID)
 		}
 	}
-	if group == r.mu.lowest {
+	if group == r.mu.Lowest {
 		r.learnLocked(d)
 		if d.Version >= r.mu.heardVersion {
 			r.mu.heard = nil
@@ -85,21 +77,15 @@ func (r *registry) update(group uint64, d *apply.Membership) (removed []uint64) 
 	return removed
 }
 
-// setLowestLocked makes another group the lowest one. Versions of different groups cannot be compared, so heard is
-// dropped.
-func (r *registry) setLowestLocked(group uint64) {
-	r.mu.lowest, r.mu.heard, r.mu.heardVersion = group, nil, 0
-}
-
 // placeLocked gives the transport the addresses of the members in d.
 func (r *registry) placeLocked(d *apply.Membership) {
-	if self := r.node.id(); lifeid.IsLater(self) && !drive.IsMember(d.State, self) {
-		return // d is from the previous life: with its old addresses this life might never find the leader
+	if self := r.node.id(); replicaid.IsRandom(self) && !drive.IsMember(d.State, self) {
+		return // d is from the previous replica: with its old addresses this one might never find the leader
 	}
 	for _, id := range drive.AllIDs(d.State) {
 		r.placeMemberLocked(d, id)
-		if first := lifeid.Member(id); r.mu.counts[first] == 0 && r.mu.removedUntil[first].IsZero() {
-			r.node.transport.ForgetPeer(first) // the first life is a peer only because the options name it
+		if member := replicaid.Member(id); !r.mu.Knows(member) {
+			r.node.transport.ForgetPeer(member) // the member number is a peer only because the options name it
 		}
 	}
 }
@@ -152,8 +138,8 @@ func (r *registry) fallback(id uint64, address string) string {
 func (r *registry) hear(from, group, version uint64, members []Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	d := r.mu.groups[group]
-	if d == nil || group != r.mu.lowest || version <= max(d.Version, r.mu.heardVersion) ||
+	d := r.mu.Membership(group)
+	if d == nil || group != r.mu.Lowest || version <= max(d.Version, r.mu.heardVersion) ||
 		!drive.IsMember(d.State, from) {
 		return
 	}
@@ -163,38 +149,6 @@ func (r *registry) hear(from, group, version uint64, members []Member) {
 	}
 	r.node.log.Info("a peer tells where the members are", "from", from, "version", version)
 	r.placeLocked(d)
-}
-
-// replaceLocked replaces the membership of a group, with nil for none, and returns the ids that were removed from it.
-func (r *registry) replaceLocked(group uint64, d *apply.Membership) (removed []uint64) {
-	var before, after []uint64
-	if old := r.mu.groups[group]; old != nil {
-		before = drive.AllIDs(old.State)
-	}
-	delete(r.mu.groups, group)
-	if d != nil {
-		after = drive.AllIDs(d.State)
-		r.mu.groups[group] = d
-	}
-	for _, id := range after {
-		delete(r.mu.removedUntil, id)
-		maps.DeleteFunc(r.mu.toGreet, func(life uint64, _ bool) bool { return lifeid.Same(life, id) })
-		if !slices.Contains(before, id) {
-			r.mu.counts[id]++
-		}
-	}
-	for _, id := range before {
-		if slices.Contains(after, id) {
-			continue
-		}
-		removed = append(removed, id)
-		if r.mu.counts[id]--; r.mu.counts[id] == 0 {
-			delete(r.mu.counts, id)
-			delete(r.mu.placed, id)
-			r.mu.removedUntil[id] = time.Now().Add(r.node.drive.ElectionTimeout())
-		}
-	}
-	return removed
 }
 
 // learnLocked takes the members of the lowest group. A peer that was admitted before its incarnation was registered,
@@ -220,20 +174,14 @@ func (r *registry) learnLocked(d *apply.Membership) {
 func (r *registry) members() []uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	list := make([]uint64, 0, len(r.mu.counts))
-	for id := range r.mu.counts {
-		if !lifeid.Same(id, r.node.options.ID) {
-			list = append(list, id)
-		}
-	}
-	return list
+	return r.mu.Peers()
 }
 
 // hasOwnAddress reports whether the membership of a group has any address of this node.
 func (r *registry) hasOwnAddress(group uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	d := r.mu.groups[group]
+	d := r.mu.Membership(group)
 	if d == nil {
 		return false
 	}
@@ -241,147 +189,70 @@ func (r *registry) hasOwnAddress(group uint64) bool {
 	return hasAddress(self)
 }
 
-// hasOtherLife reports whether a group has another life of the same member.
-func (r *registry) hasOtherLife(id uint64) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.hasOtherLifeLocked(id)
-}
-
-func (r *registry) hasOtherLifeLocked(id uint64) bool {
-	for other := range r.mu.counts {
-		if other != id && lifeid.Same(other, id) {
-			return true
-		}
-	}
-	return false
-}
-
-// isReplaced reports whether the groups have a later life in the place of a first one.
-func (r *registry) isReplaced(id uint64) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return !lifeid.IsLater(id) && r.mu.counts[id] == 0 && r.hasOtherLifeLocked(id)
-}
-
 // forget drops a group that has stopped, or could not start. Its members remain peers.
 func (r *registry) forget(group uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, id := range r.replaceLocked(group, nil) {
-		delete(r.mu.removedUntil, id)
-	}
-	if group != r.mu.lowest {
+	wasLowest := group == r.mu.Lowest
+	r.mu.Forget(group)
+	if !wasLowest {
 		return
 	}
-	lowest := uint64(0)
-	for id := range r.mu.groups {
-		if lowest == 0 || id < lowest {
-			lowest = id
-		}
-	}
-	r.setLowestLocked(lowest)
-	if d := r.mu.groups[r.mu.lowest]; d != nil {
+	r.mu.heard, r.mu.heardVersion = nil, 0
+	if d := r.mu.Membership(r.mu.Lowest); d != nil {
 		r.learnLocked(d)
 	}
 }
 
-// sweep closes the connections of removed members. From then on the transport refuses them, which tells them of their
-// removal. They are admitted again while this node may have missed that they were added back.
+// sweep closes the connections of removed members.
 func (r *registry) sweep() {
 	mayRefuse := r.node.drive.MayRefuse()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for id, until := range r.mu.removedUntil {
-		switch isReplaced := r.hasOtherLifeLocked(id); {
-		case !isReplaced && !mayRefuse(id):
-			r.node.transport.Readmit(id)
-		case !time.Now().After(until):
-		case isReplaced: // a replica that was replaced in every group never returns
-			r.node.transport.RemovePeer(id)
-			delete(r.mu.removedUntil, id)
-		default:
-			r.node.transport.RemovePeer(id)
-			if !lifeid.Same(id, r.node.options.ID) && r.node.options.named(id).Address != "" {
-				r.mu.toGreet[id] = true
-			}
-		}
-	}
-}
-
-// greetRemoved sends a handshake to the removed members that the options name. Such a node may have been reinstalled
-// with an old cluster file that names no present member, so it has no way to learn of its removal. After the greeting
-// it dials this node, and is refused.
-func (r *registry) greetRemoved() {
-	r.mu.Lock()
-	removed := slices.Collect(maps.Keys(r.mu.toGreet))
-	r.mu.Unlock()
-	for _, id := range removed {
-		if err := r.node.transport.Knock(r.node.ctx, id, r.node.options.named(id).Address); err != nil {
-			r.node.log.Debug("node that has left not reached", "peer", id, "err", err)
-		}
-	}
+	r.mu.Sweep(r.node.transport, mayRefuse)
 }
 
 // lowest returns the lowest group that has begun, nil when there is none.
 func (r *registry) lowest() *Group {
 	r.mu.Lock()
-	id := r.mu.lowest
+	id := r.mu.Lowest
 	r.mu.Unlock()
 	return r.node.Group(id)
 }
 
-// registered returns a life as stored in the lowest group that knows its incarnation, or the zero Member.
-func (r *registry) registered(id uint64) apply.Member {
-	if m := (*r.known.Load())[id]; m.Incarnation != 0 {
-		return m
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, group := range slices.Sorted(maps.Keys(r.mu.groups)) {
-		if m, _ := r.mu.groups[group].Member(id); m.Incarnation != 0 {
-			return m
-		}
-	}
-	return apply.Member{}
-}
-
-// admit refuses a node that has a known id and another data directory than the registered one. The group may still rely
-// on acknowledgements and votes of the lost directory, which the new one does not remember.
+// admit refuses a peer that has another incarnation than the registered one.
 func (r *registry) admit(peer, incarnation uint64) error {
-	m, member := r.registered(peer), lifeid.Member(peer)
-	if (m.Incarnation == 0 || m.Incarnation == incarnation) && !r.isReplaced(peer) {
+	r.mu.Lock()
+	if r.mu.Admits(peer, incarnation) {
+		r.mu.Unlock()
 		return nil
 	}
-	err := fmt.Errorf("the data directory of node %d is not the one that the cluster knows: that one was lost, and its promises with "+
-		"it, or this one is a copy's; a node with an empty directory takes the member's place by itself", member)
-	if member > lifeid.RenewableMax {
-		err = fmt.Errorf("the data directory of node %d is not the one that the cluster knows, and its id is too high to "+
-			"rejoin by itself", member)
-	}
-	if p := r.node.peer(peer); p.Connected && p.Incarnation == m.Incarnation {
-		err = fmt.Errorf("member %d runs at %s, and a second node (incarnation %x, not %x) has its id: if that one is of another "+
-			"cluster, correct the addresses in its cluster file and give its cluster an id of its own", member, p.Address, incarnation,
-			m.Incarnation)
-	}
-	r.mu.Lock()
-	news := r.mu.refused[peer] != incarnation
+	registered, isNew := r.mu.Incarnation(peer), r.mu.refused[peer] != incarnation
 	r.mu.refused[peer] = incarnation
 	r.mu.Unlock()
-	if news {
+
+	member := replicaid.Member(peer)
+	err := fmt.Errorf("the data directory of node %d is not the one that the cluster has registered: that one was lost, or this one "+
+		"belongs to another cluster with the same id", member)
+	if p := r.node.peer(peer); p.Connected && p.Incarnation == registered {
+		err = fmt.Errorf("member %d runs at %s, and a second node (incarnation %x, not %x) has its id: if that one is of another "+
+			"cluster, correct the addresses in its cluster file and give its cluster an id of its own", member, p.Address, incarnation,
+			registered)
+	}
+	if isNew {
 		r.node.emit(Event{Kind: PeerRefused, Peer: peer, Detail: err.Error()})
 	}
 	return err
 }
 
-// refusing returns the ids that this node refuses, leaving out members of which another life is connected.
+// refusing returns the ids that this node refuses, leaving out members of which another replica is connected.
 func (r *registry) refusing() (ids []uint64) {
-	connected := lifeid.Members(r.node.transport.Peers())
+	connected := replicaid.Members(r.node.transport.Peers())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(r.mu.refused)) {
 		known := (*r.known.Load())[id].Incarnation
-		if known != 0 && known != r.mu.refused[id] && !slices.Contains(connected, lifeid.Member(id)) {
+		if known != 0 && known != r.mu.refused[id] && !slices.Contains(connected, replicaid.Member(id)) {
 			ids = append(ids, id)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/raft/slow"
 )
 
@@ -43,7 +43,7 @@ func (n *Node) AvoidsLeading(member uint64) bool {
 		return own != nil && own.Avoids
 	}
 	for id, report := range n.drive.Peers.Reports() {
-		if lifeid.Member(id) == member && report.Avoids {
+		if replicaid.Member(id) == member && report.Avoids {
 			return true
 		}
 	}

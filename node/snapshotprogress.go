@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/transport"
 )
@@ -65,7 +65,7 @@ func (t *snapshotsInFlight) list() (list []SnapshotTransfer) {
 	defer t.mu.Unlock()
 	for _, m := range t.all {
 		one := m.SnapshotTransfer
-		one.Peer, one.Done = lifeid.Member(m.Peer), m.done.Load()
+		one.Peer, one.Done = replicaid.Member(m.Peer), m.done.Load()
 		list = append(list, one)
 	}
 	return list
@@ -184,7 +184,7 @@ func (s *snapshots) waitsFor() error {
 	}
 	if u := s.unstored.Load(); u != nil && s.group.drive.Applier.Applied() < u.index {
 		return fmt.Errorf("catching up needs the snapshot at index %d, and what node %d has sent could not "+
-			"be stored: %w", u.index, lifeid.Member(u.from), u.err)
+			"be stored: %w", u.index, replicaid.Member(u.from), u.err)
 	}
 	return nil
 }

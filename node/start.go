@@ -1,20 +1,21 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // launch starts a group, usually from its own log. If the log is empty or damaged, or its snapshot is lost, a goroutine asks the peers
 // first.
 func (g *Group) launch() error {
-	g.node.renewal.swap.RLock()
-	defer g.node.renewal.swap.RUnlock()
+	g.node.directory.exclusive.RLock()
+	defer g.node.directory.exclusive.RUnlock()
 	needsPeers, err := g.drive.Start()
 	if err != nil {
 		g.node.registry.forget(g.id) // the group may have registered its members before it failed
@@ -26,6 +27,9 @@ func (g *Group) launch() error {
 	}
 	r := drive.NewStartup(g.drive)
 	g.drive.Startup.Store(r)
+	if g.node.drive.Identity().Cluster.UUID == "" {
+		signal(g.node.rejoiner.wake) // the bootstrap waits for the first group
+	}
 	g.starting.Add(1)
 	g.node.starting.Go(func() {
 		defer g.starting.Done()
@@ -41,9 +45,9 @@ func (g *Group) runStartup(r *drive.Startup) error {
 	ticker := time.NewTicker(g.node.options.Tick)
 	defer ticker.Stop()
 	for {
-		g.node.renewal.swap.RLock()
+		g.node.directory.exclusive.RLock()
 		done, err := r.Step()
-		g.node.renewal.swap.RUnlock()
+		g.node.directory.exclusive.RUnlock()
 		if done || err != nil {
 			return err
 		}
@@ -64,6 +68,9 @@ func (g *Group) runStartup(r *drive.Startup) error {
 
 // waitsFor says what a group that has not begun waits for, and what to do about it.
 func (g *Group) waitsFor() error {
+	if n := g.node.drive; n.Identity().Cluster.UUID == "" {
+		return fmt.Errorf("the data directory is empty, waiting for the bootstrap (%s)", cmp.Or(n.Condition().Waits, "asking the other nodes"))
+	}
 	r := g.drive.Startup.Load()
 	if r != nil && r.WantedIndex() != 0 {
 		return fmt.Errorf("the log begins at index %d and its snapshots are lost, asking the other "+
@@ -71,33 +78,25 @@ func (g *Group) waitsFor() error {
 	}
 	members := ""
 	if r != nil {
-		members = g.waitsForMembers(r.Awaited(), r.PatienceTicks())
+		members = g.waitsForMembers(r.Awaited())
 	}
 	if damage := g.drive.Wal().Damage(); damage != nil {
 		return fmt.Errorf("the log is damaged, asking the other members%s: %w", members, damage)
 	}
-	return fmt.Errorf("the data directory is new, asking the other members how far they are%s", members)
+	return fmt.Errorf("the group is new to this node, asking the other members how far they are%s", members)
 }
 
-func (g *Group) waitsForMembers(w drive.Awaited, patience int64) string {
+func (g *Group) waitsForMembers(w drive.Awaited) string {
 	switch {
-	case len(w.Joiners) > 0:
-		hint := "they run but have not answered"
-		if patience > 0 {
-			left := time.Duration(patience) * g.node.options.Tick
-			hint = "if they cannot be reached, a new cluster begins without them in " +
-				max(left.Truncate(time.Second), time.Second).String()
-		}
-		return " (no answer from " + listed(w.Joiners) + ", which may know a cluster that lives; " + hint + ")"
 	case len(w.Missing) > 0 && len(w.Answered) == 0:
 		return " (none of " + listed(w.Missing) + " has answered)"
 	case len(w.Missing) > 0 && g.drive.New.Load():
-		return " (no answer from " + listed(w.Missing) + "; a new cluster begins when all its first members run)"
+		return " (no answer from " + listed(w.Missing) + "; a new group needs all its initial members)"
 	case len(w.Missing) > 0:
 		return " (no answer from " + listed(w.Missing) + ")"
 	}
 	return " (if the others do not have what is missing, see \"What to do about damage\" in docs/incidents.md)"
 }
 
-// listed writes the members of some lives as errors show them.
-func listed(ids []uint64) string { return strings.Trim(fmt.Sprint(lifeid.Members(ids)), "[]") }
+// listed writes the members of some replicas as errors show them.
+func listed(ids []uint64) string { return strings.Trim(fmt.Sprint(replicaid.Members(ids)), "[]") }

@@ -94,11 +94,11 @@ func (g *Group) Ready() error {
 	} else if err != nil {
 		return err
 	}
-	if err := g.node.renewalError(); err != nil {
-		return err
+	if err := g.node.drive.RetirementError(); err != nil {
+		return g.node.withLookalikes(err)
 	}
 	restoring := g.snapshots.waitsFor()
-	if err := d.AtDoor(); err != nil && restoring != nil {
+	if err := d.RejoinError(); err != nil && restoring != nil {
 		return fmt.Errorf("%w: %w", err, restoring)
 	} else if err != nil {
 		return err
@@ -122,7 +122,7 @@ func (g *Group) Ready() error {
 		return fmt.Errorf("group %d: %w", g.id, errStandsStill)
 	}
 	if d.Leaderless() {
-		return fmt.Errorf("group %d: %w%s", g.id, ErrNoLeader, g.node.apart())
+		return fmt.Errorf("group %d: %w%s", g.id, ErrNoLeader, g.node.whyNoLeader())
 	}
 	if !d.CaughtUp.Load() {
 		return fmt.Errorf("group %d: %w: applied %d of at least %d", g.id, errCatchingUp, d.Applier.Applied(), d.Commit.Load())

@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 const (
@@ -95,7 +95,7 @@ func (t *Transport) serveAccepted(conn net.Conn, number uint64) {
 			t.Reconnect(p.id)
 			return
 		}
-		t.receiveSnapshot(welcomed, p)
+		t.receiveSnapshot(welcomed, h, p)
 		return
 	}
 	t.receiveLane(&inbound{conn: welcomed, hello: h, number: number, done: make(chan struct{})}, p)
@@ -115,6 +115,10 @@ func (t *Transport) acceptHello(conn net.Conn) (net.Conn, hello, *peer, error) {
 		return conn, hello{}, nil, err
 	}
 	reason, text := t.checkCertificate(conn, h)
+	if reason == accepted && h.lane == laneProbe {
+		t.answerProbe(conn, h)
+		return conn, h, nil, errAbandoned
+	}
 	if reason == accepted {
 		reason, text = t.checkHello(h)
 	}
@@ -123,8 +127,8 @@ func (t *Transport) acceptHello(conn net.Conn) (net.Conn, hello, *peer, error) {
 	case accepted:
 		p, reason, text = t.learn(h)
 	case wrongNode:
-		if lifeid.Same(h.target, t.options.NodeID) {
-			p = t.learnFromOtherLife(h)
+		if replicaid.Same(h.target, t.options.NodeID) {
+			p = t.learnFromOtherReplica(h)
 		}
 	case notAdmitted:
 		p = (*t.peers.Load())[h.node]
@@ -140,11 +144,12 @@ func (t *Transport) acceptHello(conn net.Conn) (net.Conn, hello, *peer, error) {
 
 // refuse sends and logs the refusal of a hello, and returns it as an error.
 func (t *Transport) refuse(conn net.Conn, h hello, reason refusalReason, text string) error {
-	w := t.newWelcome()
-	w.reason, w.text = reason, text
+	w := t.newWelcome(h)
+	w.reason, w.text, w.status = reason, text, ""
 	_, err := conn.Write(w.encode())
-	isOtherLife := reason == wrongNode && lifeid.Same(h.target, t.options.NodeID)
-	if !isOtherLife && t.logFilter.isNew(fmt.Sprintf("refusal %d %s", h.node, h.address), text) {
+	isOtherReplica := reason == wrongNode && replicaid.Same(h.target, t.options.NodeID)
+	isExpected := isOtherReplica || reason == wrongCluster && awaitsUUID(h.cluster, w.cluster)
+	if !isExpected && t.logFilter.isNew(fmt.Sprintf("refusal %d %s", h.node, h.address), text) {
 		t.logger.Warn("peer refused", "node", t.options.NodeID, "address", t.options.Address,
 			"peer", h.node, "peer_address", h.address, "remote", conn.RemoteAddr().String(),
 			"reason", reason.String(), "detail", text)
@@ -152,12 +157,13 @@ func (t *Transport) refuse(conn net.Conn, h hello, reason refusalReason, text st
 	return errors.Join(&refusedError{reason: reason, node: h.node, text: text}, err)
 }
 
-func (t *Transport) newWelcome() welcome {
+// newWelcome returns the response that accepts h.
+func (t *Transport) newWelcome(h hello) welcome {
 	self := t.self.Load()
 	return welcome{
-		version: protocolVersion, node: self.id,
-		incarnation: self.incarnation, cluster: t.identity(),
-		features: featureResume | featureDelegated, origin: t.origin(),
+		version: protocolVersion, node: self.NodeID,
+		incarnation: self.Incarnation, cluster: self.ClusterID,
+		features: featureResume | featureDelegated, origin: t.origin(), status: string(t.status(h.node)),
 	}
 }
 
@@ -178,8 +184,8 @@ func (t *Transport) logClosed(conn net.Conn, subject, reason string) {
 }
 
 // sendWelcome completes the handshake and clears its deadline.
-func (t *Transport) sendWelcome(conn net.Conn) error {
-	if _, err := conn.Write(t.newWelcome().encode()); err != nil {
+func (t *Transport) sendWelcome(conn net.Conn, h hello) error {
+	if _, err := conn.Write(t.newWelcome(h).encode()); err != nil {
 		return err
 	}
 	return conn.SetDeadline(time.Time{})
@@ -205,7 +211,7 @@ func (t *Transport) receiveLane(in *inbound, p *peer) {
 		_ = t.refuse(conn, h, reason, text) // which logs it
 		return
 	}
-	if err := t.sendWelcome(conn); err != nil {
+	if err := t.sendWelcome(conn, h); err != nil {
 		return
 	}
 	for _, l := range p.lanes {

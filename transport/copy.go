@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // A copy of a node's data directory has the id and the incarnation of the original. If it runs at another address, its
@@ -39,7 +39,7 @@ func (t *Transport) checkCopy(h hello) (refusalReason, string) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, now, frames, member := &p.mu.suspect, time.Now(), p.receivedFrames.Load(), lifeid.Member(h.node)
+	s, now, frames, member := &p.mu.suspect, time.Now(), p.receivedFrames.Load(), replicaid.Member(h.node)
 	switch {
 	case h.address == p.mu.configured:
 		return accepted, ""

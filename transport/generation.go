@@ -2,17 +2,16 @@ package transport
 
 import (
 	"fmt"
-	"maps"
 
-	"github.com/connectraft/connect/internal/operate/generation"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // describeClusterMismatch explains why two nodes with different identities refuse each other. Of two
 // generations of a cluster, only the later one is valid.
 func describeClusterMismatch(a uint64, identityA string, b uint64, identityB string) string {
-	clusterA, generationA := generation.Split(identityA)
-	clusterB, generationB := generation.Split(identityB)
+	idA, idB := clusterid.Parse(identityA), clusterid.Parse(identityB)
+	clusterA, generationA, clusterB, generationB := idA.Name, idA.Generation, idB.Name, idB.Generation
 	if clusterA != clusterB {
 		return fmt.Sprintf("node %d belongs to cluster %q, node %d to cluster %q", a, clusterA, b, clusterB)
 	}
@@ -24,13 +23,16 @@ func describeClusterMismatch(a uint64, identityA string, b uint64, identityB str
 		clusterA, a, generationA, b, generationB)
 }
 
-// identity names the cluster that this node belongs to now, and its generation.
-func (t *Transport) identity() string { return *t.cluster.Load() }
+// awaitsUUID reports whether two nodes have the same cluster name, and one has no UUID yet. That is normal at a node's first start.
+func awaitsUUID(identityA, identityB string) bool {
+	a, b := clusterid.Parse(identityA), clusterid.Parse(identityB)
+	return a.Name == b.Name && (a.UUID == "" || b.UUID == "")
+}
 
 // inSameCluster reports whether the sender of h has this node's cluster and generation. If not, and the hello
 // is meant for this member, it first tries to adopt the sender's identity.
 func (t *Transport) inSameCluster(h hello) bool {
-	return h.cluster == t.identity() || lifeid.Same(h.target, t.options.NodeID) && t.adopt(h.node, h.cluster)
+	return h.cluster == t.clusterID() || replicaid.Same(h.target, t.options.NodeID) && t.adopt(h.node, h.cluster)
 }
 
 // adopt asks the handler whether this node switches to another identity. If so, it reconnects all peers,
@@ -39,7 +41,7 @@ func (t *Transport) adopt(peer uint64, identity string) bool {
 	if identity == "" {
 		return false
 	}
-	if c, ok := t.options.Handler.(ClusterHandler); ok && identity != t.identity() {
+	if c, ok := t.options.Handler.(ClusterHandler); ok && identity != t.clusterID() {
 		c.PeerOfCluster(peer, identity)
 	}
 	a, ok := t.options.Handler.(Adopter)
@@ -48,26 +50,25 @@ func (t *Transport) adopt(peer uint64, identity string) bool {
 	}
 	t.adopting.Lock()
 	defer t.adopting.Unlock()
-	before := t.identity()
+	before := t.clusterID()
 	if identity == before {
 		return true
 	}
 	if !a.AdoptCluster(identity) {
 		return false
 	}
-	t.cluster.Store(&identity)
+	self := *t.self.Load()
+	self.ClusterID = identity
+	t.SetIdentity(self)
 	t.logger.Info("joined another generation of the cluster", "node", t.options.NodeID, "cluster", identity,
 		"before", before)
-	for id := range maps.Keys(*t.peers.Load()) {
-		t.Reconnect(id)
-	}
 	return true
 }
 
 // adoptFromRefusal tries to adopt the identity of a peer that has refused this node for being in another
 // cluster.
 func (t *Transport) adoptFromRefusal(w welcome, target uint64) {
-	if w.reason == wrongCluster && lifeid.Same(w.node, target) {
+	if w.reason == wrongCluster && replicaid.Same(w.node, target) {
 		t.adopt(w.node, w.cluster)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/security/certs"
 )
 
@@ -40,16 +40,17 @@ type refusedError struct {
 	node   uint64
 	text   string
 
-	incarnation uint64 // of the node that refuses
-	refused     *self  // the life that this node gave in the hello; nil = this node is the one that refuses
+	incarnation uint64    // of the node that refuses
+	cluster     string    // of that node
+	refused     *Identity // what this node gave in the hello; nil = this node is the one that refuses
 }
 
 func (e *refusedError) Error() string {
-	return fmt.Sprintf("refused by node %d: %s: %s", lifeid.Member(e.node), e.reason, e.text)
+	return fmt.Sprintf("refused by node %d: %s: %s", replicaid.Member(e.node), e.reason, e.text)
 }
 
 // reportRefusal calls the RefusalHandler, if there is one, when a peer has refused this node as removed or not
-// admitted. A refusal of an earlier life is dropped: the handler would end the present life for it.
+// admitted. A refusal of a previous identity is dropped.
 func (t *Transport) reportRefusal(p *peer, err error) {
 	r, ok := errors.AsType[*refusedError](err)
 	if !ok || r.reason != notAdmitted && r.reason != removedNode {
@@ -68,27 +69,36 @@ func (t *Transport) reportRefusal(p *peer, err error) {
 	}
 }
 
-// greet is the dialler's side of the handshake. It leaves no deadline on conn.
-func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, error) {
+func (t *Transport) newHello(self *Identity, target uint64, lane uint8, status []byte) hello {
+	return hello{
+		versionMin: protocolVersion, versionMax: protocolVersion,
+		node: self.NodeID, target: target, incarnation: self.Incarnation,
+		lane: lane, cluster: self.ClusterID, address: t.options.Address, origin: t.origin(), status: string(status),
+	}
+}
+
+// exchange sends a hello and reads the response. It leaves a deadline on conn.
+func (t *Transport) exchange(conn net.Conn, h hello) (welcome, error) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return welcome{}, err
-	}
-	self := t.self.Load()
-	h := hello{
-		versionMin: protocolVersion, versionMax: protocolVersion,
-		node: self.id, target: target, incarnation: self.incarnation,
-		lane: lane, cluster: t.identity(), address: t.options.Address, origin: t.origin(),
 	}
 	if _, err := conn.Write(h.encode()); err != nil {
 		return welcome{}, fmt.Errorf("handshake: %w", err)
 	}
-	w, err := readWelcome(conn)
+	return readWelcome(conn)
+}
+
+// greet is the dialler's side of the handshake. It leaves no deadline on conn.
+func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, error) {
+	self := t.self.Load()
+	w, err := t.exchange(conn, t.newHello(self, target, lane, t.status(target)))
 	if err != nil {
 		return welcome{}, err
 	}
 	if w.reason != accepted {
 		t.adoptFromRefusal(w, target)
-		return welcome{}, &refusedError{reason: w.reason, node: w.node, text: w.text, incarnation: w.incarnation, refused: self}
+		return welcome{}, &refusedError{reason: w.reason, node: w.node, text: w.text, incarnation: w.incarnation, cluster: w.cluster,
+			refused: self}
 	}
 	if err := t.checkWelcome(w, target); err != nil {
 		return welcome{}, err
@@ -99,36 +109,40 @@ func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, er
 // checkWelcome repeats the acceptor's checks, in case its implementation omits them.
 func (t *Transport) checkWelcome(w welcome, target uint64) error {
 	if w.version != protocolVersion {
-		return fmt.Errorf("handshake: node %d chose protocol version %d", lifeid.Member(w.node), w.version)
+		return fmt.Errorf("handshake: node %d chose protocol version %d", replicaid.Member(w.node), w.version)
 	}
-	if w.cluster != t.identity() {
-		return fmt.Errorf("handshake: node %d is of cluster %q", lifeid.Member(w.node), w.cluster)
+	if w.cluster != t.clusterID() {
+		return fmt.Errorf("handshake: node %d is of cluster %q", replicaid.Member(w.node), w.cluster)
 	}
 	if w.node != target {
-		return fmt.Errorf("handshake: dialled node %d, reached node %d", lifeid.Member(target), lifeid.Member(w.node))
+		return fmt.Errorf("handshake: dialled node %d, reached node %d", replicaid.Member(target), replicaid.Member(w.node))
 	}
-	return nil
+	return t.checkHandshake(w.public())
 }
 
 // checkHello accepts or refuses a hello. Both sides log the text of a refusal.
 func (t *Transport) checkHello(h hello) (refusalReason, string) {
 	o, self := &t.options, t.self.Load()
-	from, to := lifeid.Member(h.node), lifeid.Member(h.target)
-	switch {
-	case h.versionMin > protocolVersion || h.versionMax < protocolVersion:
+	from, to := replicaid.Member(h.node), replicaid.Member(h.target)
+	if h.versionMin > protocolVersion || h.versionMax < protocolVersion {
 		return unsupportedVersion, fmt.Sprintf(
 			"node %d speaks peer protocol %d to %d, node %d speaks %d: upgrade the older one",
 			from, h.versionMin, h.versionMax, o.NodeID, protocolVersion)
+	}
+	if err := t.checkHandshake(h.public()); err != nil {
+		return wrongCluster, err.Error()
+	}
+	switch {
 	case !t.inSameCluster(h):
-		return wrongCluster, describeClusterMismatch(from, h.cluster, o.NodeID, t.identity())
-	case h.node == self.id && h.incarnation == self.incarnation && h.address == o.Address:
+		return wrongCluster, describeClusterMismatch(from, h.cluster, o.NodeID, t.clusterID())
+	case h.node == self.NodeID && h.incarnation == self.Incarnation && h.address == o.Address:
 		return ownID, fmt.Sprintf("node %d reached itself at the address it has for node %d", from, to)
 	case from == o.NodeID:
 		return ownID, fmt.Sprintf("the node at %s and the node at %s both have id %d",
 			h.address, o.Address, o.NodeID)
 	case to != o.NodeID:
 		return wrongNode, fmt.Sprintf("node %d dialled node %d, but this is node %d at %s", from, to, o.NodeID, o.Address)
-	case h.target != self.id:
+	case h.target != self.NodeID:
 		return wrongNode, fmt.Sprintf("node %d runs with another data directory", to)
 	case h.node == 0 || h.lane > laneSnapshot || h.address == "":
 		return malformedHello, fmt.Sprintf("node id %d, lane %d, address %q", from, h.lane, h.address)

@@ -78,8 +78,10 @@ type ClusterHandler interface {
 }
 
 // LifeHandler is an optional interface of a Handler. PeerSeeks reports that a peer has dialled this node and
-// expected another life of this member; see [Transport.BeginLife]. incarnation is the peer's. It is called at
-// every such attempt, concurrently, and must not block.
+// expected another replica of this member. incarnation is the peer's. It is called at every such attempt,
+// concurrently, and must not block.
+//
+// Deprecated: Use [HandshakeHandler] and [Handshake.Target].
 type LifeHandler interface {
-	PeerSeeks(peer, incarnation, life uint64)
+	PeerSeeks(peer, incarnation, replica uint64)
 }

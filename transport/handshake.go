@@ -25,13 +25,15 @@ import (
 //
 //	u64 node id · u64 id of the node that it means to reach · u64 incarnation · u8 lane ·
 //	u16 length and cluster id · u16 length and own peer address ·
-//	u16 length and origin, left out when there is none
+//	u16 length and origin · u16 length and status
 //
 // In a welcome, first is the version that both will speak (in a refusal, the newest that the
 // acceptor speaks), second is zero or the reason for a refusal, and the body is
 //
 //	u64 node id · u64 incarnation · u16 length and cluster id · u16 length and text for people ·
-//	u32 features, left out when there are none · u16 length and origin, likewise
+//	u32 features · u16 length and origin · u16 length and status
+//
+// Empty fields at the end, from the features or the origin on, are left out.
 //
 // The layout is the same in every version; later versions may append to the bodies, and readers skip what they
 // do not know. The dialler sends nothing more before a welcome with reason zero. So an acceptor that closes
@@ -57,6 +59,7 @@ const (
 	laneUrgent   = 0
 	laneBulk     = 1
 	laneSnapshot = 2
+	laneProbe    = 3 // closed after the handshake
 	laneCount    = 2 // the lanes that stay connected while the peer is known
 )
 
@@ -105,18 +108,18 @@ type hello struct {
 	incarnation            uint64
 	lane                   uint8
 	cluster, address       string
-	origin                 string // see OriginHandler
+	origin, status         string // see Handshake
 }
 
 type welcome struct {
-	version     uint16
-	reason      refusalReason
-	node        uint64
-	incarnation uint64
-	cluster     string
-	text        string
-	features    uint32 // 0 if the welcome has none
-	origin      string // see OriginHandler
+	version        uint16
+	reason         refusalReason
+	node           uint64
+	incarnation    uint64
+	cluster        string
+	text           string
+	features       uint32 // 0 if the welcome has none
+	origin, status string // see Handshake
 }
 
 func (h hello) encode() []byte {
@@ -127,10 +130,7 @@ func (h hello) encode() []byte {
 	b = append(b, h.lane)
 	b = appendString(b, h.cluster)
 	b = appendString(b, h.address)
-	if h.origin != "" {
-		b = appendString(b, h.origin)
-	}
-	return finishHandshake(b)
+	return finishHandshake(appendOptional(b, h.origin, h.status))
 }
 
 func (w welcome) encode() []byte {
@@ -139,13 +139,29 @@ func (w welcome) encode() []byte {
 	b = binary.LittleEndian.AppendUint64(b, w.incarnation)
 	b = appendString(b, w.cluster)
 	b = appendString(b, w.text)
-	if w.features != 0 || w.origin != "" {
+	if w.features != 0 || w.origin != "" || w.status != "" {
 		b = binary.LittleEndian.AppendUint32(b, w.features)
 	}
-	if w.origin != "" {
-		b = appendString(b, w.origin)
+	return finishHandshake(appendOptional(b, w.origin, w.status))
+}
+
+// appendOptional appends strings, except empty ones at the end.
+func appendOptional(b []byte, fields ...string) []byte {
+	for len(fields) > 0 && fields[len(fields)-1] == "" {
+		fields = fields[:len(fields)-1]
 	}
-	return finishHandshake(b)
+	for _, s := range fields {
+		b = appendString(b, s)
+	}
+	return b
+}
+
+// optionalString reads a string that appendOptional may have left out.
+func optionalString(body *codec.Reader) string {
+	if len(body.Rest()) == 0 {
+		return ""
+	}
+	return handshakeString(body)
 }
 
 func appendHandshakePrefix(magic string, first, second uint16) []byte {
@@ -179,9 +195,8 @@ func readHello(r io.Reader) (hello, error) {
 	h.lane = body.U8()
 	h.cluster = handshakeString(&body)
 	h.address = handshakeString(&body)
-	if len(body.Rest()) > 0 {
-		h.origin = handshakeString(&body)
-	}
+	h.origin = optionalString(&body)
+	h.status = optionalString(&body)
 	return h, handshakeError(&body)
 }
 
@@ -198,9 +213,8 @@ func readWelcome(r io.Reader) (welcome, error) {
 	if len(body.Rest()) > 0 {
 		w.features = body.U32()
 	}
-	if len(body.Rest()) > 0 {
-		w.origin = handshakeString(&body)
-	}
+	w.origin = optionalString(&body)
+	w.status = optionalString(&body)
 	return w, handshakeError(&body)
 }
 

@@ -79,17 +79,17 @@ func (l *lane) run() {
 			return
 		}
 		l.transport.reportRefusal(l.peer, err)
-		isOtherLife := l.transport.switchToOtherLife(l.peer, l.dialled, err)
+		isOtherReplica := l.transport.switchToOtherReplica(l.peer, l.dialled, err)
 		if l.peer.recordFailure(l.number, l.dialled, err) {
 			level := slog.LevelWarn
-			if err == errAbandoned || isOtherLife { // as when a node starts
+			if err == errAbandoned || isOtherReplica || isRefusedUntilUUID(err) { // as when a node starts
 				level = slog.LevelInfo
 			}
 			l.transport.logPeer(level, "peer not connected", l.peer, "reason", reasonOf(err))
 		}
 		if lasted == 0 && err != errAbandoned {
 			other, isTaken := reachedAnother(err)
-			isTaken = isTaken && !isOtherLife
+			isTaken = isTaken && !isOtherReplica
 			if isTaken {
 				l.transport.SetFallback(other, l.dialled)
 			}
@@ -104,6 +104,12 @@ func (l *lane) run() {
 		}
 		backoff = min(2*backoff, backoffMax)
 	}
+}
+
+// isRefusedUntilUUID reports whether a dial has failed only because one of the nodes has no cluster UUID yet.
+func isRefusedUntilUUID(err error) bool {
+	r, ok := errors.AsType[*refusedError](err)
+	return ok && r.reason == wrongCluster && awaitsUUID(r.cluster, r.refused.ClusterID)
 }
 
 // wait pauses for half to all of d, and reports whether skipBackoff ended the pause.

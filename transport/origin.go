@@ -23,7 +23,7 @@ func (t *Transport) origin() string {
 	if o, ok := t.options.Handler.(OriginHandler); ok {
 		return o.Origin()
 	}
-	return ""
+	return t.self.Load().Origin
 }
 
 // admit asks the handler, if it is an Admitter or an OriginHandler.

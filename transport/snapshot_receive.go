@@ -30,18 +30,18 @@ type snapshotReceiver struct {
 }
 
 // receiveSnapshot serves a connection of the snapshot lane, which carries one snapshot.
-func (t *Transport) receiveSnapshot(conn net.Conn, p *peer) {
+func (t *Transport) receiveSnapshot(conn net.Conn, greeting hello, p *peer) {
 	select {
 	case t.snapshots <- struct{}{}:
 		defer func() { <-t.snapshots }()
 	default:
-		w := t.newWelcome()
+		w := t.newWelcome(greeting)
 		w.reason = tooMany
 		w.text = fmt.Sprintf("node %d is receiving %d snapshots", t.options.NodeID, snapshotsMax)
 		conn.Write(w.encode())
 		return
 	}
-	if t.sendWelcome(conn) != nil {
+	if t.sendWelcome(conn, greeting) != nil {
 		return
 	}
 	r := snapshotReceiver{

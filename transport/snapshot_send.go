@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // snapshotChunkBytes is large enough for the frame around a chunk to cost nothing, and small
@@ -41,10 +41,10 @@ func (t *Transport) SendSnapshot(
 		return ErrFrameTooLarge
 	}
 	if size < 0 {
-		return fmt.Errorf("transport: snapshot to node %d: size %d is negative", lifeid.Member(to), size)
+		return fmt.Errorf("transport: snapshot to node %d: size %d is negative", replicaid.Member(to), size)
 	}
 	if err := checkMessage(m); err != nil {
-		return fmt.Errorf("transport: snapshot to node %d: %w", lifeid.Member(to), err)
+		return fmt.Errorf("transport: snapshot to node %d: %w", replicaid.Member(to), err)
 	}
 	if err := t.sendSnapshot(ctx, p, group, m, size, body); err != nil {
 		switch {
@@ -55,7 +55,7 @@ func (t *Transport) SendSnapshot(
 		case p.ctx.Err() != nil:
 			err = errRemoved
 		}
-		return fmt.Errorf("transport: snapshot to node %d: %w", lifeid.Member(to), err)
+		return fmt.Errorf("transport: snapshot to node %d: %w", replicaid.Member(to), err)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/generation"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/security/certs"
 )
 
@@ -95,7 +95,7 @@ func (t *Transport) clientTLS(ctx context.Context, conn net.Conn, target uint64)
 	config.InsecureSkipVerify = true
 	config.VerifyConnection = func(s tls.ConnectionState) error {
 		if err := t.checkNode(s.PeerCertificates, config.RootCAs, target); err != nil {
-			err = fmt.Errorf("node %d does not prove who it is: %w", lifeid.Member(target), err)
+			err = fmt.Errorf("node %d does not prove who it is: %w", replicaid.Member(target), err)
 			return t.wrongCertificate(s.PeerCertificates, config.RootCAs, err)
 		}
 		return nil
@@ -110,14 +110,14 @@ func (t *Transport) clientTLS(ctx context.Context, conn net.Conn, target uint64)
 	if ctx.Err() != nil {
 		return nil, err
 	}
-	return nil, fmt.Errorf("TLS with node %d: %s; perhaps it has no [tls] in its configuration", lifeid.Member(target), reasonOf(err))
+	return nil, fmt.Errorf("TLS with node %d: %s; perhaps it has no [tls] in its configuration", replicaid.Member(target), reasonOf(err))
 }
 
 // checkNode checks that a certificate belongs to a node of this cluster. A certificate names the cluster without its
 // generation, and so stays valid after a recovery.
 func (t *Transport) checkNode(chain []*x509.Certificate, roots certs.Roots, id uint64) error {
 	cluster, _ := generation.Split(t.options.ClusterID)
-	return certs.CheckNode(chain, roots, cluster, lifeid.Member(id))
+	return certs.CheckNode(chain, roots, cluster, replicaid.Member(id))
 }
 
 // serverTLS sets the handshake deadline and, if the dialler uses TLS, performs the acceptor's side of the TLS
@@ -156,10 +156,10 @@ func (t *Transport) checkCertificate(conn net.Conn, h hello) (refusalReason, str
 		return accepted, ""
 	} else {
 		return unproven, fmt.Sprintf("node %d takes peers with TLS only: node %d needs [tls] in its configuration",
-			t.options.NodeID, lifeid.Member(h.node))
+			t.options.NodeID, replicaid.Member(h.node))
 	}
 	if err := t.checkNode(chain, roots, h.node); err != nil {
-		return unproven, fmt.Sprintf("node %d does not prove who it is: %v", lifeid.Member(h.node), err)
+		return unproven, fmt.Sprintf("node %d does not prove who it is: %v", replicaid.Member(h.node), err)
 	}
 	return accepted, ""
 }

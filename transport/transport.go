@@ -11,7 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // learnedMax bounds the peers that are known only because they dialled this node.
@@ -20,7 +20,7 @@ const learnedMax = 1024
 // Transport is a node's end of all its peer connections. Its methods are safe for concurrent
 // use.
 type Transport struct {
-	options    Options // NodeID is the member's number; the id of its life is in self
+	options    Options // NodeID is the member's number; its replica ID is in self
 	logger     *slog.Logger
 	notifier   *notifier
 	logFilter  logFilter
@@ -32,14 +32,11 @@ type Transport struct {
 	cancel context.CancelFunc
 	group  sync.WaitGroup
 
-	self atomic.Pointer[self] // see BeginLife
+	self atomic.Pointer[Identity] // see SetIdentity
 	// reporting is held for reading while the handler hears of a refusal, and for writing while self changes.
 	reporting sync.RWMutex
 
-	// cluster is Options.ClusterID, or the identity that the handler has adopted since. adopting serialises
-	// adoptions.
-	cluster  atomic.Pointer[string]
-	adopting sync.Mutex
+	adopting sync.Mutex // serialises the calls of an Adopter
 
 	// peers is replaced, never changed, so that sending looks up a peer without a lock.
 	peers atomic.Pointer[map[uint64]*peer]
@@ -62,17 +59,16 @@ func New(o Options) (*Transport, error) {
 	}
 	t := &Transport{
 		options:    o,
-		logger:     lifeid.Logger(o.Logger),
+		logger:     replicaid.Logger(o.Logger),
 		notifier:   newNotifier(o.Handler),
 		handshakes: make(chan struct{}, handshakesMax),
 		snapshots:  make(chan struct{}, snapshotsMax),
 	}
-	t.self.Store(&self{o.NodeID, o.Incarnation})
-	t.options.NodeID = lifeid.Member(o.NodeID)
+	t.self.Store(&Identity{ClusterID: o.ClusterID, NodeID: o.NodeID, Incarnation: o.Incarnation})
+	t.options.NodeID = replicaid.Member(o.NodeID)
 	t.pacer.rate = o.SnapshotRate
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.peers.Store(&map[uint64]*peer{})
-	t.cluster.Store(&o.ClusterID)
 	t.mu.inbound = make(map[inboundKey]*inbound)
 	t.mu.learned = make(map[uint64]bool)
 	t.mu.removed = make(map[uint64]bool)
@@ -97,7 +93,7 @@ func (t *Transport) Start() {
 // SetPeer adds a peer, or changes its address and reconnects to it. It does not wait for connections. This
 // node's own id is ignored.
 func (t *Transport) SetPeer(id uint64, address string) {
-	if lifeid.Same(id, t.options.NodeID) {
+	if replicaid.Same(id, t.options.NodeID) {
 		return
 	}
 	t.mu.Lock()
@@ -189,7 +185,7 @@ func (t *Transport) learn(h hello) (*peer, refusalReason, string) {
 func (t *Transport) learnLocked(h hello) (*peer, refusalReason, string) {
 	if t.mu.removed[h.node] {
 		return nil, removedNode, fmt.Sprintf("node %d was removed from the cluster, says node %d",
-			lifeid.Member(h.node), t.options.NodeID)
+			replicaid.Member(h.node), t.options.NodeID)
 	}
 	if p := (*t.peers.Load())[h.node]; p != nil {
 		return p, accepted, ""

@@ -16,7 +16,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/escape"
 )
 
@@ -115,7 +115,7 @@ func (f *follower) print(line []byte) error {
 		if err := json.Unmarshal(line, &e); err != nil {
 			return err
 		}
-		e.Peer = lifeid.Member(e.Peer) // an older node reports lives
+		e.Peer = replicaid.Member(e.Peer) // an older node reports lives
 		f.printf("%s\n", eventText(&e))
 	}
 	err := flush(f.OutOrStdout())

@@ -10,7 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 func newMember() *cobra.Command {
@@ -188,7 +188,7 @@ func checkAddresses(args []string) error {
 // parseIDs reads the ids of members, each once.
 func parseIDs(args []string) ([]uint64, error) {
 	for _, arg := range args {
-		if id, _ := strconv.ParseUint(arg, 10, 64); id > lifeid.MemberMax { // also what is out of range
+		if id, _ := strconv.ParseUint(arg, 10, 64); id > replicaid.MemberMax { // also what is out of range
 			return nil, fmt.Errorf("%q: want the id of a member, a number of 1 or more, below 2^62", arg)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/example/seats/seats"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -113,7 +113,7 @@ func (s *site) stop(ids ...uint64) {
 		s.must(s.servers[id].Close())
 		delete(s.servers, id)
 		r, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(s.data(id), "wal")})
-		if err == nil && lifeid.IsLater(r.NodeID) {
+		if err == nil && replicaid.IsRandom(r.NodeID) {
 			s.lives = append(s.lives, r.NodeID)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 type answer = overview.Answer
@@ -147,7 +147,7 @@ func (c *cluster) everyGroup(ctx context.Context, do func(on *admin.Status, g *a
 		heard = true
 		for i := range list.Groups {
 			g := &list.Groups[i]
-			g.Leader = lifeid.Member(g.Leader)
+			g.Leader = replicaid.Member(g.Leader)
 			g.Membership.ToMembers()
 			all = append(all, found{a.Status, g})
 			if g.Group == firstGroup && g.Role == "leader" {

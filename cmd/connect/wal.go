@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
@@ -91,9 +91,9 @@ func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.NodeID = lifeid.Member(r.NodeID)
+	r.NodeID = replicaid.Member(r.NodeID)
 	for i := range r.Groups {
-		r.Groups[i].Vote = lifeid.Member(r.Groups[i].Vote)
+		r.Groups[i].Vote = replicaid.Member(r.Groups[i].Vote)
 	}
 	return r, nil
 }

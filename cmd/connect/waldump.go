@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/internal/operate/timeline"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -87,7 +87,7 @@ func (d *dump) visit(f *wal.Frame) error {
 		return nil
 	}
 	shown := *f
-	f, shown.Vote = &shown, lifeid.Member(f.Vote)
+	f, shown.Vote = &shown, replicaid.Member(f.Vote)
 	if d.json {
 		return d.printJSON(d.jsonFrame(f))
 	}

@@ -4,17 +4,17 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// A node of a release without lives (package lifeid) takes a member's later life for a new member, and reports it under its long
+// A node of a release without lives (package replicaid) takes a member's later life for a new member, and reports it under its long
 // id. The methods here translate such reports, so that a cluster looks the same from every node during an upgrade.
 
 // ToMembers replaces the ids of lives by those of their members.
 func (s *Status) ToMembers() {
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		g.Leader = lifeid.Member(g.Leader)
+		g.Leader = replicaid.Member(g.Leader)
 		g.Membership.ToMembers()
 		transfersToMembers(g.Transfers)
 	}
@@ -25,27 +25,27 @@ func (s *Status) ToMembers() {
 		transfersToMembers(s.Recent.Groups[i].Transfers)
 	}
 	for i := range s.Recent.Events {
-		s.Recent.Events[i].Peer = lifeid.Member(s.Recent.Events[i].Peer)
+		s.Recent.Events[i].Peer = replicaid.Member(s.Recent.Events[i].Peer)
 	}
 }
 
 func transfersToMembers(list []SnapshotTransfer) {
 	for i := range list {
-		list[i].Peer = lifeid.Member(list[i].Peer)
+		list[i].Peer = replicaid.Member(list[i].Peer)
 	}
 }
 
 // ToMembers lists each member once, in the first of Voters, Learners and Leaving that has one of its lives, and reports
 // whether there was a later life to translate.
 func (m *Membership) ToMembers() bool {
-	if !slices.ContainsFunc(slices.Concat(m.Voters, m.Learners, m.Leaving), func(x Member) bool { return lifeid.IsLater(x.ID) }) {
+	if !slices.ContainsFunc(slices.Concat(m.Voters, m.Learners, m.Leaving), func(x Member) bool { return replicaid.IsRandom(x.ID) }) {
 		return false
 	}
 	seen := map[uint64]bool{}
 	for _, list := range []*[]Member{&m.Voters, &m.Learners, &m.Leaving} {
 		once := []Member{}
 		for _, x := range *list {
-			x.ID = lifeid.Member(x.ID)
+			x.ID = replicaid.Member(x.ID)
 			if !seen[x.ID] {
 				seen[x.ID], once = true, append(once, x)
 			} else if list == &m.Learners && !slices.Contains(m.NewDisks, x.ID) {
@@ -56,7 +56,7 @@ func (m *Membership) ToMembers() bool {
 		*list = once
 	}
 	if m.Removed != nil {
-		m.Removed = slices.DeleteFunc(lifeid.Members(m.Removed), func(id uint64) bool { return seen[id] })
+		m.Removed = slices.DeleteFunc(replicaid.Members(m.Removed), func(id uint64) bool { return seen[id] })
 	}
 	return true
 }

@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 func TestStatusOfAnOlderNodeNamesMembers(t *testing.T) {
-	one, two := lifeid.New(1, 1<<40), lifeid.New(2, 1<<41)
+	one, two := replicaid.New(1, 1<<40), replicaid.New(2, 1<<41)
 	s := admin.Status{Groups: []admin.Group{{Leader: one, Transfers: []admin.SnapshotTransfer{{Peer: two}},
 		Membership: admin.Membership{Voters: []admin.Member{{ID: 2, Incarnation: 20}, {ID: 3}, {ID: one}},
 			Learners: []admin.Member{{ID: 5}, {ID: two, Incarnation: 21}}, Removed: []uint64{1, 4}}}}}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // The situations of members that have lost their logs.
@@ -193,7 +193,7 @@ func hasTwin(a *Answer, answers []Answer) bool {
 // newDiskAdvice says what to do about a node that has lost its log.
 func (r *Row) newDiskAdvice(ask string) *Advice {
 	switch {
-	case r.ID > lifeid.RenewableMax:
+	case r.ID > replicaid.RandomMemberMax:
 		return r.newIDAdvice("has lost its log, and its id is too high to rejoin by itself", ask)
 	case r.hasTwin:
 		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has a new log, and the members are still connected to another "+

@@ -19,8 +19,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/vfs"
@@ -167,7 +167,7 @@ func content(t *testing.T, dir string) string {
 
 // open starts a node on a directory, as one of the first members 1 to 5.
 func (d *disk) open() (*node.Node, error) {
-	o := node.Options{ClusterID: "test", ID: lifeid.Member(d.id), Dir: d.dir, Tick: 10 * time.Millisecond, SyncTimeout: time.Minute,
+	o := node.Options{ClusterID: "test", ID: replicaid.Member(d.id), Dir: d.dir, Tick: 10 * time.Millisecond, SyncTimeout: time.Minute,
 		SegmentBytes: 64 << 10}
 	for id := range uint64(5) {
 		o.Members = append(o.Members, node.Member{ID: id + 1, Address: porttest.Address(d.t)})
@@ -270,7 +270,7 @@ func TestLogsOfTwoOriginsAreNotCompared(t *testing.T) {
 // A later life goes on alone, whether it had its member's vote already or not. What earlier lives have left does not count.
 func TestLaterLifeGoesOn(t *testing.T) {
 	t.Parallel()
-	two, three := lifeid.New(2, 1<<40), lifeid.New(3, 1<<41)
+	two, three := replicaid.New(2, 1<<40), replicaid.New(3, 1<<41)
 	for _, voters := range [][]uint64{{1, two, three}, {1, 2, three}} {
 		d := (&disk{t: t, dir: t.TempDir(), id: two, groups: map[uint64]*history{
 			1: {terms: []uint64{1, 2, 2}, commit: 4, voters: voters, snap: 3}}}).write()

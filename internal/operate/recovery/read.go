@@ -14,8 +14,8 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -73,7 +73,7 @@ func read(dir string) (*Survivor, error) {
 		if id == (wal.Identity{}) {
 			return fmt.Errorf("%s: %w", dir, ErrNoLog)
 		}
-		s.ID, s.Life, s.Incarnation, s.Cluster = lifeid.Member(id.NodeID), id.NodeID, id.Incarnation, id.ClusterID
+		s.ID, s.Life, s.Incarnation, s.Cluster = replicaid.Member(id.NodeID), id.NodeID, id.Incarnation, id.ClusterID
 		s.Origin = generation.ReadOrigin(vfs.OS{}, filepath.Join(dir, logDir), id.Incarnation)
 		for group, log := range groups {
 			r := &reader{dir: dir, group: group, log: log, store: store}

@@ -28,14 +28,14 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/operate/generation"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/snap"
 )
 
 // Survivor is what is left of a member: a data directory, a running node, or both.
 type Survivor struct {
 	ID uint64 // of the member
-	// Life is the id in its log (package lifeid); 0 for a running node, which reports only member ids.
+	// Life is the id in its log (package replicaid); 0 for a running node, which reports only member ids.
 	Life, Incarnation uint64
 	Cluster           string
 	Generation        generation.ID // after an interrupted recovery, still the old generation
@@ -97,7 +97,7 @@ func (g *Group) termAt(index uint64) uint64 {
 
 // members returns the members of some lives, each once and in order.
 func members(lives []uint64) []uint64 {
-	list := lifeid.Members(lives)
+	list := replicaid.Members(lives)
 	slices.Sort(list)
 	return slices.Compact(list)
 }

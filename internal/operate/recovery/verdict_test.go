@@ -8,12 +8,12 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/operate/recovery"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // survivor is a stopped member with groups 1, 2, … that end at these positions.
 func survivor(id uint64, voters []uint64, ends ...recovery.Position) *recovery.Survivor {
-	s := &recovery.Survivor{ID: lifeid.Member(id), Life: id, Cluster: "test", Dir: fmt.Sprint("data/", id), Groups: map[uint64]*recovery.Group{}}
+	s := &recovery.Survivor{ID: replicaid.Member(id), Life: id, Cluster: "test", Dir: fmt.Sprint("data/", id), Groups: map[uint64]*recovery.Group{}}
 	for i, last := range ends {
 		s.Groups[uint64(i+1)] = &recovery.Group{Last: last, Term: last.Term, Commit: last.Index - 1,
 			State: recovery.Members(voters, nil, nil)}
@@ -37,7 +37,7 @@ func running(leader uint64) func(*recovery.Survivor) {
 
 func TestWhoKnowsMost(t *testing.T) {
 	five, three, later := []uint64{1, 2, 3, 4, 5}, []uint64{1, 2, 3}, generation.New("")
-	newTwo := lifeid.New(2, 1<<40)
+	newTwo := replicaid.New(2, 1<<40)
 	renewed := []uint64{1, newTwo, 3}
 	for _, c := range []struct {
 		name      string

@@ -16,9 +16,9 @@ import (
 // Only the group's event loop uses it.
 type Driver struct {
 	*Group
-	loop *Loop
-	life uint64           // the id of the node when Start was called last
-	core *replica.Replica // nil before the group has begun, and after it was removed
+	loop    *Loop
+	replica *localReplica    // that of the node when Start was called last
+	core    *replica.Replica // nil before the group has begun, and after it was removed
 
 	retries []replica.Proposal // go to the core again at the next tick
 	probing bool               // the first read of this core was started: see observe
@@ -65,9 +65,6 @@ func (d *Driver) Turn(in *Input) {
 		return
 	}
 	if d.core == nil {
-		if r := d.Startup.Load(); r != nil && len(in.messages) > 0 && !r.contacted.Swap(true) {
-			d.Env.Answered()
-		}
 		return // a group that has not begun has admitted nothing, and messages are sent again
 	}
 	defer d.recover()
@@ -216,9 +213,6 @@ func (d *Driver) tick(diskHung bool) {
 		return
 	}
 	defer d.recover()
-	if d.endLifeIfRefused() {
-		return
-	}
 	leads := d.Leads()
 	if leads {
 		d.handOver(diskHung)
@@ -361,7 +355,7 @@ func (d *Driver) handleStepError(r received, err error) {
 	}
 	if fault := d.core.Status().Fault; fault != nil {
 		if errors.Is(fault, replica.ErrLogLost) {
-			fault = d.Node.EndLife(d.ID, fault)
+			fault = d.Node.Retire(d.ID, fault)
 		}
 		d.Fail(fault)
 		return

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // The errors that end commands, reads and changes of the membership. Package node documents them for users.
@@ -59,7 +59,7 @@ func (e *NotLeaderError) Error() string {
 	if e.Leader == 0 {
 		return "node: not the leader, and the leader is not known"
 	}
-	return fmt.Sprintf("node: not the leader; ask node %d", lifeid.Member(e.Leader))
+	return fmt.Sprintf("node: not the leader; ask node %d", replicaid.Member(e.Leader))
 }
 
 // Outcome is what became of a command. The numbers are those of node.Outcome.

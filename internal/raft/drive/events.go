@@ -11,6 +11,7 @@ const (
 	SnapshotFailed   = "snapshot_failed"
 	DamageFound      = "damage_found"
 	DamageRepaired   = "damage_mended"
+	LogReset         = "log_renewed"
 	GroupStarted     = "group_started"
 	GroupFailed      = "group_failed"
 	DiskFull         = "disk_full"

@@ -31,8 +31,8 @@ type Group struct {
 	committed atomic.Pointer[snap.Manifest] // describes the state on disk as it was opened; nil = there is none
 	Startup   atomic.Pointer[Startup]       // nil for a group that has begun without one
 	wal       atomic.Pointer[wal.Group]
-	door      atomic.Pointer[doorStatus] // nil until the door has looked at the leader
-	latecomer atomic.Bool                // the group has begun without this node, although First names it
+	progress  atomic.Pointer[groupProgress] // nil unless Rejoin has a report of the leader
+	latecomer atomic.Bool                   // the group has begun without this node, although First names it
 	View
 	Lifecycle
 	time       clocks.Replicated
@@ -62,7 +62,7 @@ type View struct {
 
 // Lifecycle says how far a group has started on this node, and whether it has stopped.
 type Lifecycle struct {
-	New          atomic.Bool  // the log is empty, and the group asks its peers whether the cluster is new
+	New          atomic.Bool  // the log is empty, and the group asks its peers whether it is new
 	Begun        atomic.Bool  // the core and the state machine are running
 	begunAt      atomic.Int64 // the tick at which Begun was set
 	CaughtUp     atomic.Bool  // the group has served a linearizable read since it started here
@@ -112,8 +112,8 @@ type Environment interface {
 	// FollowMembers is called when the apply stage has a new membership. same is true if only the incarnations of
 	// members have changed.
 	FollowMembers(d *apply.Membership, same bool)
-	// Started is called when the group starts; first is true if it has never run on this node.
-	Started(first bool)
+	// Started is called when the group starts.
+	Started()
 	// Answered is called when a peer has answered the Startup of the group.
 	Answered()
 	// CaughtUp is called once, when the group has served its first linearizable read.

@@ -6,8 +6,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // transferBackoffs limits how often a leader transfers the leadership because its disk is full, or because its state
@@ -118,7 +118,7 @@ func (d *Driver) endTransfer(ended *replica.TransferEnd) {
 	for _, w := range d.transfers {
 		switch {
 		case w.to != ended.To:
-			w.end(fmt.Errorf("%w: node %d was asked", ErrTransferFailed, lifeid.Member(ended.To)))
+			w.end(fmt.Errorf("%w: node %d was asked", ErrTransferFailed, replicaid.Member(ended.To)))
 		case ended.Err != nil:
 			w.end(FromCore(ended.Err))
 		default:

@@ -7,13 +7,13 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
 
 // Later lives of member 1: that of the node under test, and one that died while it caught up.
-var newDisk, deadDisk = lifeid.New(1, 2<<16), lifeid.New(1, 1<<16)
+var newDisk, deadDisk = replicaid.New(1, 2<<16), replicaid.New(1, 1<<16)
 
 var errLost = errors.New("the log has lost its end")
 
@@ -101,7 +101,7 @@ func TestLifeEndsWithinTheProcess(t *testing.T) {
 	_ = n.EndLife(1, errLost)
 	_ = n.EndLife(2, errDirectoryLost)
 	e := n.Ending()
-	if e == nil || e.Cause != errLost || !lifeid.IsLater(e.Next) || lifeid.Member(e.Next) != 1 {
+	if e == nil || e.Cause != errLost || !replicaid.IsRandom(e.Next) || replicaid.Member(e.Next) != 1 {
 		t.Fatalf("the life ends with %+v, want the first cause and a later life of member 1", e)
 	}
 	a := startAsking(f, d)
@@ -130,7 +130,7 @@ func TestLifeThatHasSpokenEndsAtTheNextStart(t *testing.T) {
 }
 
 func TestLargeNumberHasNoLaterLife(t *testing.T) {
-	for member, renewed := range map[uint64]bool{lifeid.RenewableMax: true, lifeid.RenewableMax + 1: false} {
+	for member, renewed := range map[uint64]bool{replicaid.RandomMemberMax: true, replicaid.RandomMemberMax + 1: false} {
 		_, d := newLife(t, member, member, 2, 3)
 		_ = d.Node.EndLife(1, errLost)
 		if e := d.Node.Ending(); e == nil || (e.Next != 0) != renewed {

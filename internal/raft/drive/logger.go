@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // raftLogger passes raft's log lines to slog. Raft's info level has a line for each message of an election, so it
@@ -38,7 +38,7 @@ func memberInText(text string) string {
 		text = "0x" + text
 	}
 	id, _ := strconv.ParseUint(text, 0, 64)
-	return strconv.FormatUint(lifeid.Member(id), 10)
+	return strconv.FormatUint(replicaid.Member(id), 10)
 }
 
 func (l raftLogger) Debug(v ...any)                   { l.print(slog.LevelDebug, v...) }

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // ConfCall is a change of the raft configuration that was asked for on this node, with a caller that waits for it.
@@ -45,11 +45,11 @@ func IsMember(state *pb.ConfState, id uint64) bool {
 		slices.Contains(state.GetVotersOutgoing(), id) || slices.Contains(state.GetLearnersNext(), id)
 }
 
-// OtherVoters returns the incoming and outgoing voters of a configuration, without the lives of self's member.
+// OtherVoters returns the incoming and outgoing voters of a configuration, without the replicas of self's member.
 func OtherVoters(c *pb.ConfState, self uint64) []uint64 {
 	list := slices.Concat(c.GetVoters(), c.GetVotersOutgoing())
 	slices.Sort(list)
-	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return lifeid.Same(id, self) })
+	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return replicaid.Same(id, self) })
 }
 
 // IsMajority reports whether the voters for which has is true are a quorum. A joint configuration needs both
@@ -139,7 +139,7 @@ func sameMembers(a, b *apply.Membership) bool {
 func (a *Applier) follow(d *apply.Membership, same bool) {
 	g, self := a.group, a.group.Node.ID()
 	isMember := IsMember(d.State, self)
-	toCome := lifeid.IsLater(self) && !slices.Contains(d.Removed, self) // this later life has yet to be added
+	toCome := replicaid.IsRandom(self) && !slices.Contains(d.Removed, self) // this replica has yet to be added
 	a.removalApplied.Store(len(d.State.GetVoters()) > 0 && !isMember && !toCome)
 	a.learner.Store(slices.Contains(d.State.GetLearners(), g.Node.ID()))
 	g.Env.FollowMembers(d, same)
@@ -231,9 +231,6 @@ func (g *Group) HearMembers(from, version uint64, has bool) bool {
 // asking the members (MissesLeader): the peer may accept connections again, and other members may never have refused
 // them.
 func (g *Group) HearRefusal(peer uint64, text string) {
-	if g.New.Load() && g.beginsEmpty() {
-		return // it waits to be added
-	}
 	asks := g.New.Load() || !g.Begun.Load() && g.Startup.Load() != nil
 	alone := g.Leader.Load() == 0 || g.RemovalUnconfirmed()
 	members := g.Applier.Membership().State
@@ -265,19 +262,23 @@ func (g *Group) MissesLeader(mayAsk bool) (others []uint64) {
 // Absence returns why this node cannot take part in the group, apart from elections: it was removed, is refused, was
 // never added, or is in another cluster than its options describe. It returns nil if none of these is known.
 func (g *Group) Absence() error {
-	if err := g.absenceForPeers(); err != nil {
+	n, condition := g.Node, g.Node.Condition()
+	if err := g.absenceForPeers(); err != nil || n.Retirement() != nil {
 		return err
 	}
-	if why := g.Node.Namesake.Load(); why != nil {
-		return fmt.Errorf("%w: %s", ErrRefused, *why)
+	if condition.Conflict != "" {
+		return fmt.Errorf("%w: %s", ErrRefused, condition.Conflict)
+	}
+	if !n.replica.Load().hasUUID && (n.Join || len(condition.Foreign) > 0) {
+		return g.notAdded()
 	}
 	return nil
 }
 
 // absenceForPeers is Absence for calls that other members forward. A mistake in this node's options does not concern those.
 func (g *Group) absenceForPeers() error {
-	if e := g.Node.Ending(); e != nil && e.Next != 0 {
-		return nil // what peers say of this life does not apply to the next one
+	if g.Node.Retirement() != nil {
+		return nil // what peers say of this replica does not apply to the next one
 	}
 	self := g.Node.ID()
 	if removal := g.removal.Load(); removal != nil {
@@ -285,15 +286,15 @@ func (g *Group) absenceForPeers() error {
 	}
 	if g.RemovalUnconfirmed() {
 		return fmt.Errorf("%w: group %d has removed node %d, and no remaining member has confirmed it yet: "+
-			"keep this node running", ErrNoLeader, g.ID, lifeid.Member(self))
+			"keep this node running", ErrNoLeader, g.ID, replicaid.Member(self))
 	}
 	if g.Leader.Load() != 0 {
 		return nil
 	}
-	if why, _ := g.Node.Process.Refusal(); why != "" {
+	if why := g.Node.Process.Refusal(); why != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, why)
 	}
-	if g.Begun.Load() && !IsMember(g.Applier.Membership().State, self) || g.New.Load() && g.beginsEmpty() {
+	if g.Begun.Load() && !IsMember(g.Applier.Membership().State, self) {
 		return g.notAdded()
 	}
 	return nil

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // Memory is what a node knows about its own memory and that of the other members. Every replica applies every command, so commands
@@ -38,7 +38,7 @@ func (n *Node) checkMemory(c *Call) error {
 	if id == 0 || c.System || n.Memory.Frees == nil || n.Memory.Frees(c.Payload) {
 		return nil
 	}
-	return fmt.Errorf("%w on node %d", ErrMemoryFull, lifeid.Member(id))
+	return fmt.Errorf("%w on node %d", ErrMemoryFull, replicaid.Member(id))
 }
 
 // watchPeerMemory notes which member has reported a shortage in its last beat.

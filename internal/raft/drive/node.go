@@ -22,16 +22,22 @@ type Options struct {
 	HeartbeatTicks  int
 	Lease           time.Duration // how long a leader may answer reads after the beginning of a round
 	SyncTimeout     time.Duration // a sync that takes longer counts as hung
-	ReplaceAfter    time.Duration // see Door; negative = never
+	ReplaceAfter    time.Duration // see rejoingroup.go; negative = never
 	CommandBytes    int
 	EntryBytes      int
 	InflightBytes   int64
 	BusyGroups      int // an event loop is busy when this many of its groups write at once; see Replica.Busy
 	SnapshotEntries uint64
 	SnapshotBytes   int64
-	NamesOthers     bool // the options name other nodes than this one
-	// Joining has the nodes that are not first members, and so may know of an existing cluster (founding.go).
-	// JoinTimeouts is for how many election timeouts a new cluster waits for those of them that are unreachable.
+
+	ClusterName string
+	Member      uint64 // the member number of this node
+	NamesOthers bool   // the options name other nodes than this one
+	// Initial has the configured initial members, in order. If Join is set, this node is none of them although Initial names it.
+	Initial []uint64
+	Join    bool
+	// Joining has the other configured nodes, which may know of an existing cluster. JoinTimeouts is for how many election timeouts
+	// a bootstrap waits for those of them that are unreachable.
 	Joining      []uint64
 	JoinTimeouts int
 }
@@ -65,9 +71,10 @@ type Process interface {
 	Random() uint64
 	// Emit reports an event of the node as a whole.
 	Emit(Event)
-	// Refusal returns why a peer refuses this node's data directory, or "" if none does. dials is true if that peer
-	// also dials this node as a member.
-	Refusal() (why string, dials bool)
+	// Refusal returns why a peer refuses this node's incarnation, or "" if none does.
+	Refusal() string
+	// SetIdentity changes what the node says in handshakes, and reconnects all peers.
+	SetIdentity(transport.Identity)
 	// Follow starts and stops groups so that the running ones match the catalog.
 	Follow(*apply.Catalog)
 	// Members returns the other nodes that are members of a group here, connected or not.
@@ -81,25 +88,29 @@ type Process interface {
 // Node is what the groups of one process share.
 type Node struct {
 	Options
-	Log      *slog.Logger
-	Clock    *clocks.Clock
-	Network  Network
-	Process  Process
-	Peers    *Peers
-	Disk     Disk
-	Memory   Memory
-	Forwards Forwards
-	Closing  atomic.Bool
-	Failed   atomic.Bool
+	Log       *slog.Logger
+	Clock     *clocks.Clock
+	Network   Network
+	Process   Process
+	Directory Directory
+	Peers     *Peers
+	Disk      Disk
+	Memory    Memory
+	Forwards  Forwards
+	Closing   atomic.Bool
+	Failed    atomic.Bool
 	// Responses bounds the responses that their receivers have not taken yet; nil = no bound.
 	Responses *inflight.Responses
 	// Report is sent with each beat; nil = none yet.
 	Report atomic.Pointer[slow.Report]
 	// ExtraSessions holds a Support: whether the other members can apply apply.OpenExtraSession.
 	ExtraSessions atomic.Int32
-	// Namesake is set if the node is in another cluster than its options describe. It has the reason why no group serves.
-	Namesake atomic.Pointer[string]
-	life     atomic.Pointer[life] // see BeginLife
+
+	replica   atomic.Pointer[localReplica] // see SetLog
+	identity  atomic.Pointer[Identity]
+	condition atomic.Pointer[Condition]
+	// hasPredecessor says that a peer has reported another replica of this member.
+	hasPredecessor atomic.Bool
 }
 
 // OnTick runs once per tick, on the first event loop. full is true if the log has no room for its next segment.

@@ -49,7 +49,7 @@ func (r *Startup) fillHole() (bool, error) {
 	}
 	cannot := func(peer uint64) bool { return r.lacking[peer] }
 	if !r.damage.IsHole() || IsMajority(r.members(), cannot) {
-		_ = d.Node.EndLife(d.ID, fmt.Errorf("the other members cannot give what is missing: %w", r.damage))
+		_ = d.Node.Retire(d.ID, fmt.Errorf("the other members cannot give what is missing: %w", r.damage))
 		return false, nil
 	}
 	question := binary.LittleEndian.AppendUint64(nil, r.damage.FirstIndex)

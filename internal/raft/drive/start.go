@@ -9,8 +9,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
@@ -19,15 +19,15 @@ import (
 // a Startup. It fails if the log is damaged and no peer can have the data.
 func (d *Driver) Start() (needsPeers bool, err error) {
 	n := d.Node
-	d.life = n.ID()
+	d.replica = n.replica.Load()
 	d.wal.Store(n.Wal().Group(d.ID))
-	d.removal.Store(nil) // of the life before
+	d.removal.Store(nil) // of the previous replica
 	lostEnd, err := d.openState()
 	if err != nil {
 		return false, err
 	}
 	alone, damage := d.alone(), d.Wal().Damage()
-	if damage != nil && n.Ending() != nil { // else the Startup reports it
+	if damage != nil && n.Retirement() != nil { // else the Startup reports it
 		d.Env.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
 	}
 	// If the state does not reach beyond the floor of the damage, the log has only a hole, which peers can fill.
@@ -36,7 +36,7 @@ func (d *Driver) Start() (needsPeers bool, err error) {
 			d.Wal().LastIndex(), d.committed.Load().Index)
 		d.Env.Emit(Event{Kind: DamageFound, Index: d.committed.Load().Index, Detail: err.Error()})
 		if !alone || n.NamesOthers { // the other groups may lack something too
-			err = n.EndLife(d.ID, err)
+			err = n.Retire(d.ID, err)
 		}
 		if alone {
 			return false, OnlyVoterError(err)
@@ -46,26 +46,29 @@ func (d *Driver) Start() (needsPeers bool, err error) {
 	if damage != nil && alone && !IsOwnFence(damage) {
 		return false, OnlyVoterError(damage)
 	}
-	if d.beginsEmpty() && (lifeid.IsLater(n.ID()) || n.life.Load().end.Load() == active) {
+	if !n.mayStartGroups() {
+		return true, nil
+	}
+	if d.beginsEmpty() || d.startsWithCluster() {
 		d.New.Store(false) // there is nothing to find out
 	}
 	if damage != nil || d.New.Load() && !alone {
 		return true, nil
 	}
 	err = d.startCore()
-	if errors.Is(err, errLifeOver) || !alone && errors.Is(err, errNoSnapshot) {
+	if errors.Is(err, errRetired) || !alone && errors.Is(err, errNoSnapshot) {
 		return true, nil
 	}
 	return false, err
 }
 
-// errLifeOver is why a group does not begin before the node has a new log.
-var errLifeOver = errors.New("the life of the node is over")
+// errRetired is why a group does not start before the node has a new log.
+var errRetired = errors.New("the replica is retired")
 
 // startCore restores the state machine, makes the core, and hands it to the event loop.
 func (d *Driver) startCore() error {
-	if !d.Node.markActive() {
-		return errLifeOver
+	if !d.Node.markStarted() {
+		return errRetired
 	}
 	if covered := d.Wal().Covered(); covered != nil { // harmless, but the disk may be failing
 		d.Env.Emit(Event{Kind: DamageFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
@@ -90,7 +93,7 @@ func (d *Driver) startCore() error {
 		"last", d.Wal().LastIndex())
 	d.Env.Emit(Event{Kind: GroupStarted, Term: state.Term, Index: applied})
 	d.publishMembers(core)
-	d.Env.Started(begins)
+	d.Env.Started()
 	d.Env.Post(Mail{Kind: MailStart, Core: core})
 	d.markBegun()
 	return nil
@@ -149,7 +152,15 @@ func (g *Group) bootstrap() error {
 
 // firstVoters is the membership that a group begins with.
 func (g *Group) firstVoters() *pb.ConfState {
+	if g.startsWithCluster() {
+		return &pb.ConfState{Voters: slices.Clone(g.Node.replica.Load().initialVoters)}
+	}
 	return &pb.ConfState{Voters: slices.Sorted(slices.Values(g.First))}
+}
+
+// startsWithCluster reports whether the group is started as part of the bootstrap, in which its initial voters were agreed.
+func (g *Group) startsWithCluster() bool {
+	return !g.Created && g.Node.replica.Load().initialVoters != nil
 }
 
 // IsNew reports whether the log has neither data nor damage of the group.
@@ -161,15 +172,15 @@ func (g *Group) IsNew() bool {
 // Such a node must not bootstrap, because it does not know the first members for sure. Changes applied to a wrong first membership
 // would give wrong members.
 func (g *Group) beginsEmpty() bool {
-	isFirst := slices.Contains(g.First, g.Node.ID()) && !g.latecomer.Load() && g.Wal().State() == (wal.State{})
+	isFirst := slices.Contains(g.firstVoters().GetVoters(), g.Node.ID()) && !g.latecomer.Load() && g.Wal().State() == (wal.State{})
 	return g.Wal().LastIndex() == 0 && !isFirst
 }
 
-// inherits reports whether a snapshot or state was left by the previous life, while this life has nothing yet. The group starts from
+// inherits reports whether a snapshot or state was left by the previous replica, while this one has nothing yet. The group starts from
 // it, because it holds only committed entries.
 func (g *Group) inherits(m *snap.Manifest) bool {
 	self := g.Node.ID()
-	return lifeid.IsLater(self) && g.Wal().LastIndex() == 0 && !IsMember(m.ConfState, self)
+	return replicaid.IsRandom(self) && g.Wal().LastIndex() == 0 && !IsMember(m.ConfState, self)
 }
 
 // alone reports whether no other node can have data of a group that has not started. A learner in the newest snapshot counts, because
@@ -194,7 +205,7 @@ func (g *Group) knownMembers() *pb.ConfState {
 	return g.firstVoters()
 }
 
-// IsOwnFence reports whether damage is only a fence that EndLife or an earlier release has put into the log: real damage names a file.
+// IsOwnFence reports whether damage is only a fence that Retire or an earlier release has put into the log: real damage names a file.
 // Such a node has peers to ask, even if neither the options nor a snapshot names them.
 func IsOwnFence(d *wal.DamageError) bool { return d.File == "" && d.Group != 0 }
 

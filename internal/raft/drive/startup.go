@@ -9,19 +9,18 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
 
 // Most groups start from their own log and snapshot (start.go). A group has to ask its peers first in three cases: its log is empty
-// (founding.go), its log has a hole, or the snapshot before its log is lost (repair.go).
+// (latergroup.go), its log has a hole, or the snapshot before its log is lost (repair.go). It also waits here while the log has no
+// UUID or is retired (rejoin.go).
 
-// Startup asks the peers for a group that cannot start by itself. It belongs to the goroutine that starts the group. Afterwards it
-// keeps collecting the positions of peers, which show whether this node has founded a cluster by mistake.
+// Startup asks the peers for a group that cannot start by itself. It belongs to the goroutine that starts the group.
 type Startup struct {
-	driver    *Driver
-	startedAt int64 // as Peers.Ticks
+	driver *Driver
 
 	tick        int                   // how many ticks the current question has taken
 	now         int64                 // the tick of the last Step
@@ -30,8 +29,6 @@ type Startup struct {
 	lacking     map[uint64]bool       // peers that cannot fill it
 	missing     []uint64              // the silent members that were logged last
 	pauseTicks  int                   // for how many more Steps it waits for room on the disk
-	newUntil    int64                 // the last tick at which no peer had told that the cluster has begun
-	contacted   atomic.Bool           // a raft message has come
 	wantedIndex atomic.Uint64         // the lowest index of a snapshot that the group needs to begin; 0 = it needs none
 	receiving   atomic.Bool           // a snapshot is being received
 	senderTerm  atomic.Uint64         // the term of the peer that sent the snapshot
@@ -41,10 +38,7 @@ type Startup struct {
 }
 
 // NewStartup returns the Startup of a group for which Start has reported that it has to ask.
-func NewStartup(d *Driver) *Startup {
-	now := d.Node.Peers.Ticks()
-	return &Startup{driver: d, startedAt: now, newUntil: now}
-}
+func NewStartup(d *Driver) *Startup { return &Startup{driver: d} }
 
 // askAgainTicks is after how many ticks a peer that did not answer is asked again.
 const askAgainTicks = 10
@@ -72,9 +66,9 @@ func (r *Startup) Step() (done bool, err error) {
 func (r *Startup) step() (done bool, err error) {
 	d := r.driver
 	switch {
-	case d.Node.Ending() != nil || d.Node.Failed.Load():
+	case !d.Node.mayStartGroups() || d.Node.Failed.Load():
 		return false, nil
-	case d.life != d.Node.ID():
+	case d.replica != d.Node.replica.Load():
 		asks, err := d.Start() // with the new log
 		return !asks && err == nil, err
 	case d.New.Load() && !r.decideEmptyLog():
@@ -95,7 +89,7 @@ func (r *Startup) step() (done bool, err error) {
 	switch err = d.startCore(); {
 	case errors.Is(err, errNoSnapshot):
 		r.wantSnapshot()
-	case !errors.Is(err, errLifeOver):
+	case !errors.Is(err, errRetired):
 		r.forgetEntries()
 		return err == nil, err
 	}
@@ -131,25 +125,21 @@ func (r *Startup) members() *pb.ConfState {
 // Awaited lists by member number who has answered a Startup and who has not.
 type Awaited struct {
 	Answered, Missing []uint64
-	Joiners           []uint64 // nodes that are to join and have not answered
 }
 
 // Awaited returns the members that the group waits for.
 func (r *Startup) Awaited() Awaited {
 	told := r.positions.get()
-	w := Awaited{Answered: lifeid.Members(sortedKeys(told))}
+	w := Awaited{Answered: replicaid.Members(sortedKeys(told))}
 	if r.driver.New.Load() {
-		w.Missing, w.Joiners = lifeid.Members(r.silentFounders()), r.silentJoiners()
+		w.Missing = replicaid.Members(r.silentVoters())
 		return w
 	}
-	w.Missing = lifeid.Members(slices.DeleteFunc(OtherVoters(r.members(), r.driver.Node.ID()), func(id uint64) bool {
+	w.Missing = replicaid.Members(slices.DeleteFunc(OtherVoters(r.members(), r.driver.Node.ID()), func(id uint64) bool {
 		return told[id].Members != nil
 	}))
 	return w
 }
-
-// Positions returns how far each peer is that has answered.
-func (r *Startup) Positions() map[uint64]PeerPosition { return r.positions.get() }
 
 // ask sends a question, every askAgainTicks, to each peer that is not done.
 func (r *Startup) ask(kind transport.Kind, question []byte, done func(uint64) bool) {
@@ -183,7 +173,7 @@ func (r *Startup) logMissing() {
 		r.missing = w.Missing
 		level := slog.LevelWarn
 		if r.driver.New.Load() {
-			level = slog.LevelInfo // as a rule the cluster starts for the first time
+			level = slog.LevelInfo // usually the program is starting the group on all nodes
 		}
 		r.driver.Log.Log(context.Background(), level, "the group waits for members to tell how far they are",
 			"answered", w.Answered, "missing", w.Missing)

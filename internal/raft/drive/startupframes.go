@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/codec"
 	"github.com/connectraft/connect/transport"
 )
@@ -20,7 +20,7 @@ import (
 //	entries:  u64 first │ uvarint count │ { uvarint term │ u8 type │ uvarint length │ bytes } × count
 //	ask term: nothing
 //	term:     u64 term │ u64 last index │ members (protobuf of raft's ConfState, may be missing);
-//	          term and index are 0 or 1 before anything has happened (see PeerPosition.hasElectionElsewhere)
+//	          term and index are 0 or 1 before anything has happened (see serveTerm)
 //
 // Integers are little endian. A peer that lacks any of the entries answers with none. It stays silent instead while its own log is
 // being repaired, and is asked again.
@@ -69,8 +69,8 @@ func (r *Startup) hearTerm(from uint64, payload []byte) error {
 			return fmt.Errorf("%w: %w", ErrFrame, err)
 		}
 	}
-	if r == nil || p.hasElectionElsewhere() && r.driver.Node.isLogEmpty() {
-		return nil // the group of that election gets the answer that counts
+	if r == nil {
+		return nil
 	}
 	if p.isNew() {
 		r.wasNew.add(from, true, func(bool) bool { return false })
@@ -81,12 +81,15 @@ func (r *Startup) hearTerm(from uint64, payload []byte) error {
 }
 
 // serveTerm tells a peer the position of this replica. A replica does not answer while its log is damaged or has an unapplied
-// membership change: earlier releases count on that. A later life never answers that nothing has happened.
+// membership change: earlier releases count on that.
+//
+// Those releases also decide from the response whether to bootstrap on an empty directory. So a replica with a random ID never
+// responds that nothing has happened, and Term and Last of a new group differ if another group has had an election.
 func (g *Group) serveTerm(from uint64) error {
 	var p PeerPosition
 	switch r := g.Startup.Load(); {
 	case g.New.Load():
-		if !r.saysNothingHappened() {
+		if r == nil || !g.Node.mayStartGroups() {
 			return nil
 		}
 		if !r.wasNew.get()[from] {
@@ -98,10 +101,10 @@ func (g *Group) serveTerm(from uint64) error {
 	default:
 		return nil
 	}
-	if p.isNew() && lifeid.IsLater(g.Node.ID()) && !g.Created {
+	if p.isNew() && replicaid.IsRandom(g.Node.ID()) && !g.Created {
 		return nil
 	}
-	if p.isNew() && g.Node.KnowsElection() {
+	if p.isNew() && hasElection(g.Node.Wal()) {
 		p.Last = 1 - p.Term
 	}
 	payload := binary.LittleEndian.AppendUint64(nil, p.Term)

@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // Raft relies on a leader having every committed entry (Leader Completeness, thesis section 3.6.3), and its followers
@@ -56,7 +56,7 @@ func (r *Replica) compareWithLeader(m *pb.Message) (bool, error) {
 		if ours, denied := r.terms.contradicts(theirs); denied && theirs.index <= r.commit {
 			r.fault = fmt.Errorf("%w (group %d, entry %d is of term %d here, and entry %d of term %d at node %d, which "+
 				"leads term %d; committed up to %d)", ErrLeaderLacks, r.config.Group, ours.index, ours.term, theirs.index,
-				theirs.term, lifeid.Member(m.GetFrom()), m.GetTerm(), r.commit)
+				theirs.term, replicaid.Member(m.GetFrom()), m.GetTerm(), r.commit)
 			return true, fmt.Errorf("%w: %w", ErrRefused, r.fault)
 		}
 	}

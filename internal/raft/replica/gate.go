@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // ErrRefused is wrapped by the error that Step returns for a message that it keeps from raft.
@@ -27,20 +27,20 @@ func (r *Replica) admit(from uint64, m *pb.Message) error {
 	}
 	if err != nil {
 		return fmt.Errorf("%w: group %d: %v of node %d: %w", ErrRefused, r.config.Group,
-			m.GetType(), lifeid.Member(from), err)
+			m.GetType(), replicaid.Member(from), err)
 	}
 	// A late response may acknowledge entries that this replica lost in a power cut, if it led the same term before.
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetTerm() == r.term && r.role == raft.StateLeader &&
 		m.GetIndex() > r.last {
 		return fmt.Errorf("%w: group %d: node %d acknowledges entry %d, this leader's log ends at %d: %w", ErrRefused,
-			r.config.Group, lifeid.Member(from), m.GetIndex(), r.last, ErrLeaderLacks)
+			r.config.Group, replicaid.Member(from), m.GetIndex(), r.last, ErrLeaderLacks)
 	}
 	// The leader caps the commit index of a heartbeat at what this replica has acknowledged as durable. So a commit
 	// index beyond the log proves lost entries. Raft would panic.
 	if m.GetType() == pb.MsgHeartbeat && m.GetCommit() > r.last && m.GetTerm() >= r.term {
 		r.fault = ErrLogLost
 		return fmt.Errorf("%w: group %d: commit %d of node %d is beyond the last index %d: %w",
-			ErrRefused, r.config.Group, m.GetCommit(), lifeid.Member(from), r.last, ErrLogLost)
+			ErrRefused, r.config.Group, m.GetCommit(), replicaid.Member(from), r.last, ErrLogLost)
 	}
 	return r.checkAckedEntries(m)
 }
@@ -50,10 +50,10 @@ func checkEnvelope(self, from uint64, m *pb.Message) error {
 		return errors.New("not a message between nodes")
 	}
 	if m.GetTo() != self {
-		return fmt.Errorf("meant for node %d", lifeid.Member(m.GetTo()))
+		return fmt.Errorf("meant for node %d", replicaid.Member(m.GetTo()))
 	}
 	if m.GetFrom() != from || raft.IsLocalMsgTarget(from) || from == self {
-		return fmt.Errorf("claims to come from node %d", lifeid.Member(m.GetFrom()))
+		return fmt.Errorf("claims to come from node %d", replicaid.Member(m.GetFrom()))
 	}
 	switch isRead := m.GetType() == pb.MsgReadIndex; {
 	case m.GetTerm() == 0 && !isRead:

@@ -5,7 +5,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // The commit index of a heartbeat is at most what the leader knows this replica to have (Match, see raft's
@@ -49,5 +49,5 @@ func (r *Replica) checkAckedEntries(m *pb.Message) error {
 	}
 	r.fault = ErrLogLost
 	return fmt.Errorf("%w: group %d: entry %d is of term %d here and of term %d at node %d, which knows this node to have had it: %w",
-		ErrRefused, r.config.Group, ours.index, ours.term, m.GetLogTerm(), lifeid.Member(m.GetFrom()), ErrLogLost)
+		ErrRefused, r.config.Group, ours.index, ours.term, m.GetLogTerm(), replicaid.Member(m.GetFrom()), ErrLogLost)
 }

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // poll checks that the members are up right before a change is proposed. Raft's own knowledge is too old for that: it
@@ -141,12 +141,12 @@ func (r *Replica) checkQuorum(answers func(id uint64) bool, configs ...tracker.C
 			silent := slices.DeleteFunc(slices.Clone(missing), r.isReachable)
 			if 2*len(silent) >= len(half) {
 				return fmt.Errorf("%w: of the voters %v these are silent: %v", ErrNoQuorum,
-					lifeid.Members(half.Slice()), lifeid.Members(silent))
+					replicaid.Members(half.Slice()), replicaid.Members(silent))
 			}
 			slow := slices.DeleteFunc(missing, func(id uint64) bool { return !r.isReachable(id) })
 			return fmt.Errorf("%w: of the voters %v these are silent: %v, and these answer, but cannot vote now: %v "+
-				"(their disks are slow, or they have no log yet)", errSlowDisks, lifeid.Members(half.Slice()), lifeid.Members(silent),
-				lifeid.Members(slow))
+				"(their disks are slow, or they have no log yet)", errSlowDisks, replicaid.Members(half.Slice()), replicaid.Members(silent),
+				replicaid.Members(slow))
 		}
 	}
 	return nil

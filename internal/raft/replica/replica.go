@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // Errors for commands that were certainly not applied.
@@ -319,7 +319,7 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 	if err := r.step(m); err != nil && !errors.Is(err, raft.ErrProposalDropped) &&
 		!errors.Is(err, raft.ErrStepPeerNotFound) {
 		return fmt.Errorf("replica: group %d: step %v of node %d: %w", r.config.Group, m.GetType(),
-			lifeid.Member(from), err)
+			replicaid.Member(from), err)
 	}
 	r.applyHint(m)
 	return nil

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // Errors of a leadership transfer.
@@ -52,7 +52,7 @@ func (r *Replica) Transfer(to uint64) error {
 		return ErrTransferPending
 	}
 	if !votes || to == r.config.ID {
-		return fmt.Errorf("%w: node %d", ErrTransferTarget, lifeid.Member(to))
+		return fmt.Errorf("%w: node %d", ErrTransferTarget, replicaid.Member(to))
 	}
 	r.transfer.to, r.transfer.ticks = to, 0
 	r.reads.revoke()
@@ -125,9 +125,9 @@ func (r *Replica) checkTransferEnd() {
 		return
 	case leader == r.config.ID:
 		end.Err = fmt.Errorf("%w: node %d did not answer within an election timeout",
-			ErrTransferFailed, lifeid.Member(to))
+			ErrTransferFailed, replicaid.Member(to))
 	case leader != raft.None:
-		end.Err = fmt.Errorf("%w: node %d leads", ErrTransferFailed, lifeid.Member(leader))
+		end.Err = fmt.Errorf("%w: node %d leads", ErrTransferFailed, replicaid.Member(leader))
 	case r.transfer.ticks >= 2*r.config.ElectionTicks:
 		end.Err = fmt.Errorf("%w: nobody leads", ErrTransferFailed)
 	default:

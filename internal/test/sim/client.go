@@ -7,8 +7,8 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // op is one operation of a client.
@@ -84,7 +84,7 @@ func (c *client) next() {
 func (w *world) someHost(r *rand.Rand) uint64 {
 	if w.plan.config.spares > 0 && r.IntN(10) > 0 {
 		members := drive.AllIDs(w.oracle.groups[r.IntN(len(w.oracle.groups))].now().state)
-		return lifeid.Member(members[r.IntN(len(members))])
+		return replicaid.Member(members[r.IntN(len(members))])
 	}
 	return w.hosts[r.IntN(len(w.hosts))].id
 }

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // request is a question to a peer that waits for its answer (node/control.go).
@@ -81,7 +81,7 @@ func (g *group) look(answer func(*view)) {
 	g.drive.Do(func(core *replica.Replica) {
 		s := core.Status()
 		v := &view{now: g.drive.Applier.Membership(), leader: s.Leader, leads: s.Current}
-		g.p.h.followed[g.id][lifeid.Member(s.Leader)] = g.w.now
+		g.p.h.followed[g.id][replicaid.Member(s.Leader)] = g.w.now
 		for _, at := range core.Progress() {
 			if g.p.isConnected(at.ID) {
 				v.connected = append(v.connected, at.ID)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -102,7 +102,7 @@ func (h *host) isInDoubt() bool {
 	if m, _ := h.w.oracle.groups[0].now().membership.Member(h.life); m.Incarnation != 0 && m.Incarnation != h.incarnation {
 		return true
 	}
-	if !h.returned && (lifeid.IsLater(h.life) || len(h.former) == 0) {
+	if !h.returned && (replicaid.IsRandom(h.life) || len(h.former) == 0) {
 		return false
 	}
 	for _, o := range h.w.oracle.groups {
@@ -119,7 +119,7 @@ func (h *host) isInDoubt() bool {
 func (p *process) openStorage() (*wal.Log, error) {
 	h := p.h
 	log, err := p.openLog(h.ended || len(h.snaps.all) > 0 || len(h.states) > 0)
-	if err == nil && lifeid.IsLater(h.life) && len(log.Groups()) == 0 && len(h.snaps.all) == 0 && !h.ended {
+	if err == nil && replicaid.IsRandom(h.life) && len(log.Groups()) == 0 && len(h.snaps.all) == 0 && !h.ended {
 		h.note("life forgotten")
 		p.w.stats.reached.add(lifeForgotten, true)
 		h.mount(h.newDirectory(h.id))

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // wander partitions a leader off with fewer than half of the voters. One of those, the wanderer, then
@@ -24,10 +24,10 @@ func (w *world) wander(f fault, r *rand.Rand) {
 		return
 	}
 	r.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	wanderer := lifeid.Member(others[0])
+	wanderer := replicaid.Member(others[0])
 	small := []uint64{left}
 	if n := len(others)/2 - 1; n > 0 { // of those that stay with the leader
-		small = append(small, lifeid.Members(others[1:1+r.IntN(n)])...)
+		small = append(small, replicaid.Members(others[1:1+r.IntN(n)])...)
 	}
 	timeout := w.plan.config.electionTime()
 	until, away := w.now+int64(f.lasts+4*timeout), false

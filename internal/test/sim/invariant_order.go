@@ -4,8 +4,8 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // The order of the indexes of one replica (thesis figure 3.1 and section 5): purged <= snapshot <=
@@ -37,7 +37,7 @@ func (g *group) check() {
 		g.checkLeader(s.Role, s.Term)
 	}
 	g.checkFollows(s.Leader, s.Term)
-	g.p.h.followed[g.id][lifeid.Member(s.Leader)] = g.w.now
+	g.p.h.followed[g.id][replicaid.Member(s.Leader)] = g.w.now
 	g.term, g.commit = s.Term, s.Commit
 	g.checkOrder(s)
 }

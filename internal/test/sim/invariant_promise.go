@@ -5,7 +5,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // The promise that leases depend on (internal/raft/replica, lease.go): a member that has heard from a
@@ -35,7 +35,7 @@ func (g *group) notePromises(messages []*pb.Message) {
 			silence := int64(time.Duration(c.electionTicks-2) * c.tick)
 			heard := h.promises[g.id].heard
 			if heard == 0 || h.mono()-heard >= silence || string(m.GetContext()) == "CampaignTransfer" {
-				from := lifeid.Member(m.GetFrom())
+				from := replicaid.Member(m.GetFrom())
 				g.mayVote[from] = max(g.mayVote[from], m.GetTerm())
 			}
 		}
@@ -59,7 +59,7 @@ func (g *group) checkPromise(messages []*pb.Message) {
 	for _, m := range messages {
 		switch m.GetType() {
 		case pb.MsgVoteResp, pb.MsgPreVoteResp:
-			to := lifeid.Member(m.GetTo())
+			to := replicaid.Member(m.GetTo())
 			if to == g.p.h.id || m.GetReject() || m.GetTerm() <= g.mayVote[to] {
 				continue
 			}

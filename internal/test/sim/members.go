@@ -7,7 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // This file models how the transport and the control requests of package node handle members:
@@ -39,7 +39,7 @@ func (h *host) founds() bool { return h.isFirst() && h.life == h.id }
 
 // livesIn returns the lives of the host that a configuration has.
 func (h *host) livesIn(s *pb.ConfState) []uint64 {
-	return slices.DeleteFunc(drive.AllIDs(s), func(id uint64) bool { return !lifeid.Same(id, h.id) })
+	return slices.DeleteFunc(drive.AllIDs(s), func(id uint64) bool { return !replicaid.Same(id, h.id) })
 }
 
 // hasPeers reports whether there may be others to ask when the log is damaged.
@@ -60,7 +60,7 @@ func (g *group) FollowMembers(d *apply.Membership, _ bool) {
 		return
 	}
 	for _, id := range drive.AllIDs(before.State) {
-		if !lifeid.Same(id, g.p.id) && !drive.IsMember(d.State, id) {
+		if !replicaid.Same(id, g.p.id) && !drive.IsMember(d.State, id) {
 			g.memberLeft(id, d)
 		}
 	}
@@ -80,7 +80,7 @@ func (g *group) memberLeft(id uint64, d *apply.Membership) {
 			return
 		}
 		r.removed = slices.DeleteFunc(r.removed, func(other uint64) bool { return other == id })
-		isReplaced := slices.Contains(lifeid.Members(r.lives), lifeid.Member(id))
+		isReplaced := slices.Contains(replicaid.Members(r.lives), replicaid.Member(id))
 		if isReplaced || p.node.MayRefuse()(id) {
 			r.removed = append(r.removed, id)
 		}

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -47,7 +47,7 @@ func newNetwork(w *world, hosts int) *network {
 // disconnect breaks the connections of a life whose process has died, or continues as another life.
 func (n *network) disconnect(id uint64) {
 	for _, h := range n.w.hosts {
-		if p := h.proc; p != nil && !lifeid.Same(h.id, id) {
+		if p := h.proc; p != nil && !replicaid.Same(h.id, id) {
 			n.lose(p.id, id)
 		}
 	}
@@ -273,7 +273,7 @@ func (n *network) carry(from *process, to uint64, lane int, deliver func(*proces
 // route returns to which process a frame goes and when it arrives there; nil when it is lost. Frames
 // of a stream arrive in order; loose ones do not, and are lost one by one.
 func (n *network) route(from *process, to uint64, lane int, loose bool) (*process, int64) {
-	target, a, b := n.w.running(to), from.h.id, lifeid.Member(to)
+	target, a, b := n.w.running(to), from.h.id, replicaid.Member(to)
 	c := &n.w.plan.config
 	lost := target == nil || n.cut[a][b] > 0 || !from.talksTo(target)
 	if !lost && !n.quiet && n.w.rng.network.IntN(1000) < c.losses {
@@ -299,7 +299,7 @@ func (n *network) route(from *process, to uint64, lane int, loose bool) (*proces
 // reaches reports whether a frame that has crossed the network finds its process; both sides learn
 // of a frame that does not.
 func (n *network) reaches(sender, to uint64, target *process) bool {
-	if target.dead || target.id != to || n.cut[lifeid.Member(sender)][target.h.id] > 0 {
+	if target.dead || target.id != to || n.cut[replicaid.Member(sender)][target.h.id] > 0 {
 		n.lose(sender, to)
 		n.lose(to, sender)
 		return false
@@ -350,5 +350,5 @@ func (n *network) sendSnapshot(from *process, to, group uint64, m *pb.Message, b
 		}
 		from.after(n.delay(), func() { done(err) })
 	}
-	n.w.at(max(n.w.now+int64(took), n.clog[from.h.id][lifeid.Member(to)]), arrive)
+	n.w.at(max(n.w.now+int64(took), n.clog[from.h.id][replicaid.Member(to)]), arrive)
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // The operator changes the members of groups while everything else goes on, one step at a time. It does
@@ -119,7 +119,7 @@ const tagBase = 1 << 40
 // configuration.
 func (o *groupOracle) tagOf(data []byte) *change {
 	for _, m := range namedIn(data) {
-		if m.ID > tagBase && !lifeid.IsLater(m.ID) {
+		if m.ID > tagBase && !replicaid.IsRandom(m.ID) {
 			return o.w.changes[m.ID-tagBase-1]
 		}
 	}
@@ -238,7 +238,7 @@ func (w *world) ask(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64
 	for _, s := range steps {
 		if id := s.GetNodeId(); s.GetType() != pb.ConfChangeRemoveNode {
 			members = append(members, apply.Member{ID: id, Incarnation: o.incarnationOf(id),
-				Address: "host" + idString(lifeid.Member(id)) + "." + idString(uint64(len(w.changes)))})
+				Address: "host" + idString(replicaid.Member(id)) + "." + idString(uint64(len(w.changes)))})
 		}
 	}
 	c := w.newChange(o, steps, version, members...)

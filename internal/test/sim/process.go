@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -324,7 +324,7 @@ func (p *process) Follow(*apply.Catalog) {}
 
 // Members returns the lives of the other members in all groups.
 func (p *process) Members() []uint64 {
-	return slices.DeleteFunc(slices.Clone(p.registry.lives), func(id uint64) bool { return lifeid.Same(id, p.id) })
+	return slices.DeleteFunc(slices.Clone(p.registry.lives), func(id uint64) bool { return replicaid.Same(id, p.id) })
 }
 
 // Yield does nothing: clients are scheduled by their own events.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // registry says which peers a process dials and which it refuses (node/registry.go, node/identity.go). A
@@ -49,7 +49,7 @@ func (p *process) register() {
 	}
 	clear(r.replaced)
 	for _, id := range r.lives {
-		member := lifeid.Member(id)
+		member := replicaid.Member(id)
 		r.replaced[member] = !slices.Contains(r.lives, member)
 	}
 	for _, h := range p.w.hosts {
@@ -106,7 +106,7 @@ func (p *process) dial() {
 		}
 		delete(p.registry.refusals, q.id)
 		for _, life := range p.registry.lives {
-			if life != q.id && lifeid.Same(life, q.id) {
+			if life != q.id && replicaid.Same(life, q.id) {
 				q.door.seeks[seek{p.id, life}] = p.w.now
 			}
 		}

@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // The operator deletes nodes that were removed (docs/members.md): from then on no group may need them, whatever
@@ -80,6 +80,6 @@ func (w *world) knowsMembers(life, group, version uint64) bool {
 
 func (c *change) adds(id uint64) bool {
 	return slices.ContainsFunc(c.conf.GetChanges(), func(s *pb.ConfChangeSingle) bool {
-		return lifeid.Same(s.GetNodeId(), id) && s.GetType() != pb.ConfChangeRemoveNode
+		return replicaid.Same(s.GetNodeId(), id) && s.GetType() != pb.ConfChangeRemoveNode
 	})
 }

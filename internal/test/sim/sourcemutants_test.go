@@ -87,7 +87,7 @@ var sourceMutants = []sourceMutant{
 		under(faultIsolate, faultKill, faultClog)},
 	{"transfer ends well whoever leads", []mutanttest.Edit{
 		{"internal/raft/replica/transfer.go",
-			"		end.Err = fmt.Errorf(\"%w: node %d leads\", ErrTransferFailed, lifeid.Member(leader))", ""}},
+			"		end.Err = fmt.Errorf(\"%w: node %d leads\", ErrTransferFailed, replicaid.Member(leader))", ""}},
 		under(faultMove, faultMove, faultClog).with(shortElections, load(1, 20, 100),
 			pace(200, 300))},
 	{"leader that is removed goes on", []mutanttest.Edit{
@@ -260,7 +260,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/startupframes.go", "p.Last = 1 - p.Term", "p.Last = p.Term"}},
 		under(faultEarly).with(lives(3, 2), elections(100, 10), pace(10_000, 1000))},
 	{"group waits for the answer of a first life that has ended", []mutanttest.Edit{
-		{"internal/raft/drive/founding.go", "return peer != id && lifeid.Same(peer, id)", "return false"}},
+		{"internal/raft/drive/founding.go", "return peer != id && replicaid.Same(peer, id)", "return false"}},
 		under(faultEarly).with(lives(3, 4), lossy, pace(5000, 1000))},
 	{"node that is refused waits to be called", []mutanttest.Edit{
 		{"internal/raft/drive/founding.go", "case refusal != \"\" && dials &&", "case false && dials &&"}},
@@ -272,7 +272,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/life.go", "return IsMajority(newest.Members, follows), ", "return len(told) > 0, "}},
 		under(faultFlip, faultIsolate).with(lives(3, 1), smallSegments, pace(500, 1000))},
 	{"log put aside while the others still follow this life", []mutanttest.Edit{
-		{"internal/raft/drive/life.go", " && !lifeid.Same(told[id].Leader, n.ID())", ""}},
+		{"internal/raft/drive/life.go", " && !replicaid.Same(told[id].Leader, n.ID())", ""}},
 		under(faultFlip).with(lives(3, 1), elections(200, 10), smallSegments, pace(1000, 50))},
 	{"life replaced although it is heard", []mutanttest.Edit{
 		{"internal/raft/drive/door.go", "	case slices.ContainsFunc(others, l.Connected):", "	case false:"},

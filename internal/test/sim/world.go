@@ -9,7 +9,7 @@ import (
 	"testing/cryptotest"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // world is one run.
@@ -86,7 +86,7 @@ func (w *world) violated(invariant, format string, args ...any) {
 }
 
 // host returns the host of a member, or of any of its lives.
-func (w *world) host(id uint64) *host { return w.hosts[lifeid.Member(id)-1] }
+func (w *world) host(id uint64) *host { return w.hosts[replicaid.Member(id)-1] }
 
 // running returns the process that peers know as this life, nil when there is none.
 func (w *world) running(life uint64) *process {

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // network is all links between the nodes of a cluster. Slots are numbered from 0; the node in a slot may
@@ -62,7 +62,7 @@ func (n *network) assign(id uint64, slot int) {
 func (n *network) slot(id uint64) (slot int, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	slot, ok = n.mu.slots[lifeid.Member(id)]
+	slot, ok = n.mu.slots[replicaid.Member(id)]
 	return slot, ok
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
@@ -148,7 +148,7 @@ func endOf(group uint64, e *changeEnd) admin.Line {
 func (a *Port) postTransfer(w http.ResponseWriter, r *http.Request) {
 	var wanted admin.Transfer
 	err := decode(w, r, &wanted)
-	if err == nil && (wanted.To == 0 || wanted.To > lifeid.MemberMax) {
+	if err == nil && (wanted.To == 0 || wanted.To > replicaid.MemberMax) {
 		err = invalid("to = %d: want the id of a member", wanted.To)
 	}
 	var g *node.Group
@@ -199,7 +199,7 @@ func checkChange(c *admin.ChangeRequest) error {
 	}{{"promote", c.Promote}, {"remove", c.Remove}} {
 		named += len(list.ids)
 		for i, id := range list.ids {
-			if id == 0 || id > lifeid.MemberMax {
+			if id == 0 || id > replicaid.MemberMax {
 				bad("%s[%d] = %d: want the id of a member", list.name, i, id)
 			}
 		}
@@ -214,7 +214,7 @@ func checkChange(c *admin.ChangeRequest) error {
 }
 
 func checkMember(where string, m *admin.Member, bad func(format string, args ...any)) {
-	if m.ID == 0 || m.ID > lifeid.MemberMax {
+	if m.ID == 0 || m.ID > replicaid.MemberMax {
 		bad("%s.id = %d: want a number from 1 to 2^62-1", where, m.ID)
 	}
 	for _, a := range []struct{ name, address string }{{"peer", m.Peer}, {"client", m.Client},

@@ -10,12 +10,12 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 )
 
 // newDisk is a later life of member 2.
-var newDisk = lifeid.New(2, 1<<20)
+var newDisk = replicaid.New(2, 1<<20)
 
 // sought is a handler that keeps the last call of PeerSeeks.
 type sought struct {
@@ -92,7 +92,7 @@ func TestLearnedLifeIsForgotten(t *testing.T) {
 		waitConnected(t, a, 2)
 		b.BeginLife(newDisk, 7)
 		waitConnected(t, a, newDisk)
-		next := lifeid.New(2, 2<<20)
+		next := replicaid.New(2, 2<<20)
 		b.BeginLife(next, 9)
 		waitConnected(t, a, next)
 		waitFor(t, "the life before to be forgotten", func() bool { return !knows(a, newDisk) })
@@ -133,7 +133,7 @@ func TestCertificatesNameMembers(t *testing.T) {
 		b.BeginLife(newDisk, 7)
 		waitConnected(t, a, newDisk)
 		waitConnected(t, b, 1)
-		other := startNode(t, lifeid.New(3, 1<<20), ca.asNode(t, 2))
+		other := startNode(t, replicaid.New(3, 1<<20), ca.asNode(t, 2))
 		other.SetPeer(1, a.address)
 		waitFor(t, "a refusal", func() bool { return strings.Contains(statsOf(other, 1).LastError, "want connect://test/node/3") })
 		if knows(a, other.id) {

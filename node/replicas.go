@@ -6,11 +6,11 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 )
 
-// Raft, the log and the peers use the ids of lives (package lifeid). Callers of this package use the ids of members:
+// Raft, the log and the peers use the ids of lives (package replicaid). Callers of this package use the ids of members:
 // for example, they compare Group.Leader with Options.ID. This file translates between the two.
 
 // id returns the id of this node's life.
@@ -19,7 +19,7 @@ func (n *Node) id() uint64 { return n.drive.ID() }
 // Peers returns figures of the connections to the other members.
 func (n *Node) Peers() (list []transport.PeerStats) {
 	for _, p := range n.transport.Stats() { // first lives come first, by id
-		p.ID = lifeid.Member(p.ID)
+		p.ID = replicaid.Member(p.ID)
 		i, known := slices.BinarySearchFunc(list, p.ID, func(s transport.PeerStats, id uint64) int { return cmp.Compare(s.ID, id) })
 		if !known {
 			list = slices.Insert(list, i, p)
@@ -32,7 +32,7 @@ func (n *Node) Peers() (list []transport.PeerStats) {
 
 // livesOf returns the lives of a member, voters first.
 func (m *Membership) livesOf(member uint64) []uint64 {
-	return slices.DeleteFunc(idsOf(slices.Concat(m.Voters, m.Leaving, m.Learners)), func(id uint64) bool { return !lifeid.Same(id, member) })
+	return slices.DeleteFunc(idsOf(slices.Concat(m.Voters, m.Leaving, m.Learners)), func(id uint64) bool { return !replicaid.Same(id, member) })
 }
 
 // lifeOf returns the life that represents a member, or the id of its first life if the membership has none.
@@ -54,7 +54,7 @@ func (m *Membership) public() Membership {
 	members := func(lives []Member) []Member {
 		list := lives[:0:0]
 		for _, one := range lives {
-			member := lifeid.Member(one.ID)
+			member := replicaid.Member(one.ID)
 			if m.lifeOf(member) == one.ID {
 				one.ID = member
 				list = append(list, one)
@@ -67,7 +67,7 @@ func (m *Membership) public() Membership {
 	}
 	p.Voters, p.Learners, p.Leaving = members(m.Voters), members(m.Learners), members(m.Leaving)
 	slices.Sort(p.NewDisks)
-	for _, member := range lifeid.Members(m.Removed) {
+	for _, member := range replicaid.Members(m.Removed) {
 		if len(m.livesOf(member)) == 0 && !slices.Contains(p.Removed, member) {
 			p.Removed = append(p.Removed, member)
 		}

@@ -1,11 +1,11 @@
-package lifeid
+package replicaid
 
 import (
 	"context"
 	"log/slog"
 )
 
-// Logger returns a logger that replaces the id of a life with its member's number, in the attributes that name a
+// Logger returns a logger that replaces a replica ID with its member number, in the attributes that name a
 // node.
 func Logger(l *slog.Logger) *slog.Logger { return slog.New(handler{l.Handler()}) }
 

@@ -1,4 +1,4 @@
-package lifeid_test
+package replicaid_test
 
 import (
 	"fmt"
@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/raft/lifeid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 func TestLoggerNamesMembers(t *testing.T) {
 	var out strings.Builder
-	plain, id := lifeid.Logger(slog.New(slog.NewTextHandler(&out, nil))), lifeid.New(2, 1<<20)
+	plain, id := replicaid.Logger(slog.New(slog.NewTextHandler(&out, nil))), replicaid.New(2, 1<<20)
 	for prefix, l := range map[string]*slog.Logger{"": plain, "group=7 ": plain.With("group", 7), "raft.": plain.WithGroup("raft")} {
 		for _, c := range []struct {
 			key         string

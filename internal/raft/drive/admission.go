@@ -1,0 +1,161 @@
+package drive
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/replicaid"
+)
+
+// Admission decides which peers of the same cluster may connect, from the memberships of all groups. It is not safe for concurrent
+// use. Raft's safety does not depend on refusing removed members: it counts only the votes and acknowledgements of members.
+type Admission struct {
+	node   *Node
+	groups map[uint64]*apply.Membership
+	counts map[uint64]int // by replica: the number of groups that list it
+	// removedAt has the replicas that no group lists any more, with the tick of their removal.
+	removedAt map[uint64]int64
+	// Lowest is the lowest group that has a membership, or 0.
+	Lowest uint64
+}
+
+// NewAdmission returns an Admission without groups.
+func NewAdmission(n *Node) *Admission {
+	return &Admission{node: n, groups: map[uint64]*apply.Membership{}, counts: map[uint64]int{}, removedAt: map[uint64]int64{}}
+}
+
+// Update takes the new membership of a group, and returns the replicas that it no longer lists.
+func (a *Admission) Update(group uint64, d *apply.Membership) (removed []uint64) {
+	var before []uint64
+	if old := a.groups[group]; old != nil {
+		before = AllIDs(old.State)
+	}
+	a.groups[group] = d
+	if a.Lowest == 0 || group < a.Lowest {
+		a.Lowest = group
+	}
+	for _, id := range AllIDs(d.State) {
+		a.counts[id]++
+		delete(a.removedAt, id)
+	}
+	for _, id := range before {
+		if !IsMember(d.State, id) {
+			removed = append(removed, id)
+		}
+		a.counts[id]--
+		if a.counts[id] == 0 {
+			delete(a.counts, id)
+			a.removedAt[id] = a.node.Peers.Ticks()
+		}
+	}
+	return removed
+}
+
+// Forget drops a group that has stopped. Its members do not count as removed.
+func (a *Admission) Forget(group uint64) {
+	for _, id := range a.Update(group, &apply.Membership{}) {
+		delete(a.removedAt, id)
+	}
+	delete(a.groups, group)
+	if group != a.Lowest {
+		return
+	}
+	a.Lowest = 0
+	for id := range a.groups {
+		if a.Lowest == 0 || id < a.Lowest {
+			a.Lowest = id
+		}
+	}
+}
+
+// Membership returns that of a group, or nil.
+func (a *Admission) Membership(group uint64) *apply.Membership { return a.groups[group] }
+
+// Peers returns the replicas of other members that any group lists, in order.
+func (a *Admission) Peers() []uint64 {
+	return slices.DeleteFunc(sortedKeys(a.counts), func(id uint64) bool { return replicaid.Same(id, a.node.Member) })
+}
+
+// Knows reports whether a group lists a replica, or has removed it.
+func (a *Admission) Knows(id uint64) bool {
+	_, isRemoved := a.removedAt[id]
+	return isRemoved || a.counts[id] > 0
+}
+
+// Incarnation returns the registered incarnation of a replica, or 0. A peer with that ID and another incarnation must be refused: the
+// group may rely on votes and acknowledgements that the peer does not remember. That can happen only under a derived UUID, or to a
+// member whose number is too high for random IDs.
+func (a *Admission) Incarnation(id uint64) (incarnation uint64) {
+	var from uint64
+	for group, d := range a.groups {
+		if m, _ := d.Member(id); m.Incarnation != 0 && (incarnation == 0 || group < from) {
+			incarnation, from = m.Incarnation, group
+		}
+	}
+	return incarnation
+}
+
+// Admits reports whether a peer has the incarnation that is registered for its ID, if there is one.
+func (a *Admission) Admits(id, incarnation uint64) bool {
+	registered := a.Incarnation(id)
+	return registered == 0 || registered == incarnation
+}
+
+// PeerList is the part of a transport that Sweep changes.
+type PeerList interface {
+	// RemovePeer disconnects a peer and refuses it, which tells it of its removal. Readmit ends the refusal.
+	RemovePeer(id uint64)
+	Readmit(id uint64)
+	// ForgetPeer disconnects a peer and stops dialling it.
+	ForgetPeer(id uint64)
+}
+
+// Sweep disconnects the replicas that were removed an election timeout ago, so that messages on their way have arrived. mayRefuse
+// is a result of Node.MayRefuse.
+func (a *Admission) Sweep(peers PeerList, mayRefuse func(peer uint64) bool) {
+	for _, id := range sortedKeys(a.removedAt) {
+		isReplaced := slices.Contains(replicaid.Members(sortedKeys(a.counts)), replicaid.Member(id))
+		switch {
+		case !isReplaced && !mayRefuse(id):
+			peers.Readmit(id)
+		case a.node.Peers.Ticks()-a.removedAt[id] < int64(a.node.ElectionTicks):
+		case isReplaced: // if it comes back, it has to find out from its peers whether any group still needs it
+			peers.ForgetPeer(id)
+			peers.Readmit(id)
+			delete(a.removedAt, id)
+		default:
+			peers.RemovePeer(id)
+		}
+	}
+}
+
+// lostTimeouts is after how many election timeouts without a leader a node stops refusing removed members. Most elections are
+// over by then.
+const lostTimeouts = 2
+
+// MayRefuse returns a function that reports whether this node may now refuse the connections of a peer whose removal it has seen.
+//
+// The peer may have been added again in entries that this node lacks, and may be the only node that can win an election or send
+// those entries. So this node refuses only while its groups have leaders, and never refuses one of those leaders.
+func (n *Node) MayRefuse() func(peer uint64) bool {
+	var leaders []uint64
+	isLost, hasLeader := false, false
+	n.Process.Each(func(g *Group) {
+		if g.Failure() != nil {
+			return
+		}
+		leader := g.Leader.Load()
+		if leader != raft.None && !slices.Contains(leaders, leader) {
+			leaders = append(leaders, leader)
+		}
+		switch {
+		case leader != raft.None, n.Peers.Ticks()-g.LeaderSince.Load() < int64(lostTimeouts*n.ElectionTicks):
+			hasLeader = true
+		case !g.NodeRemoved() && IsMember(g.Applier.Membership().State, n.ID()), g.onlyRefused():
+			isLost = true
+		}
+	})
+	return func(peer uint64) bool { return hasLeader && !isLost && !slices.Contains(leaders, peer) }
+}

@@ -1,0 +1,184 @@
+package drive
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
+)
+
+// An empty directory looks the same whether the cluster is new or the directory was lost. So the initial members agree on a UUID
+// before Raft starts:
+//
+//  1. Each probes all configured nodes. It waits for the initial members without limit. A node that is to join may not be installed
+//     yet, so it waits only JoinTimeouts for one that is unreachable.
+//  2. If all are empty, it proposes the hash of the initial members' numbers and incarnations. It fsyncs the proposal, and then
+//     publishes it in its NodeStatus. If an incarnation changes, it proposes again.
+//  3. It fsyncs the UUID when all initial members accept its proposal, or when a peer has a UUID that it has proposed at any time.
+//
+// A UUID contains the incarnation of each log that uses a member number as its replica ID, so no second log can use that ID.
+//
+// Two nodes that are part of two proposals cannot see different ones accepted. A node publishes its final proposal before it sends the
+// probes that count, and never changes it afterwards. So each would have to have published its final proposal before the other did.
+
+// proposalsMax bounds the stored proposals. A node that has forgotten the successful one rejoins as if it had lost its disk.
+const proposalsMax = 8
+
+// proposeUUID returns the UUID of a cluster with these initial members.
+func proposeUUID(name string, members []Identity) string {
+	slices.SortFunc(members, func(a, b Identity) int { return cmp.Compare(a.ID, b.ID) })
+	text := name
+	for _, m := range members {
+		text += fmt.Sprintf(" %d:%x", m.ID, m.Incarnation)
+	}
+	return clusterid.NewUUID(text)
+}
+
+// completeBootstrap stores the UUID if a peer has one that this node has proposed, and reports whether it does.
+func (r *Rejoin) completeBootstrap() bool {
+	peers := r.foreignNodes(r.node.Identity())
+	if r.caller != nil {
+		peers = append(peers, r.caller)
+	}
+	for _, s := range peers {
+		if slices.Contains(r.record.Proposals, s.Cluster.UUID) {
+			r.storeUUID(clusterid.Record{UUID: s.Cluster.UUID, Generation: s.Cluster.Generation, Created: s.Created})
+			return true
+		}
+	}
+	return false
+}
+
+func (r *Rejoin) storeUUID(record clusterid.Record) {
+	record.Members = r.record.Members
+	r.writeDisk(func() error { return r.node.storeUUID(record) })
+}
+
+// bootstrap takes the next step towards a new cluster, on an initial member.
+func (r *Rejoin) bootstrap() {
+	n := r.node
+	if r.waits = r.bootstrapObstacle(); r.waits != "" {
+		r.publishProposal("")
+		return
+	}
+	initial := slices.DeleteFunc(slices.Clone(r.configured), func(c *configuredNode) bool { return !slices.Contains(n.Initial, c.member) })
+	members, g := []Identity{*n.Identity()}, n.Identity().Cluster.Generation
+	for _, c := range initial {
+		members, g = append(members, c.status.Identity), max(g, c.status.Cluster.Generation)
+	}
+	proposal := proposeUUID(n.ClusterName, members)
+	if !slices.Contains(r.record.Proposals, proposal) {
+		r.publishProposal("")
+		r.storeProposal(proposal)
+		return
+	}
+	r.publishProposal(proposal)
+	var undecided []uint64
+	for _, c := range initial {
+		if !c.accepts {
+			undecided = append(undecided, c.member)
+		}
+	}
+	if len(undecided) > 0 {
+		r.waits = fmt.Sprintf("nodes %s have not accepted the same initial members; if this lasts, check that they run and compare the "+
+			"cluster files", listMembers(undecided))
+		return
+	}
+	r.storeUUID(clusterid.Record{UUID: proposal, Generation: g, Created: n.Clock.Now().Wall})
+}
+
+// bootstrapObstacle returns why this node cannot propose a UUID now, or "".
+func (r *Rejoin) bootstrapObstacle() string {
+	n := r.node
+	patience := r.startedAt + int64(n.JoinTimeouts*n.ElectionTicks) - n.Peers.Ticks()
+	var notEmpty, silentInitial, silentJoining []uint64
+	for _, c := range r.configured {
+		switch {
+		case c.status != nil && c.status.IsEmpty:
+		case c.status != nil:
+			notEmpty = append(notEmpty, c.member)
+		case slices.Contains(n.Initial, c.member):
+			silentInitial = append(silentInitial, c.member)
+		case patience > 0 || !c.wasProbed:
+			silentJoining = append(silentJoining, c.member)
+		}
+	}
+	if r.caller != nil {
+		notEmpty = append(notEmpty, r.caller.ID)
+	}
+	switch {
+	case len(notEmpty) > 0:
+		return fmt.Sprintf("nodes %s are still starting, or may belong to an existing cluster", listMembers(notEmpty))
+	case len(silentInitial) > 0:
+		return fmt.Sprintf("no response from nodes %s; a new cluster needs all its initial members", listMembers(silentInitial))
+	case len(silentJoining) > 0:
+		left := max((time.Duration(patience) * n.Tick).Truncate(time.Second), time.Second)
+		return fmt.Sprintf("no response from nodes %s, which may belong to an existing cluster; if they stay unreachable, the "+
+			"bootstrap continues in %v", listMembers(silentJoining), left)
+	case !n.isEmpty():
+		return "no group is started"
+	}
+	return ""
+}
+
+func (r *Rejoin) storeProposal(proposal string) {
+	record := clusterid.Record{Members: r.node.Initial, Proposals: []string{proposal}}
+	if slices.Equal(r.record.Members, record.Members) {
+		earlier := r.record.Proposals
+		record.Proposals = append(record.Proposals, earlier[:min(len(earlier), proposalsMax-1)]...)
+	}
+	r.writeDisk(func() error {
+		err := r.node.Wal().SetMetadata(record.Encode())
+		if err == nil {
+			r.record = record
+		}
+		return err
+	})
+}
+
+// publishProposal changes the proposal in this node's status, and asks all nodes whether they accept it.
+func (r *Rejoin) publishProposal(proposal string) {
+	if proposal == r.proposal {
+		return
+	}
+	r.proposal = proposal
+	r.proposalNumber++
+	for _, c := range r.configured {
+		c.accepts, c.isDue = false, true
+	}
+}
+
+// clusterToJoin returns a node whose cluster this node can join without having a UUID, or nil. That cluster has this member, and has
+// dialled it at this address. No configured node is in another cluster, unless that one is superseded.
+func (r *Rejoin) clusterToJoin() *NodeStatus {
+	n, s := r.node, r.caller
+	if s == nil || !s.Lists {
+		return nil
+	}
+	own := n.Identity().Cluster.Generation
+	if s.Cluster.Generation < own {
+		return nil
+	}
+	if s.Cluster.Generation > own && n.replica.Load().isLost {
+		return nil // the log may only be mounted late, and must not change its generation
+	}
+	isCurrent := func(other *NodeStatus) bool { return other.Cluster.Generation >= s.Cluster.Generation }
+	if slices.ContainsFunc(r.foreignNodes(&s.Identity), isCurrent) {
+		return nil
+	}
+	isUnknown := func(c *configuredNode) bool { return !c.wasProbed }
+	if n.Peers.Ticks()-r.startedAt < int64(n.ElectionTicks) && slices.ContainsFunc(r.configured, isUnknown) {
+		return nil
+	}
+	return s
+}
+
+// listMembers writes the members of some replicas as messages show them.
+func listMembers(ids []uint64) string {
+	members := slices.Compact(slices.Sorted(slices.Values(replicaid.Members(ids))))
+	return strings.Trim(fmt.Sprint(members), "[]")
+}

@@ -1,0 +1,242 @@
+package drive
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/transport"
+)
+
+// Raft accepts appends from any sender, so two nodes connect only if they have the same cluster UUID. Otherwise they exchange
+// nothing but a NodeStatus in the handshake. A conflict between two UUIDs can make a node reject its clients. It never changes a log.
+
+// NodeStatus is what a node tells any other node in a handshake. The fields with JSON names are zero for releases up to 0.3.
+type NodeStatus struct {
+	Identity `json:"-"`
+	// Address is where a probe has reached the node.
+	Address string `json:"-"`
+
+	Bootstrapped int64 `json:"created,omitempty"` // Identity.Created
+	// IsEmpty says that the node has no UUID and no data, and is ready to start a group.
+	IsEmpty bool `json:"empty,omitempty"`
+	// Proposal is the UUID that the node proposes for a bootstrap.
+	Proposal string `json:"proposal,omitempty"`
+	// Lists says that the node's cluster has the receiver's member, or is adding it.
+	Lists bool `json:"lists,omitempty"`
+	// LastIndex is the end of the first group's log.
+	LastIndex uint64 `json:"last_index,omitempty"`
+}
+
+// Status returns this node's encoded status for a handshake with peer. isAdding says that an operator is adding that peer.
+func (n *Node) Status(peer uint64, isAdding bool) []byte {
+	isPeer := func(id uint64) bool { return replicaid.Same(id, peer) }
+	s := NodeStatus{Bootstrapped: n.Identity().Created, IsEmpty: n.isEmpty(), Proposal: n.Condition().proposal,
+		Lists: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer), LastIndex: n.Wal().Group(apply.FirstGroup).LastIndex()}
+	b, _ := json.Marshal(s) // cannot fail for these types
+	return b
+}
+
+// DecodeStatus returns the status of the node that has sent a handshake.
+func DecodeStatus(h transport.Handshake) NodeStatus {
+	var s NodeStatus
+	if err := json.Unmarshal(h.Status, &s); err != nil {
+		s = NodeStatus{Lists: true} // an earlier release, which dials its members and the nodes of its configuration alike
+	}
+	s.Identity = Identity{Cluster: clusterid.Parse(h.ClusterID), Created: s.Bootstrapped, ID: h.NodeID, Incarnation: h.Incarnation}
+	if !strings.HasPrefix(h.Origin, "?") { // release 0.3 marks the origin that it only intends to use
+		s.Origin = h.Origin
+	}
+	return s
+}
+
+// isEmpty is NodeStatus.IsEmpty. Only a group can find a state on disk, so that is unknown until the program has started one.
+func (n *Node) isEmpty() bool {
+	return n.Identity().Cluster.UUID == "" && n.Retirement() == nil && len(n.waitingGroups()) > 0
+}
+
+// waitingGroups returns the groups that the program has started, and that wait for peers or did so.
+func (n *Node) waitingGroups() (groups []*Group) {
+	n.Process.Each(func(g *Group) {
+		if g.Startup.Load() != nil {
+			groups = append(groups, g)
+		}
+	})
+	return groups
+}
+
+// SameCluster reports whether two logs belong to one history.
+func (i *Identity) SameCluster(other *Identity) bool {
+	originsDiffer := i.Origin != "" && other.Origin != "" && i.Origin != other.Origin
+	return i.Cluster.UUID != "" && i.Cluster == other.Cluster && !originsDiffer
+}
+
+// CheckCluster returns why this node must not connect to a peer. It leaves different names and generations to the transport.
+func (n *Node) CheckCluster(peer *Identity) error {
+	own, member := n.Identity(), replicaid.Member(peer.ID)
+	switch {
+	case own.SameCluster(peer) || own.Cluster.Name != peer.Cluster.Name:
+		return nil
+	case own.Cluster.UUID == "":
+		return fmt.Errorf("node %d has not bootstrapped or joined a cluster yet", n.Member)
+	case peer.Cluster.UUID == "":
+		return fmt.Errorf("node %d has not bootstrapped or joined a cluster yet", member)
+	case own.Cluster.Generation != peer.Cluster.Generation:
+		return nil
+	}
+	return fmt.Errorf("there are two clusters named %q: node %d is in %s, node %d in %s", own.Cluster.Name, n.Member, own.label(),
+		member, peer.label())
+}
+
+// label names the history of a log in messages.
+func (i *Identity) label() string {
+	if i.Origin != "" {
+		return "the one with origin " + i.Origin
+	}
+	return "the one with UUID " + i.Cluster.UUID
+}
+
+// probeRounds is the number of ticks between two probes of a configured node, once this node has a UUID.
+const probeRounds = 4
+
+// configuredNode is what probes have found at an address of this node's configuration.
+type configuredNode struct {
+	member uint64
+	// status is the last response. It is kept while the node is unreachable, and is nil if there was none.
+	status *NodeStatus
+	// hello is the status in the last hello with this member number. It may have come from another address.
+	hello NodeStatus
+
+	isDue, isProbing bool
+	wasProbed        bool // a probe has ended, with or without a response
+	isReachable      bool // the last probe got a response
+	// accepts says that the node has returned this node's proposal, to a probe that was sent after that was published.
+	accepts bool
+}
+
+// probeDueNodes probes the configured nodes that are due. A node that is connected has this node's UUID, and needs no probe.
+func (r *Rejoin) probeDueNodes() {
+	for _, c := range r.configured {
+		if !c.isDue || c.isProbing {
+			continue
+		}
+		c.isDue = false
+		if slices.Contains(replicaid.Members(r.node.Network.Peers()), c.member) {
+			c.status = nil
+			continue
+		}
+		c.isProbing = true
+		r.request(RejoinRequest{Kind: Probe, Peer: c.member, probed: c, proposalNumber: r.proposalNumber})
+	}
+}
+
+func (r *Rejoin) handleProbeResponse(response *RejoinResponse) {
+	c, s := response.probed, &response.Status
+	c.isProbing, c.wasProbed = false, true
+	c.isReachable = response.Err == nil && s.Cluster.Name == r.node.ClusterName
+	if c.isReachable {
+		c.status = s
+		c.accepts = response.proposalNumber == r.proposalNumber && s.Proposal == r.proposal
+	}
+}
+
+// handleHello records that another node has dialled this one for its member number.
+func (r *Rejoin) handleHello(h *transport.Handshake) {
+	n, s := r.node, DecodeStatus(*h)
+	own := n.Identity()
+	switch {
+	case s.Cluster.Name != n.ClusterName || !replicaid.Same(h.Target, n.Member):
+		return
+	case own.SameCluster(&s.Identity):
+		if h.Target != own.ID && !h.IsProbe {
+			r.misdials[misdial{s.ID, s.Incarnation, h.Target}] = n.Peers.Ticks()
+		}
+		return
+	case s.Cluster.UUID != "" && r.prefersCaller(&s):
+		r.caller, r.calledAt = &s, n.Peers.Ticks()
+	}
+	for _, c := range r.configured {
+		hasChanged := s.Identity != c.hello.Identity || s.IsEmpty != c.hello.IsEmpty || s.Proposal != c.hello.Proposal
+		if c.member == replicaid.Member(s.ID) && hasChanged {
+			c.hello, c.isDue = s, true
+		}
+	}
+}
+
+// prefersCaller reports whether a node of another cluster matters at least as much as the one that has dialled before.
+func (r *Rejoin) prefersCaller(s *NodeStatus) bool {
+	if r.caller == nil || s.Lists != r.caller.Lists {
+		return r.caller == nil || s.Lists
+	}
+	return s.Cluster.Generation >= r.caller.Cluster.Generation
+}
+
+// foreignNodes returns the configured nodes that have a UUID, and are not in the cluster of own.
+func (r *Rejoin) foreignNodes(own *Identity) (list []*NodeStatus) {
+	for _, c := range r.configured {
+		if s := c.status; s != nil && s.Cluster.UUID != "" && !own.SameCluster(&s.Identity) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// conflict returns why this node rejects its own clients, or "". It keeps replicating. Only the nodes of its own configuration count,
+// so that a mistake in the configuration of another node cannot stop a cluster.
+func (r *Rejoin) conflict(foreign []*NodeStatus) string {
+	n, own := r.node, r.node.Identity()
+	if len(r.configured) == 0 && len(n.Process.Members()) == 0 && r.caller != nil {
+		foreign = []*NodeStatus{r.caller} // a member that was reinstalled with a configuration of its own has no other evidence
+	}
+	for _, s := range foreign {
+		member := replicaid.Member(s.ID)
+		isOlder := s.Created < own.Created // a derived UUID counts as older
+		switch {
+		case s.Cluster.Generation < own.Cluster.Generation: // superseded by a restore or a recovery
+		case own.Cluster.UUID == "" && s.Lists:
+			return fmt.Sprintf("node %d at %s is in a cluster %q that has a member %d, and this node cannot join it: that is another "+
+				"cluster with the same name, or member %[4]d has moved without its data", member, s.Address, n.ClusterName, n.Member)
+		case own.Cluster.UUID == "":
+		case isOlder && s.LastIndex > 1 && s.Lists && s.Cluster.Generation > own.Cluster.Generation:
+			return fmt.Sprintf("the cluster was restored or recovered without this node: node %d has data of generation %s", member,
+				s.Cluster.Generation)
+		case isOlder && s.LastIndex > 1 && s.Lists:
+			return fmt.Sprintf("%v; that one is older and also has a member %d, so this one was probably bootstrapped by mistake",
+				n.CheckCluster(&s.Identity), n.Member)
+		case s.Cluster.Generation == own.Cluster.Generation && len(r.configured) > 0 && !n.isConfiguredCluster():
+			return fmt.Sprintf("%v; the configuration of node %d does not describe its own cluster", n.CheckCluster(&s.Identity), n.Member)
+		}
+	}
+	return ""
+}
+
+// isConfiguredCluster reports whether this node is in the cluster that its configuration describes: most of the configured initial
+// members are or were in it, or an operator has added this node. It is true while the membership is unknown.
+func (n *Node) isConfiguredCluster() bool {
+	var lowest *Group
+	n.Process.Each(func(g *Group) {
+		if lowest == nil || g.ID < lowest.ID {
+			lowest = g
+		}
+	})
+	if lowest == nil || !lowest.Begun.Load() {
+		return true
+	}
+	d := lowest.Applier.Membership()
+	self, _ := d.Member(n.ID())
+	wasAdded := n.Join && self.Address != "" // only a membership change stores an address
+	if wasAdded || !IsMember(d.State, n.ID()) {
+		return true
+	}
+	known, count := replicaid.Members(slices.Concat(AllIDs(d.State), d.Removed)), 0
+	for _, member := range n.Initial {
+		if slices.Contains(known, member) {
+			count++
+		}
+	}
+	return count > len(n.Initial)/2
+}

@@ -1,0 +1,60 @@
+package drive
+
+import (
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/replicaid"
+)
+
+// A program may start a group long after the bootstrap. The initial voters of that group come from the options, which may have
+// changed since. So an initial voter first asks the others. If the group has had an election, it starts empty and is sent a snapshot
+// with the actual membership. Either way is safe for its votes: its log would have any that it had cast.
+
+// PeerPosition is how far a peer has come.
+type PeerPosition struct {
+	Term, Last uint64
+	Members    *pb.ConfState // as the peer knows them; nil if it does not tell
+}
+
+// isNew reports that nothing has happened at the peer yet, not even an election.
+func (p PeerPosition) isNew() bool { return p.Term <= 1 && p.Last <= 1 }
+
+// decideEmptyLog reports whether a group that is new to the log can start.
+func (r *Startup) decideEmptyLog() bool {
+	if len(r.silentVoters()) == 0 {
+		r.answerAll()
+		return true
+	}
+	for _, p := range r.positions.get() {
+		if !p.isNew() {
+			r.driver.latecomer.Store(true)
+			return true
+		}
+	}
+	r.ask(KindAskTerm, nil, none) // also those that have responded: they may have started by now
+	r.logMissing()
+	r.countTick()
+	return false
+}
+
+// answerAll tells every peer that nothing has happened here, at the last moment at which that is true. Their requests may have come
+// before the program started the group, and the first election does not wait until they ask again.
+func (r *Startup) answerAll() {
+	for _, id := range r.peers() {
+		if err := r.driver.serveTerm(id); err != nil {
+			r.driver.Log.Debug("peer not answered", "peer", id, "err", err)
+		}
+	}
+}
+
+// silentVoters returns the other initial voters that have not responded that nothing has happened. One whose member has a new replica
+// never will.
+func (r *Startup) silentVoters() []uint64 {
+	n := r.driver.Node
+	return slices.DeleteFunc(OtherVoters(r.driver.firstVoters(), n.ID()), func(id uint64) bool {
+		isSuccessor := func(peer uint64) bool { return peer != id && replicaid.Same(peer, id) }
+		return r.wasNew.get()[id] || slices.ContainsFunc(n.Network.Peers(), isSuccessor)
+	})
+}

@@ -1,0 +1,168 @@
+package node
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+// The parts of a data directory, besides stateDir. The files of a retired replica are kept in NAME.ended, or in NAME/ended if NAME
+// cannot be renamed.
+const (
+	walDir  = "wal"
+	snapDir = "snap"
+	ended   = "ended"
+)
+
+// directory is the data directory, as package drive sees it.
+type directory struct {
+	node *Node
+	// exclusive is held for writing during a drive.WriteDisk request, and for reading while a group starts or reads the log.
+	exclusive sync.RWMutex
+	// lock is that of the log's directory, while a placeholder is used instead of the log.
+	lock io.Closer
+}
+
+var _ drive.Directory = (*directory)(nil)
+
+func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
+	n := d.node
+	o.FS, o.Dir, o.Now, o.Logger = n.options.logFS, n.path(walDir), n.options.logClock, n.log
+	o.SegmentBytes, o.CacheBytes = n.options.SegmentBytes, n.options.CacheBytes
+	o.KeepIfEndLost = true // the replica is retired then, and an operator may still put the missing files back
+	o.Snapshots = n.intactSnapshots
+	o.Unreadable = func(group uint64) {
+		if g := n.driven(group); g != nil {
+			g.GiveUpLog()
+		}
+	}
+	return wal.Open(o)
+}
+
+func (d *directory) OpenPlaceholder(owner wal.Identity) (log *wal.Log, err error) {
+	if d.lock, err = wal.Lock(vfs.OS{}, d.node.path(walDir)); err != nil {
+		return nil, err
+	}
+	return wal.Open(wal.Options{FS: vfs.NewMem(), Dir: walDir, SegmentBytes: 4 << 10, Identity: owner})
+}
+
+// unlock releases the lock that OpenPlaceholder has taken, if any.
+func (d *directory) unlock() (err error) {
+	if d.lock != nil {
+		err, d.lock = d.lock.Close(), nil
+	}
+	return err
+}
+
+func (d *directory) Contents() drive.Contents {
+	n := d.node
+	beside, inside := n.endedPaths(walDir)
+	exists := func(path string) bool {
+		_, err := os.Lstat(path)
+		return err == nil
+	}
+	return drive.Contents{Snapshots: n.snaps.Groups(), States: n.statesOnDisk(),
+		HasRetiredLog: slices.ContainsFunc([]string{beside, inside, inside + ".part"}, exists)}
+}
+
+func (d *directory) RetireLog() error {
+	if err := d.unlock(); err != nil {
+		return err
+	}
+	return d.node.putAside(walDir)
+}
+
+// DeleteLog renames the log first, so that a crash does not leave a part of it.
+func (d *directory) DeleteLog() error {
+	if err := d.RetireLog(); err != nil {
+		return err
+	}
+	return errors.Join(d.node.removeEnded(walDir), vfs.OS{}.SyncDir(d.node.options.Dir))
+}
+
+func (d *directory) RetireSnapshots() (err error) {
+	n := d.node
+	for _, g := range n.Groups() {
+		isEmpty := g.state != nil && g.state.opened && !g.drive.HasState()
+		err = errors.Join(err, g.closeState())
+		if isEmpty { // this run may have created it, and it must not replace a state that was retired before a crash
+			err = errors.Join(err, os.RemoveAll(n.statePath(g.id)))
+		}
+	}
+	if err = errors.Join(err, n.putAside(snapDir), n.putAside(stateDir)); err != nil {
+		return err
+	}
+	for _, id := range slices.Concat(n.snaps.Groups(), n.snaps.PartialGroups()) {
+		err = errors.Join(err, n.snaps.RemoveGroup(id)) // the store forgets the files that have moved
+	}
+	return err
+}
+
+func (d *directory) Generation() (generation.ID, error) { return generation.Read(d.node.options.Dir) }
+
+func (d *directory) SetGeneration(g generation.ID) error {
+	if stored, err := d.Generation(); err != nil || stored == g {
+		return err
+	}
+	return generation.Write(d.node.options.Dir, g)
+}
+
+func (d *directory) Origin(incarnation uint64) string {
+	return generation.ReadOrigin(d.node.options.logFS, d.node.path(walDir), incarnation)
+}
+
+func (n *Node) path(part string) string { return filepath.Join(n.options.Dir, part) }
+
+// endedPaths returns the two places where a part of the data directory is kept after its replica was retired.
+func (n *Node) endedPaths(part string) (beside, inside string) {
+	return n.path(part + "." + ended), filepath.Join(n.path(part), ended)
+}
+
+func (n *Node) removeEnded(part string) error {
+	beside, inside := n.endedPaths(part)
+	return errors.Join(os.RemoveAll(beside), os.RemoveAll(inside))
+}
+
+// putAside moves the files of a part of the data directory aside, replacing those that were put aside
+// before. It does nothing if the part is empty. Usually this is one rename. If the part is on a disk of
+// its own the files move one by one, and a crash leaves some behind, so that the log reads as damaged.
+func (n *Node) putAside(part string) error {
+	dir, files := n.path(part), vfs.OS{}
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		return strings.HasPrefix(e.Name(), ended) || e.Name() == "lock" || e.Name() == "lost+found"
+	})
+	if len(entries) == 0 {
+		return nil
+	}
+	beside, inside := n.endedPaths(part)
+	if err := n.removeEnded(part); err != nil {
+		return err
+	}
+	if info, err := os.Lstat(dir); err == nil && info.IsDir() && os.Rename(dir, beside) == nil {
+		return errors.Join(files.SyncName(beside), files.MkdirAll(dir))
+	}
+	moving := inside + ".part" // after a crash the next call moves the rest
+	if err := files.MkdirAll(moving); err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := os.Rename(filepath.Join(dir, e.Name()), filepath.Join(moving, e.Name())); err != nil {
+			return err
+		}
+	}
+	return errors.Join(files.SyncDir(moving), os.Rename(moving, inside), files.SyncDir(dir))
+}

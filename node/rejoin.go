@@ -1,0 +1,154 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/transport"
+)
+
+// rejoiner executes the requests of drive.Rejoin, which bootstraps a cluster, resets a lost log, and rejoins the groups. It asks the
+// leaders for the same steps as Group.Change, so the other members need no special code.
+type rejoiner struct {
+	node      *Node
+	wake      chan struct{} // causes an early tick
+	hellos    chan transport.Handshake
+	responses chan *drive.RejoinResponse
+	asking    chan struct{} // has a token for each running request about a group
+}
+
+const (
+	groupsAtOnce = 16 // requests about groups that run concurrently
+	hellosMax    = 64 // hellos that wait for the rejoiner; further ones are dropped, and repeated by their senders
+)
+
+func newRejoiner(n *Node) *rejoiner {
+	return &rejoiner{node: n, wake: make(chan struct{}, 1), hellos: make(chan transport.Handshake, hellosMax),
+		responses: make(chan *drive.RejoinResponse), asking: make(chan struct{}, groupsAtOnce)}
+}
+
+// run steps the state machine until the node closes or fails.
+func (r *rejoiner) run() {
+	n, machine := r.node, drive.NewRejoin(r.node.drive)
+	ticker := time.NewTicker(n.drive.ElectionTimeout() / 2)
+	defer ticker.Stop()
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(n.ctx)
+	defer cancel()
+	for {
+		var in drive.RejoinInput
+		select {
+		case <-ticker.C:
+			in.Tick = true
+		case <-r.wake:
+			in.Tick = true
+		case hello := <-r.hellos:
+			in.Hello = &hello
+		case in.Response = <-r.responses:
+		case <-n.stopping:
+			return
+		case <-n.done:
+			return
+		}
+		for _, request := range machine.Step(in) {
+			running.Go(func() {
+				select {
+				case r.responses <- r.execute(ctx, request):
+				case <-ctx.Done():
+				}
+			})
+		}
+	}
+}
+
+func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *drive.RejoinResponse {
+	n, response := r.node, &drive.RejoinResponse{RejoinRequest: request}
+	switch request.Kind {
+	case drive.Probe:
+		response.Status, response.Err = n.probe(ctx, n.options.named(request.Peer), false)
+	case drive.WriteDisk:
+		n.directory.exclusive.Lock()
+		response.Err = request.Write()
+		n.directory.exclusive.Unlock()
+		n.groups.each(func(g *Group) { signal(g.startupWake) })
+	default:
+		r.asking <- struct{}{}
+		var a controlAnswer
+		a, response.Err = r.ask(ctx, request)
+		<-r.asking
+		response.Report = r.reportOf(a)
+		if a.Now == nil {
+			response.Err = cmp.Or(response.Err, drive.ErrFrame)
+		}
+	}
+	return response
+}
+
+// ask sends a request about a group to a peer.
+func (r *rejoiner) ask(ctx context.Context, request drive.RejoinRequest) (controlAnswer, error) {
+	n, g := r.node, r.node.Group(request.Group)
+	if request.Kind == drive.Inspect { // the group need not run here
+		a, err := n.control.askSoon(request.Group, request.Peer, controlRequest{Ask: askLook})
+		if a.Now != nil {
+			n.dialMembers(a.Now)
+		}
+		return a, err
+	}
+	if g == nil {
+		return controlAnswer{}, ErrGroupRemoved
+	}
+	if request.Kind == drive.InspectLeader {
+		return n.control.ask(ctx, g, request.Peer, controlRequest{Ask: askLook, Joining: []uint64{n.id()}})
+	}
+	change := controlRequest{Ask: askChange, Version: request.Version}
+	for _, c := range request.Changes {
+		change.Steps = append(change.Steps, stepOf(c))
+	}
+	for _, m := range request.Members {
+		change.Members = append(change.Members, Member(m))
+	}
+	return n.control.ask(ctx, g, request.Peer, change)
+}
+
+func (r *rejoiner) reportOf(a controlAnswer) drive.GroupReport {
+	n := r.node
+	report := drive.GroupReport{Leader: a.Leader, Leads: a.Leads, IsRemoved: a.GroupRemoved}
+	if a.Now == nil {
+		return report
+	}
+	report.Membership = &apply.Membership{Version: a.Now.Version, State: a.Now.state()}
+	for _, m := range a.Now.all() {
+		if m.Address == "" { // the peer knows the address only from a handshake
+			own := n.options.named(m.ID)
+			m.Address, m.Client, m.Admin = own.Address, own.Client, own.Admin
+		} else if slices.Contains(a.Unplaced, m.ID) {
+			m.Address = "" // each node keeps using the address in its own options
+		}
+		report.Membership.Members = append(report.Membership.Members, apply.Member(m))
+	}
+	slices.SortFunc(report.Membership.Members, func(a, b apply.Member) int { return cmp.Compare(a.ID, b.ID) })
+	for _, p := range a.Members {
+		if p.Connected {
+			report.Connected = append(report.Connected, p.ID)
+		}
+		if p.ID == n.id() {
+			report.CaughtUp = p.isNear()
+		}
+	}
+	return report
+}
+
+// dialMembers dials the members that the options do not name. They do not know this replica yet.
+func (n *Node) dialMembers(now *Membership) {
+	for _, m := range now.all() {
+		if m.Address != "" && n.peer(m.ID).ID == 0 && n.options.named(m.ID).Address == "" {
+			n.transport.SetPeer(m.ID, m.Address)
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/connectraft/connect/internal/raft/replicaid"
+)
+
+// Probe exchanges handshakes with a member at an address, and closes the connection. It works between different clusters, and makes
+// neither node a peer of the other. status is sent in place of [HandshakeHandler.Status].
+func (t *Transport) Probe(ctx context.Context, member uint64, address string, status []byte) (Handshake, error) {
+	var w welcome
+	err := t.withConnection(ctx, member, address, func(conn net.Conn) (err error) {
+		w, err = t.exchange(conn, t.newHello(t.self.Load(), member, laneProbe, status))
+		return err
+	})
+	switch {
+	case err != nil:
+		return Handshake{}, err
+	case w.reason == unproven || w.reason == unsupportedVersion:
+		return Handshake{}, &refusedError{reason: w.reason, node: w.node, text: w.text}
+	case !replicaid.Same(w.node, member):
+		return Handshake{}, fmt.Errorf("handshake: dialled node %d, reached node %d", member, replicaid.Member(w.node))
+	}
+	return w.public(), nil
+}
+
+// answerProbe responds to a probe. The member that has sent it is evidently running, so its lanes dial at once.
+func (t *Transport) answerProbe(conn net.Conn, h hello) {
+	_ = t.checkHandshake(h.public())            // the response is the same for any cluster
+	_, _ = conn.Write(t.newWelcome(h).encode()) // the sender repeats a failed probe
+	for id, p := range *t.peers.Load() {
+		if replicaid.Same(id, h.node) {
+			for _, l := range p.lanes {
+				l.skipBackoff()
+			}
+		}
+	}
+}
+
+// Knock performs a handshake with a node that is not a peer, and closes the connection. That node learns this node's address.
+//
+// Deprecated: Use [Transport.Probe].
+func (t *Transport) Knock(ctx context.Context, id uint64, address string) error {
+	return t.withConnection(ctx, id, address, func(conn net.Conn) error {
+		_, err := t.greet(conn, id, laneUrgent)
+		return err
+	})
+}
+
+// withConnection dials a node, calls use, and closes the connection.
+func (t *Transport) withConnection(ctx context.Context, id uint64, address string, use func(net.Conn) error) error {
+	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := t.dial(dialCtx, address, id)
+	if err != nil {
+		return err
+	}
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	defer stop()
+	return errors.Join(use(conn), conn.Close())
+}
