@@ -121,18 +121,15 @@ func (o *output) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// sourcesOf returns the serving members of the latest generation, those that lead the fewest groups first. Members of an earlier
+// sourcesOf returns the serving members of the current history, those that lead the fewest groups first. Members of an earlier
 // generation may have come back after a recovery, and serve the old state. A member whose log was deleted still has its state,
 // but comes last: for a backup it creates its data directory, and one that was only moved could not be moved back then.
 func sourcesOf(answers []answer) []admin.Member {
 	answers = slices.DeleteFunc(slices.Clone(answers), func(a answer) bool {
 		return a.Err != nil || a.Status.State != admin.StateServing && !a.Status.Files.LogDeleted
 	})
-	latest := ""
-	for _, a := range answers {
-		latest = max(latest, a.Status.Generation)
-	}
-	answers = slices.DeleteFunc(answers, func(a answer) bool { return a.Status.Generation != latest })
+	current := overview.CurrentHistory(answers)
+	answers = slices.DeleteFunc(answers, func(a answer) bool { return a.Status.History() != current })
 	rank := func(a answer) int {
 		if a.Status.Files.LogDeleted {
 			return math.MaxInt
@@ -147,7 +144,7 @@ func sourcesOf(answers []answer) []admin.Member {
 	return members
 }
 
-// passedOver returns the members that serve and are no sources, because their generation is an earlier one.
+// passedOver returns the members that serve and are no sources, because they have another history.
 func passedOver(answers []answer, sources []admin.Member) (ids []uint64) {
 	for _, a := range answers {
 		if a.Err == nil && a.Status.State == admin.StateServing &&

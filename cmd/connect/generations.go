@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/connectraft/connect/internal/operate/overview"
 )
@@ -21,5 +22,20 @@ func (c *cluster) printGenerations(rows []overview.Row) {
 	}
 	for _, generation := range slices.Sorted(maps.Keys(members)) {
 		c.printf("generation %s: members %s\n", cmp.Or(generation, "0"), ids(members[generation]))
+	}
+}
+
+// printConflict prints a line for each cluster UUID, if there are several.
+func (c *cluster) printConflict(rows []overview.Row) {
+	histories := overview.Histories(rows)
+	if len(histories) < 2 {
+		return
+	}
+	for _, h := range histories {
+		age := "restored, recovered or from a release up to 0.3"
+		if !h.Created.IsZero() {
+			age = "bootstrapped " + time.Since(h.Created).Round(time.Second).String() + " ago"
+		}
+		c.printf("cluster %s: %s, members %s, last index %d\n", h.UUID, age, ids(h.Members), h.LastIndex)
 	}
 }

@@ -111,6 +111,7 @@ func (c *cluster) printRows(rows []overview.Row) error {
 		return err
 	}
 	c.printGenerations(rows)
+	c.printConflict(rows)
 	for _, r := range rows {
 		if r.NewDisk != "" {
 			c.printf("member %d (%s)\n", r.ID, r.NewDisk)

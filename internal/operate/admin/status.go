@@ -28,7 +28,11 @@ type Status struct {
 	Self     Member `json:"self"`
 	State    string `json:"state"`
 	NotReady string `json:"not_ready,omitempty"` // why clients are not served here
-	// Namesake says that the cluster file of a refused node names a node that is, or may be, of another cluster with the same id.
+	// UUID, Created and Conflict are as in node.ClusterInfo. Releases up to 0.3 leave them out.
+	UUID     string    `json:"uuid,omitempty"`
+	Created  time.Time `json:"created,omitzero"`
+	Conflict string    `json:"conflict,omitempty"`
+	// Namesake is how releases up to 0.3 report that there is a Conflict.
 	Namesake bool `json:"namesake,omitempty"`
 	// BeganApart has the members at whose address the node has last found a node of another cluster with the same id, each with
 	// the incarnation of that node.
@@ -66,6 +70,17 @@ type Status struct {
 	Configured []Member `json:"configured,omitempty"`
 	Recent     *Recent  `json:"recent,omitempty"` // only with ?recent=true
 }
+
+// BootstrapUUID returns the UUID, or "" if it is derived from the cluster's name and generation.
+func (s *Status) BootstrapUUID() string {
+	if s.Created.IsZero() {
+		return ""
+	}
+	return s.UUID
+}
+
+// History returns a key that the nodes of one cluster share, whichever release they run.
+func (s *Status) History() string { return s.Generation + s.BootstrapUUID() }
 
 // Stop says why a group has stopped on a node.
 type Stop struct {

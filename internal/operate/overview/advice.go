@@ -9,11 +9,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// The situations of a cluster as a whole.
-const (
-	TwoClusters Situation = "two-clusters"
-	NoAnswer    Situation = "no-answer"
-)
+// NoAnswer is the situation in which no member responds.
+const NoAnswer Situation = "no-answer"
 
 // The situations of one member.
 const (
@@ -31,13 +28,7 @@ const (
 // Next says what to do about the members of a group, the most urgent first; nothing when all is well. The commands name
 // a responding member, so they can be run from any machine.
 func Next(answers []Answer, rows []Row, group uint64) []Advice {
-	if a := aboutApart(rows); a != nil {
-		return a
-	}
-	if a := aboutNamesakes(rows); a != nil {
-		return a
-	}
-	if a := aboutSecondBootstrap(answers); a != nil {
+	if a := aboutConflicts(rows); a != nil {
 		return a
 	}
 	if a := aboutSplitBrain(rows); a != nil {
@@ -121,20 +112,6 @@ func adminFlag(rows []Row) string {
 	return ""
 }
 
-// aboutNamesakes returns the only advice while the rows may be of two clusters, nil when they are not. Any command could move a
-// node from one of them into the other.
-func aboutNamesakes(rows []Row) (list []Advice) {
-	for _, r := range rows {
-		if r.namesake {
-			list = append(list, Advice{Situation: TwoClusters, Member: r.ID, Text: fmt.Sprintf("If node %d has just started on an "+
-				"empty directory, ask again in a few seconds. If this lasts, its cluster file seems to name nodes of two clusters with "+
-				"the same id. Check its addresses before you change any member: see \"Two clusters with one id\" in docs/incidents.md.",
-				r.ID)})
-		}
-	}
-	return list
-}
-
 // isSilent reports whether the member gives no sign that it runs.
 func (r *Row) isSilent() bool {
 	return r.Role == RoleUnreachable && r.cause == causeSilent
@@ -169,6 +146,8 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 			"still runs, read its log. If it runs, check the network and the addresses in its own cluster file. Only if its machine "+
 			"is gone for good, see \"Replace a machine\" in docs/members.md. To wait until all serve:", r.startIt()),
 			Command: waitCommand + ask}
+	case r.hasConflict: // with a later generation; aboutConflicts covers the rest
+		return r.generationAdvice(current)
 	case r.keepsFormerData() && mayReplace && r.Generation != current && current != severalGenerations:
 		return r.generationAdvice(current)
 	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member,
@@ -179,7 +158,8 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 	case r.NewDisk != "" && !r.full && r.Role != "failed":
 		return r.newDiskAdvice(ask)
 	case r.Role == admin.StateRefused:
-		return r.newIDAdvice("has come back with another data directory, and takes part in nothing", ask)
+		return r.newIDAdvice("has come back with another data directory, and takes part in nothing. If the others were bootstrapped by "+
+			"mistake, restart them on their former directories, and do none of the following", ask)
 	case r.Role == admin.StateRemoved && r.Groups.Groups == 0:
 		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d was removed, and never rejoins by itself: stop it, and put its data "+
 			"directory aside. To get it back, start it on an empty one; connect status then has the command that adds it.", r.ID)}
@@ -209,6 +189,7 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 
 // newIDAdvice is for a node that cannot come back under the id of its member.
 func (r *Row) newIDAdvice(why, ask string) *Advice {
-	return &Advice{Situation: NeedsNewID, Text: fmt.Sprintf("Node %d %s. Stop it, start it with an empty directory, with join = true "+
-		"and an id that was never used, and put it in the place of member %d.", r.ID, why, r.ID), Command: r.replaceCommand(ask)}
+	return &Advice{Situation: NeedsNewID, Text: fmt.Sprintf("Node %d %s. Stop it and keep its directory. Start it with an empty one, "+
+		"with join = true and an id that was never used, and put it in the place of member %d.", r.ID, why, r.ID),
+		Command: r.replaceCommand(ask)}
 }

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -83,35 +84,39 @@ func OneForEach(answers []Answer) []Answer {
 	return list
 }
 
-// Newest is the membership of a group with the highest version, nil when no member has one. A node from before a restore may know
-// a higher version than the cluster has, so only one generation counts.
+// Newest is the membership of a group with the highest version, nil when no member has one. Versions of different histories are
+// unrelated, so only one history counts, preferably one in which the group has a leader.
 func Newest(answers []Answer, group uint64) *admin.Membership {
-	var membership *admin.Membership
-	current := generationOf(answers, group)
-	for i := range answers {
-		g := answers[i].Group(group)
-		if g != nil && len(g.Membership.Voters) > 0 && answers[i].Status.Generation == current &&
-			(membership == nil || g.Membership.Version > membership.Version) {
-			membership = &g.Membership
+	var all, led []Answer
+	for _, a := range answers {
+		if g := a.Group(group); g != nil && len(g.Membership.Voters) > 0 {
+			all = append(all, a)
+			if g.Leader != 0 {
+				led = append(led, a)
+			}
 		}
 	}
-	return membership
+	current := CurrentHistory(all)
+	if len(led) > 0 {
+		current = CurrentHistory(led)
+	}
+	var newest *admin.Membership
+	for _, a := range all {
+		if m := &a.Group(group).Membership; a.Status.History() == current && (newest == nil || m.Version > newest.Version) {
+			newest = m
+		}
+	}
+	return newest
 }
 
-// generationOf returns the latest generation in which the group has a leader, else the latest one.
-func generationOf(answers []Answer, group uint64) (generation string) {
-	isLed := false
-	for i := range answers {
-		g := answers[i].Group(group)
-		switch {
-		case g == nil || len(g.Membership.Voters) == 0:
-		case g.Leader != 0 && !isLed:
-			generation, isLed = answers[i].Status.Generation, true
-		case g.Leader != 0 == isLed:
-			generation = max(generation, answers[i].Status.Generation)
-		}
+// CurrentHistory returns the [admin.Status.History] of the oldest cluster of the latest generation. All answers must have a status.
+func CurrentHistory(answers []Answer) string {
+	if len(answers) == 0 {
+		return ""
 	}
-	return generation
+	return slices.MinFunc(answers, func(a, b Answer) int {
+		return cmp.Or(cmp.Compare(b.Status.Generation, a.Status.Generation), a.Status.Created.Compare(b.Status.Created))
+	}).Status.History()
 }
 
 func isMember(membership *admin.Membership, id uint64) bool {

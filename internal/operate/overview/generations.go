@@ -69,7 +69,7 @@ func (r *Row) generationAdvice(current string) *Advice {
 			"part in nothing: the cluster was restored or recovered without it. Stop it, put its data directory aside, and start it on an "+
 			"empty one.", r.ID)}
 	case isBound && r.Generation > current:
-		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, and the members that serve "+
+		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, and the other members "+
 			"were not, or from another backup. Either stop these, put their data directories aside and restore them from the same "+
 			"backup, or stop member %d, put its data directory aside, and start it on an empty one.", r.ID, r.ID)}
 	case r.missesLeader && r.newDir && strings.Contains(r.Error, "this node refuses others"): // in the words of package node

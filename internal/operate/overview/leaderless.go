@@ -30,7 +30,7 @@ func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) 
 		return aboutGenerations(rows), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
 	case len(stoppedMembers(rows)) > 0, isLedFromAfar(rows), hasFollowedLeader(rows, m):
 		return nil, rows
-	case slices.ContainsFunc(rows, func(r Row) bool { return r.member && (r.cannotStart() || r.logFull) }):
+	case slices.ContainsFunc(rows, func(r Row) bool { return r.member && (r.cannotStart() || r.logFull || r.hasConflict) }):
 		return nil, rows // a more likely cause than the network
 	}
 	return &Advice{Situation: NoLeader, Text: "A majority answers, and no leader serves yet. An election takes about a second. If there " +

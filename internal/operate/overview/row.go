@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/clusterid"
 )
 
 // Row is the status of one member, and of one group on it.
@@ -35,6 +38,8 @@ type Row struct {
 	Groups    admin.Summary            `json:"groups"`
 	// Generation of the cluster that the member's data belongs to: "" until it is restored or recovered.
 	Generation string `json:"generation,omitempty"`
+	// UUID is that of the member's cluster, or "" if it is in none.
+	UUID string `json:"uuid,omitempty"`
 	// NewDisk describes the progress of a member that has lost its log, such as "new disk, catching up: 340 of 1024
 	// MiB".
 	NewDisk string `json:"new_disk,omitempty"`
@@ -66,9 +71,9 @@ type Row struct {
 	peerConnected bool
 	// elsewhere says where the others expect a member that has no leader.
 	elsewhere elsewhere
-	// namesake: the node does not serve because its cluster file names another cluster with the same id.
-	namesake bool
-	lostLog  bool // has lost its log of the group, and does not vote yet
+	// hasConflict: the node may be in the wrong one of two clusters with the same id.
+	hasConflict bool
+	lostLog     bool // has lost its log of the group, and does not vote yet
 	// needsRepair: cannot start the group until a peer supplies what is corrupted or missing on its disk.
 	needsRepair bool
 	// needsReplace: has lost its log, and only an operator gets it admitted.
@@ -81,8 +86,9 @@ type Row struct {
 	hasTwin      bool   // a member is connected to another node with this id
 	dir          string // the data directory, as the node names it
 
-	incarnation uint64   // 0 without a status
-	apartFrom   []uint64 // the members that have found it to be of another cluster
+	incarnation uint64    // 0 without a status
+	created     time.Time // as in admin.Status
+	lastIndex   uint64
 
 	otherCA          uint64 // see peerOfOtherCA
 	certificateLacks string // as in admin.Status
@@ -136,17 +142,17 @@ const FullDisk = "the disk is full: the log has no room for more"
 // Rows makes a row for each member, by id.
 func Rows(answers []Answer, group uint64) []Row {
 	membership := Newest(answers, group)
-	commits := map[string]uint64{} // by generation, because their logs have nothing to do with each other
+	commits := map[string]uint64{} // by history, because indexes of different ones are unrelated
 	for i := range answers {
 		if g := answers[i].Group(group); g != nil {
-			of := answers[i].Status.Generation
+			of := answers[i].Status.History()
 			commits[of] = max(commits[of], g.Commit)
 		}
 	}
 	var rows []Row
 	for i := range answers {
 		r := rowOf(&answers[i], group, commits)
-		r.member = membership == nil || r.namesake || isMember(membership, r.ID)
+		r.member = membership == nil || r.hasConflict || isMember(membership, r.ID)
 		r.lostLog = answers[i].hasLostLog(group)
 		r.admitted = membership != nil && slices.Contains(membership.NewDisks, r.ID) && (r.Leader != 0 || len(r.Transfers) > 0)
 		r.moved, r.hasTwin = hasMoved(&answers[i], membership), hasTwin(&answers[i], answers)
@@ -173,8 +179,8 @@ func Rows(answers []Answer, group uint64) []Row {
 	markDifferences(rows, answers, group, membership)
 	markSlow(rows)
 	markSplitBrain(rows)
-	markApart(rows, answers)
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.ID-1, b.ID-1) })
+	markConflicts(rows, answers)
 	return rows
 }
 
@@ -209,9 +215,9 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 		return r
 	}
 	s := a.Status
-	r.incarnation = s.Self.Incarnation
+	r.incarnation, r.UUID, r.created = s.Self.Incarnation, s.UUID, s.Created
 	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
-	r.namesake, r.needsReplace, r.dir = s.Namesake, s.Manual, s.Disk.Directory
+	r.hasConflict, r.needsReplace, r.dir = s.Conflict != "" || s.Namesake, s.Manual, s.Disk.Directory
 	r.Slow, r.logFull = s.Slow, s.Log.Full
 	r.otherCA, r.certificateLacks = peerOfOtherCA(s), s.CertificateLacks
 	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused
@@ -220,7 +226,10 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	}
 	if g := a.Group(group); g != nil {
 		r.Term, r.Leader, r.Commit, r.Applied = g.Term, g.Leader, g.Commit, g.Applied
-		r.Lag = commits[s.Generation] - min(g.Applied, commits[s.Generation])
+		r.lastIndex, r.Lag = g.LastIndex, commits[s.History()]-min(g.Applied, commits[s.History()])
+		if r.UUID == "" && r.hasData() { // releases up to 0.3 report none
+			r.UUID = clusterid.Derive(s.Cluster, generation.ID(s.Generation)).UUID
+		}
 		r.LogBytes, r.SnapshotIndex, r.SnapshotBytes = g.LogBytes, g.SnapshotIndex, g.SnapshotBytes
 		r.SnapshotAge, r.SnapshotTook, r.Standstill = g.SnapshotAge, g.SnapshotTook, g.Standstill
 		r.Transfers, r.needsRepair = g.Transfers, needsRepair(g)

@@ -44,7 +44,7 @@ func memberRows() []row {
 			then: func(d *drill) { d.paste(d.advised(overview.NotAdded, "Node 3")) }},
 		{situation: overview.OtherCluster, says: "check the cluster id", byHand: restoreFiles,
 			cause: func(d *drill) { d.restartEmpty(d.Nodes[2], `id = "test"`, `id = "other"`) }},
-		{situation: overview.TwoClusters, cause: copyFile, says: "Check its addresses", byHand: func(d *drill) {
+		{situation: overview.TwoClusters, variant: "copied file", cause: copyFile, says: "Check its addresses", byHand: func(d *drill) {
 			d.flags = " --admin " + d.Nodes[0].Admin
 			restoreFiles(d)
 		}},

@@ -33,10 +33,11 @@ func table() []row {
 		shortDiskRows(),
 		memoryRows(),
 
+		conflictRows(),
 		memberRows(),
 		movedRows(),
 		slowRows(),
-		fileRows(), apartRows(),
+		fileRows(),
 		accessRows(),
 		serviceRows(),
 		fullDiskRows(),

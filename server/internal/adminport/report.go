@@ -90,10 +90,8 @@ func (a *Port) report(only uint64) *admin.Status {
 	if errors.Is(ready, node.ErrNewDisk) && a.backend.First.Ready() == nil { // only other groups have not admitted this node yet
 		st.State = admin.StateNotReady
 	}
-	st.BeganApart = a.backend.Node.BeganApart()
 	if ready != nil {
 		st.NotReady = ready.Error()
-		st.Namesake = st.State == admin.StateRefused && a.backend.Node.MeetsNamesake()
 	}
 	for _, g := range a.backend.Node.Groups() {
 		status, notReady := g.Status(), g.Ready()
@@ -112,6 +110,10 @@ func (a *Port) report(only uint64) *admin.Status {
 		report.LogBytes = bytes[report.Group]
 		st.Groups = append(st.Groups, report)
 	}
+	cluster := a.backend.Node.Cluster() // after the groups: a status with data and no UUID would pass for that of an earlier release
+	st.UUID, st.Created, st.Conflict = cluster.UUID, cluster.Created.UTC(), cluster.Conflict
+	//lint:ignore SA1019 the status keeps the keys of earlier releases
+	st.Namesake, st.BeganApart = st.Conflict != "", a.backend.Node.BeganApart()
 	st.Manual = st.NewDisk && a.backend.Config.Raft.ReplaceAfter < 0
 	for _, p := range a.backend.Node.Peers() {
 		report := admin.Peer{ID: p.ID, Address: p.Address, Connected: p.Connected,

@@ -1,0 +1,105 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/generation"
+)
+
+// TwoClusters is the situation in which the nodes are in several clusters with the same id.
+const TwoClusters Situation = "two-clusters"
+
+// History describes the responding nodes that have one cluster UUID.
+type History struct {
+	UUID      string
+	Created   time.Time // zero for a derived UUID, which counts as older than any other
+	Members   []uint64
+	LastIndex uint64
+	hasLeader bool
+}
+
+// Histories returns the clusters that the nodes are in, the oldest first. It omits those that a restore or a recovery has superseded.
+func Histories(rows []Row) (list []History) {
+	for _, r := range rows {
+		if r.UUID == "" || r.isSuperseded(rows) {
+			continue
+		}
+		i := slices.IndexFunc(list, func(h History) bool { return h.UUID == r.UUID })
+		if i < 0 {
+			i, list = len(list), append(list, History{UUID: r.UUID, Created: r.created})
+		}
+		h := &list[i]
+		h.Members, h.LastIndex = append(h.Members, r.ID), max(h.LastIndex, r.lastIndex)
+		h.hasLeader = h.hasLeader || r.Leader != 0
+	}
+	slices.SortStableFunc(list, func(a, b History) int { return a.Created.Compare(b.Created) })
+	return list
+}
+
+// isSuperseded reports whether another node has a later generation that can stem from this node's cluster. It cannot if this cluster
+// was bootstrapped afterwards.
+func (r *Row) isSuperseded(rows []Row) bool {
+	return r.UUID != "" && slices.ContainsFunc(rows, func(other Row) bool {
+		return other.Generation > r.Generation && !r.created.Truncate(time.Second).After(generation.ID(other.Generation).Time())
+	})
+}
+
+// markConflicts makes the nodes unhealthy that are not in the oldest cluster. Such a node may consider itself healthy.
+func markConflicts(rows []Row, answers []Answer) {
+	histories := Histories(rows)
+	for i := range rows {
+		r := &rows[i]
+		var isForeign bool
+		if len(histories) > 1 {
+			isForeign = r.UUID != "" && r.UUID != histories[0].UUID
+		} else {
+			isForeign = slices.ContainsFunc(answers, r.isForeignTo)
+		}
+		if isForeign {
+			r.hasConflict, r.member = true, true
+			r.Healthy, r.serves, r.onlyDiffers, r.onlySlow = false, false, false, false
+			r.Error = cmp.Or(r.Error, "it is in another cluster with the same id")
+		}
+	}
+}
+
+// isForeignTo reports whether a peer has found this node to be in another cluster. UUIDs do not show that if the node does not
+// respond, or if release 0.3 has bootstrapped both clusters.
+func (r *Row) isForeignTo(peer Answer) bool {
+	if peer.Status == nil {
+		return false
+	}
+	incarnation, ok := peer.Status.BeganApart[r.ID]
+	return ok && (r.incarnation == 0 || r.incarnation == incarnation)
+}
+
+// aboutConflicts returns the only advice while the nodes may be in several clusters, else nil. Each cluster may have the only copy
+// of some writes, so the advice keeps every directory. It has no command, which could move a node into the wrong cluster.
+func aboutConflicts(rows []Row) (list []Advice) {
+	const caution = "Delete no directory and change no member: see \"Two clusters with one id\" in docs/incidents.md."
+	if histories := Histories(rows); len(histories) > 1 {
+		oldest := histories[0]
+		otherwise := "stop all nodes, and run connect recover on the directories of the older cluster only"
+		if oldest.hasLeader {
+			otherwise = "rename their present directories and keep them, and start the nodes with the older cluster's file"
+		}
+		for _, h := range histories[1:] {
+			list = append(list, Advice{Situation: TwoClusters, Text: fmt.Sprintf("Cluster %s (%s) is newer than cluster %s (%s), which "+
+				"has the same id. If a cluster file has a wrong address, correct it. Otherwise the newer one was probably bootstrapped "+
+				"by mistake: restart its nodes on their former directories. If there are none, %s. %s",
+				h.UUID, membersText(h.Members), oldest.UUID, membersText(oldest.Members), otherwise, caution)})
+		}
+		return list
+	}
+	for _, r := range rows {
+		if r.hasConflict && !r.isSuperseded(rows) {
+			list = append(list, Advice{Situation: TwoClusters, Member: r.ID, Text: fmt.Sprintf("Node %d is not in the same cluster as "+
+				"some other nodes of the cluster file. If it has just started on an empty directory, ask again in a few seconds. "+
+				"Check its addresses and its data directory, and then restart it. %s", r.ID, caution)})
+		}
+	}
+	return list
+}

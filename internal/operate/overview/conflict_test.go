@@ -1,0 +1,90 @@
+package overview_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/raft/clusterid"
+)
+
+// bootstrapped puts nodes into a cluster that was bootstrapped in some year.
+func bootstrapped(answers []overview.Answer, uuid string, year int) {
+	for _, a := range answers {
+		a.Status.UUID, a.Status.Created = uuid, time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+	}
+}
+
+func TestConflicts(t *testing.T) {
+	t.Parallel()
+	const restoredIn2021 = "20210101000000-0123456789abcdef"
+	reject := func(answers []overview.Answer) {
+		for _, a := range answers {
+			a.Status.State, a.Status.NotReady, a.Status.Conflict = admin.StateRefused, "conflict", "conflict"
+		}
+	}
+	for _, test := range []struct {
+		name      string
+		change    func(a []overview.Answer)
+		situation overview.Situation
+		says      string
+	}{
+		{"one real disk returns", func(a []overview.Answer) {
+			bootstrapped(a[:2], "new", 2022)
+			bootstrapped(a[2:], "old", 2020)
+			stray(a[2:])
+		}, overview.TwoClusters, "connect recover on the directories of the older cluster"},
+		{"it is of an earlier release", func(a []overview.Answer) { bootstrapped(a[:2], "new", 2022); stray(a[2:]) },
+			overview.TwoClusters, "Cluster new (members 1 2) is newer"},
+		{"it was restored before the bootstrap", func(a []overview.Answer) {
+			bootstrapped(a[:2], "new", 2022)
+			restored(a[2:], restoredIn2021)
+			stray(a[2:])
+		}, overview.TwoClusters, "Cluster new (members 1 2) is newer"},
+		{"a member has bootstrapped alone", func(a []overview.Answer) { bootstrapped(a[:2], "old", 2020); bootstrapped(a[2:], "new", 2022) },
+			overview.TwoClusters, "rename their present directories and keep them"},
+		{"a restore has left out a member", func(a []overview.Answer) {
+			restored(a[:2], restoredIn2021)
+			bootstrapped(a[2:], "old", 2020)
+			stray(a[2:])
+			reject(a[2:])
+		}, overview.EarlierGeneration, "Member 3"},
+		{"only one member was restored", func(a []overview.Answer) {
+			bootstrapped(a[:2], "old", 2020)
+			reject(a[:2])
+			restored(a[2:], restoredIn2021)
+			stray(a[2:])
+		}, overview.LaterGeneration, "Member 3"},
+		{"release 0.3 reports another origin", func(a []overview.Answer) { a[0].Status.BeganApart = map[uint64]uint64{3: 7} },
+			overview.TwoClusters, "Node 3"},
+		{"an earlier release reports a conflict", func(a []overview.Answer) { stray(a[2:]); a[2].Status.Namesake = true },
+			overview.TwoClusters, "Node 3"},
+		{"an earlier release only refuses the directory", func(a []overview.Answer) { stray(a[2:]); a[2].Status.State = admin.StateRefused },
+			overview.NeedsNewID, "keep its directory"},
+	} {
+		answers := three()
+		test.change(answers)
+		rows := overview.Rows(answers, 1)
+		list := overview.Next(answers, rows, 1)
+		if len(list) != 1 || list[0].Situation != test.situation || !strings.Contains(list[0].Text, test.says) {
+			t.Errorf("%s: the advice is %+v", test.name, list)
+		} else if test.situation == overview.TwoClusters && list[0].Command != "" {
+			t.Errorf("%s: the advice has the command %q", test.name, list[0].Command)
+		}
+		if overview.Verdict(rows) == nil {
+			t.Errorf("%s: the cluster counts as healthy", test.name)
+		}
+	}
+}
+
+func TestUpgradeIsNoConflict(t *testing.T) {
+	t.Parallel()
+	answers := three()
+	answers[0].Status.UUID = clusterid.Derive(answers[0].Status.Cluster, "").UUID
+	rows := overview.Rows(answers, 1)
+	if list, err := overview.Next(answers, rows, 1), overview.Verdict(rows); len(list) > 0 || err != nil {
+		t.Errorf("the advice is %+v, the verdict %v", list, err)
+	}
+}

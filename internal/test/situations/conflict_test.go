@@ -1,0 +1,65 @@
+package situations
+
+import (
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+// bootstrapAlone reinstalls the third node with a file that names no other member, and lets it take a write while the others are down.
+func bootstrapAlone(d *drill) {
+	kill(1, 2, 3)(d)
+	text, err := os.ReadFile(d.Config)
+	d.must(err)
+	parts := slices.DeleteFunc(strings.Split(string(text), "[[member]]"), func(part string) bool {
+		return strings.Contains(part, d.Nodes[0].Peer) || strings.Contains(part, d.Nodes[1].Peer)
+	})
+	d.restartEmpty(d.Nodes[2], string(text), strings.Join(parts, "[[member]]"))
+	d.write()
+	d.Kill(d.Nodes[2])
+	d.StartAll()
+}
+
+// bootstrapUnmounted starts all nodes on empty directories, and then restarts the first on its real one.
+func bootstrapUnmounted(d *drill) {
+	d.write() // commits the first write on the first node too
+	kill(1, 2, 3)(d)
+	for _, n := range d.Nodes {
+		d.restartEmpty(n)
+	}
+	d.Ready()
+	first := d.Nodes[0]
+	d.Kill(first)
+	first.Dir = strings.TrimSuffix(first.Dir, otherDir)
+	d.Start(first)
+	d.Nodes[1].AwaitNotReady("bootstrapped by mistake")
+	d.advised(overview.TwoClusters, "(members 2 3) is newer")
+	if !strings.Contains(d.shown, " ago, members 2 3, last index ") {
+		d.t.Errorf("the clusters are not listed:\n%s", d.shown)
+	}
+}
+
+func conflictRows() []row {
+	return []row{
+		{situation: overview.TwoClusters, cause: bootstrapUnmounted, says: "restart its nodes on their former directories", byHand: restoreFiles},
+		{situation: overview.TwoClusters, variant: "one disk is left", cause: bootstrapUnmounted, says: "run connect recover",
+			byHand: func(d *drill) {
+				kill(1, 2, 3)(d)
+				if d.try("connect recover "+overview.Word(d.Nodes[0].Dir)+" "+overview.Word(d.Nodes[1].Dir)+d.flags) == 0 {
+					d.t.Fatalf("connect recover accepts directories of two clusters:\n%s", d.shown)
+				}
+				d.Wipe(d.Nodes[1])
+				d.Wipe(d.Nodes[2])
+				d.connect("recover " + overview.Word(d.Nodes[0].Dir))
+				recoverAndAddMembers(d)
+			}},
+		{situation: overview.TwoClusters, variant: "bootstrapped alone", cause: bootstrapAlone, says: "rename their present directories",
+			byHand: func(d *drill) {
+				d.Wipe(d.Nodes[2])
+				d.Nodes[2].Config = ""
+				d.StartAll()
+			}},
+	}
+}
