@@ -29,19 +29,24 @@ func TestBackupTellsANewClusterFromReplacedMembers(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		servers, configs := openThree(t, groupsService)
-		if early := backupHeaderOf(t, configs[0]); len(early.Incarnations) != 3 {
-			t.Errorf("before the registration the header is %+v, want the incarnations of the connected members", early)
-		}
+		early := backupHeaderOf(t, configs[1])
 		awaitRegistered(t, configs[0])
 		first := backupHeaderOf(t, configs[0])
+		for uuid, want := range map[string]error{early.UUID: nil, "another": backup.ErrBegunAnew, "": backup.ErrBegunAnew} {
+			var h backup.History
+			if err := errors.Join(h.Add(&backup.Header{Cluster: first.Cluster, UUID: uuid}), h.Add(first)); !errors.Is(err, want) {
+				t.Errorf("after a backup with the UUID %q: %v, want %v", uuid, err, want)
+			}
+		}
+
+		// The rest is about clusters with a derived UUID.
 		follows := func(incarnations map[uint64]uint64, applied uint64, next *backup.Header) error {
 			var h backup.History
+			next.UUID = ""
 			return errors.Join(h.Add(&backup.Header{Cluster: next.Cluster, Incarnations: incarnations, Applied: applied}), h.Add(next))
 		}
-		for name, earlier := range map[string]map[uint64]uint64{"the same IDs": {1: 10, 2: 20, 3: 30}, "other IDs": {4: 40}} {
-			if err := follows(earlier, 2, first); !errors.Is(err, backup.ErrBegunAnew) {
-				t.Errorf("after a young cluster with %s: %v, want %v", name, err, backup.ErrBegunAnew)
-			}
+		if err := follows(map[uint64]uint64{1: 10, 2: 20, 3: 30}, 2, first); !errors.Is(err, backup.ErrBegunAnew) {
+			t.Errorf("after a young cluster: %v, want %v", err, backup.ErrBegunAnew)
 		}
 		lostDirectory := map[uint64]uint64{3: first.Incarnations[3]}
 		if err := follows(lostDirectory, 2, first); err != nil {

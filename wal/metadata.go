@@ -34,12 +34,12 @@ func (l *Log) SetMetadata(metadata []byte) error {
 	return nil
 }
 
-// ReadMetadata returns the [Log.Metadata] of the log in o.Dir, without opening the log. It returns nil if there is no superblock.
-func ReadMetadata(o InspectOptions) ([]byte, error) {
+// ReadMetadata returns the [Log.Metadata] of the log in o.Dir, without opening the log.
+func ReadMetadata(o InspectOptions) (metadata []byte, ok bool, err error) {
 	var files superblockState
 	s, err := files.open(readOnlyFS{orOS(o.FS)}, o.Dir, true)
 	if err = errors.Join(err, files.close()); err != nil || s == nil {
-		return nil, err
+		return nil, false, err
 	}
-	return s.metadata, nil
+	return s.metadata, true, nil
 }

@@ -55,8 +55,8 @@ func (t *backupClient) take(ctx context.Context, wanted *admin.Backup,
 		return nil, t.noSource(ctx, answers)
 	}
 	if others := passedOver(answers, sources); len(others) > 0 {
-		t.say("warning: this backup lacks the writes of members %s. They serve an earlier generation, and a backup is always of the "+
-			"latest one, whichever member --admin names: see \"Split brain\" in docs/incidents.md", overview.IDs(others))
+		t.say("warning: this backup lacks the writes of members %s. They serve an earlier generation or a second cluster. A backup is "+
+			"always of the oldest cluster of the latest generation, whichever member --admin names: see connect status", overview.IDs(others))
 	}
 	slices.SortStableFunc(sources, func(a, b admin.Member) int { return t.lagged[a.ID].Compare(t.lagged[b.ID]) })
 	for _, m := range sources {

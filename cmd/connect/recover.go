@@ -18,6 +18,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/recovery"
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -176,6 +177,7 @@ func survivorOf(s *admin.Status, address string) *recovery.Survivor {
 		if len(g.Membership.Voters) == 0 {
 			continue
 		}
+		survivor.UUID = cmp.Or(s.UUID, clusterid.Derive(s.Cluster, survivor.Generation).UUID)
 		// A node of an earlier release does not tell the term of its last entry: it may be the newest.
 		last := recovery.Position{Term: cmp.Or(g.LastTerm, g.Term), Index: max(g.LastIndex, g.Commit)}
 		survivor.Groups[g.Group] = &recovery.Group{

@@ -6,7 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/operate/recovery"
+	"github.com/connectraft/connect/internal/raft/clusterid"
 )
 
 // comparison is how a backup relates to the survivors.
@@ -30,6 +32,12 @@ func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
 	if len(v.Groups) > 0 && given.whole.Generation != string(v.Groups[0].Best.Generation) {
 		r.say("the backup is of generation %s, and cannot be compared with what is left", cmp.Or(given.whole.Generation, "0"))
 		r.saved.hasMore, r.saved.hasLess = given.whole.Generation > string(v.Groups[0].Best.Generation), true
+		return nil
+	}
+	uuid := cmp.Or(given.whole.UUID, clusterid.Derive(v.Cluster, generation.ID(given.whole.Generation)).UUID)
+	if len(v.Groups) > 0 && cmp.Or(v.Groups[0].Best.UUID, uuid) != uuid {
+		r.say("the backup is of another cluster with the same id, UUID %s, and cannot be compared with what is left", uuid)
+		r.saved.hasMore, r.saved.hasLess = true, true
 		return nil
 	}
 	var less []uint64

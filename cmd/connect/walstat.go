@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -30,6 +33,7 @@ type otherFile struct {
 type stated struct {
 	verified
 	OtherFiles []otherFile `json:"other_files"`
+	UUID       string      `json:"uuid,omitempty"`
 }
 
 func (n *inspection) stat() error {
@@ -41,20 +45,34 @@ func (n *inspection) stat() error {
 	if err != nil {
 		return err
 	}
+	uuid := n.uuid(r)
 	if n.json {
-		if err := n.printJSON(stated{n.verified(r), others}); err != nil {
+		if err := n.printJSON(stated{n.verified(r), others, uuid}); err != nil {
 			return err
 		}
 		return verdict(r)
 	}
 	printDamage(n.OutOrStdout(), r)
 	n.printf("cluster %q, node %d, incarnation %d\n", r.ClusterID, r.NodeID, r.Incarnation)
+	if uuid != "" {
+		n.printf("cluster UUID %s\n", uuid)
+	}
 	n.printFloor(r)
 	n.printf("%s in segments, %s live\n\n", bytesText(r.DiskBytes), bytesText(r.LiveBytes))
 	n.printFiles(r, others)
 	n.printf("\n")
 	n.printGroups(r)
 	return verdict(r)
+}
+
+// uuid returns the UUID of the log's cluster, or "" if the log is empty or the UUID is unreadable.
+func (n *inspection) uuid(r *wal.Report) string {
+	g, err := generation.Before(filepath.Join(n.dir, ".."))
+	if err != nil || len(r.Groups) == 0 {
+		return ""
+	}
+	uuid, _ := recovery.ReadUUID(n.dir, r.ClusterID, g) // the rest of the report is still useful
+	return uuid
 }
 
 // otherFiles lists what is in the directory besides segments.

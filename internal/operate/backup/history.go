@@ -6,15 +6,15 @@ import (
 )
 
 // ErrBegunAnew is returned by [History.Add] for a cluster that has lost its data directories and begun anew with empty
-// ones. It has the same name and generation as before, so only the incarnations tell.
+// ones. It has the same name and generation as before.
 var ErrBegunAnew = errors.New("the cluster has begun anew without its data")
 
 // History is what the headers of successive backups say about the cluster. Its zero value has seen none.
 type History struct {
-	isKnown             bool
-	cluster, generation string
-	incarnations        map[uint64]uint64
-	applied             uint64
+	isKnown                   bool
+	cluster, generation, uuid string
+	incarnations              map[uint64]uint64
+	applied                   uint64
 }
 
 // Add adds the header of the next backup. It returns an error, and adds nothing, if the backup belongs to another
@@ -24,7 +24,7 @@ func (h *History) Add(next *Header) error {
 		return fmt.Errorf("the earlier backups are of cluster %q, generation %q, and the later one is of cluster %q, generation %q",
 			h.cluster, h.generation, next.Cluster, next.Generation)
 	}
-	if h.isAnew(next) {
+	if h.isKnown && h.isAnew(next) {
 		return fmt.Errorf("%w: no member is left that had its present data directory before", ErrBegunAnew)
 	}
 	if !h.isKnown {
@@ -33,11 +33,13 @@ func (h *History) Add(next *Header) error {
 	for member, incarnation := range next.Incarnations {
 		h.incarnations[member] = incarnation
 	}
-	h.applied = max(h.applied, next.Applied)
+	h.uuid, h.applied = next.UUID, max(h.applied, next.Applied)
 	return nil
 }
 
-// isAnew reports whether the cluster has begun anew: none of its earlier data directories is left. One member with a
+// isAnew reports whether the cluster was bootstrapped again. A UUID from a bootstrap decides that.
+//
+// Two histories can share a derived UUID. Then the sign is that none of the earlier data directories is left. One member with a
 // new directory proves nothing, because its id may have been given to a new node. One known directory proves the
 // opposite, because a new cluster and a member of the old one refuse each other.
 //
@@ -45,6 +47,9 @@ func (h *History) Add(next *Header) error {
 // cluster. In the first case the log has only grown, a replica was removed, and the membership has changed
 // since the previous backup.
 func (h *History) isAnew(next *Header) bool {
+	if h.uuid != "" || next.UUID != "" {
+		return h.uuid != next.UUID
+	}
 	hasChanged := false
 	for member, incarnation := range next.Incarnations {
 		before, ok := h.incarnations[member]
@@ -52,9 +57,6 @@ func (h *History) isAnew(next *Header) bool {
 			return false
 		}
 		hasChanged = hasChanged || ok
-	}
-	if next.AllIncarnations && len(h.incarnations) > 0 {
-		return true
 	}
 	if h.applied != 0 && next.MembersChanged > h.applied {
 		return false

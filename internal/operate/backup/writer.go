@@ -37,14 +37,14 @@ type Header struct {
 	Member     uint64    `json:"member"`               // that it was taken from
 	Taken      time.Time `json:"taken"`                // when it was begun, by the clock that this member trusts
 	Program    string    `json:"program,omitempty"`
+	// UUID is that of the cluster. It is empty if it is derived from Cluster and Generation.
+	UUID string `json:"uuid,omitempty"`
 	// Incarnations tells the data directories of the members apart, by member; see [History].
 	Incarnations map[uint64]uint64 `json:"incarnations,omitempty"`
 	// Applied is the index up to which that member had applied the log of the first group when the backup was begun.
 	Applied uint64 `json:"applied,omitempty"`
 	// MembersChanged is the index in that log of the last change of the members. It is 0 until a replica has been removed.
 	MembersChanged uint64 `json:"members_changed,omitempty"`
-	// AllIncarnations says that Incarnations has every data directory that was ever a member of the cluster.
-	AllIncarnations bool `json:"all_incarnations,omitempty"`
 	// Lags says that the member could not catch up with the leaders in time. The entries that it sends are committed, but
 	// writes that were acknowledged before Taken may be missing.
 	Lags bool `json:"lags,omitempty"`

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// originName is the file, in the directory of a log, that says which cluster the log began as: see node/origin.go.
+// originName is the file, in the directory of a log, by which release 0.3 told clusters of one name apart. It is only read.
 const originName = "origin"
 
 // ReadOrigin returns the origin of the log with an incarnation. It returns "" if the file is missing, damaged or of another log.
@@ -27,11 +27,6 @@ func ReadOrigin(files vfs.FS, logDir string, incarnation uint64) string {
 		return origin
 	}
 	return ""
-}
-
-// WriteOrigin durably stores the origin of the log with an incarnation.
-func WriteOrigin(files vfs.FS, logDir string, incarnation uint64, origin string) error {
-	return vfs.ReplaceFile(files, filepath.Join(logDir, originName), []byte(encodeOrigin(incarnation, origin)))
 }
 
 // encodeOrigin returns the content of the file. Its checksum covers the incarnation, so it is void beside another log.

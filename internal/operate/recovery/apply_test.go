@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -19,6 +20,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/test/porttest"
@@ -255,15 +257,47 @@ func TestLogsOfTwoOriginsAreNotCompared(t *testing.T) {
 		d := (&disk{t: t, dir: t.TempDir(), id: uint64(i + 1), groups: map[uint64]*history{
 			1: {terms: []uint64{2, 2, 2}[:i+1], commit: 2, voters: []uint64{1, 2, 3}}}}).write()
 		if origin != "" {
-			d.must(generation.WriteOrigin(vfs.OS{}, filepath.Join(d.dir, "wal"), read(t, d).Target.Incarnation, origin))
+			sum := crc32.ChecksumIEEE(fmt.Append(nil, read(t, d).Target.Incarnation, " ", origin))
+			d.must(os.WriteFile(filepath.Join(d.dir, "wal", "origin"), fmt.Appendf(nil, "%s %08x\n", origin, sum), 0o600))
 		}
 		survivors = append(survivors, read(t, d).Target)
 	}
 	if _, err := recovery.Judge(survivors[:2]); err != nil {
 		t.Errorf("a log without an origin: %v", err)
 	}
-	if _, err := recovery.Judge(survivors); !strings.Contains(fmt.Sprint(err), "began as two clusters") {
+	if _, err := recovery.Judge(survivors); !strings.Contains(fmt.Sprint(err), "belong to two clusters") {
 		t.Errorf("two origins: %v", err)
+	}
+}
+
+func TestRecoveryChecksAndVoidsTheUUID(t *testing.T) {
+	t.Parallel()
+	withUUID := func(id uint64, uuid string) *disk {
+		d := (&disk{t: t, dir: t.TempDir(), id: id, groups: map[uint64]*history{
+			1: {terms: []uint64{2, 2}, commit: 2, voters: []uint64{1, 2, 3}}}}).write()
+		log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(d.dir, "wal"), SegmentBytes: 64 << 10,
+			Identity: wal.Identity{ClusterID: "test", NodeID: id}})
+		d.must(err)
+		d.must(log.SetMetadata(clusterid.Record{UUID: uuid}.Encode()))
+		d.must(log.Close())
+		return d
+	}
+	one, unknown := withUUID(1, "a"), withUUID(2, "a")
+	superblocks, _ := filepath.Glob(filepath.Join(unknown.dir, "wal", "superblock.*"))
+	for _, file := range superblocks {
+		unknown.must(os.Remove(file))
+	}
+	for d, fits := range map[*disk]bool{withUUID(2, "a"): true, unknown: true, withUUID(2, "b"): false, withUUID(2, ""): false} {
+		other, err := recovery.Read(d.dir)
+		d.must(err)
+		if _, err := recovery.Judge([]*recovery.Survivor{read(t, one).Target, other}); (err == nil) != fits {
+			t.Errorf("with the UUID %q: %v", other.UUID, err)
+		}
+	}
+	result, err := read(t, one).Apply()
+	one.must(err)
+	if got, want := read(t, one).Target.UUID, clusterid.Derive("test", result.Generation).UUID; got != want {
+		t.Errorf("after the recovery the UUID is %s, want %s", got, want)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/vfs"
@@ -85,7 +86,24 @@ func read(dir string) (*Survivor, error) {
 		return nil
 	}
 	err = wal.ViewStopped(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(dir, logDir)}, store.ends, view)
+	if err == nil && len(s.Groups) > 0 {
+		s.UUID, err = ReadUUID(filepath.Join(dir, logDir), s.Cluster, s.Generation)
+	}
 	return s, errors.Join(err, store.close())
+}
+
+// ReadUUID returns the cluster UUID of a log that has data, in a data directory of generation g. It returns "" if both superblocks
+// are lost.
+func ReadUUID(walDir, cluster string, g generation.ID) (string, error) {
+	metadata, ok, err := wal.ReadMetadata(wal.InspectOptions{Dir: walDir})
+	if !ok {
+		return "", err
+	}
+	record, err := clusterid.Decode(metadata, g)
+	if err != nil || record.UUID != "" {
+		return record.UUID, err
+	}
+	return clusterid.Derive(cluster, g).UUID, nil
 }
 
 // snapshots are those of a data directory. The store is nil if it has never had any.

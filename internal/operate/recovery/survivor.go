@@ -39,7 +39,8 @@ type Survivor struct {
 	Life, Incarnation uint64
 	Cluster           string
 	Generation        generation.ID // after an interrupted recovery, still the old generation
-	Origin            string        // which cluster its log began as; "" = not known
+	UUID              string        // of its cluster; "" = not known, or it has no data
+	Origin            string        // distinguishes clusters that release 0.3 has bootstrapped; "" = none
 	Dir               string        // "" = the directory is not available
 	Admin             string        // of a running node; "" = none runs
 	Interrupted       bool          // Dir is the target of an unfinished recovery

@@ -90,7 +90,7 @@ func (c *Choice) isAsGood(s *Survivor) bool {
 
 // sort checks that the survivors belong to one cluster, and sets those of earlier generations apart.
 func (v *Verdict) sort(survivors []*Survivor) error {
-	seen := map[uint64]*Survivor{}
+	var current []*Survivor
 	for _, s := range survivors {
 		v.Cluster = cmp.Or(v.Cluster, s.Cluster)
 		if s.Cluster != v.Cluster {
@@ -98,27 +98,27 @@ func (v *Verdict) sort(survivors []*Survivor) error {
 		}
 	}
 	newest := newestOf(survivors)
-	var first *Survivor // with an origin
 	for _, s := range survivors {
 		if s.Generation != newest {
 			v.Behind = append(v.Behind, s)
 			continue
 		}
-		if other := seen[s.ID]; other != nil {
-			return fmt.Errorf("%s and %s are both of member %d: name only the one that it used last", other.place(),
-				s.place(), s.ID)
+		for _, other := range current {
+			if conflict(s.UUID, other.UUID) || conflict(s.Origin, other.Origin) { // equal terms and indexes do not mean equal entries
+				return fmt.Errorf("%s and %s belong to two clusters with the same id: stop all nodes, and name only the directories of "+
+					"one cluster; connect wal dump shows what each has", other.place(), s.place())
+			}
+			if other.ID == s.ID {
+				return fmt.Errorf("%s and %s are both of member %d: name only the one that it used last", other.place(), s.place(), s.ID)
+			}
 		}
-		seen[s.ID] = s
-		if s.Origin == "" {
-			continue
-		}
-		if first = cmp.Or(first, s); s.Origin != first.Origin { // equal terms and indexes do not mean equal entries
-			return fmt.Errorf("%s and %s began as two clusters with the same id: name only the directories of the one that is to go "+
-				"on; connect wal dump shows what each has", first.place(), s.place())
-		}
+		current = append(current, s)
 	}
 	return nil
 }
+
+// conflict reports whether two identifiers are both known, and differ.
+func conflict(a, b string) bool { return a != "" && b != "" && a != b }
 
 func newestOf(survivors []*Survivor) (newest generation.ID) {
 	for _, s := range survivors {

@@ -69,36 +69,24 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 // addHistory fills in the fields by which backup.History tells this cluster from another one with the same name. The cluster
 // registers the incarnations of its initial members after the bootstrap; this node always knows its own.
 func (a *Port) addHistory(h *backup.Header) {
+	if cluster := a.backend.Node.Cluster(); !cluster.Created.IsZero() {
+		h.UUID = cluster.UUID
+	}
 	h.Incarnations = map[uint64]uint64{a.backend.Config.Node.ID: a.backend.Node.Incarnation()}
 	first := a.backend.Node.Group(backend.FirstGroup)
 	if first == nil {
 		return
 	}
 	m := first.Membership()
-	h.Applied, h.AllIncarnations = first.Applied(), len(m.Voters) > 0
+	h.Applied = first.Applied()
 	for _, member := range slices.Concat(m.Voters, m.Learners, m.Leaving) {
-		switch {
-		case member.ID == a.backend.Config.Node.ID:
-		case member.Incarnation == 0:
-			h.AllIncarnations = false
-			a.addConnected(h.Incarnations, member.ID)
-		default:
+		if member.ID != a.backend.Config.Node.ID && member.Incarnation != 0 {
 			h.Incarnations[member.ID] = member.Incarnation
 		}
 	}
 	// Registration changes the membership too, but only a removal explains why an earlier data directory is gone.
 	if first.HasRemovedReplica() {
-		h.MembersChanged, h.AllIncarnations = m.Version, false
-	}
-}
-
-// addConnected adds the incarnation of a member that is not registered yet, if it is connected. Otherwise two early backups from
-// different members would have no member in common to compare.
-func (a *Port) addConnected(incarnations map[uint64]uint64, member uint64) {
-	for _, p := range a.backend.Node.Peers() {
-		if p.ID == member && p.Connected && p.Incarnation != 0 {
-			incarnations[member] = p.Incarnation
-		}
+		h.MembersChanged = m.Version
 	}
 }
 
