@@ -216,7 +216,7 @@ func TestProblems(t *testing.T) {
 					`"data/1" here, by --data or by CONNECT_NODE_DATA`}},
 		{"id out of range", line(7, `id = 0`), config.Overrides{}, []string{
 			`cluster.toml:7: member.id = 0: want a number of 1 or more, below 2^62`}},
-		{"id of a later life", line(7, `id = 4611686018427387904`), config.Overrides{ID: "4611686018427387905"}, []string{
+		{"id of a replica", line(7, `id = 4611686018427387904`), config.Overrides{ID: "4611686018427387905"}, []string{
 			`command line: -id = "4611686018427387905": want a number of 1 or more, below 2^62`,
 			`cluster.toml:7: member.id = 4611686018427387904: want a number of 1 or more, below 2^62`}},
 		{"replacement too soon", valid + "[raft]\nreplace_after = \"999ms\"\n", config.Overrides{}, []string{

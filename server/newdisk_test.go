@@ -117,7 +117,7 @@ func TestNotReadyWhileAnyGroupLacksTheNewLog(t *testing.T) {
 }
 
 // A node of one cluster loses its log, and gets a file that names the members of another one with the same id.
-func TestNodeWithANewLogIsNoProxyOfANamesake(t *testing.T) {
+func TestNodeWithANewLogIsNoProxyOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		others := threeConfigs(t)

@@ -36,7 +36,7 @@ func TestProbeBehindAWriteAfterAStart(t *testing.T) {
 		for {
 			reply, err := wire.ReadFrame(conn, 1<<20)
 			if err != nil {
-				t.Fatalf("no sign of life: %v", err)
+				t.Fatalf("no keep-alive: %v", err)
 			}
 			if reply.ID == 2 {
 				return

@@ -66,8 +66,8 @@ func writeCertificates(t *testing.T) (config.TLS, identities) {
 	return config.TLS{Cert: dir + "/node.crt", Key: dir + "/node.key", CA: dir + "/ca.crt"}, known
 }
 
-// knock asks a port of a server something, with the certificate of who, and returns why not.
-func knock(t *testing.T, s *server.Server, port string, who *tls.Config) error {
+// tryPort asks a port of a server something, with the certificate of who, and returns why not.
+func tryPort(t *testing.T, s *server.Server, port string, who *tls.Config) error {
 	switch port {
 	case "RESP":
 		conn, err := nettest.Dial(t, s.ClientAddr().String())
@@ -144,7 +144,7 @@ func TestWhoMayConnect(t *testing.T) {
 						served = test.atAdmin
 					}
 					for i, who := range callers {
-						err := knock(t, s, port, known[who])
+						err := tryPort(t, s, port, known[who])
 						if want := served[i] == 'y'; want != (err == nil) {
 							t.Errorf("%s, %s: %v; want it served: %v", port, who, err, want)
 						}

@@ -18,7 +18,7 @@ import (
 )
 
 // backupSilence is how long a member may send nothing before the client gives up on it. A member that is preparing a
-// backup sends a sign of life every 5 s.
+// backup sends a keep-alive every 5 s.
 const backupSilence = 15 * time.Second
 
 // backupClient takes backups from the members of a cluster.

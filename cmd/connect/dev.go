@@ -26,8 +26,8 @@ const (
 
 // Only tests change these.
 var (
-	devPatience = 10 * time.Second // for a node to serve, before connect dev goes on without it or says what it waits for
-	devLife     = 3 * time.Second  // a process that ends sooner has failed to start
+	devPatience  = 10 * time.Second // for a node to serve, before connect dev goes on without it or says what it waits for
+	devUptimeMin = 3 * time.Second  // a process that ends sooner has failed to start
 )
 
 // devFlags are the flags of connect dev.

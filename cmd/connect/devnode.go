@@ -87,7 +87,7 @@ func (n *devNode) keep(ctx context.Context) {
 			asked <- p
 		}
 		short++
-		if asked = n.wait(ctx, p.ended, time.After(devLife)); asked == nil && ctx.Err() == nil && !p.hasEnded() {
+		if asked = n.wait(ctx, p.ended, time.After(devUptimeMin)); asked == nil && ctx.Err() == nil && !p.hasEnded() {
 			if short = 0; n.down.Swap(nil) != nil {
 				n.announce(p)
 			}

@@ -115,7 +115,7 @@ func (f *follower) print(line []byte) error {
 		if err := json.Unmarshal(line, &e); err != nil {
 			return err
 		}
-		e.Peer = replicaid.Member(e.Peer) // an older node reports lives
+		e.Peer = replicaid.Member(e.Peer) // an older node reports replica IDs
 		f.printf("%s\n", eventText(&e))
 	}
 	err := flush(f.OutOrStdout())

@@ -29,13 +29,13 @@ import (
 
 // site is a cluster of real servers in this process, which the command line operates. It keeps all that people get to see.
 type site struct {
-	t       *testing.T
-	dir     string
-	head    string // of the cluster file, without the members
-	members map[uint64]string
-	servers map[uint64]*server.Server
-	lives   []uint64 // later ones that were seen on the disks
-	seats   []string // that were reserved
+	t        *testing.T
+	dir      string
+	head     string // of the cluster file, without the members
+	members  map[uint64]string
+	servers  map[uint64]*server.Server
+	replicas []uint64 // later ones that were seen on the disks
+	seats    []string // that were reserved
 
 	mu    sync.Mutex
 	shown bytes.Buffer
@@ -106,7 +106,7 @@ func (s *site) start(ids ...uint64) {
 	}
 }
 
-// stop ends servers, and notes which lives their logs have.
+// stop ends servers, and notes which replicas their logs have.
 func (s *site) stop(ids ...uint64) {
 	s.t.Helper()
 	for _, id := range ids {
@@ -114,7 +114,7 @@ func (s *site) stop(ids ...uint64) {
 		delete(s.servers, id)
 		r, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(s.data(id), "wal")})
 		if err == nil && replicaid.IsRandom(r.NodeID) {
-			s.lives = append(s.lives, r.NodeID)
+			s.replicas = append(s.replicas, r.NodeID)
 		}
 	}
 }
@@ -245,23 +245,23 @@ func (s *site) hasVoters(want string) {
 	}
 }
 
-// checkShown looks for the ids of later lives in all that was printed, served and logged.
+// checkShown looks for the ids of rejoined replicas in all that was printed, served and logged.
 func (s *site) checkShown() {
 	if s.t.Failed() {
 		s.t.Logf("the end of what was shown:\n%s", s.shown.Bytes()[max(0, s.shown.Len()-16<<10):])
 		return
 	}
-	if len(s.lives) == 0 {
-		s.t.Error("no member has had a later life")
+	if len(s.replicas) == 0 {
+		s.t.Error("no member has had a rejoined replica")
 	}
 	var forms []string
-	for _, id := range s.lives {
+	for _, id := range s.replicas {
 		forms = append(forms, fmt.Sprint(id), fmt.Sprintf("%x", id), regexp.QuoteMeta(fmt.Sprint(float64(id))))
 	}
 	long := regexp.MustCompile(`.{0,200}(` + strings.Join(forms, "|") + `).{0,100}`)
 	for line := range strings.Lines(s.shown.String()) {
 		if slices.ContainsFunc(forms, func(f string) bool { return strings.Contains(line, strings.ReplaceAll(f, `\`, "")) }) {
-			s.t.Errorf("the id of a life is shown: %s", long.FindString(line))
+			s.t.Errorf("the id of a replica is shown: %s", long.FindString(line))
 		}
 	}
 }
@@ -315,7 +315,7 @@ func TestOperatorReplacesADisk(t *testing.T) {
 	s := newSite(t, 3, "never")
 	s.begin(1, 2, 3)
 	s.run("group", "create", "2")
-	for range 2 { // a first life, then a later one
+	for range 2 { // an initial replica, then a later one
 		s.loseDisk(2)
 		command := "connect member replace 2=" + s.admin(2)
 		s.says(2, command)
@@ -350,9 +350,9 @@ func TestOperatorReplacesADisk(t *testing.T) {
 	s.serves(5)
 }
 
-// A member loses the end of its log and rejoins. Then the two others lose theirs, so that only the later life is whole. They come
+// A member loses the end of its log and rejoins. Then the two others lose theirs, so that only the rejoined replica is whole. They come
 // back with the same file.
-func TestRecoverFromALaterLife(t *testing.T) {
+func TestRecoverFromARejoinedReplica(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3, "1s")
 	s.begin(1, 2, 3)

@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) {
 	askTimeout, twiceTime = waittest.Patience, waittest.Max // a starved machine exceeds the real ones
-	devPatience, devLife = waittest.Patience, waittest.Patience
+	devPatience, devUptimeMin = waittest.Patience, waittest.Patience
 	proctest.AsProgram(main)
 	for _, variable := range []string{"CONNECT_CONFIG", "CONNECT_CERTS"} {
 		if err := os.Unsetenv(variable); err != nil {

@@ -80,7 +80,7 @@ func logDir(dir string) (string, error) {
 	return "", fmt.Errorf("there is no log in %s", dir)
 }
 
-// read reads the log. The report has the ids of members where the log has those of their lives.
+// read reads the log. The report has member numbers where the log has replica IDs.
 func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
 	began := time.Now()
 	p := newProgress(escape.Raw(n.ErrOrStderr()), began)

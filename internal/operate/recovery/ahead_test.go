@@ -75,7 +75,7 @@ func TestSnapshotThatIsAheadOfTheLog(t *testing.T) {
 	d.serves(map[uint64]string{1: "nine "})
 }
 
-// The end of a life is marked in a group of which no survivor has anything. That must not stop the other groups.
+// A log is fenced in a group of which no survivor has anything. That must not stop the other groups.
 func TestLostEndOfAGroupThatDoesNotGoOn(t *testing.T) {
 	t.Parallel()
 	d := &disk{t: t, dir: t.TempDir(), id: 1}

@@ -76,7 +76,7 @@ func (v *Verdict) rewrite(g generation.ID) (err error) {
 	}
 	defer func() { err = errors.Join(err, t.snaps.close()) }()
 	t.log, err = wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(t.Dir, logDir), Existing: true, Repair: true,
-		Identity: wal.Identity{ClusterID: t.Cluster, NodeID: t.Life}, SegmentBytes: segmentBytes(t.Dir),
+		Identity: wal.Identity{ClusterID: t.Cluster, NodeID: t.ReplicaID}, SegmentBytes: segmentBytes(t.Dir),
 		Snapshots: t.snaps.ends})
 	if err != nil {
 		return err
@@ -187,20 +187,20 @@ func (t *target) soleMemberUpdate(c *Choice, term uint64) (wal.Update, error) {
 		errs = append(errs, add(leave))
 	}
 	alone := &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointExplicit.Enum(),
-		Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: new(t.Life)}}}
+		Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: new(t.ReplicaID)}}}
 	isMember := false
 	for _, id := range ids(state) {
-		if id == t.Life {
+		if id == t.ReplicaID {
 			isMember = true
 			continue
 		}
 		alone.Changes = append(alone.Changes, &pb.ConfChangeSingle{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: new(id)})
 	}
 	if !isMember {
-		alone.Context = apply.AppendMembers(nil, []apply.Member{{ID: t.Life, Incarnation: t.Incarnation}})
+		alone.Context = apply.AppendMembers(nil, []apply.Member{{ID: t.ReplicaID, Incarnation: t.Incarnation}})
 	}
 	errs = append(errs, add(alone), add(leave))
-	u.State = &wal.State{Term: term, Vote: t.Life, Commit: last}
+	u.State = &wal.State{Term: term, Vote: t.ReplicaID, Commit: last}
 	return u, errors.Join(errs...)
 }
 

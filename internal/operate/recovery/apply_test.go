@@ -301,8 +301,8 @@ func TestRecoveryChecksAndVoidsTheUUID(t *testing.T) {
 	}
 }
 
-// A later life goes on alone, whether it had its member's vote already or not. What earlier lives have left does not count.
-func TestLaterLifeGoesOn(t *testing.T) {
+// A rejoined replica goes on alone, whether it had its member's vote already or not. What earlier replicas have left does not count.
+func TestRejoinedReplicaGoesOn(t *testing.T) {
 	t.Parallel()
 	two, three := replicaid.New(2, 1<<40), replicaid.New(3, 1<<41)
 	for _, voters := range [][]uint64{{1, two, three}, {1, 2, three}} {

@@ -74,7 +74,7 @@ func read(dir string) (*Survivor, error) {
 		if id == (wal.Identity{}) {
 			return fmt.Errorf("%s: %w", dir, ErrNoLog)
 		}
-		s.ID, s.Life, s.Incarnation, s.Cluster = replicaid.Member(id.NodeID), id.NodeID, id.Incarnation, id.ClusterID
+		s.ID, s.ReplicaID, s.Incarnation, s.Cluster = replicaid.Member(id.NodeID), id.NodeID, id.Incarnation, id.ClusterID
 		s.Origin = generation.ReadOrigin(vfs.OS{}, filepath.Join(dir, logDir), id.Incarnation)
 		for group, log := range groups {
 			r := &reader{dir: dir, group: group, log: log, store: store}

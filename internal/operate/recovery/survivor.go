@@ -35,17 +35,17 @@ import (
 // Survivor is what is left of a member: a data directory, a running node, or both.
 type Survivor struct {
 	ID uint64 // of the member
-	// Life is the id in its log (package replicaid); 0 for a running node, which reports only member ids.
-	Life, Incarnation uint64
-	Cluster           string
-	Generation        generation.ID // after an interrupted recovery, still the old generation
-	UUID              string        // of its cluster; "" = not known, or it has no data
-	Origin            string        // distinguishes clusters that release 0.3 has bootstrapped; "" = none
-	Dir               string        // "" = the directory is not available
-	Admin             string        // of a running node; "" = none runs
-	Interrupted       bool          // Dir is the target of an unfinished recovery
-	Ended             string        // an earlier log in Dir, which the node has given up; "" = none
-	Groups            map[uint64]*Group
+	// ReplicaID is the id in its log (package replicaid); 0 for a running node, which reports only member ids.
+	ReplicaID, Incarnation uint64
+	Cluster                string
+	Generation             generation.ID // after an interrupted recovery, still the old generation
+	UUID                   string        // of its cluster; "" = not known, or it has no data
+	Origin                 string        // distinguishes clusters that release 0.3 has bootstrapped; "" = none
+	Dir                    string        // "" = the directory is not available
+	Admin                  string        // of a running node; "" = none runs
+	Interrupted            bool          // Dir is the target of an unfinished recovery
+	Ended                  string        // an earlier log in Dir, which the node has given up; "" = none
+	Groups                 map[uint64]*Group
 }
 
 // IsWhole reports whether the survivor has groups, and none of them is damaged.
@@ -72,7 +72,7 @@ type Group struct {
 	Term   uint64        // the highest that it has heard of
 	Commit uint64        // up to here it knows the entries to be committed
 	Until  time.Time     // replicated time of the last of these; zero = not known
-	State  *pb.ConfState // the members after the last entry: their lives if it was read from a log
+	State  *pb.ConfState // the members after the last entry: their replica IDs if it was read from a log
 	Leader uint64        // as a running node reports it; 0 = none
 	// Damage says what cannot be read; "" = nothing. Unusable says why the group cannot go on from here at all.
 	Damage, Unusable string
@@ -96,20 +96,20 @@ func (g *Group) termAt(index uint64) uint64 {
 	return 0
 }
 
-// members returns the members of some lives, each once and in order.
-func members(lives []uint64) []uint64 {
-	list := replicaid.Members(lives)
+// members returns the members of some replicas, each once and in order.
+func members(replicas []uint64) []uint64 {
+	list := replicaid.Members(replicas)
 	slices.Sort(list)
 	return slices.Compact(list)
 }
 
-// isAmong reports whether s is among the ids that knownBy knows. If both were read from logs, the life must match too:
-// another life of the same member has not made the same promises.
+// isAmong reports whether s is among the ids that knownBy knows. If both were read from logs, the replica ID must match too:
+// another replica of the same member has not cast the same votes or acknowledged the same entries.
 func (s *Survivor) isAmong(ids []uint64, knownBy *Survivor) bool {
-	if s.Life == 0 || knownBy.Life == 0 {
+	if s.ReplicaID == 0 || knownBy.ReplicaID == 0 {
 		return slices.Contains(members(ids), s.ID)
 	}
-	return slices.Contains(ids, s.Life)
+	return slices.Contains(ids, s.ReplicaID)
 }
 
 // ids returns everybody in a configuration, in order.

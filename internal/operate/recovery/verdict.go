@@ -241,7 +241,7 @@ func (v *Verdict) chooseTarget(current []*Survivor) {
 	v.Done = v.Target != nil && !v.Target.Interrupted && len(v.Groups) > 0
 	for _, c := range v.Groups {
 		state := c.Best.Groups[c.Group].State
-		v.Done = v.Done && c.Best == v.Target && len(c.Voters) == 1 && slices.Equal(state.GetVoters(), []uint64{c.Best.Life})
+		v.Done = v.Done && c.Best == v.Target && len(c.Voters) == 1 && slices.Equal(state.GetVoters(), []uint64{c.Best.ReplicaID})
 	}
 	if v.Done { // members that have joined since the recovery keep their directories
 		v.Sources = slices.DeleteFunc(v.Sources, func(s *Survivor) bool {

@@ -13,7 +13,7 @@ import (
 
 // survivor is a stopped member with groups 1, 2, … that end at these positions.
 func survivor(id uint64, voters []uint64, ends ...recovery.Position) *recovery.Survivor {
-	s := &recovery.Survivor{ID: replicaid.Member(id), Life: id, Cluster: "test", Dir: fmt.Sprint("data/", id), Groups: map[uint64]*recovery.Group{}}
+	s := &recovery.Survivor{ID: replicaid.Member(id), ReplicaID: id, Cluster: "test", Dir: fmt.Sprint("data/", id), Groups: map[uint64]*recovery.Group{}}
 	for i, last := range ends {
 		s.Groups[uint64(i+1)] = &recovery.Group{Last: last, Term: last.Term, Commit: last.Index - 1,
 			State: recovery.Members(voters, nil, nil)}
@@ -30,7 +30,7 @@ func at(term, index uint64) recovery.Position { return recovery.Position{Term: t
 
 func running(leader uint64) func(*recovery.Survivor) {
 	return func(s *recovery.Survivor) {
-		s.Life, s.Dir, s.Admin = 0, "", "127.0.0.1:1"
+		s.ReplicaID, s.Dir, s.Admin = 0, "", "127.0.0.1:1"
 		s.Groups[1].Leader = leader
 	}
 }
@@ -38,7 +38,7 @@ func running(leader uint64) func(*recovery.Survivor) {
 func TestWhoKnowsMost(t *testing.T) {
 	five, three, later := []uint64{1, 2, 3, 4, 5}, []uint64{1, 2, 3}, generation.New("")
 	newTwo := replicaid.New(2, 1<<40)
-	renewed := []uint64{1, newTwo, 3}
+	rejoined := []uint64{1, newTwo, 3}
 	for _, c := range []struct {
 		name      string
 		survivors []*recovery.Survivor
@@ -63,13 +63,13 @@ func TestWhoKnowsMost(t *testing.T) {
 			[]uint64{2}, 2, ""},
 		{"a majority of one of two groups", []*recovery.Survivor{survivor(1, []uint64{1}, at(2, 9)),
 			survivor(2, three, at(2, 9), at(2, 9))}, []uint64{2, 2}, 2, ""},
-		{"a majority with a later life", []*recovery.Survivor{survivor(1, renewed, at(2, 9)), survivor(newTwo, renewed, at(2, 10))},
+		{"a majority with a rejoined replica", []*recovery.Survivor{survivor(1, rejoined, at(2, 9)), survivor(newTwo, rejoined, at(2, 10))},
 			[]uint64{2}, 2, "a majority is left: start the members 1 2 on"},
-		{"a majority with a later life that runs", []*recovery.Survivor{survivor(1, renewed, at(2, 10)),
+		{"a majority with a rejoined replica that runs", []*recovery.Survivor{survivor(1, rejoined, at(2, 10)),
 			with(survivor(2, three, at(2, 9)), running(0))}, []uint64{1}, 1, "a majority is left"},
-		{"a later life that has no vote yet", []*recovery.Survivor{survivor(1, three, at(2, 10)), survivor(newTwo, three, at(2, 9))},
+		{"a rejoined replica that has no vote yet", []*recovery.Survivor{survivor(1, three, at(2, 10)), survivor(newTwo, three, at(2, 9))},
 			[]uint64{1}, 1, ""},
-		{"a life that was replaced", []*recovery.Survivor{survivor(1, renewed, at(2, 10)), survivor(2, three, at(2, 9))},
+		{"a replica that was replaced", []*recovery.Survivor{survivor(1, rejoined, at(2, 10)), survivor(2, three, at(2, 9))},
 			[]uint64{1}, 1, ""},
 		{"a leader", []*recovery.Survivor{survivor(1, three, at(2, 9)), with(survivor(2, three, at(2, 10)), running(3))},
 			[]uint64{2}, 1, "group 1 has a leader, member 3"},

@@ -110,8 +110,8 @@ func dropAddress(d *drill) {
 func expireMajority(d *drill) {
 	d.Kill(d.Nodes[0])
 	for _, n := range d.Nodes[1:] {
-		// A node takes no certificate that has expired already, so its life has to outlast the start, however long that takes.
-		for life := time.Second; !d.startsWithin(n, life); life *= 2 {
+		// A node takes no certificate that has expired already, so its validity has to outlast the start, however long that takes.
+		for validity := time.Second; !d.startsWithin(n, validity); validity *= 2 {
 		}
 	}
 	d.advised(overview.CertificateExpired, "Member 2")
@@ -122,10 +122,10 @@ func expireMajority(d *drill) {
 	}
 }
 
-// startsWithin restarts a node with a certificate that expires after life, and reports whether it has come up with it.
-func (d *drill) startsWithin(n *proctest.Node, life time.Duration) (isUp bool) {
+// startsWithin restarts a node with a certificate that expires after validity, and reports whether it has come up with it.
+func (d *drill) startsWithin(n *proctest.Node, validity time.Duration) (isUp bool) {
 	d.Kill(n)
-	end := time.Now().Add(life + time.Second).Truncate(time.Second)
+	end := time.Now().Add(validity + time.Second).Truncate(time.Second)
 	d.resign(n, func(c *x509.Certificate) { c.NotAfter = end })
 	d.Start(n)
 	d.await("the node is up, or its certificate has expired", func() bool {

@@ -49,7 +49,7 @@ func recoverAndAddMembers(d *drill) {
 	d.paste(d.printed("connect member add"))
 }
 
-// loseHighID adds a member whose id has no room for later lives, and restarts it on an empty directory.
+// loseHighID adds a member whose id is too high for random replica IDs, and restarts it on an empty directory.
 func loseHighID(d *drill) {
 	n := d.Add(1)[0]
 	d.Become(n, 70000)

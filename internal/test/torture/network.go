@@ -58,7 +58,7 @@ func (n *network) assign(id uint64, slot int) {
 	n.mu.slots[id] = slot
 }
 
-// slot finds a node by the id that its peers know, which is the id of its life.
+// slot finds a node by the id that its peers know, which is its replica ID.
 func (n *network) slot(id uint64) (slot int, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -21,6 +21,6 @@ func TestStatusOfAnOlderNodeNamesMembers(t *testing.T) {
 		t.Errorf("got %+v\nwant %+v", s.Groups[0], want)
 	}
 	if want.Membership.ToMembers() {
-		t.Error("a membership without later lives is translated")
+		t.Error("a membership without rejoined replicas is translated")
 	}
 }

@@ -101,9 +101,9 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 	}
 }
 
-// TestLostDirectoryWithAddressesOfANamesake has a member come back empty, with a file in which the other members have admin
+// TestLostDirectoryWithAddressesOfAnotherCluster has a member come back empty, with a file in which the other members have admin
 // or client addresses of another cluster with the same id. Its clients must not get there.
-func TestLostDirectoryWithAddressesOfANamesake(t *testing.T) {
+func TestLostDirectoryWithAddressesOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	production, staging := proctest.New(t, proctest.Self(t), 3, ""), proctest.New(t, proctest.Self(t), 3, "")
 	production.StartAll()
@@ -129,8 +129,8 @@ func TestLostDirectoryWithAddressesOfANamesake(t *testing.T) {
 	}
 }
 
-// TestNodesThatBeganAloneSaySo gives a common file to nodes that each began as a cluster of one.
-func TestNodesThatBeganAloneSaySo(t *testing.T) {
+// TestNodesThatBootstrappedAloneSaySo gives a common file to nodes that each began as a cluster of one.
+func TestNodesThatBootstrappedAloneSaySo(t *testing.T) {
 	t.Parallel()
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "")

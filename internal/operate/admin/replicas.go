@@ -7,10 +7,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// A node of a release without lives (package replicaid) takes a member's later life for a new member, and reports it under its long
-// id. The methods here translate such reports, so that a cluster looks the same from every node during an upgrade.
+// A node of a release without random replica IDs (package replicaid) takes such a replica for a new member, and reports its replica
+// ID. The methods here translate such reports, so that a cluster looks the same from every node during an upgrade.
 
-// ToMembers replaces the ids of lives by those of their members.
+// ToMembers replaces replica IDs with member numbers.
 func (s *Status) ToMembers() {
 	for i := range s.Groups {
 		g := &s.Groups[i]
@@ -35,8 +35,8 @@ func transfersToMembers(list []SnapshotTransfer) {
 	}
 }
 
-// ToMembers lists each member once, in the first of Voters, Learners and Leaving that has one of its lives, and reports
-// whether there was a later life to translate.
+// ToMembers lists each member once, in the first of Voters, Learners and Leaving that has one of its replicas, and reports
+// whether there was a random replica ID to translate.
 func (m *Membership) ToMembers() bool {
 	if !slices.ContainsFunc(slices.Concat(m.Voters, m.Learners, m.Leaving), func(x Member) bool { return replicaid.IsRandom(x.ID) }) {
 		return false
