@@ -49,8 +49,8 @@ var accents = []accent{
 	{10, []faultKind{faultJoint, faultJoint, faultChange}, func(p *plan, _ *rand.Rand) {
 		p.config.replicas, p.config.spares = max(3, p.config.replicas), 4
 	}},
-	// Members that rejoin with a new life, and suffer a fault at some step of that.
-	{20, []faultKind{faultLate, faultDoor}, func(p *plan, r *rand.Rand) {
+	// Members that rejoin with a new replica, and suffer a fault at some step of that.
+	{20, []faultKind{faultLate, faultRejoin}, func(p *plan, r *rand.Rand) {
 		p.config.replicas = max(3, p.config.replicas)
 		if r.IntN(3) > 0 { // otherwise few rejoin before the faults end
 			shortElections(p)

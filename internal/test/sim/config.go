@@ -15,6 +15,7 @@ type config struct {
 	laggard          uint64  // host that is upgraded only after the faults; may be an id without a host
 	registers        bool    // the leader registers the incarnations of the first members
 	durable          bool    // the state machines keep their state on disk
+	upgraded         bool    // a release up to 0.3 has bootstrapped the cluster, so its UUID is derived
 	fewWrong         bool    // only a minority's wall clocks may jump
 	busy             bool    // a node counts as busy as soon as one group writes
 
@@ -93,7 +94,7 @@ func drawConfig(r *rand.Rand) config {
 	}
 	c.spares = choose(r, 0, 1, 2, 4)
 	c.quiesces = r.IntN(2) == 0
-	c.refuses = r.IntN(2) == 0 && c.groups == 1 // a node does not know of groups that it is not a member of
+	c.refuses = r.IntN(2) == 0
 	c.registers = r.IntN(2) == 0
 	c.rollout = choose(r, readFirst, writeAtOnce, writeAtOnce)
 	c.laggard = uint64(r.IntN(2 * c.replicas))

@@ -231,7 +231,7 @@ func (o *groupOracle) isSettled(c *configuration) bool {
 	for _, id := range c.state.GetVoters() {
 		h := o.w.host(id)
 		v := h.promised[o.id]
-		if !h.lost && h.life == id && c.index >= firstIndex && (v == nil || max(v.state.Commit, v.base) < c.index) {
+		if !h.lost && h.replicaID == id && c.index >= firstIndex && (v == nil || max(v.state.Commit, v.base) < c.index) {
 			return false
 		}
 	}
@@ -257,11 +257,11 @@ func (o *groupOracle) pending(known []configuration, v *logView) []configuration
 }
 
 // holds reports whether, in every configuration that may be in force, has is true for a majority of the
-// voters in their present lives.
+// voters in their present replicas.
 func (w *world) holds(has func(h *host, group uint64) bool) bool {
 	for _, o := range w.oracle.groups {
 		for _, s := range o.possible() {
-			if !majority(s, func(id uint64) bool { h := w.host(id); return h.life == id && has(h, o.id) }) {
+			if !majority(s, func(id uint64) bool { h := w.host(id); return h.replicaID == id && has(h, o.id) }) {
 				return false
 			}
 		}

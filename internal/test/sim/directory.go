@@ -2,28 +2,34 @@ package sim
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
 
-// directory is a data directory with the log of one life, and what the invariants know about it.
+// directory is a data directory with the log of one replica, and what the invariants know about it.
 type directory struct {
-	life, incarnation uint64
+	replicaID, incarnation uint64 // the member number and 0 until a process has opened the log
+	uuid                   string // "" until the log belongs to a cluster
+	metadata               []byte // of the log
+	isLegacy               bool   // a release up to 0.3 has created it
+	hasRetiredLog          bool
 
 	disk   *vfs.Mem
 	files  *recorder              // around disk
 	snaps  *snapStore             // the snapshots that are durable
 	states map[uint64]*savedState // by group, as of their last commits
-	ended  bool                   // it keeps the log of an earlier life
 
 	misread  bool   // its disk has returned wrong data, so groups may stop
 	spoiled  bool   // a bit of its disk was flipped once
-	emptied  bool   // its log was reset to empty, while the states still name this life
+	emptied  bool   // its log was reset to empty, while the states still name this replica
 	returned bool   // it was unmounted for a while, and the cluster may have gone on without it
 	weak     []bool // by group: it may lack what it has acknowledged
 	bare     []bool // by group: it has lost the snapshots that precede its log
@@ -46,10 +52,10 @@ type directory struct {
 	mending  []uint64 // groups whose holes were being filled; they may be filled even if that failed
 }
 
-// newDirectory makes an empty directory, in which a life will make its log.
-func (h *host) newDirectory(life uint64) *directory {
+// newDirectory makes an empty directory.
+func (h *host) newDirectory() *directory {
 	w, n := h.w, h.w.plan.config.groups+1
-	d := &directory{life: life, incarnation: w.rng.identity.Uint64() | 1, disk: vfs.NewMem(), snaps: newSnapStore(),
+	d := &directory{replicaID: h.id, disk: vfs.NewMem(), snaps: newSnapStore(),
 		states: map[uint64]*savedState{}, promised: map[uint64]*logView{}, owed: map[uint64]*debt{},
 		weak: make([]bool, n), bare: make([]bool, n), forgotten: make([]indexTerm, n), awaited: make([]indexTerm, n)}
 	d.files = &recorder{FS: d.disk, lies: w.is(skipSync), dirLies: w.is(skipDirSync)}
@@ -62,9 +68,7 @@ func (h *host) mount(d *directory) {
 	if h.directory != nil {
 		h.disarmAll()
 		h.giveRoom()
-		if h.hasPromised() && !slices.Contains(h.former, h.life) {
-			h.former = append(h.former, h.life)
-		}
+		h.hasLostLog = h.hasLostLog || h.hasPromised() || h.hasProposed()
 	}
 	if h.directory = d; !d.returned {
 		h.watch()
@@ -92,73 +96,107 @@ func (d *directory) hasPromised() bool {
 		slices.ContainsFunc(d.forgotten, func(at indexTerm) bool { return at != indexTerm{} })
 }
 
-// hasLost reports whether the present directory may lack something that this life of the host has
-// promised.
-func (h *host) hasLost(life uint64) bool { return h.life != life || slices.Contains(h.former, life) }
+// hasLost reports whether the directory does not have the log of a replica.
+func (d *directory) hasLost(id uint64) bool { return d.replicaID != id || d.uuid == "" }
 
-// isInDoubt reports whether the cluster may refuse the present life, or go on with another one, although
-// its log is intact.
-func (h *host) isInDoubt() bool {
-	if m, _ := h.w.oracle.groups[0].now().membership.Member(h.life); m.Incarnation != 0 && m.Incarnation != h.incarnation {
-		return true
-	}
-	if !h.returned && (replicaid.IsRandom(h.life) || len(h.former) == 0) {
-		return false
-	}
-	for _, o := range h.w.oracle.groups {
-		for _, s := range o.possible() {
-			if len(drive.OtherLives(s, h.life)) > 0 {
-				return true
-			}
-		}
-	}
-	return false
-}
+// hasProposed reports whether the log has taken part in a bootstrap, so that the cluster may count on it.
+func (h *host) hasProposed() bool { return h.isInitialReplica() && h.metadata != nil }
 
-// openStorage opens the log, or one in memory that stands in for it (node/storage.go).
-func (p *process) openStorage() (*wal.Log, error) {
-	h := p.h
-	log, err := p.openLog(h.ended || len(h.snaps.all) > 0 || len(h.states) > 0)
-	if err == nil && replicaid.IsRandom(h.life) && len(log.Groups()) == 0 && len(h.snaps.all) == 0 && !h.ended {
-		h.note("life forgotten")
-		p.w.stats.reached.add(lifeForgotten, true)
-		h.mount(h.newDirectory(h.id))
-		log, err = p.openLog(false)
-	}
-	damage, isDamage := errors.AsType[*wal.DamageError](err)
-	if p.lostLog = (errors.Is(err, wal.ErrMissing) || isDamage && damage.Group == 0) && h.hasPeers(); !p.lostLog {
-		return log, err
-	}
-	if !h.isWeak() && !h.misread {
-		p.w.violated("durability", "node %d has lost its log without a cause: %v", h.id, err)
-	}
-	h.note("log lost")
-	h.weaken()
-	p.w.stats.reached.add(logUnreadable, true)
-	return wal.Open(wal.Options{FS: vfs.NewMem(), Dir: walDir, SegmentBytes: 4 << 10, Inline: true,
-		Rand: randReader{p.w.rng.identity}, Identity: wal.Identity{ClusterID: h.cluster(), NodeID: h.id}})
-}
-
-// openLog opens the log of the directory, and checks it against what it has promised.
-func (p *process) openLog(existing bool) (*wal.Log, error) {
-	h, c := p.h, &p.w.plan.config
-	log, err := wal.Open(wal.Options{
-		FS:            h.files,
-		Dir:           walDir,
-		Identity:      wal.Identity{ClusterID: h.cluster(), NodeID: h.life, Incarnation: h.incarnation},
-		Rand:          randReader{p.w.rng.identity},
-		SegmentBytes:  c.segmentBytes,
-		CacheBytes:    c.cacheBytes,
-		Repair:        h.hasPeers(),
-		KeepIfEndLost: true,
-		Existing:      existing,
-		Snapshots:     h.snaps.intact,
-		Inline:        true,
-		Now:           func() time.Time { return time.Unix(0, h.local()) },
-		Logger:        p.w.logger(h.id, 0),
-	})
+// createLog creates the log of a directory that no process uses.
+func (h *host) createLog(d *directory, cluster string, updates ...wal.Update) {
+	log, err := wal.Open(wal.Options{FS: d.disk, Dir: walDir, Inline: true, SegmentBytes: h.w.plan.config.segmentBytes, Metadata: d.metadata,
+		Rand: randReader{h.w.rng.identity}, Identity: wal.Identity{ClusterID: cluster, NodeID: d.replicaID, Incarnation: d.incarnation}})
 	if err == nil {
-		h.checkRecovered(log)
+		err = errors.Join(log.Append(updates, true), log.Close())
 	}
-	return log, err
+	if err != nil {
+		h.w.violated("recovery", "a new log is not created: %v", err)
+	}
+}
+
+// initialStates returns the updates that start all groups at an index, in the term of the same number.
+func (w *world) initialStates(index uint64, voters ...uint64) (updates []wal.Update) {
+	for _, o := range w.oracle.groups {
+		updates = append(updates, wal.Update{Group: o.id, State: &wal.State{Term: index, Commit: index},
+			Mark: &wal.Mark{Index: index, Term: index, ConfState: &pb.ConfState{Voters: voters}}})
+	}
+	return updates
+}
+
+// dataDirectory is the directory that the host of a process has mounted, as package drive sees it.
+type dataDirectory struct{ *process }
+
+// OpenLog also checks the log against what it has promised.
+func (d dataDirectory) OpenLog(o wal.Options) (log *wal.Log, err error) {
+	h, c := d.h, &d.w.plan.config
+	o.FS, o.Dir, o.Rand, o.Logger = h.files, walDir, randReader{d.w.rng.identity}, d.node.Log
+	o.SegmentBytes, o.CacheBytes, o.Snapshots = c.segmentBytes, c.cacheBytes, h.snaps.intact
+	o.KeepIfEndLost, o.Inline = true, true
+	o.Now = func() time.Time { return time.Unix(0, h.local()) }
+	err = d.mayCrash(func() error {
+		log, err = wal.Open(o)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if h.incarnation == 0 {
+		h.replicaID, h.incarnation = log.Identity().NodeID, log.Identity().Incarnation
+	}
+	h.checkRecovered(log)
+	return log, nil
+}
+
+func (d dataDirectory) OpenPlaceholder(owner wal.Identity) (*wal.Log, error) {
+	if !d.h.isWeak() && !d.h.misread {
+		d.w.violated("durability", "node %d has lost its log without a cause", d.h.id)
+	}
+	d.h.note("log lost")
+	d.h.weaken()
+	d.w.stats.reached.add(logUnreadable, true)
+	return wal.Open(wal.Options{FS: vfs.NewMem(), Dir: walDir, SegmentBytes: 4 << 10, Inline: true,
+		Rand: randReader{d.w.rng.identity}, Identity: owner})
+}
+
+func (d dataDirectory) Contents() drive.Contents {
+	c := drive.Contents{States: slices.Sorted(maps.Keys(d.h.states)), HasRetiredLog: d.h.hasRetiredLog}
+	for _, s := range d.h.snaps.all {
+		c.Snapshots = union(c.Snapshots, []uint64{s.Group})
+	}
+	return c
+}
+
+func (d dataDirectory) RetireLog() error { return d.removeLog(true) }
+func (d dataDirectory) DeleteLog() error { return d.removeLog(false) }
+
+func (d dataDirectory) removeLog(isKept bool) error {
+	d.checkRemoval(isKept)
+	d.h.note("log removed", boolWord(isKept))
+	d.w.stats.reached.add(logRetired, isKept)
+	d.w.stats.reached.add(logDeleted, !isKept)
+	return d.mayCrash(func() error {
+		next := d.h.newDirectory()
+		next.snaps, next.states, next.hasRetiredLog = d.h.snaps, d.h.states, isKept
+		d.h.mount(next)
+		return nil
+	})
+}
+
+func (d dataDirectory) RetireSnapshots() error {
+	return d.mayCrash(func() error {
+		d.h.snaps, d.h.states = newSnapStore(), map[uint64]*savedState{}
+		return nil
+	})
+}
+
+// Generation is always the first one: no cluster is restored or recovered.
+func (d dataDirectory) Generation() (generation.ID, error) { return "", nil }
+func (d dataDirectory) SetGeneration(generation.ID) error  { return nil }
+
+// Origin is set in every other legacy directory, because only one of the earlier releases stores it.
+func (d dataDirectory) Origin(uint64) string {
+	if d.h.isLegacy && d.h.id%2 == 1 {
+		return "origin"
+	}
+	return ""
 }

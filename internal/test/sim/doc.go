@@ -3,10 +3,10 @@
 // A cluster runs the production code: package drive with the cores and apply stages below it, over the
 // real log on vfs.Mem, connected by the real encodings of frames, under faults that the seed draws. The
 // simulation replaces what package node adds (goroutines, sockets, files) with events in virtual time;
-// see process.go and group.go. Snapshots are kept in memory, and of the handshakes only the refusals are
-// modelled (registry.go). A host is a member: when it loses its log it rejoins with a new life
-// (renewal.go, door.go). Meanwhile an operator changes the members of groups and moves leaderships. The
-// files named invariant_* check what must be true after every event. The same seed gives the same run:
+// see process.go and group.go. Snapshots are kept in memory, and handshakes are function calls
+// (handshake.go). A host is a member: when it loses its log it rejoins as a new replica (rejoin.go).
+// Meanwhile an operator changes the members of groups and moves leaderships. The files named
+// invariant_* check what must be true after every event. The same seed gives the same run:
 //
 //	go test ./internal/test/sim                                  a small set of seeds
 //	go test ./internal/test/sim -run TestSeeds -sim.seeds=5000   so many, from -sim.seed on

@@ -18,6 +18,8 @@ type plan struct {
 	// separates the bursts.
 	soon   time.Duration
 	faults []fault
+	// epilogue, unless nil, continues a run after its cluster has converged.
+	epilogue func(*world)
 }
 
 // fault is one entry of a plan's list of faults, which a failure report minimizes.
@@ -69,8 +71,8 @@ const (
 	faultWander                     // a node keeps changing sides of a partition, and its disk is slow
 	faultSetBack                    // the disk of a node is rolled back to an older copy
 	faultJoint                      // something happens while a change of members is half done
-	faultLate                       // a directory is unmounted, and returns at some step of the next life's rejoining
-	faultDoor                       // a directory is lost, and the next life or a leader dies at some step of rejoining
+	faultLate                       // a directory is unmounted, and returns at some step of the next replica's rejoining
+	faultRejoin                     // a directory is lost, and the next replica or a leader dies at some step of rejoining
 	faultEarly                      // first members lose their directories while the cluster begins
 	faultMajority                   // the directories of a majority are unmounted for a while
 	faultKinds
@@ -81,7 +83,7 @@ func (k faultKind) String() string {
 		"crash in recovery", "again", "pause", "rate", "jump", "stall", "full", "io", "read", "lie", "flip",
 		"wipe", "foreign disk", "rot", "isolate", "split", "one way", "partial", "clog", "change",
 		"move", "upgrade", "wander", "set back",
-		"joint", "late disk", "door", "early", "late majority"}[k]
+		"joint", "late disk", "rejoin", "early", "late majority"}[k]
 }
 
 // drawPlan draws a plan. Each run has a random subset of the kinds of faults, and its own pace. If kinds
@@ -127,6 +129,7 @@ func drawPlanWith(seed uint64, length time.Duration, set []func(*plan), only []f
 	p.config.fewWrong = p.config.spares == 0 && p.config.quiesces != p.config.registers
 	p.config.durable = p.config.durable || set == nil && seed%3 == 0
 	p.config.busy = p.config.busy || set == nil && seed%4 < 2
+	p.config.upgraded = p.config.upgraded || set == nil && seed%5 == 0
 	p.drawFaults(r, kinds)
 	return p
 }
@@ -186,7 +189,7 @@ func (w *world) inject(f fault) {
 		w.unmountMajority(f, r)
 	case faultEarly:
 		h.loseEarly(f, r)
-	case faultDoor:
+	case faultRejoin:
 		h.disturbRejoin(f, r)
 	case faultUpgrade:
 		h.injectUpgrade(f.lasts, r)

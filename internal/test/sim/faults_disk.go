@@ -1,15 +1,11 @@
 package sim
 
 import (
-	"errors"
 	"math/rand/v2"
 	"os"
 	"path"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"github.com/connectraft/connect/internal/vfs"
-	"github.com/connectraft/connect/wal"
 )
 
 func (w *world) injectDisk(f fault, h *host, r *rand.Rand) {
@@ -64,22 +60,10 @@ func (h *host) swapDisk() {
 	if h.proc != nil || h.foreign {
 		return
 	}
-	other := vfs.NewMem()
-	log, err := wal.Open(wal.Options{FS: other, Dir: walDir, Inline: true, SegmentBytes: 4 << 10,
-		Identity: wal.Identity{ClusterID: "other", NodeID: h.life, Incarnation: 1}})
-	if err != nil {
-		h.w.violated("recovery", "a new log is not made: %v", err)
-	}
-	for group := range h.w.plan.config.groups {
-		err = errors.Join(err, log.Append([]wal.Update{{Group: uint64(group + 1),
-			State: &wal.State{Term: 9, Commit: 9},
-			Mark:  &wal.Mark{Index: 9, Term: 9, ConfState: &pb.ConfState{Voters: []uint64{h.id}}}}}, true))
-	}
-	if err := errors.Join(err, log.Close()); err != nil {
-		h.w.violated("recovery", "a new log is not written: %v", err)
-	}
-	h.own, h.disk, h.foreign = h.disk, other, true
-	h.files.FS = other
+	other := h.newDirectory()
+	h.createLog(other, "other", h.w.initialStates(9, h.id)...)
+	h.own, h.disk, h.foreign = h.disk, other.disk, true
+	h.files.FS = h.disk
 	h.note("foreign disk")
 }
 

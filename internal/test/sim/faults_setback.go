@@ -58,7 +58,7 @@ func (w *world) injectSetBack(f fault, h *host, r *rand.Rand) {
 
 // isSound reports whether the disk is the host's own, and has kept all that it has promised.
 func (h *host) isSound() bool {
-	return !h.foreign && !h.lost && !h.isInDoubt() && !h.misread && !h.isWeak() && !slices.Contains(h.bare, true)
+	return !h.foreign && !h.lost && !h.misread && !h.isWeak() && !slices.Contains(h.bare, true)
 }
 
 // versions returns the versions of the committed memberships, by group from 0.

@@ -42,8 +42,7 @@ type group struct {
 	heard        int64             // promises.heard as of the last turn
 	mayVote      []uint64          // by member: the highest term in which it asked for a vote that this replica was free to give
 	coming       uint64            // the highest term of messages since the last turn
-	membership   *apply.Membership // as of the last FollowMembers
-	told         *apply.Membership // the newest membership without this life that a peer has reported
+	told         *apply.Membership // the newest membership without this replica that a peer has reported
 	wasQuiesced  bool
 	transfer     *transfer // that the operator asked for, nil = none is under way
 }
@@ -106,16 +105,13 @@ func (g *group) Answered() {
 }
 
 // Started notes that the group begins.
-func (g *group) Started(bool) {
+func (g *group) Started() {
 	h := g.p.h
 	h.weak[g.id], h.bare[g.id] = h.lacks(g.id), false
-	if h.life == h.id {
-		h.founder = h.directory
-	}
 	g.handed = viewOf(g.p.h, g.drive.Wal())
 	g.term, g.commit = g.drive.Term.Load(), g.drive.Commit.Load()
 	g.checkWhole()
-	g.w.stats.reached.add(inherited, g.p.door.renewed && g.applied() > 0)
+	g.w.stats.reached.add(inherited, g.p.retirement != nil && g.applied() > 0)
 }
 
 // Post puts something into the inbox.
@@ -234,6 +230,7 @@ func (g *group) Emit(e drive.Event) {
 // persist checks what the core wants persisted and puts it into the Ready channel.
 func (g *group) persist(r drive.Ready) {
 	if r.Append != nil {
+		g.p.checkMayStore()
 		g.writeNext(r.Append.Entries)
 		g.handedOut(r.Append)
 		g.checkPromise(r.Append.Responses)

@@ -43,11 +43,10 @@ type host struct {
 	foreign      bool       // the disk is that of another cluster's node
 	lost         bool       // it never starts again
 
-	away     *directory // the directory that was unmounted and may return; nil = none
-	former   []uint64   // the lives whose log was lost, unmounted or put aside
-	founder  *directory // the directory that last started a group under the member's own id
-	ambush   *ambush    // nil = the next life rejoins undisturbed
-	followed [][]int64  // by group and member: when a replica here last followed that member
+	away       *directory // the directory that was unmounted and may return; nil = none
+	hasLostLog bool       // a log that the cluster may count on was wiped, unmounted or retired
+	ambush     *ambush    // nil = the next replica rejoins undisturbed
+	followed   [][]int64  // by group and member: when a replica here last followed that member
 }
 
 func newHost(w *world, id uint64) *host {
@@ -56,7 +55,13 @@ func newHost(w *world, id uint64) *host {
 	for range c.groups + 1 {
 		h.followed = append(h.followed, make([]int64, c.replicas+c.spares+1))
 	}
-	h.mount(h.newDirectory(id))
+	h.mount(h.newDirectory())
+	if c.upgraded && h.isFirst() {
+		updates := w.initialStates(firstIndex-1, w.voters()...)
+		h.createLog(h.directory, h.cluster(), updates...)
+		h.promise(updates)
+		h.isLegacy = true
+	}
 	return h
 }
 
@@ -145,7 +150,7 @@ func (h *host) start(after time.Duration) {
 // boot starts a process on what the disk holds. A start that fails is tried again.
 func (h *host) boot() {
 	h.boots++
-	h.note("start", h.boots, h.life)
+	h.note("start", h.boots, h.replicaID)
 	for _, remove := range h.misreads {
 		remove() // a log that misreads its newest bytes must take them for a torn write
 	}
@@ -258,7 +263,7 @@ func (h *host) stop() {
 		h.lose(true)
 		return
 	}
-	if n := h.disk.OpenHandles(); n != 0 && p.wal.Err() == nil {
+	if n := h.disk.OpenHandles(); n != 0 && p.node.Wal().Err() == nil {
 		h.w.violated("order", "node %d has %d files open after it stopped", h.id, n)
 	}
 	h.disk.Kill()

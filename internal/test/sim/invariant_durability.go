@@ -100,7 +100,7 @@ func (h *host) checkRecovered(log *wal.Log) {
 			h.w.trace.say("n%d g%d %v", h.id, id, damage)
 		}
 		h.promised[id] = found
-		if g.Damage() == nil && found.last() == 0 && h.owed[id] == nil && !h.founds() {
+		if g.Damage() == nil && found.last() == 0 && h.owed[id] == nil && !h.isInitialReplica() {
 			h.weak[id] = h.lacks(id) // the group may not start for a long time, and has nothing to lose
 		}
 	}
@@ -110,7 +110,7 @@ func (h *host) checkRecovered(log *wal.Log) {
 func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.DamageError) {
 	if damage != nil {
 		h.owe(group, promised)
-		if !h.spoiled && !h.misread && !h.isWeak() { // else an earlier process may have marked the end of the life
+		if !h.spoiled && !h.misread && !h.isWeak() { // else an earlier process may have fenced the log
 			h.w.violated("durability", "node %d, group %d: damage without a cause: %v", h.id, group,
 				damage)
 		}
@@ -220,15 +220,10 @@ func (h *host) checkOpenError(err error) {
 func (g *group) checkStopped(err error) {
 	unreadable := g.p.h.misread && strings.Contains(err.Error(), "is to be applied and cannot be read")
 	isShort := strings.Contains(err.Error(), replica.ErrLogLost.Error())
-	if isShort && !endsLife(err) {
-		g.w.violated("renewal", "the life of node %d goes on although group %d stops: %v", g.p.h.id, g.id, err)
+	if isShort && !isFenced(err) {
+		g.w.violated("WAL reset", "the replica of node %d goes on although group %d stops: %v", g.p.h.id, g.id, err)
 	}
-	if why, _ := g.p.Refusal(); why != "" && endsLife(err) {
-		g.p.checkEnds(err)
-		g.p.h.weaken()
-		return
-	}
-	if g.p.h.noticesSetBack(err) || isShort && g.p.h.hasLost(g.p.id) {
+	if g.p.h.noticesSetBack(err) {
 		return
 	}
 	if g.p.failed == nil && !unreadable && !g.p.h.refusesNext(err) {

@@ -11,7 +11,7 @@ import (
 
 type leaders map[uint64]leadership // by term
 
-// leadership is the life that led in a term, and in which process of its host.
+// leadership is the replica that led in a term, and in which process of its host.
 type leadership struct{ node, boot uint64 }
 
 func (g *group) checkLeader(role raft.StateType, term uint64) {

@@ -24,7 +24,7 @@ func (o *groupOracle) commitChange(index uint64, data []byte) *pb.ConfState {
 	if err != nil {
 		return nil
 	}
-	o.noteDoorStep(o.tagOf(data), next)
+	o.noteRejoinStep(o.tagOf(data), next)
 	return next
 }
 

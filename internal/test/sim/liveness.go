@@ -41,15 +41,15 @@ func (w *world) liveness() {
 	w.awaitTime()
 }
 
-// awaitConvergence waits until each member is back with one life, and then until all are idle and equal. The operator only removes
+// awaitConvergence waits until each member is back with one replica, and then until all are idle and equal. The operator only removes
 // members whose hosts never start again.
 func (w *world) awaitConvergence() {
-	why := w.waitFor(w.doorPatience(), w.hosts, func() string {
+	why := w.waitFor(w.rejoinPatience(), w.hosts, func() string {
 		w.removeLost()
 		return w.incomplete()
 	})
 	if why != "" {
-		w.violated("completeness", "%v after healing: %s", w.doorPatience(), why)
+		w.violated("completeness", "%v after healing: %s", w.rejoinPatience(), why)
 	}
 	w.failIfUnmet("convergence", w.wait(w.hosts, func() string {
 		w.removeLost()
@@ -83,7 +83,7 @@ func (w *world) awaitProgress(core []*host) {
 func (w *world) pickCore() []*host {
 	var core []*host
 	for _, i := range w.rng.check.Perm(len(w.hosts)) {
-		if h := w.hosts[i]; !h.isWeak() && !h.lost && !h.isInDoubt() {
+		if h := w.hosts[i]; !h.isWeak() && !h.lost {
 			core = append(core, h)
 		}
 		if w.holds(func(h *host, group uint64) bool {
@@ -195,7 +195,7 @@ func (w *world) serves(core []*host) func() string {
 	return func() string {
 		why := w.leaderless(core)
 		for _, g := range goals {
-			if g.met || !drive.IsMember(w.oracle.group(g.group).now().state, w.host(g.host).life) {
+			if g.met || !drive.IsMember(w.oracle.group(g.group).now().state, w.host(g.host).replicaID) {
 				continue
 			}
 			if why == "" {
@@ -216,7 +216,7 @@ func (w *world) leaderless(core []*host) string {
 		leader, first := uint64(raft.None), true
 		members := w.oracle.groups[id].now().state
 		for _, h := range core {
-			if h.lost || !drive.IsMember(members, h.life) {
+			if h.lost || !drive.IsMember(members, h.replicaID) {
 				continue
 			}
 			g := h.proc.group(uint64(id + 1))
@@ -285,7 +285,7 @@ func (w *world) idle() string {
 		}
 		for _, g := range p.groups {
 			core := g.core()
-			if core == nil && !drive.IsMember(w.oracle.group(g.id).now().state, h.life) {
+			if core == nil && !drive.IsMember(w.oracle.group(g.id).now().state, h.replicaID) {
 				continue // it waits to be added again, or to be stopped
 			}
 			if core == nil {
@@ -307,7 +307,7 @@ func (w *world) equal() string {
 	}
 	for _, o := range w.oracle.groups {
 		for _, h := range w.hosts {
-			if h.lost || !drive.IsMember(o.now().state, h.life) {
+			if h.lost || !drive.IsMember(o.now().state, h.replicaID) {
 				continue
 			}
 			g := h.proc.group(o.id)

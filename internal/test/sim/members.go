@@ -34,11 +34,11 @@ func (w *world) voters() []uint64 {
 // isFirst reports whether every group begins with the host. The others wait to be added.
 func (h *host) isFirst() bool { return h.id <= uint64(h.w.plan.config.replicas) }
 
-// founds reports whether the life in the host's directory is an initial voter.
-func (h *host) founds() bool { return h.isFirst() && h.life == h.id }
+// isInitialReplica reports whether the host's log has the replica ID of an initial voter.
+func (h *host) isInitialReplica() bool { return h.isFirst() && h.replicaID == h.id }
 
-// livesIn returns the lives of the host that a configuration has.
-func (h *host) livesIn(s *pb.ConfState) []uint64 {
+// replicasIn returns the replicas of the host that a configuration has.
+func (h *host) replicasIn(s *pb.ConfState) []uint64 {
 	return slices.DeleteFunc(drive.AllIDs(s), func(id uint64) bool { return !replicaid.Same(id, h.id) })
 }
 
@@ -53,42 +53,17 @@ func (h *host) namesOthers() bool { return len(h.w.hosts) > 1 }
 
 // FollowMembers has the transport follow the members, and tells those that have left.
 func (g *group) FollowMembers(d *apply.Membership, _ bool) {
-	before := g.membership
-	g.membership = d
-	g.p.register()
-	if before == nil {
-		return
-	}
-	for _, id := range drive.AllIDs(before.State) {
-		if !replicaid.Same(id, g.p.id) && !drive.IsMember(d.State, id) {
-			g.memberLeft(id, d)
+	p := g.p
+	for _, id := range p.admission.Update(g.id, d) {
+		if !replicaid.Same(id, p.id) {
+			g.tellMembers(id, d)
 		}
 	}
-}
-
-// memberLeft tells a life that it has left the group. Once it is in no group, its connections are
-// refused after a while: for good if it was replaced, otherwise only while MayRefuse allows it.
-func (g *group) memberLeft(id uint64, d *apply.Membership) {
-	g.tellMembers(id, d)
-	p, r := g.p, &g.p.registry
-	if !p.w.plan.config.refuses {
-		return
+	for _, id := range drive.AllIDs(d.State) {
+		p.removed.Readmit(id)
 	}
-	var sweep func()
-	sweep = func() {
-		if slices.Contains(r.lives, id) {
-			return
-		}
-		r.removed = slices.DeleteFunc(r.removed, func(other uint64) bool { return other == id })
-		isReplaced := slices.Contains(replicaid.Members(r.lives), replicaid.Member(id))
-		if isReplaced || p.node.MayRefuse()(id) {
-			r.removed = append(r.removed, id)
-		}
-		if !isReplaced {
-			p.after(p.w.plan.config.electionTime()/2, sweep)
-		}
-	}
-	p.after(p.w.plan.config.electionTime(), sweep)
+	p.members = p.admission.Peers()
+	clear(p.handshakes)
 }
 
 // tellMembers tells a node the members.
@@ -107,10 +82,39 @@ func (g *group) tellMembers(to uint64, d *apply.Membership) {
 // membershipRound is a round of the membership loop (node/membershiploop.go), every half election
 // timeout.
 func (p *process) membershipRound() {
+	if p.w.plan.config.refuses {
+		p.admission.Sweep(p.removed, p.node.MayRefuse())
+	}
 	p.dial()
 	p.registerIncarnations()
 	p.askWhetherRemoved()
 	p.after(p.w.plan.config.electionTime()/2, p.membershipRound)
+}
+
+// registerIncarnations has the leader of the lowest group register the incarnations of the members that run it. In some runs this
+// never happens.
+func (p *process) registerIncarnations() {
+	lowest := p.admission.Lowest
+	if !p.w.plan.config.registers || lowest == 0 || !p.group(lowest).leads() || p.isRegistering {
+		return
+	}
+	d := p.admission.Membership(lowest)
+	all := drive.AllIDs(d.State)
+	var members []apply.Member
+	for _, id := range all {
+		m, _ := d.Member(id)
+		if q := p.w.running(id); m.Incarnation == 0 && p.isConnected(id) && drive.IsMember(q.driven(lowest).Applier.Membership().State, id) {
+			m.ID, m.Incarnation = id, q.identity.Incarnation
+			members = append(members, m)
+		}
+	}
+	if len(members) == 0 || len(all) == 1 || isHalfDone(d.State) {
+		return
+	}
+	steps := []*pb.ConfChangeSingle{single(pb.ConfChangeUpdateNode, members[0].ID)}
+	c := p.w.newChange(p.w.oracle.group(lowest), steps, d.Version, members...)
+	p.isRegistering, c.answer = true, func() { p.isRegistering = false }
+	c.submit(p.group(lowest))
 }
 
 // askWhetherRemoved asks on behalf of groups that have had no leader for long.

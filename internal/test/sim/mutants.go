@@ -39,7 +39,7 @@ const (
 	ignoreSessions
 	forgetSessions
 	longLease
-	blindFounders
+	blindBootstrap
 	mutants
 )
 
@@ -70,7 +70,7 @@ func (w *world) mutateUpdates(p *process, updates []wal.Update) []wal.Update {
 		case w.is(forgetTerm):
 			u.State = nil
 		case w.is(forgetTruncation) && len(u.Entries) > 0 && u.Mark == nil:
-			last := p.wal.Group(u.Group).LastIndex()
+			last := p.node.Wal().Group(u.Group).LastIndex()
 			if n := u.Entries[0].GetIndex(); n <= last {
 				u.Entries = u.Entries[min(uint64(len(u.Entries)), last+1-n):]
 			}
@@ -140,7 +140,7 @@ func (m mutant) runs() shape {
 	switch m {
 	case forgetTruncation:
 		return under(faultIsolate, faultKill).with(shortElections, load(4, 0, 20), pace(500, 500))
-	case blindFounders:
+	case blindBootstrap:
 		return under(faultChange, faultChange, faultWipe).with(shortElections, cluster(1, 2, 1), fastDisks,
 			load(1, 0, 200), pace(300, 300))
 	case longLease:

@@ -9,7 +9,7 @@ const catchSeeds = 500
 const quickMutants = 5
 
 // TestMutantsAreCaught puts each mutant into the product and expects a violation. A mutant that
-// lives means that the simulation does not see what it should.
+// survives means that the simulation does not see what it should.
 func TestMutantsAreCaught(t *testing.T) {
 	for m := noMutant + 1; m < mutants; m++ {
 		t.Run(m.String(), func(t *testing.T) {

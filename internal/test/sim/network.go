@@ -44,7 +44,7 @@ func newNetwork(w *world, hosts int) *network {
 	return n
 }
 
-// disconnect breaks the connections of a life whose process has died, or continues as another life.
+// disconnect breaks the connections of a replica whose process has died, or continues as another replica.
 func (n *network) disconnect(id uint64) {
 	for _, h := range n.w.hosts {
 		if p := h.proc; p != nil && !replicaid.Same(h.id, id) {
@@ -57,7 +57,6 @@ func (n *network) disconnect(id uint64) {
 func (p *process) SendRaft(to, id uint64, messages []*pb.Message) {
 	g := p.group(id)
 	g.checkVoteRequests(messages)
-	g.checkOneLog(messages)
 	if !p.writer.delivers {
 		g.checkPromise(messages)
 		g.checkLeaderMessages(messages)

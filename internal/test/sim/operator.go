@@ -29,10 +29,10 @@ type change struct {
 	conf    *pb.ConfChangeV2
 	data    []byte
 	at      *group // that was asked
-	// answer is set for a change that a node has requested by itself. If its door did, knocker is that
-	// node's life.
-	answer  func()
-	knocker uint64
+	// answer is set for a change that a node has requested by itself. If it did so to rejoin, rejoiner is its
+	// replica ID.
+	answer   func()
+	rejoiner uint64
 
 	ended, refused bool
 	err            error
@@ -126,8 +126,12 @@ func (o *groupOracle) tagOf(data []byte) *change {
 	return nil
 }
 
-// operate requests one to three changes.
+// operate requests one to three changes. It also invites a node, so that a later change may add that one under its replica ID
+// instead of its member number (node/invite.go).
 func (w *world) operate(r *rand.Rand) {
+	if g, h := w.someGroup(1, r), choose(r, w.hosts...); g != nil && !w.oracle.group(1).used[h.id] {
+		g.p.probe(h.id, true, func(drive.NodeStatus, error) {})
+	}
 	for range choose(r, 1, 1, 1, 2, 3) {
 		w.changeGroup(w.oracle.groups[r.IntN(len(w.oracle.groups))], r)
 	}
@@ -160,18 +164,18 @@ func (w *world) decide(o *groupOracle, s *pb.ConfState, r *rand.Rand) (steps []*
 			return
 		}
 		id := from[r.IntN(len(from))]
-		others := drive.OtherLives(s, id)
+		others := drive.OtherReplicas(s, id)
 		if kind != pb.ConfChangeRemoveNode && len(others) > 0 {
-			return // that is left to the door
+			return // that is left to drive.Rejoin
 		}
-		for _, life := range append(others, id) { // a member leaves with all its lives
-			steps = append(steps, single(kind, life))
+		for _, one := range append(others, id) { // a member leaves with all its replicas
+			steps = append(steps, single(kind, one))
 		}
 	}
 	var fresh []uint64
 	for _, h := range w.hosts {
 		if !o.used[h.id] && !h.lost {
-			fresh = append(fresh, h.life)
+			fresh = append(fresh, h.replicaID)
 		}
 	}
 	voters, learners := s.GetVoters(), s.GetLearners()
@@ -259,14 +263,14 @@ func (w *world) ask(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64
 	return true
 }
 
-// incarnationOf is what the operator's change says of a life: what is registered, else what its node tells.
-func (o *groupOracle) incarnationOf(life uint64) uint64 {
+// incarnationOf is what the operator's change says of a replica: what is registered, else what its node tells.
+func (o *groupOracle) incarnationOf(id uint64) uint64 {
 	for _, of := range []*groupOracle{o, o.w.oracle.groups[0]} {
-		if m, _ := of.now().membership.Member(life); m.Incarnation != 0 {
+		if m, _ := of.now().membership.Member(id); m.Incarnation != 0 {
 			return m.Incarnation
 		}
 	}
-	if h := o.w.host(life); h.life == life {
+	if h := o.w.host(id); !h.hasLost(id) {
 		return h.incarnation
 	}
 	return 0
@@ -288,31 +292,31 @@ func (w *world) keepsQuorum(c *change) bool {
 	return true
 }
 
-// isMute reports whether a life cannot answer the poll before a change until the group can count on it:
+// isMute reports whether a replica cannot answer the poll before a change until the group can count on it:
 // it is gone, or has no log yet.
-func (w *world) isMute(life, group uint64) bool {
-	h := w.host(life)
-	if h.life != life {
-		return h.away == nil || h.away.life != life
+func (w *world) isMute(id, group uint64) bool {
+	h := w.host(id)
+	if h.hasLost(id) {
+		return h.away == nil || h.away.replicaID != id
 	}
-	return !h.lost && !h.hasLost(life) && !h.isWeak() && h.view(group).last() == 0
+	return !h.lost && !h.isWeak() && h.view(group).last() == 0
 }
 
 // isBroken reports whether no member may count on what the host has promised to a group. Damage that
-// ends its life in one group ends it in all.
+// retires its replica in one group retires it in all.
 func (h *host) isBroken(group uint64) bool { return h.lost || h.isWeak() || h.bare[group] }
 
-// counts reports whether a group can count on the present life of the host: its log is intact and not
+// counts reports whether a group can count on the present replica of the host: its log is intact and not
 // empty. A member that has joined casts no vote before it has received a snapshot.
 func (h *host) counts(group uint64) bool {
 	v := h.promised[group]
-	return !h.isBroken(group) && v != nil && v.last() > 0 && !h.isInDoubt()
+	return !h.isBroken(group) && v != nil && v.last() > 0
 }
 
-// counts reports whether a group can count on a life.
-func (w *world) counts(life, group uint64) bool {
-	h := w.host(life)
-	return h.life == life && h.counts(group)
+// counts reports whether a group can count on a replica.
+func (w *world) counts(id, group uint64) bool {
+	h := w.host(id)
+	return h.replicaID == id && h.counts(group)
 }
 
 // someGroup returns the replica that the operator asks, usually the leader.

@@ -32,11 +32,10 @@ type groupOracle struct {
 	leaders       leaders
 	seen          map[indexTerm]matched
 	data          map[indexTerm]payload
-	committed     []entryID             // from firstIndex on
-	configs       []configuration       // committed ones, in their order
-	asked         []*change             // by the operator, or by a node itself
-	used          map[uint64]bool       // hosts that were members, or were requested as members
-	bound         map[uint64]*directory // by life: the log on which the group has counted
+	committed     []entryID       // from firstIndex on
+	configs       []configuration // committed ones, in their order
+	asked         []*change       // by the operator, or by a node itself
+	used          map[uint64]bool // hosts that were members, or were requested as members
 	quorumChecked uint64
 	machine       *machine
 	stage         *apply.Stage    // around the machine
@@ -89,7 +88,7 @@ func newOracle(w *world, groups int) *oracle {
 	for id := range groups {
 		g := &groupOracle{w: w, id: uint64(id + 1), leaders: leaders{},
 			seen: map[indexTerm]matched{}, data: map[indexTerm]payload{}, machine: newMachine(w.plan.subject),
-			cells: map[byte][]past{}, used: map[uint64]bool{}, standstills: standstills{}, bound: map[uint64]*directory{}}
+			cells: map[byte][]past{}, used: map[uint64]bool{}, standstills: standstills{}}
 		g.stage = apply.New(reference{g.machine, g})
 		g.stage.Begin(apply.Position{Index: firstIndex - 1, Term: 1, Members: w.first()}, nil)
 		g.configs = []configuration{{firstIndex - 1, w.first(), g.stage.Membership()}}

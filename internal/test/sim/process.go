@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -25,16 +25,15 @@ type process struct {
 	h    *host
 	w    *world
 	boot uint64 // which of the host's processes it is
-	// id and incarnation are those of the life that peers know this process as. Its log may still be
-	// that of the previous life.
-	id, incarnation uint64
-	dead            bool
+	// identity is what the process says in handshakes, and id the replica ID in it. Its log may still be that of the previous replica.
+	identity *transport.Identity
+	id       uint64
+	dead     bool
 	// heardUntil is when the last frame that it has sent arrives.
 	heardUntil int64
 	opened     bool // its groups are there
 	failed     error
 
-	wal      *wal.Log
 	node     *drive.Node
 	forwards *drive.Requests[drive.SentBatch]
 	loop     *drive.Loop
@@ -47,9 +46,18 @@ type process struct {
 	passing  bool     // one is scheduled
 	asked    int64    // when lookForRoom last asked
 
-	registry registry
-	door     door
-	lostLog  bool // a log in memory stands in for that of the directory
+	rejoin        *drive.Rejoin
+	admission     *drive.Admission
+	members       []uint64 // the Peers of admission
+	removed       removedPeers
+	handshakes    []handshakeResult // by member
+	isRegistering bool              // a change that registers incarnations is under way
+
+	// What the invariants know.
+	isInRejoin bool              // Rejoin.Step is running
+	retirement *drive.Retirement // the last one, which was noticed at retiredAt
+	retiredAt  int64
+	heardAt    map[uint64]int64 // by other replica of the member: the last tick at which a leader reported a connection to it
 
 	asks  []*request // that wait for an answer
 	lost  []uint64   // peers of which the process is about to learn that a connection broke
@@ -62,7 +70,8 @@ var (
 )
 
 func newProcess(h *host) *process {
-	p := &process{h: h, w: h.w, boot: h.boots, registry: newRegistry(len(h.w.hosts))}
+	p := &process{h: h, w: h.w, boot: h.boots, removed: removedPeers{}, heardAt: map[uint64]int64{},
+		handshakes: make([]handshakeResult, len(h.w.hosts)+1)}
 	p.pass = p.passOnce
 	p.forwards = drive.NewRequests[drive.SentBatch](p.w.rng.process.Uint64())
 	return p
@@ -74,15 +83,19 @@ func (p *process) options() drive.Options {
 	o := drive.Options{Tick: c.tick, ReplaceAfter: c.replaceAfter, ElectionTicks: c.electionTicks, HeartbeatTicks: c.heartbeatTicks,
 		Lease: c.lease(), SyncTimeout: c.electionTime(), CommandBytes: c.commandBytes, EntryBytes: c.entryBytes,
 		InflightBytes: int64(c.inflightBytes), SnapshotEntries: c.snapshotEntries, SnapshotBytes: c.snapshotBytes,
+		ClusterName: p.h.cluster(), Member: p.h.id, Initial: p.w.voters(), Join: !p.h.isFirst(),
 		NamesOthers: p.h.namesOthers(), JoinTimeouts: p.w.joinTimeouts()}
 	if o.BusyGroups = c.groups + 1; c.busy {
 		o.BusyGroups = 1
+	}
+	if o.Join {
+		o.Initial = append(o.Initial, p.h.id)
 	}
 	if p.w.is(longLease) {
 		o.Lease *= 3
 	}
 	for _, h := range p.w.hosts {
-		if !h.isFirst() && h != p.h && !p.w.is(blindFounders) {
+		if !h.isFirst() && h != p.h && !p.w.is(blindBootstrap) {
 			o.Joining = append(o.Joining, h.id)
 		}
 	}
@@ -139,19 +152,15 @@ func (p *process) receive(deliver func(*process)) {
 // process cannot start now.
 func (p *process) open() bool {
 	c := &p.w.plan.config
-	log, err := p.openStorage()
-	if err != nil {
+	p.node = &drive.Node{Options: p.options(), Log: p.w.logger(p.h.id, 0), Clock: clocks.New(p.h.readClocks),
+		Network: p, Process: p, Directory: dataDirectory{p}, Peers: drive.NewPeers(p.boot), Forwards: p.forwards}
+	if err := p.node.OpenLog(p.h.hasPeers()); err != nil {
 		p.h.checkOpenError(err)
 		return false
 	}
-	p.wal, p.id, p.incarnation = log, log.Identity().NodeID, log.Identity().Incarnation
-	p.node = &drive.Node{Options: p.options(), Log: p.w.logger(p.h.id, 0), Clock: clocks.New(p.h.readClocks),
-		Network: p, Process: p, Peers: drive.NewPeers(p.boot), Forwards: p.forwards}
-	p.node.BeginLife(log)
-	if p.lostLog {
-		_ = p.node.EndLife(0, wal.ErrMissing)
-	}
-	p.door = newDoor(p.node)
+	p.noteCluster()
+	p.SetIdentity(p.node.Identity().Handshake())
+	p.rejoin, p.admission = drive.NewRejoin(p.node), drive.NewAdmission(p.node)
 	p.loop = drive.NewLoop(p.node, c.readyQuota, p)
 	p.writer = newWriter(p)
 	for id := uint64(1); id <= uint64(c.groups); id++ {
@@ -175,7 +184,7 @@ func (p *process) run() {
 	}
 	p.after(p.tickPeriod(), p.tick)
 	p.after(0, p.membershipRound)
-	p.after(0, p.doorRound)
+	p.after(0, p.tickRejoin)
 	for _, g := range p.groups {
 		if g.drive.Startup.Load() != nil {
 			g.stepStartupAfter(0)
@@ -186,7 +195,7 @@ func (p *process) run() {
 // tick is a tick of the event loop's ticker, which never bursts: the next one is counted from now.
 func (p *process) tick() {
 	p.lookForRoom()
-	p.node.OnTick(p.wal.Full(), p.writer.syncing())
+	p.node.OnTick(p.node.Wal().Full(), p.writer.syncing())
 	p.loop.Tick()
 	p.loop.Finish()
 	for _, g := range p.groups {
@@ -265,10 +274,10 @@ func (p *process) Fail(err error) {
 	}
 	p.failed = err
 	p.node.Failed.Store(true)
-	if errors.Is(err, replica.ErrLogLost) || p.h.catchesUp() { // the life may be over now, even if the process crashes before it exits
+	if errors.Is(err, replica.ErrLogLost) || p.h.catchesUp() { // the log may be fenced now, even if the process crashes before it exits
 		p.h.weaken()
 	}
-	p.w.stats.reached.add(endedSpeaking, endsLife(err))
+	p.w.stats.reached.add(endedSpeaking, isFenced(err))
 	p.h.note("process failed")
 	p.w.trace.say("n%d failed: %v", p.h.id, err)
 	for _, g := range p.groups {
@@ -278,7 +287,13 @@ func (p *process) Fail(err error) {
 }
 
 // Upkeep has the log writer do work between two writes.
-func (p *process) Upkeep(work func()) { p.writer.upkeep(work) }
+func (p *process) Upkeep(work func()) {
+	if p.isInRejoin { // its only such work is to fence the log
+		p.w.stats.reached.add(endedBySuccessor, true)
+		p.checkRetires("it was replaced")
+	}
+	p.writer.upkeep(work)
+}
 
 // Later does so after a tick.
 func (p *process) Later(work func()) { p.after(p.tickPeriod(), func() { p.writer.upkeep(work) }) }
@@ -295,7 +310,7 @@ func (p *process) OnLog(work func() error) error {
 
 // failWithLog ends the process if its log has failed.
 func (p *process) failWithLog(err error) error {
-	if p.wal.Err() != nil {
+	if p.node.Wal().Err() != nil {
 		p.Fail(err)
 	}
 	return err
@@ -303,7 +318,8 @@ func (p *process) failWithLog(err error) error {
 
 // Append appends an update at once.
 func (p *process) Append(u wal.Update) error {
-	if err := p.wal.Append([]wal.Update{u}, true); err != nil {
+	p.checkMayStore()
+	if err := p.node.Wal().Append([]wal.Update{u}, true); err != nil {
 		return p.failWithLog(err)
 	}
 	p.h.promise([]wal.Update{u})
@@ -322,10 +338,8 @@ func (p *process) Emit(e drive.Event) { p.h.note(e.Kind) }
 // Follow is for groups that are created, which the simulation does not do.
 func (p *process) Follow(*apply.Catalog) {}
 
-// Members returns the lives of the other members in all groups.
-func (p *process) Members() []uint64 {
-	return slices.DeleteFunc(slices.Clone(p.registry.lives), func(id uint64) bool { return replicaid.Same(id, p.id) })
-}
+// Members returns the replicas of the other members in all groups.
+func (p *process) Members() []uint64 { return slices.Clone(p.members) }
 
 // Yield does nothing: clients are scheduled by their own events.
 func (p *process) Yield() {}
@@ -358,7 +372,7 @@ func (p *process) die() {
 // indexes that were not worth a write of their own. Nothing is answered any more.
 func (p *process) close() {
 	p.writer.drain()
-	if err := p.wal.Close(); err != nil {
+	if err := p.node.Wal().Close(); err != nil {
 		p.w.trace.say("n%d closes: %v", p.h.id, err)
 	}
 }
@@ -390,9 +404,9 @@ func (p *process) interrupt() {
 // lookForRoom replaces the log's timer that probes a full disk once a second. A log without goroutines
 // has no timer, so an empty append does the probing.
 func (p *process) lookForRoom() {
-	if p.wal.Full() && p.w.now-p.asked >= int64(time.Second) {
+	if p.node.Wal().Full() && p.w.now-p.asked >= int64(time.Second) {
 		p.asked = p.w.now
-		if err := p.wal.Append(nil, false); err != nil {
+		if err := p.node.Wal().Append(nil, false); err != nil {
 			p.w.trace.say("n%d asks for room: %v", p.h.id, err)
 		}
 	}

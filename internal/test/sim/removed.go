@@ -34,7 +34,7 @@ func (w *world) deleteRemoved(c *change) {
 			h.note("deleted")
 			h.w.trace.say("n%d is removed, and deleted", h.id)
 			h.crash(false)
-			h.lost = true
+			h.deleteOrReinstall()
 			if w.rng.operator.IntN(3) == 0 {
 				w.cutPower()
 			}
@@ -43,6 +43,20 @@ func (w *world) deleteRemoved(c *change) {
 		w.after(20*time.Millisecond, try)
 	}
 	w.after(0, try) // not from inside the event of a node that may lose power
+}
+
+// deleteOrReinstall deletes the directory of a removed node. In half of the cases the operator may add the member again.
+func (h *host) deleteOrReinstall() {
+	if h.lost || h.foreign || h.w.rng.operator.IntN(2) == 0 {
+		h.lost = true
+		return
+	}
+	h.w.stats.reached.add(reinstalled, true)
+	h.mount(h.newDirectory())
+	h.start(h.w.between(0, time.Second))
+	for _, o := range h.w.oracle.groups {
+		o.used[h.id] = false
+	}
 }
 
 // cutPower has all machines lose power at once.
@@ -58,7 +72,7 @@ func (w *world) cutPower() {
 func (w *world) isRemoved(h *host) bool {
 	for _, o := range w.oracle.groups {
 		now := o.now()
-		if len(h.livesIn(now.state)) > 0 || len(now.state.GetVotersOutgoing()) > 0 ||
+		if len(h.replicasIn(now.state)) > 0 || len(now.state.GetVotersOutgoing()) > 0 ||
 			!majority(now.state, func(id uint64) bool { return w.knowsMembers(id, o.id, now.index) }) {
 			return false
 		}
@@ -71,9 +85,9 @@ func (w *world) isRemoved(h *host) bool {
 	return true
 }
 
-// knowsMembers reports whether a life has applied a version of the membership.
-func (w *world) knowsMembers(life, group, version uint64) bool {
-	p := w.running(life)
+// knowsMembers reports whether a replica has applied a version of the membership.
+func (w *world) knowsMembers(id, group, version uint64) bool {
+	p := w.running(id)
 	return p != nil && p.opened && p.group(group).core() != nil &&
 		p.driven(group).Applier.Membership().Version >= version
 }

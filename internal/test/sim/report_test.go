@@ -29,7 +29,7 @@ func report(t *testing.T, seed uint64, p plan, m mutant, r result) {
 		writeTrace(t, fmt.Sprintf("seed%d-short.txt", seed), seed, short, m))
 }
 
-// writeTrace repeats a run and writes down what happens, to a file that outlives the test.
+// writeTrace repeats a run and writes down what happens, to a file that remains after the test.
 func writeTrace(t *testing.T, name string, seed uint64, p plan, m mutant) string {
 	path := filepath.Join(cmp.Or(*flags.traces, os.TempDir()), name)
 	file, err := os.Create(path)

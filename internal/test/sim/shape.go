@@ -31,13 +31,12 @@ func cluster(replicas, spares, groups int) func(*plan) {
 	return func(p *plan) {
 		c := &p.config
 		c.replicas, c.spares, c.groups = replicas, spares, groups
-		c.refuses = c.refuses && groups == 1 // as drawn
 	}
 }
 
-// lives sets a cluster of that many members and groups in which a new life rejoins quickly, and little
+// rejoining sets a cluster of that many members and groups in which a new replica rejoins quickly, and little
 // else happens.
-func lives(replicas, groups int) func(*plan) {
+func rejoining(replicas, groups int) func(*plan) {
 	return func(p *plan) {
 		for _, set := range []func(*plan){cluster(replicas, 0, groups), shortElections, fastDisks, load(1, 0, 200), pace(2000, 500)} {
 			set(p)

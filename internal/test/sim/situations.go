@@ -22,28 +22,30 @@ const (
 	snapshotInChange                      // a member gets a snapshot while the members change
 	snapshotBehind                        // a snapshot has an older membership than the committed log
 	setBackNoticed                        // a node learns from others that its disk was set back
-	lifeEnded                             // a log is put aside
-	endedSpeaking                         // a life ends after a group has begun, so that the process fails
+	logRetired                            // a log is put aside
+	endedSpeaking                         // a replica is retired after a group has begun, so that the process fails
 	endedByHole                           // no peer can fill a hole
-	endedBySuccessor                      // the cluster has gone on with another life
+	endedBySuccessor                      // the cluster has gone on with another replica
 	logUnreadable                         // a log is gone or unreadable
 	logEmptied                            // a log is empty again under its id, and the states are not
-	refusedFirstLife                      // a first life is refused for its incarnation, or as replaced
-	lifeForgotten                         // a later life that has stored nothing is discarded at the next start
-	inherited                             // a later life begins with the snapshot or state of the one before
-	heldBack                              // a life waits because the leader is connected to another one
-	learnerAdded                          // by the door
-	voterReplaced                         // by the door
-	learnerCleared                        // the door removes a life that has died as a learner
-	lostWhileFounding                     // a first member loses its directory before the first election
+	crashInBootstrap                      // a process dies while it stores a proposal or the UUID
+	crashInReset                          // or while it replaces its log
+	reinstalled                           // a removed member is wiped, and may be added again
+	logDeleted                            // a log that has stored nothing is deleted
+	inherited                             // a later replica begins with the snapshot or state of the one before
+	heldBack                              // a replica waits because the leader is connected to another one
+	learnerAdded                          // by a rejoin
+	voterReplaced                         // by a rejoin
+	learnerCleared                        // a rejoin removes a replica that has died as a learner
+	lostInBootstrap                       // a first member loses its directory before the first election
 	lostSeveral                           // a directory is lost while another member is still rejoining
 	majorityAway                          // the directories of a majority are away
-	backBefore                            // a directory comes back before the joint step that replaces its life
+	backBefore                            // a directory comes back before the joint step that replaces its replica
 	backDuring                            // within it
 	backAfter                             // after it, in all groups
 	backInSome                            // after it in some groups only
-	newcomerDied                          // a life dies while it rejoins
-	struckAskedToAdd                      // a leader dies that was asked to add a life as a learner
+	newcomerDied                          // a replica dies while it rejoins
+	struckAskedToAdd                      // a leader dies that was asked to add a replica as a learner
 	struckAdded                           // that has done so
 	struckAskedToReplace                  // that was asked for the joint step
 	struckInJoint                         // that has committed its first half
@@ -55,9 +57,10 @@ func (s situation) String() string {
 	return [...]string{"elected in a joint configuration", "dead in a joint configuration",
 		"transfer asked while members change", "transferred while members change", "snapshot while members change",
 		"snapshot with older members", "lost log noticed",
-		"life ended", "life ended in a process that had begun", "hole not filled", "life ended for a successor", "log gone or unreadable",
-		"log emptied without its states", "first life refused", "later life forgotten", "snapshot or state inherited", "held back for a life that is heard",
-		"learner added at the door", "voter replaced at the door", "dead learner cleared", "lost before the first election",
+		"log retired", "log fenced", "hole not filled", "fenced for a successor", "log gone or unreadable",
+		"log emptied without its states", "crash in a bootstrap", "crash in a WAL reset", "removed and reinstalled", "empty log deleted",
+		"snapshot or state inherited", "held back for a replica that is heard",
+		"learner added by a rejoin", "voter replaced by a rejoin", "dead learner cleared", "lost before the first election",
 		"several lost", "majority away",
 		"disk back before the joint step", "disk back during it", "disk back after it", "disk back after it in some groups",
 		"newcomer died", "leader killed when asked to add", "leader killed after adding", "leader killed when asked to replace",

@@ -230,85 +230,85 @@ var sourceMutants = []sourceMutant{
 			pace(1000, 500))},
 
 	// Lives, and the door.
-	{"life goes on without the end of its log", []mutanttest.Edit{
+	{"replica goes on without the end of its log", []mutanttest.Edit{
 		{"internal/raft/drive/life.go", "			_ = n.EndLife(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"}},
 		// The log rejects Unfence, so the fault shows only if an intact group starts before the corrupted one.
-		under(faultFlip).with(lives(3, 4), pace(500, 200))},
-	{"life goes on without the end of its log, and the log accepts writes", []mutanttest.Edit{
+		under(faultFlip).with(rejoining(3, 4), pace(500, 200))},
+	{"replica goes on without the end of its log, and the log accepts writes", []mutanttest.Edit{
 		{"internal/raft/drive/life.go", "			_ = n.EndLife(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"},
 		{"wal/open.go", "l.o.KeepIfEndLost && l.hasLostEnd()", "false"}},
-		under(faultFlip).with(lives(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
-	{"life goes on although its state is ahead of its log", []mutanttest.Edit{
+		under(faultFlip).with(rejoining(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
+	{"replica goes on although its state is ahead of its log", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
-		under(faultWipe).with(lives(3, 1), onDisk, load(2, 20, 50))},
-	{"life goes on although the leader knows its log to be too short", []mutanttest.Edit{
+		under(faultWipe).with(rejoining(3, 1), onDisk, load(2, 20, 50))},
+	{"replica goes on although the leader knows its log to be too short", []mutanttest.Edit{
 		{"internal/raft/drive/driver.go", "			fault = d.Node.EndLife(d.ID, fault)\n", ""}},
-		under(faultSetBack).with(lives(3, 1), load(2, 0, 50), pace(1000, 500))},
-	{"life waits for ever for a hole to be filled", []mutanttest.Edit{
+		under(faultSetBack).with(rejoining(3, 1), load(2, 0, 50), pace(1000, 500))},
+	{"replica waits for ever for a hole to be filled", []mutanttest.Edit{
 		{"internal/raft/drive/repair.go", " || IsMajority(r.members(), cannot) {", " {"}},
-		under(faultFlip).with(lives(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
+		under(faultFlip).with(rejoining(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
 	{"first member begins with the answers of a majority", []mutanttest.Edit{
 		{"internal/raft/drive/founding.go", "len(r.silentFounders()) == 0", "2*len(r.silentFounders()) < len(d.First)"}},
-		under(faultEarly).with(lives(3, 1), pace(10_000, 1000))},
+		under(faultEarly).with(rejoining(3, 1), pace(10_000, 1000))},
 	{"first member waits for ever when the cluster has begun", []mutanttest.Edit{
 		{"internal/raft/drive/founding.go", "case r.now-r.newUntil >= int64(lateTimeouts*n.ElectionTicks):", "case false:"}},
-		under(faultWipe).with(lives(3, 1))},
-	{"group that is late ends a life that has begun another one", []mutanttest.Edit{
+		under(faultWipe).with(rejoining(3, 1))},
+	{"group that is late ends a replica that has begun another one", []mutanttest.Edit{
 		{"internal/raft/drive/founding.go", "case d.Created || !n.isLogEmpty():", "case d.Created:"}},
-		under(faultKill).with(lives(3, 4), lossy)},
+		under(faultKill).with(rejoining(3, 4), lossy)},
 	{"empty log begins one group after an election in another", []mutanttest.Edit{
 		{"internal/raft/drive/startupframes.go", "p.Last = 1 - p.Term", "p.Last = p.Term"}},
-		under(faultEarly).with(lives(3, 2), elections(100, 10), pace(10_000, 1000))},
-	{"group waits for the answer of a first life that has ended", []mutanttest.Edit{
+		under(faultEarly).with(rejoining(3, 2), elections(100, 10), pace(10_000, 1000))},
+	{"group waits for the answer of a first replica that has ended", []mutanttest.Edit{
 		{"internal/raft/drive/founding.go", "return peer != id && replicaid.Same(peer, id)", "return false"}},
-		under(faultEarly).with(lives(3, 4), lossy, pace(5000, 1000))},
+		under(faultEarly).with(rejoining(3, 4), lossy, pace(5000, 1000))},
 	{"node that is refused waits to be called", []mutanttest.Edit{
 		{"internal/raft/drive/founding.go", "case refusal != \"\" && dials &&", "case false && dials &&"}},
-		under(faultWipe).with(lives(3, 1))},
+		under(faultWipe).with(rejoining(3, 1))},
 	{"empty replica that is refused waits for a snapshot", []mutanttest.Edit{
 		{"internal/raft/drive/founding.go", "	if d.Applier.Applied() > 0 {", "	if d.core != nil {"}},
-		under(faultDoor, faultChange).with(lives(3, 1), cluster(3, 4, 1), slowDisks(20, 60), pace(500, 200))},
+		under(faultRejoin, faultChange).with(rejoining(3, 1), cluster(3, 4, 1), slowDisks(20, 60), pace(500, 200))},
 	{"log put aside without a majority", []mutanttest.Edit{
 		{"internal/raft/drive/life.go", "return IsMajority(newest.Members, follows), ", "return len(told) > 0, "}},
-		under(faultFlip, faultIsolate).with(lives(3, 1), smallSegments, pace(500, 1000))},
-	{"log put aside while the others still follow this life", []mutanttest.Edit{
+		under(faultFlip, faultIsolate).with(rejoining(3, 1), smallSegments, pace(500, 1000))},
+	{"log put aside while the others still follow this replica", []mutanttest.Edit{
 		{"internal/raft/drive/life.go", " && !replicaid.Same(told[id].Leader, n.ID())", ""}},
-		under(faultFlip).with(lives(3, 1), elections(200, 10), smallSegments, pace(1000, 50))},
-	{"life replaced although it is heard", []mutanttest.Edit{
+		under(faultFlip).with(rejoining(3, 1), elections(200, 10), smallSegments, pace(1000, 50))},
+	{"replica replaced although it is heard", []mutanttest.Edit{
 		{"internal/raft/drive/door.go", "	case slices.ContainsFunc(others, l.Connected):", "	case false:"},
 		{"internal/raft/drive/door.go", "{ return l.Connected(id) }", "{ return false }"}},
-		under(faultLate).with(lives(3, 1))},
-	{"life replaced as soon as it is silent", []mutanttest.Edit{
+		under(faultLate).with(rejoining(3, 1))},
+	{"replica replaced as soon as it is silent", []mutanttest.Edit{
 		{"internal/raft/drive/door.go", "{ return l.Connected(id) }", "{ return false }"}},
-		under(faultLate).with(lives(3, 1))},
-	{"new life votes without being a learner", []mutanttest.Edit{
+		under(faultLate).with(rejoining(3, 1))},
+	{"new replica votes without being a learner", []mutanttest.Edit{
 		{"internal/raft/drive/door.go", "single(pb.ConfChangeAddLearnerNode, self))\n		others = slices.DeleteFunc(others, votes)",
 			"single(pb.ConfChangeAddNode, self))"}},
-		under(faultWipe).with(lives(3, 1))},
-	{"new life votes before it has caught up", []mutanttest.Edit{
+		under(faultWipe).with(rejoining(3, 1))},
+	{"new replica votes before it has caught up", []mutanttest.Edit{
 		{"internal/raft/drive/door.go", "	case l.CaughtUp:", "	case true:"}},
-		under(faultWipe).with(lives(3, 1), longTransfers)},
-	{"old life loses its vote before the new one has it", []mutanttest.Edit{
+		under(faultWipe).with(rejoining(3, 1), longTransfers)},
+	{"old replica loses its vote before the new one has it", []mutanttest.Edit{
 		{"internal/raft/drive/door.go", "		others = slices.DeleteFunc(others, votes)", "		"}},
-		under(faultWipe).with(lives(3, 1))},
-	{"new life of a learner gets a vote", []mutanttest.Edit{
+		under(faultWipe).with(rejoining(3, 1))},
+	{"new replica of a learner gets a vote", []mutanttest.Edit{
 		{"internal/raft/drive/door.go", "	case !isIn:\n", "	case isIn && !votes(self) && l.CaughtUp, false:\n" +
 			"		steps = append(steps, single(pb.ConfChangeAddNode, self))\n	case !isIn:\n"},
 		{"internal/raft/drive/door.go", "others = slices.DeleteFunc(others, votes)", "others = nil"}},
-		under(faultChange, faultWipe, faultWipe).with(lives(3, 1), cluster(3, 2, 1), pace(500, 200))},
-	{"other lives not removed", []mutanttest.Edit{
+		under(faultChange, faultWipe, faultWipe).with(rejoining(3, 1), cluster(3, 2, 1), pace(500, 200))},
+	{"other replicas not removed", []mutanttest.Edit{
 		{"internal/raft/drive/door.go", "	for _, id := range others {\n		steps", "	for _, id := range others[:0] {\n		steps"}},
-		under(faultWipe).with(lives(3, 1))},
+		under(faultWipe).with(rejoining(3, 1))},
 	{"voter leaves a dead learner of its member", []mutanttest.Edit{
-		{"internal/raft/drive/door.go", "		return len(OtherLives(members, self)) > 0\n",
-			"		return len(OtherLives(members, self)) > 0 && g.Learner()\n"}},
-		under(faultLate).with(lives(3, 1))},
-	{"state that names this life inherited", []mutanttest.Edit{
+		{"internal/raft/drive/door.go", "		return len(OtherReplicas(members, self)) > 0\n",
+			"		return len(OtherReplicas(members, self)) > 0 && g.Learner()\n"}},
+		under(faultLate).with(rejoining(3, 1))},
+	{"state that names this replica inherited", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
-		under(faultWipe).with(lives(3, 1), onDisk, load(2, 20, 50))},
+		under(faultWipe).with(rejoining(3, 1), onDisk, load(2, 20, 50))},
 	{"empty replica answers the poll before a change", []mutanttest.Edit{
 		{"internal/raft/replica/empty.go", "if pollID(m) != 0 {", "if false {"}},
-		under(faultChange, faultChange, faultKill).with(lives(3, 1), cluster(2, 4, 1), longTransfers, pace(500, 100), bursts(200))},
+		under(faultChange, faultChange, faultKill).with(rejoining(3, 1), cluster(2, 4, 1), longTransfers, pace(500, 100), bursts(200))},
 }
 
 // sendEarly sends the responses of one type at once, without waiting for their append to be durable.

@@ -14,7 +14,7 @@ import (
 
 // world is one run.
 type world struct {
-	clock
+	*clock
 	trace      trace
 	plan       plan
 	mutant     mutant
@@ -23,13 +23,15 @@ type world struct {
 	net        *network
 	oracle     *oracle
 	clients    []*client
-	changes    []*change // by id, from 1
-	quietUntil int64     // clients pause until this time
-	readsGoOn  bool      // during that pause they still read
-	healed     bool      // the faults are over
-	wrongRate  bool      // a clock has run at a wrong rate
-	outvoted   bool      // at some time most members had clocks that may jump
-	remount    func()    // gives a majority its directories back; nil = they are not unmounted
+	changes    []*change              // by id, from 1
+	quietUntil int64                  // clients pause until this time
+	readsGoOn  bool                   // during that pause they still read
+	healed     bool                   // the faults are over
+	wrongRate  bool                   // a clock has run at a wrong rate
+	outvoted   bool                   // at some time most members had clocks that may jump
+	remount    func()                 // gives a majority its directories back; nil = they are not unmounted
+	logs       map[logName]*directory // those that have had Raft state
+	other      *world                 // a second cluster at the same addresses, on the same clock; nil = none
 	stats      stats
 	found      *violation
 }
@@ -85,12 +87,12 @@ func (w *world) violated(invariant, format string, args ...any) {
 	panic(w.found)
 }
 
-// host returns the host of a member, or of any of its lives.
+// host returns the host of a member, or of any of its replicas.
 func (w *world) host(id uint64) *host { return w.hosts[replicaid.Member(id)-1] }
 
-// running returns the process that peers know as this life, nil when there is none.
-func (w *world) running(life uint64) *process {
-	if p := w.host(life).proc; p != nil && p.id == life {
+// running returns the process that peers know as this replica, nil when there is none.
+func (w *world) running(id uint64) *process {
+	if p := w.host(id).proc; p != nil && p.id == id {
 		return p
 	}
 	return nil
@@ -99,8 +101,8 @@ func (w *world) running(life uint64) *process {
 // simulate runs a plan from its seed; out, if not nil, gets a readable trace.
 func simulate(t *testing.T, seed uint64, p plan, m mutant, out io.Writer) (r result) {
 	cryptotest.SetGlobalRandom(t, seed) // raft draws its election timeouts there
-	w := &world{plan: p, mutant: m, rng: newSources(seed)}
-	w.trace = trace{clock: &w.clock, out: out}
+	w := &world{clock: &clock{}, plan: p, mutant: m, rng: newSources(seed)}
+	w.trace = trace{clock: w.clock, out: out}
 	defer func() {
 		if v := recover(); v != nil {
 			known, ok := v.(*violation)
@@ -123,8 +125,18 @@ func simulate(t *testing.T, seed uint64, p plan, m mutant, out io.Writer) (r res
 			r.committed += len(g.committed)
 		}
 	}()
-	w.oracle = newOracle(w, p.config.groups)
-	for id := range p.config.replicas + p.config.spares {
+	w.run()
+	if p.epilogue != nil {
+		p.epilogue(w)
+	}
+	return r
+}
+
+// run creates a cluster, and takes it through both phases.
+func (w *world) run() {
+	c := &w.plan.config
+	w.oracle, w.logs = newOracle(w, c.groups), map[logName]*directory{}
+	for id := range c.replicas + c.spares {
 		w.hosts = append(w.hosts, newHost(w, uint64(id+1)))
 	}
 	w.net = newNetwork(w, len(w.hosts))
@@ -132,7 +144,6 @@ func simulate(t *testing.T, seed uint64, p plan, m mutant, out io.Writer) (r res
 	w.safety()
 	w.liveness()
 	w.oracle.checkHistory()
-	return r
 }
 
 // safety is the phase with faults.
@@ -160,13 +171,13 @@ func (w *world) safety() {
 	}
 	w.after(w.between(0, 5*time.Second), w.lull)
 	for _, f := range w.plan.faults {
-		w.at(int64(f.at), func() {
+		w.after(f.at, func() {
 			if !w.healed {
 				w.inject(f)
 			}
 		})
 	}
-	w.runUntil(int64(w.plan.length))
+	w.runUntil(w.now + int64(w.plan.length))
 }
 
 func (w *world) runUntil(deadline int64) {

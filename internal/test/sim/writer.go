@@ -157,7 +157,7 @@ func (a *writer) attempt() { _ = a.write() }
 func (a *writer) write() error {
 	h := a.p.h
 	h.inFlight = a.batch
-	if err := a.p.wal.Append(a.updates, true); err != nil {
+	if err := a.p.node.Wal().Append(a.updates, true); err != nil {
 		return err
 	}
 	h.files.appended()
@@ -181,7 +181,7 @@ func (a *writer) drain() {
 	if len(updates) == 0 {
 		return
 	}
-	if err := a.p.wal.Append(updates, true); err != nil {
+	if err := a.p.node.Wal().Append(updates, true); err != nil {
 		a.p.w.trace.say("n%d: commit index not written at the end: %v", a.p.h.id, err)
 		return
 	}

@@ -8,43 +8,42 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/wal"
 )
 
-// doorStep is how far a new life has come in rejoining a group. The time between two steps is so short
+// rejoinStep is how far a new replica has come in rejoining a group. The time between two steps is so short
 // that random faults miss it, so an ambush waits for the step.
-type doorStep int
+type rejoinStep int
 
 const (
-	askedToAdd     doorStep = iota // a leader is asked to add it as a learner
-	added                          // that is committed
-	askedToReplace                 // a leader is asked for the joint step
-	inJoint                        // its first half is committed
-	replaced                       // and its second half
-	doorSteps
+	askedToAdd     rejoinStep = iota // a leader is asked to add it as a learner
+	added                            // that is committed
+	askedToReplace                   // a leader is asked for the joint step
+	inJoint                          // its first half is committed
+	replaced                         // and its second half
+	rejoinSteps
 )
 
-func askedFor(steps []*pb.ConfChangeSingle) doorStep {
+func askedFor(steps []*pb.ConfChangeSingle) rejoinStep {
 	if steps[0].GetType() == pb.ConfChangeAddLearnerNode {
 		return askedToAdd
 	}
 	return askedToReplace
 }
 
-// ambush is a fault that waits for a step of a host's next life.
+// ambush is a fault that waits for a step of a host's next replica.
 type ambush struct {
-	step   doorStep
+	step   rejoinStep
 	groups int // that pass the step unharmed first
 	strike func(group uint64)
 }
 
-func (h *host) lieInWait(r *rand.Rand, strike func(step doorStep, group uint64)) {
-	step := doorStep(r.IntN(int(doorSteps)))
+func (h *host) lieInWait(r *rand.Rand, strike func(step rejoinStep, group uint64)) {
+	step := rejoinStep(r.IntN(int(rejoinSteps)))
 	h.ambush = &ambush{step, r.IntN(h.w.plan.config.groups), func(group uint64) { strike(step, group) }}
 }
 
 // reach springs the ambush if it waits for this step.
-func (h *host) reach(step doorStep, group uint64) {
+func (h *host) reach(step rejoinStep, group uint64) {
 	a := h.ambush
 	if a == nil || a.step != step {
 		return
@@ -64,7 +63,16 @@ func (h *host) reach(step doorStep, group uint64) {
 // mayLose reports whether the host's directory may be lost: nothing depends on it, or a quorum is intact
 // without it.
 func (h *host) mayLose() bool {
-	return !h.foreign && !h.lost && (!h.hasPromised() || h.mayWeaken())
+	switch {
+	case h.foreign || h.lost:
+		return false
+	case !h.hasPromised() && !h.hasProposed():
+		return true
+	}
+	return h.w.holds(func(other *host, group uint64) bool {
+		isBootstrapping := other.isFirst() && !other.lost && !other.hasLostLog && !other.hasPromised()
+		return other != h && (other.counts(group) || isBootstrapping)
+	})
 }
 
 // wipe empties the directory of a stopped node. In some cases only the log is deleted, or reset to the
@@ -73,46 +81,33 @@ func (h *host) wipe(r *rand.Rand) {
 	if h.proc != nil || !h.mayLose() {
 		return
 	}
-	d := h.newDirectory(h.id)
-	if n := r.IntN(4); n == 0 || n == 1 && h.statesNameLife() {
-		d.snaps, d.states, d.ended = h.snaps, h.states, h.ended
+	d := h.newDirectory()
+	if n := r.IntN(4); n == 0 || n == 1 && h.statesListReplica() {
+		d.snaps, d.states, d.hasRetiredLog = h.snaps, h.states, h.hasRetiredLog
 		if n == 1 {
-			d.life, d.incarnation = h.life, h.incarnation
-			h.makeLog(d)
+			d.replicaID, d.incarnation, d.metadata, d.emptied = h.replicaID, h.incarnation, h.metadata, true
+			h.createLog(d, h.cluster())
+			h.w.stats.reached.add(logEmptied, true)
 		}
 	}
 	h.exchange(d)
 	h.note("wiped")
 }
 
-// statesNameLife reports whether each group has a state on disk with the present life among its members.
-func (h *host) statesNameLife() bool {
+// statesListReplica reports whether each group has a state on disk with the present replica among its members.
+func (h *host) statesListReplica() bool {
 	return !slices.ContainsFunc(h.w.oracle.groups, func(o *groupOracle) bool {
 		s := h.states[o.id]
-		return s == nil || s.rotten || s.index < firstIndex || !drive.IsMember(o.configAt(s.index).state, h.life)
+		return s == nil || s.rotten || s.index < firstIndex || !drive.IsMember(o.configAt(s.index).state, h.replicaID)
 	})
-}
-
-// makeLog gives a directory an empty log.
-func (h *host) makeLog(d *directory) {
-	log, err := wal.Open(wal.Options{FS: d.disk, Dir: walDir, Inline: true, SegmentBytes: h.w.plan.config.segmentBytes,
-		Rand: randReader{h.w.rng.identity}, Identity: wal.Identity{ClusterID: h.cluster(), NodeID: d.life, Incarnation: d.incarnation}})
-	if err == nil {
-		err = log.Close()
-	}
-	if err != nil {
-		h.w.violated("recovery", "a new log is not made: %v", err)
-	}
-	d.emptied = true
-	h.w.stats.reached.add(logEmptied, true)
 }
 
 // exchange mounts another directory as part of a fault, and counts the situations that this reaches.
 func (h *host) exchange(d *directory) {
 	w := h.w
-	w.stats.reached.add(lostWhileFounding, h.isFirst() && w.oracle.elections == 0)
+	w.stats.reached.add(lostInBootstrap, h.isFirst() && w.oracle.elections == 0)
 	w.stats.reached.add(lostSeveral, w.oracle.elections > 0 && slices.ContainsFunc(w.hosts, func(other *host) bool {
-		return other != h && slices.ContainsFunc(other.livesIn(w.oracle.groups[0].now().state), func(id uint64) bool { return id != other.life })
+		return other != h && slices.ContainsFunc(other.replicasIn(w.oracle.groups[0].now().state), func(id uint64) bool { return id != other.replicaID })
 	}))
 	h.mount(d)
 }
@@ -135,7 +130,7 @@ func (h *host) loseEarly(f fault, r *rand.Rand) {
 	laggard := w.hosts[r.IntN(w.plan.config.replicas)]
 	switch n := r.IntN(3); {
 	case n == 0:
-		h.loseWhenBound(r)
+		h.loseWhen(r, choose(r, h.hasProposed, func() bool { return laggard.uuid != "" }, func() bool { return w.oracle.groups[0].last() > 1 }))
 		return
 	case n == 1 || laggard == h:
 		h.restartEmpty(r, w.plan.early(r))
@@ -150,30 +145,29 @@ func (h *host) loseEarly(f fault, r *rand.Rand) {
 	})
 }
 
-// loseWhenBound has a node lose its directory as soon as one group counts on its log. The other groups
-// may have had no election yet.
-func (h *host) loseWhenBound(r *rand.Rand) {
+// loseWhen has an initial member lose its directory as soon as the cluster has reached a stage of its start.
+func (h *host) loseWhen(r *rand.Rand, isReached func() bool) {
 	switch {
-	case h.w.healed || !h.founds():
-	case slices.ContainsFunc(h.w.oracle.groups, func(o *groupOracle) bool { return o.bound[h.life] != nil }):
+	case h.w.healed || !h.isInitialReplica():
+	case isReached():
 		h.restartEmpty(r, 0)
 	default:
-		h.w.after(10*time.Millisecond, func() { h.loseWhenBound(r) })
+		h.w.after(5*time.Millisecond, func() { h.loseWhen(r, isReached) })
 	}
 }
 
-// disturbRejoin has a node lose its directory, and kills it or a leader while its next life rejoins.
+// disturbRejoin has a node lose its directory, and kills it or a leader while its next replica rejoins.
 func (h *host) disturbRejoin(f fault, r *rand.Rand) {
 	w := h.w
 	if o := w.oracle.groups[0]; !o.used[h.id] && !h.lost { // it loses its directory while the operator adds it
-		w.ask(o, []*pb.ConfChangeSingle{single(pb.ConfChangeAddLearnerNode, h.life)}, o.now().index, r)
+		w.ask(o, []*pb.ConfChangeSingle{single(pb.ConfChangeAddLearnerNode, h.replicaID)}, o.now().index, r)
 		h.restartEmpty(r, 0)
 		return
 	}
 	if h.away != nil || !h.restartEmpty(r, f.lasts/4) {
 		return
 	}
-	h.lieInWait(r, func(step doorStep, id uint64) {
+	h.lieInWait(r, func(step rejoinStep, id uint64) {
 		switch g, n := w.someGroup(id, r), r.IntN(6); {
 		case n < 2:
 			w.stats.reached.add(newcomerDied, h.proc != nil)
@@ -194,23 +188,23 @@ func (h *host) disturbRejoin(f fault, r *rand.Rand) {
 }
 
 // unmount restarts a node with an empty directory. Its own directory returns at some step of the next
-// life's rejoining, or after a while. Until then a second machine may run with it.
+// replica's rejoining, or after a while. Until then a second machine may run with it.
 func (h *host) unmount(f fault, r *rand.Rand) {
-	if h.away != nil || !h.isSound() || !h.mayLose() {
+	if h.away != nil || !h.isSound() || !h.mayWeaken() {
 		return
 	}
 	h.crash(true)
 	h.start(f.lasts / 4)
 	h.away = h.directory
-	h.exchange(h.newDirectory(h.id))
+	h.exchange(h.newDirectory())
 	h.note("unmounted")
 	c := &h.w.plan.config
-	usual := 4*c.electionTime() + c.replaceAfter // until the next life asks to be added
+	usual := 4*c.electionTime() + c.replaceAfter // until the next replica asks to be added
 	if r.IntN(4) == 0 {
 		h.away.heardUntil = h.w.now + r.Int64N(int64(2*usual))
 	}
 	if r.IntN(4) > 0 {
-		h.lieInWait(r, func(doorStep, uint64) { h.remount() })
+		h.lieInWait(r, func(rejoinStep, uint64) { h.remount() })
 		return
 	}
 	d := h.away
@@ -229,16 +223,14 @@ func (h *host) remount() {
 		return
 	}
 	h.away = nil
-	// If a new cluster has started with another log of the first life, this log is an older copy that no
-	// node can tell from that one.
-	if d == nil || !h.mayLose() || d.life == h.id && h.founder != d {
+	if d == nil || !h.mayLose() {
 		return
 	}
 	h.giveBack(d)
 	var in, out, joint bool
 	for _, o := range h.w.oracle.groups {
 		s := o.now().state
-		isIn, hasOthers := drive.IsMember(s, d.life), len(drive.OtherLives(s, d.life)) > 0
+		isIn, hasOthers := drive.IsMember(s, d.replicaID), len(drive.OtherReplicas(s, d.replicaID)) > 0
 		in, out, joint = in || isIn, out || !isIn && hasOthers, joint || isIn && hasOthers && isHalfDone(s)
 	}
 	reached := &h.w.stats.reached
@@ -256,7 +248,7 @@ func (h *host) giveBack(d *directory) {
 	}
 	d.returned = true
 	h.mount(d)
-	h.note("remounted", d.life)
+	h.note("remounted", d.replicaID)
 	h.start(h.w.between(0, 100*time.Millisecond))
 }
 
@@ -265,18 +257,11 @@ func (h *host) giveBack(d *directory) {
 // knows of the cluster keeps its directory.
 func (w *world) unmountMajority(f fault, r *rand.Rand) {
 	stays := w.hosts[r.IntN(len(w.hosts))]
-	if w.remount != nil || w.plan.config.spares > 0 || !stays.isSound() || stays.view(1).state.Term <= 1 {
-		return
-	}
-	// An initial member that waits with an empty log may have heard from that node while its log was
-	// empty too. It would then have heard of no history at all, and could not tell this cluster from a
-	// new one.
-	if slices.ContainsFunc(w.hosts, func(h *host) bool { return h.proc != nil && h.founds() && len(h.proc.node.Wal().Groups()) == 0 }) {
+	if w.remount != nil || w.plan.config.spares > 0 || !stays.isSound() || !stays.hasPromised() {
 		return
 	}
 	hosts := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool {
-		m, _ := w.oracle.groups[0].now().membership.Member(h.life)
-		return h == stays || h.away != nil || !h.isSound() || m.Incarnation == 0 && w.plan.config.registers || r.IntN(5) == 0
+		return h == stays || h.away != nil || !h.isSound() || r.IntN(5) == 0
 	})
 	for _, o := range w.oracle.groups {
 		for _, s := range o.possible() {
@@ -289,7 +274,7 @@ func (w *world) unmountMajority(f fault, r *rand.Rand) {
 	for _, h := range hosts {
 		h.crash(true)
 		h.away = h.directory
-		h.mount(h.newDirectory(h.id))
+		h.mount(h.newDirectory())
 		h.note("unmounted")
 		h.start(w.between(0, f.lasts/4))
 	}

@@ -1,0 +1,61 @@
+package sim
+
+import (
+	"strings"
+
+	"github.com/connectraft/connect/wal"
+)
+
+// A cluster UUID names one history, and a replica ID one log in it. A world has one oracle, and so one UUID at a time.
+
+// logName identifies a log.
+type logName struct {
+	uuid      string
+	replicaID uint64
+}
+
+// noteCluster records what the log has stored about its cluster. No log gets a second UUID while a mounted disk has the first.
+func (p *process) noteCluster() {
+	h := p.h
+	if p.node.Retirement() != nil {
+		return
+	}
+	h.uuid = p.node.Identity().Cluster.UUID
+	h.metadata, _ = p.node.Wal().Metadata()
+	for _, other := range p.w.hosts {
+		if h.uuid != "" && other.uuid != "" && other.uuid != h.uuid {
+			p.w.violated("one bootstrap", "node %d has the UUID %s, and node %d has %s", h.id, h.uuid, other.id, other.uuid)
+		}
+	}
+}
+
+// checkSameCluster checks a connection that is accepted: only probes cross between UUIDs.
+func (p *process) checkSameCluster(q *process) {
+	if own, other := p.node.Identity().Cluster.UUID, q.node.Identity().Cluster.UUID; own == "" || own != other || p.w != q.w {
+		p.w.violated("isolation", "node %d with the UUID %q accepts node %d with %q", p.h.id, own, q.h.id, other)
+	}
+}
+
+// checkMayStore checks a log that is about to get Raft state: its UUID is durable, and no other log has used its replica ID.
+func (p *process) checkMayStore() {
+	h, name := p.h, logName{p.h.uuid, p.node.ID()}
+	if owner := p.w.logs[name]; owner == h.directory {
+		return
+	} else if owner != nil {
+		p.w.violated("one log", "node %d uses the replica ID %d for a second log", h.id, name.replicaID)
+	}
+	p.w.logs[name] = h.directory
+	stored, _, err := wal.ReadMetadata(wal.InspectOptions{FS: h.disk.Crash(p.w.rng.disk.Uint64()), Dir: walDir})
+	isDurable := p.w.plan.config.upgraded || strings.Contains(string(stored), `"uuid":"`+h.uuid)
+	if h.uuid == "" || !isDurable {
+		p.w.violated("isolation", "node %d stores Raft state under the UUID %q, and a crash leaves %q (%v)", h.id, h.uuid, stored, err)
+	}
+}
+
+// checkConflict checks that no member of the only cluster reports another one, whichever release has created its directory.
+func (p *process) checkConflict() {
+	c := p.node.Condition()
+	if p.w.other == nil && p.node.Identity().Cluster.UUID != "" && (c.Conflict != "" || len(c.Foreign) > 0) {
+		p.w.violated("no conflict", "node %d reports %d nodes of another cluster, and the conflict %q", p.h.id, len(c.Foreign), c.Conflict)
+	}
+}

@@ -1,0 +1,86 @@
+package sim
+
+import (
+	"errors"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+)
+
+// This file executes the requests of drive.Rejoin, as node/rejoin.go does.
+
+func (p *process) tickRejoin() {
+	p.stepRejoin(drive.RejoinInput{Tick: true})
+	p.after(p.w.plan.config.electionTime()/2, p.tickRejoin)
+}
+
+func (p *process) stepRejoin(in drive.RejoinInput) {
+	if p.failed != nil {
+		return
+	}
+	p.noteRetirement()
+	p.isInRejoin = true
+	requests := p.rejoin.Step(in)
+	p.isInRejoin = false
+	p.checkConflict()
+	p.checkSilence(in.Response, requests)
+	for _, request := range requests {
+		p.execute(request)
+	}
+}
+
+func (p *process) execute(request drive.RejoinRequest) {
+	response := &drive.RejoinResponse{RejoinRequest: request}
+	respond := func(err error) {
+		response.Err = err
+		p.stepRejoin(drive.RejoinInput{Response: response})
+	}
+	report := func(r drive.GroupReport, err error) {
+		response.Report = r
+		respond(err)
+	}
+	switch c := &p.w.plan.config; request.Kind {
+	case drive.Probe:
+		p.probe(request.Peer, false, func(status drive.NodeStatus, err error) {
+			response.Status = status
+			respond(err)
+		})
+	case drive.WriteDisk:
+		p.after(p.w.between(c.diskMin, c.diskMax), func() { p.writeDisk(request.Write, respond) })
+	case drive.Inspect:
+		p.ask(request, 5*c.tick, report)
+	default:
+		p.ask(request, 5*c.electionTime(), report)
+	}
+}
+
+func (p *process) writeDisk(write func() error, respond func(error)) {
+	err := p.mayCrash(write)
+	if errors.Is(err, errDied) {
+		p.w.stats.reached.add(crashInBootstrap, p.h.isInitialReplica() && p.node.Retirement() == nil)
+		p.w.stats.reached.add(crashInReset, p.node.Retirement() != nil)
+		p.h.crash(p.w.rng.disk.IntN(2) == 0)
+		p.h.start(p.w.between(0, 100*time.Millisecond))
+		return
+	}
+	if err == nil {
+		p.noteCluster()
+	} else {
+		p.h.checkOpenError(err)
+	}
+	for _, g := range p.groups {
+		g.Answered()
+	}
+	respond(err)
+}
+
+// mayCrash runs a step of a bootstrap or of a WAL reset. Random faults rarely hit these, so at times it lets the process die during
+// the step or right after it, and returns errDied.
+func (p *process) mayCrash(step func() error) error {
+	if !p.opened || p.w.healed || p.w.rng.disk.IntN(16) > 0 {
+		return step()
+	}
+	p.h.crashStart = 1 + p.w.rng.disk.IntN(choose(p.w.rng.disk, 4, 20))
+	p.h.dying(func() { _ = step() })
+	return errDied
+}
