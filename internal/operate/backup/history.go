@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -33,7 +34,7 @@ func (h *History) Add(next *Header) error {
 	for member, incarnation := range next.Incarnations {
 		h.incarnations[member] = incarnation
 	}
-	h.uuid, h.applied = next.UUID, max(h.applied, next.Applied)
+	h.uuid, h.applied = cmp.Or(next.UUID, h.uuid), max(h.applied, next.Applied)
 	return nil
 }
 
@@ -47,7 +48,7 @@ func (h *History) Add(next *Header) error {
 // cluster. In the first case the log has only grown, a replica was removed, and the membership has changed
 // since the previous backup.
 func (h *History) isAnew(next *Header) bool {
-	if h.uuid != "" || next.UUID != "" {
+	if h.uuid != "" && next.UUID != "" {
 		return h.uuid != next.UUID
 	}
 	hasChanged := false
@@ -57,6 +58,9 @@ func (h *History) isAnew(next *Header) bool {
 			return false
 		}
 		hasChanged = hasChanged || ok
+	}
+	if h.uuid != next.UUID { // only now, because the command of an earlier release omits the UUID from the file CheckedName
+		return true
 	}
 	if h.applied != 0 && next.MembersChanged > h.applied {
 		return false

@@ -62,3 +62,12 @@ func TestHistoryWithNewDisks(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckedFileOfAnEarlierReleaseConfirms(t *testing.T) {
+	t.Parallel()
+	var h backup.History
+	checked := backup.Header{Incarnations: map[uint64]uint64{1: 10}}
+	if err := h.Add(&backup.Header{UUID: "a", Incarnations: checked.Incarnations}); err != nil || !checked.Confirms(1, &h) {
+		t.Errorf("a header without the UUID confirms nothing (%v)", err)
+	}
+}
