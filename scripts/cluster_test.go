@@ -41,8 +41,8 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skipf("cluster.sh needs bash, which this machine does not have: %v", err)
 	}
-	const words = "it is let in when"
-	if door, err := os.ReadFile("../internal/raft/drive/door.go"); !strings.Contains(string(door), words) {
+	const words = "it is admitted when"
+	if source, err := os.ReadFile("../internal/raft/drive/rejoingroup.go"); !strings.Contains(string(source), words) {
 		t.Errorf("cluster.sh looks for %q, which a node no longer says (%v)", words, err)
 	}
 	const script = `source cluster.sh help >/dev/null
