@@ -24,7 +24,7 @@ func bootstrapAlone(d *drill) {
 
 // bootstrapUnmounted starts all nodes on empty directories, and then restarts the first on its real one.
 func bootstrapUnmounted(d *drill) {
-	d.write() // commits the first write on the first node too
+	d.Await("the first node has all writes", func() bool { return strings.HasPrefix(d.send(d.Nodes[0], "incr"), ":") })
 	kill(1, 2, 3)(d)
 	for _, n := range d.Nodes {
 		d.restartEmpty(n)
@@ -34,7 +34,7 @@ func bootstrapUnmounted(d *drill) {
 	d.Kill(first)
 	first.Dir = strings.TrimSuffix(first.Dir, otherDir)
 	d.Start(first)
-	d.Nodes[1].AwaitNotReady("bootstrapped by mistake")
+	d.Await("the new cluster rejects its clients", func() bool { return d.Nodes[1].Report().Conflict != "" })
 	d.advised(overview.TwoClusters, "(members 2 3) is newer")
 	if !strings.Contains(d.shown, " ago, members 2 3, last index ") {
 		d.t.Errorf("the clusters are not listed:\n%s", d.shown)
