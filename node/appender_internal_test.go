@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/vfs"
@@ -20,7 +21,7 @@ func bareNode(log *wal.Log) *Node {
 	n.done = make(chan struct{})
 	n.drive = &drive.Node{Log: n.log, Process: process{n}, Peers: drive.NewPeers(1),
 		Forwards: newRequests[drive.SentBatch](), Options: drive.Options{Tick: time.Second, SyncTimeout: time.Minute}}
-	n.drive.BeginLife(log)
+	n.drive.SetLog(log, clusterid.Derive("test", ""), clusterid.Record{})
 	return n
 }
 

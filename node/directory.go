@@ -79,12 +79,17 @@ func (d *directory) RetireLog() error {
 	if err := d.unlock(); err != nil {
 		return err
 	}
-	return d.node.putAside(walDir)
+	n := d.node
+	if entries, err := n.filesOf(walDir); err != nil || len(entries) == 0 {
+		return err
+	}
+	// Snapshots that were retired with an earlier log must not be taken for those of this one.
+	return errors.Join(n.removeEnded(snapDir), n.removeEnded(stateDir), n.putAside(walDir))
 }
 
 // DeleteLog renames the log first, so that a crash does not leave a part of it.
 func (d *directory) DeleteLog() error {
-	if err := d.RetireLog(); err != nil {
+	if err := errors.Join(d.unlock(), d.node.putAside(walDir)); err != nil {
 		return err
 	}
 	return errors.Join(d.node.removeEnded(walDir), vfs.OS{}.SyncDir(d.node.options.Dir))
@@ -133,20 +138,25 @@ func (n *Node) removeEnded(part string) error {
 	return errors.Join(os.RemoveAll(beside), os.RemoveAll(inside))
 }
 
+// filesOf returns the files with data in a part of the data directory.
+func (n *Node) filesOf(part string) ([]fs.DirEntry, error) {
+	entries, err := os.ReadDir(n.path(part))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		return strings.HasPrefix(e.Name(), ended) || e.Name() == "lock" || e.Name() == "lost+found"
+	}), err
+}
+
 // putAside moves the files of a part of the data directory aside, replacing those that were put aside
 // before. It does nothing if the part is empty. Usually this is one rename. If the part is on a disk of
 // its own the files move one by one, and a crash leaves some behind, so that the log reads as damaged.
 func (n *Node) putAside(part string) error {
 	dir, files := n.path(part), vfs.OS{}
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	entries, err := n.filesOf(part)
+	if err != nil || len(entries) == 0 {
 		return err
-	}
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
-		return strings.HasPrefix(e.Name(), ended) || e.Name() == "lock" || e.Name() == "lost+found"
-	})
-	if len(entries) == 0 {
-		return nil
 	}
 	beside, inside := n.endedPaths(part)
 	if err := n.removeEnded(part); err != nil {

@@ -138,7 +138,7 @@ func TestLogSaysThatAClusterBegins(t *testing.T) {
 		expect := func(want int) {
 			t.Helper()
 			c.ready()
-			if got := strings.Count(log.String(), "a new cluster begins,"); got != want {
+			if got := strings.Count(log.String(), "bootstrapped a new cluster"); got != want {
 				t.Errorf("the log says %d times that a cluster begins, want %d", got, want)
 			}
 		}
@@ -453,7 +453,8 @@ func TestSecondMachineTakesNoPlace(t *testing.T) {
 			t.Fatal(err)
 		}
 		g := startGroup(t, openNode(t, o))
-		for _, want := range []string{"two machines have one id", "does not look for member 3 at this address"} {
+		const want = "nothing is changed until the other members dial this node"
+		for range 2 {
 			time.Sleep(5 * replaceAfter)
 			if err := g.Ready(); !strings.Contains(fmt.Sprint(err), want) || errors.Is(err, node.ErrRefused) {
 				t.Errorf("the second machine says %v, want %q", err, want)

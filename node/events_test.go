@@ -238,29 +238,8 @@ func TestMembersAreToldToSubscribers(t *testing.T) {
 		if err := os.RemoveAll(c.nodeOptions(other).Dir); err != nil {
 			t.Fatal(err)
 		}
-		// It reaches the others once it is watched: it is told but once that it is refused.
-		addresses, links := slices.Clone(c.options.Members), map[uint64]*link{}
-		for i, m := range addresses {
-			if m.ID != other {
-				links[m.ID] = newLink(t)
-				c.options.Members[i].Address = links[m.ID].Addr().String()
-			}
-		}
-		theirs := c.startWatched(other)
-		// A rejection by a peer that has not dialled this node yet may come from another cluster, and gets other advice.
-		c.within("a peer has dialled the node", func() (dialled bool) {
-			for _, p := range c.nodes[other].Peers() {
-				if p.DialledBy != 0 {
-					links[p.ID].target.Store(&addresses[p.ID-1].Address)
-					dialled = true
-				}
-			}
-			return dialled
-		})
-		for name, s := range map[string]*node.Subscription{"a member": s, "the refused node": theirs} {
-			if e, _ := await(t, s, node.PeerRefused); !strings.Contains(e.Detail, "takes the member's place") {
-				t.Errorf("%s is told %q, want what to do", name, e.Detail)
-			}
+		if e, _ := await(t, c.startWatched(other), node.LogRenewed); !strings.Contains(e.Detail, "the data directory is empty") {
+			t.Errorf("the node is told %q, want why it has a new log", e.Detail)
 		}
 		m := c.change(leader, node.Change{Learn: []node.Member{c.join(4)}})
 		e, _ := await(t, s, node.MembershipChanged)

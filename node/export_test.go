@@ -199,9 +199,6 @@ func BeginReceiving(g *Group) (finish func() error) {
 // DurableCommit is the commit index that the log of g begins with after a power cut.
 func DurableCommit(g *Group) uint64 { return g.drive.Wal().State().Commit }
 
-// Contradiction returns what a node that is no member says against a group that was begun by a mistake.
-func Contradiction(g *Group) string { return g.contradiction() }
-
 // RefusedAsRemoved reports whether a peer has refused n because it has seen it leave.
 func RefusedAsRemoved(n *Node, peer uint64) bool { return n.refusals.saysRemoved(peer) }
 

@@ -8,15 +8,18 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/transport"
+	"github.com/connectraft/connect/wal"
 )
 
 // frame is a request frame that the fake peer has received.
@@ -96,6 +99,20 @@ func (p *fakePeer) PeerUp(uint64, uint64) {
 	}
 }
 
+// skipBootstrap creates a log that has the UUID of the fake peers, which take no part in a bootstrap.
+func skipBootstrap(t *testing.T, o node.Options) {
+	t.Helper()
+	record := clusterid.Record{UUID: clusterid.Derive(o.ClusterID, "").UUID}
+	log, err := wal.Open(wal.Options{Dir: filepath.Join(o.Dir, "wal"), SegmentBytes: o.SegmentBytes, Metadata: record.Encode(),
+		Identity: wal.Identity{ClusterID: o.ClusterID, NodeID: o.ID}})
+	if err == nil {
+		err = log.Close()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // besideFakeLeader opens node 1 of two, which does not campaign by itself, and node 2 as a fake.
 func besideFakeLeader(t *testing.T, change func(*node.Options)) (*node.Node, *fakePeer) {
 	t.Helper()
@@ -108,6 +125,7 @@ func besideFakeLeader(t *testing.T, change func(*node.Options)) (*node.Node, *fa
 	if change != nil {
 		change(&o)
 	}
+	skipBootstrap(t, o)
 	n := openNode(t, o)
 	p := &fakePeer{frames: make(chan frame, 16), up: make(chan struct{}, 1), options: o}
 	p.start(t, other)

@@ -56,6 +56,7 @@ func besideVoters(t *testing.T, decide func(three *fakeVoter, attempt int, index
 	}
 	voters[0].follow(1)
 	voters[1].decide = decide
+	skipBootstrap(t, o)
 	n := openNode(t, o)
 	for _, v := range voters {
 		v.Start()

@@ -8,9 +8,9 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// Two clusters have the same name and different initial members, so their origins differ. An operator of the second one adds a
+// Two clusters have the same name and different UUIDs. An operator of the second one adds a
 // node of the first by mistake, sees that it does not catch up, and removes it again. The first cluster must not be affected.
-func TestRemovalInAnotherClusterRemovesNoMember(t *testing.T) {
+func TestRemovalNoticeDoesNotCrossClusters(t *testing.T) {
 	for name, joining := range map[string][]uint64{"its file names the node": {3}, "only the change names it": nil} {
 		t.Run(name, virtually(func(t *testing.T) {
 			s, all := newSite(t), []uint64{1, 2, 3}

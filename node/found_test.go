@@ -1,15 +1,14 @@
 package node_test
 
 import (
-	"errors"
+	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/transport"
 )
 
 // pair are the options of node 1, which begins a cluster, and of node 2, which is to join it.
@@ -34,23 +33,24 @@ func startGroup(t *testing.T, n *node.Node) *node.Group {
 	return g
 }
 
-// A new cluster waits for the answer of a node that is to join, runs, and may know a cluster that lives, however
-// long that takes.
-func TestNewClusterWaitsForARunningNodeThatJoins(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		first, joins := pair(t)
-		two := openNode(t, joins) // it answers when its group has started
-		g := startGroup(t, openNode(t, first))
-		eventually(t, "the time for nodes that cannot be reached is over", func() bool {
-			err := g.Ready()
-			if err == nil {
-				t.Fatal("node 1 has begun without an answer")
+// A bootstrap waits without limit for a running node that is to join and has not said whether it has data.
+func TestBootstrapWaitsForAStartingNode(t *testing.T) {
+	for name, then := range map[string]func(*testing.T, *node.Node){
+		"until it has started": func(t *testing.T, n *node.Node) { startGroup(t, n) },
+		"until it has stopped": func(_ *testing.T, n *node.Node) { n.Close() },
+	} {
+		t.Run(name, virtually(func(t *testing.T) {
+			first, joins := pair(t)
+			two := openNode(t, joins)
+			g := startGroup(t, openNode(t, first))
+			time.Sleep(5 * longEnough)
+			if err := g.Ready(); !strings.Contains(fmt.Sprint(err), "nodes 2 are still starting") {
+				t.Fatalf("node 1 says %v", err)
 			}
-			return strings.Contains(err.Error(), "no answer from 2, which may know a cluster that lives; they run")
-		})
-		startGroup(t, two)
-		eventually(t, "node 1 serves", func() bool { return g.Ready() == nil })
-	})
+			then(t, two)
+			eventually(t, "node 1 serves", func() bool { return g.Ready() == nil })
+		}))
+	}
 }
 
 // One that cannot be reached, because it is not installed yet, does not keep a new cluster from beginning.
@@ -62,9 +62,9 @@ func TestNewClusterBeginsWithoutANodeThatDoesNotRun(t *testing.T) {
 	})
 }
 
-// Node 3 is left of the first members, and its file names no other node. It loses its directory and begins a
-// cluster of its own, before those that joined can refuse it. It stops as soon as they do, and does not begin again.
-func TestClusterBegunByMistakeIsGivenUp(t *testing.T) {
+// Node 3 is left of the first members, and its file names no other node. It loses its directory and bootstraps alone.
+// It rejects its clients as soon as the other members dial it, and keeps its log.
+func TestMemberThatBootstrappedAloneRejectsClients(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -82,93 +82,86 @@ func TestClusterBegunByMistakeIsGivenUp(t *testing.T) {
 		c.options.Others = c.options.Members // nodes 4 and 5 have node 3 in their files
 		c.start(4)
 		c.start(5)
-		c.within("node 3 gives up", func() bool { return errors.Is(c.groups[3].Ready(), node.ErrGroupFailed) })
-		if why := c.groups[3].Ready().Error(); !strings.Contains(why, "another one of this name lives") {
-			t.Errorf("node 3 says %q, want why", why)
-		}
-		c.within("node 3 stops", func() bool { return c.nodes[3].Err() != nil })
+		c.says(3, "probably bootstrapped by mistake")
 		c.stop(3)
+		c.start(3)
+		c.says(3, "probably bootstrapped by mistake")
+		c.wantEnded(3)
+
+		c.wipe(3)
+		c.options.Others = []node.Member{c.joining[4], c.joining[5]}
 		c.start(3)
 		c.ready()
 		if got := c.agree(); got != 0 {
 			t.Errorf("total %d, want nothing of what was written to the other cluster", got)
 		}
-		c.wantEnded(3, "wal.ended")
 	})
 }
 
-// All first members were replaced, and begin a new cluster while those that joined do not run. They stop when these
-// come back, although no node remembers that they were removed.
-func TestClusterBegunWhileTheOtherWasDownIsGivenUp(t *testing.T) {
+// An older cluster dials an established single node by mistake, as its own member 1.
+func TestEstablishedSingleNodeIgnoresDials(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, nil)
-		c.ready()
-		c.registered()
-		c.change(1, node.Change{Add: []node.Member{c.join(4), c.join(5), c.join(6)}, Remove: []uint64{1, 2, 3}})
-		for id := range uint64(6) {
-			c.stop(id + 1)
-		}
-		for id := range uint64(3) {
-			if err := os.RemoveAll(c.nodeOptions(id + 1).Dir); err != nil {
-				t.Fatal(err)
-			}
-			c.start(id + 1)
-		}
-		c.within("the new cluster serves", func() bool {
-			return c.groups[1].Ready() == nil && c.groups[2].Ready() == nil && c.groups[3].Ready() == nil
-		})
-		c.options.Others = c.options.Members
-		for id := range uint64(3) {
-			c.start(id + 4)
-		}
-		c.noMajorityOfFirst()
+		staging, production := newSite(t), newSite(t)
+		staging.begin(1, 2, 3)
+		staging.stop(1, 2, 3)
+		production.begin(1)
+		production.stop(1)
+		time.Sleep(time.Hour)
+		production.begin(1)
+		staging.addresses[1] = production.addresses[1]
+		staging.start(2, []uint64{1, 2, 3})
+		time.Sleep(longEnough)
+		production.serve(1)
 	})
 }
 
-// All first members were replaced and are installed anew with a file from before: it names none of those that know
-// better, which go on. These find them, and the new cluster stops.
-func TestReplacedMembersAreFoundByThoseThatStay(t *testing.T) {
+// All nodes boot without their volumes, and bootstrap. One real disk makes them reject clients, and a real quorum serves again.
+func TestBootstrapWithoutTheVolumes(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, nil)
-		c.ready()
-		c.registered()
-		old := c.options.Members
-		joined := []node.Member{c.join(4), c.join(5), c.join(6)}
-		for id := uint64(4); id <= 6; id++ { // they have the old ones in their files
-			c.stop(id)
-			c.options.Others = old
-			c.start(id)
+		s, all := newSite(t), []uint64{1, 2, 3}
+		s.begin(all...)
+		s.stop(all...)
+		volumes, uuid := s.dir, s.nodes[1].Cluster().UUID
+		s.dir = t.TempDir()
+		s.begin(all...)
+		s.dir = volumes
+		s.start(1, all)
+		time.Sleep(longEnough)
+		s.refuse("probably bootstrapped by mistake", 2, 3)
+		s.start(2, all)
+		time.Sleep(longEnough)
+		s.serve(1, 2)
+		s.refuse(uuid, 3)
+		if err := s.nodes[3].Err(); err != nil {
+			t.Errorf("the conflict has stopped node 3: %v", err)
 		}
-		c.options.Others = nil
-		c.change(1, node.Change{Add: joined, Remove: []uint64{1, 2, 3}})
-		for id := uint64(1); id <= 3; id++ {
-			c.stop(id)
-			if err := os.RemoveAll(c.nodeOptions(id).Dir); err != nil {
-				t.Fatal(err)
-			}
-		}
-		c.within("the others refuse those that have left", func() bool {
-			return !slices.ContainsFunc(c.nodes[4].Peers(), func(p transport.PeerStats) bool { return p.ID <= 3 })
-		})
-		for id := uint64(1); id <= 3; id++ {
-			c.start(id)
-		}
-		c.noMajorityOfFirst()
 	})
 }
 
-// noMajorityOfFirst waits until two of the three first members have stopped, or begin nothing: the third one can have
-// no leader then.
-func (c *testCluster) noMajorityOfFirst() {
-	c.t.Helper()
-	c.within("two first members take no part", func() bool {
-		n := 0
-		for id := uint64(1); id <= 3; id++ {
-			err := c.groups[id].Ready()
-			if errors.Is(err, node.ErrGroupFailed) || errors.Is(err, node.ErrRemoved) {
-				n++
+// All initial members were replaced, and are installed again. They bootstrap only if their files name no node of the existing cluster,
+// and do not disturb it either way.
+func TestReplacedMembersAreReinstalled(t *testing.T) {
+	for name, namesOthers := range map[string]bool{"with the current file": true, "with the first file": false} {
+		t.Run(name, virtually(func(t *testing.T) {
+			c := newTestCluster(t, 3, nil)
+			c.ready()
+			joined := []node.Member{c.join(4), c.join(5), c.join(6)}
+			c.change(1, node.Change{Add: joined, Remove: []uint64{1, 2, 3}})
+			for id := uint64(1); id <= 3; id++ {
+				c.wipe(id)
 			}
-		}
-		return n >= 2
-	})
+			time.Sleep(longEnough)
+			if namesOthers {
+				c.options.Others = joined
+			}
+			for id := uint64(1); id <= 3; id++ {
+				c.start(id)
+			}
+			time.Sleep(5 * longEnough)
+			if uuid := c.nodes[1].Cluster().UUID; (uuid == "") != namesOthers || uuid == c.nodes[4].Cluster().UUID {
+				t.Errorf("node 1 has the UUID %q", uuid)
+			}
+			c.serves(1, 4, 5, 6)
+		}))
+	}
 }

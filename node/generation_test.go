@@ -55,19 +55,19 @@ func TestNodesOfAnotherGenerationAreRefused(t *testing.T) {
 func TestWhoRefusesTheOthersSaysSo(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
-		c.ready()
-		c.registered()
-		for id := range uint64(3) {
-			c.stop(id + 1)
-		}
-		for _, dir := range []string{"1", "2"} {
-			if err := os.RemoveAll(filepath.Join(c.dir, dir)); err != nil {
-				t.Fatal(err)
+		restore := func(ids ...uint64) {
+			for _, id := range ids {
+				c.wipe(id)
+				skipBootstrap(t, c.nodeOptions(id))
+			}
+			for _, id := range ids {
+				c.start(id)
 			}
 		}
-		for id := range uint64(3) {
-			c.start(id + 1)
-		}
+		restore(1, 2, 3)
+		c.ready()
+		c.registered()
+		restore(1, 2)
 		c.within("node 3 says why it has no leader", func() bool {
 			err := c.groups[3].Ready()
 			return err != nil && strings.Contains(err.Error(), "refuses others (1 2)")
@@ -122,6 +122,32 @@ func TestNewNodesTakeOnTheGeneration(t *testing.T) {
 		})
 		if g := c.nodes[2].Generation(); g != string(first) {
 			t.Errorf("a node with data goes over to generation %s", g)
+		}
+	})
+}
+
+// A member with a new disk waits for a quorum while the operator recovers the cluster. It follows without a restart.
+func TestWaitingReplicaFollowsARecovery(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.stop(2)
+		c.wipe(3)
+		c.start(3)
+		c.says(3, "looking for the leader")
+		c.stop(1)
+		g := generation.New("")
+		for id := uint64(1); id <= 2; id++ {
+			if err := generation.Write(c.nodeOptions(id).Dir, g); err != nil {
+				t.Fatal(err)
+			}
+			c.start(id)
+		}
+		c.ready()
+		c.restart()
+		c.ready()
+		if got := c.nodes[3].Generation(); got != string(g) {
+			t.Errorf("node 3 is of generation %q, want %s", got, g)
 		}
 	})
 }

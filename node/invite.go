@@ -12,32 +12,38 @@ import (
 // inviteTimeouts is how many election timeouts a change waits for the replica ID of a node that it adds.
 const inviteTimeouts = 2
 
-// invite finds out the replica IDs of the nodes that the change adds and that are not connected. The probe lets an empty node join
-// this cluster and draw its ID. A node that does not respond is added under its member number, and later replaces that placeholder.
+// invite finds out the replica IDs of the nodes that the change adds and that are not connected. A node that does not respond is added
+// under its member number, and later replaces that placeholder.
 func (o *operation) invite(ctx context.Context) error {
-	n := o.group.node
-	connected := replicaid.Members(slices.Collect(maps.Keys(n.connected())))
-	ctx, cancel := context.WithTimeout(ctx, inviteTimeouts*n.drive.ElectionTimeout())
-	defer cancel()
+	connected := replicaid.Members(slices.Collect(maps.Keys(o.group.node.connected())))
 	for _, m := range slices.Concat(o.asked.Add, o.asked.Learn) {
 		if slices.Contains(connected, m.ID) {
 			continue
 		}
-		if m.ID > replicaid.RandomMemberMax && slices.Contains(o.group.membership().Removed, m.ID) {
-			if status, err := n.probe(ctx, m, false); err != nil || status.Cluster.UUID == "" {
-				return fmt.Errorf("%w: node %d was removed, and an id above %d can be added again only while it runs on its former "+
-					"data directory; give the node another id", ErrInvalidChange, m.ID, replicaid.RandomMemberMax)
-			}
-		}
-		for {
-			status, err := n.probe(ctx, m, true)
-			if err == nil && n.drive.Identity().SameCluster(&status.Identity) {
-				o.runs[m.ID] = status.ID
-			}
-			if err != nil || !status.IsEmpty || o.rest(ctx) != nil {
-				break
-			}
+		wouldReuseID := m.ID > replicaid.RandomMemberMax && slices.Contains(o.group.membership().Removed, m.ID)
+		if id := o.replicaAt(ctx, m, !wouldReuseID); id != 0 {
+			o.runs[m.ID] = id
+		} else if wouldReuseID {
+			return fmt.Errorf("%w: node %d was removed, and an id above %d can be added again only while it runs on its former "+
+				"data directory; give the node another id", ErrInvalidChange, m.ID, replicaid.RandomMemberMax)
 		}
 	}
 	return nil
+}
+
+// replicaAt returns the ID of this cluster's replica at a member's address, or 0. If mayJoin is set, an empty node there joins this
+// cluster and draws its ID.
+func (o *operation) replicaAt(ctx context.Context, m Member, mayJoin bool) uint64 {
+	n := o.group.node
+	ctx, cancel := context.WithTimeout(ctx, inviteTimeouts*n.drive.ElectionTimeout())
+	defer cancel()
+	for {
+		status, err := n.probe(ctx, m, mayJoin)
+		if err == nil && n.drive.Identity().SameCluster(&status.Identity) {
+			return status.ID
+		}
+		if err != nil || status.Cluster.UUID != "" || o.rest(ctx) != nil {
+			return 0
+		}
+	}
 }

@@ -1,15 +1,14 @@
 package node_test
 
 import (
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/wal"
@@ -52,6 +51,7 @@ func (c *testCluster) damageFirstTerm(id uint64) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	err = log.SetMetadata(clusterid.Record{UUID: c.nodes[1].Cluster().UUID}.Encode())
 	for term := range uint64(2) {
 		err = errors.Join(err, log.Append([]wal.Update{{Group: 1, State: &wal.State{Term: 2 + term}}}, true))
 	}
@@ -100,22 +100,15 @@ func TestDamagedNodeWaitsForNoRemovedMember(t *testing.T) {
 	})
 }
 
-// A first member that has heard of an election does not wait for ever for one that has not answered.
-func TestFirstMemberThatIsLateWaitsForNoDeadOne(t *testing.T) {
+// An initial member whose cluster exists does not wait for a member that does not respond.
+func TestEmptyMemberOfAnExistingClusterWaitsForNoDeadOne(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		n, p := besideFakeLeader(t, func(o *node.Options) {
-			o.Members, o.ElectionTicks = append(o.Members, node.Member{ID: 3, Address: network.Address()}), 10
-		})
-		g := startGroup(t, n)
-		time.Sleep(time.Minute)
-		if err := g.Ready(); !strings.Contains(fmt.Sprint(err), "no answer from 3;") {
-			t.Fatalf("the node says %v, want that it waits for node 3", err)
-		}
-		const kindTerm = 6
-		if err := p.Send(1, 1, kindTerm, binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, 5), 9)); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, "the node goes on as a later life", func() bool { return errors.Is(g.Ready(), node.ErrNewDisk) })
+		c := newTestCluster(t, 5, nil)
+		c.ready()
+		c.stop(5)
+		c.wipe(1)
+		c.start(1)
+		c.ready()
 	})
 }
 
@@ -140,17 +133,11 @@ func TestWipedFoundersDoNotBeginAnew(t *testing.T) {
 		})
 		c.start(1)
 		c.start(2)
-		for id := range uint64(2) {
-			c.within("a founder has asked node 3 again and again, and waits", func() bool {
-				err, asked := c.groups[id+1].Ready(), uint64(0)
-				for _, p := range c.nodes[id+1].Peers() {
-					if p.ID == 3 {
-						asked = p.SentFrames
-					}
-				}
-				return asked > 3 && (errors.Is(err, node.ErrRemoved) ||
-					err != nil && strings.Contains(err.Error(), "asking the other members"))
-			})
+		time.Sleep(time.Minute)
+		for id := uint64(1); id <= 2; id++ {
+			if err, uuid := c.groups[id].Ready(), c.nodes[id].Cluster().UUID; !errors.Is(err, node.ErrNotAdded) || uuid != "" {
+				t.Errorf("node %d has the UUID %q and says %v", id, uuid, err)
+			}
 		}
 		if got := c.add(4, 1); got != 4 {
 			t.Errorf("total %d, want 4", got)
@@ -171,7 +158,7 @@ func TestEmptyLogsAreNoWitnessesForEachOther(t *testing.T) {
 				if err == nil || errors.Is(err, node.ErrNoLeader) {
 					t.Fatalf("node %d has begun: %v", id, err)
 				}
-				return strings.Contains(err.Error(), "no answer from 5;")
+				return strings.Contains(err.Error(), "no response from nodes 5;")
 			})
 		}
 		c.start(5)

@@ -72,7 +72,7 @@ func TestMembersThatAreLateForAGroupKeepTheirLogs(t *testing.T) {
 		c.startOther(2, 1, 2, 3, 5)
 		for id := range uint64(3) {
 			c.within("only the answer of node 4 is missing", func() bool {
-				return strings.Contains(fmt.Sprint(c.nodes[id+1].Group(2).Ready()), "no answer from 4;")
+				return strings.Contains(fmt.Sprint(c.nodes[id+1].Group(2).Ready()), "no response from nodes 4;")
 			})
 		}
 		c.stop(5)
@@ -442,7 +442,7 @@ func TestOnlyCopyOfAGroupIsNotPutAside(t *testing.T) {
 		c.start(3)
 		time.Sleep(5 * replaceAfter)
 		c.wantEnded(3)
-		c.says(3, "a majority of group 2")
+		c.says(3, "until group 2 has a quorum")
 		c.says(3, "start the node with an empty data directory")
 		c.wipe(3)
 		c.start(3)

@@ -2,9 +2,8 @@ package node_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -66,10 +65,6 @@ func TestMemberThatBeganAnotherClusterIsKeptOut(t *testing.T) {
 				}
 				if s.begin(other...); otherIsAhead {
 					s.age(other, other...)
-				} else if len(other) > 1 { // node 3 is going to stop, and the others would move on by an election of their own
-					if err := s.nodes[4].Group(1).Transfer(background(t), 4); err != nil {
-						t.Fatal(err)
-					}
 				}
 				time.Sleep(longEnough)
 				before := s.positions(other...)
@@ -88,10 +83,11 @@ func TestMemberThatBeganAnotherClusterIsKeptOut(t *testing.T) {
 				if got := s.nodes[1].BeganApart(); len(got) != 1 || got[3] != s.nodes[3].Incarnation() {
 					t.Errorf("node 1 reports %v", got)
 				}
-				if !otherIsAhead { // it has not restarted since it began
-					if err := s.nodes[3].Err(); !strings.Contains(fmt.Sprint(err), "another one of this name lives") {
-						t.Errorf("node 3 has stopped with %v", err)
-					}
+				if len(other) == 1 {
+					s.refuse("probably bootstrapped by mistake", 3)
+				}
+				if err := s.nodes[3].Err(); err != nil {
+					t.Errorf("the conflict has stopped node 3: %v", err)
 				}
 
 				s.stop(other...)
@@ -126,86 +122,55 @@ func TestNodeThatBeganAloneIsNotAdded(t *testing.T) {
 	})
 }
 
-// Members keep their place whatever their files say later, and whatever becomes of the file with the origin. One that has joined
-// has the origin of the first.
-func TestOriginKeepsNoMemberOut(t *testing.T) {
+// One node has grown to three. They keep their UUID when the files list all of them as initial members.
+func TestGrownClusterGetsOneFile(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s, all := newSite(t), []uint64{1, 2, 3}
-		file := func(id uint64) string { return filepath.Join(s.dir, fmt.Sprint(id), "wal", "origin") }
 		s.begin(1)
+		uuid := s.nodes[1].Cluster().UUID
 		for _, id := range all[1:] {
 			s.start(id, []uint64{1}, 2, 3)
 			changeMembers(t, s.nodes[1].Group(1), node.Change{Add: []node.Member{{ID: id, Address: s.addresses[id]}}})
 		}
-		s.begin(4)
-		foreign, err := os.ReadFile(file(4))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, spoiled := range all {
-			s.stop(all...)
-			own, err := os.ReadFile(file(spoiled))
-			if err == nil {
-				err = os.WriteFile(file(spoiled), foreign, 0o600)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, id := range all {
-				s.start(id, all)
-			}
-			time.Sleep(longEnough)
-			s.serve(all...)
-			if again, err := os.ReadFile(file(spoiled)); string(again) != string(own) {
-				t.Errorf("node %d had the origin %q, and has %q: %v", spoiled, own, again, err)
+		s.stop(all...)
+		s.begin(all...)
+		for _, id := range all {
+			if got := s.nodes[id].Cluster().UUID; got != uuid {
+				t.Errorf("node %d has the UUID %q, want %s", id, got, uuid)
 			}
 		}
 	})
 }
 
-// Some files have node 4 as a first member and some do not, and all nodes start together. The cluster of four never has a leader,
-// and must not disturb the cluster of three.
-func TestNodeThatBeganWithOtherVotersStopsNoCluster(t *testing.T) {
-	type ids = []uint64
-	for name, test := range map[string]struct {
-		right, joining, wrong ids
-		says                  string
-	}{
-		"one is unknown":      {right: ids{1, 2, 3}, wrong: ids{4}, says: "no member"},
-		"one was to join":     {right: ids{1, 2, 3}, joining: ids{4}, wrong: ids{4}, says: "no member"},
-		"a member is with it": {right: ids{1, 2}, wrong: ids{3, 4}, says: "node 3 began as another cluster"},
-	} {
+// Only node 4 takes itself for an initial member, and all nodes start together. The other three bootstrap without it.
+func TestNodeWithOtherInitialMembersStopsNoBootstrap(t *testing.T) {
+	for name, joining := range map[string][]uint64{"it is unknown": nil, "it was to join": {4}} {
 		t.Run(name, virtually(func(t *testing.T) {
-			s := newSite(t)
-			for _, id := range test.wrong {
-				s.start(id, ids{1, 2, 3, 4})
-			}
-			for _, id := range test.right {
-				s.start(id, ids{1, 2, 3}, test.joining...)
+			s, all := newSite(t), []uint64{1, 2, 3}
+			s.start(4, []uint64{1, 2, 3, 4})
+			for _, id := range all {
+				s.start(id, all, joining...)
 			}
 			time.Sleep(2 * longEnough)
-			n := s.nodes[test.wrong[0]]
-			if last := n.Group(1).Status().LastIndex; last != 1 {
-				t.Fatalf("the other log ends at %d, want only the beginning of a cluster", last)
-			}
-			s.serve(test.right...)
-			if err := n.Group(1).Ready(); len(n.BeganApart()) > 0 || !strings.Contains(fmt.Sprint(err), test.says) {
-				t.Errorf("the other node blames %v, and says %v", n.BeganApart(), err)
+			s.serve(all...)
+			if err, uuid := s.nodes[4].Group(1).Ready(), s.nodes[4].Cluster().UUID; !errors.Is(err, node.ErrNotAdded) || uuid != "" {
+				t.Errorf("node 4 has the UUID %q, and says %v", uuid, err)
 			}
 		}))
 	}
 }
 
-// Each file has other first members, so no node is refused and none leads. They say why.
-func TestNodesThatAllBeganApartSaySo(t *testing.T) {
+// Each file has other initial members. The nodes say so, and bootstrap once the files are corrected.
+func TestDifferentInitialMembersDoNotBootstrap(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
 		s.start(1, []uint64{1, 2})
 		s.start(2, []uint64{1, 2, 3})
 		s.start(3, []uint64{2, 3})
 		time.Sleep(longEnough)
-		if err := s.nodes[2].Group(1).Ready(); !strings.Contains(fmt.Sprint(err), "others (1 3) began with other first members") {
+		if err := s.nodes[2].Group(1).Ready(); !strings.Contains(fmt.Sprint(err), "nodes 1 3 have not accepted the same initial members") {
 			t.Errorf("node 2 says %v", err)
 		}
+		s.begin(1, 2, 3)
 	})
 }

@@ -22,6 +22,7 @@ func TestMemberThatCannotTellItsCommands(t *testing.T) {
 			Commands: map[string]string{"pay": "int"},
 			Members:  []node.Member{{ID: 1, Address: own.Addr().String()}, {ID: 2, Address: other.Addr().String()}},
 			Logger:   slog.New(slog.NewTextHandler(t.Output(), nil))}
+		skipBootstrap(t, o)
 		n, err := open(o)
 		if err != nil {
 			t.Fatal(err)

@@ -45,7 +45,7 @@ func TestNodeThatIsAddedAgainBelievesItsCluster(t *testing.T) {
 		c.stop(4)
 		c.change(2, node.Change{Add: []node.Member{one}})
 		c.within("node 1 serves", func() bool { return c.groups[1].Ready() == nil })
-		if why := node.Contradiction(c.groups[1]); why != "" {
+		if why := c.nodes[1].Cluster().Conflict; why != "" {
 			t.Errorf("node 1 doubts its cluster: %s", why)
 		}
 	})

@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -85,30 +84,8 @@ func TestGroupThatDoesNotBeginHasNoMembers(t *testing.T) {
 		}
 		n.registry.mu.Lock()
 		defer n.registry.mu.Unlock()
-		if len(n.registry.mu.counts) > 0 || n.registry.mu.lowest != 0 {
-			t.Errorf("counted: %v, the lowest group is %d", n.registry.mu.counts, n.registry.mu.lowest)
-		}
-	})
-}
-
-// A node greets those of its options that have left, which it can be itself.
-func TestRemovedNodeDoesNotGreetItself(t *testing.T) {
-	Virtual(t, func(t *testing.T) {
-		n := openAlone(t)
-		r := n.registry
-		r.update(3, &apply.Membership{Version: 2, State: &pb.ConfState{Voters: []uint64{1, 2}}})
-		r.update(3, &apply.Membership{Version: 3, State: &pb.ConfState{Voters: []uint64{2}}})
-		r.mu.Lock()
-		for id := range r.mu.removedUntil {
-			r.mu.removedUntil[id] = time.Time{}
-		}
-		r.mu.Unlock()
-		r.sweep()
-		r.greetRemoved()
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if r.mu.toGreet[1] {
-			t.Error("node 1 greets itself from now on")
+		if n.registry.mu.Knows(1) || n.registry.mu.Lowest != 0 {
+			t.Errorf("node 1 is known: %v, the lowest group is %d", n.registry.mu.Knows(1), n.registry.mu.Lowest)
 		}
 	})
 }

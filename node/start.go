@@ -91,9 +91,9 @@ func (g *Group) waitsForMembers(w drive.Awaited) string {
 	case len(w.Missing) > 0 && len(w.Answered) == 0:
 		return " (none of " + listed(w.Missing) + " has answered)"
 	case len(w.Missing) > 0 && g.drive.New.Load():
-		return " (no answer from " + listed(w.Missing) + "; a new group needs all its initial members)"
+		return " (no response from nodes " + listed(w.Missing) + "; a new group needs all its initial members)"
 	case len(w.Missing) > 0:
-		return " (no answer from " + listed(w.Missing) + ")"
+		return " (no response from nodes " + listed(w.Missing) + ")"
 	}
 	return " (if the others do not have what is missing, see \"What to do about damage\" in docs/incidents.md)"
 }

@@ -46,7 +46,7 @@ func TestHandshakeRefusals(t *testing.T) {
 		{"incarnation", func(h *rawHello) { h.incarnation = 8 }, 5, "connect member replace"},
 		{"removed", func(h *rawHello) { h.node = 5 }, 6, "node 5 was removed"},
 		{"no id", func(h *rawHello) { h.node = 0 }, 8, "node id 0"},
-		{"lane", func(h *rawHello) { h.lane = 3 }, 8, "lane 3"},
+		{"lane", func(h *rawHello) { h.lane = 4 }, 8, "lane 4"},
 		{"no address", func(h *rawHello) { h.address = "" }, 8, `address ""`},
 	}
 	for _, c := range cases {

@@ -94,7 +94,7 @@ func (r *Rejoin) bootstrap() {
 // bootstrapObstacle returns why this node cannot propose a UUID now, or "".
 func (r *Rejoin) bootstrapObstacle() string {
 	n := r.node
-	patience := r.startedAt + int64(n.JoinTimeouts*n.ElectionTicks) - n.Peers.Ticks()
+	ticksLeft := r.startedAt + int64(n.JoinTimeouts*n.ElectionTicks) - n.Peers.Ticks()
 	var notEmpty, silentInitial, silentJoining []uint64
 	for _, c := range r.configured {
 		switch {
@@ -103,7 +103,7 @@ func (r *Rejoin) bootstrapObstacle() string {
 			notEmpty = append(notEmpty, c.member)
 		case slices.Contains(n.Initial, c.member):
 			silentInitial = append(silentInitial, c.member)
-		case patience > 0 || !c.wasProbed:
+		case ticksLeft > 0 || !c.wasProbed:
 			silentJoining = append(silentJoining, c.member)
 		}
 	}
@@ -116,7 +116,7 @@ func (r *Rejoin) bootstrapObstacle() string {
 	case len(silentInitial) > 0:
 		return fmt.Sprintf("no response from nodes %s; a new cluster needs all its initial members", listMembers(silentInitial))
 	case len(silentJoining) > 0:
-		left := max((time.Duration(patience) * n.Tick).Truncate(time.Second), time.Second)
+		left := max((time.Duration(ticksLeft) * n.Tick).Truncate(time.Second), time.Second)
 		return fmt.Sprintf("no response from nodes %s, which may belong to an existing cluster; if they stay unreachable, the "+
 			"bootstrap continues in %v", listMembers(silentJoining), left)
 	case !n.isEmpty():
@@ -168,6 +168,13 @@ func (r *Rejoin) clusterToJoin() *NodeStatus {
 	}
 	isCurrent := func(other *NodeStatus) bool { return other.Cluster.Generation >= s.Cluster.Generation }
 	if slices.ContainsFunc(r.foreignNodes(&s.Identity), isCurrent) {
+		return nil
+	}
+	// A restored copy of this cluster has a later generation too, but its members are not at the configured addresses.
+	isElsewhere := func(c *configuredNode) bool {
+		return c.member == replicaid.Member(s.ID) && c.isReachable && (c.status == nil || !c.status.SameCluster(&s.Identity))
+	}
+	if slices.ContainsFunc(r.configured, isElsewhere) {
 		return nil
 	}
 	isUnknown := func(c *configuredNode) bool { return !c.wasProbed }

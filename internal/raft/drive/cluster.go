@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
@@ -15,7 +15,7 @@ import (
 // Raft accepts appends from any sender, so two nodes connect only if they have the same cluster UUID. Otherwise they exchange
 // nothing but a NodeStatus in the handshake. A conflict between two UUIDs can make a node reject its clients. It never changes a log.
 
-// NodeStatus is what a node tells any other node in a handshake. The fields with JSON names are zero for releases up to 0.3.
+// NodeStatus is what a node tells any other node in a handshake. Releases up to 0.3 send only the Identity.
 type NodeStatus struct {
 	Identity `json:"-"`
 	// Address is where a probe has reached the node.
@@ -24,19 +24,25 @@ type NodeStatus struct {
 	Bootstrapped int64 `json:"created,omitempty"` // Identity.Created
 	// IsEmpty says that the node has no UUID and no data, and is ready to start a group.
 	IsEmpty bool `json:"empty,omitempty"`
+	// IsRetired says that the node has lost its log or a part of it.
+	IsRetired bool `json:"retired,omitempty"`
 	// Proposal is the UUID that the node proposes for a bootstrap.
 	Proposal string `json:"proposal,omitempty"`
 	// Lists says that the node's cluster has the receiver's member, or is adding it.
 	Lists bool `json:"lists,omitempty"`
-	// LastIndex is the end of the first group's log.
-	LastIndex uint64 `json:"last_index,omitempty"`
+	// HasEntries says that the node's cluster has had an election, and so may have acknowledged writes.
+	HasEntries bool `json:"entries,omitempty"`
 }
+
+// isStarting reports whether the node does not know yet whether it has data.
+func (s *NodeStatus) isStarting() bool { return s.Cluster.UUID == "" && !s.IsEmpty && !s.IsRetired }
 
 // Status returns this node's encoded status for a handshake with peer. isAdding says that an operator is adding that peer.
 func (n *Node) Status(peer uint64, isAdding bool) []byte {
 	isPeer := func(id uint64) bool { return replicaid.Same(id, peer) }
-	s := NodeStatus{Bootstrapped: n.Identity().Created, IsEmpty: n.isEmpty(), Proposal: n.Condition().proposal,
-		Lists: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer), LastIndex: n.Wal().Group(apply.FirstGroup).LastIndex()}
+	s := NodeStatus{Bootstrapped: n.Identity().Created, IsEmpty: n.isEmpty(), IsRetired: n.Retirement() != nil,
+		Proposal: n.Condition().proposal, Lists: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer),
+		HasEntries: hasElection(n.Wal())}
 	b, _ := json.Marshal(s) // cannot fail for these types
 	return b
 }
@@ -44,11 +50,12 @@ func (n *Node) Status(peer uint64, isAdding bool) []byte {
 // DecodeStatus returns the status of the node that has sent a handshake.
 func DecodeStatus(h transport.Handshake) NodeStatus {
 	var s NodeStatus
+	hasData := !strings.HasPrefix(h.Origin, "?") // release 0.3 marks the origin of an empty log
 	if err := json.Unmarshal(h.Status, &s); err != nil {
-		s = NodeStatus{Lists: true} // an earlier release, which dials its members and the nodes of its configuration alike
+		s = NodeStatus{Lists: hasData, HasEntries: hasData} // an earlier release, which dials its members and the nodes of its configuration alike
 	}
 	s.Identity = Identity{Cluster: clusterid.Parse(h.ClusterID), Created: s.Bootstrapped, ID: h.NodeID, Incarnation: h.Incarnation}
-	if !strings.HasPrefix(h.Origin, "?") { // release 0.3 marks the origin that it only intends to use
+	if hasData {
 		s.Origin = h.Origin
 	}
 	return s
@@ -108,12 +115,14 @@ type configuredNode struct {
 	member uint64
 	// status is the last response. It is kept while the node is unreachable, and is nil if there was none.
 	status *NodeStatus
+	// since is when the cluster in status was first reported.
+	since int64
 	// hello is the status in the last hello with this member number. It may have come from another address.
 	hello NodeStatus
 
 	isDue, isProbing bool
 	wasProbed        bool // a probe has ended, with or without a response
-	isReachable      bool // the last probe got a response
+	isReachable      bool // the last probe got a response, or the node was connected
 	// accepts says that the node has returned this node's proposal, to a probe that was sent after that was published.
 	accepts bool
 }
@@ -126,7 +135,7 @@ func (r *Rejoin) probeDueNodes() {
 		}
 		c.isDue = false
 		if slices.Contains(replicaid.Members(r.node.Network.Peers()), c.member) {
-			c.status = nil
+			c.status, c.isReachable = nil, true
 			continue
 		}
 		c.isProbing = true
@@ -138,10 +147,17 @@ func (r *Rejoin) handleProbeResponse(response *RejoinResponse) {
 	c, s := response.probed, &response.Status
 	c.isProbing, c.wasProbed = false, true
 	c.isReachable = response.Err == nil && s.Cluster.Name == r.node.ClusterName
-	if c.isReachable {
-		c.status = s
-		c.accepts = response.proposalNumber == r.proposalNumber && s.Proposal == r.proposal
+	if !c.isReachable {
+		if c.status != nil && c.status.isStarting() {
+			c.status = nil // it has said nothing about its data
+		}
+		return
 	}
+	if c.status == nil || c.status.Cluster != s.Cluster {
+		c.since = r.node.Peers.Ticks()
+	}
+	c.status = s
+	c.accepts = response.proposalNumber == r.proposalNumber && s.Proposal == r.proposal
 }
 
 // handleHello records that another node has dialled this one for its member number.
@@ -185,12 +201,48 @@ func (r *Rejoin) foreignNodes(own *Identity) (list []*NodeStatus) {
 	return list
 }
 
+// publishCondition updates Node.Condition, and reports a new conflict.
+func (r *Rejoin) publishCondition() {
+	n := r.node
+	c := &Condition{Waits: r.waits, proposal: r.proposal}
+	if !r.mayBeAboutToJoin() {
+		c.Foreign = r.foreignNodes(n.Identity())
+		c.Conflict = r.conflict(c.Foreign)
+	}
+	if c.Conflict != "" && n.Condition().Conflict == "" && n.Retirement() == nil {
+		n.Log.Error("cluster ID conflict, rejecting clients", "reason", c.Conflict)
+		n.Process.Emit(Event{Kind: PeerRefused, Detail: c.Conflict})
+	}
+	n.condition.Store(c)
+}
+
+// mayBeAboutToJoin reports whether a node without a UUID is storing one, or has met a cluster so recently that it may still be dialled.
+func (r *Rejoin) mayBeAboutToJoin() bool {
+	n := r.node
+	if n.Identity().Cluster.UUID != "" {
+		return false
+	}
+	return r.isWriting || !slices.ContainsFunc(r.configured, func(c *configuredNode) bool {
+		return c.status != nil && c.status.Cluster.UUID != "" && n.Peers.Ticks()-c.since >= int64(2*n.ElectionTicks)
+	})
+}
+
+// mayBeReinstalled reports whether this node has just bootstrapped with a configuration that names no other node. If it is the former
+// first member of a cluster that has grown, the dials of that cluster are the only evidence. An existing conflict does not expire.
+func (r *Rejoin) mayBeReinstalled() bool {
+	n := r.node
+	if len(r.configured) > 0 || len(n.Process.Members()) > 0 || n.Identity().Created == 0 {
+		return false
+	}
+	return time.Duration(n.Clock.Now().Wall-n.Identity().Created) < time.Hour || n.Condition().Conflict != ""
+}
+
 // conflict returns why this node rejects its own clients, or "". It keeps replicating. Only the nodes of its own configuration count,
 // so that a mistake in the configuration of another node cannot stop a cluster.
 func (r *Rejoin) conflict(foreign []*NodeStatus) string {
 	n, own := r.node, r.node.Identity()
-	if len(r.configured) == 0 && len(n.Process.Members()) == 0 && r.caller != nil {
-		foreign = []*NodeStatus{r.caller} // a member that was reinstalled with a configuration of its own has no other evidence
+	if r.caller != nil && r.mayBeReinstalled() {
+		foreign = []*NodeStatus{r.caller}
 	}
 	for _, s := range foreign {
 		member := replicaid.Member(s.ID)
@@ -201,10 +253,10 @@ func (r *Rejoin) conflict(foreign []*NodeStatus) string {
 			return fmt.Sprintf("node %d at %s is in a cluster %q that has a member %d, and this node cannot join it: that is another "+
 				"cluster with the same name, or member %[4]d has moved without its data", member, s.Address, n.ClusterName, n.Member)
 		case own.Cluster.UUID == "":
-		case isOlder && s.LastIndex > 1 && s.Lists && s.Cluster.Generation > own.Cluster.Generation:
+		case isOlder && s.HasEntries && s.Lists && s.Cluster.Generation > own.Cluster.Generation:
 			return fmt.Sprintf("the cluster was restored or recovered without this node: node %d has data of generation %s", member,
 				s.Cluster.Generation)
-		case isOlder && s.LastIndex > 1 && s.Lists:
+		case isOlder && s.HasEntries && s.Lists:
 			return fmt.Sprintf("%v; that one is older and also has a member %d, so this one was probably bootstrapped by mistake",
 				n.CheckCluster(&s.Identity), n.Member)
 		case s.Cluster.Generation == own.Cluster.Generation && len(r.configured) > 0 && !n.isConfiguredCluster():

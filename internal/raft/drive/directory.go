@@ -147,6 +147,20 @@ func (n *Node) storeUUID(record clusterid.Record) error {
 	return nil
 }
 
+// adoptGeneration moves an empty log to a recovered or restored cluster. It runs on the log writer, so the log stays empty meanwhile.
+func (n *Node) adoptGeneration(cluster clusterid.ID) error {
+	if len(n.Wal().Groups()) > 0 {
+		return nil
+	}
+	if err := n.Directory.SetGeneration(cluster.Generation); err != nil { // which voids the stored UUID
+		return err
+	}
+	next := &Identity{Cluster: cluster, ID: n.ID(), Incarnation: n.Identity().Incarnation}
+	n.identity.Store(next)
+	n.Process.SetIdentity(next.Handshake())
+	return nil
+}
+
 // logReset replaces the node's log with an empty one that has the node's present Identity.
 type logReset struct {
 	retirement *Retirement // nil if the node joins for the first time
@@ -160,17 +174,24 @@ type logReset struct {
 	isDone    bool
 }
 
+// isOutdated reports whether a group has found data in the directory after the reset was planned.
+func (p *logReset) isOutdated(n *Node) bool { return !p.isDone && n.Retirement() != p.retirement }
+
 // run resets the log. A crash in between leaves a missing log, which leads to another reset.
 func (p *logReset) run(n *Node) error {
+	if p.isOutdated(n) {
+		return nil
+	}
 	next := n.Identity()
+	// The generation comes first, because a directory with a missing log does not adopt a later one.
+	if err := n.Directory.SetGeneration(next.Cluster.Generation); err != nil {
+		return err
+	}
 	if !p.isLogGone {
 		if err := p.removeLog(n); err != nil {
 			return err
 		}
 		p.isLogGone = true
-	}
-	if err := n.Directory.SetGeneration(next.Cluster.Generation); err != nil {
-		return err
 	}
 	var record clusterid.Record
 	if !next.Cluster.IsDerived() {

@@ -12,6 +12,7 @@ const (
 	DamageFound      = "damage_found"
 	DamageRepaired   = "damage_mended"
 	LogReset         = "log_renewed"
+	PeerRefused      = "peer_refused"
 	GroupStarted     = "group_started"
 	GroupFailed      = "group_failed"
 	DiskFull         = "disk_full"

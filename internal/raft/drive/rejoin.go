@@ -181,8 +181,7 @@ func (r *Rejoin) Step(in RejoinInput) []RejoinRequest {
 		}
 	}
 	r.probeDueNodes()
-	foreign := r.foreignNodes(r.node.Identity())
-	r.node.condition.Store(&Condition{Waits: r.waits, Conflict: r.conflict(foreign), Foreign: foreign, proposal: r.proposal})
+	r.publishCondition()
 	requests := r.requests
 	r.requests = nil
 	return requests
@@ -211,6 +210,7 @@ func (r *Rejoin) transition() RejoinState {
 			r.startSurvey(r.groupsWithData())
 			return Replaced
 		}
+		r.followRecovery()
 	case Replaced:
 		if !r.isReplaced() {
 			r.survey = nil
@@ -283,7 +283,7 @@ func (r *Rejoin) stepRetiring() RejoinState {
 // drawID gives the node the identity of its next log, in the cluster of another identity.
 func (r *Rejoin) drawID(of *Identity) {
 	n := r.node
-	next := &Identity{Cluster: of.Cluster, Created: of.Created, ID: n.Member, Incarnation: n.Identity().Incarnation}
+	next := &Identity{Cluster: of.Cluster, Created: of.Created, Origin: of.Origin, ID: n.Member, Incarnation: n.Identity().Incarnation}
 	if n.Member <= replicaid.RandomMemberMax {
 		next.ID = replicaid.New(n.Member, n.Process.Random())
 	}
@@ -297,6 +297,10 @@ func (r *Rejoin) drawID(of *Identity) {
 
 func (r *Rejoin) stepResetting() RejoinState {
 	n, reset := r.node, r.reset
+	if reset.isOutdated(n) {
+		r.reset = nil
+		return Retiring
+	}
 	if !reset.isDone {
 		r.writeDisk(func() error { return reset.run(n) })
 		return Resetting
@@ -307,6 +311,22 @@ func (r *Rejoin) stepResetting() RejoinState {
 	}
 	r.reset = nil
 	return Active
+}
+
+// followRecovery moves a replica that has stored nothing to a later generation of its cluster. Members with new disks usually run,
+// and wait for a quorum, while the operator recovers the last member with data.
+func (r *Rejoin) followRecovery() {
+	n, cluster := r.node, r.clusterToJoin()
+	if cluster == nil || cluster.Cluster.Generation <= n.Identity().Cluster.Generation || !cluster.Cluster.IsDerived() {
+		return
+	}
+	if !replicaid.IsRandom(n.ID()) || len(r.groupsWithData()) > 0 {
+		return
+	}
+	r.caller = nil
+	r.writeDisk(func() error {
+		return n.Process.OnLog(func() error { return n.adoptGeneration(cluster.Cluster) })
+	})
 }
 
 // groupsWithData returns the groups of which the data directory may have something, in order.
@@ -326,6 +346,9 @@ func (r *Rejoin) groupsWithData() []uint64 {
 	return slices.Compact(ids)
 }
 
+// logRounds is the number of ticks between two log lines of a node that waits for the bootstrap.
+const logRounds = 60
+
 func (r *Rejoin) tick() {
 	n := r.node
 	isExpired := func(at int64) bool { return time.Duration(n.Peers.Ticks()-at)*n.Tick > dialMemory }
@@ -337,6 +360,9 @@ func (r *Rejoin) tick() {
 		for _, c := range r.configured {
 			c.isDue = true
 		}
+	}
+	if r.state == Empty && r.waits != "" && r.round%logRounds == probeRounds {
+		n.Log.Info("waiting for the bootstrap", "reason", r.waits)
 	}
 	r.isDiskFull = false
 	r.continueSurvey()

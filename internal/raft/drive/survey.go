@@ -60,7 +60,7 @@ func (r *Rejoin) handleSurveyResponse(response *RejoinResponse) {
 	}
 }
 
-// judgeGroup evaluates the reports on one group. If it cannot spare the log, the next tick asks again.
+// judgeGroup evaluates the reports on one group. If it cannot spare the log, the next tick starts again.
 func (r *Rejoin) judgeGroup() {
 	n, s := r.node, r.survey
 	group, newest := s.groups[s.passed], &apply.Membership{}
@@ -86,6 +86,7 @@ func (r *Rejoin) judgeGroup() {
 		r.continueSurvey()
 		return
 	}
+	s.passed = 0 // the other results may be out of date by the time that this group passes
 	reason := "no member responds"
 	if newest.State != nil {
 		silent := slices.DeleteFunc(OtherVoters(newest.State, n.ID()), followsAnother)
