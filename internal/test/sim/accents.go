@@ -53,7 +53,7 @@ var accents = []accent{
 	{20, []faultKind{faultLate, faultRejoin}, func(p *plan, r *rand.Rand) {
 		p.config.replicas = max(3, p.config.replicas)
 		if r.IntN(3) > 0 { // otherwise few rejoin before the faults end
-			shortElections(p)
+			p.config.tick, p.config.electionTicks = 50*time.Millisecond, 5
 			p.gap, p.lasts = max(p.gap, time.Second), min(p.lasts, time.Second)
 		}
 	}},

@@ -69,7 +69,7 @@ func (p *process) noteRetirement() {
 func (p *process) checkRetires(cause string) {
 	h := p.h
 	h.note("retired")
-	isIntact := !h.hasLost(p.node.ID()) && !h.isWeak() && !h.misread
+	isIntact := !h.hasLost(p.node.ID()) && !h.isWeak() && !h.misread && !h.emptied
 	for _, o := range p.w.oracle.groups {
 		if s := o.now().state; isIntact && slices.Contains(union(s.GetVoters(), s.GetVotersOutgoing()), h.replicaID) {
 			p.w.violated("fencing", "node %d gives up an intact log that votes in group %d: %s", h.id, o.id, cause)

@@ -32,3 +32,23 @@ func TestMutantsAreCaught(t *testing.T) {
 		})
 	}
 }
+
+// runs returns the shape of the runs that are meant to catch a mutant.
+func (m mutant) runs() shape {
+	switch m {
+	case forgetTruncation:
+		return under(faultIsolate, faultKill).with(shortElections, load(4, 0, 20), pace(500, 500))
+	case blindBootstrap:
+		return under(faultChange, faultChange, faultWipe).with(shortElections, cluster(1, 2, 1), fastDisks,
+			load(1, 0, 200), pace(300, 300))
+	case longLease:
+		return under(faultIsolate, faultOneWay).with(shortElections, leased(4, 20), pace(500, 600))
+	case forgetClock:
+		return under(faultJump, faultKill).with(smallSnapshots, load(4, 20, 20), pace(500, 300))
+	case forgetSnapshotReport:
+		// A new member needs a snapshot, and no other leader is elected meanwhile.
+		return under(faultChange, faultIsolate).with(smallSnapshots, cluster(3, 4, 4),
+			elections(200, 10), load(2, 20, 100), pace(300, 150))
+	}
+	return shape{}
+}

@@ -53,7 +53,11 @@ func (s settings) only() (kinds []faultKind) {
 // plan draws a plan as the flags wish it.
 func (s settings) plan(t *testing.T, seed uint64) plan {
 	if *s.mutant == "" {
-		return drawPlan(seed, s.length(), s.only()...)
+		p := drawPlan(seed, s.length(), s.only()...)
+		if seed%13 == 0 {
+			secondCluster(&p)
+		}
+		return p
 	}
 	for _, m := range sourceMutants {
 		if m.name == *s.mutant {
@@ -131,6 +135,7 @@ func TestSeeds(t *testing.T) {
 func TestSameSeedSameRun(t *testing.T) {
 	for seed := uint64(1); seed <= 5; seed++ {
 		p := drawPlan(seed, 10*time.Second)
+		secondCluster(&p)
 		first := simulate(t, seed, p, noMutant, nil)
 		second := simulate(t, seed, p, noMutant, nil)
 		if first.hash != second.hash || first.events != second.events {

@@ -168,9 +168,6 @@ var sourceMutants = []sourceMutant{
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
 		{"internal/raft/drive/snapshots.go", "	a.snapshotting, a.commits.snapshot = true, a.Applied()\n",
 			"	a.snapshotting, a.commits.snapshot = true, a.Applied()\n	g.truncate(a.Applied())\n"}}, shape{}},
-	{"wiped node under its old identity", []mutanttest.Edit{
-		{"internal/raft/drive/start.go", "damage != nil || d.New.Load() && !alone", "damage != nil"}},
-		under(faultWipe, faultIsolate, faultOneWay, faultKill)},
 	{"answer to a poll told to raft", []mutanttest.Edit{
 		{"internal/raft/replica/poll.go", "	m.Context = nil\n", ""}},
 		under(faultChange).with(shortElections, load(4, 50, 20), pace(300, 300))},
@@ -229,79 +226,63 @@ var sourceMutants = []sourceMutant{
 		under(faultSetBack).with(shortElections, cluster(3, 0, 2), fastDisks, smallEntries, load(2, 0, 300),
 			pace(1000, 500))},
 
-	// Lives, and the door.
+	// WAL reset and rejoin.
 	{"replica goes on without the end of its log", []mutanttest.Edit{
-		{"internal/raft/drive/life.go", "			_ = n.EndLife(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"}},
+		{"internal/raft/drive/identity.go", "			_ = n.Retire(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"}},
 		// The log rejects Unfence, so the fault shows only if an intact group starts before the corrupted one.
 		under(faultFlip).with(rejoining(3, 4), pace(500, 200))},
 	{"replica goes on without the end of its log, and the log accepts writes", []mutanttest.Edit{
-		{"internal/raft/drive/life.go", "			_ = n.EndLife(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"},
+		{"internal/raft/drive/identity.go", "			_ = n.Retire(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"},
 		{"wal/open.go", "l.o.KeepIfEndLost && l.hasLostEnd()", "false"}},
 		under(faultFlip).with(rejoining(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
 	{"replica goes on although its state is ahead of its log", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
 		under(faultWipe).with(rejoining(3, 1), onDisk, load(2, 20, 50))},
 	{"replica goes on although the leader knows its log to be too short", []mutanttest.Edit{
-		{"internal/raft/drive/driver.go", "			fault = d.Node.EndLife(d.ID, fault)\n", ""}},
+		{"internal/raft/drive/driver.go", "			fault = d.Node.Retire(d.ID, fault)\n", ""}},
 		under(faultSetBack).with(rejoining(3, 1), load(2, 0, 50), pace(1000, 500))},
 	{"replica waits for ever for a hole to be filled", []mutanttest.Edit{
 		{"internal/raft/drive/repair.go", " || IsMajority(r.members(), cannot) {", " {"}},
 		under(faultFlip).with(rejoining(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
-	{"first member begins with the answers of a majority", []mutanttest.Edit{
-		{"internal/raft/drive/founding.go", "len(r.silentFounders()) == 0", "2*len(r.silentFounders()) < len(d.First)"}},
-		under(faultEarly).with(rejoining(3, 1), pace(10_000, 1000))},
-	{"first member waits for ever when the cluster has begun", []mutanttest.Edit{
-		{"internal/raft/drive/founding.go", "case r.now-r.newUntil >= int64(lateTimeouts*n.ElectionTicks):", "case false:"}},
-		under(faultWipe).with(rejoining(3, 1))},
-	{"group that is late ends a replica that has begun another one", []mutanttest.Edit{
-		{"internal/raft/drive/founding.go", "case d.Created || !n.isLogEmpty():", "case d.Created:"}},
-		under(faultKill).with(rejoining(3, 4), lossy)},
-	{"empty log begins one group after an election in another", []mutanttest.Edit{
-		{"internal/raft/drive/startupframes.go", "p.Last = 1 - p.Term", "p.Last = p.Term"}},
-		under(faultEarly).with(rejoining(3, 2), elections(100, 10), pace(10_000, 1000))},
-	{"group waits for the answer of a first replica that has ended", []mutanttest.Edit{
-		{"internal/raft/drive/founding.go", "return peer != id && replicaid.Same(peer, id)", "return false"}},
-		under(faultEarly).with(rejoining(3, 4), lossy, pace(5000, 1000))},
-	{"node that is refused waits to be called", []mutanttest.Edit{
-		{"internal/raft/drive/founding.go", "case refusal != \"\" && dials &&", "case false && dials &&"}},
-		under(faultWipe).with(rejoining(3, 1))},
-	{"empty replica that is refused waits for a snapshot", []mutanttest.Edit{
-		{"internal/raft/drive/founding.go", "	if d.Applier.Applied() > 0 {", "	if d.core != nil {"}},
-		under(faultRejoin, faultChange).with(rejoining(3, 1), cluster(3, 4, 1), slowDisks(20, 60), pace(500, 200))},
-	{"log put aside without a majority", []mutanttest.Edit{
-		{"internal/raft/drive/life.go", "return IsMajority(newest.Members, follows), ", "return len(told) > 0, "}},
+	{"log retired without a quorum", []mutanttest.Edit{
+		{"internal/raft/drive/survey.go", "IsMajority(newest.State, followsAnother)", "len(s.reports) > 0"}},
 		under(faultFlip, faultIsolate).with(rejoining(3, 1), smallSegments, pace(500, 1000))},
-	{"log put aside while the others still follow this replica", []mutanttest.Edit{
-		{"internal/raft/drive/life.go", " && !replicaid.Same(told[id].Leader, n.ID())", ""}},
+	{"log retired while the others still follow this replica", []mutanttest.Edit{
+		{"internal/raft/drive/survey.go", "!replicaid.Same(leader, n.Member)", "replicaid.Member(leader) != 0"}},
 		under(faultFlip).with(rejoining(3, 1), elections(200, 10), smallSegments, pace(1000, 50))},
+	{"log with entries deleted instead of renamed", []mutanttest.Edit{
+		{"internal/raft/drive/directory.go", "if !p.hasData {", "if true {"}},
+		under(faultFlip).with(rejoining(3, 1), smallSegments, pace(500, 200))},
 	{"replica replaced although it is heard", []mutanttest.Edit{
-		{"internal/raft/drive/door.go", "	case slices.ContainsFunc(others, l.Connected):", "	case false:"},
-		{"internal/raft/drive/door.go", "{ return l.Connected(id) }", "{ return false }"}},
+		{"internal/raft/drive/rejoingroup.go", "case slices.ContainsFunc(others, isConnected):", "case false && isConnected(0):"},
+		{"internal/raft/drive/rejoingroup.go", "!isKnown || isConnected(id)", "!isKnown"}},
 		under(faultLate).with(rejoining(3, 1))},
 	{"replica replaced as soon as it is silent", []mutanttest.Edit{
-		{"internal/raft/drive/door.go", "{ return l.Connected(id) }", "{ return false }"}},
+		{"internal/raft/drive/rejoingroup.go", "!isKnown || isConnected(id)", "!isKnown"}},
 		under(faultLate).with(rejoining(3, 1))},
 	{"new replica votes without being a learner", []mutanttest.Edit{
-		{"internal/raft/drive/door.go", "single(pb.ConfChangeAddLearnerNode, self))\n		others = slices.DeleteFunc(others, votes)",
-			"single(pb.ConfChangeAddNode, self))"}},
+		{"internal/raft/drive/rejoingroup.go", "single(pb.ConfChangeAddLearnerNode, self)", "single(pb.ConfChangeAddNode, self)"},
+		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(d.State.GetVoters(), id) })\n",
+			""}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"new replica votes before it has caught up", []mutanttest.Edit{
-		{"internal/raft/drive/door.go", "	case l.CaughtUp:", "	case true:"}},
+		{"internal/raft/drive/rejoingroup.go", "case state == learning && !report.CaughtUp:", "case false:"}},
 		under(faultWipe).with(rejoining(3, 1), longTransfers)},
 	{"old replica loses its vote before the new one has it", []mutanttest.Edit{
-		{"internal/raft/drive/door.go", "		others = slices.DeleteFunc(others, votes)", "		"}},
+		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(d.State.GetVoters(), id) })\n",
+			""}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"new replica of a learner gets a vote", []mutanttest.Edit{
-		{"internal/raft/drive/door.go", "	case !isIn:\n", "	case isIn && !votes(self) && l.CaughtUp, false:\n" +
-			"		steps = append(steps, single(pb.ConfChangeAddNode, self))\n	case !isIn:\n"},
-		{"internal/raft/drive/door.go", "others = slices.DeleteFunc(others, votes)", "others = nil"}},
+		{"internal/raft/drive/rejoingroup.go", "case !votes(self) && slices.ContainsFunc(others, votes):", "case !votes(self):"},
+		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(d.State.GetVoters(), id) })\n",
+			"		remove = nil\n"}},
 		under(faultChange, faultWipe, faultWipe).with(rejoining(3, 1), cluster(3, 2, 1), pace(500, 200))},
 	{"other replicas not removed", []mutanttest.Edit{
-		{"internal/raft/drive/door.go", "	for _, id := range others {\n		steps", "	for _, id := range others[:0] {\n		steps"}},
+		{"internal/raft/drive/rejoingroup.go", "range remove {", "range remove[:0] {"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"voter leaves a dead learner of its member", []mutanttest.Edit{
-		{"internal/raft/drive/door.go", "		return len(OtherReplicas(members, self)) > 0\n",
-			"		return len(OtherReplicas(members, self)) > 0 && g.Learner()\n"}},
+		{"internal/raft/drive/rejoingroup.go", "return len(OtherReplicas(members, self)) > 0",
+			"return len(OtherReplicas(members, self)) > 0 && g.Learner()"}},
 		under(faultLate).with(rejoining(3, 1))},
 	{"state that names this replica inherited", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
@@ -309,6 +290,56 @@ var sourceMutants = []sourceMutant{
 	{"empty replica answers the poll before a change", []mutanttest.Edit{
 		{"internal/raft/replica/empty.go", "if pollID(m) != 0 {", "if false {"}},
 		under(faultChange, faultChange, faultKill).with(rejoining(3, 1), cluster(2, 4, 1), longTransfers, pace(500, 100), bursts(200))},
+
+	// Identity and bootstrap. Each name starts with the invariant that the mutant breaks.
+	{"isolation: nodes with different UUIDs connect", []mutanttest.Edit{
+		{"internal/raft/clusterid/clusterid.go", "return text + uuidTag + c.UUID", "return text"},
+		{"internal/raft/drive/cluster.go", "case own.SameCluster(peer) ||", "case peer.Cluster.UUID != \"\" ||"},
+		{"internal/raft/drive/cluster.go", "i.Cluster == other.Cluster", "other.Cluster.UUID != \"\""}},
+		under(faultKill).with(rejoining(3, 1), secondCluster)},
+	{"isolation: Raft starts before the UUID is durable", []mutanttest.Edit{
+		{"wal/metadata.go", "err := l.writeSuperblock(false);", "err := l.usable();"}},
+		under(faultWipe).with(rejoining(3, 1))},
+	{"one bootstrap: a node with a UUID is ignored", []mutanttest.Edit{
+		{"internal/raft/drive/bootstrap.go", "case len(notEmpty) > 0:", "case false:"}},
+		under(faultChange, faultChange, faultWipe).with(rejoining(1, 1), cluster(1, 2, 1), pace(300, 300))},
+	{"one bootstrap: a proposal needs no acceptance", []mutanttest.Edit{
+		{"internal/raft/drive/bootstrap.go", "if !c.accepts {", "if false {"}},
+		under(faultEarly).with(rejoining(3, 1), pace(10_000, 1000))},
+	{"one log: a replica ID is drawn twice", []mutanttest.Edit{
+		{"internal/raft/drive/rejoin.go", "		next.ID = replicaid.New(n.Member, n.Process.Random())\n",
+			"		next.ID = replicaid.New(n.Member, 0)\n"}},
+		under(faultWipe).with(rejoining(3, 1))},
+	{"one log: a member that is added again uses its number", []mutanttest.Edit{
+		{"internal/raft/drive/rejoin.go", "if n.Member <= replicaid.RandomMemberMax {", "if !n.Join {"}},
+		under(faultChange).with(rejoining(3, 1), cluster(3, 1, 1), pace(300, 300))},
+	{"fencing: one group that has replaced a log fences it", []mutanttest.Edit{
+		{"internal/raft/drive/rejoingroup.go", "return !isOut[id] &&", "return false &&"},
+		{"internal/raft/drive/survey.go", " && !IsMember(newest.State, n.ID())", ""}},
+		under(faultLate).with(rejoining(3, 4))},
+	{"progress: an interrupted bootstrap is not resumed", []mutanttest.Edit{
+		{"internal/raft/drive/bootstrap.go", "if slices.Contains(r.record.Proposals, s.Cluster.UUID) {", "if false {"}},
+		under(faultKill).with(rejoining(2, 1))},
+	{"progress: a group waits for a replica that was replaced", []mutanttest.Edit{
+		{"internal/raft/drive/start.go", "d.beginsEmpty() || d.startsWithCluster()", "d.beginsEmpty()"},
+		{"internal/raft/drive/latergroup.go", "return peer != id && replicaid.Same(peer, id)",
+			"return false && replicaid.Same(peer, id)"}},
+		under(faultEarly, faultKill).with(rejoining(3, 4), lossy, pace(5000, 1000))},
+	{"progress: a wiped node does not join the cluster that dials it", []mutanttest.Edit{
+		{"internal/raft/drive/bootstrap.go", "if s == nil || !s.Lists {", "if s == nil || !n.Join {"}},
+		under(faultWipe).with(rejoining(3, 1))},
+	{"no conflict: a missing origin differs from a stored one", []mutanttest.Edit{
+		{"internal/raft/drive/cluster.go", "i.Origin != \"\" && other.Origin != \"\" && ", ""}},
+		under(faultKill).with(rejoining(3, 1), upgraded)},
+	{"conflict: the newer cluster keeps serving", []mutanttest.Edit{
+		{"internal/raft/drive/cluster.go", "isOlder := s.Created < own.Created", "isOlder := false"}},
+		under(faultKill).with(rejoining(3, 1), secondCluster)},
+	{"advice: the newer cluster is taken for the real one", []mutanttest.Edit{
+		{"internal/operate/overview/conflict.go", "a.Created.Compare(b.Created)", "b.Created.Compare(a.Created)"}},
+		under(faultKill).with(rejoining(3, 1), secondCluster)},
+	{"advice: two clusters are treated as one", []mutanttest.Edit{
+		{"internal/operate/overview/advice.go", "aboutConflicts(rows)", "aboutConflicts(nil)"}},
+		under(faultKill).with(rejoining(3, 1), secondCluster)},
 }
 
 // sendEarly sends the responses of one type at once, without waiting for their append to be durable.

@@ -144,3 +144,6 @@ func quiet(p *plan) {
 func slowSnapshots(lasts time.Duration) func(*plan) {
 	return func(p *plan) { p.config.standstill = lasts * time.Millisecond }
 }
+
+// upgraded starts with the directories of an earlier release.
+func upgraded(p *plan) { p.config.upgraded = true }

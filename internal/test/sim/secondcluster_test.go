@@ -1,0 +1,116 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/replicaid"
+)
+
+// secondCluster ends a run with bootstrapByMistake.
+func secondCluster(p *plan) { p.epilogue = (*world).bootstrapByMistake }
+
+// bootstrapByMistake restarts all nodes without their disks, so that they bootstrap a second cluster. That one is a world with its
+// own oracle. Then the disks return one by one, as connect status advises. The first cluster must serve as soon as it has a quorum,
+// and must have lost nothing.
+func (w *world) bootstrapByMistake() {
+	members := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.isInAnyGroup() })
+	switchOff(w.hosts...)
+	w.runUntil(w.now + int64(time.Hour)) // longer than any clock is wrong: the age of a cluster comes from a wall clock
+
+	second := &world{clock: w.clock, trace: w.trace, plan: w.plan, rng: w.rng, other: w}
+	second.plan.length, second.plan.config.upgraded, w.other = 3*time.Second, false, second
+	defer func() { switchOff(second.hosts...) }()
+	second.run()
+	for _, h := range second.hosts {
+		if !h.isInAnyGroup() {
+			switchOff(h) // it may be empty, and would then join a cluster whose oracle does not know it
+		}
+	}
+
+	var returned []*host
+	hasServed := false
+	for _, i := range w.rng.check.Perm(len(members)) {
+		h := members[i]
+		switchOff(second.host(h.id))
+		returned = append(returned, h)
+		w.heal(returned)
+		w.failIfUnmet("conflict", w.wait(returned, func() string { return second.unawareOf(h) }))
+		w.checkAdvice(h.uuid)
+		if !hasServed && w.holds(func(h *host, group uint64) bool { return slices.Contains(returned, h) && h.counts(group) }) {
+			w.awaitProgress(returned)
+			hasServed = true
+		}
+	}
+	if second.found != nil {
+		panic(second.found)
+	}
+	switchOff(second.hosts...)
+	w.heal(w.hosts)
+	w.awaitConvergence()
+}
+
+func switchOff(hosts ...*host) {
+	for _, h := range hosts {
+		h.crash(true)
+		h.permanent = true
+	}
+}
+
+func (h *host) isInAnyGroup() bool {
+	return slices.ContainsFunc(h.w.oracle.groups, func(o *groupOracle) bool { return drive.IsMember(o.now().state, h.replicaID) })
+}
+
+// unawareOf names a node that serves its clients although a node of an older cluster lists its member, "" if there is none.
+func (w *world) unawareOf(older *host) string {
+	if older.view(1).last() < firstIndex {
+		return ""
+	}
+	for _, id := range older.proc.Members() {
+		if p := w.host(id).proc; p != nil && p.node.Retirement() == nil && p.driven(1).Absence() == nil {
+			return fmt.Sprintf("node %d serves a new cluster, and node %d has the data of the older one", p.h.id, older.id)
+		}
+	}
+	return ""
+}
+
+// checkAdvice checks what connect status advises while nodes of both clusters run. It must take the one with this UUID for the real
+// one, and give no advice but that for two clusters, which keeps every directory.
+func (w *world) checkAdvice(uuid string) {
+	var answers []overview.Answer
+	isMixed := false
+	for _, h := range slices.Concat(w.other.hosts, w.hosts) {
+		if h.proc != nil {
+			answers = append(answers, overview.Answer{Member: admin.Member{ID: h.id}, Status: h.proc.status()})
+			isMixed = isMixed || h.uuid != uuid
+		}
+	}
+	if !isMixed {
+		return
+	}
+	rows := overview.Rows(answers, 1)
+	if histories := overview.Histories(rows); len(histories) != 2 || histories[0].UUID != uuid {
+		w.violated("advice", "the first cluster is %s, and the status lists %+v", uuid, histories)
+	}
+	if advice := overview.Next(answers, rows, 1); len(advice) != 1 || advice[0].Situation != overview.TwoClusters || advice[0].Command != "" {
+		w.violated("advice", "there are two clusters, and the status advises %+v", advice)
+	}
+}
+
+// status returns what the admin port would report about the cluster and the first group.
+func (p *process) status() *admin.Status {
+	own, g := p.node.Identity(), p.driven(1)
+	s := &admin.Status{Cluster: own.Cluster.Name, UUID: own.Cluster.UUID, Conflict: p.node.Condition().Conflict, Self: admin.Member{ID: p.h.id},
+		Groups: []admin.Group{{Group: 1, Term: g.Term.Load(), Leader: replicaid.Member(g.Leader.Load()), LastIndex: g.Wal().LastIndex()}}}
+	if own.Created != 0 {
+		s.Created = time.Unix(0, own.Created)
+	}
+	if s.Conflict != "" {
+		s.State = admin.StateRefused
+	}
+	return s
+}
