@@ -303,7 +303,7 @@ func TestOldDiskComesBack(t *testing.T) {
 			c.stop(3)
 			c.swapDisk(3, disk)
 			c.start(3)
-			c.says(3, "it is let in when")
+			c.says(3, "it is admitted when")
 			switch moment {
 			case "beside a learner":
 				c.within("the new disk learns", func() bool { return slices.Equal(c.groups[1].Membership().NewDisks, []uint64{3}) })

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,6 +18,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/transport"
 )
 
 // Virtual runs the body of a test on a virtual clock, in parallel with other tests.
@@ -199,8 +202,12 @@ func BeginReceiving(g *Group) (finish func() error) {
 // DurableCommit is the commit index that the log of g begins with after a power cut.
 func DurableCommit(g *Group) uint64 { return g.drive.Wal().State().Commit }
 
-// RefusedAsRemoved reports whether a peer has refused n because it has seen it leave.
-func RefusedAsRemoved(n *Node, peer uint64) bool { return n.refusals.saysRemoved(peer) }
+// RefusedAsRemoved reports whether a member has refused n because it has seen it leave.
+func RefusedAsRemoved(n *Node, member uint64) bool {
+	return slices.ContainsFunc(n.transport.Stats(), func(p transport.PeerStats) bool {
+		return replicaid.Same(p.ID, member) && n.refusals.saysRemoved(p.ID)
+	})
+}
 
 // WasToldOfRemoval reports whether a member has told g who the members are, without this node.
 func WasToldOfRemoval(g *Group) bool {

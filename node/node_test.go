@@ -710,6 +710,7 @@ func TestDirectoryLostBeforeItIsRegisteredForgetsNothing(t *testing.T) {
 				return !errors.Is(c.groups[id].Ready(), node.ErrNoLeader) // before that it would miss the only request for its vote
 			})
 		})
+		c.within("the two voters are connected", func() bool { return c.nodes[lost].Peers()[0].Connected && c.nodes[witness].Peers()[0].Connected })
 		c.stop(late) // before anybody leads
 		node.Campaign(c.groups[lost])
 		for range 5 {

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/transport"
 )
@@ -61,8 +62,9 @@ func TestSnapshotOfAnOldFollowerIsTaken(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		cluster := clusterid.ID{Name: "test", UUID: c.nodes[behind].Cluster().UUID}.Handshake(0)
 		old := &fakePeer{}
-		old.Transport, err = transport.New(transport.Options{Dial: network.Dial, ClusterID: "test", NodeID: follower, Incarnation: 7,
+		old.Transport, err = transport.New(transport.Options{Dial: network.Dial, ClusterID: cluster, NodeID: follower, Incarnation: 7,
 			Address: address, Listener: listener, Handler: old, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
@@ -40,9 +41,6 @@ type fake struct {
 	others []*Group        // of the node
 	fails  bool            // the node is to fail, and has not yet
 	delays []time.Duration // after which Flush was to be called
-
-	refusal string // why a peer refuses the node
-	dials   bool   // that peer also dials it
 }
 
 type told struct {
@@ -63,12 +61,15 @@ func newFake(t *testing.T, first ...uint64) (*fake, *Driver) {
 	f := &fake{t: t, disk: vfs.NewMem()}
 	n := &Node{Log: slog.New(slog.DiscardHandler), Network: f, Process: f, Peers: NewPeers(1),
 		Forwards: NewRequests[SentBatch](0), Clock: clocks.New(func() clocks.Reading { return clocks.Reading{} }),
-		Options: Options{Tick: time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1,
+		Options: Options{ClusterName: "test", Member: 1, Tick: time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1,
 			SyncTimeout: 10 * time.Millisecond, CommandBytes: 1 << 10, EntryBytes: 1 << 10, InflightBytes: 1 << 20,
 			SnapshotEntries: 1 << 20, SnapshotBytes: 1 << 30, NamesOthers: len(first) > 1}}
-	n.BeginLife(f.openLog())
+	setLog(n, f.openLog())
 	return f, f.start(n, first...)
 }
+
+// setLog gives a node a log that belongs to a cluster.
+func setLog(n *Node, log *wal.Log) { n.SetLog(log, clusterid.Derive("test", ""), clusterid.Record{}) }
 
 // openLog opens the log of the node. A log that was open before must be closed.
 func (f *fake) openLog() *wal.Log {
@@ -118,7 +119,7 @@ func (f *fake) Reserve(*Call) error                           { return nil }
 func (f *fake) Release(*Call)                                 {}
 func (f *fake) SendPermitNote(to uint64, n PermitNote)        { f.notes = append(f.notes, told{to, n}) }
 func (f *fake) FollowMembers(*apply.Membership, bool)         {}
-func (f *fake) Started(bool)                                  {}
+func (f *fake) Started()                                      {}
 func (f *fake) Answered()                                     {}
 func (f *fake) CaughtUp()                                     {}
 func (f *fake) Query(read func())                             { read() }
@@ -152,7 +153,8 @@ func (f *fake) Append(u wal.Update) error {
 
 func (f *fake) Read(work func())                                          { work() }
 func (f *fake) Random() uint64                                            { return 1 }
-func (f *fake) Refusal() (string, bool)                                   { return f.refusal, f.dials }
+func (f *fake) Refusal() string                                           { return "" }
+func (f *fake) SetIdentity(transport.Identity)                            {}
 func (f *fake) Follow(*apply.Catalog)                                     {}
 func (f *fake) Members() []uint64                                         { return f.peers }
 func (f *fake) Yield()                                                    {}

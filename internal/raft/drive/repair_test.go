@@ -166,7 +166,7 @@ func TestHoleIsFilledOrEndsTheLife(t *testing.T) {
 		"also after one that cannot": {[]uint64{2}, 3, hasBegun},
 		"a minority cannot":          {[]uint64{2}, 0, waiting},
 		"strangers do not count":     {[]uint64{2, 8, 9}, 0, waiting},
-		"a majority cannot":          {[]uint64{2, 3}, 0, isOver},
+		"a majority cannot":          {[]uint64{2, 3}, 0, isRetired},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, d := newDamaged(t, 4)

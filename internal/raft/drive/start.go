@@ -49,7 +49,8 @@ func (d *Driver) Start() (needsPeers bool, err error) {
 	if !n.mayStartGroups() {
 		return true, nil
 	}
-	if d.beginsEmpty() || d.startsWithCluster() {
+	isBootstrapping := d.startsWithCluster() && !hasElection(n.Wal())
+	if d.beginsEmpty() || isBootstrapping {
 		d.New.Store(false) // there is nothing to find out
 	}
 	if damage != nil || d.New.Load() && !alone {
@@ -158,7 +159,7 @@ func (g *Group) firstVoters() *pb.ConfState {
 	return &pb.ConfState{Voters: slices.Sorted(slices.Values(g.First))}
 }
 
-// startsWithCluster reports whether the group is started as part of the bootstrap, in which its initial voters were agreed.
+// startsWithCluster reports whether the initial voters of the group are those that were agreed in the bootstrap.
 func (g *Group) startsWithCluster() bool {
 	return !g.Created && g.Node.replica.Load().initialVoters != nil
 }

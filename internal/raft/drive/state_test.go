@@ -43,8 +43,8 @@ func TestStateAheadOfTheLogEndsTheLife(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f, d := newDamaged(t, damaged)
 			putAhead(d)
-			if got := startAsking(f, d).wait(1); got != isOver {
-				t.Errorf("%s, want: %s", got, isOver)
+			if got := startAsking(f, d).wait(1); got != isRetired {
+				t.Errorf("%s, want: %s", got, isRetired)
 			}
 		})
 	}
@@ -52,10 +52,10 @@ func TestStateAheadOfTheLogEndsTheLife(t *testing.T) {
 
 // A later life has no log of the group yet. The state of the life before holds only what was committed, so the group begins with it.
 func TestLaterLifeBeginsWithTheStateOfTheOneBefore(t *testing.T) {
-	f, d := newLife(t, newDisk, 1, 2, 3)
+	f, d := newReplica(t, newDisk, 1, 2, 3)
 	putAhead(d)
-	if asks, err := d.Start(); asks || err != nil || d.Node.Ending() != nil {
-		t.Fatalf("asks %t, %v; the life ends: %v", asks, err, d.Node.Ending())
+	if asks, err := d.Start(); asks || err != nil || d.Node.Retirement() != nil {
+		t.Fatalf("asks %t, %v; the life ends: %v", asks, err, d.Node.Retirement())
 	}
 	if mark := d.Wal().Mark(); mark.Index != 9 || d.Applier.Applied() != 9 {
 		t.Errorf("the log begins after %d and %d is applied, want 9 (%v)", mark.Index, d.Applier.Applied(), f.told())
@@ -77,7 +77,7 @@ func (s slowStage) Begin(at apply.Position, members []apply.Member) {
 // to hold that one back, so the node stops.
 func TestLossFoundWhileAGroupBeginsStopsTheNode(t *testing.T) {
 	f, d := newDamaged(t, 0)
-	d.Applier.stage = slowStage{d.Applier.stage, func() { _ = d.Node.EndLife(2, errLost) }}
+	d.Applier.stage = slowStage{d.Applier.stage, func() { _ = d.Node.Retire(2, errLost) }}
 	f.fails = true
 	if _, err := d.Start(); err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func TestLostEndOfAGroupWithOneMember(t *testing.T) {
 		if _, err := d.Start(); err == nil {
 			t.Error("the group begins without its log")
 		}
-		if over := d.Node.Ending() != nil; over != namesOthers {
+		if over := d.Node.Retirement() != nil; over != namesOthers {
 			t.Errorf("the options name other nodes: %t; the life is over: %t", namesOthers, over)
 		}
 	}

@@ -42,7 +42,7 @@ func TestElectionReadsNothing(t *testing.T) {
 			if err := d.Node.Wal().Close(); err != nil {
 				t.Fatal(err)
 			}
-			d.Node.BeginLife(f.openLog()) // with nothing in its cache
+			setLog(d.Node, f.openLog()) // with nothing in its cache
 			d = f.start(d.Node, 1, 2, 3)
 			if _, err := d.Start(); err != nil {
 				t.Fatal(err)

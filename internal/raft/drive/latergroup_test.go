@@ -20,9 +20,9 @@ type asker struct {
 type outcome string
 
 const (
-	waiting  outcome = "the group waits"
-	hasBegun outcome = "the group has begun"
-	isOver   outcome = "the life is over"
+	waiting   outcome = "the group waits"
+	hasBegun  outcome = "the group has begun"
+	isRetired outcome = "the replica is retired"
 )
 
 // elected is the answer of a peer that has seen an election.
@@ -71,8 +71,8 @@ func (a *asker) wait(ticks int) outcome {
 			return hasBegun
 		}
 	}
-	if a.group.Node.Ending() != nil {
-		return isOver
+	if a.group.Node.Retirement() != nil {
+		return isRetired
 	}
 	return waiting
 }
@@ -85,62 +85,26 @@ func (a *asker) asked(by uint64) []transport.Kind {
 	return a.sent
 }
 
-func TestWhatAnEmptyLogMeans(t *testing.T) {
+func TestHowALaterGroupStarts(t *testing.T) {
 	for name, c := range map[string]struct {
 		happens func(*asker)
 		want    outcome
+		isEmpty bool
 	}{
-		"nothing has happened at all others": {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1, Last: 1}, 3) }, hasBegun},
-		"one is silent":                      {func(a *asker) { a.hear(PeerPosition{}, 2, 9) }, waiting},
-		"one has seen an election":           {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(elected, 3) }, isOver},
-		"one has seen it in another group":   {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1}, 3) }, waiting},
-		"one has, and the other is silent":   {func(a *asker) { a.hear(elected, 3) }, isOver},
-		"a stranger has seen one":            {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.hear(elected, 9) }, isOver},
-		"the election came after the answer": {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.hear(elected, 2, 3) }, hasBegun},
-		"the last answer is on its way": {func(a *asker) {
-			a.hear(PeerPosition{}, 2)
-			a.wait(100)
-			a.hear(elected, 2)
-			a.wait(lateTimeouts*a.group.Node.ElectionTicks - 1)
-			a.hear(PeerPosition{}, 3)
-		}, hasBegun},
-		"refused as removed":           {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.group.HearRefusal(9, "removed") }, isOver},
-		"refused by a peer that dials": {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.refusal, a.dials = "wiped", true }, isOver},
-		"refused by a namesake":        {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.refusal = "wiped" }, waiting},
+		"nothing has happened at all others":   {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1, Last: 1}, 3) }, hasBegun, false},
+		"one is silent":                        {func(a *asker) { a.hear(PeerPosition{}, 2, 9) }, waiting, true},
+		"one has seen an election":             {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(elected, 3) }, hasBegun, true},
+		"one has seen it in another group":     {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1}, 3) }, hasBegun, false},
+		"one has, and the other is silent":     {func(a *asker) { a.hear(elected, 3) }, hasBegun, true},
+		"the election came after the response": {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.hear(elected, 2, 3) }, hasBegun, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := newAsker(t, 1, 2, 3)
 			c.happens(a)
-			if got := a.wait(100); got != c.want {
-				t.Errorf("%s, want: %s", got, c.want)
-			}
-			if c.want != hasBegun && !a.group.IsNew() {
-				t.Error("something was written to the log")
+			if got := a.wait(100); got != c.want || a.group.IsNew() != c.isEmpty {
+				t.Errorf("%s, and its log is empty: %t; want: %s, %t", got, a.group.IsNew(), c.want, c.isEmpty)
 			}
 		})
-	}
-}
-
-// A node that is to join may know of a cluster. A first member waits for it while it is connected, and else for a while.
-func TestFounderWaitsForJoiningNodes(t *testing.T) {
-	for _, connected := range []bool{false, true} {
-		a := newAsker(t, 1, 2)
-		n := a.group.Node
-		n.Joining, n.JoinTimeouts = []uint64{3}, 5
-		a.hear(PeerPosition{}, 2)
-		if got := a.wait(5*n.ElectionTicks - 1); got != waiting || len(a.asked(2)) > 0 {
-			t.Fatalf("%s, and answers with %v", got, a.sent)
-		}
-		if connected {
-			a.peers = []uint64{2, 3}
-			if got := a.wait(100); got != waiting {
-				t.Fatalf("node 3 is connected and has not answered: %s", got)
-			}
-			a.hear(PeerPosition{}, 3)
-		}
-		if got := a.wait(1); got != hasBegun {
-			t.Errorf("node 3 is connected: %t; %s", connected, got)
-		}
 	}
 }
 
@@ -156,33 +120,26 @@ func TestFounderAsksBackBeforeItAnswers(t *testing.T) {
 	}
 }
 
-// A founder leaves questions unanswered while it waits for a joining node. Its election may come before they are repeated, and the
-// members that asked would then take their directories for lost.
-func TestFounderAnswersBeforeItBegins(t *testing.T) {
+// Requests may have come before the program started the group, and its election may come before they are repeated.
+func TestInitialVoterRespondsBeforeItStarts(t *testing.T) {
 	a := newAsker(t, 1, 2, 3)
-	a.group.Node.Joining, a.peers = []uint64{4}, []uint64{2, 3, 4}
+	a.peers = []uint64{2, 3}
 	a.hear(PeerPosition{}, 2, 3)
-	if got := a.wait(1); got != waiting || len(a.asked(3)) > 0 {
-		t.Fatalf("%s, and answers with %v", got, a.sent)
-	}
-	a.hear(PeerPosition{}, 4)
-	if got := a.wait(1); got != hasBegun || !slices.Equal(a.sent, []transport.Kind{KindTerm, KindTerm, KindTerm}) {
-		t.Errorf("%s, and has sent %v; want an answer for each peer", got, a.sent)
+	if got := a.wait(1); got != hasBegun || !slices.Equal(a.sent, []transport.Kind{KindTerm, KindTerm}) {
+		t.Errorf("%s, and has sent %v; want a response for each peer", got, a.sent)
 	}
 }
 
-// Otherwise members that have lost their logs would begin a second cluster with each other.
+// Otherwise a member of an earlier release that has lost its log would bootstrap a second cluster.
 func TestWhoNeverSaysThatNothingHasHappened(t *testing.T) {
-	knows, over, refused := newAsker(t, 1, 2, 3), newAsker(t, 1, 2, 3), newAsker(t, 1, 2, 3)
-	knows.hear(elected, 3)
-	_ = over.group.Node.EndLife(1, errLost)
-	refused.refusal = "wiped"
-	f, d := newLife(t, newDisk, 1, 2, 3)
+	retired := newAsker(t, 1, 2, 3)
+	_ = retired.group.Node.Retire(1, errLost)
+	f, d := newReplica(t, newDisk, 1, 2, 3)
 	if asks, err := d.Start(); asks || err != nil {
 		t.Fatalf("a later life asks: %t, %v", asks, err)
 	}
 	d.confIsLatest.Store(true)
-	for name, a := range map[string]*asker{"has heard of an election": knows, "is over": over, "is refused": refused,
+	for name, a := range map[string]*asker{"is retired": retired,
 		"has a hole": startAsking(newDamaged(t, 4)), "is a later life": {fake: f}} {
 		if sent := a.asked(2); slices.Contains(sent, KindTerm) {
 			t.Errorf("a node that %s answers", name)
@@ -197,21 +154,6 @@ func TestCreatedGroupThatHasBegunElsewhereBeginsEmpty(t *testing.T) {
 	a.hear(elected, 2)
 	if got := a.wait(1); got != hasBegun || !a.inbox.Close().start.Status().Empty {
 		t.Errorf("%s, want it to begin with an empty replica", got)
-	}
-}
-
-// Until a leader calls it, a node that is to join may still be refused, and go on with a later life in the same process.
-func TestJoiningNodeBeginsWhenItIsCalled(t *testing.T) {
-	called, refused := newAsker(t, 2, 3), newAsker(t, 2, 3)
-	for _, a := range []*asker{called, refused} {
-		if got := a.wait(100); got != waiting {
-			t.Fatalf("before any message: %s", got)
-		}
-	}
-	called.repair.driver.Turn(&Input{messages: []received{{2, &pb.Message{Type: pb.MsgHeartbeat.Enum()}}}})
-	refused.refusal, refused.dials = "wiped", true
-	if first, second := called.wait(1), refused.wait(1); first != hasBegun || second != isOver {
-		t.Errorf("after a message: %s; after a refusal: %s", first, second)
 	}
 }
 

@@ -15,33 +15,49 @@ import (
 // replaceTicks is Options.ReplaceAfter in these tests.
 const replaceTicks = 100
 
-// knocker is a life of member 1 whose group has begun.
-type knocker struct {
+// rejoiner is a life of member 1 whose group has begun.
+type rejoiner struct {
 	*Driver
-	door *Door
+	rejoin *Rejoin
 }
 
-func newKnocker(t *testing.T, id uint64) knocker {
+func newRejoiner(t *testing.T, id uint64) rejoiner {
 	t.Helper()
-	_, d := newLife(t, id, 1, 2, 3)
+	_, d := newReplica(t, id, 1, 2, 3)
 	d.Node.ReplaceAfter = replaceTicks * d.Node.Tick
 	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
-	return knocker{d, NewDoor(d.Node)}
+	return rejoiner{d, NewRejoin(d.Node)}
 }
 
 // applies has the node apply a membership.
-func (k knocker) applies(members *pb.ConfState) {
+func (k rejoiner) applies(members *pb.ConfState) {
 	k.Applier.stage.Begin(apply.Position{Index: 9, Term: 2, Members: members}, nil)
 	k.Applier.publish()
 }
 
-// after returns the step that the door asks for so many ticks later, in the words of raft: v makes a voter, l a learner, r removes.
-func (k knocker) after(ticks int64, l LeaderReport) string {
+// after returns the step threjoining asks for so many ticks later, in the words of raft: v makes a voter, l a learner, r removes.
+func (k rejoiner) after(ticks int64, l leaderView) string {
 	k.Node.Peers.now.Add(ticks)
+	r := k.rejoin
+	report := &GroupReport{Membership: &apply.Membership{Version: 9, State: l.Members}, Leads: true, CaughtUp: l.CaughtUp}
+	for _, id := range AllIDs(l.Members) {
+		if l.Connected(id) {
+			report.Connected = append(report.Connected, id)
+		}
+		if l.Dialled(id) {
+			r.misdials[misdial{peer: 2, incarnation: 7, target: id}] = k.Node.Peers.Ticks()
+		}
+		report.Membership.Members = append(report.Membership.Members, apply.Member{ID: id, Incarnation: 7})
+	}
+	r.requests = nil
+	r.stepGroup(k.Group, 2, report)
+	if len(r.requests) == 0 {
+		return ""
+	}
 	var words []string
-	for _, step := range k.door.Next(k.Group, l) {
+	for _, step := range r.requests[0].Changes {
 		kind := map[pb.ConfChangeType]string{pb.ConfChangeAddNode: "v", pb.ConfChangeAddLearnerNode: "l", pb.ConfChangeRemoveNode: "r"}
 		name := map[uint64]string{1: "first", deadDisk: "dead", newDisk: "new"}
 		words = append(words, kind[step.GetType()]+":"+name[step.GetNodeId()])
@@ -49,18 +65,25 @@ func (k knocker) after(ticks int64, l LeaderReport) string {
 	return strings.Join(words, " ")
 }
 
+// leaderView is what the leader reports, and for which replicas it dials this node.
+type leaderView struct {
+	Members            *pb.ConfState
+	Connected, Dialled func(id uint64) bool
+	CaughtUp           bool
+}
+
 func all(uint64) bool { return true }
 
 // look is that of a leader which dials this address in vain for the other lives.
-func look(members *pb.ConfState) LeaderReport {
-	return LeaderReport{Members: members, Connected: none, Dialled: all}
+func look(members *pb.ConfState) leaderView {
+	return leaderView{Members: members, Connected: none, Dialled: all}
 }
 
-func learning(voters []uint64, learners ...uint64) *pb.ConfState {
+func withLearners(voters []uint64, learners ...uint64) *pb.ConfState {
 	return &pb.ConfState{Voters: voters, Learners: learners}
 }
 
-func TestStepsThroughTheDoor(t *testing.T) {
+func TestStepsOfARejoin(t *testing.T) {
 	three, others := []uint64{1, 2, 3}, []uint64{2, 3}
 	for name, c := range map[string]struct {
 		self     uint64
@@ -68,21 +91,21 @@ func TestStepsThroughTheDoor(t *testing.T) {
 		caughtUp bool
 		want     string
 	}{
-		"a learner first":             {newDisk, learning(three), true, "l:new"},
-		"in the place of a dead one":  {newDisk, learning(three, deadDisk), false, "l:new r:dead"},
-		"it catches up":               {newDisk, learning(three, newDisk), false, ""},
-		"one step makes it the voter": {newDisk, learning(three, newDisk), true, "v:new r:first"},
-		"and removes all other lives": {newDisk, learning(three, deadDisk, newDisk), true, "v:new r:first r:dead"},
+		"a learner first":             {newDisk, withLearners(three), true, "l:new"},
+		"in the place of a dead one":  {newDisk, withLearners(three, deadDisk), false, "l:new r:dead"},
+		"it catches up":               {newDisk, withLearners(three, newDisk), false, ""},
+		"one step makes it the voter": {newDisk, withLearners(three, newDisk), true, "v:new r:first"},
+		"and removes all other lives": {newDisk, withLearners(three, deadDisk, newDisk), true, "v:new r:first r:dead"},
 		"a joint change comes first":  {newDisk, &pb.ConfState{Voters: three, VotersOutgoing: []uint64{1, 2, 4}}, true, ""},
 		"it is in":                    {newDisk, voters(2, 3, newDisk), true, ""},
-		"the member was a learner":    {newDisk, learning(others, 1), true, "l:new r:first"},
-		"and stays one":               {newDisk, learning(others, newDisk), true, ""},
-		"also beside a dead one":      {newDisk, learning(others, deadDisk, newDisk), true, "r:dead"},
+		"the member was a learner":    {newDisk, withLearners(others, 1), true, "l:new r:first"},
+		"and stays one":               {newDisk, withLearners(others, newDisk), true, ""},
+		"also beside a dead one":      {newDisk, withLearners(others, deadDisk, newDisk), true, "r:dead"},
 		"the member was removed":      {newDisk, voters(2, 3), true, ""},
-		"the former disk is back":     {1, learning(three, deadDisk), false, "r:dead"},
+		"the former disk is back":     {1, withLearners(three, deadDisk), false, "r:dead"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			k, l := newKnocker(t, c.self), look(c.members)
+			k, l := newRejoiner(t, c.self), look(c.members)
 			l.CaughtUp = c.caughtUp
 			for _, ticks := range []int64{1000, replaceTicks - 1} { // it counts from the first look
 				if got := k.after(ticks, l); got != "" {
@@ -96,8 +119,8 @@ func TestStepsThroughTheDoor(t *testing.T) {
 	}
 }
 
-// However long it takes, the door stays shut in these cases, and the node says why.
-func TestWhatKeepsTheDoorShut(t *testing.T) {
+// However long it takes, the replica does not rejoin in these cases, and the node says why.
+func TestWhatPreventsARejoin(t *testing.T) {
 	for name, c := range map[string]struct {
 		connected, dialled func(uint64) bool
 		replaceAfter       time.Duration
@@ -109,10 +132,10 @@ func TestWhatKeepsTheDoorShut(t *testing.T) {
 		"never":                        {none, all, -1, "waits for an operator", ErrRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
-			k := newKnocker(t, newDisk)
+			k := newRejoiner(t, newDisk)
 			k.Node.ReplaceAfter = c.replaceAfter
 			for range 2 {
-				if got := k.after(1e6, LeaderReport{voters(1, 2, 3), c.connected, c.dialled, true}); got != "" {
+				if got := k.after(1e6, leaderView{voters(1, 2, 3), c.connected, c.dialled, true}); got != "" {
 					t.Errorf("asks for %q", got)
 				}
 			}
@@ -125,11 +148,11 @@ func TestWhatKeepsTheDoorShut(t *testing.T) {
 
 // An operator has made it a learner. It asks for nothing, and needs the operator again only when it has caught up.
 func TestAdmittedByHandCatchesUp(t *testing.T) {
-	k, l := newKnocker(t, newDisk), look(learning([]uint64{1, 2, 3}, newDisk))
+	k, l := newRejoiner(t, newDisk), look(withLearners([]uint64{1, 2, 3}, newDisk))
 	k.Node.ReplaceAfter = -1
 	for caughtUp, want := range map[bool]string{false: "catching up", true: "waits for an operator"} {
 		l.CaughtUp = caughtUp
-		if got, err := k.after(1e6, l), k.AtDoor(); got != "" || err == nil || !strings.Contains(err.Error(), want) {
+		if got, err := k.after(1e6, l), k.RejoinError(); got != "" || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("asks for %q and says %v, want %q", got, err, want)
 		}
 	}
@@ -137,7 +160,7 @@ func TestAdmittedByHandCatchesUp(t *testing.T) {
 
 // The former disk may be back for a moment while the new life catches up. The wait begins again then.
 func TestSilenceCountsFromTheLastConnection(t *testing.T) {
-	k, away := newKnocker(t, newDisk), look(learning([]uint64{1, 2, 3}, newDisk))
+	k, away := newRejoiner(t, newDisk), look(withLearners([]uint64{1, 2, 3}, newDisk))
 	away.CaughtUp = true
 	back := away
 	back.Connected = all
@@ -148,47 +171,47 @@ func TestSilenceCountsFromTheLastConnection(t *testing.T) {
 }
 
 // A life that has been a member, and is none at the leader, was removed or has the log of another cluster.
-func TestLifeIsLetInOnce(t *testing.T) {
-	k := newKnocker(t, newDisk)
-	k.applies(learning([]uint64{1, 2, 3}, newDisk))
+func TestRemovedReplicaDoesNotRejoin(t *testing.T) {
+	k := newRejoiner(t, newDisk)
+	k.applies(withLearners([]uint64{1, 2, 3}, newDisk))
 	if got := k.after(0, look(voters(1, 2, 3))) + k.after(replaceTicks, look(voters(1, 2, 3))); got != "" {
 		t.Errorf("asks for %q", got)
 	}
 }
 
-// By what it has applied, a life knows whether the door has work to do, and whether it has its member's part.
-func TestWhoKnocks(t *testing.T) {
+// By what it has applied, a life knows whether Rejoin has work to do, and whether it has its member's part.
+func TestWhoAsksTheLeader(t *testing.T) {
 	three := []uint64{1, 2, 3}
 	for name, c := range map[string]struct {
-		self           uint64
-		members        *pb.ConfState
-		knocks, atDoor bool
+		self              uint64
+		members           *pb.ConfState
+		asks, isRejoining bool
 	}{
 		"an empty later life":           {newDisk, voters(), true, true},
-		"one with the old snapshot":     {newDisk, learning(three), true, true},
-		"a learner beside the old life": {newDisk, learning(three, newDisk), true, true},
+		"one with the old snapshot":     {newDisk, withLearners(three), true, true},
+		"a learner beside the old life": {newDisk, withLearners(three, newDisk), true, true},
 		"a voter":                       {newDisk, voters(2, 3, newDisk), false, false},
-		"a member that only learns":     {newDisk, learning(three[1:], newDisk), false, false},
+		"a member that only learns":     {newDisk, withLearners(three[1:], newDisk), false, false},
 		"an empty first life":           {1, voters(), false, false},
 		"a first life that is replaced": {1, voters(2, 3, newDisk), false, false},
-		"one beside a dead learner":     {1, learning(three, deadDisk), true, false},
+		"one beside a dead learner":     {1, withLearners(three, deadDisk), true, false},
 	} {
-		k := newKnocker(t, c.self)
+		k := newRejoiner(t, c.self)
 		k.applies(c.members)
-		if err := k.AtDoor(); k.Knocks() != c.knocks || errors.Is(err, ErrNewDisk) != c.atDoor {
-			t.Errorf("%s: knocks: %t, %v; want %t, and at the door: %t", name, k.Knocks(), err, c.knocks, c.atDoor)
+		if err := k.RejoinError(); k.rejoin.needsReport(k.Group) != c.asks || errors.Is(err, ErrNewDisk) != c.isRejoining {
+			t.Errorf("%s: asks: %t, %v; want %t, and rejoining: %t", name, k.rejoin.needsReport(k.Group), err, c.asks, c.isRejoining)
 		}
 	}
-	k := newKnocker(t, newDisk)
+	k := newRejoiner(t, newDisk)
 	k.LearnRemoval(Removal{How: "removed", Told: true})
-	if k.Knocks() {
-		t.Error("a life that was removed knocks")
+	if k.rejoin.needsReport(k.Group) {
+		t.Error("a life that was removed asks")
 	}
 }
 
 // A member that a person has removed waits to be added, whichever life it is in.
 func TestLifeOfARemovedMemberWaitsToBeAdded(t *testing.T) {
-	k := newKnocker(t, newDisk)
+	k := newRejoiner(t, newDisk)
 	k.after(0, look(voters(2, 3)))
 	if err := k.Absence(); errors.Is(err, ErrNewDisk) || !errors.Is(err, ErrNotAdded) || !strings.Contains(err.Error(), "does not have node 1 yet") {
 		t.Errorf("the node says %q", err)

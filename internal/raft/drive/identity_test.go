@@ -2,11 +2,12 @@ package drive
 
 import (
 	"errors"
-	"slices"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
@@ -19,11 +20,11 @@ var errLost = errors.New("the log has lost its end")
 
 func voters(ids ...uint64) *pb.ConfState { return &pb.ConfState{Voters: ids} }
 
-// newLife is newFake for a node with another id.
-func newLife(t *testing.T, id uint64, first ...uint64) (*fake, *Driver) {
+// newReplica is newFake for a node with another id.
+func newReplica(t *testing.T, id uint64, first ...uint64) (*fake, *Driver) {
 	t.Helper()
 	f, d := newFake(t, first...)
-	d.Node.BeginLife(openLog(t, logOptions(vfs.NewMem(), id)))
+	setLog(d.Node, openLog(t, logOptions(vfs.NewMem(), id)))
 	return f, f.start(d.Node, first...)
 }
 
@@ -54,7 +55,7 @@ func (f *fake) restart(n *Node, damaged uint64) *Driver {
 		spoil(f.t, logOptions(f.disk, 1), damaged)
 	}
 	n.Failed.Store(false)
-	n.BeginLife(f.openLog())
+	setLog(n, f.openLog())
 	return f.start(n, f.group.First...)
 }
 
@@ -82,7 +83,7 @@ func TestWhichLogEndsALife(t *testing.T) {
 				}
 			}
 			d = f.restart(d.Node, c.damaged)
-			if e := d.Node.Ending(); (e != nil) != c.over {
+			if e := d.Node.Retirement(); (e != nil) != c.over {
 				t.Fatalf("the life ends with %v, want it over: %t", e, c.over)
 			}
 			if c.over {
@@ -98,19 +99,19 @@ func TestWhichLogEndsALife(t *testing.T) {
 func TestLifeEndsWithinTheProcess(t *testing.T) {
 	f, d := newDamaged(t, 0)
 	n := d.Node
-	_ = n.EndLife(1, errLost)
-	_ = n.EndLife(2, errDirectoryLost)
-	e := n.Ending()
-	if e == nil || e.Cause != errLost || !replicaid.IsRandom(e.Next) || replicaid.Member(e.Next) != 1 {
-		t.Fatalf("the life ends with %+v, want the first cause and a later life of member 1", e)
+	_ = n.Retire(1, errLost)
+	_ = n.Retire(2, errDirectoryLost)
+	e := n.Retirement()
+	if e == nil || e.Cause != errLost {
+		t.Fatalf("the life ends with %+v, want the first cause", e)
 	}
 	a := startAsking(f, d)
-	if got := a.wait(100); got != isOver || d.Wal().Damage() != nil {
+	if got := a.wait(100); got != isRetired || d.Wal().Damage() != nil {
 		t.Fatalf("%s; the log is marked: %v", got, d.Wal().Damage())
 	}
-	n.BeginLife(openLog(t, logOptions(vfs.NewMem(), e.Next)))
-	if got := a.wait(1); got != hasBegun || n.ID() != e.Next || d.Wal().LastIndex() != 0 {
-		t.Errorf("%s as %d with a log up to %d, want an empty one of %d", got, n.ID(), d.Wal().LastIndex(), e.Next)
+	setLog(n, openLog(t, logOptions(vfs.NewMem(), newDisk)))
+	if got := a.wait(1); got != hasBegun || n.ID() != newDisk || d.Wal().LastIndex() != 0 {
+		t.Errorf("%s as %d with a log up to %d, want an empty one of %d", got, n.ID(), d.Wal().LastIndex(), newDisk)
 	}
 }
 
@@ -121,48 +122,72 @@ func TestLifeThatHasSpokenEndsAtTheNextStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.fails = true
-	if err := d.Node.EndLife(1, errLost); !errors.Is(err, errLost) || f.fails || d.Node.Ending() != nil {
-		t.Fatalf("%v; the node has failed: %t; the process would go on with %v", err, !f.fails, d.Node.Ending())
+	if err := d.Node.Retire(1, errLost); !errors.Is(err, errLost) || f.fails || d.Node.Retirement() != nil {
+		t.Fatalf("%v; the node has failed: %t; the process would go on with %v", err, !f.fails, d.Node.Retirement())
 	}
-	if f.restart(d.Node, 0).Node.Ending() == nil {
+	if f.restart(d.Node, 0).Node.Retirement() == nil {
 		t.Error("the next start takes the log for whole")
 	}
 }
 
-func TestLargeNumberHasNoLaterLife(t *testing.T) {
-	for member, renewed := range map[uint64]bool{replicaid.RandomMemberMax: true, replicaid.RandomMemberMax + 1: false} {
-		_, d := newLife(t, member, member, 2, 3)
-		_ = d.Node.EndLife(1, errLost)
-		if e := d.Node.Ending(); e == nil || (e.Next != 0) != renewed {
-			t.Errorf("the life of member %d ends with %+v", member, e)
+func TestHighMemberNumberDrawsNoID(t *testing.T) {
+	for member, draws := range map[uint64]bool{replicaid.RandomMemberMax: true, replicaid.RandomMemberMax + 1: false} {
+		_, d := newReplica(t, member, member, 2, 3)
+		n := d.Node
+		n.Member, n.Directory = member, onlyLog{}
+		_ = n.Retire(1, errLost)
+		NewRejoin(n).Step(RejoinInput{Tick: true})
+		if id := n.Identity().ID; replicaid.IsRandom(id) != draws || replicaid.Member(id) != member {
+			t.Errorf("member %d has the replica ID %d", member, id)
 		}
 	}
 }
 
+// onlyLog is a data directory without snapshots and states.
+type onlyLog struct{ Directory }
+
+func (onlyLog) Contents() Contents { return Contents{} }
+
 // Member 1 puts its log aside only when a majority of the newest members follows another leader.
-func TestGoesOnWithout(t *testing.T) {
+func TestQuorumThatCanSpareALog(t *testing.T) {
+	type report struct {
+		version, leader uint64
+		members         *pb.ConfState
+	}
 	three, five := voters(1, 2, 3), voters(1, 2, 3, 4, 5)
 	joint := &pb.ConfState{Voters: []uint64{1, 2, 4}, VotersOutgoing: []uint64{1, 2, 3}}
 	for name, c := range map[string]struct {
-		told   map[uint64]PeerReport
-		goesOn bool
-		silent []uint64
+		told     map[uint64]report
+		canSpare bool
+		silent   []uint64
 	}{
 		"no answer":           {},
-		"one of three":        {map[uint64]PeerReport{2: {1, 2, three}}, false, []uint64{3}},
-		"two of three":        {map[uint64]PeerReport{2: {1, 2, three}, 3: {1, 2, three}}, true, nil},
-		"one of two":          {map[uint64]PeerReport{2: {1, 2, voters(1, 2)}}, false, nil},
-		"no leader":           {map[uint64]PeerReport{2: {1, 0, three}, 3: {1, 0, three}}, false, []uint64{2, 3}},
-		"this member leads":   {map[uint64]PeerReport{2: {1, 1, three}, 3: {1, deadDisk, three}}, false, []uint64{2, 3}},
-		"one knows of more":   {map[uint64]PeerReport{2: {7, 2, five}, 3: {1, 2, three}}, false, []uint64{4, 5}},
-		"three of five":       {map[uint64]PeerReport{2: {1, 2, three}, 3: {1, 2, three}, 4: {7, 2, five}}, true, []uint64{5}},
-		"half of a joint one": {map[uint64]PeerReport{2: {7, 2, joint}, 4: {7, 2, joint}}, false, []uint64{3}},
-		"both halves":         {map[uint64]PeerReport{2: {7, 2, joint}, 3: {7, 2, joint}, 4: {7, 2, joint}}, true, nil},
-		"a stranger":          {map[uint64]PeerReport{2: {1, 2, three}, 9: {1, 2, three}}, false, []uint64{3}},
+		"one of three":        {map[uint64]report{2: {1, 2, three}}, false, []uint64{3}},
+		"two of three":        {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}}, true, nil},
+		"one of two":          {map[uint64]report{2: {1, 2, voters(1, 2)}}, false, nil},
+		"no leader":           {map[uint64]report{2: {1, 0, three}, 3: {1, 0, three}}, false, []uint64{2, 3}},
+		"this member leads":   {map[uint64]report{2: {1, 1, three}, 3: {1, deadDisk, three}}, false, []uint64{2, 3}},
+		"one knows of more":   {map[uint64]report{2: {7, 2, five}, 3: {1, 2, three}}, false, []uint64{4, 5}},
+		"three of five":       {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}, 4: {7, 2, five}}, true, []uint64{5}},
+		"half of a joint one": {map[uint64]report{2: {7, 2, joint}, 4: {7, 2, joint}}, false, []uint64{3}},
+		"both halves":         {map[uint64]report{2: {7, 2, joint}, 3: {7, 2, joint}, 4: {7, 2, joint}}, true, nil},
+		"a stranger":          {map[uint64]report{2: {1, 2, three}, 9: {1, 2, three}}, false, []uint64{3}},
 	} {
-		_, d := newFake(t, 1, 2, 3)
-		if goesOn, silent := d.Node.GoesOnWithout(c.told); goesOn != c.goesOn || !slices.Equal(silent, c.silent) {
-			t.Errorf("%s: goes on: %t, silent: %v; want %t, %v", name, goesOn, silent, c.goesOn, c.silent)
+		f, d := newFake(t, 1, 2, 3)
+		f.peers = sortedKeys(c.told)
+		_ = d.Node.Retire(1, errLost)
+		r := NewRejoin(d.Node)
+		r.startSurvey([]uint64{1})
+		for _, request := range r.requests {
+			p := c.told[request.Peer]
+			r.handleResponse(&RejoinResponse{RejoinRequest: request,
+				Report: GroupReport{Leader: p.leader, Membership: &apply.Membership{Version: p.version, State: p.members}}})
+		}
+		if r.survey.isComplete() != c.canSpare {
+			t.Errorf("%s: the log can be spared: %t, want %t", name, r.survey.isComplete(), c.canSpare)
+		}
+		if !c.canSpare && !strings.HasSuffix(r.waits, listMembers(c.silent)+")") {
+			t.Errorf("%s: the node says %q, want it to name %v", name, r.waits, c.silent)
 		}
 	}
 }
