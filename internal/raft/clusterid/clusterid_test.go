@@ -1,0 +1,29 @@
+package clusterid
+
+import (
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/generation"
+)
+
+func TestHandshakeRoundTrip(t *testing.T) {
+	for _, g := range []generation.ID{"", generation.New("")} {
+		for _, id := range []ID{Derive("shop", g), {"shop", g, ""}, {"shop", g, NewUUID("members")}} {
+			if got := Parse(id.Handshake(7)); got != id {
+				t.Errorf("%+v is parsed as %+v", id, got)
+			}
+		}
+		if got := Derive("shop", g).Handshake(7); got != g.Identity("shop") {
+			t.Errorf("a derived ID is sent as %q, which earlier releases reject", got)
+		}
+	}
+}
+
+func TestLaterGenerationVoidsTheUUID(t *testing.T) {
+	stored := Record{UUID: NewUUID("members")}
+	for g, want := range map[generation.ID]string{"": stored.UUID, generation.New(""): ""} {
+		if got, err := Decode(stored.Encode(), g); err != nil || got.UUID != want {
+			t.Errorf("generation %q: %+v, %v; want the UUID %q", g, got, err, want)
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package wal_test
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+func TestMetadataSurvivesRotationAndRestart(t *testing.T) {
+	for _, size := range []int{1, 4, 5, 5000} {
+		o, want := testOptions(vfs.NewMem()), bytes.Repeat([]byte{'m'}, size)
+		o.Metadata = want
+		l := open(t, o)
+		appendUntilRotation(t, l, 1, 1, 500)
+		o.Metadata = []byte("ignored for an existing log")
+		if got, ok := reopen(t, l, o).Metadata(); !ok || !bytes.Equal(got, want) {
+			t.Errorf("%d bytes are opened as %q, %t", size, got, ok)
+		}
+		if got, ok, err := wal.ReadMetadata(wal.InspectOptions{FS: o.FS, Dir: o.Dir}); !ok || !bytes.Equal(got, want) {
+			t.Errorf("%d bytes are read as %q, %t, %v", size, got, ok, err)
+		}
+	}
+}
+
+// A power failure during SetMetadata leaves the old or the new value. Afterwards it leaves the new one.
+func TestSetMetadataIsAtomicAndDurable(t *testing.T) {
+	fs := vfs.NewMem()
+	o := testOptions(fs)
+	o.Metadata = []byte("old")
+	l, next := open(t, o), strings.Repeat("new", 300) // spans sectors, so it can be torn
+	checks := 0
+	expect := func(allowed ...string) {
+		checks++
+		for seed := range uint64(20) {
+			if got, ok := open(t, testOptions(fs.Crash(seed))).Metadata(); !ok || !slices.Contains(allowed, string(got)) {
+				t.Errorf("check %d, seed %d: the metadata is %q, %t", checks, seed, got, ok)
+			}
+		}
+	}
+	remove := fs.Inject(vfs.Fault{Ops: vfs.OpSync | vfs.OpSyncData, Times: -1, Do: vfs.Effect{Hook: func(vfs.Op) { expect("old", next) }}})
+	if err := l.SetMetadata([]byte(next)); err != nil || checks == 0 {
+		t.Fatalf("%v, after %d fsyncs", err, checks)
+	}
+	remove()
+	expect(next)
+}
+
+func TestGoldenSuperblockWithMetadata(t *testing.T) {
+	const dir, want = "testdata/golden/v2", `{"uuid":"golden"}`
+	o := testOptions(vfs.OS{})
+	o.SegmentBytes, o.ReserveBytes = 4<<10, -1
+	if *updateGolden {
+		o.Dir, o.Metadata = dir, []byte(want)
+		closeLog(t, open(t, o))
+	}
+	o.Dir, o.Metadata = t.TempDir(), nil
+	if err := os.CopyFS(o.Dir, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := open(t, o).Metadata(); string(got) != want {
+		t.Errorf("the metadata is %q, want %q", got, want)
+	}
+}
