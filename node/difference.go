@@ -32,13 +32,13 @@ type checks struct {
 	waiting atomic.Int32 // see inspectionsMax
 	mu      struct {
 		sync.Mutex
-		peers map[uint64]comparison // by life id; only members
+		peers map[uint64]comparison // by replica ID; only members
 	}
 }
 
 // pairing identifies two replicas. A restart builds a replica anew, perhaps with another program, so it voids what was found.
 type pairing struct {
-	self uint64 // this node's life id
+	self uint64 // this node's replica ID
 	run  uint64 // of the peer
 }
 

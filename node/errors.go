@@ -84,7 +84,7 @@ var (
 	// it has returned.
 	ErrRemoved = drive.ErrRemoved
 	// ErrRefused: the others know this member with another data directory. They may be another cluster with the same id: see
-	// [Node.MeetsNamesake].
+	// [ClusterInfo].
 	ErrRefused = drive.ErrRefused
 	// ErrNewDisk: this node has lost its log, or the end of it, and has not fully rejoined the group
 	// yet. It rejoins by itself, unless the error's text says what an operator has to do. While the node

@@ -38,10 +38,14 @@ const (
 	DamageFound EventKind = "damage_found"
 	// DamageMended: the entries missing from the log up to Index were fetched from Peer.
 	DamageMended EventKind = "damage_mended"
-	// LogRenewed: this node has started a new log and rejoins as the same member, first as a learner;
+	// LogReset: this node has started a new log and rejoins as the same member, first as a learner;
 	// Detail says why.
-	LogRenewed EventKind = "log_renewed"
-	// GroupFenced is not reported any more: see LogRenewed.
+	LogReset EventKind = "log_renewed"
+	// Deprecated: Use LogReset.
+	//
+	//go:fix inline
+	LogRenewed = LogReset
+	// GroupFenced is not reported any more: see LogReset.
 	GroupFenced EventKind = "group_fenced"
 	// GroupUnfenced is not reported any more.
 	GroupUnfenced EventKind = "group_unfenced"

@@ -238,7 +238,7 @@ func TestMembersAreToldToSubscribers(t *testing.T) {
 		if err := os.RemoveAll(c.nodeOptions(other).Dir); err != nil {
 			t.Fatal(err)
 		}
-		if e, _ := await(t, c.startWatched(other), node.LogRenewed); !strings.Contains(e.Detail, "the data directory is empty") {
+		if e, _ := await(t, c.startWatched(other), node.LogReset); !strings.Contains(e.Detail, "the data directory is empty") {
 			t.Errorf("the node is told %q, want why it has a new log", e.Detail)
 		}
 		m := c.change(leader, node.Change{Learn: []node.Member{c.join(4)}})
@@ -293,7 +293,7 @@ func TestNewLogIsToldToSubscribers(t *testing.T) {
 		c.loseEndOfLog(other)
 		s := c.startWatched(other)
 		await(t, s, node.DamageFound)
-		await(t, s, node.LogRenewed)
+		await(t, s, node.LogReset)
 		c.ready()
 		if got := c.agree(); got != want {
 			t.Errorf("total %d, want %d", got, want)

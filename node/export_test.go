@@ -253,5 +253,5 @@ func ReplaceSnapshot(g *Group) error {
 	return cmp.Or(err, old.Close())
 }
 
-// Lives returns how many lives the members of a group have in it.
-func Lives(g *Group) int { return len(drive.AllIDs(g.drive.Applier.Membership().State)) }
+// Replicas returns how many replicas the members of a group have in it.
+func Replicas(g *Group) int { return len(drive.AllIDs(g.drive.Applier.Membership().State)) }

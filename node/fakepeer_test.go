@@ -77,7 +77,7 @@ func (p *fakePeer) HandleRequest(from, group uint64, kind transport.Kind, payloa
 		_ = p.Send(from, group, 6, make([]byte, 16))
 		return
 	}
-	if kind == 6 || kind == 11 { // how far node 1 is; a sign of life
+	if kind == 6 || kind == 11 { // how far node 1 is; a node heartbeat
 		return
 	}
 	select {

@@ -19,7 +19,7 @@ import (
 // memory may hold the last copy of the data, and a backup can still save that.
 //
 // As a follower it keeps acknowledging entries. To raft that is a disk that is lost at the next stop, after which the node begins
-// a new life. If two members of three have lost their logs, the acknowledgements of one are what lets the other rejoin.
+// a new replica. If two members of three have lost their logs, the acknowledgements of one are what lets the other rejoin.
 
 // repairPause is how long a node waits before it asks again for the snapshots that replace a deleted segment.
 const repairPause = time.Minute

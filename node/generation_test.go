@@ -112,7 +112,7 @@ func TestNewNodesTakeOnTheGeneration(t *testing.T) {
 		if g := c.nodes[2].Generation(); g != string(first) {
 			t.Errorf("the new node is of generation %q, want %s", g, first)
 		}
-		// From now on it belongs to that life of the cluster, and stays behind with the next recovery.
+		// From now on it belongs to that generation, and stays behind with the next recovery.
 		c.stop(1)
 		write(generation.New(first))
 		c.start(1)

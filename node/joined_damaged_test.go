@@ -15,7 +15,7 @@ import (
 )
 
 // A node that joined, and whose log is damaged before it has got a snapshot, knows no members by itself.
-// It asks whoever connects to it, and is added in its next life.
+// It asks whoever connects to it, and is added with a new log.
 func TestJoinedNodeWithDamagedLogComesBack(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -28,7 +28,7 @@ func TestJoinedNodeWithDamagedLogComesBack(t *testing.T) {
 		s := c.startWatched(4)
 		await(t, s, node.DamageFound)
 		c.change(leader, node.Change{Learn: []node.Member{four}})
-		await(t, s, node.LogRenewed)
+		await(t, s, node.LogReset)
 		c.ready()
 		if got := c.agree(); got != 3 {
 			t.Errorf("total %d, want 3", got)

@@ -63,12 +63,12 @@ func (g *Group) Transfer(ctx context.Context, to uint64) error {
 		}
 		confirm = false
 		if answers {
-			life := a.Now.lifeOf(to)
-			if a.Leads && !a.Now.votes(life) {
+			replica := a.Now.replicaOf(to)
+			if a.Leads && !a.Now.votes(replica) {
 				return fmt.Errorf("%w: node %d has no vote in group %d: %s", ErrInvalidChange, to,
 					g.id, a.Now)
 			}
-			_, err = g.node.control.ask(ctx, g, leader, controlRequest{Ask: askTransfer, To: life})
+			_, err = g.node.control.ask(ctx, g, leader, controlRequest{Ask: askTransfer, To: replica})
 			if isAny(err, ErrTransferFailed, ErrInvalidChange) {
 				return err
 			}

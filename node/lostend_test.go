@@ -56,7 +56,7 @@ func TestOlderCopyIsMended(t *testing.T) {
 		c.stop(id)
 		s := c.startWatched(id)
 		defer s.Close()
-		await(t, s, node.LogRenewed)
+		await(t, s, node.LogReset)
 		c.ready()
 		if got := c.agree(); got != 21 {
 			t.Errorf("total %d, want 21", got)

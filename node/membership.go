@@ -92,7 +92,7 @@ func (g *Group) Membership() Membership {
 // Membership.Removed it covers the second case.
 func (g *Group) HasRemovedReplica() bool { return len(g.drive.Applier.Membership().Removed) > 0 }
 
-// membership is Membership with ids of lives, which is the form that peers exchange.
+// membership is Membership with replica IDs, which is the form that peers exchange.
 func (g *Group) membership() Membership {
 	d := g.drive.Applier.Membership()
 	m := g.node.registry.membership(d)
@@ -116,7 +116,7 @@ func (g *Group) Member(id uint64) (Member, bool) {
 	d := g.drive.Applier.Membership()
 	s := d.State
 	for _, part := range [][]uint64{s.GetVoters(), s.GetVotersOutgoing(), s.GetLearners()} {
-		if i := slices.IndexFunc(part, func(life uint64) bool { return replicaid.Member(life) == id }); i >= 0 {
+		if i := slices.IndexFunc(part, func(replica uint64) bool { return replicaid.Member(replica) == id }); i >= 0 {
 			stored, _ := d.Member(part[i])
 			m := g.node.registry.present(g.node.registry.fill(stored, part[i]))
 			m.ID = id

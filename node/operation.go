@@ -60,8 +60,8 @@ func (g *Group) Change(ctx context.Context, c Change, progress func(ChangeProgre
 type operation struct {
 	group   *Group
 	asked   Change            // as the caller gave it, with ids of members
-	change  Change            // the same with ids of lives: see resolve
-	runs    map[uint64]uint64 // for each member to add, the life that was connected last
+	change  Change            // the same with replica IDs: see resolve
+	runs    map[uint64]uint64 // for each member to add, the replica that was connected last
 	invalid error             // of the last resolve
 	report  func(ChangeProgress)
 
@@ -241,22 +241,22 @@ func (o *operation) look(ctx context.Context) error {
 	}
 }
 
-// resolve translates the members that the caller has named into lives (see lives.go). A member that is added, or that
-// replaces itself, is taken in the life that is connected, and its other lives are removed.
+// resolve translates the members that the caller has named into replicas (see replicas.go). A member that is added, or that
+// replaces itself, is the replica that is connected, and its other replicas are removed.
 func (o *operation) resolve() error {
 	now, asked, connected := &o.now, o.asked, o.group.node.connected()
 	c := Change{Version: asked.Version}
 	for _, member := range asked.Remove {
-		c.Remove = append(c.Remove, now.livesOf(member)...)
+		c.Remove = append(c.Remove, now.replicasOf(member)...)
 		if self := o.group.node.id(); replicaid.Same(member, self) {
 			c.Remove = append(c.Remove, self) // even if it was removed already
 		}
 		c.Remove = append(c.Remove, member)
 	}
-	coming := func(members []Member) (lives []Member) {
+	coming := func(members []Member) (replicas []Member) {
 		for _, m := range members {
 			member := m.ID
-			m.ID = now.lifeOf(member)
+			m.ID = now.replicaOf(member)
 			if connected[m.ID] == 0 && (slices.Contains(asked.Remove, member) || !now.votes(m.ID)) {
 				for id := range connected {
 					if replicaid.Same(id, member) {
@@ -267,20 +267,20 @@ func (o *operation) resolve() error {
 					m.ID = id
 				}
 			}
-			if !now.votes(m.ID) { // beside a voter, a later life that is catching up stays
-				c.Remove = append(c.Remove, now.livesOf(member)...)
+			if !now.votes(m.ID) { // beside a voter, a new replica that is catching up stays
+				c.Remove = append(c.Remove, now.replicasOf(member)...)
 			}
 			c.Remove = slices.DeleteFunc(c.Remove, func(id uint64) bool { return id == m.ID })
-			lives = append(lives, m)
+			replicas = append(replicas, m)
 		}
-		return lives
+		return replicas
 	}
 	c.Add, c.Learn = coming(asked.Add), coming(asked.Learn)
 	for _, member := range asked.Promote {
-		c.Promote = append(c.Promote, now.lifeOf(member))
+		c.Promote = append(c.Promote, now.replicaOf(member))
 	}
 	for _, m := range asked.Readdress {
-		m.ID = now.lifeOf(m.ID)
+		m.ID = now.replicaOf(m.ID)
 		c.Readdress = append(c.Readdress, m)
 	}
 	slices.Sort(c.Remove)
@@ -452,7 +452,7 @@ func (o *operation) standing() string {
 	var parts []string
 	for _, part := range o.asked.parts() {
 		for _, id := range part.ids {
-			parts = append(parts, fmt.Sprintf("node %d is %s", id, o.now.part(o.now.lifeOf(id))))
+			parts = append(parts, fmt.Sprintf("node %d is %s", id, o.now.part(o.now.replicaOf(id))))
 		}
 	}
 	return fmt.Sprintf("%s (version %d)", strings.Join(slices.Compact(parts), ", "), o.now.Version)

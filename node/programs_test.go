@@ -82,7 +82,7 @@ func TestMemberGoesBackToAnOldVersion(t *testing.T) {
 		if _, err := n.StartGroup(1, &scripted{}); err != nil {
 			t.Fatal(err)
 		}
-		beat := func(life byte) error { return p.SendUrgent(1, 0, 11, []byte{life, 0, 0, 0, 0, 0, 0, 0}) }
+		beat := func(run byte) error { return p.SendUrgent(1, 0, 11, []byte{run, 0, 0, 0, 0, 0, 0, 0}) }
 		if err := beat(1); err != nil {
 			t.Fatal(err)
 		}

@@ -146,7 +146,7 @@ func TestLeaderCutOffAtRestAnswersNoRead(t *testing.T) {
 	})
 }
 
-// A group that fails on its leader's node is led elsewhere, although the node lives and its other
+// A group that fails on its leader's node is led elsewhere, although the node runs and its other
 // groups rest.
 func TestGroupThatFailsAtRestIsLedElsewhere(t *testing.T) {
 	virtual(t, func(t *testing.T) {

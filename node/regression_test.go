@@ -281,9 +281,9 @@ func TestForwardedCommandBesideOneWithAHugeAnswer(t *testing.T) {
 	})
 }
 
-// A reply to a command that an earlier life of this node has forwarded must not end a command of
-// this life: it may not be in the log at all.
-func TestReplyToAnEarlierLifeEndsNothing(t *testing.T) {
+// A reply to a command that an earlier process of this node has forwarded must not end a command of
+// this process: it may not be in the log at all.
+func TestReplyToAnEarlierProcessEndsNothing(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		n, g, p := underFakeLeader(t)
 		g.Go([]byte("first"))

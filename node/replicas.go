@@ -10,15 +10,15 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Raft, the log and the peers use the ids of lives (package replicaid). Callers of this package use the ids of members:
+// Raft, the log and the peers use the replica IDs (package replicaid). Callers of this package use the ids of members:
 // for example, they compare Group.Leader with Options.ID. This file translates between the two.
 
-// id returns the id of this node's life.
+// id returns this node's replica ID.
 func (n *Node) id() uint64 { return n.drive.ID() }
 
 // Peers returns figures of the connections to the other members.
 func (n *Node) Peers() (list []transport.PeerStats) {
-	for _, p := range n.transport.Stats() { // first lives come first, by id
+	for _, p := range n.transport.Stats() { // member numbers come before random IDs
 		p.ID = replicaid.Member(p.ID)
 		i, known := slices.BinarySearchFunc(list, p.ID, func(s transport.PeerStats, id uint64) int { return cmp.Compare(s.ID, id) })
 		if !known {
@@ -30,13 +30,13 @@ func (n *Node) Peers() (list []transport.PeerStats) {
 	return list
 }
 
-// livesOf returns the lives of a member, voters first.
-func (m *Membership) livesOf(member uint64) []uint64 {
+// replicasOf returns the replicas of a member, voters first.
+func (m *Membership) replicasOf(member uint64) []uint64 {
 	return slices.DeleteFunc(idsOf(slices.Concat(m.Voters, m.Leaving, m.Learners)), func(id uint64) bool { return !replicaid.Same(id, member) })
 }
 
-// lifeOf returns the life that represents a member, or the id of its first life if the membership has none.
-func (m *Membership) lifeOf(member uint64) uint64 { return append(m.livesOf(member), member)[0] }
+// replicaOf returns the replica that represents a member, or the member number if the membership has none.
+func (m *Membership) replicaOf(member uint64) uint64 { return append(m.replicasOf(member), member)[0] }
 
 // state returns the membership as a raft configuration. In a joint one the outgoing voters are approximated by Voters
 // and Leaving, because Membership does not record which voters are new.
@@ -51,11 +51,11 @@ func (m *Membership) state() *pb.ConfState {
 // public returns the membership with ids of members, each listed once.
 func (m *Membership) public() Membership {
 	p := Membership{Version: m.Version, Joint: m.Joint}
-	members := func(lives []Member) []Member {
-		list := lives[:0:0]
-		for _, one := range lives {
+	members := func(replicas []Member) []Member {
+		list := replicas[:0:0]
+		for _, one := range replicas {
 			member := replicaid.Member(one.ID)
-			if m.lifeOf(member) == one.ID {
+			if m.replicaOf(member) == one.ID {
 				one.ID = member
 				list = append(list, one)
 			} else if (m.learns(one.ID) || m.Joint) && !slices.Contains(p.NewDisks, member) {
@@ -68,7 +68,7 @@ func (m *Membership) public() Membership {
 	p.Voters, p.Learners, p.Leaving = members(m.Voters), members(m.Learners), members(m.Leaving)
 	slices.Sort(p.NewDisks)
 	for _, member := range replicaid.Members(m.Removed) {
-		if len(m.livesOf(member)) == 0 && !slices.Contains(p.Removed, member) {
+		if len(m.replicasOf(member)) == 0 && !slices.Contains(p.Removed, member) {
 			p.Removed = append(p.Removed, member)
 		}
 	}

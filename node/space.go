@@ -149,7 +149,7 @@ func (s *snapshots) addTo(u *usage) {
 	}
 }
 
-// filesSize returns the size of the files under dir, which may be a link. It skips those of an ended life, and those that
+// filesSize returns the size of the files under dir, which may be a link. It skips those of a retired replica, and those that
 // cannot be read.
 func filesSize(dir string) (size int64) {
 	root := dir + string(filepath.Separator)

@@ -256,7 +256,7 @@ func (a *appender) run() {
 				a.finish()
 				return
 			}
-			if a.node.drive.Failed.Load() { // the log may be fenced: see EndLife in package drive
+			if a.node.drive.Failed.Load() { // the log may be fenced: see Retire in package drive
 				a.writer.Drop(r)
 				continue
 			}

@@ -61,7 +61,7 @@ func (n *Node) removeState(group uint64) error {
 // Open opens the state. A directory with files but without a commit holds an unfinished state, and is emptied.
 func (s *diskState) Open() (found bool, err error) {
 	s.aside = true
-	if err := errors.Join(s.close(), (vfs.OS{}).MkdirAll(s.dir)); err != nil { // the group may have opened it in the previous life of the node
+	if err := errors.Join(s.close(), (vfs.OS{}).MkdirAll(s.dir)); err != nil { // the group may have opened it before the WAL reset
 		return false, err
 	}
 	entries, err := os.ReadDir(s.dir)

@@ -66,6 +66,8 @@ type RefusalHandler interface {
 // Adopter is an optional interface of a Handler. AdoptCluster is called at every attempt to connect in which
 // the peer names another cluster identity than this node. It returns true if this node has durably switched to
 // that identity. Calls are serialised and run in the goroutine of a handshake; they may wait for the disk.
+//
+// Deprecated: Use [HandshakeHandler] and [Transport.SetIdentity].
 type Adopter interface {
 	AdoptCluster(identity string) bool
 }
@@ -73,6 +75,8 @@ type Adopter interface {
 // ClusterHandler is an optional interface of a Handler. PeerOfCluster reports that peer names another cluster
 // identity than this node, before an Adopter is asked. It is called at every attempt to connect, concurrently,
 // and must not block.
+//
+// Deprecated: Use [HandshakeHandler] and [Transport.SetIdentity].
 type ClusterHandler interface {
 	PeerOfCluster(peer uint64, identity string)
 }

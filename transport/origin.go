@@ -5,6 +5,8 @@ import "cmp"
 // OriginHandler is an optional interface of a Handler. Two clusters may have the same id. An origin is a text in the
 // handshake that tells them apart, and only the handler interprets it. "" stands for none, as from an earlier release.
 // The methods are called concurrently and must not block.
+//
+// Deprecated: Use [HandshakeHandler] and [Transport.SetIdentity].
 type OriginHandler interface {
 	// Origin returns this node's origin for a handshake.
 	Origin() string

@@ -108,8 +108,8 @@ func TestReconnectDuringHandshakes(t *testing.T) {
 	waitFor(t, "node 1 is not connected", func() bool { return !statsOf(a, 2).Connected })
 }
 
-// A node forgets its refusals when it begins a life. One that is reported after that would end the new life.
-func TestNoRefusalOutlastsItsLife(t *testing.T) {
+// A node forgets its refusals when it changes its identity. One that is reported after that would be blamed on the new replica.
+func TestNoRefusalOutlastsItsReplica(t *testing.T) {
 	_, b, handlers := startTold(t)
 	begun := make(chan struct{})
 	var isLate atomic.Bool
@@ -132,6 +132,6 @@ func TestNoRefusalOutlastsItsLife(t *testing.T) {
 	<-heard
 	<-begun
 	if isLate.Load() {
-		t.Error("BeginLife has returned while the handler was hearing a refusal of the life before")
+		t.Error("BeginLife has returned while the handler was hearing a refusal of the replica before")
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// newDisk is a later life of member 2.
+// newDisk is a new replica of member 2.
 var newDisk = replicaid.New(2, 1<<20)
 
 // sought is a handler that keeps the last call of PeerSeeks.
@@ -23,8 +23,8 @@ type sought struct {
 	last atomic.Pointer[[3]uint64]
 }
 
-func (h *sought) PeerSeeks(peer, incarnation, life uint64) {
-	h.last.Store(&[3]uint64{peer, incarnation, life})
+func (h *sought) PeerSeeks(peer, incarnation, replica uint64) {
+	h.last.Store(&[3]uint64{peer, incarnation, replica})
 }
 
 func (h *sought) handles(o *transport.Options) {
@@ -41,7 +41,7 @@ func TestBeginLife(t *testing.T) {
 		b.BeginLife(newDisk, 7)
 		waitConnected(t, a, newDisk)
 		waitConnected(t, b, 1)
-		waitFor(t, "the first life to be refused", func() bool {
+		waitFor(t, "the initial replica to be refused", func() bool {
 			return strings.Contains(statsOf(a, 2).LastError, "node 2 runs with another data directory")
 		})
 		a.SendRaft(2, 1, []*raftpb.Message{heartbeat(1, 2)})
@@ -49,22 +49,22 @@ func TestBeginLife(t *testing.T) {
 		b.SendRaft(1, 1, []*raftpb.Message{heartbeat(newDisk, 1)})
 		time.Sleep(patience) // of the virtual clock
 		if got := a.raftArrivals(); len(got) != 1 || got[0].from != newDisk {
-			t.Errorf("node 1 has got %v, want one message of the new life", got)
+			t.Errorf("node 1 has got %v, want one message of the new replica", got)
 		}
 		if got := b.raftArrivals(); len(got) != 1 || got[0].message.GetTo() != newDisk {
-			t.Errorf("the new life has got %v, want only the message that is meant for it", got)
+			t.Errorf("the new replica has got %v, want only the message that is meant for it", got)
 		}
 		if _, incarnation := a.arrivals(newDisk); incarnation != 7 || !knows(a, 2) || statsOf(a, 2).Connected {
-			t.Errorf("the new life has incarnation %d, and the first one is %+v", incarnation, statsOf(a, 2))
+			t.Errorf("the new replica has incarnation %d, and the first one is %+v", incarnation, statsOf(a, 2))
 		}
 		if lines := append(a.log.lines(strconv.FormatUint(newDisk, 10)), b.log.lines("peer refused")...); len(lines) > 0 {
-			t.Errorf("the logs have the id of a life, or warn of the refusal: %q", lines)
+			t.Errorf("the logs have the id of a replica, or warn of the refusal: %q", lines)
 		}
 	})
 }
 
-// A node that knows only the member's number is refused. The two connect, unless the later life does not admit that node.
-func TestDialForAnotherLife(t *testing.T) {
+// A node that knows only the member's number is refused. The two connect, unless the new replica does not admit that node.
+func TestDialForAnotherReplica(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		var h sought
 		a, b := startNode(t, 1), startNode(t, newDisk, h.handles)
@@ -77,15 +77,15 @@ func TestDialForAnotherLife(t *testing.T) {
 		h.closed.Store(false)
 		waitConnected(t, a, newDisk)
 		waitConnected(t, b, 1)
-		waitFor(t, "the next dial for the first life", func() bool { return h.last.Load() != nil })
+		waitFor(t, "the next dial for the initial replica", func() bool { return h.last.Load() != nil })
 		if got := h.last.Load(); *got != [3]uint64{1, 101, 2} {
-			t.Errorf("the handler was told %v, want that node 1 with incarnation 101 seeks life 2", got)
+			t.Errorf("the handler was told %v, want that node 1 with incarnation 101 seeks replica 2", got)
 		}
 	})
 }
 
-// A node without a disk has a new life at each start. Those that a peer has only learned of leave nothing behind.
-func TestLearnedLifeIsForgotten(t *testing.T) {
+// A node without a disk has a new replica at each start. Those that a peer has only learned of leave nothing behind.
+func TestLearnedReplicaIsForgotten(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		a, b := startNode(t, 1), startNode(t, 2)
 		b.SetPeer(1, a.address)
@@ -95,7 +95,7 @@ func TestLearnedLifeIsForgotten(t *testing.T) {
 		next := replicaid.New(2, 2<<20)
 		b.BeginLife(next, 9)
 		waitConnected(t, a, next)
-		waitFor(t, "the life before to be forgotten", func() bool { return !knows(a, newDisk) })
+		waitFor(t, "the replica before to be forgotten", func() bool { return !knows(a, newDisk) })
 	})
 }
 
@@ -112,20 +112,20 @@ func TestForgottenPeerMayDialAgain(t *testing.T) {
 	})
 }
 
-func TestLivesOfOneMemberDoNotTalk(t *testing.T) {
+func TestReplicasOfOneMemberDoNotTalk(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		first, later := startNode(t, 2), startNode(t, newDisk)
 		later.SetPeer(2, first.address)
 		first.SetPeer(newDisk, later.address)
 		if knows(later, 2) || knows(first, newDisk) {
-			t.Fatal("a node dials another life of its member")
+			t.Fatal("a node dials another replica of its member")
 		}
 		first.SetPeer(3, later.address)
 		waitFor(t, "a refusal", func() bool { return strings.Contains(statsOf(first, 3).LastError, "both have id 2") })
 	})
 }
 
-// A later life proves who it is with the certificate of its member, and with no other one.
+// A new replica proves who it is with the certificate of its member, and with no other one.
 func TestCertificatesNameMembers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		ca := newAuthority(t)
@@ -137,7 +137,7 @@ func TestCertificatesNameMembers(t *testing.T) {
 		other.SetPeer(1, a.address)
 		waitFor(t, "a refusal", func() bool { return strings.Contains(statsOf(other, 1).LastError, "want connect://test/node/3") })
 		if knows(a, other.id) {
-			t.Error("a life of member 3 was taken with the certificate of member 2")
+			t.Error("a replica of member 3 was taken with the certificate of member 2")
 		}
 	})
 }

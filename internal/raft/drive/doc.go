@@ -1,7 +1,7 @@
 // Package drive is the logic around the raft cores of a node, without goroutines, locks, clocks or files. It feeds
 // each core and routes its effects, batches writes to the log, applies committed entries, and forwards commands to
-// the leader. It also starts groups, repairs a damaged log, quiesces idle groups, ends a node's life when its log is
-// lost (life.go), and gets the next life into its groups (door.go).
+// the leader. It also starts groups, repairs a damaged log, quiesces idle groups, bootstraps a cluster, and rejoins it
+// with a new replica ID after the log is lost (rejoin.go).
 //
 // Package node runs this code with goroutines, a disk and sockets; the simulation runs it in virtual time. So nothing
 // here blocks, and nothing runs unless it is called. State that several stages of a group read is in atomic

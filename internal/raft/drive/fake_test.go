@@ -77,7 +77,7 @@ func (f *fake) openLog() *wal.Log {
 	return openLog(f.t, logOptions(f.disk, 1))
 }
 
-// logOptions are those of the log of a life.
+// logOptions are those of the log of a replica.
 func logOptions(disk vfs.FS, id uint64) wal.Options {
 	return wal.Options{FS: disk, Dir: "wal", SegmentBytes: 1 << 20, Inline: true, Repair: true,
 		Identity: wal.Identity{ClusterID: "test", NodeID: id}}

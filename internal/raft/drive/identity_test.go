@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Later lives of member 1: that of the node under test, and one that died while it caught up.
+// New replicas of member 1: that of the node under test, and one that died while it caught up.
 var newDisk, deadDisk = replicaid.New(1, 2<<16), replicaid.New(1, 1<<16)
 
 var errLost = errors.New("the log has lost its end")
@@ -59,8 +59,8 @@ func (f *fake) restart(n *Node, damaged uint64) *Driver {
 	return f.start(n, f.group.First...)
 }
 
-// The groups share the log, so what one of them may have lost ends the life before any of them begins.
-func TestWhichLogEndsALife(t *testing.T) {
+// The groups share the log, so what one of them may have lost retires the replica before any of them begins.
+func TestWhichLogRetiresAReplica(t *testing.T) {
 	for name, c := range map[string]struct {
 		damaged uint64
 		before  func(*wal.Log) error
@@ -84,7 +84,7 @@ func TestWhichLogEndsALife(t *testing.T) {
 			}
 			d = f.restart(d.Node, c.damaged)
 			if e := d.Node.Retirement(); (e != nil) != c.over {
-				t.Fatalf("the life ends with %v, want it over: %t", e, c.over)
+				t.Fatalf("the replica is retired with %v, want it over: %t", e, c.over)
 			}
 			if c.over {
 				if startAsking(f, d).wait(100); d.Begun.Load() || len(f.sent) > 0 {
@@ -95,15 +95,15 @@ func TestWhichLogEndsALife(t *testing.T) {
 	}
 }
 
-// Before any group has begun, a life ends without a change of its log, and the process goes on with the next one.
-func TestLifeEndsWithinTheProcess(t *testing.T) {
+// Before any group has begun, a replica is retired without a change of its log, and the process goes on with the next one.
+func TestReplicaIsRetiredWithinTheProcess(t *testing.T) {
 	f, d := newDamaged(t, 0)
 	n := d.Node
 	_ = n.Retire(1, errLost)
 	_ = n.Retire(2, errDirectoryLost)
 	e := n.Retirement()
 	if e == nil || e.Cause != errLost {
-		t.Fatalf("the life ends with %+v, want the first cause", e)
+		t.Fatalf("the replica is retired with %+v, want the first cause", e)
 	}
 	a := startAsking(f, d)
 	if got := a.wait(100); got != isRetired || d.Wal().Damage() != nil {
@@ -115,8 +115,8 @@ func TestLifeEndsWithinTheProcess(t *testing.T) {
 	}
 }
 
-// Once a group has begun the node stops, and its next start knows that the life is over.
-func TestLifeThatHasSpokenEndsAtTheNextStart(t *testing.T) {
+// Once a group has begun the node stops, and its next start knows that the replica is retired.
+func TestReplicaThatHasStartedIsRetiredAtTheNextStart(t *testing.T) {
 	f, d := newDamaged(t, 0)
 	if err := d.startCore(); err != nil {
 		t.Fatal(err)

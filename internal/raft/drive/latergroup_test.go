@@ -136,18 +136,18 @@ func TestWhoNeverSaysThatNothingHasHappened(t *testing.T) {
 	_ = retired.group.Node.Retire(1, errLost)
 	f, d := newReplica(t, newDisk, 1, 2, 3)
 	if asks, err := d.Start(); asks || err != nil {
-		t.Fatalf("a later life asks: %t, %v", asks, err)
+		t.Fatalf("a new replica asks: %t, %v", asks, err)
 	}
 	d.confIsLatest.Store(true)
 	for name, a := range map[string]*asker{"is retired": retired,
-		"has a hole": startAsking(newDamaged(t, 4)), "is a later life": {fake: f}} {
+		"has a hole": startAsking(newDamaged(t, 4)), "is a new replica": {fake: f}} {
 		if sent := a.asked(2); slices.Contains(sent, KindTerm) {
 			t.Errorf("a node that %s answers", name)
 		}
 	}
 }
 
-// An earlier life of the member was the founder of a created group. The log of this life is whole, so it goes on.
+// An earlier replica of the member was the founder of a created group. The log of this replica is whole, so it goes on.
 func TestCreatedGroupThatHasBegunElsewhereBeginsEmpty(t *testing.T) {
 	a := newAsker(t, 1, 2, 3)
 	a.group.Created = true

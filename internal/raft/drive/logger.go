@@ -26,12 +26,12 @@ func (l raftLogger) print(level slog.Level, v ...any) {
 
 func (l raftLogger) printf(level slog.Level, format string, v ...any) {
 	if l.log.Enabled(context.Background(), level) {
-		l.log.Log(context.Background(), level, lifeInText.ReplaceAllStringFunc(fmt.Sprintf(format, v...), memberInText))
+		l.log.Log(context.Background(), level, replicaInText.ReplaceAllStringFunc(fmt.Sprintf(format, v...), memberInText))
 	}
 }
 
-// lifeInText matches the id of a later life, which raft writes in hex or, in a configuration, in decimal.
-var lifeInText = regexp.MustCompile(`\b([4-7][0-9a-f]{15}|[4-9][0-9]{18})\b`)
+// replicaInText matches a random replica ID, which raft writes in hex or, in a configuration, in decimal.
+var replicaInText = regexp.MustCompile(`\b([4-7][0-9a-f]{15}|[4-9][0-9]{18})\b`)
 
 func memberInText(text string) string {
 	if len(text) == 16 {

@@ -15,7 +15,7 @@ import (
 // replaceTicks is Options.ReplaceAfter in these tests.
 const replaceTicks = 100
 
-// rejoiner is a life of member 1 whose group has begun.
+// rejoiner is a replica of member 1 whose group has begun.
 type rejoiner struct {
 	*Driver
 	rejoin *Rejoin
@@ -74,7 +74,7 @@ type leaderView struct {
 
 func all(uint64) bool { return true }
 
-// look is that of a leader which dials this address in vain for the other lives.
+// look is that of a leader which dials this address in vain for the other replicas.
 func look(members *pb.ConfState) leaderView {
 	return leaderView{Members: members, Connected: none, Dialled: all}
 }
@@ -91,25 +91,25 @@ func TestStepsOfARejoin(t *testing.T) {
 		caughtUp bool
 		want     string
 	}{
-		"a learner first":             {newDisk, withLearners(three), true, "l:new"},
-		"in the place of a dead one":  {newDisk, withLearners(three, deadDisk), false, "l:new r:dead"},
-		"it catches up":               {newDisk, withLearners(three, newDisk), false, ""},
-		"one step makes it the voter": {newDisk, withLearners(three, newDisk), true, "v:new r:first"},
-		"and removes all other lives": {newDisk, withLearners(three, deadDisk, newDisk), true, "v:new r:first r:dead"},
-		"a joint change comes first":  {newDisk, &pb.ConfState{Voters: three, VotersOutgoing: []uint64{1, 2, 4}}, true, ""},
-		"it is in":                    {newDisk, voters(2, 3, newDisk), true, ""},
-		"the member was a learner":    {newDisk, withLearners(others, 1), true, "l:new r:first"},
-		"and stays one":               {newDisk, withLearners(others, newDisk), true, ""},
-		"also beside a dead one":      {newDisk, withLearners(others, deadDisk, newDisk), true, "r:dead"},
-		"the member was removed":      {newDisk, voters(2, 3), true, ""},
-		"the former disk is back":     {1, withLearners(three, deadDisk), false, "r:dead"},
+		"a learner first":                {newDisk, withLearners(three), true, "l:new"},
+		"in the place of a dead one":     {newDisk, withLearners(three, deadDisk), false, "l:new r:dead"},
+		"it catches up":                  {newDisk, withLearners(three, newDisk), false, ""},
+		"one step makes it the voter":    {newDisk, withLearners(three, newDisk), true, "v:new r:first"},
+		"and removes all other replicas": {newDisk, withLearners(three, deadDisk, newDisk), true, "v:new r:first r:dead"},
+		"a joint change comes first":     {newDisk, &pb.ConfState{Voters: three, VotersOutgoing: []uint64{1, 2, 4}}, true, ""},
+		"it is in":                       {newDisk, voters(2, 3, newDisk), true, ""},
+		"the member was a learner":       {newDisk, withLearners(others, 1), true, "l:new r:first"},
+		"and stays one":                  {newDisk, withLearners(others, newDisk), true, ""},
+		"also beside a dead one":         {newDisk, withLearners(others, deadDisk, newDisk), true, "r:dead"},
+		"the member was removed":         {newDisk, voters(2, 3), true, ""},
+		"the former disk is back":        {1, withLearners(three, deadDisk), false, "r:dead"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k, l := newRejoiner(t, c.self), look(c.members)
 			l.CaughtUp = c.caughtUp
 			for _, ticks := range []int64{1000, replaceTicks - 1} { // it counts from the first look
 				if got := k.after(ticks, l); got != "" {
-					t.Fatalf("asks for %q before the other lives have been away long enough", got)
+					t.Fatalf("asks for %q before the other replicas have been away long enough", got)
 				}
 			}
 			if got := k.after(1, l); got != c.want {
@@ -127,7 +127,7 @@ func TestWhatPreventsARejoin(t *testing.T) {
 		says               string
 		class              error
 	}{
-		"the other life runs":          {all, all, time.Second, "two machines have one id", ErrRefused},
+		"the other replica runs":       {all, all, time.Second, "two machines have one id", ErrRefused},
 		"no member dials this address": {none, none, time.Second, "does not look for member 1", ErrNotAdded},
 		"never":                        {none, all, -1, "waits for an operator", ErrRefused},
 	} {
@@ -158,7 +158,7 @@ func TestAdmittedByHandCatchesUp(t *testing.T) {
 	}
 }
 
-// The former disk may be back for a moment while the new life catches up. The wait begins again then.
+// The former disk may be back for a moment while the new replica catches up. The wait begins again then.
 func TestSilenceCountsFromTheLastConnection(t *testing.T) {
 	k, away := newRejoiner(t, newDisk), look(withLearners([]uint64{1, 2, 3}, newDisk))
 	away.CaughtUp = true
@@ -170,7 +170,7 @@ func TestSilenceCountsFromTheLastConnection(t *testing.T) {
 	}
 }
 
-// A life that has been a member, and is none at the leader, was removed or has the log of another cluster.
+// A replica that has been a member, and is none at the leader, was removed or has the log of another cluster.
 func TestRemovedReplicaDoesNotRejoin(t *testing.T) {
 	k := newRejoiner(t, newDisk)
 	k.applies(withLearners([]uint64{1, 2, 3}, newDisk))
@@ -179,7 +179,7 @@ func TestRemovedReplicaDoesNotRejoin(t *testing.T) {
 	}
 }
 
-// By what it has applied, a life knows whether Rejoin has work to do, and whether it has its member's part.
+// By what it has applied, a replica knows whether Rejoin has work to do, and whether it has its member's part.
 func TestWhoAsksTheLeader(t *testing.T) {
 	three := []uint64{1, 2, 3}
 	for name, c := range map[string]struct {
@@ -187,14 +187,14 @@ func TestWhoAsksTheLeader(t *testing.T) {
 		members           *pb.ConfState
 		asks, isRejoining bool
 	}{
-		"an empty later life":           {newDisk, voters(), true, true},
-		"one with the old snapshot":     {newDisk, withLearners(three), true, true},
-		"a learner beside the old life": {newDisk, withLearners(three, newDisk), true, true},
-		"a voter":                       {newDisk, voters(2, 3, newDisk), false, false},
-		"a member that only learns":     {newDisk, withLearners(three[1:], newDisk), false, false},
-		"an empty first life":           {1, voters(), false, false},
-		"a first life that is replaced": {1, voters(2, 3, newDisk), false, false},
-		"one beside a dead learner":     {1, withLearners(three, deadDisk), true, false},
+		"an empty new replica":                {newDisk, voters(), true, true},
+		"one with the old snapshot":           {newDisk, withLearners(three), true, true},
+		"a learner beside the old replica":    {newDisk, withLearners(three, newDisk), true, true},
+		"a voter":                             {newDisk, voters(2, 3, newDisk), false, false},
+		"a member that only learns":           {newDisk, withLearners(three[1:], newDisk), false, false},
+		"an empty initial replica":            {1, voters(), false, false},
+		"an initial replica that is replaced": {1, voters(2, 3, newDisk), false, false},
+		"one beside a dead learner":           {1, withLearners(three, deadDisk), true, false},
 	} {
 		k := newRejoiner(t, c.self)
 		k.applies(c.members)
@@ -205,12 +205,12 @@ func TestWhoAsksTheLeader(t *testing.T) {
 	k := newRejoiner(t, newDisk)
 	k.LearnRemoval(Removal{How: "removed", Told: true})
 	if k.rejoin.needsReport(k.Group) {
-		t.Error("a life that was removed asks")
+		t.Error("a replica that was removed asks")
 	}
 }
 
-// A member that a person has removed waits to be added, whichever life it is in.
-func TestLifeOfARemovedMemberWaitsToBeAdded(t *testing.T) {
+// A member that a person has removed waits to be added, whichever replica ID it has.
+func TestReplicaOfARemovedMemberWaitsToBeAdded(t *testing.T) {
 	k := newRejoiner(t, newDisk)
 	k.after(0, look(voters(2, 3)))
 	if err := k.Absence(); errors.Is(err, ErrNewDisk) || !errors.Is(err, ErrNotAdded) || !strings.Contains(err.Error(), "does not have node 1 yet") {

@@ -155,8 +155,8 @@ func TestGroupWaitsForRoomToBegin(t *testing.T) {
 	}
 }
 
-// A member with a hole knows its promises, so its life goes on if one peer has the entries. It ends when a majority has not.
-func TestHoleIsFilledOrEndsTheLife(t *testing.T) {
+// A member with a hole knows its promises, so it keeps its log if one peer has the entries. It ends when a majority has not.
+func TestHoleIsFilledOrRetiresTheReplica(t *testing.T) {
 	for name, c := range map[string]struct {
 		cannot []uint64
 		can    uint64

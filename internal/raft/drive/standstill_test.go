@@ -118,7 +118,7 @@ func TestStandstillWithPermit(t *testing.T) {
 	if len(c.store.list) != 0 {
 		t.Error("a snapshot was written with the permit of a node that does not lead")
 	}
-	// The first read of its life has no answer: the member waits for it, but not for ever.
+	// Its first read has no answer: the member waits for it, but not for ever.
 	for ticks := 0; len(c.store.list) == 0 && ticks < 2*c.Node.ElectionTicks; ticks++ {
 		c.follow()
 		c.HearPermitNote(2, PermitNote{Kind: permitGrant, Term: 5})

@@ -38,7 +38,7 @@ func putAhead(d *Driver) {
 
 // An entry is in the log before it is applied, so a state that is ahead shows that the log has lost its end. Filling a hole
 // would not make that log whole.
-func TestStateAheadOfTheLogEndsTheLife(t *testing.T) {
+func TestStateAheadOfTheLogRetiresTheReplica(t *testing.T) {
 	for name, damaged := range map[string]uint64{"the log looks whole": 0, "it has a hole too": 4} {
 		t.Run(name, func(t *testing.T) {
 			f, d := newDamaged(t, damaged)
@@ -50,12 +50,12 @@ func TestStateAheadOfTheLogEndsTheLife(t *testing.T) {
 	}
 }
 
-// A later life has no log of the group yet. The state of the life before holds only what was committed, so the group begins with it.
-func TestLaterLifeBeginsWithTheStateOfTheOneBefore(t *testing.T) {
+// A new replica has no log of the group yet. The state of the replica before holds only what was committed, so the group begins with it.
+func TestNewReplicaBeginsWithTheStateOfTheOneBefore(t *testing.T) {
 	f, d := newReplica(t, newDisk, 1, 2, 3)
 	putAhead(d)
 	if asks, err := d.Start(); asks || err != nil || d.Node.Retirement() != nil {
-		t.Fatalf("asks %t, %v; the life ends: %v", asks, err, d.Node.Retirement())
+		t.Fatalf("asks %t, %v; the replica is retired: %v", asks, err, d.Node.Retirement())
 	}
 	if mark := d.Wal().Mark(); mark.Index != 9 || d.Applier.Applied() != 9 {
 		t.Errorf("the log begins after %d and %d is applied, want 9 (%v)", mark.Index, d.Applier.Applied(), f.told())
@@ -96,7 +96,7 @@ func (s aloneStage) Position() apply.Position {
 	return at
 }
 
-// A group that has lost the end of its log and has no other members never begins. The groups share the log, so the life ends if
+// A group that has lost the end of its log and has no other members never begins. The groups share the log, so the replica is retired if
 // another group may have members. A node without peers has nobody to take a new log from.
 func TestLostEndOfAGroupWithOneMember(t *testing.T) {
 	for _, namesOthers := range []bool{false, true} {
@@ -108,7 +108,7 @@ func TestLostEndOfAGroupWithOneMember(t *testing.T) {
 			t.Error("the group begins without its log")
 		}
 		if over := d.Node.Retirement() != nil; over != namesOthers {
-			t.Errorf("the options name other nodes: %t; the life is over: %t", namesOthers, over)
+			t.Errorf("the options name other nodes: %t; the replica is retired: %t", namesOthers, over)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestAnIdTellsItsMember(t *testing.T) {
 	}
 	for _, first := range []uint64{0, 1, replicaid.RandomMemberMax + 1, replicaid.MemberMax} {
 		if replicaid.IsRandom(first) || replicaid.Member(first) != first {
-			t.Errorf("%d is taken for a later life of member %d", first, replicaid.Member(first))
+			t.Errorf("%d is taken for a new replica of member %d", first, replicaid.Member(first))
 		}
 	}
 }

@@ -24,7 +24,7 @@ func eventKinds() []node.EventKind {
 	return []node.EventKind{
 		node.LeaderChanged, node.MembershipChanged, node.SnapshotCut, node.SnapshotPutOff, node.SnapshotSent,
 		node.SnapshotReceived, node.SnapshotRestored, node.SnapshotFailed, node.DamageFound, node.DamageMended,
-		node.LogRenewed,
+		node.LogReset,
 		node.GroupFenced, node.GroupUnfenced, // never counted any more, and kept for the queries that name them
 		node.DiskFull, node.DiskRoom, node.DiskHung, node.DiskReturned,
 		node.SlowStage, node.GroupStarted, node.GroupFailed, node.GroupStopped, node.ReplicasDiffer, node.PeerUp,

@@ -39,7 +39,7 @@ func (c *testCluster) swapDisk(id uint64, path string) {
 	}
 }
 
-// wantEnded checks what former lives have left in the data directory of a node.
+// wantEnded checks what former replicas have left in the data directory of a node.
 func (c *testCluster) wantEnded(id uint64, want ...string) {
 	c.t.Helper()
 	if got, err := fs.Glob(os.DirFS(c.nodeOptions(id).Dir), "*.ended"); err != nil || !slices.Equal(got, want) {
@@ -93,8 +93,8 @@ func TestLostDirectoriesHeal(t *testing.T) {
 		c.addTo(1, 2, 7)
 		l := c.startLoad(2)
 		defer l.end()
-		renewed := []uint64{c.leader(), c.leader()%5 + 1}
-		for _, id := range renewed {
+		wiped := []uint64{c.leader(), c.leader()%5 + 1}
+		for _, id := range wiped {
 			c.wipe(id)
 			c.start(id)
 		}
@@ -114,16 +114,16 @@ func TestLostDirectoriesHeal(t *testing.T) {
 		}
 		least, most := l.end()
 		for id := range c.nodes {
-			if len(c.nodes) > 3 && !slices.Contains(renewed, id) {
+			if len(c.nodes) > 3 && !slices.Contains(wiped, id) {
 				c.stop(id)
 			}
 		}
 		c.within("both groups have a leader that runs", func() bool {
-			n := c.nodes[renewed[0]]
+			n := c.nodes[wiped[0]]
 			return c.nodes[n.Group(1).Leader()] != nil && c.nodes[n.Group(2).Leader()] != nil
 		})
-		if got, other := c.add(renewed[0], 0), c.addTo(renewed[0], 2, 0); got < least || got > most || other != 7 {
-			t.Errorf("members %v: totals %d and %d, want %d to %d, and 7", renewed, got, other, least, most)
+		if got, other := c.add(wiped[0], 0), c.addTo(wiped[0], 2, 0); got < least || got > most || other != 7 {
+			t.Errorf("members %v: totals %d and %d, want %d to %d, and 7", wiped, got, other, least, most)
 		}
 	})
 }
@@ -178,7 +178,7 @@ func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 				fmt.Fprintf(&log, "%d %s\n", e.Peer, e.Detail)
 			}
 		}
-		for _, id := range []uint64{2, 3} { // node 1 has seen the lives before leave
+		for _, id := range []uint64{2, 3} { // node 1 has seen the replicas before leave
 			c.stop(id)
 			c.start(id)
 		}
@@ -205,13 +205,13 @@ func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 		c.needs(3, 5)
 		text := regexp.MustCompile(`incarnation(=\d+| \w+, not \w+)|\S+\.(snap|wal)\b`).ReplaceAllString(log.String(), "")
 		if long := regexp.MustCompile(`.*\b([0-9]{19}|[0-9a-f]{16})\b.*`).FindString(text); long != "" {
-			t.Errorf("a person is shown the id of a life: %s", long)
+			t.Errorf("a person is shown the id of a replica: %s", long)
 		}
 	})
 }
 
 // A member that has lost the end of its log goes on from its own snapshot. Without a log nothing says whose the snapshots are.
-func TestWhatIsKeptOfALife(t *testing.T) {
+func TestWhatIsKeptOfAReplica(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		damage func(c *testCluster, log string) error
@@ -293,7 +293,7 @@ func TestRemovedGroupHoldsNoNewLogUp(t *testing.T) {
 // A node starts without its disk, which is mounted later.
 func TestOldDiskComesBack(t *testing.T) {
 	t.Parallel()
-	for _, moment := range []string{"before the door", "beside a learner", "after the door"} {
+	for _, moment := range []string{"before the rejoin", "beside a learner", "after the rejoin"} {
 		t.Run(moment, virtually(func(t *testing.T) {
 			c := newTestCluster(t, 3, nil)
 			c.ready()
@@ -308,21 +308,21 @@ func TestOldDiskComesBack(t *testing.T) {
 			case "beside a learner":
 				c.within("the new disk learns", func() bool { return slices.Equal(c.groups[1].Membership().NewDisks, []uint64{3}) })
 				wantMembers(t, c.groups[1].Membership(), []uint64{1, 2, 3}, nil)
-			case "after the door":
+			case "after the rejoin":
 				c.ready()
 			}
 			c.stop(3)
 			c.swapDisk(3, disk)
 			c.start(3)
-			if moment == "after the door" {
-				c.within("the old life stops", func() bool { return c.nodes[3].Err() != nil })
+			if moment == "after the rejoin" {
+				c.within("the old replica stops", func() bool { return c.nodes[3].Err() != nil })
 				c.stop(3)
 				c.start(3)
 			}
 			c.needs(3, 4)
 			now, _ := c.groups[3].Member(3)
-			if isOld := now.Incarnation == before.Voters[2].Incarnation; isOld == (moment == "after the door") {
-				t.Errorf("the old life has the vote: %t", isOld)
+			if isOld := now.Incarnation == before.Voters[2].Incarnation; isOld == (moment == "after the rejoin") {
+				t.Errorf("the old replica has the vote: %t", isOld)
 			}
 		}))
 	}
@@ -392,7 +392,7 @@ func TestNewcomerIsLostToo(t *testing.T) {
 			c.within("the new disk learns", func() bool { return c.groups[1].Membership().Version > version && !c.groups[1].Membership().Joint })
 		}
 		c.needs(3, 0)
-		c.within("one life of each member is left", func() bool { return node.Lives(c.groups[3]) == 3 })
+		c.within("one replica of each member is left", func() bool { return node.Replicas(c.groups[3]) == 3 })
 	})
 }
 
@@ -470,7 +470,7 @@ func TestSecondMachineTakesNoPlace(t *testing.T) {
 }
 
 // A node whose options named a cluster that it is no member of begins its own when they are corrected.
-func TestLifeWithoutAPromiseIsForgotten(t *testing.T) {
+func TestReplicaWithoutAPromiseIsForgotten(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
 		c.ready()

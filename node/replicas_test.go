@@ -84,8 +84,8 @@ func TestMembersThatAreLateForAGroupKeepTheirLogs(t *testing.T) {
 	})
 }
 
-// The snapshot that a new life begins with has an address that the leader has left since.
-func TestNewLifeFindsMembersThatMovedSinceItsSnapshot(t *testing.T) {
+// The snapshot that a new replica begins with has an address that the leader has left since.
+func TestNewReplicaFindsMembersThatMovedSinceItsSnapshot(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, smallSegments)
 		c.ready()
@@ -126,8 +126,8 @@ func TestFirstOfAGrownClusterComesBack(t *testing.T) {
 	})
 }
 
-// Node 2 is down while member 3, which has had a new disk, is removed and installed anew. What node 2 remembers ends no life.
-func TestMemberThatLagsEndsNoLife(t *testing.T) {
+// Node 2 is down while member 3, which has had a new disk, is removed and installed anew. What node 2 remembers retires no replica.
+func TestMemberThatLagsRetiresNoReplica(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -259,8 +259,8 @@ func TestStateWithoutALogKeepsItsGeneration(t *testing.T) {
 	})
 }
 
-// A member with a state on disk comes back. If that was put aside, it stays there whichever step of the renewal was the last.
-func TestStateOnDiskAcrossARenewal(t *testing.T) {
+// A member with a state on disk comes back. If that was put aside, it stays there whichever step of the WAL reset was the last.
+func TestStateOnDiskAcrossAWALReset(t *testing.T) {
 	t.Parallel()
 	aside := func(dir string, parts ...string) (err error) {
 		for _, part := range parts {
@@ -354,13 +354,13 @@ func TestDirectoryWithoutALogIsLocked(t *testing.T) {
 // cluster, whichever disks they have.
 func TestNewDisksStopASecondCluster(t *testing.T) {
 	t.Parallel()
-	for name, renewed := range map[string][]uint64{"first disks": nil, "new disks": {2, 3}} {
+	for name, wiped := range map[string][]uint64{"first disks": nil, "new disks": {2, 3}} {
 		t.Run(name, virtually(func(t *testing.T) {
 			c := newTestCluster(t, 1, nil)
 			c.ready()
 			others := []node.Member{c.join(2), c.join(3)}
 			c.change(1, node.Change{Add: others})
-			for _, id := range renewed {
+			for _, id := range wiped {
 				c.registered()
 				c.wipe(id)
 				c.start(id)
@@ -398,7 +398,7 @@ func TestAddingLetsNoNewDiskIn(t *testing.T) {
 }
 
 // A node that has joined votes in a second group only. With an empty directory it does not go on under its old id.
-func TestVoterOfAHigherGroupGetsANewLife(t *testing.T) {
+func TestVoterOfAHigherGroupGetsANewReplica(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		four := c.join(4)
