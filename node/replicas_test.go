@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/transport"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"

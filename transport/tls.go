@@ -10,7 +10,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/security/certs"
 )

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/generation"
 )
 
 // comparison is how a backup relates to the survivors.

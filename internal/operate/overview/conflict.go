@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/generation"
 )
 
 // TwoClusters is the situation in which the nodes are in several clusters with the same id.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/generation"
 )
 
 // Row is the status of one member, and of one group on it.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/generation"
 )
 
 // Choice names the survivor with the newest log of a group, and says how much of the group is left.

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/operate/restore"
+	"github.com/connectraft/connect/internal/raft/generation"
 )
 
 func TestCanceledWriteLeavesOnlyTheReservation(t *testing.T) {

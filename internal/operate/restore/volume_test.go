@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/operate/restore"
+	"github.com/connectraft/connect/internal/raft/generation"
 )
 
 // The log has a volume of its own. A link stands in for the mount point, which needs root.

@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/generation"
 )
 
 // ID identifies the cluster that a log belongs to.

@@ -3,7 +3,7 @@ package clusterid
 import (
 	"testing"
 
-	"github.com/connectraft/connect/internal/operate/generation"
+	"github.com/connectraft/connect/internal/raft/generation"
 )
 
 func TestHandshakeRoundTrip(t *testing.T) {

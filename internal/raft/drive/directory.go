@@ -3,8 +3,8 @@ package drive
 import (
 	"errors"
 
-	"github.com/connectraft/connect/internal/operate/generation"
 	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/wal"
 )
