@@ -28,7 +28,7 @@ func (h handler) CheckHandshake(received transport.Handshake) error {
 
 // probe asks the node at a member's address for its status. isAdding lets an empty node join this cluster.
 func (n *Node) probe(ctx context.Context, m Member, isAdding bool) (drive.NodeStatus, error) {
-	received, err := n.transport.Probe(ctx, m.ID, m.Address, n.drive.Status(m.ID, isAdding))
+	received, err := n.transport.Probe(ctx, m.ID, m.Address, func() []byte { return n.drive.Status(m.ID, isAdding) })
 	status := drive.DecodeStatus(received)
 	status.Address = m.Address
 	return status, err

@@ -10,11 +10,12 @@ import (
 )
 
 // Probe exchanges handshakes with a member at an address, and closes the connection. It works between different clusters, and makes
-// neither node a peer of the other. status is sent in place of [HandshakeHandler.Status].
-func (t *Transport) Probe(ctx context.Context, member uint64, address string, status []byte) (Handshake, error) {
+// neither node a peer of the other. status is called in place of [HandshakeHandler.Status].
+func (t *Transport) Probe(ctx context.Context, member uint64, address string, status func() []byte) (Handshake, error) {
 	var w welcome
 	err := t.withConnection(ctx, member, address, func(conn net.Conn) (err error) {
-		w, err = t.exchange(conn, t.newHello(t.self.Load(), member, laneProbe, status))
+		self := t.self.Load() // first: the status must not be older than the identity that it describes
+		w, err = t.exchange(conn, t.newHello(self, member, laneProbe, status()))
 		return err
 	})
 	switch {
