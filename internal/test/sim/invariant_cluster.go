@@ -39,9 +39,11 @@ func (p *process) checkSameCluster(q *process) {
 // checkMayStore checks a log that is about to get Raft state: its UUID is durable, and no other log has used its replica ID.
 func (p *process) checkMayStore() {
 	h, name := p.h, logName{p.h.uuid, p.node.ID()}
-	if owner := p.w.logs[name]; owner == h.directory {
+	owner := p.w.logs[name]
+	if owner == h.directory {
 		return
-	} else if owner != nil {
+	}
+	if owner != nil {
 		p.w.violated("one log", "node %d uses the replica ID %d for a second log", h.id, name.replicaID)
 	}
 	p.w.logs[name] = h.directory

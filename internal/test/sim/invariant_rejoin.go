@@ -96,7 +96,7 @@ func (p *process) checkRemoval(isKept bool) {
 			})
 		}
 		if !slices.ContainsFunc(o.configs, func(c configuration) bool { return majority(c.state, follows) }) {
-			p.w.violated("WAL reset", "node %d puts its log aside, and no majority of group %d has gone on without it", h.id, o.id)
+			p.w.violated("WAL reset", "node %d retires its log, and no quorum of group %d has continued without it", h.id, o.id)
 		}
 	}
 }

@@ -303,12 +303,11 @@ var sourceMutants = []sourceMutant{
 	{"one bootstrap: a node with a UUID is ignored", []mutanttest.Edit{
 		{"internal/raft/drive/bootstrap.go", "case len(notEmpty) > 0:", "case false:"}},
 		under(faultChange, faultChange, faultWipe).with(rejoining(1, 1), cluster(1, 2, 1), pace(300, 300))},
-	{"one bootstrap: a proposal needs no acceptance", []mutanttest.Edit{
+	{"progress: a proposal needs no acceptance", []mutanttest.Edit{
 		{"internal/raft/drive/bootstrap.go", "if !c.accepts {", "if false {"}},
 		under(faultEarly).with(rejoining(3, 1), pace(10_000, 1000))},
-	{"one log: a replica ID is drawn twice", []mutanttest.Edit{
-		{"internal/raft/drive/rejoin.go", "		next.ID = replicaid.New(n.Member, n.Process.Random())\n",
-			"		next.ID = replicaid.New(n.Member, 0)\n"}},
+	{"one log: a wiped node keeps its replica ID", []mutanttest.Edit{
+		{"internal/raft/drive/rejoin.go", "if n.Member <= replicaid.RandomMemberMax {", "if false {"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"one log: a member that is added again uses its number", []mutanttest.Edit{
 		{"internal/raft/drive/rejoin.go", "if n.Member <= replicaid.RandomMemberMax {", "if !n.Join {"}},
