@@ -320,7 +320,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/bootstrap.go", "if slices.Contains(r.record.Proposals, s.Cluster.UUID) {", "if false {"}},
 		under(faultKill).with(rejoining(2, 1))},
 	{"progress: a group waits for a replica that was replaced", []mutanttest.Edit{
-		{"internal/raft/drive/start.go", "d.beginsEmpty() || d.startsWithCluster()", "d.beginsEmpty()"},
+		{"internal/raft/drive/start.go", "return !g.Created && g.Node.replica", "return false && g.Node.replica"},
 		{"internal/raft/drive/latergroup.go", "return peer != id && replicaid.Same(peer, id)",
 			"return false && replicaid.Same(peer, id)"}},
 		under(faultEarly, faultKill).with(rejoining(3, 4), lossy, pace(5000, 1000))},
