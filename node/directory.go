@@ -80,7 +80,16 @@ func (d *directory) RetireLog() error {
 		return err
 	}
 	n := d.node
-	if entries, err := n.filesOf(walDir); err != nil || len(entries) == 0 {
+	entries, err := n.filesOf(walDir)
+	if err != nil || len(entries) == 0 {
+		return err
+	}
+	mayHaveEntries := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), "superblock.") }
+	if d.Contents().HasRetiredLog && !slices.ContainsFunc(entries, mayHaveEntries) {
+		// A reset was interrupted while it created the new log. Keep the log that it has retired.
+		for _, e := range entries {
+			err = errors.Join(err, os.Remove(filepath.Join(n.path(walDir), e.Name())))
+		}
 		return err
 	}
 	// Snapshots that were retired with an earlier log must not be taken for those of this one.

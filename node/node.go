@@ -201,7 +201,8 @@ func (n *Node) openTransport() error {
 // [Group.Ready] reports when the group serves.
 //
 // Only the members that have bootstrapped the cluster, and still have that log, vote from the start. A member that was added later
-// or has lost its disk joins afterwards. If those are a majority of Options.Members, use [Node.CreateGroup] for further groups.
+// or has lost its disk joins afterwards. If those are half of Options.Members or more, a further group elects no leader: use
+// [Node.CreateGroup] instead.
 func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, error) {
 	if machine == nil {
 		return nil, fmt.Errorf("node %d: start group %d: machine = nil: want a state machine",

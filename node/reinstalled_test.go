@@ -2,10 +2,14 @@ package node_test
 
 import (
 	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/transport"
 )
 
 // Members 4 and 5 are removed, wiped and added again while node 3 is down. It has registered their former logs, and must still form a
@@ -47,5 +51,62 @@ func TestHighMemberNumberIsNotAddedWithANewLog(t *testing.T) {
 		if _, err := c.groups[1].Change(background(t), add, nil); !errors.Is(err, node.ErrInvalidChange) {
 			t.Errorf("the second addition ends with %v, want ErrInvalidChange", err)
 		}
+	})
+}
+
+// A crash in the middle of a WAL reset has left blank superblocks. The next reset keeps the log that the first one has retired.
+func TestInterruptedResetKeepsTheRetiredLog(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.stop(3)
+		dir := filepath.Join(c.nodeOptions(3).Dir, "wal")
+		err := errors.Join(os.Rename(dir, dir+".ended"), os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "superblock.a"), nil, 0o600))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.start(3)
+		c.ready()
+		if segments, err := filepath.Glob(filepath.Join(dir+".ended", "*.wal")); len(segments) == 0 {
+			t.Errorf("the retired log has no segments: %v", err)
+		}
+	})
+}
+
+func TestSingleNodeServesWithoutItsSuperblocks(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.add(1, 3)
+		c.stop(1)
+		prefix := filepath.Join(c.nodeOptions(1).Dir, "wal", "superblock.")
+		if err := errors.Join(os.Remove(prefix+"a"), os.Remove(prefix+"b")); err != nil {
+			t.Fatal(err)
+		}
+		c.start(1)
+		if got := c.add(1, 1); got != 4 {
+			t.Errorf("total %d, want 4", got)
+		}
+	})
+}
+
+// A member is reinstalled with an earlier release, whose handshake does not say that its log is empty.
+func TestEmptyNodeOfAnEarlierReleaseStopsNoCluster(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := newSite(t)
+		s.begin(1, 2, 3)
+		s.stop(3)
+		listener, err := network.Listen(s.addresses[3])
+		if err != nil {
+			t.Fatal(err)
+		}
+		old, err := transport.New(transport.Options{Dial: network.Dial, ClusterID: "test", NodeID: 3, Incarnation: 7,
+			Address: s.addresses[3], Listener: listener, Handler: &fakePeer{}, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer old.Close()
+		old.Start()
+		time.Sleep(longEnough)
+		s.serve(1, 2)
 	})
 }

@@ -32,6 +32,8 @@ type NodeStatus struct {
 	Lists bool `json:"lists,omitempty"`
 	// HasEntries says that the node's cluster has had an election, and so may have acknowledged writes.
 	HasEntries bool `json:"entries,omitempty"`
+	// mayHaveEntries says that the node runs an earlier release, and its handshake does not show whether its log is empty.
+	mayHaveEntries bool
 }
 
 // isStarting reports whether the node does not know yet whether it has data.
@@ -50,12 +52,13 @@ func (n *Node) Status(peer uint64, isAdding bool) []byte {
 // DecodeStatus returns the status of the node that has sent a handshake.
 func DecodeStatus(h transport.Handshake) NodeStatus {
 	var s NodeStatus
-	hasData := !strings.HasPrefix(h.Origin, "?") // release 0.3 marks the origin of an empty log
+	isEmpty := strings.HasPrefix(h.Origin, "?") // release 0.3 marks the origin of an empty log
 	if err := json.Unmarshal(h.Status, &s); err != nil {
-		s = NodeStatus{Lists: hasData, HasEntries: hasData} // an earlier release, which dials its members and the nodes of its configuration alike
+		// An earlier release dials its members and the nodes of its configuration alike.
+		s = NodeStatus{Lists: !isEmpty, HasEntries: !isEmpty && h.Origin != "", mayHaveEntries: h.Origin == ""}
 	}
 	s.Identity = Identity{Cluster: clusterid.Parse(h.ClusterID), Created: s.Bootstrapped, ID: h.NodeID, Incarnation: h.Incarnation}
-	if hasData {
+	if !isEmpty {
 		s.Origin = h.Origin
 	}
 	return s
@@ -247,16 +250,20 @@ func (r *Rejoin) conflict(foreign []*NodeStatus) string {
 	for _, s := range foreign {
 		member := replicaid.Member(s.ID)
 		isOlder := s.Created < own.Created // a derived UUID counts as older
+		hasEntries := s.HasEntries
+		if s.mayHaveEntries { // an outdated binary on an empty disk must not stop a cluster of several members
+			hasEntries = len(n.Process.Members()) == 0
+		}
 		switch {
 		case s.Cluster.Generation < own.Cluster.Generation: // superseded by a restore or a recovery
 		case own.Cluster.UUID == "" && s.Lists:
 			return fmt.Sprintf("node %d at %s is in a cluster %q that has a member %d, and this node cannot join it: that is another "+
 				"cluster with the same name, or member %[4]d has moved without its data", member, s.Address, n.ClusterName, n.Member)
 		case own.Cluster.UUID == "":
-		case isOlder && s.HasEntries && s.Lists && s.Cluster.Generation > own.Cluster.Generation:
+		case isOlder && hasEntries && s.Lists && s.Cluster.Generation > own.Cluster.Generation:
 			return fmt.Sprintf("the cluster was restored or recovered without this node: node %d has data of generation %s", member,
 				s.Cluster.Generation)
-		case isOlder && s.HasEntries && s.Lists:
+		case isOlder && hasEntries && s.Lists:
 			return fmt.Sprintf("%v; that one is older and also has a member %d, so this one was probably bootstrapped by mistake",
 				n.CheckCluster(&s.Identity), n.Member)
 		case s.Cluster.Generation == own.Cluster.Generation && len(r.configured) > 0 && !n.isConfiguredCluster():

@@ -107,7 +107,7 @@ func (n *Node) identify(log *wal.Log, lost error, hasPeers bool) error {
 	isUsed := len(log.Groups()) > 0 || replicaid.IsRandom(log.Identity().NodeID)
 	switch {
 	case lost != nil || record.UUID != "":
-	case isUsed && isReadable:
+	case isUsed && isReadable, isUsed && !hasPeers:
 		cluster = clusterid.Derive(n.ClusterName, g)
 	case isUsed:
 		lost = errors.New("both superblocks of the log are lost")
@@ -149,7 +149,9 @@ func (n *Node) storeUUID(record clusterid.Record) error {
 
 // adoptGeneration moves an empty log to a recovered or restored cluster. It runs on the log writer, so the log stays empty meanwhile.
 func (n *Node) adoptGeneration(cluster clusterid.ID) error {
-	if len(n.Wal().Groups()) > 0 {
+	hasTerm := false // a group that has heard from a leader may have an append on its way
+	n.Process.Each(func(g *Group) { hasTerm = hasTerm || g.Term.Load() > 0 })
+	if hasTerm || len(n.Wal().Groups()) > 0 || len(n.Directory.Contents().Snapshots) > 0 {
 		return nil
 	}
 	if err := n.Directory.SetGeneration(cluster.Generation); err != nil { // which voids the stored UUID

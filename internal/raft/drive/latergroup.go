@@ -23,7 +23,7 @@ func (p PeerPosition) isNew() bool { return p.Term <= 1 && p.Last <= 1 }
 
 // decideEmptyLog reports whether a group that is new to the log can start.
 func (r *Startup) decideEmptyLog() bool {
-	if len(r.silentVoters()) == 0 {
+	if len(r.silentVoters()) == 0 || r.peerHasSameVoters() {
 		r.answerAll()
 		return true
 	}
@@ -36,6 +36,17 @@ func (r *Startup) decideEmptyLog() bool {
 	r.ask(KindAskTerm, nil, none) // also those that have responded: they may have started by now
 	r.logMissing()
 	r.countTick()
+	return false
+}
+
+// peerHasSameVoters reports whether a peer has just started the group with the voters that this node would start it with. That peer
+// may need this node's vote for the first election.
+func (r *Startup) peerHasSameVoters() bool {
+	for _, p := range r.positions.get() {
+		if p.isNew() && slices.Equal(p.Members.GetVoters(), r.driver.firstVoters().GetVoters()) {
+			return true
+		}
+	}
 	return false
 }
 

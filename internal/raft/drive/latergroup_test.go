@@ -91,7 +91,8 @@ func TestHowALaterGroupStarts(t *testing.T) {
 		want    outcome
 		isEmpty bool
 	}{
-		"nothing has happened at all others":   {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1, Last: 1}, 3) }, hasBegun, false},
+		"nothing has happened at all others":       {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1, Last: 1}, 3) }, hasBegun, false},
+		"one has started, and the other is silent": {func(a *asker) { a.hear(PeerPosition{1, 1, voters(1, 2, 3)}, 2) }, hasBegun, false},
 		"one is silent":                        {func(a *asker) { a.hear(PeerPosition{}, 2, 9) }, waiting, true},
 		"one has seen an election":             {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(elected, 3) }, hasBegun, true},
 		"one has seen it in another group":     {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1}, 3) }, hasBegun, false},

@@ -13,8 +13,9 @@ import (
 //
 // A group that no peer runs fails the survey too. This node may be its only voter, and a log that has lost its end cannot tell.
 type survey struct {
-	groups []uint64
-	passed int // the number of groups that can spare the log; the next one is being asked about
+	groups   []uint64
+	passed   int // the number of groups that can spare the log; the next one is being asked about
+	attempts int // how often that one has failed
 	// knowsLog says that the first of the groups has registered this log's incarnation.
 	knowsLog bool
 
@@ -23,6 +24,9 @@ type survey struct {
 	isRemoved bool                   // a peer reports that the group was removed
 	isUnused  bool                   // a peer does not run the group
 }
+
+// surveyAttempts is how often a group may fail before the results for the other groups count as out of date.
+const surveyAttempts = 8
 
 func (s *survey) isComplete() bool { return s.passed == len(s.groups) }
 
@@ -60,7 +64,7 @@ func (r *Rejoin) handleSurveyResponse(response *RejoinResponse) {
 	}
 }
 
-// judgeGroup evaluates the reports on one group. If it cannot spare the log, the next tick starts again.
+// judgeGroup evaluates the reports on one group. If it cannot spare the log, the next tick asks again.
 func (r *Rejoin) judgeGroup() {
 	n, s := r.node, r.survey
 	group, newest := s.groups[s.passed], &apply.Membership{}
@@ -82,11 +86,14 @@ func (r *Rejoin) judgeGroup() {
 		if self, _ := newest.Member(n.ID()); s.passed == 0 {
 			s.knowsLog = self.Incarnation == n.Wal().Identity().Incarnation
 		}
-		s.passed++
+		s.passed, s.attempts = s.passed+1, 0
 		r.continueSurvey()
 		return
 	}
-	s.passed = 0 // the other results may be out of date by the time that this group passes
+	s.attempts++
+	if s.attempts == surveyAttempts {
+		s.passed, s.attempts = 0, 0
+	}
 	reason := "no member responds"
 	if newest.State != nil {
 		silent := slices.DeleteFunc(OtherVoters(newest.State, n.ID()), followsAnother)
