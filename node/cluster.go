@@ -8,23 +8,10 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
-	"github.com/connectraft/connect/transport"
 )
 
 // Status returns this node's status for a handshake.
 func (h handler) Status(peer uint64) []byte { return h.node.drive.Status(peer, false) }
-
-// CheckHandshake rejects the nodes of other clusters. It also passes hellos on to the rejoiner.
-func (h handler) CheckHandshake(received transport.Handshake) error {
-	if received.Target != 0 {
-		select {
-		case h.node.rejoiner.hellos <- received:
-		default:
-		}
-	}
-	peer := drive.DecodeStatus(received)
-	return h.node.drive.CheckCluster(&peer.Identity)
-}
 
 // probe asks the node at a member's address for its status. isAdding lets an empty node join this cluster.
 func (n *Node) probe(ctx context.Context, m Member, isAdding bool) (drive.NodeStatus, error) {

@@ -32,6 +32,18 @@ func newRejoiner(n *Node) *rejoiner {
 		responses: make(chan *drive.RejoinResponse), asking: make(chan struct{}, groupsAtOnce)}
 }
 
+// CheckHandshake rejects the nodes of other clusters. It also passes hellos on to the rejoiner.
+func (h handler) CheckHandshake(received transport.Handshake) error {
+	if received.Target != 0 {
+		select {
+		case h.node.rejoiner.hellos <- received:
+		default:
+		}
+	}
+	peer := drive.DecodeStatus(received)
+	return h.node.drive.CheckCluster(&peer.Identity)
+}
+
 // run steps the state machine until the node closes or fails.
 func (r *rejoiner) run() {
 	n, machine := r.node, drive.NewRejoin(r.node.drive)

@@ -152,38 +152,6 @@ func (r *Rejoin) publishProposal(proposal string) {
 	}
 }
 
-// clusterToJoin returns a node whose cluster this node can join without having a UUID, or nil. That cluster has this member, and has
-// dialled it at this address. No configured node is in another cluster, unless that one is superseded.
-func (r *Rejoin) clusterToJoin() *NodeStatus {
-	n, s := r.node, r.caller
-	if s == nil || !s.Lists {
-		return nil
-	}
-	own := n.Identity().Cluster.Generation
-	if s.Cluster.Generation < own {
-		return nil
-	}
-	if s.Cluster.Generation > own && n.replica.Load().isLost {
-		return nil // the log may only be mounted late, and must not change its generation
-	}
-	isCurrent := func(other *NodeStatus) bool { return other.Cluster.Generation >= s.Cluster.Generation }
-	if slices.ContainsFunc(r.foreignNodes(&s.Identity), isCurrent) {
-		return nil
-	}
-	// A restored copy of this cluster has a later generation too, but its members are not at the configured addresses.
-	isElsewhere := func(c *configuredNode) bool {
-		return c.member == replicaid.Member(s.ID) && c.isReachable && (c.status == nil || !c.status.SameCluster(&s.Identity))
-	}
-	if slices.ContainsFunc(r.configured, isElsewhere) {
-		return nil
-	}
-	isUnknown := func(c *configuredNode) bool { return !c.wasProbed }
-	if n.Peers.Ticks()-r.startedAt < int64(n.ElectionTicks) && slices.ContainsFunc(r.configured, isUnknown) {
-		return nil
-	}
-	return s
-}
-
 // listMembers writes the members of some replicas as messages show them.
 func listMembers(ids []uint64) string {
 	members := slices.Compact(slices.Sorted(slices.Values(replicaid.Members(ids))))

@@ -163,37 +163,6 @@ func (r *Rejoin) handleProbeResponse(response *RejoinResponse) {
 	c.accepts = response.proposalNumber == r.proposalNumber && s.Proposal == r.proposal
 }
 
-// handleHello records that another node has dialled this one for its member number.
-func (r *Rejoin) handleHello(h *transport.Handshake) {
-	n, s := r.node, DecodeStatus(*h)
-	own := n.Identity()
-	switch {
-	case s.Cluster.Name != n.ClusterName || !replicaid.Same(h.Target, n.Member):
-		return
-	case own.SameCluster(&s.Identity):
-		if h.Target != own.ID && !h.IsProbe {
-			r.misdials[misdial{s.ID, s.Incarnation, h.Target}] = n.Peers.Ticks()
-		}
-		return
-	case s.Cluster.UUID != "" && r.prefersCaller(&s):
-		r.caller, r.calledAt = &s, n.Peers.Ticks()
-	}
-	for _, c := range r.configured {
-		hasChanged := s.Identity != c.hello.Identity || s.IsEmpty != c.hello.IsEmpty || s.Proposal != c.hello.Proposal
-		if c.member == replicaid.Member(s.ID) && hasChanged {
-			c.hello, c.isDue = s, true
-		}
-	}
-}
-
-// prefersCaller reports whether a node of another cluster matters at least as much as the one that has dialled before.
-func (r *Rejoin) prefersCaller(s *NodeStatus) bool {
-	if r.caller == nil || s.Lists != r.caller.Lists {
-		return r.caller == nil || s.Lists
-	}
-	return s.Cluster.Generation >= r.caller.Cluster.Generation
-}
-
 // foreignNodes returns the configured nodes that have a UUID, and are not in the cluster of own.
 func (r *Rejoin) foreignNodes(own *Identity) (list []*NodeStatus) {
 	for _, c := range r.configured {

@@ -73,7 +73,7 @@ type Process interface {
 	Emit(Event)
 	// Refusal returns why a peer refuses this node's incarnation, or "" if none does.
 	Refusal() string
-	// SetIdentity changes what the node says in handshakes, and reconnects all peers.
+	// SetIdentity changes what the node says in handshakes, and reconnects all peers. They learn a new replica ID from that.
 	SetIdentity(transport.Identity)
 	// Follow starts and stops groups so that the running ones match the catalog.
 	Follow(*apply.Catalog)

@@ -37,6 +37,13 @@ const (
 
 // Rejoin is the state machine that takes a node from an empty or lost log to its member's role in every group. One goroutine calls
 // Step, executes the requests that it returns, and passes their responses to Step.
+//
+// A member that has lost its disk takes these steps:
+//
+//  1. Empty. Its groups wait. The other members keep dialling its address. It rejects them, but their hellos tell it of the cluster.
+//  2. Retiring. It adopts the cluster's UUID, draws a replica ID, and connects. It has no data that a group might still need.
+//  3. Resetting. It creates a log with that identity. Its groups then start empty.
+//  4. Active. At each tick, inspectGroups asks the leaders to add it as a learner, and later to make it a voter.
 type Rejoin struct {
 	node      *Node
 	state     RejoinState
@@ -73,7 +80,8 @@ const dialMemory = 10 * time.Second
 // RejoinInput is something that has happened. Exactly one field is set.
 type RejoinInput struct {
 	// Tick is due every half election timeout, and when the program has started a group.
-	Tick     bool
+	Tick bool
+	// Hello is from a node that has dialled this one, whether or not the connection is accepted.
 	Hello    *transport.Handshake
 	Response *RejoinResponse
 }
@@ -88,9 +96,11 @@ const (
 	Inspect
 	// InspectLeader is Inspect for the presumed leader. It also asks for this replica's progress, which may take longer.
 	InspectLeader
-	// ChangeMembers asks the leader Peer to make Changes on Version of the membership, and to store Members with them.
+	// ChangeMembers asks the leader Peer to make Changes on Version of the membership, and to store Members with them. The leader
+	// proposes them as one Raft configuration change, and leaves a joint configuration by itself.
 	ChangeMembers
-	// WriteDisk asks to call Write while no group starts or reads the log, and then to step the Startup of every group.
+	// WriteDisk asks to call Write while no group starts or reads the log, and then to wake the groups that wait. They start as
+	// soon as the log has a UUID and is not retired.
 	WriteDisk
 )
 
@@ -237,10 +247,10 @@ func (r *Rejoin) stepEmpty() RejoinState {
 	}
 	cluster := r.clusterToJoin()
 	switch {
-	case cluster == nil && n.Join:
+	case cluster == nil && n.Join: // wait to be added
 	case cluster == nil:
 		r.bootstrap()
-	case !n.isEmpty():
+	case !n.isEmpty(): // wait until the program has started a group, which may find a state on disk
 	case n.Join:
 		r.drawID(&cluster.Identity)
 		r.reset = &logReset{}
@@ -260,15 +270,20 @@ func (r *Rejoin) stepRetiring() RejoinState {
 		return Retiring
 	}
 	// Peers may refuse the retired replica, so the node asks them under its next ID. It stores nothing until they have responded.
-	if own := n.Identity(); own.Cluster.UUID != "" && own.ID == n.ID() {
+	own := n.Identity()
+	hasNextID := own.ID != n.ID() // n.ID is that of the log
+	if own.Cluster.UUID == "" {
+		if cluster := r.clusterToJoin(); cluster != nil {
+			r.drawID(&cluster.Identity)
+		}
+	} else if !hasNextID {
 		r.drawID(own)
-	} else if cluster := r.clusterToJoin(); own.Cluster.UUID == "" && cluster != nil {
-		r.drawID(&cluster.Identity)
 	}
 	if n.Identity().Cluster.UUID == "" || len(n.waitingGroups()) == 0 {
 		r.waits = "nothing is changed until the other members dial this node and have a quorum without it"
 		return Retiring
 	}
+	// Ask the peers whether each group with data here has a quorum without this node. Without data, the survey is complete at once.
 	if r.survey == nil {
 		r.startSurvey(r.groupsWithData())
 	}
@@ -278,6 +293,69 @@ func (r *Rejoin) stepRetiring() RejoinState {
 	r.reset = &logReset{retirement: n.Retirement(), hasData: r.survey.passed > 0, keepsSnapshots: r.survey.knowsLog}
 	r.survey, r.waits = nil, "creating a new log"
 	return Resetting
+}
+
+// handleHello records that another node has dialled this one for its member number.
+func (r *Rejoin) handleHello(h *transport.Handshake) {
+	n, s := r.node, DecodeStatus(*h)
+	own := n.Identity()
+	switch {
+	case s.Cluster.Name != n.ClusterName || !replicaid.Same(h.Target, n.Member):
+		return
+	case own.SameCluster(&s.Identity):
+		if h.Target != own.ID && !h.IsProbe {
+			r.misdials[misdial{s.ID, s.Incarnation, h.Target}] = n.Peers.Ticks()
+		}
+		return
+	case s.Cluster.UUID != "" && r.prefersCaller(&s):
+		r.caller, r.calledAt = &s, n.Peers.Ticks()
+	}
+	for _, c := range r.configured {
+		hasChanged := s.Identity != c.hello.Identity || s.IsEmpty != c.hello.IsEmpty || s.Proposal != c.hello.Proposal
+		if c.member == replicaid.Member(s.ID) && hasChanged {
+			c.hello, c.isDue = s, true
+		}
+	}
+}
+
+// prefersCaller reports whether a node of another cluster matters at least as much as the one that has dialled before.
+func (r *Rejoin) prefersCaller(s *NodeStatus) bool {
+	if r.caller == nil || s.Lists != r.caller.Lists {
+		return r.caller == nil || s.Lists
+	}
+	return s.Cluster.Generation >= r.caller.Cluster.Generation
+}
+
+// clusterToJoin returns a node whose cluster this node can join without having a UUID, or nil. That cluster has this member, and has
+// dialled it at this address. No configured node is in another cluster, unless that one is superseded.
+func (r *Rejoin) clusterToJoin() *NodeStatus {
+	n, s := r.node, r.caller
+	if s == nil || !s.Lists {
+		return nil
+	}
+	own := n.Identity().Cluster.Generation
+	if s.Cluster.Generation < own {
+		return nil
+	}
+	if s.Cluster.Generation > own && n.replica.Load().isLost {
+		return nil // the log may only be mounted late, and must not change its generation
+	}
+	isCurrent := func(other *NodeStatus) bool { return other.Cluster.Generation >= s.Cluster.Generation }
+	if slices.ContainsFunc(r.foreignNodes(&s.Identity), isCurrent) {
+		return nil
+	}
+	// A restored copy of this cluster has a later generation too, but its members are not at the configured addresses.
+	isElsewhere := func(c *configuredNode) bool {
+		return c.member == replicaid.Member(s.ID) && c.isReachable && (c.status == nil || !c.status.SameCluster(&s.Identity))
+	}
+	if slices.ContainsFunc(r.configured, isElsewhere) {
+		return nil
+	}
+	isUnknown := func(c *configuredNode) bool { return !c.wasProbed }
+	if n.Peers.Ticks()-r.startedAt < int64(n.ElectionTicks) && slices.ContainsFunc(r.configured, isUnknown) {
+		return nil
+	}
+	return s
 }
 
 // drawID gives the node the identity of its next log, in the cluster of another identity.

@@ -68,8 +68,8 @@ func (r *Startup) step() (done bool, err error) {
 	switch {
 	case !d.Node.mayStartGroups() || d.Node.Failed.Load():
 		return false, nil
-	case d.replica != d.Node.replica.Load():
-		asks, err := d.Start() // with the new log
+	case d.replica != d.Node.replica.Load(): // Rejoin has stored the UUID, or reset the log
+		asks, err := d.Start()
 		return !asks && err == nil, err
 	case d.New.Load() && !r.decideEmptyLog():
 		return false, nil
