@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/snap"
@@ -160,6 +161,34 @@ func open(o Options) (*Node, error) {
 	n.starting.Go(n.rejoiner.run)
 	n.background.Go(func() { n.programs.wait(context.Background()) }) // start the timeout now, not at the first command
 	return n, nil
+}
+
+// openStorage opens the snapshots and the log.
+func (n *Node) openStorage() (err error) {
+	// Leave a directory untouched if a restore or recovery of it is unfinished.
+	if _, err := generation.Read(n.options.Dir); err != nil {
+		return err
+	}
+	if err := n.checkUnlocked(); err != nil {
+		return fmt.Errorf("open the log: %w", err)
+	}
+	if n.snaps, err = snap.Open(n.path(snapDir), snap.Options{Logger: n.log}); err != nil {
+		return fmt.Errorf("open the snapshots: %w", err)
+	}
+	if err = n.drive.OpenLog(n.hasPeers()); errors.Is(err, wal.ErrDiskFull) && n.removeUnfinished() {
+		err = n.drive.OpenLog(n.hasPeers())
+	}
+	if err != nil {
+		return errors.Join(n.explainOpenError(err), n.directory.unlock(), n.snaps.Close())
+	}
+	err = n.snaps.RemoveUnfinished() // this process holds the log's lock now, so their writer is gone
+	if check := n.options.CheckStorage; err == nil && check != nil {
+		err = check(n.wal(), n.snaps)
+	}
+	if err != nil {
+		return errors.Join(err, n.closeStorage())
+	}
+	return nil
 }
 
 func (n *Node) openTransport() error {

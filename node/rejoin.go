@@ -102,7 +102,7 @@ func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *dr
 	return response
 }
 
-// ask sends a request about a group to a peer.
+// ask sends a request about a group to a peer, and waits for the response. The leader responds to a change once Raft has committed it.
 func (r *rejoiner) ask(ctx context.Context, request drive.RejoinRequest) (controlAnswer, error) {
 	n, g := r.node, r.node.Group(request.Group)
 	if request.Kind == drive.Inspect { // the group need not run here

@@ -64,21 +64,6 @@ func DecodeStatus(h transport.Handshake) NodeStatus {
 	return s
 }
 
-// isEmpty is NodeStatus.IsEmpty. Only a group can find a state on disk, so that is unknown until the program has started one.
-func (n *Node) isEmpty() bool {
-	return n.Identity().Cluster.UUID == "" && n.Retirement() == nil && len(n.waitingGroups()) > 0
-}
-
-// waitingGroups returns the groups that the program has started, and that wait for peers or did so.
-func (n *Node) waitingGroups() (groups []*Group) {
-	n.Process.Each(func(g *Group) {
-		if g.Startup.Load() != nil {
-			groups = append(groups, g)
-		}
-	})
-	return groups
-}
-
 // SameCluster reports whether two logs belong to one history.
 func (i *Identity) SameCluster(other *Identity) bool {
 	originsDiffer := i.Origin != "" && other.Origin != "" && i.Origin != other.Origin

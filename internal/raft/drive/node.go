@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/slow"
 	"github.com/connectraft/connect/internal/system/inflight"
 	"github.com/connectraft/connect/transport"
@@ -128,4 +129,29 @@ func (n *Node) Hear(from uint64, kind transport.Kind, payload []byte, group func
 		return n.hearBeat(from, payload)
 	}
 	return hearNotes(from, kind, payload, group)
+}
+
+// Directory is the data directory of a node. Each change is durable when its method returns.
+type Directory interface {
+	// OpenLog opens or creates the log. The caller has set Identity, Metadata, Existing and Repair.
+	OpenLog(o wal.Options) (*wal.Log, error)
+	// OpenPlaceholder locks the directory of a log that cannot be opened, and returns an empty log in memory.
+	OpenPlaceholder(owner wal.Identity) (*wal.Log, error)
+	// Contents describes what the directory has besides its log.
+	Contents() Contents
+	// RetireLog renames the closed log, and DeleteLog deletes it.
+	RetireLog() error
+	DeleteLog() error
+	// RetireSnapshots renames the snapshots and the states on disk.
+	RetireSnapshots() error
+	Generation() (generation.ID, error)
+	SetGeneration(generation.ID) error
+	// Origin returns what release 0.3 has stored for the log with this incarnation, or "".
+	Origin(incarnation uint64) string
+}
+
+// Contents describes what a data directory has besides its log.
+type Contents struct {
+	Snapshots, States []uint64 // the groups that have some; a state may be empty
+	HasRetiredLog     bool
 }

@@ -26,7 +26,7 @@ const (
 	// Retiring: the log may have lost a vote or an acknowledgement. It is kept until every group has a quorum without it, because a
 	// recovery may need it.
 	Retiring
-	// Resetting: the log is being replaced with an empty one (directory.go).
+	// Resetting: the log is being replaced with an empty one (identity.go).
 	Resetting
 	// Active: groups run on the log.
 	Active
@@ -41,7 +41,7 @@ const (
 // A member that has lost its disk takes these steps:
 //
 //  1. Empty. Its groups wait. The other members keep dialling its address. It rejects them, but their hellos tell it of the cluster.
-//  2. Retiring. It adopts the cluster's UUID, draws a replica ID, and connects. It has no data that a group might still need.
+//  2. Retiring. It adopts the cluster's UUID, draws a replica ID, and connects: peers accept any new ID with their UUID.
 //  3. Resetting. It creates a log with that identity. Its groups then start empty.
 //  4. Active. At each tick, inspectGroups asks the leaders to add it as a learner, and later to make it a voter.
 type Rejoin struct {
@@ -71,7 +71,8 @@ type Rejoin struct {
 	groups groupRejoins
 }
 
-// misdial is a peer of this cluster that dials this address for another replica of the member.
+// misdial is a peer of this cluster that dials this address for another replica of the member. It shows that this node
+// runs where the cluster expects the member.
 type misdial struct{ peer, incarnation, target uint64 }
 
 // dialMemory is how long a dial is remembered. Peers dial about once a second.
@@ -186,7 +187,8 @@ func (r *Rejoin) Step(in RejoinInput) []RejoinRequest {
 	}
 	for !r.isWriting && !r.isDiskFull {
 		before := r.state
-		if r.state = r.transition(); r.state == before {
+		r.state = r.transition()
+		if r.state == before {
 			break
 		}
 	}
@@ -295,6 +297,22 @@ func (r *Rejoin) stepRetiring() RejoinState {
 	return Resetting
 }
 
+// isEmpty reports whether the node is known to have no UUID and no data. Only a group can find a state on disk, so that is unknown until
+// the program has started one.
+func (n *Node) isEmpty() bool {
+	return n.Identity().Cluster.UUID == "" && n.Retirement() == nil && len(n.waitingGroups()) > 0
+}
+
+// waitingGroups returns the groups that the program has started, and that wait for peers or did so.
+func (n *Node) waitingGroups() (groups []*Group) {
+	n.Process.Each(func(g *Group) {
+		if g.Startup.Load() != nil {
+			groups = append(groups, g)
+		}
+	})
+	return groups
+}
+
 // handleHello records that another node has dialled this one for its member number.
 func (r *Rejoin) handleHello(h *transport.Handshake) {
 	n, s := r.node, DecodeStatus(*h)
@@ -330,14 +348,14 @@ func (r *Rejoin) prefersCaller(s *NodeStatus) bool {
 // dialled it at this address. No configured node is in another cluster, unless that one is superseded.
 func (r *Rejoin) clusterToJoin() *NodeStatus {
 	n, s := r.node, r.caller
-	if s == nil || !s.Lists {
+	if s == nil || !s.Lists { // the caller says whether its cluster lists this member
 		return nil
 	}
 	own := n.Identity().Cluster.Generation
 	if s.Cluster.Generation < own {
 		return nil
 	}
-	if s.Cluster.Generation > own && n.replica.Load().isLost {
+	if s.Cluster.Generation > own && n.replica.Load().isUnidentified {
 		return nil // the log may only be mounted late, and must not change its generation
 	}
 	isCurrent := func(other *NodeStatus) bool { return other.Cluster.Generation >= s.Cluster.Generation }
@@ -409,14 +427,14 @@ func (r *Rejoin) followRecovery() {
 
 // groupsWithData returns the groups of which the data directory may have something, in order.
 func (r *Rejoin) groupsWithData() []uint64 {
-	n, isLost := r.node, r.node.replica.Load().isLost
+	n, isUnidentified := r.node, r.node.replica.Load().isUnidentified
 	contents := n.Directory.Contents()
 	ids := slices.Concat(n.Wal().Groups(), contents.Snapshots)
-	if isLost {
+	if isUnidentified {
 		ids = append(ids, contents.States...)
 	}
 	for _, g := range n.waitingGroups() {
-		if isLost || g.HasState() {
+		if isUnidentified || g.HasState() {
 			ids = append(ids, g.ID)
 		}
 	}

@@ -57,7 +57,7 @@ func OtherReplicas(c *pb.ConfState, self uint64) []uint64 {
 // groupProgress is the result of the last report of a group's leader.
 type groupProgress struct {
 	state   groupState
-	version uint64 // of the reported membership
+	version uint64 // version is that of the reported membership
 	// waits says what the replica waits for. It is empty if there is no predecessor to replace.
 	waits string
 	// isExpected says that the cluster looks for the member at this node's address.
@@ -191,7 +191,8 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 			p.waits = obstacle
 		}
 	}
-	if before := g.progress.Swap(&p); p.waits != "" && (before == nil || before.waits != p.waits) {
+	before := g.progress.Swap(&p)
+	if p.waits != "" && (before == nil || before.waits != p.waits) {
 		g.Log.Info("new disk", "state", p.waits)
 	}
 

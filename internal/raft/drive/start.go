@@ -53,14 +53,71 @@ func (d *Driver) Start() (needsPeers bool, err error) {
 	if d.beginsEmpty() || isBootstrapping {
 		d.New.Store(false) // there is nothing to find out
 	}
-	if damage != nil || d.New.Load() && !alone {
+	if damage != nil {
+		return true, nil
+	}
+	if d.New.Load() && !alone {
 		return true, nil
 	}
 	err = d.startCore()
-	if errors.Is(err, errRetired) || !alone && errors.Is(err, errNoSnapshot) {
+	needsSnapshot := !alone && errors.Is(err, errNoSnapshot)
+	if errors.Is(err, errRetired) || needsSnapshot {
 		return true, nil
 	}
 	return false, err
+}
+
+// Step does all that is possible without a further answer. The caller repeats it after each tick and after Environment.Answered, until it
+// reports that the group has started or returns an error.
+//
+// A full disk is no error: the group starts when there is room.
+func (r *Startup) Step() (done bool, err error) {
+	now := r.driver.Node.Peers.Ticks()
+	r.woken, r.now = r.tick != 0 && now == r.now, now
+	if r.pauseTicks > 0 {
+		r.pauseTicks--
+		return false, nil
+	}
+	done, err = r.step()
+	if !errors.Is(err, wal.ErrDiskFull) {
+		return done, err
+	}
+	r.driver.Log.Warn("the group waits for room on the disk to begin", "err", err)
+	r.pauseTicks = askAgainTicks
+	return false, nil
+}
+
+func (r *Startup) step() (done bool, err error) {
+	d := r.driver
+	switch {
+	case !d.Node.mayStartGroups() || d.Node.Failed.Load():
+		return false, nil
+	case d.replica != d.Node.replica.Load(): // Rejoin has stored the UUID, or reset the log
+		asks, err := d.Start()
+		return !asks && err == nil, err
+	case d.New.Load() && !r.decideEmptyLog():
+		return false, nil
+	}
+	for d.Wal().Damage() != nil {
+		if filled, err := r.fillHole(); !filled {
+			return false, err
+		}
+	}
+	if r.wantedIndex.Load() != 0 {
+		r.askForSnapshot()
+		return false, nil
+	}
+	if err := r.adoptTerm(); err != nil {
+		return false, err
+	}
+	switch err = d.startCore(); {
+	case errors.Is(err, errNoSnapshot):
+		r.wantSnapshot()
+	case !errors.Is(err, errRetired):
+		r.forgetEntries()
+		return err == nil, err
+	}
+	return false, nil
 }
 
 // errRetired is why a group does not start before the node has a new log.
@@ -169,9 +226,9 @@ func (g *Group) IsNew() bool {
 	return g.Wal().LastIndex() == 0 && g.Wal().State() == (wal.State{}) && g.Wal().Damage() == nil
 }
 
-// beginsEmpty reports whether the group has to wait for a snapshot from a leader: its log is empty, and this node does not found it.
-// Such a node must not bootstrap, because it does not know the first members for sure. Changes applied to a wrong first membership
-// would give wrong members.
+// beginsEmpty reports whether the group has to wait for a snapshot from a leader: its log is empty, and this replica is no initial voter,
+// as after a rejoin. It must not bootstrap, because it does not know the initial voters for sure. Changes applied to a wrong initial
+// membership would give wrong members.
 func (g *Group) beginsEmpty() bool {
 	isFirst := slices.Contains(g.firstVoters().GetVoters(), g.Node.ID()) && !g.latecomer.Load() && g.Wal().State() == (wal.State{})
 	return g.Wal().LastIndex() == 0 && !isFirst

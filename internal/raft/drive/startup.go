@@ -2,7 +2,6 @@ package drive
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -42,59 +41,6 @@ func NewStartup(d *Driver) *Startup { return &Startup{driver: d} }
 
 // askAgainTicks is after how many ticks a peer that did not answer is asked again.
 const askAgainTicks = 10
-
-// Step does all that is possible without a further answer. The caller repeats it after each tick and after Environment.Answered, until it
-// reports that the group has started or returns an error.
-//
-// A full disk is no error: the group starts when there is room.
-func (r *Startup) Step() (done bool, err error) {
-	now := r.driver.Node.Peers.Ticks()
-	r.woken, r.now = r.tick != 0 && now == r.now, now
-	if r.pauseTicks > 0 {
-		r.pauseTicks--
-		return false, nil
-	}
-	done, err = r.step()
-	if !errors.Is(err, wal.ErrDiskFull) {
-		return done, err
-	}
-	r.driver.Log.Warn("the group waits for room on the disk to begin", "err", err)
-	r.pauseTicks = askAgainTicks
-	return false, nil
-}
-
-func (r *Startup) step() (done bool, err error) {
-	d := r.driver
-	switch {
-	case !d.Node.mayStartGroups() || d.Node.Failed.Load():
-		return false, nil
-	case d.replica != d.Node.replica.Load(): // Rejoin has stored the UUID, or reset the log
-		asks, err := d.Start()
-		return !asks && err == nil, err
-	case d.New.Load() && !r.decideEmptyLog():
-		return false, nil
-	}
-	for d.Wal().Damage() != nil {
-		if filled, err := r.fillHole(); !filled {
-			return false, err
-		}
-	}
-	if r.wantedIndex.Load() != 0 {
-		r.askForSnapshot()
-		return false, nil
-	}
-	if err := r.adoptTerm(); err != nil {
-		return false, err
-	}
-	switch err = d.startCore(); {
-	case errors.Is(err, errNoSnapshot):
-		r.wantSnapshot()
-	case !errors.Is(err, errRetired):
-		r.forgetEntries()
-		return err == nil, err
-	}
-	return false, nil
-}
 
 func none(uint64) bool { return false }
 
