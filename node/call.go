@@ -149,6 +149,14 @@ func (c Call) WaitWhile(ctx context.Context, look <-chan time.Time, isWanted fun
 	return c.call.wait(ctx, look, isWanted)
 }
 
+// Discard replaces [Call.Wait] for a caller that does not need the outcome. The command is not withdrawn.
+func (c Call) Discard() {
+	if c.call.uses.CompareAndSwap(c.use, c.use+1) {
+		c.call.Response.IsDiscarded.Store(true)
+		c.call.ReleaseResponse()
+	}
+}
+
 var errLeft = fmt.Errorf("the caller has left: %w", context.Canceled)
 
 func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/connectraft/connect/node"
@@ -80,10 +81,10 @@ func (s *Server) withDefaultTimeout(ctx context.Context) (context.Context, conte
 }
 
 // Start sends a command to the first group and returns without its answer; see [Server.Call]. Each command must be waited
-// for once: until then its response counts against the node's budget for responses.
+// for once. Until then, or until the Pending is garbage collected, its response counts against the node's budget for responses.
 func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine.Pending {
 	if ctx.Err() != nil {
-		return pending{err: fmt.Errorf("%w: %w", node.ErrWithdrawn, context.Cause(ctx))}
+		return &pending{err: fmt.Errorf("%w: %w", node.ErrWithdrawn, context.Cause(ctx))}
 	}
 	a, err := s.admitRequest(r)
 	if err == nil && !s.backend.Numbers.IsDecided() {
@@ -92,25 +93,29 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 		err = s.backend.Undecided(ctx, s.backend.First, a.Spec.Kind)
 	}
 	if err != nil {
-		return pending{err: err}
+		return &pending{err: err}
 	}
-	return pending{server: s, Admitted: a, begun: time.Now(), call: backend.Start(s.backend.First, a.Command, a.Spec.Kind)}
+	p := &pending{server: s, Admitted: a, begun: time.Now(), call: backend.Start(s.backend.First, a.Command, a.Spec.Kind)}
+	p.cleanup = runtime.AddCleanup(p, node.Call.Discard, p.call)
+	return p
 }
 
 // pending is a command that was started.
 type pending struct {
 	commands.Admitted
-	server *Server
-	begun  time.Time
-	call   node.Call
-	err    error // it was not started
+	server  *Server
+	begun   time.Time
+	call    node.Call
+	cleanup runtime.Cleanup // discards the response if the caller never waits
+	err     error           // it was not started
 }
 
 // Wait returns the answer.
-func (p pending) Wait(ctx context.Context) ([]byte, error) {
+func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
+	p.cleanup.Stop()
 	ctx, cancel := p.server.withDefaultTimeout(ctx)
 	defer cancel()
 	result, err := p.call.Wait(ctx)

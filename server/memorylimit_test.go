@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -154,6 +155,21 @@ func TestAbandonedCallsReturnTheirBudget(t *testing.T) {
 		if _, err := wait(t.Context()); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+func TestForgottenCallsReturnTheirBudget(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		s := openDepots(t, leastBudget)[0]
+		depotGrow.Start(t.Context(), s, depotArgs{16 << 20})
+		await(t, "the budget is returned", func() bool {
+			runtime.GC()
+			wait := depotGrow.Start(t.Context(), s, depotArgs{64 << 10})
+			time.Sleep(100 * time.Millisecond) // virtual
+			_, err := wait(t.Context())
+			return err == nil
+		})
 	})
 }
 

@@ -18,10 +18,11 @@ func (e *DroppedReadError) Unwrap() error { return ErrOverloaded }
 
 // Response is the share that a call has of the node's budget for responses; see package inflight.
 type Response struct {
-	IsRead     bool
-	IsReserved bool        // the caller has reserved room for the response
-	IsAwaited  atomic.Bool // the caller is waiting for this call
-	bytes      atomic.Int64
+	IsRead      bool
+	IsReserved  bool        // the caller has reserved room for the response
+	IsAwaited   atomic.Bool // the caller is waiting for this call
+	IsDiscarded atomic.Bool // the caller will never wait for it
+	bytes       atomic.Int64
 }
 
 // holdResponse counts a response until ReleaseResponse. If there is no room, it returns the error that replaces the response.
@@ -38,8 +39,8 @@ func (c *Call) holdResponse(bytes int) error {
 		return UnknownFor(fmt.Sprintf("the command was applied, but its response of %d bytes was dropped: too many are in flight", bytes))
 	}
 	r.bytes.Store(int64(bytes))
-	// Abandon sets the state and then releases, so at least one side sees the other's write.
-	if c.state.Load() == callAbandoned {
+	// The caller sets the state and then releases, so at least one side sees the other's write.
+	if c.state.Load() == callAbandoned || r.IsDiscarded.Load() {
 		c.ReleaseResponse()
 	}
 	return nil
