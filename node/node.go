@@ -129,7 +129,8 @@ func open(o Options) (*Node, error) {
 	n.directory.node = n
 	n.drive = &drive.Node{Options: n.driveOptions(), Log: n.log, Clock: clocks.New(o.readClocks), Process: process{n},
 		Directory: &n.directory, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
-		Memory: drive.Memory{Full: o.Memory.Full, Frees: o.Frees}, Responses: o.Responses}
+		Memory: drive.Memory{Full: o.Memory.Full, Frees: o.Frees, Allocates: o.Allocates,
+			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses}
 	if err := n.openStorage(); err != nil {
 		n.cancel()
 		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withRemedy(err)), o.closeListener())

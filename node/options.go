@@ -70,6 +70,8 @@ type Options struct {
 	Memory    *memory.Monitor
 	Frees     func(command []byte) bool
 	Responses *inflight.Responses
+	// Allocates, also for package server, returns how much of Memory to reserve for a command.
+	Allocates func(command []byte) int64
 
 	// CheckStorage, if set, is called by Open before the node speaks to a peer or starts a group. It may
 	// read the log and the snapshots, and must not change them. An error makes Open fail.

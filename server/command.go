@@ -3,6 +3,7 @@ package server
 import (
 	"iter"
 	"strings"
+	"unsafe"
 
 	"github.com/connectraft/connect/server/internal/commands"
 )
@@ -12,11 +13,18 @@ import (
 // during the call that got the Command; [Command.Arg] copies.
 type Command struct{ words commands.Words }
 
+// copiedArgMax is the length above which NewCommand shares the memory of an argument.
+const copiedArgMax = 4 << 10
+
 // NewCommand makes a command, for tests of a service's state machine.
 func NewCommand(name string, args ...string) Command {
 	c := Command{commands.Words{Name: strings.ToLower(name), Args: make([][]byte, len(args))}}
 	for i, arg := range args {
-		c.words.Args[i] = []byte(arg)
+		if len(arg) > copiedArgMax {
+			c.words.Args[i] = unsafe.Slice(unsafe.StringData(arg), len(arg)) // see Bytes: it must not be changed
+		} else {
+			c.words.Args[i] = []byte(arg)
+		}
 	}
 	return c
 }

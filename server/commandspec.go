@@ -61,6 +61,14 @@ func (s CommandSpec) Frees() CommandSpec {
 	return s
 }
 
+// Allocates declares that a write may grow the state by far more than its own size. estimate returns an upper bound in bytes, or
+// math.MaxInt64 if it knows none. A leader with a memory limit delays such a write while those in flight may fill its memory.
+// estimate must be fast, and may be called concurrently. It affects no result, so it need not be deterministic.
+func (s CommandSpec) Allocates(estimate func(Command) int64) CommandSpec {
+	s.spec.Allocates = new(func(w commands.Words) int64 { return estimate(Command{w}) })
+	return s
+}
+
 // Later marks a command that the first release of the service did not have. Some versions of Connect do not report
 // which commands their programs know. During an upgrade from such a version the command is refused until every node
 // runs the new program, because it would stop the service on an old one.
@@ -89,11 +97,12 @@ func (s CommandSpec) When(takes func(Command) bool) CommandSpec {
 
 // AroundTransaction declares a write that the node puts before the commands of a Redis transaction with the argument "begin", and after
 // them with "end". So a state machine can bound the work of a transaction as a whole. Clients cannot call it, and do not get its responses.
+// A second argument is the memory limit of that node in bytes, or 0.
 //
 // The node adds it if needs returns true for the names of the transaction's commands, and all members have announced that they know it.
 // Other transactions, such as those of earlier releases in the log, are applied without it. needs may be called concurrently.
 func AroundTransaction(name string, needs func(names []string) bool) CommandSpec {
-	s := Write(name, 2).Later().Frees() // the other commands decide whether the transaction may grow the state
+	s := Write(name, -2).Later().Frees() // the other commands decide whether the transaction may grow the state
 	s.spec.Encloses = new(commands.EnclosesFunc(needs))
 	return s
 }

@@ -197,6 +197,7 @@ func (s *Server) recover(ctx context.Context) error {
 	options.Frees = func(command []byte) bool {
 		return s.service.commands.Frees(command) || databases.Commands.Frees(command)
 	}
+	options.Allocates = s.service.commands.Allocates(s.backend.Heap.Limit())
 	options.Observer = s.backend.Observer()
 	s.backend.TLS.Configure(&options)
 	if d := s.options.Dialer; d != nil {

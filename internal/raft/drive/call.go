@@ -51,6 +51,8 @@ type Call struct {
 	batch *receivedBatch
 	// holdsSpace is set while the command counts against the SpaceLimit.
 	holdsSpace bool
+	// reservedMemory is what reserveMemory has reserved for the command, in bytes.
+	reservedMemory int64
 }
 
 const (
@@ -126,6 +128,7 @@ func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClai
 // Finish releases the room of an admitted call and sets its outcome. A failed command of a session may be resubmitted
 // instead; then Finish is called again later.
 func (c *Call) Finish(r Result, err error) {
+	c.unreserveMemory()
 	mayResubmit := true
 	if dropped := c.holdResponse(len(r.Answer)); dropped != nil {
 		r, err = Result{}, dropped
@@ -169,7 +172,10 @@ func (c *Call) Command() replica.Command {
 
 // Unclaim queues a claimed call again that was certainly not applied, so that it can be retried. An abandoned call
 // stays abandoned.
-func (c *Call) Unclaim() { c.state.CompareAndSwap(callClaimed, callQueued) }
+func (c *Call) Unclaim() {
+	c.unreserveMemory()
+	c.state.CompareAndSwap(callClaimed, callQueued)
+}
 
 // Withdrawn reports whether the caller has stopped waiting. A forwarding node never reports that its caller has left, so for a
 // forwarded call the age of its batch decides.

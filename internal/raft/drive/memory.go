@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
@@ -15,6 +16,11 @@ type Memory struct {
 	Full func() bool
 	// Frees reports whether a command is accepted while memory is short; nil = all are.
 	Frees func(command []byte) bool
+	// Allocates returns how many bytes a command may allocate beyond its own size; nil = no memory is reserved.
+	Allocates func(command []byte) int64
+	// Reserve and Unreserve count these bytes while the command is in flight. Reserve reports false if it has to wait.
+	Reserve   func(bytes int64) bool
+	Unreserve func(bytes int64)
 
 	fullPeer atomic.Uint64 // a live member that is short of memory, as of the last tick; 0 = none
 }
@@ -39,6 +45,31 @@ func (n *Node) checkMemory(c *Call) error {
 		return nil
 	}
 	return fmt.Errorf("%w on node %d", ErrMemoryFull, replicaid.Member(id))
+}
+
+// reserveMemory is replica.Config.Admit. The check at admission sees only the commands that were applied by then, so the leader reserves
+// memory for a command that may allocate much, and checks again, just before the command enters the log.
+func (n *Node) reserveMemory(p replica.Proposal) (mustWait bool, err error) {
+	c := p.(*Call)
+	if n.Memory.Allocates == nil || c.System {
+		return false, nil
+	}
+	bytes := n.Memory.Allocates(c.Payload)
+	if bytes <= 0 {
+		return false, nil
+	}
+	if n.Memory.Reserve(bytes) {
+		c.reservedMemory = bytes
+	}
+	return c.reservedMemory == 0, n.checkMemory(c)
+}
+
+// unreserveMemory ends the reservation of a call that has finished or is queued again, where it could block the calls before it.
+func (c *Call) unreserveMemory() {
+	if c.reservedMemory > 0 {
+		c.Group.Node.Memory.Unreserve(c.reservedMemory)
+		c.reservedMemory = 0
+	}
 }
 
 // watchPeerMemory notes which member has reported a shortage in its last beat.

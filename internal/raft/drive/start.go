@@ -183,6 +183,7 @@ func (d *Driver) newCore(state wal.State, begins bool) (*replica.Replica, error)
 		AppendsAhead:   appendsAhead,
 		ReadSeed:       d.Node.Process.Random(),
 		ReviseSystem:   (&sessionLimit{group: d.Group}).revise,
+		Admit:          d.Node.reserveMemory,
 		Scratch:        &d.loop.scratch,
 		Logger:         raftLogger{d.Log},
 	})

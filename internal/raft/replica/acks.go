@@ -71,7 +71,7 @@ func (r *Replica) awaitsAppended() bool {
 // effect. It can release queued commands, a waiting change, or a committed entry that was too large to be handed out
 // with the previous ones. On a new leader it can end a joint configuration.
 func (r *Replica) awaitsApplied() bool {
-	return r.uncommittedFull || len(r.queue) > 0 && r.awaitsAnswers() ||
+	return r.uncommittedFull || r.delayed || len(r.queue) > 0 && r.awaitsAnswers() ||
 		r.members.waiting != nil || r.acks.applying > applyingMax ||
 		min(r.commit, r.acks.stable) > r.acks.handed.index ||
 		r.role == raft.StateLeader && isJoint(r.members.state)

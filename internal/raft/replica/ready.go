@@ -135,6 +135,7 @@ func (r *Replica) Ready(clock, mono int64) Ready {
 //   - uncommittedFull: raft is at its limit of uncommitted bytes. The command waits for an acknowledgement or a tick.
 //     A new leader sets it too, when the next command is a system command and no entry of its term is applied yet
 //     (Config.ReviseSystem). The commands after that one could not be answered before then anyway.
+//   - delayed: Config.Admit has made the next command wait for an acknowledgement or a tick.
 //
 // and on the leader:
 //
@@ -146,7 +147,7 @@ func (r *Replica) Ready(clock, mono int64) Ready {
 // Waits reports the leader's first two reasons in advance, so that the caller can leave commands in its inbox. The
 // caller also stops calling Ready while the log writer has no room; see Redirect.
 func (r *Replica) canDrainQueue() bool {
-	if len(r.queue) == 0 || r.uncommittedFull || r.forwardFailed {
+	if len(r.queue) == 0 || r.uncommittedFull || r.delayed || r.forwardFailed {
 		return false
 	}
 	status := r.rn.BasicStatus()
@@ -214,7 +215,7 @@ const maxEntriesAtOnce = 16
 // pack builds entries of at most EntryBytes from the queue, a bounded number at a time.
 func (r *Replica) pack(now int64, out *Ready) (entries []*pb.Entry, packed []*Batch) {
 	r.config.Scratch.reset()
-	for len(r.queue) > 0 && len(entries) < maxEntriesAtOnce && !r.uncommittedFull {
+	for len(r.queue) > 0 && len(entries) < maxEntriesAtOnce && !r.uncommittedFull && !r.delayed {
 		if batch, data := r.packOne(now, r.last+uint64(len(entries))+1, out); batch != nil {
 			entries = append(entries, &pb.Entry{Data: data})
 			packed = append(packed, batch)
@@ -247,6 +248,18 @@ func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) 
 		if !queue[taken].Claim() {
 			withdrawn = append(withdrawn, queue[taken])
 			continue
+		}
+		if r.config.Admit != nil {
+			mustWait, err := r.config.Admit(queue[taken])
+			if err != nil {
+				out.Lost = append(out.Lost, Lost{Proposals: []Proposal{queue[taken]}, Err: err})
+				continue
+			}
+			if mustWait {
+				queue[taken].Unclaim()
+				r.delayed = true
+				break
+			}
 		}
 		if isRevised {
 			command.Data = r.config.ReviseSystem(command.Data, index)

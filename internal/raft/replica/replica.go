@@ -44,6 +44,9 @@ type Config struct {
 	// ReadSeed is the id of the first read round. It must differ between runs of a node: a late answer to a round of
 	// the previous run must not confirm a read of this one.
 	ReadSeed uint64
+	// Admit, if set, is called on the leader just before a claimed command enters the log. An error rejects the command. Otherwise, if
+	// it must wait, it stays queued with all later ones until the next acknowledgement or tick.
+	Admit func(Proposal) (mustWait bool, err error)
 	// ReviseSystem, unless nil, returns what a leader proposes in place of a system command, in as many bytes. index is where
 	// the entry is expected. The leader has applied all entries of earlier terms by then.
 	ReviseSystem func(command []byte, index uint64) []byte
@@ -77,6 +80,7 @@ type Replica struct {
 	// uncommittedFull is set when raft has reached its limit of uncommitted bytes, or a system command waits for
 	// ReviseSystem. The queue waits for the next acknowledgement or tick.
 	uncommittedFull bool
+	delayed         bool // see Config.Admit
 	// forwardFailed is set when commands could not be sent to the leader. The queue waits for the next tick or a new leader.
 	forwardFailed bool
 	fresh         []*Batch // proposed since the last Ready; the next Ready tells their indexes
@@ -196,7 +200,7 @@ func (r *Replica) tick(raft bool) {
 		r.rn.Tick()
 	}
 	r.noVoteTicks = max(0, r.noVoteTicks-1)
-	r.uncommittedFull, r.forwardFailed = false, false
+	r.uncommittedFull, r.delayed, r.forwardFailed = false, false, false
 	r.pace.newest, r.reads.answering = 0, false // answers that take longer are not waited for
 	r.Flush()
 	r.reads.tick(r.config.ElectionTicks)
@@ -238,7 +242,7 @@ func (r *Replica) TickRemoved() {
 	r.refusedPreVote = false
 	r.forgetSilentLeader() // raft gets no ticks here, so it would remember the leader for ever
 	r.noVoteTicks = max(0, r.noVoteTicks-1)
-	r.uncommittedFull, r.forwardFailed = false, false
+	r.uncommittedFull, r.delayed, r.forwardFailed = false, false, false
 	r.Flush()
 	r.tickTransfer()
 }
@@ -340,7 +344,7 @@ func (r *Replica) Ack(m *pb.Message) {
 	// group.
 	_ = r.rn.Step(m)
 	r.acks.record(m, r.rn.BasicStatus().GetTerm(), r.terms)
-	r.uncommittedFull = false
+	r.uncommittedFull, r.delayed = false, false
 	if done := m.GetEntries(); m.GetType() == pb.MsgStorageApplyResp && len(done) > 0 {
 		e := done[len(done)-1]
 		r.members.applied = position{e.GetIndex(), e.GetTerm()}

@@ -79,3 +79,25 @@ func TestDecisions(t *testing.T) {
 		}
 	}
 }
+
+func TestReservations(t *testing.T) {
+	const percent = 100 << 20
+	m := NewMonitor(100*percent, slog.New(slog.DiscardHandler))
+	for _, step := range []struct {
+		name                   string
+		total, finished, bytes int64
+		want                   bool
+	}{
+		{"it fits", 30, 0, 30, true},
+		{"the last may exceed the limit", 30, 0, 100, true},
+		{"the next waits", 30, 0, 1, false},
+		{"a large one waits for a collection", 75, 130, 10, false},
+		{"a small one does not", 75, 0, 1, true},
+	} {
+		m.measure = func() usage { return usage{30 * percent, step.total * percent} }
+		m.Unreserve(step.finished * percent)
+		if got := m.Reserve(step.bytes * percent); got != step.want {
+			t.Errorf("%s: got %v", step.name, got)
+		}
+	}
+}

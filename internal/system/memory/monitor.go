@@ -19,6 +19,8 @@ const (
 	resumePercent   = 65 // of live memory: the monitor is no longer full, and a Release ends
 	// burstPercent includes garbage. It stops writes that allocate faster than the collector can tell what is live.
 	burstPercent = 90
+	// reservePercent includes garbage and reservations. Below it, Reserve does not wait for a collection.
+	reservePercent = 80
 	// garbagePercent, and at least garbageMin bytes, are allocated between two collections that the monitor forces under load.
 	garbagePercent = 5
 	garbageMin     = 4 << 20
@@ -43,6 +45,7 @@ type Monitor struct {
 	sampled  time.Time
 	over     bool // live memory has passed the threshold, and has not fallen below resumePercent since
 	released bool
+	reserved int64 // bytes that the commands in flight may allocate
 }
 
 // usage is the size of the heap objects and the stacks, in bytes.
@@ -74,6 +77,26 @@ func (m *Monitor) Observe() {
 	if time.Since(m.sampled) >= samplePeriod {
 		m.updateLocked()
 	}
+}
+
+// Reserve counts the bytes that a command may allocate, until Unreserve. It reports false if the command has to wait for earlier ones,
+// or for a collection. The last reservation may exceed the free memory: it is an upper bound, and most commands stay far below it.
+func (m *Monitor) Reserve(bytes int64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	total, collectAt := m.updateLocked()
+	if total += m.reserved; total > collectAt && total+bytes > m.share(reservePercent) {
+		return false
+	}
+	m.reserved += bytes
+	return true
+}
+
+// Unreserve ends a reservation. Later samples include what its command has allocated.
+func (m *Monitor) Unreserve(bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.reserved -= bytes
 }
 
 // Release lets a full monitor accept writes up to releasedPercent, for a service whose deletes are rejected like other writes.
@@ -117,8 +140,8 @@ func (m *Monitor) Run(ctx context.Context) {
 	}
 }
 
-// updateLocked takes a sample and decides on it.
-func (m *Monitor) updateLocked() {
+// updateLocked takes a sample and decides on it. It returns the size of the heap, and the size above which it requests a collection.
+func (m *Monitor) updateLocked() (total, collectAt int64) {
 	u := m.measure()
 	m.sampled = time.Now()
 	threshold := m.share(rejectPercent)
@@ -134,12 +157,14 @@ func (m *Monitor) updateLocked() {
 	m.setFull(m.over || u.total > m.share(burstPercent), u)
 
 	// Only a collection tells whether the recent allocations are state or garbage.
-	if u.total > max(threshold, u.live+max(m.share(garbagePercent), garbageMin)) {
+	collectAt = max(threshold, u.live+max(m.share(garbagePercent), garbageMin))
+	if u.total > collectAt {
 		select {
 		case m.collect <- struct{}{}:
 		default:
 		}
 	}
+	return u.total, collectAt
 }
 
 func (m *Monitor) setFull(full bool, u usage) {

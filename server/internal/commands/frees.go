@@ -27,3 +27,29 @@ func (t Table) declaresFrees(command []byte) bool {
 	spec := t[string(name)]
 	return spec != nil && spec.Frees
 }
+
+// Allocates returns a function that estimates the allocation of an encoded write, up to the memory limit. It returns nil without a limit.
+func (t Table) Allocates(limit int64) func(command []byte) int64 {
+	if limit == 0 {
+		return nil
+	}
+	return func(command []byte) int64 { return t.allocates(command, limit) }
+}
+
+func (t Table) allocates(command []byte, limit int64) (bytes int64) {
+	if b, err := block.Parse(command); err == nil {
+		for _, p := range b.Parts {
+			bytes = min(bytes+t.allocates(p.Command, limit), limit)
+		}
+		return bytes
+	}
+	if typed.Is(command) {
+		return 0
+	}
+	setting, name, args, err := wire.ParseCommand(command)
+	spec := t[string(name)]
+	if err != nil || spec == nil || spec.Allocates == nil || !spec.Accepts(spec.NameWords()+len(args)) {
+		return 0
+	}
+	return min((*spec.Allocates)(Words{Name: spec.Name, Args: args, Setting: setting, HasCaller: spec.HasCaller}), limit)
+}

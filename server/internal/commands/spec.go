@@ -60,7 +60,8 @@ type Spec struct {
 	HasCaller bool // its setting begins with a Caller
 	IsAtEnd   bool // the node makes it when a connection has ended, and clients cannot
 
-	Encloses *EnclosesFunc // nil = the node does not put the command around transactions
+	Allocates *func(Words) int64 // nil = the command allocates about its own size
+	Encloses  *EnclosesFunc      // nil = the node does not put the command around transactions
 
 	IsLater   bool      // the first release of the service did not have the command
 	Extends   string    // the older command by whose name clients call this one; "" = none

@@ -34,6 +34,14 @@ type held struct {
 // submit starts a command, or holds it back if it would have to wait for the calls in flight.
 func (c *connection) submit(part blockPart) {
 	p, kind := &c.pipeline, part.spec.Kind
+	if part.spec.Allocates != nil && c.backend.Heap.Limit() > 0 {
+		// The leader may propose such commands one at a time. It cannot split a block, and the calls in flight share one timeout.
+		if c.startHeld(); len(p.calls) >= heldCommands {
+			c.awaitReplies()
+		}
+		c.startPart(&part)
+		return
+	}
 	if len(p.held.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !c.mayHold()) {
 		c.startPart(&part)
 		return

@@ -332,8 +332,9 @@ func (c *connection) enclose(all *block.Block, parts []blockPart) (count int) {
 		if !(*spec.Encloses)(names) || len(c.backend.Node.Unconfirmed(spec.Name)) > 0 {
 			continue
 		}
+		limit := fmt.Append(nil, c.backend.Heap.Limit())
 		with := func(arg string) []block.Part {
-			return []block.Part{{Command: wire.AppendCommand(nil, spec.Name, [][]byte{[]byte(arg)})}}
+			return []block.Part{{Command: wire.AppendCommand(nil, spec.Name, [][]byte{[]byte(arg), limit})}}
 		}
 		all.Parts = slices.Concat(with("begin"), all.Parts, with("end"))
 		count++
