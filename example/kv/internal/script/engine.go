@@ -12,7 +12,6 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"fmt"
-	"strings"
 	"sync"
 
 	lua "github.com/yuin/gopher-lua"
@@ -48,8 +47,13 @@ type Call struct {
 // value is ready. It is not for concurrent use.
 type Engine struct {
 	machines sync.Pool             // so that an idle group keeps none
-	compiled map[string]*prototype // by their texts
+	compiled map[string]cacheEntry // by the digest of a script, or the name of a library
 	weight   int                   // of these
+}
+
+type cacheEntry struct {
+	source string
+	body   *prototype
 }
 
 // compiledMax bounds the weight of the compiled scripts, which is about their size in bytes.
@@ -74,26 +78,28 @@ func (e *Engine) Compile(source, digest string) (Script, error) {
 	if err != nil {
 		return Script{}, err
 	}
-	body, err := e.compile(text, &chunk{"user_script", "@user_script"})
+	body, err := e.compile(source, text, digest, &chunk{"user_script", "@user_script"})
 	if err != nil {
 		return Script{}, fmt.Errorf("ERR Error compiling script (new function): %w", err)
 	}
 	return Script{flags, digest, body}, nil
 }
 
-func (e *Engine) compile(text string, name *chunk) (*prototype, error) {
-	if body := e.compiled[text]; body != nil && *body.chunk == *name {
-		return body, nil
+func (e *Engine) compile(source, text, key string, name *chunk) (*prototype, error) {
+	// Keys are not unique, so the sources are compared too. That takes constant time for a stored one: both have the same address.
+	if c, ok := e.compiled[key]; ok && c.source == source && *c.body.chunk == *name {
+		e.compiled[key] = cacheEntry{source, c.body} // the script may have been loaded again
+		return c.body, nil
 	}
 	body, tokens, err := compile(text, name, 0)
 	if err != nil {
 		return nil, err
 	}
-	weight := 512 + 2*len(text) + 128*tokens
+	weight := 512 + len(source) + len(text) + 128*tokens
 	if e.weight += weight; e.compiled == nil || e.weight > compiledMax {
-		e.compiled, e.weight = map[string]*prototype{}, weight
+		e.compiled, e.weight = map[string]cacheEntry{}, weight
 	}
-	e.compiled[strings.Clone(text)] = body // without the first line of the source, which the weight does not count
+	e.compiled[key] = cacheEntry{source, body}
 	return body, nil
 }
 

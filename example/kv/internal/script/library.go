@@ -68,7 +68,7 @@ func (e *Engine) compileLibrary(source string) (name string, body *prototype, er
 	if err != nil {
 		return "", nil, err
 	}
-	if body, err = e.compile(text, &chunk{"user_function", "@user_function"}); err != nil {
+	if body, err = e.compile(source, text, name, &chunk{"user_function", "@user_function"}); err != nil {
 		return "", nil, fmt.Errorf("ERR Error compiling function: %w", err)
 	}
 	return name, body, nil

@@ -3,11 +3,8 @@ package script
 import (
 	"errors"
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
-	"unsafe"
-	"weak"
 
 	"go.uber.org/goleak"
 )
@@ -75,15 +72,13 @@ func TestLanguage(t *testing.T) {
 	}
 }
 
-// TestCacheKeepsNoHeader checks that the cache of compiled scripts does not keep a long "#!lua" line alive, which it does not count.
-func TestCacheKeepsNoHeader(t *testing.T) {
+// TestCacheCountsHeader checks that the cache of compiled scripts counts a long "#!lua" line, which it keeps alive.
+func TestCacheCountsHeader(t *testing.T) {
 	e, source := new(Engine), "#!lua"+strings.Repeat(" ", 4000)+"\nreturn 1"
-	kept := weak.Make(unsafe.StringData(source))
 	evaluate(e, source)
-	if runtime.GC(); kept.Value() != nil || len(e.compiled) != 1 {
+	if e.weight < len(source) || len(e.compiled) != 1 {
 		t.Error("the cache keeps more than it counts")
 	}
-	runtime.KeepAlive(e)
 }
 
 // spender lets a script use up all but some of its steps with a command, so that a test need not wait for them.
