@@ -65,10 +65,10 @@ func runBitFields(mayWrite bool) func(*request) (any, error) {
 func (r *request) fieldSteps() (steps []fieldStep, err error) {
 	overflow := "wrap"
 	for i := 1; i < r.Len(); {
-		s, left := fieldStep{operation: strings.ToLower(r.Arg(i)), overflow: overflow}, r.Len()-i-1
+		s, left := fieldStep{operation: keyword(r.Arg(i)), overflow: overflow}, r.Len()-i-1
 		switch {
 		case s.operation == "overflow" && left >= 1:
-			if overflow = strings.ToLower(r.Arg(i + 1)); overflow != "wrap" && overflow != "sat" && overflow != "fail" {
+			if overflow = keyword(r.Arg(i + 1)); overflow != "wrap" && overflow != "sat" && overflow != "fail" {
 				return nil, errOverflowType
 			}
 			i += 2

@@ -188,7 +188,7 @@ func (r *request) searchedBits(text stringValue) (from, to int64, err error) {
 
 // combineBits is BITOP.
 func combineBits(r *request) (any, error) {
-	operation := strings.ToLower(r.Arg(0))
+	operation := keyword(r.Arg(0))
 	switch {
 	case operation != "and" && operation != "or" && operation != "xor" && operation != "not":
 		return nil, errSyntax

@@ -55,7 +55,7 @@ func (c *command) changesOnlyItsKeys() bool {
 		c.name != "copy" && c.name != "move" && c.name != "sort.store"
 }
 
-// saveKeys reports false if the command has too many keys.
+// saveKeys reports false if the command has too many keys, or one that is too long to copy.
 func (c *checkpoint) saveKeys(r *request, command *command) bool {
 	first, last, step := command.keys()
 	if last < 0 {
@@ -65,7 +65,7 @@ func (c *checkpoint) saveKeys(r *request, command *command) bool {
 		if slices.ContainsFunc(c.keys, func(k savedKey) bool { return k.database == r.selected && k.name == string(r.Bytes(i)) }) {
 			continue
 		}
-		if len(c.keys) == savedKeysMax {
+		if len(c.keys) == savedKeysMax || len(r.Bytes(i)) > pageBytes {
 			return false
 		}
 		k := savedKey{database: r.selected, name: r.Arg(i), removed: r.removed}

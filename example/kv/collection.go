@@ -122,7 +122,7 @@ func (r *request) add(key string, c collection) {
 func (r *request) replace(key string, c collection) {
 	r.remove(key)
 	if c.size() > 0 {
-		r.keep(key, c)
+		r.keep(key, r.deepCopy(c))
 	}
 }
 

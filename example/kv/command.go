@@ -117,6 +117,9 @@ func (c *command) spec() server.CommandSpec {
 	if slices.Contains(freeing, strings.Replace(c.name, " ", "|", 1)) {
 		spec = spec.Frees()
 	}
+	if estimate := allocationOf(c.name); estimate != nil {
+		spec = spec.Allocates(estimate)
+	}
 	if c.takes != nil {
 		spec = spec.When(c.takes)
 	}

@@ -104,17 +104,18 @@ func TestDifferenceOfSmallerAndLargerSets(t *testing.T) {
 
 func TestTransactionHasOneBudget(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
-		// A copy of the set costs 2,000,000 steps and takes no time.
-		const fill = `eval "for i = 1, 50000 do redis.call('sadd', 's', i) end" 0; `
+		// Each SORT costs 2,000,000 steps and takes no time.
+		const fill = `eval "for i = 1, 25000 do redis.call('rpush', 's', i) end" 0; `
 		start(1, fill+"ping").expect("$-1 +PONG")
+		const sort = "; sort s by nosort limit 0 1 store c"
 		for range 2 { // each transaction has its own budget
-			c := start(1, "multi"+strings.Repeat("; copy s c replace", 60)+"; eval return 0; incr n; scard c; exec; copy s c replace")
+			c := start(1, "multi"+strings.Repeat(sort, 60)+"; eval return 0; incr n; llen c; exec"+sort)
 			c.expect("+OK" + strings.Repeat(" +QUEUED", 63) + " *63" + strings.Repeat(" :1", 50) +
 				strings.Repeat(" -ERR "+errTransactionSteps.Error(), 11))
 			if got := show(t, c.in, "incr"); !strings.HasPrefix(got, "(integer)") {
 				t.Error(got)
 			}
-			c.expect(":50000 :1")
+			c.expect(":1 :1")
 		}
 		for node := range 3 {
 			start(node, "get n").expect("$1 2")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"strings"
 )
 
 var expiryCommands = []command{
@@ -104,7 +103,7 @@ var (
 func (r *request) expiryCondition() (isWanted func(at int64) bool, err error) {
 	var ifNone, ifSome, ifLater, ifSooner bool
 	for i := 2; i < r.Len(); i++ {
-		switch strings.ToLower(r.Arg(i)) {
+		switch keyword(r.Arg(i)) {
 		case "nx":
 			ifNone = true
 		case "xx":

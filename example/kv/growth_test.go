@@ -41,6 +41,7 @@ var growthRows = map[string]string{
 		bzpopmin zset 0 | bzpopmax zset 0`,
 	"O(N)": `get text | bitcount text | bitpos zeros 1 | bitop not k text | lcs short key:1 | keys * | flushdb | flushall | copy hash k
 		hgetall hash | hkeys hash | hvals hash | linsert list before none v | lrem list 0 none | lpos list none | ltrim list 0 0
+		sort list limit 500 10
 		smembers set | sinter set set | xgroup destroy stream busy | xgroup delconsumer stream busy c | xtrim stream maxlen 0`,
 	"O(N log N)": `sort list | sort_ro list by key:* | sort set store k | zinter 2 zset set`,
 	"O(M)": `mset {k# v} | msetnx {k# v} | mget {key:#} | del {key:#} | unlink {key:#} | exists {key:#} | touch {key:#}
@@ -60,6 +61,7 @@ var growthRows = map[string]string{
 		bzmpop 0 1 zset min count M | xclaim stream busy d 0 {1#}`,
 	"O(log N + M)": `zrange zset 0 M | zrevrange zset 0 M | zrangebyscore zset 0 M | zrevrangebyscore zset M 0
 		zrangebylex names - + limit 0 M | zrevrangebylex names + - limit 0 M | zrangestore k zset 0 M
+		sort zset by nosort limit 5 M | sort list by nosort desc limit 5 M
 		zremrangebyrank zset 0 M | zremrangebyscore zset 0 M | zadd k {0 #}; zremrangebylex k - +`,
 	"O(N + M)": `sunion set {set:#} | sunionstore k set {set:#} | sdiff set {set:#} | sdiffstore k set {set:#}
 		bitop or k text {key:#}`,

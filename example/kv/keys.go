@@ -102,9 +102,15 @@ func (r *request) duplicate(from string, target *request, to string) {
 	text, _ := r.values.Get(from)
 	h, isCollection := r.others.Get(from)
 	target.remove(to)
-	if isCollection {
+	switch isCopy := r.Name() == "copy"; { // the other commands remove the source
+	case isCollection && isCopy:
+		r.countWork(elementCount(h.collection) * elementSteps)
+		target.add(to, r.deepCopy(h.collection))
+	case isCollection:
 		target.add(to, h.copy())
-	} else {
+	case isCopy:
+		target.set(to, text.clone(0, text.size()))
+	default:
 		target.setValue(to, text)
 	}
 	if at, expires := r.expires.of(from); expires {
@@ -138,9 +144,6 @@ func copyKey(r *request) (any, error) {
 	}
 	if _, exists := target.lookup(to); exists && !mayReplace {
 		return 0, nil
-	}
-	if h, ok := r.others.Get(from); ok { // the copy is made lazily, when either of the two changes
-		r.countWork(elementCount(h.collection) * elementSteps)
 	}
 	r.duplicate(from, target, to)
 	return 1, nil

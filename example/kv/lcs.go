@@ -58,7 +58,7 @@ func commonSubsequence(r *request) (any, error) {
 
 func (r *request) lcsOptions() (o lcsOptions, err error) {
 	for i := 2; i < r.Len(); i++ {
-		switch option := strings.ToLower(r.Arg(i)); {
+		switch option := keyword(r.Arg(i)); {
 		case option == "len":
 			o.length = true
 		case option == "idx":

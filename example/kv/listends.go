@@ -88,7 +88,7 @@ func (r *request) popItems(key string, l *list, at end, count int64) (any, error
 
 // endOf returns the end of a list that an argument names.
 func (r *request) endOf(arg int) (end, error) {
-	switch strings.ToLower(r.Arg(arg)) {
+	switch keyword(r.Arg(arg)) {
 	case "left":
 		return left, nil
 	case "right":

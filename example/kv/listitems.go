@@ -1,9 +1,6 @@
 package main
 
-import (
-	"errors"
-	"strings"
-)
+import "errors"
 
 var (
 	errIndex    = errors.New("index out of range")
@@ -91,7 +88,9 @@ func trimList(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.trim(between(first, last, l.size()))
+	before := l.size()
+	l.trim(between(first, last, before))
+	r.countRemoved(before - l.size())
 	r.keep(r.Arg(0), l)
 	return done, nil
 }
@@ -99,7 +98,7 @@ func trimList(r *request) (any, error) {
 // insertItem is LINSERT: it inserts an element before or after the first one that equals the pivot.
 func insertItem(r *request) (any, error) {
 	after := 0
-	switch strings.ToLower(r.Arg(1)) {
+	switch keyword(r.Arg(1)) {
 	case "before":
 	case "after":
 		after = 1

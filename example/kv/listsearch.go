@@ -1,7 +1,5 @@
 package main
 
-import "strings"
-
 // search has the options of LPOS.
 type search struct {
 	rank      int64 // 2 = begin with the second match; negative = from the end
@@ -16,7 +14,7 @@ func (r *request) search() (s search, err error) {
 			return s, errSyntax
 		}
 		n, ok := parseInteger(r.Arg(i + 1))
-		switch option := strings.ToLower(r.Arg(i)); {
+		switch option := keyword(r.Arg(i)); {
 		case option == "rank":
 			s.rank = n
 			if !ok {

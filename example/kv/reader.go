@@ -2,10 +2,9 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/binary"
 	"io"
-	"math"
+	"strings"
 )
 
 // reader reads the parts of a snapshot. After an error it returns zeros.
@@ -58,16 +57,20 @@ func (l *lastByte) ReadByte() (b byte, err error) {
 	return l.b, err
 }
 
-// text reads a string. It allocates as the bytes arrive, and does not trust the length.
+// text reads a string. It trusts the length only up to textBytesMax, so that a value is allocated once.
 func (r *reader) text() string {
 	length := r.number()
-	if r.err != nil {
-		return ""
-	}
-	var b bytes.Buffer
-	if _, err := io.CopyN(&b, r, int64(min(length, math.MaxInt64))); err != nil {
-		r.fail(err)
-		return ""
+	var b strings.Builder
+	b.Grow(int(min(length, textBytesMax)))
+	for length > 0 {
+		piece, err := r.Peek(int(min(length, uint64(r.Size()))))
+		if err != nil {
+			r.fail(err)
+			return ""
+		}
+		b.Write(piece)
+		_, _ = r.Discard(len(piece)) // cannot fail after Peek
+		length -= uint64(len(piece))
 	}
 	return b.String()
 }

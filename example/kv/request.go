@@ -1,6 +1,9 @@
 package main
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/connectraft/connect/example/kv/internal/script"
 	"github.com/connectraft/connect/server"
 )
@@ -21,6 +24,28 @@ type request struct {
 	isScriptRead    bool // a script calls a read
 	inScript        bool
 	meter           script.Meter // of the script that runs the command; nil = none
+	scriptArgs      []string     // the arguments as the script has them
+}
+
+// Arg returns an argument. A script may pass hundreds of MiB, so its long arguments are not copied. A write does copy those that the
+// script could afford to store twice: see deepCopy.
+func (r *request) Arg(i int) string {
+	shareAbove := 86 << 20 // a third of what a script may allocate
+	if r.isScriptRead {
+		shareAbove = pageBytes
+	}
+	if r.scriptArgs != nil && len(r.scriptArgs[i]) > shareAbove {
+		return r.scriptArgs[i]
+	}
+	return r.Command.Arg(i)
+}
+
+// keyword returns a word in lower case, unless it is too long to be the name of a command or an option.
+func keyword(word string) string {
+	if len(word) > pageBytes {
+		return word
+	}
+	return strings.ToLower(word)
 }
 
 // lookup returns the value of a key, which is empty for a collection, and whether there is such a key. An expired key
@@ -69,8 +94,11 @@ func (r *request) setValue(key string, text stringValue) {
 	if r.others.Len() > 0 {
 		r.others.Delete(key)
 	}
-	before, _ := r.values.Set(key, text)
-	r.countWork(max(text.size()-before.size(), 0) / grownBytesPerStep)
+	before, _ := r.values.Set(key, text.withHashCache())
+	if grown := text.size() - before.size(); grown > 0 && r.entry.transaction.isOpen && slices.Contains(costlyWrites, r.Name()) {
+		r.countWork(grown / grownBytesPerStep)
+		r.countAllocation(grown)
+	}
 	r.tracking.Changed(key)
 }
 

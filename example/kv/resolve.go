@@ -15,7 +15,7 @@ var (
 
 // resolve finds the command that some words call, as the server does for a client. There is at least one word.
 func (t commandTable) resolve(words []string) (*command, server.Command, error) {
-	name, args := strings.ToLower(words[0]), words[1:]
+	name, args := keyword(words[0]), words[1:]
 	if strings.Contains(name, " ") {
 		return nil, server.Command{}, errNoSuchCommand
 	}
@@ -24,7 +24,7 @@ func (t commandTable) resolve(words []string) (*command, server.Command, error) 
 		return nil, server.Command{}, errWordCount
 	}
 	if c == nil && len(args) > 0 {
-		c, args = t[name+" "+strings.ToLower(args[0])], args[1:]
+		c, args = t[name+" "+keyword(args[0])], args[1:]
 	}
 	if c == nil || c.older != "" {
 		return nil, server.Command{}, errNoSuchCommand

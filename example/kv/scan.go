@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"strconv"
-	"strings"
 )
 
 var errCursor = errors.New("invalid cursor")
@@ -52,11 +51,11 @@ func (s *scan) options(r *request, i int) error {
 			return errSyntax
 		}
 		value := r.Arg(i + 1)
-		switch name := strings.ToLower(r.Arg(i)); {
+		switch name := keyword(r.Arg(i)); {
 		case name == "match":
 			s.pattern = value
 		case name == "type" && r.Name() == "scan":
-			s.kind = strings.ToLower(value)
+			s.kind = keyword(value)
 		case name == "count":
 			count, ok := parseInteger(value)
 			if !ok {

@@ -24,6 +24,7 @@ const (
 type logEntry struct {
 	index       uint64
 	budget      script.Budget
+	stored      int64 // bytes that the commands of the latest script have paid for
 	transaction transactionBudget
 }
 
@@ -33,8 +34,8 @@ func (e *logEntry) enter(index uint64) {
 	}
 }
 
-// prices has the commands whose work does not follow from the lengths of their words and answers. Removing elements is free: it takes
-// no longer than adding or copying them did.
+// prices has the commands whose work does not follow from the lengths of their words and answers. For removing elements, see
+// countRemoved.
 var prices = func() map[string]func(*request) {
 	table := map[string]func(*request){}
 	for names, price := range map[string]func(*request){
@@ -59,6 +60,7 @@ var prices = func() map[string]func(*request) {
 func (r *request) spend(steps, bytes int64) {
 	if r.meter != nil {
 		r.meter.Spend(int(min(steps, math.MaxInt32)), int(min(bytes, math.MaxInt32)))
+		r.entry.stored += bytes
 	}
 }
 

@@ -28,7 +28,10 @@ func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, ru
 	h := &host{request: *r, untracked: keys, isReadOnly: isReadOnly || flags&script.NoWrites != 0}
 	generator, drawn := r.generator, r.drawn // reads draw numbers too
 	before := r.entry.budget.Total()
+	r.entry.stored = 0
 	answer, err := run(h)
+	scriptAllocations.record(r.Command, r.entry.stored)
+	r.countAllocation(int(r.entry.stored))
 	r.countWork(int(r.entry.budget.Total() - before))
 	if errors.Is(err, script.ErrEnded) {
 		if r.generator, r.drawn = generator, drawn; h.before != nil {
@@ -36,6 +39,7 @@ func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, ru
 		}
 		return nil, fmt.Errorf("%w; it has changed nothing", err)
 	}
+	h.scriptArgs = nil
 	for _, h.Command = range h.messages {
 		_, _ = h.commands[h.Name()].run(&h.request) // cannot fail
 	}
@@ -75,7 +79,7 @@ var onlyInScripts = []command{
 // find returns the command that some words call, or why a script cannot call it. Its results must be the same in all releases: see
 // TestCommandsOfScriptsStay.
 func (h *host) find(words []string) (*command, server.Command, error) {
-	name := strings.ToLower(words[0])
+	name := keyword(words[0])
 	c, call, err := h.commands.resolve(words)
 	if slices.Contains(notInScripts, name) && !errors.Is(err, errWordCount) {
 		return nil, server.Command{}, script.ErrDenied
@@ -110,6 +114,7 @@ func (h *host) Run(words []string, meter script.Meter) (any, error) {
 		return nil, err
 	}
 	h.request = request{Command: call, store: h.store, database: h.database, selected: h.selected, now: h.now, meter: meter, inScript: true}
+	h.scriptArgs = words[len(words)-call.Len():]
 	h.trackRead(c)
 	if c.name == "publish" || c.name == "spublish" {
 		h.spend(writeSteps, h.wordBytes()+3*storedWordBytes)

@@ -12,13 +12,16 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// scriptResidentMax is the memory that docs/scripts.md promises, in MiB.
-const scriptResidentMax = 544
+// scriptResidentMax is the memory that docs/scripts.md promises, in MiB. It covers the 256 MiB of a script, and one copy of the
+// 320 MiB of arguments that its remaining steps pay for.
+const scriptResidentMax = 600
 
 // These use most of the memory of a script, so that what follows comes on top of it.
 const (
 	fill         = "local held = ('x'):rep(240 * 2^20) "
 	withArgument = "local held = ('X'):rep(220 * 2^20) local s = held:sub(1, 32 * 2^20) "
+	longest      = "local s = loadstring('local a = ... return a' .. ('..a'):rep(62))(('X'):rep(3.95 * 2^20)) " // leaves more steps than rep
+	half         = "local s = ('X'):rep(127 * 2^20) "                                                           // the longest argument that a script can pay for twice
 )
 
 // largeScripts has a script for each way to allocate. Each uses about all that it may.
@@ -52,6 +55,26 @@ var largeScripts = [][2]string{
 	{"error of a read", withArgument + "redis.call('xpending', 'k', s)"},
 	{"error of a write", withArgument + "redis.call('expire', 'k', 1, s)"},
 	{"write argument", withArgument + "redis.call('set', 'k', s)"},
+	{"long name", longest + "redis.call(s)"},
+	{"long read", longest + "redis.call('exists', s)"},
+	{"long write", longest + "redis.call('set', s, 1)"},
+	{"long option", longest + "redis.call('zrange', 'k', 0, 1, s)"},
+	{"long number", longest + "redis.call('lrange', 'k', 0, s)"},
+	{"long pattern", longest + "redis.call('keys', s)"},
+	{"long error of a read", longest + "redis.call('xpending', s, s:sub(1, 6e7))"},
+	{"long error of an argument", longest + "collectgarbage(s)"},
+	{"long error of a library", longest + "cjson.encode_keep_buffer(s)"},
+	{"long scores", longest + "redis.call('zcount', 'k', s:sub(1, 6e7), s)"},
+	{"long keys", longest + "redis.call('mget', s:sub(1, 6e7), s)"},
+	{"long copied option", "local s = ('X'):rep(85 * 2^20) redis.call('expire', 'k', 1, s)"},
+	{"long copied keys", "local s = ('X'):rep(85 * 2^20) redis.call('smove', s, s:sub(2), 1)"},
+	{"long unpaid keys", longest + "local n = 8e7 redis.call('del', s:sub(1, n), s:sub(2, n), s:sub(3, n), s:sub(4, n))"},
+	{"half stored", half + "redis.call('sadd', s, 1)"},
+	{"half error of a read", half + "redis.call('xpending', 'k', s)"},
+	{"half error of a write", half + "redis.call('expire', 'k', 1, s)"},
+	{"half error of a group", half + "redis.call('xreadgroup', 'group', 'g', 'c', 'streams', s, '>')"},
+	{"half error of an argument", half + "collectgarbage(s)"},
+	{"half error of a library", half + "cjson.encode_keep_buffer(s)"},
 	{"stored groups", "local held = ('x'):rep(2e8) for i = 1, 1e9 do redis.call('xgroup', 'create', i, 'g', 0, 'mkstream') end"},
 	{"stored keys", fill + "for i = 1, 1e9 do redis.call('zadd', i, 1, 1) end"},
 	{"stored strings", "for i = 1, 1e9 do redis.call('setrange', i, 1e7, 'x') end"},

@@ -1,9 +1,6 @@
 package main
 
-import (
-	"fmt"
-	"strings"
-)
+import "fmt"
 
 // setWithOptions is the name that SET has in the log if it has options, see stringCommands.
 const setWithOptions = "set.options"
@@ -80,7 +77,7 @@ func getExpiring(r *request) (any, error) {
 func (r *request) options(first int) (o options, err error) {
 	isSet := r.Name() == setWithOptions
 	for i := first; i < r.Len(); i++ {
-		name := strings.ToLower(r.Arg(i))
+		name := keyword(r.Arg(i))
 		unit, isTime := timeUnits[name]
 		switch {
 		case isSet && name == "nx" && !o.ifThere:

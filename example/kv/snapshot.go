@@ -82,7 +82,7 @@ func (d *database) writeValues(out *writer) {
 	})
 }
 
-// Restore replaces the state by what Snapshot wrote; on an error the state is as it was.
+// Restore replaces the state by what Snapshot wrote; on an error the store is empty.
 func (s *store) Restore(r io.Reader) error {
 	in := &reader{Reader: bufio.NewReader(r)}
 	count, isOld := in.longNumber()
@@ -105,7 +105,7 @@ func (s *store) Restore(r io.Reader) error {
 func (d *database) readValues(in *reader, count uint64) {
 	for ; count > 0 && in.err == nil; count-- {
 		key := in.text()
-		d.values.Set(key, stringValue{flat: in.text()})
+		d.values.Set(key, stringValue{flat: in.text()}.withHashCache())
 	}
 }
 

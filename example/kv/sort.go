@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"errors"
+	"math/bits"
 	"slices"
 	"strings"
 
@@ -16,7 +17,8 @@ const sortSyntax = " key [BY pattern] [LIMIT offset count] [GET pattern...] [ASC
 var sortCommands = []command{
 	read("sort"+sortSyntax+" [STORE destination]", sortKey(true)),
 	write("sort.store"+sortSyntax+" [STORE destination]", sortKey(true)).extends("sort", func(c server.Command) bool {
-		o, err := parseSort(c, true)
+		prefix := func(i int) string { return string(c.Bytes(i)[:min(len(c.Bytes(i)), pageBytes)]) } // enough to find STORE
+		o, err := parseSort(c.Len(), prefix, true)
 		return err == nil && o.stores
 	}),
 	read("sort_ro"+sortSyntax, sortKey(false)),
@@ -33,28 +35,28 @@ type sortOptions struct {
 	destination   string
 }
 
-func parseSort(c server.Command, mayStore bool) (sortOptions, error) {
+func parseSort(args int, arg func(int) string, mayStore bool) (sortOptions, error) {
 	o := sortOptions{by: "#", count: -1}
-	for i := 1; i < c.Len(); i++ {
-		switch option, left := strings.ToLower(c.Arg(i)), c.Len()-i-1; {
+	for i := 1; i < args; i++ {
+		switch option, left := keyword(arg(i)), args-i-1; {
 		case option == "asc" || option == "desc":
 			o.isDescending = option == "desc"
 		case option == "alpha":
 			o.isAlpha = true
 		case option == "limit" && left >= 2:
-			offset, isOffset := parseInteger(c.Arg(i + 1))
-			count, isCount := parseInteger(c.Arg(i + 2))
+			offset, isOffset := parseInteger(arg(i + 1))
+			count, isCount := parseInteger(arg(i + 2))
 			if !isOffset || !isCount {
 				return o, errNotInteger
 			}
 			o.offset, o.count, i = offset, count, i+2
 		case option == "by" && left >= 1:
-			o.by, i = c.Arg(i+1), i+1
+			o.by, i = arg(i+1), i+1
 			o.keepsOrder = o.keepsOrder || !strings.Contains(o.by, "*")
 		case option == "get" && left >= 1:
-			o.gets, i = append(o.gets, c.Arg(i+1)), i+1
+			o.gets, i = append(o.gets, arg(i+1)), i+1
 		case option == "store" && left >= 1 && mayStore:
-			o.stores, o.destination, i = true, c.Arg(i+1), i+1
+			o.stores, o.destination, i = true, arg(i+1), i+1
 		default:
 			return o, errSyntax
 		}
@@ -67,7 +69,7 @@ func parseSort(c server.Command, mayStore bool) (sortOptions, error) {
 
 // sortKeys returns the key that a call of SORT sorts, and its destination if it has one.
 func sortKeys(c server.Command) []string {
-	if o, err := parseSort(c, true); err == nil && o.stores {
+	if o, err := parseSort(c.Len(), c.Arg, true); err == nil && o.stores {
 		return []string{c.Arg(0), o.destination}
 	}
 	return []string{c.Arg(0)}
@@ -82,7 +84,7 @@ type sorter struct {
 
 func sortKey(mayStore bool) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		o, err := parseSort(r.Command, mayStore)
+		o, err := parseSort(r.Len(), r.Arg, mayStore)
 		if err != nil {
 			return nil, err
 		}
@@ -94,10 +96,6 @@ func sortKey(mayStore bool) func(*request) (any, error) {
 		elements, err := s.sorted()
 		if err != nil {
 			return nil, err
-		}
-		elements = elements[min(max(0, o.offset), int64(len(elements))):]
-		if o.count >= 0 {
-			elements = elements[:min(o.count, int64(len(elements)))]
 		}
 		all, err := s.fetch(elements)
 		if err != nil {
@@ -118,23 +116,22 @@ func sortKey(mayStore bool) func(*request) (any, error) {
 	}
 }
 
-// elements returns those of a list, a set or a sorted set, in their order.
-func (r *request) elements(key string) (all []string, err error) {
-	if l, err := find[*list](r, key); err == nil {
-		return l.items.Values(), nil
-	}
-	if s, err := find[*memberSet](r, key); err == nil {
-		return s.members.Keys(), nil
-	}
-	s, err := find[*sortedSet](r, key)
-	if err != nil {
-		return nil, err
-	}
-	s.each(ranks{0, s.size()}, false, func(e scored) bool {
-		all = append(all, e.member)
+// elementsOf returns a range of a list, a set or a sorted set, in their order.
+func elementsOf(c collection, part ranks) []string {
+	all := make([]string, 0, part.size())
+	add := func(element string) bool {
+		all = append(all, element)
 		return true
-	})
-	return all, nil
+	}
+	switch c := c.(type) {
+	case *list:
+		c.each(part.from, part.to, func(_ int, text string) bool { return add(text) })
+	case *memberSet:
+		return c.members.Keys()[part.from:part.to]
+	case *sortedSet:
+		c.each(part, false, func(e scored) bool { return add(e.member) })
+	}
+	return all
 }
 
 // weighed is an element with what it is sorted by: the score and then the text.
@@ -144,23 +141,38 @@ type weighed struct {
 	index int // among the elements
 }
 
-func (s *sorter) sorted() ([]string, error) {
-	elements, err := s.elements(s.Arg(0))
-	s.countWork(len(elements) * 2 * elementSteps)
-	if err != nil || s.keepsOrder {
-		if s.isDescending {
-			slices.Reverse(elements)
-		}
-		return elements, err
+// sorted returns the elements within LIMIT, in order.
+func (s *sorter) sorted() (sorted []string, err error) {
+	if _, exists := s.lookup(s.Arg(0)); !exists {
+		return nil, nil
 	}
-	weights := make([]weighed, len(elements))
+	h, isCollection := s.others.Get(s.Arg(0))
+	if !isCollection || h.kind() == hashKind || h.kind() == streamKind {
+		return nil, errWrongType
+	}
+	size := h.size()
+	s.countWork(size * 2 * elementSteps)
+	from, to := int(min(max(0, s.offset), int64(size))), size
+	if count := s.sortOptions.count; 0 <= count && count < int64(size-from) {
+		to = from + int(count)
+	}
+	if s.keepsOrder && s.isDescending {
+		elements := elementsOf(h.collection, ranks{size - to, size - from})
+		slices.Reverse(elements)
+		return elements, nil
+	}
+	if s.keepsOrder {
+		return elementsOf(h.collection, ranks{from, to}), nil
+	}
+	elements := elementsOf(h.collection, ranks{0, size})
+	weights := make([]weighed, size)
 	for i, element := range elements {
 		if weights[i], err = s.weigh(element); err != nil {
 			return nil, err
 		}
 		weights[i].index = i
 	}
-	slices.SortFunc(weights, func(a, b weighed) int {
+	sortRange(weights, from, to, 2*bits.Len(uint(size)), func(a, b weighed) int {
 		order := cmp.Compare(a.score, b.score)
 		if order == 0 {
 			order = strings.Compare(a.text, b.text)
@@ -170,11 +182,31 @@ func (s *sorter) sorted() ([]string, error) {
 		}
 		return cmp.Or(order, a.index-b.index)
 	})
-	sorted := make([]string, len(elements))
-	for i, w := range weights {
-		sorted[i] = elements[w.index]
+	for _, w := range weights[from:to] {
+		sorted = append(sorted, elements[w.index])
 	}
 	return sorted, nil
+}
+
+// sortRange is a quicksort that orders only the ranks [from, to). After depth partitions it sorts all the rest, which bounds its worst case.
+func sortRange(all []weighed, from, to, depth int, compare func(a, b weighed) int) {
+	from, to = max(from, 0), min(to, len(all))
+	if from >= to {
+		return
+	}
+	if depth == 0 || to-from > len(all)/2 {
+		slices.SortFunc(all, compare)
+		return
+	}
+	pivot, less := all[mix(uint64(depth))%uint64(len(all))], 0
+	for i, w := range all {
+		if compare(w, pivot) < 0 {
+			all[i], all[less] = all[less], w
+			less++
+		}
+	}
+	sortRange(all[:less], from, to, depth-1, compare)
+	sortRange(all[less:], from-less, to-less, depth-1, compare)
 }
 
 func (s *sorter) weigh(element string) (weighed, error) {

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"math"
-	"strings"
 )
 
 var (
@@ -38,7 +37,7 @@ func (r *request) addition() (a addition, next int, err error) {
 	options := map[string]*bool{"nx": &a.ifNew, "xx": &a.ifThere, "gt": &a.ifHigher, "lt": &a.ifLower,
 		"ch": &a.countChanges, "incr": &a.increment}
 	for next = 1; next < r.Len(); next++ {
-		option := options[strings.ToLower(r.Arg(next))]
+		option := options[keyword(r.Arg(next))]
 		if option == nil {
 			break
 		}

@@ -121,7 +121,7 @@ func (r *request) combination(i int) (c combination, err error) {
 	}
 	isDifference := strings.HasPrefix(r.Name(), "zdiff")
 	for ; i < r.Len(); i++ {
-		switch option := strings.ToLower(r.Arg(i)); {
+		switch option := keyword(r.Arg(i)); {
 		case option == "weights" && !isDifference && i+len(c.operands) < r.Len():
 			for j := range c.operands {
 				i++
@@ -133,7 +133,7 @@ func (r *request) combination(i int) (c combination, err error) {
 			}
 		case option == "aggregate" && !isDifference && i+1 < r.Len():
 			i++
-			if c.aggregate = aggregates[strings.ToLower(r.Arg(i))]; c.aggregate == nil {
+			if c.aggregate = aggregates[keyword(r.Arg(i))]; c.aggregate == nil {
 				return c, errSyntax
 			}
 		case option == "withscores" && !strings.HasSuffix(r.Name(), "store"):

@@ -67,6 +67,8 @@ func (r *request) scoreBound(text string) (float64, bool) {
 		text = r.decimal(cmp.Or(strings.TrimLeft(text, whiteSpace), text))
 		if f, err := strconv.ParseFloat(text, 64); errors.Is(err, strconv.ErrRange) && !strings.Contains(text, "_") {
 			return f, true
+		} else if err != nil && text != "" { // each error has a copy of the text
+			return 0, false
 		}
 	}
 	return parseFloat(cmp.Or(text, "0"))

@@ -43,7 +43,7 @@ func (r *request) selection(kind selection, first int) (s selection, err error) 
 	s = kind
 	s.count = -1
 	for i := first + 2; i < r.Len(); i++ {
-		switch option := strings.ToLower(r.Arg(i)); {
+		switch option := keyword(r.Arg(i)); {
 		case option == "withscores" && !strings.HasSuffix(r.Name(), "store"):
 			s.withScores = true
 		case option == "limit" && i+2 < r.Len():
@@ -163,6 +163,7 @@ func removeRanked(by order) func(*request) (any, error) {
 			return nil, err
 		}
 		part := parts(s)
+		r.countRemoved(part.size())
 		for range part.size() {
 			s.remove(s.at(part.from).member)
 		}

@@ -49,15 +49,16 @@ func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 	s.setTime(meta.Time)
 	s.entry.enter(meta.Index)
 	if c.Name() == budgetCommand {
-		s.entry.transaction = transactionBudget{isOpen: c.Arg(0) == "begin"}
+		limit, _ := parseInteger(c.Arg(c.Len() - 1))
+		s.entry.transaction = transactionBudget{isOpen: c.Arg(0) == "begin", memoryLimit: limit}
 		return done, nil
 	}
 	command := s.commands[c.Name()]
 	if command == nil || command.isRead {
 		return nil, fmt.Errorf("%s is not a write", c.Name())
 	}
-	if s.entry.transaction.rejects(command.name) {
-		return nil, errTransactionSteps
+	if err := s.entry.transaction.check(command.name); err != nil {
+		return nil, err
 	}
 	answer, err := s.run(command, request{Command: c, store: s, now: meta.Time.UnixMilli()})
 	if s.opened != nil {

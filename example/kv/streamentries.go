@@ -114,7 +114,7 @@ func addEntry(r *request) (any, error) {
 	}
 	s.exists = true
 	s.add(e)
-	s.trim(a.trimming)
+	r.countRemoved(s.trim(a.trimming))
 	r.keep(r.Arg(0), s)
 	return e.id.String(), nil
 }
@@ -185,7 +185,7 @@ func (r *request) optionWithValue(i int) string {
 	if i+1 >= r.Len() {
 		return ""
 	}
-	return strings.ToLower(r.Arg(i))
+	return keyword(r.Arg(i))
 }
 
 func streamLength(r *request) (any, error) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/connectraft/connect/example/kv/internal/script"
 	"github.com/connectraft/connect/server"
 )
 
@@ -32,11 +33,11 @@ func checkName(name string) error {
 }
 
 func errNoGroup(key, group string) error {
-	return fmt.Errorf("NOGROUP No such consumer group '%s' for key name '%s'", group, key)
+	return script.JoinedError("NOGROUP No such consumer group '", group, "' for key name '", key, "'")
 }
 
 func errNoKeyOrGroup(key, group string) error {
-	return fmt.Errorf("NOGROUP No such key '%s' or consumer group '%s'", key, group)
+	return script.JoinedError("NOGROUP No such key '", key, "' or consumer group '", group, "'")
 }
 
 // errSubcommandSyntax is the error for options that a subcommand does not have.
@@ -202,6 +203,7 @@ func removeConsumer(r *request) (any, error) {
 		g.acknowledge(id)
 	}
 	g.consumers.Delete(r.Arg(2))
+	r.countRemoved(len(ids))
 	return len(ids), nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/example/kv/internal/script"
 	"github.com/connectraft/connect/server"
 )
 
@@ -97,7 +98,7 @@ func (x *streamRead) options() (err error) {
 		if i == x.Len() {
 			return errSyntax
 		}
-		switch name, left := strings.ToLower(x.Arg(i)), x.Len()-i-1; {
+		switch name, left := keyword(x.Arg(i)), x.Len()-i-1; {
 		case name == "block" && left > 0:
 			if x.inScript {
 				return fmt.Errorf("%s command is not allowed with BLOCK option from scripts", x.Name())
@@ -183,7 +184,7 @@ func (x *streamRead) open(key string) (*stream, error) {
 	case g != nil, err != nil && !x.waited:
 		return s, err
 	case !x.waited:
-		return nil, fmt.Errorf("%w in XREADGROUP with GROUP option", errNoKeyOrGroup(key, x.group))
+		return nil, script.JoinedError("NOGROUP No such key '", key, "' or consumer group '", x.group, "' in XREADGROUP with GROUP option")
 	case err != nil || !s.exists:
 		return nil, errStreamGone
 	}

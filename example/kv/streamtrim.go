@@ -1,9 +1,6 @@
 package main
 
-import (
-	"errors"
-	"strings"
-)
+import "errors"
 
 //lint:file-ignore ST1005 the texts of Redis
 
@@ -35,7 +32,7 @@ func (t *trimming) option(r *request, i int) (words int, err error) {
 	if i+1 >= r.Len() {
 		return 0, nil
 	}
-	switch name, value := strings.ToLower(r.Arg(i)), r.Arg(i+1); name {
+	switch name, value := keyword(r.Arg(i)), r.Arg(i+1); name {
 	case "limit":
 		t.hasLimit = true
 		t.limit, err = parseAtLeast(value, 0, errTrimLimit)
@@ -125,6 +122,7 @@ func trimStream(r *request) (any, error) {
 		return nil, err
 	}
 	removed := s.trim(t)
+	r.countRemoved(removed)
 	if removed > 0 {
 		r.keep(r.Arg(0), s)
 	}

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"math/bits"
 	"strings"
+	"sync/atomic"
 )
 
 // pageBytes is how much of a string is copied to change one byte of it.
@@ -15,7 +16,8 @@ const pageBytes = 4096
 // copies only the pages that it touches and the paths to them. No result of a command depends on the form.
 type stringValue struct {
 	flat string
-	tree *halves // nil = the value is flat
+	tree *halves        // nil = the value is flat
+	sum  *atomic.Uint64 // caches the hash of a long value that is stored under a key; 0 = not computed yet
 }
 
 // halves is a node of the tree. The size of left is the largest power of two below size.
@@ -96,6 +98,11 @@ func (v stringValue) slice(from, to int) string {
 	if v.tree == nil {
 		return v.flat[from:to]
 	}
+	return v.clone(from, to)
+}
+
+// clone returns a copy of the bytes [from, to).
+func (v stringValue) clone(from, to int) string {
 	var joined strings.Builder
 	joined.Grow(to - from)
 	for _, piece := range v.pieces(from, to) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -17,14 +18,13 @@ const (
 	transactionSteps  = 100_000_000
 	grownBytesPerStep = 4 // of strings, which bounds their memory too
 	readBytesPerStep  = 8
-
-	// unbudgetedMax is how many costly commands a transaction may have without a budget. Earlier releases stop at budgetCommand, so this
-	// keeps a downgrade possible after ordinary transactions. It is also how many scripts can use all their steps within the budget.
-	unbudgetedMax = 4
+	memoryShare       = 10 // a transaction may allocate the memory limit divided by this
 )
 
 var errTransactionSteps = fmt.Errorf("the transaction has used its %d steps; this command was not applied, do less in one transaction",
 	transactionSteps)
+
+var errTransactionMemory = errors.New("the transaction has allocated a tenth of the memory limit; this command was not applied")
 
 // costlyWrites has the writes whose work is not bounded by their arguments and by the data that they remove. Each calls countWork. The
 // server bounds the reads of a transaction.
@@ -37,18 +37,35 @@ func budgetSpec() server.CommandSpec {
 		for _, name := range names {
 			costly += oneIf(slices.Contains(costlyWrites, name))
 		}
-		return costly > unbudgetedMax
+		return costly > 1 // the first always runs, and budgetCommand prevents a downgrade
 	})
 }
 
 // transactionBudget counts the work of a transaction after it is done, and rejects costly commands once there has been too much.
 type transactionBudget struct {
-	isOpen bool
-	steps  int64
+	isOpen      bool
+	steps       int64
+	bytes       int64 // allocated by costly writes
+	memoryLimit int64 // from the log, so the same on all replicas; 0 = none
 }
 
-func (b *transactionBudget) rejects(name string) bool {
-	return b.isOpen && b.steps >= transactionSteps && slices.Contains(costlyWrites, name)
+// check returns an error if the budget does not allow a command.
+func (b *transactionBudget) check(name string) error {
+	switch {
+	case !b.isOpen || !slices.Contains(costlyWrites, name):
+	case b.steps >= transactionSteps:
+		return errTransactionSteps
+	case b.memoryLimit > 0 && b.bytes >= b.memoryLimit/memoryShare:
+		return errTransactionMemory
+	}
+	return nil
+}
+
+// countAllocation is countWork for the bytes that a costly write stores.
+func (r *request) countAllocation(bytes int) {
+	if b := &r.entry.transaction; b.isOpen && !r.inScript {
+		b.bytes += int64(bytes)
+	}
 }
 
 // countWork charges the transaction of a write, if it has a budget. The commands of a script are paid by the steps of the script.
@@ -81,5 +98,13 @@ func (r *request) countCombining(operands []operand) {
 	}
 	for _, o := range operands {
 		r.countWork(min(o.size(), visited) * elementSteps)
+	}
+}
+
+// countRemoved charges the transaction for the elements that a script removes. Other removals are bounded by the data, but a script may
+// be rolled back, so that the next one removes them again. The script itself does not pay: that would change the replay of older logs.
+func (r *request) countRemoved(elements int) {
+	if b := &r.entry.transaction; b.isOpen && r.inScript {
+		b.steps += int64(elements) * elementSteps
 	}
 }

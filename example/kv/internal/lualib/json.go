@@ -98,7 +98,7 @@ func (c call) setSwitch(setting *int64, last int) lua.LValue {
 		word := c.terminated(c.text(1))
 		i := slices.Index(switchWords[:last+1], word)
 		if i < 0 {
-			c.badArgument(1, "invalid option '"+word+"'")
+			c.raise("bad argument #1 to '?' (invalid option '" + word + "')") // badArgument would copy a long word three times
 		}
 		*setting = int64(i)
 	}

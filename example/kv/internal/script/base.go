@@ -71,7 +71,7 @@ func (m *machine) collectGarbage(a arguments) []value {
 		return results(lua.LTrue)
 	case "collect", "stop", "restart", "setpause", "setstepmul":
 	default:
-		m.failArgument(1, "invalid option '"+option+"'")
+		m.failArgument(1, "invalid option '", option, "'")
 	}
 	return results(lua.LNumber(0))
 }

@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -84,17 +85,19 @@ func (m *machine) site(level int) *site {
 }
 
 // failArgument throws a message about an argument of the running Go function, which it names as the caller did.
-func (m *machine) failArgument(number int, problem string) {
+func (m *machine) failArgument(number int, problem ...string) {
 	callee := origin{name: "?"}
 	if at := m.site(1); at != nil && len(at.operands) > 0 && at.operands[0].name != "" {
 		callee = at.operands[0]
 	}
 	if callee.kind == "method" {
-		if number--; number == 0 {
-			m.failInNative(fmt.Sprintf("calling '%s' on bad self (%s)", callee.name, problem))
-		}
+		number--
 	}
-	m.failInNative(fmt.Sprintf("bad argument #%d to '%s' (%s)", number, callee.name, problem))
+	start := fmt.Sprintf("bad argument #%d to '%s' (", number, callee.name)
+	if callee.kind == "method" && number == 0 {
+		start = fmt.Sprintf("calling '%s' on bad self (", callee.name)
+	}
+	m.failInNative(strings.Join(slices.Concat([]string{start}, problem, []string{")"}), "")) // copies a long argument only once
 }
 
 // raiseFromLibrary passes on an error that has ended a function of lualib.

@@ -34,6 +34,9 @@ func (m *machine) fromReply(reply any) value {
 	case server.Simple:
 		return m.record("ok", lua.LString(r))
 	case error:
+		if joined, ok := r.(*joinedError); ok && joined.length() > m.bytes {
+			m.spendText(joined.length()) // ends the script, as errorTable would
+		}
 		t := m.errorTable(withCode(r.Error()))
 		m.rawSet(nil, t, lua.LString("ignore_error_stats_update"), lua.LTrue)
 		return t
@@ -140,4 +143,19 @@ func withCode(text string) string {
 		return "ERR " + text
 	}
 	return text
+}
+
+// JoinedError returns an error that quotes arguments of any length. Its parts are joined only if the script can pay for the text. The
+// first part begins with the error code.
+func JoinedError(parts ...string) error { return &joinedError{parts} }
+
+type joinedError struct{ parts []string }
+
+func (e *joinedError) Error() string { return strings.Join(e.parts, "") }
+
+func (e *joinedError) length() (sum int) {
+	for _, part := range e.parts {
+		sum += len(part)
+	}
+	return sum
 }

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"hash/maphash"
+	"math"
+	"sync/atomic"
+
+	"github.com/connectraft/connect/server"
+)
+
+// allocationOf returns the function for server.CommandSpec.Allocates, or nil if a write allocates about its own size.
+func allocationOf(name string) func(server.Command) int64 {
+	switch name {
+	case "setrange", "setbit", "bitfield":
+		return highestOffset
+	case "bitop":
+		return func(server.Command) int64 { return textBytesMax }
+	case "pfmerge":
+		return func(server.Command) int64 { return sketchBytesMax }
+	case "xreadgroup":
+		return pendingBytes
+	case "eval", "evalsha", "fcall":
+		return scriptAllocations.estimate
+	case "copy", "sort.store", "sdiffstore", "sinterstore", "sunionstore", "zdiffstore", "zinterstore", "zunionstore", "zrangestore":
+		return func(server.Command) int64 { return math.MaxInt64 } // it depends on the state
+	}
+	return nil
+}
+
+// highestOffset returns about the length to which a command extends a string. Invalid arguments are reported when it is applied.
+func highestOffset(c server.Command) (offset int64) {
+	if c.Name() == "bitfield" {
+		steps, _ := (&request{Command: c}).fieldSteps()
+		for _, s := range steps {
+			offset = max(offset, s.offset/8)
+		}
+	} else if offset, _ = parseInteger(c.Arg(1)); c.Name() == "setbit" {
+		offset /= 8
+	}
+	return min(max(offset, 0), textBytesMax)
+}
+
+// pendingBytes bounds the pending entries that XREADGROUP adds.
+func pendingBytes(c server.Command) int64 {
+	entries := int64(poppedItemsMax)
+	if count, _ := parseInteger(c.Arg(4)); count > 0 && keyword(c.Arg(3)) == "count" {
+		entries = min(count, entries) * int64(c.Len()/2) // the count is per stream
+	}
+	return entries * storedWordBytes
+}
+
+// allocationCache remembers the most that each script has stored in one call. Assuming the worst of all scripts would allow only one
+// per log entry. It is local to the process, and affects only when a command is proposed.
+type allocationCache struct {
+	seed  maphash.Seed
+	slots [4096]atomic.Pointer[scriptAllocation]
+}
+
+type scriptAllocation struct {
+	hash  uint64 // of the source, the digest or the function name
+	bytes int64
+}
+
+var scriptAllocations = allocationCache{seed: maphash.MakeSeed()}
+
+func (a *allocationCache) estimate(c server.Command) int64 {
+	hash := maphash.Bytes(a.seed, c.Bytes(0))
+	if known := a.slots[hash%uint64(len(a.slots))].Load(); known != nil && known.hash == hash {
+		return known.bytes
+	}
+	return math.MaxInt64
+}
+
+func (a *allocationCache) record(c server.Command, bytes int64) {
+	hash := maphash.Bytes(a.seed, c.Bytes(0))
+	slot := &a.slots[hash%uint64(len(a.slots))]
+	if known := slot.Load(); known == nil || known.hash != hash || known.bytes < bytes {
+		slot.Store(&scriptAllocation{hash, bytes})
+	}
+}
+
+// deepCopy returns a collection that shares no memory with c. Keys must not share memory: they stop doing so when a snapshot is loaded,
+// so a state that is within the memory limit could exceed it after a restart.
+func (r *request) deepCopy(c collection) collection {
+	encoded := bytes.NewBuffer(make([]byte, 0, encodedBytes(c)))
+	out := &writer{Writer: bufio.NewWriter(encoded)}
+	c.write(out)
+	_ = out.Flush() // cannot fail
+	r.countAllocation(encoded.Len() + elementCount(c)*elementOverhead)
+	clone := c.empty()
+	clone.read(&reader{Reader: bufio.NewReader(encoded)})
+	*clone.past() = *c.past()
+	return clone
+}
