@@ -16,6 +16,9 @@ import (
 // 320 MiB of arguments that its remaining steps pay for.
 const scriptResidentMax = 600
 
+// shortArgumentsResidentMax is the lower limit for scripts whose arguments have at most 32 MiB.
+const shortArgumentsResidentMax = 544
+
 // These use most of the memory of a script, so that what follows comes on top of it.
 const (
 	fill         = "local held = ('x'):rep(240 * 2^20) "
@@ -94,8 +97,12 @@ func BenchmarkScriptMemory(b *testing.B) {
 				peak = max(peak, residentGrowth(b, s[1]))
 			}
 			b.ReportMetric(float64(peak), "peak-MiB")
-			if peak > scriptResidentMax {
-				b.Errorf("the script took %d MiB, want at most %d", peak, scriptResidentMax)
+			limit := shortArgumentsResidentMax
+			if strings.HasPrefix(s[0], "long ") || strings.HasPrefix(s[0], "half ") {
+				limit = scriptResidentMax
+			}
+			if peak > limit {
+				b.Errorf("the script took %d MiB, want at most %d", peak, limit)
 			}
 		})
 	}
