@@ -114,8 +114,8 @@ type memberPosition struct {
 	Restoring   bool   `json:"restoring,omitempty"`
 }
 
-// isNear reports whether a member is close enough behind the leader to get a vote.
-func (p memberPosition) isNear() bool {
+// isCaughtUp reports whether a member is close enough behind the leader to get a vote.
+func (p memberPosition) isCaughtUp() bool {
 	return p.Entries <= closeEntries && p.Bytes <= closeBytes && p.Connected && p.Replicating && !p.Restoring
 }
 

@@ -313,7 +313,7 @@ func (o *operation) notice() {
 		}
 	}
 	for _, p := range o.positions {
-		if !p.isNear() {
+		if !p.isCaughtUp() {
 			delete(o.close, p.ID)
 		} else if o.close[p.ID].IsZero() {
 			o.close[p.ID] = time.Now()

@@ -150,7 +150,7 @@ func (r *rejoiner) reportOf(a controlAnswer) drive.GroupReport {
 			report.Connected = append(report.Connected, p.ID)
 		}
 		if p.ID == n.id() {
-			report.CaughtUp = p.isNear()
+			report.CaughtUp = p.isCaughtUp()
 		}
 	}
 	return report

@@ -62,7 +62,8 @@ func (n *Node) ID() uint64 { return n.replica.Load().id }
 func (n *Node) Wal() *wal.Log { return n.replica.Load().wal }
 
 // OpenLog opens the node's log, and finds out which cluster it belongs to. hasPeers says that other nodes may have the data. If so,
-// a log that is missing or corrupted is no error: the replica is retired.
+// a log that is corrupted, or missing next to other data, is no error: the replica is retired. An empty directory gets a log
+// without a UUID, and Rejoin continues from there.
 func (n *Node) OpenLog(hasPeers bool) error {
 	log, err := n.openOwnLog(hasPeers)
 	damage, isDamage := errors.AsType[*wal.DamageError](err)

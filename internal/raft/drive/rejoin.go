@@ -40,7 +40,8 @@ const (
 //
 // A member that has lost its disk takes these steps:
 //
-//  1. Empty. Its groups wait. The other members keep dialling its address. It rejects them, but their hellos tell it of the cluster.
+//  1. Empty. Its groups wait. It does not bootstrap, because that needs all initial members to report empty directories. They keep
+//     dialling its address. It rejects their connections, but their hellos tell it of the cluster.
 //  2. Retiring. It adopts the cluster's UUID, draws a replica ID, and connects: peers accept any new ID with their UUID.
 //  3. Resetting. It creates a log with that identity. Its groups then start empty.
 //  4. Active. At each tick, inspectGroups asks the leaders to add it as a learner, and later to make it a voter.
@@ -251,7 +252,7 @@ func (r *Rejoin) stepEmpty() RejoinState {
 	switch {
 	case cluster == nil && n.Join: // wait to be added
 	case cluster == nil:
-		r.bootstrap()
+		r.bootstrap() // does nothing while another initial member is silent or has data
 	case !n.isEmpty(): // wait until the program has started a group, which may find a state on disk
 	case n.Join:
 		r.drawID(&cluster.Identity)

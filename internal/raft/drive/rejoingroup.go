@@ -185,11 +185,14 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	isDialled := r.isDialledFor(d)
 	p.isExpected = isListed || isDialled || r.groups.isAdmitted
 	obstacle := r.obstacle(report, p.isExpected)
-	if len(predecessors(d, self)) > 0 {
+	hasPredecessor := len(predecessors(d, self)) > 0
+	isAddedByOperator := obstacle == needsOperator && isListed && !report.CaughtUp
+	switch {
+	case !hasPredecessor:
+	case obstacle == "" || isAddedByOperator:
 		p.waits = catchingUp
-		if obstacle != "" && (obstacle != needsOperator || !isListed || report.CaughtUp) { // else an operator is adding it
-			p.waits = obstacle
-		}
+	default:
+		p.waits = obstacle
 	}
 	before := g.progress.Swap(&p)
 	if p.waits != "" && (before == nil || before.waits != p.waits) {
@@ -198,7 +201,7 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 
 	wasListed := !replicaid.IsRandom(self) || g.NodeRemoved() || IsMember(applied.State, self)
 	delete(r.groups.replaced, g.ID)
-	if p.state == joining && p.waits != "" && wasListed && isDialled {
+	if p.state == joining && hasPredecessor && wasListed && isDialled {
 		r.groups.replaced[g.ID] = true
 	}
 	if obstacle != "" || r.isReplaced() {

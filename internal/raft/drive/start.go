@@ -165,7 +165,7 @@ func (g *Group) markBegun() {
 	g.Begun.Store(true)
 }
 
-// newCore makes the core of the group on its log. begins says that the group is being founded.
+// newCore makes the core of the group on its log. begins says that the group is being bootstrapped.
 func (d *Driver) newCore(state wal.State, begins bool) (*replica.Replica, error) {
 	o, members := &d.Node.Options, d.Applier.Membership()
 	return replica.New(replica.Config{
