@@ -284,10 +284,11 @@ func (r *Rejoin) obstacle(report *GroupReport, isExpected bool) string {
 	return ""
 }
 
-// isReplaced reports whether another replica has taken this one's place in some group, and no group seems to list this one.
+// isReplaced reports whether another replica has taken this one's place in every group, as far as this node knows.
 //
 // All groups share the log. So a replica that any group still lists keeps its log and its ID, and rejoins the other groups. That is
-// safe because the log is intact: Raft sees a removed member that is added again.
+// safe because the log is intact: Raft sees a removed member that is added again. A replica also keeps its log if some group has removed
+// its member: the nodes of that group may refuse it, and would never confirm that they can spare the log.
 func (r *Rejoin) isReplaced() bool {
 	if len(r.groups.replaced) == 0 {
 		return false
@@ -299,9 +300,9 @@ func (r *Rejoin) isReplaced() bool {
 		}
 		applied := g.Applier.Membership()
 		if p := g.progress.Load(); p != nil && p.version >= applied.Version {
-			isOut[g.ID] = p.state <= joining
+			isOut[g.ID] = p.state == joining
 		} else {
-			isOut[g.ID] = !IsMember(applied.State, n.ID())
+			isOut[g.ID] = stateIn(applied.State, n.ID()) == joining
 		}
 	})
 	log := n.Wal() // it also has the groups that the program has not started yet

@@ -37,7 +37,7 @@ func (k rejoiner) applies(members *pb.ConfState) {
 	k.Applier.publish()
 }
 
-// after returns the step threjoining asks for so many ticks later, in the words of raft: v makes a voter, l a learner, r removes.
+// after returns the step that the replica asks for so many ticks later, in the words of raft: v makes a voter, l a learner, r removes.
 func (k rejoiner) after(ticks int64, l leaderView) string {
 	k.Node.Peers.now.Add(ticks)
 	r := k.rejoin
@@ -215,5 +215,21 @@ func TestReplicaOfARemovedMemberWaitsToBeAdded(t *testing.T) {
 	k.after(0, look(voters(2, 3)))
 	if err := k.Absence(); errors.Is(err, ErrNewDisk) || !errors.Is(err, ErrNotAdded) || !strings.Contains(err.Error(), "does not have node 1 yet") {
 		t.Errorf("the node says %q", err)
+	}
+}
+
+// The nodes of a group that has removed the member may refuse it, so a survey of that group might never end.
+func TestReplicaKeepsItsLogIfOneGroupHasRemovedItsMember(t *testing.T) {
+	for isReplaced, members := range map[bool]*pb.ConfState{true: voters(2, 3, newDisk), false: voters(2, 3)} {
+		k := newRejoiner(t, 1)
+		k.rejoin.groups.replaced[k.ID+1] = true
+		k.applies(members)
+		if got := k.rejoin.isReplaced(); got != isReplaced {
+			t.Errorf("after it has applied %v, isReplaced = %t", members, got)
+		}
+		k.after(0, look(members))
+		if got := k.rejoin.isReplaced(); got != isReplaced {
+			t.Errorf("after the leader has reported %v, isReplaced = %t", members, got)
+		}
 	}
 }

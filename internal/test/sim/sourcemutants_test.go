@@ -251,7 +251,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/survey.go", "!replicaid.Same(leader, n.Member)", "replicaid.Member(leader) != 0"}},
 		under(faultFlip).with(rejoining(3, 1), elections(200, 10), smallSegments, pace(1000, 50))},
 	{"log with entries deleted instead of renamed", []mutanttest.Edit{
-		{"internal/raft/drive/directory.go", "if !p.hasData {", "if true {"}},
+		{"internal/raft/drive/identity.go", "if !p.hasData {", "if true {"}},
 		under(faultFlip).with(rejoining(3, 1), smallSegments, pace(500, 200))},
 	{"replica replaced although it is heard", []mutanttest.Edit{
 		{"internal/raft/drive/rejoingroup.go", "case slices.ContainsFunc(others, isConnected):", "case false && isConnected(0):"},
@@ -325,7 +325,7 @@ var sourceMutants = []sourceMutant{
 			"return false && replicaid.Same(peer, id)"}},
 		under(faultEarly, faultKill).with(rejoining(3, 4), lossy, pace(5000, 1000))},
 	{"progress: a wiped node does not join the cluster that dials it", []mutanttest.Edit{
-		{"internal/raft/drive/bootstrap.go", "if s == nil || !s.Lists {", "if s == nil || !n.Join {"}},
+		{"internal/raft/drive/rejoin.go", "if s == nil || !s.Lists {", "if s == nil || !n.Join {"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"no conflict: a missing origin differs from a stored one", []mutanttest.Edit{
 		{"internal/raft/drive/cluster.go", "i.Origin != \"\" && other.Origin != \"\" && ", ""}},
