@@ -63,7 +63,7 @@ func (s CommandSpec) Frees() CommandSpec {
 
 // Allocates declares that a write may grow the state by far more than its own size. estimate returns an upper bound in bytes, or
 // math.MaxInt64 if it knows none. A leader with a memory limit delays such a write while those in flight may fill its memory.
-// estimate must be fast, and may be called concurrently. It affects no result, so it need not be deterministic.
+// estimate must be fast, and may be called concurrently. It affects no result, so it need not be deterministic. A panic counts as no bound.
 func (s CommandSpec) Allocates(estimate func(Command) int64) CommandSpec {
 	s.spec.Allocates = new(func(w commands.Words) int64 { return estimate(Command{w}) })
 	return s

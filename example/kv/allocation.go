@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"fmt"
 	"hash/maphash"
 	"math"
 	"sync/atomic"
@@ -44,11 +45,12 @@ func highestOffset(c server.Command) (offset int64) {
 
 // pendingBytes bounds the pending entries that XREADGROUP adds.
 func pendingBytes(c server.Command) int64 {
-	entries := int64(poppedItemsMax)
-	if count, _ := parseInteger(c.Arg(4)); count > 0 && keyword(c.Arg(3)) == "count" {
-		entries = min(count, entries) * int64(c.Len()/2) // the count is per stream
+	x := streamRead{request: &request{Command: c}}
+	if x.options() != nil {
+		return 0
 	}
-	return entries * storedWordBytes
+	streams := int64(c.Len()-x.firstKey) / 2
+	return min(x.count, poppedItemsMax) * streams * storedWordBytes
 }
 
 // allocationCache remembers the most that each script has stored in one call. Assuming the worst of all scripts would allow only one
@@ -63,12 +65,15 @@ type scriptAllocation struct {
 	bytes int64
 }
 
+// scriptEstimateMin limits a burst of a script that has stored little so far. The estimate is a heuristic, not an upper bound.
+const scriptEstimateMin = 256 << 10
+
 var scriptAllocations = allocationCache{seed: maphash.MakeSeed()}
 
 func (a *allocationCache) estimate(c server.Command) int64 {
 	hash := maphash.Bytes(a.seed, c.Bytes(0))
 	if known := a.slots[hash%uint64(len(a.slots))].Load(); known != nil && known.hash == hash {
-		return known.bytes
+		return max(known.bytes, scriptEstimateMin)
 	}
 	return math.MaxInt64
 }
@@ -90,7 +95,11 @@ func (r *request) deepCopy(c collection) collection {
 	_ = out.Flush() // cannot fail
 	r.countAllocation(encoded.Len() + elementCount(c)*elementOverhead)
 	clone := c.empty()
-	clone.read(&reader{Reader: bufio.NewReader(encoded)})
+	in := &reader{Reader: bufio.NewReader(encoded)}
+	clone.read(in)
+	if in.err != nil {
+		panic(fmt.Sprintf("kv: a collection cannot be decoded from its own encoding: %v", in.err))
+	}
 	*clone.past() = *c.past()
 	return clone
 }

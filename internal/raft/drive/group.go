@@ -37,6 +37,8 @@ type Group struct {
 	Lifecycle
 	time       clocks.Replicated
 	standstill standstill
+	// reservedMemory is the sum of Call.reservedMemory over the calls of this group.
+	reservedMemory atomic.Int64
 }
 
 // Wal returns the group's part of the node's log.

@@ -19,7 +19,7 @@ type Memory struct {
 	// Allocates returns how many bytes a command may allocate beyond its own size; nil = no memory is reserved.
 	Allocates func(command []byte) int64
 	// Reserve and Unreserve count these bytes while the command is in flight. Reserve reports false if it has to wait.
-	Reserve   func(bytes int64) bool
+	Reserve   func(bytes, groupBytes int64) bool
 	Unreserve func(bytes int64)
 
 	fullPeer atomic.Uint64 // a live member that is short of memory, as of the last tick; 0 = none
@@ -58,7 +58,8 @@ func (n *Node) reserveMemory(p replica.Proposal) (mustWait bool, err error) {
 	if bytes <= 0 {
 		return false, nil
 	}
-	if n.Memory.Reserve(bytes) {
+	if n.Memory.Reserve(bytes, c.Group.reservedMemory.Load()) {
+		c.Group.reservedMemory.Add(bytes)
 		c.reservedMemory = bytes
 	}
 	return c.reservedMemory == 0, n.checkMemory(c)
@@ -68,6 +69,7 @@ func (n *Node) reserveMemory(p replica.Proposal) (mustWait bool, err error) {
 func (c *Call) unreserveMemory() {
 	if c.reservedMemory > 0 {
 		c.Group.Node.Memory.Unreserve(c.reservedMemory)
+		c.Group.reservedMemory.Add(-c.reservedMemory)
 		c.reservedMemory = 0
 	}
 }

@@ -96,8 +96,19 @@ func TestReservations(t *testing.T) {
 	} {
 		m.measure = func() usage { return usage{30 * percent, step.total * percent} }
 		m.Unreserve(step.finished * percent)
-		if got := m.Reserve(step.bytes * percent); got != step.want {
+		if got := m.Reserve(step.bytes*percent, m.reserved); got != step.want {
 			t.Errorf("%s: got %v", step.name, got)
 		}
+	}
+}
+
+func TestStalledGroupBlocksNoOtherGroup(t *testing.T) {
+	const limit = 10 << 30
+	m := NewMonitor(limit, slog.New(slog.DiscardHandler))
+	if !m.Reserve(limit, 0) || !m.Reserve(1, 0) {
+		t.Error("the first command of a group waits")
+	}
+	if m.Reserve(1, 1) {
+		t.Error("its second command does not wait")
 	}
 }

@@ -81,11 +81,16 @@ func (m *Monitor) Observe() {
 
 // Reserve counts the bytes that a command may allocate, until Unreserve. It reports false if the command has to wait for earlier ones,
 // or for a collection. The last reservation may exceed the free memory: it is an upper bound, and most commands stay far below it.
-func (m *Monitor) Reserve(bytes int64) bool {
+//
+// groupBytes is what the command's group has reserved. A group without a reservation does not wait for other groups, which may stall.
+func (m *Monitor) Reserve(bytes, groupBytes int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	total, collectAt := m.updateLocked()
-	if total += m.reserved; total > collectAt && total+bytes > m.share(reservePercent) {
+	if groupBytes > 0 {
+		total += m.reserved
+	}
+	if total > collectAt && total+bytes > m.share(reservePercent) {
 		return false
 	}
 	m.reserved += bytes

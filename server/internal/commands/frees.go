@@ -33,7 +33,14 @@ func (t Table) Allocates(limit int64) func(command []byte) int64 {
 	if limit == 0 {
 		return nil
 	}
-	return func(command []byte) int64 { return t.allocates(command, limit) }
+	return func(command []byte) (bytes int64) {
+		defer func() {
+			if recover() != nil { // the service's estimate must not stop the event loop
+				bytes = limit
+			}
+		}()
+		return t.allocates(command, limit)
+	}
 }
 
 func (t Table) allocates(command []byte, limit int64) (bytes int64) {
