@@ -41,9 +41,9 @@ func TestPubSubCountsWhileTheLeaderIsKilled(t *testing.T) {
 // TestUpgradeCountsNoSubscriberOnAnOlderNode also wants the older node unharmed by the question.
 func TestUpgradeCountsNoSubscriberOnAnOlderNode(t *testing.T) {
 	c, _ := releasedCluster(t)
-	c.Nodes[0].Program, c.Nodes[1].Program = proctest.Self(t), proctest.Self(t)
 	c.StartAll()
 	c.Ready()
+	restartWith(t, c, proctest.Self(t), c.Nodes[:2]...)
 	newDialog(t, c.Nodes[0]).say(`subscribe a = ["subscribe"`)
 	awaitSubscribers(t, c, c.Nodes[1], 1)
 	afterSelect(t, c.Nodes[2], 0, "set k one")

@@ -165,7 +165,7 @@ func TestFirstWritesFindDatabases(t *testing.T) {
 	c := proctest.New(t, proctest.Self(t), 2, "[limits]\nrequest_timeout = \"1m\"\n")
 	first := c.Nodes[0]
 	c.Start(first)
-	first.AwaitNotReady("the data directory is new")
+	first.AwaitNotReady("waiting for the bootstrap")
 	d := newDialog(t, first).say("select 1 = OK", "set k one")
 	c.Start(c.Nodes[1])
 	d.say("= OK", "select 0 = OK", "get k = (nil)")
@@ -176,7 +176,7 @@ func TestSelectWithoutALeader(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 2, "[limits]\nrequest_timeout = \"200ms\"\n")
 	c.Start(c.Nodes[0])
-	c.Nodes[0].AwaitNotReady("the data directory is new")
+	c.Nodes[0].AwaitNotReady("waiting for the bootstrap")
 	d := newDialog(t, c.Nodes[0]).say("select 3\r\nflushdb = (error) CLUSTERDOWN")
 	if rest, _ := io.ReadAll(d.in); len(rest) > 0 { // the end may be a reset
 		t.Errorf("FLUSHDB is answered with %q", rest)

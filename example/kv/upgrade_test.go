@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -28,13 +31,16 @@ func releasedCluster(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
 }
 
 // releaseHasDatabases reports whether the release has separate databases, as 0.3 and later ones do.
-func releaseHasDatabases(t *testing.T) bool {
+func releaseHasDatabases(t *testing.T) bool { return releaseContains(t, "partdb") }
+
+// releaseContains reports whether the binary of the release contains a text.
+func releaseContains(t *testing.T, text string) bool {
 	t.Helper()
 	program, err := os.ReadFile(*released)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return bytes.Contains(program, []byte("partdb"))
+	return bytes.Contains(program, []byte(text))
 }
 
 // clusterWithoutDatabases is releasedCluster for tests of the releases in which SELECT 0 and SELECT 1 have the same keys.
@@ -125,6 +131,7 @@ func TestUpgradeKeepsNumbers(t *testing.T) {
 func upgradeDowngradeAndRestore(t *testing.T, c *proctest.Cluster, o *proctest.Operator, step func(*proctest.Node, string)) {
 	for i, n := range c.Nodes {
 		restartWith(t, c, proctest.Self(t), n)
+		o.Run("status --wait --config", c.Config) // mixed releases are no conflict
 		step(n, fmt.Sprint("up", i))
 	}
 	for i, n := range c.Nodes {
@@ -201,18 +208,50 @@ func TestUpgradeAndPart(t *testing.T) {
 	wantNumbers(t, c, parted)
 }
 
-// TestUpgradeOfAMixedBeginning bootstraps a cluster with both programs. It has databases only if the release has them.
-func TestUpgradeOfAMixedBeginning(t *testing.T) {
+// TestUpgradeOfAMixedBootstrap starts empty nodes with both programs. The release cannot agree on a UUID, so the cluster bootstraps
+// once all nodes are restarted with the new program.
+func TestUpgradeOfAMixedBootstrap(t *testing.T) {
 	c, _ := releasedCluster(t)
 	c.Nodes[0].Program, c.Nodes[1].Program = proctest.Self(t), proctest.Self(t)
 	c.StartAll()
+	for _, n := range c.Nodes[:2] {
+		c.Await("the node has met the release", func() bool {
+			return slices.ContainsFunc(n.Report().Peers, func(p admin.Peer) bool {
+				return p.ID == 3 && (p.Connected || strings.Contains(p.LastError, "refused by node"))
+			})
+		})
+	}
+	for _, n := range c.Nodes {
+		c.Kill(n)
+		setProgram(c, n, proctest.Self(t))
+	}
+	c.StartAll()
 	c.Ready()
 	afterSelect(t, c.Nodes[0], 1, "set k one")
-	want := map[int]string{0: `"one"`, 1: `"one"`}
-	if releaseHasDatabases(t) {
-		want[0] = "(nil)"
+	wantNumbers(t, c, map[int]string{0: "(nil)", 1: `"one"`})
+}
+
+// TestUpgradeRestoresABackupOfTheRelease also checks that a backup of the upgraded cluster may overwrite one of the release.
+func TestUpgradeRestoresABackupOfTheRelease(t *testing.T) {
+	c, o := releasedCluster(t)
+	if !releaseContains(t, "/v1/backup") {
+		t.Skip("this release has no backups")
 	}
-	wantNumbers(t, c, want)
+	c.StartAll()
+	c.Ready()
+	afterSelect(t, c.Nodes[0], 0, "set k old")
+	kept, overwritten := filepath.Join(t.TempDir(), "kept"), filepath.Join(t.TempDir(), "overwritten")
+	o.Run("backup --output", kept, "--config", c.Config)
+	o.Run("backup --output", overwritten, "--config", c.Config)
+	restartWith(t, c, proctest.Self(t), c.Nodes...)
+	o.Run("backup --output", overwritten, "--config", c.Config)
+	for _, n := range c.Nodes {
+		c.Wipe(n)
+	}
+	c.Restore(o, kept)
+	c.StartAll()
+	c.Ready()
+	wantNumbers(t, c, map[int]string{0: `"old"`})
 }
 
 // TestUpgradeWhileAnOlderMemberIsDown wants no databases parted without a member's word, even in a cluster that has had no write.
