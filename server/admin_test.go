@@ -179,7 +179,7 @@ func TestWithoutALeader(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		_, cfg := open(t, counterService, aloneConfig)
 		status, body := get(t, cfg, "/readyz")
-		if status != http.StatusServiceUnavailable || !strings.Contains(body, "other members") {
+		if status != http.StatusServiceUnavailable || !strings.Contains(body, "no response from nodes 2 3") {
 			t.Errorf("/readyz: %d %q, want 503 and the reason", status, body)
 		}
 		if _, body := get(t, cfg, "/status"); !strings.Contains(body, `"not_ready": "`) {

@@ -141,10 +141,13 @@ func TestNodeWithANewLogIsNoProxyOfAnotherCluster(t *testing.T) {
 		serve(t, lost, groupsService)
 		await(t, "the node has met the other cluster", func() bool {
 			s := statusOf(t, lost)
-			return s.NewDisk && strings.Contains(s.NotReady, "two machines have one id")
+			return s.NewDisk && slices.ContainsFunc(s.Peers, func(p admin.Peer) bool { return strings.Contains(p.LastError, "wrong cluster") })
 		})
 		time.Sleep(10 * lost.Raft.ReplaceAfter)
-		dial(t, lost).expect("incr\r\n", noMember)
+		if s := statusOf(t, lost); s.UUID != "" {
+			t.Errorf("the node has joined cluster %s, which does not dial it", s.UUID)
+		}
+		dial(t, lost).expect("incr\r\n", "-CLUSTERDOWN no leader in time; not applied, try again")
 		dial(t, others[0]).expect("get\r\n", ":0")
 		if m := statusOf(t, others[0]).Groups[0].Membership; len(m.NewDisks) > 0 || !slices.Contains(m.Voters, statusOf(t, others[2]).Self) {
 			t.Errorf("the members of the other cluster are %+v", m)
