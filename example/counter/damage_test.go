@@ -158,7 +158,7 @@ func TestMissingSegmentIsFetchedFromPeers(t *testing.T) {
 	if err := os.Remove(files[len(files)-1]); err != nil {
 		t.Fatal(err)
 	}
-	wholeAgain(t, c, k, "new log begun", n)
+	wholeAgain(t, c, k, "new log created", n)
 }
 
 func TestTwoNodesDamagedInDifferentPlaces(t *testing.T) {

@@ -45,12 +45,12 @@ func TestNodeWithoutTheEndOfItsLogWaits(t *testing.T) {
 			c.Start(damaged)
 			c.Start(behind)
 			// It names the members that it waits for once the third one has answered.
-			mustSay(t, damaged.AwaitNotReady("without this node (no answer"), "nothing is changed")
+			mustSay(t, damaged.AwaitNotReady("without this node (no response"), "nothing is changed")
 			damaged.AwaitNotReady("connect recover")
 			if hasEndedLog(t, damaged) {
 				t.Error("the node has put its log aside while no majority goes on without it")
 			}
-			wholeAgain(t, c, k, "new log begun", damaged)
+			wholeAgain(t, c, k, "new log created", damaged)
 			if !hasEndedLog(t, damaged) {
 				t.Error("the node has not kept the log that it gave up")
 			}
