@@ -138,7 +138,8 @@ const lostTimeouts = 2
 // MayRefuse returns a function that reports whether this node may now refuse the connections of a peer whose removal it has seen.
 //
 // The peer may have been added again in entries that this node lacks, and may be the only node that can win an election or send
-// those entries. So this node refuses only while its groups have leaders, and never refuses one of those leaders.
+// those entries. It may also lead a group that has yet to add this node. So this node refuses only while its groups have leaders,
+// and never refuses one of those leaders.
 func (n *Node) MayRefuse() func(peer uint64) bool {
 	var leaders []uint64
 	isLost, hasLeader := false, false
@@ -153,7 +154,7 @@ func (n *Node) MayRefuse() func(peer uint64) bool {
 		switch {
 		case leader != raft.None, n.Peers.Ticks()-g.LeaderSince.Load() < int64(lostTimeouts*n.ElectionTicks):
 			hasLeader = true
-		case !g.NodeRemoved() && IsMember(g.Applier.Membership().State, n.ID()), g.onlyRefused():
+		case !g.NodeRemoved(), g.onlyRefused():
 			isLost = true
 		}
 	})

@@ -12,6 +12,7 @@ func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
 	type state struct {
 		leader uint64
 		isLeft bool // this node has left the group
+		isNew  bool // the group has not added this node yet
 	}
 	for name, test := range map[string]struct {
 		groups []state
@@ -24,11 +25,15 @@ func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
 		"one group has no leader":   {[]state{{leader: 2}, {leader: raft.None}}, 20, false},
 		"the removed member leads":  {[]state{{leader: 2}, {leader: removed}}, 100, false},
 		"this node has left one":    {[]state{{leader: 2}, {isLeft: true}}, 100, true},
+		"this node is to join one":  {[]state{{leader: 2}, {isNew: true}}, 100, false},
 		"this node has left it all": {[]state{{isLeft: true}}, 100, false},
 	} {
 		var first *testMember
 		for _, s := range test.groups {
 			c := newTestMember(t)
+			if s.isNew {
+				rejoiner{Driver: c.Driver}.applies(voters())
+			}
 			c.Leader.Store(s.leader)
 			c.Applier.removalApplied.Store(s.isLeft)
 			if first == nil {
