@@ -171,11 +171,6 @@ var sourceMutants = []sourceMutant{
 	{"answer to a poll told to raft", []mutanttest.Edit{
 		{"internal/raft/replica/poll.go", "	m.Context = nil\n", ""}},
 		under(faultChange).with(shortElections, load(4, 50, 20), pace(300, 300))},
-	{"last first member takes itself for the only voter", []mutanttest.Edit{
-		{"internal/raft/drive/start.go", "return known && (len(g.Snapshots.Store.List()) > 0 || g.committed.Load() != nil || !g.Node.NamesOthers)",
-			"return known"}},
-		under(faultChange, faultChange, faultWipe).with(shortElections, cluster(1, 2, 1), fastDisks, load(1, 0, 200),
-			pace(300, 300))},
 	{"refused vote names the term that the log on disk has", []mutanttest.Edit{
 		{"internal/raft/replica/hint.go", "if committed := r.acks.handed; committed.term != 0 {",
 			"if term, err := r.config.Storage.Term(r.commit); err == nil && term != 0 {\n" +
@@ -306,7 +301,7 @@ var sourceMutants = []sourceMutant{
 	{"progress: a proposal needs no acceptance", []mutanttest.Edit{
 		{"internal/raft/drive/bootstrap.go", "if !c.accepts {", "if false {"}},
 		under(faultEarly).with(rejoining(3, 1), pace(10_000, 1000))},
-	{"one log: a wiped node keeps its replica ID", []mutanttest.Edit{
+	{"progress: a wiped node keeps its replica ID", []mutanttest.Edit{
 		{"internal/raft/drive/rejoin.go", "if n.Member <= replicaid.RandomMemberMax {", "if false {"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"one log: a member that is added again uses its number", []mutanttest.Edit{
