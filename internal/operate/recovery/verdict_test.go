@@ -13,7 +13,8 @@ import (
 
 // survivor is a stopped member with groups 1, 2, … that end at these positions.
 func survivor(id uint64, voters []uint64, ends ...recovery.Position) *recovery.Survivor {
-	s := &recovery.Survivor{ID: replicaid.Member(id), ReplicaID: id, Cluster: "test", Dir: fmt.Sprint("data/", id), Groups: map[uint64]*recovery.Group{}}
+	s := &recovery.Survivor{ID: replicaid.Member(id), ReplicaID: id, Cluster: "test", Dir: fmt.Sprint("data/", id),
+		Groups: map[uint64]*recovery.Group{}}
 	for i, last := range ends {
 		s.Groups[uint64(i+1)] = &recovery.Group{Last: last, Term: last.Term, Commit: last.Index - 1,
 			State: recovery.Members(voters, nil, nil)}

@@ -43,7 +43,8 @@ func bootstrapUnmounted(d *drill) {
 
 func conflictRows() []row {
 	return []row{
-		{situation: overview.TwoClusters, cause: bootstrapUnmounted, says: "restart its nodes on their former directories", byHand: restoreFiles},
+		{situation: overview.TwoClusters, cause: bootstrapUnmounted, says: "restart its nodes on their former directories",
+			byHand: restoreFiles},
 		{situation: overview.TwoClusters, variant: "one disk is left", cause: bootstrapUnmounted, says: "run connect recover",
 			byHand: func(d *drill) {
 				kill(1, 2, 3)(d)
