@@ -66,3 +66,30 @@ func (p *program) setsField(use *ast.Ident) bool {
 	}
 	return e != ast.Expr(use) && !is[*ast.CallExpr](p.parent[e]) && slices.Contains(p.targets(p.parent[e], 0), e)
 }
+
+// ReceiverChange is a change to a field of a value receiver.
+type ReceiverChange struct {
+	Method, Receiver, Field, Place string
+	// IsCall is set for a call of the field's Set or Delete method, and unset for an assignment.
+	IsCall bool
+}
+
+// ReceiverChanges returns the changes that a method makes to its receiver, if that is a value of the named type.
+func (s *Source) ReceiverChanges(method Func, typeName string) (changes []ReceiverChange) {
+	d, _ := s.find(method).(*ast.FuncDecl)
+	if d == nil || d.Recv == nil || len(d.Recv.List[0].Names) == 0 || types.ExprString(d.Recv.List[0].Type) != typeName {
+		return nil
+	}
+	for _, use := range s.uses[s.object(d.Recv.List[0].Names[0])] {
+		field, ok := s.parent[use].(*ast.SelectorExpr)
+		if !ok {
+			continue
+		}
+		isCall := matches(s.selected(field.Sel), "Set Delete")
+		isAssigned := slices.Contains(s.targets(enclosing[ast.Stmt](s.program, field), 0), ast.Expr(field))
+		if isCall || isAssigned {
+			changes = append(changes, ReceiverChange{d.Name.Name, use.Name, field.Sel.Name, s.shortPlace(use), isCall})
+		}
+	}
+	return changes
+}

@@ -217,7 +217,7 @@ func (p *program) receiver(c *ast.CallExpr) ast.Expr {
 func (p *program) bindings(c *ast.CallExpr) iter.Seq2[types.Object, ast.Expr] {
 	return func(yield func(types.Object, ast.Expr) bool) {
 		f, args := p.funcs[p.object(c.Fun)], c.Args
-		if f == nil {
+		if f == nil || len(f.params) == 0 {
 			return
 		}
 		if x := p.receiver(c); x != nil {

@@ -5,45 +5,29 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-)
 
-// cause is a kind of input that differs between nodes.
-type cause int
-
-const (
-	byClock cause = iota
-	byTimer
-	byRandom
-	byMapOrder
-	byGoroutine
-	byVariable
-	byAddress
-	byMemory
-	byZone
-	byProcess
-	byEnvironment
-	byOutside
+	"github.com/connectraft/connect/internal/vet"
 )
 
 // advice has the name of each cause, and what to do about it.
-var advice = map[cause][2]string{
-	byClock: {"the clock: time.Now, time.Since or time.Until",
+var advice = map[vet.Cause][2]string{
+	vet.ByClock: {"the clock: time.Now, time.Since or time.Until",
 		"Nodes apply a command at different moments, and again after a restart. Use meta.Time."},
-	byTimer: {"a timer", "Only commands may change the state. Give it the methods of statemachine.Waker to act at a deadline."},
-	byRandom: {"a random number",
+	vet.ByTimer: {"a timer", "Only commands may change the state. Give it the methods of statemachine.Waker to act at a deadline."},
+	vet.ByRandom: {"a random number",
 		"Let the client draw it and pass it as an argument, or keep a counter or the seed of a generator in the state."},
-	byMapOrder:  {"the order of a Go map", "Use a statemachine.Map, or range over slices.Sorted(maps.Keys(m))."},
-	byGoroutine: {"a goroutine or a select", "Do the work in the command itself, in a fixed order."},
-	byVariable: {"a package-level variable",
+	vet.ByMapOrder:  {"the order of a Go map", "Use a statemachine.Map, or range over slices.Sorted(maps.Keys(m))."},
+	vet.ByGoroutine: {"a goroutine or a select", "Do the work in the command itself, in a fixed order."},
+	vet.ByVariable: {"a package-level variable",
 		"It is not in snapshots, and starts anew with each process. Make it a field of the state."},
-	byAddress: {"the address of a pointer", "Use an id from a counter in the state."},
-	byMemory: {"memory of the command that the state keeps",
+	vet.ByAddress: {"the address of a pointer", "Use an id from a counter in the state."},
+	vet.ByMemory: {"memory of the command that the state keeps",
 		"A node reuses that memory after Apply. Copy what you keep, with bytes.Clone or string(b)."},
-	byZone: {"the local time zone", "Call .UTC() on what time.Unix and time.Parse return, and do not use time.Local."},
-	byProcess: {"something that differs between processes: the process id, the host, or a package-level variable that is set at the start",
+	vet.ByZone: {"the local time zone", "Call .UTC() on what time.Unix and time.Parse return, and do not use time.Local."},
+	vet.ByProcess: {"something that differs between processes: the process id, the host, or a package-level variable that is set at the start",
 		"Pass it as an argument, or keep it in the state."},
-	byEnvironment: {"an environment variable", "It may differ between nodes. Set the value with a write, and keep it in the state."},
-	byOutside: {"a file, the network or another program",
+	vet.ByEnvironment: {"an environment variable", "It may differ between nodes. Set the value with a write, and keep it in the state."},
+	vet.ByOutside: {"a file, the network or another program",
 		"Every node runs a write, and runs it again after a restart. Let a client do this, and pass the result as an argument."},
 }
 
@@ -64,31 +48,31 @@ func (c *check) explain(d *divergence) error {
 			break
 		}
 	}
-	if causes[0] != byMemory && (causes[0] != byClock || !c.hasClock) {
+	if causes[0] != vet.ByMemory && (causes[0] != vet.ByClock || !c.hasClock) {
 		d.got.variation.name = otherCopy.name // its variation is not the cause
 	}
 	return c.report(d, causes)
 }
 
 // experiment returns the causes that fit what more copies do, the most likely first.
-func (c *check) experiment(d *divergence) []cause {
+func (c *check) experiment(d *divergence) []vet.Cause {
 	// A rare random event can spare a hundred short runs, but it cannot happen in all of them.
 	isRepeated := func() bool { return c.agree(d.got, d.after) }
 	if d.got.variation.reusesMemory && isRepeated() && c.steady(otherCopy, d.after) != nil {
-		return []cause{byMemory}
+		return []vet.Cause{vet.ByMemory}
 	}
-	chance := []cause{byRandom, byVariable, byGoroutine, byMapOrder, byAddress, byTimer, byOutside}
+	chance := []vet.Cause{vet.ByRandom, vet.ByVariable, vet.ByGoroutine, vet.ByMapOrder, vet.ByAddress, vet.ByTimer, vet.ByOutside}
 	if !c.hasClock {
-		return append([]cause{byClock}, chance...)
+		return append([]vet.Cause{vet.ByClock}, chance...)
 	}
 	early, late := c.steady(earlyClock, d.after), c.steady(lateClock, d.after)
 	if early == nil || late == nil { // although their clock is the same
 		return chance
 	}
 	if apart, _ := c.diverge(early, late); apart != nil || d.got.variation.keepsPace && isRepeated() {
-		return []cause{byClock, byTimer}
+		return []vet.Cause{vet.ByClock, vet.ByTimer}
 	}
-	return append(chance, byClock)
+	return append(chance, vet.ByClock)
 }
 
 // steady returns what many copies of one variation do, or nil if they differ.
@@ -115,7 +99,7 @@ func (c *check) agree(with *trace, until int) bool {
 }
 
 // report describes a divergence.
-func (c *check) report(d *divergence, causes []cause) error {
+func (c *check) report(d *divergence, causes []vet.Cause) error {
 	got, want := d.got.variation.name, d.want.variation.name
 	i := d.after - 1
 	if i < 0 {
@@ -144,17 +128,17 @@ func (c *check) report(d *divergence, causes []cause) error {
 
 // blame says which of the causes is likely, where, and what to do. Experiments have chosen the causes; the source code of the
 // functions narrows them down. If it shows none of them there, the cause may be in another command.
-func (s *subject) blame(causes []cause, functions ...any) string {
-	suspects := s.sources().suspects(functions...)
-	isPossible := func(one suspect) bool { return slices.Contains(causes, one.cause) }
+func (s *subject) blame(causes []vet.Cause, functions ...any) string {
+	suspects := s.suspects(functions...)
+	isPossible := func(one vet.Suspect) bool { return slices.Contains(causes, one.Cause) }
 	if !slices.ContainsFunc(suspects, isPossible) {
-		suspects = s.sources().suspects(append(s.writes(), s.newState)...)
+		suspects = s.suspects(append(s.writes(), s.newState)...)
 	}
 	var lines []string
 	for _, one := range causes {
 		var places []string
 		for _, found := range suspects {
-			if found.cause == one && len(places) < 3 {
+			if found.Cause == one && len(places) < 3 {
 				places = append(places, found.String())
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -198,7 +199,7 @@ func (c *check) compareVariations(want *trace, variations []variation) error {
 	for _, v := range variations {
 		got, err := c.record(v, len(c.requests), false)
 		if err != nil && v.hasClock {
-			return fmt.Errorf("%w\n%s", err, c.blame([]cause{byClock, byTimer}, c.writes()...))
+			return fmt.Errorf("%w\n%s", err, c.blame([]vet.Cause{vet.ByClock, vet.ByTimer}, c.writes()...))
 		} else if err != nil {
 			return err
 		} else if got == nil {
@@ -216,7 +217,7 @@ func (c *check) compareVariations(want *trace, variations []variation) error {
 			return err
 		} else if change != "" {
 			return fmt.Errorf("the state changes without a command as time passes: %s before.\n%s", change,
-				c.blame([]cause{byTimer, byGoroutine}, c.writes()...))
+				c.blame([]vet.Cause{vet.ByTimer, vet.ByGoroutine}, c.writes()...))
 		}
 	}
 	return nil
@@ -229,7 +230,7 @@ func (c *check) compareCounted() error {
 	if d == nil || err != nil {
 		return err
 	}
-	return c.report(d, []cause{byVariable, byRandom, byMapOrder, byGoroutine, byClock})
+	return c.report(d, []vet.Cause{vet.ByVariable, vet.ByRandom, vet.ByMapOrder, vet.ByGoroutine, vet.ByClock})
 }
 
 // checkSharing fails if the commands of one copy change another.

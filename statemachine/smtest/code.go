@@ -22,7 +22,7 @@ func (c *check) judgeCode() {
 			continue
 		}
 		seen = append(seen, d)
-		c.tally.of(d.Name, d) // so that sources reads its package
+		c.tally.of(d.Name, d) // so that source reads its package
 		c.judgeMethods(reflect.PointerTo(argumentsOf(d)), reflect.TypeFor[typed.Validator]())
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -25,11 +26,12 @@ func (c *check) command(i int) string {
 
 // place returns " (file:line)" of a function, or "" if that is not known.
 func (s *subject) place(function any) string {
-	if f := s.sources().find(function); f != nil {
-		return " (" + s.sources().place(f.node) + ")"
+	f := locate(function)
+	if place := s.source().Place(f); place != "" {
+		return " (" + place + ")"
 	}
-	if _, file, line := locate(function); filepath.Ext(file) == ".go" {
-		return fmt.Sprintf(" (%s:%d)", filepath.Base(file), line)
+	if filepath.Ext(f.File) == ".go" {
+		return fmt.Sprintf(" (%s:%d)", filepath.Base(f.File), f.Line)
 	}
 	return ""
 }
@@ -47,17 +49,17 @@ func (s *subject) method(name string) any {
 }
 
 // locate returns the full name of a function and where it begins.
-func locate(function any) (name, file string, line int) {
+func locate(function any) vet.Func {
 	v := reflect.ValueOf(function)
 	if v.Kind() != reflect.Func || v.IsNil() {
-		return "", "", 0
+		return vet.Func{}
 	}
 	f := runtime.FuncForPC(v.Pointer())
 	if f == nil {
-		return "", "", 0
+		return vet.Func{}
 	}
-	file, line = f.FileLine(f.Entry())
-	return f.Name(), file, line
+	file, line := f.FileLine(f.Entry())
+	return vet.Func{Name: f.Name(), File: file, Line: line}
 }
 
 // describe shows a request as a person would write it.

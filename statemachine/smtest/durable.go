@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -132,7 +133,7 @@ func (d *durability) checkClocks() error {
 			})
 		})
 		if err != nil {
-			return fmt.Errorf("%w\n%s", err, d.blame([]cause{byClock, byRandom, byVariable, byMapOrder}, d.writes()...))
+			return fmt.Errorf("%w\n%s", err, d.blame([]vet.Cause{vet.ByClock, vet.ByRandom, vet.ByVariable, vet.ByMapOrder}, d.writes()...))
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -77,9 +78,9 @@ func (s *subject) judgeWrite(n *count) error {
 	exempt := fmt.Sprintf("If this is intended, call smtest.Exempt(t, %q)", d.Name)
 	hint := "It may change the copy of an element and not store it with Set, or change something that is not in the snapshot. " +
 		"If it only reads, declare it with Read."
-	for _, found := range s.sources().suspects(d.Func) {
-		if found.cause == byVariable {
-			hint = fmt.Sprintf("It changes %s (%v). %s", advice[byVariable][0], found, advice[byVariable][1])
+	for _, found := range s.suspects(d.Func) {
+		if found.Cause == vet.ByVariable {
+			hint = fmt.Sprintf("It changes %s (%v). %s", advice[vet.ByVariable][0], found, advice[vet.ByVariable][1])
 		}
 	}
 	s.warn("%s.\n%s %s", text, hint, exempt)
@@ -125,10 +126,10 @@ func (c *check) judgeValues(first *trace) error {
 		for i, answer := range first.Answers {
 			isUsed = isUsed || !c.requests[i].IsRead && hasHost(answer)
 		}
-		for _, found := range c.sources().suspects(append(c.writes(), c.newState)...) {
-			if isUsed && !isDrawn && found.what == "os.Hostname" {
+		for _, found := range c.suspects(append(c.writes(), c.newState)...) {
+			if isUsed && !isDrawn && found.What == "os.Hostname" {
 				return fmt.Errorf("the state or the answer to a write contains %q, the name of this host (%v).\nEach node has another one. %s",
-					host, found, advice[byProcess][1])
+					host, found, advice[vet.ByProcess][1])
 			}
 		}
 	}

@@ -88,7 +88,7 @@ func (w fieldWalk) add(path string, v reflect.Value) {
 			w.add(fmt.Sprintf("%s[%d]", path, i), v.Index(i))
 		}
 	case reflect.Func:
-		w.found[path], _, _ = locate(v.Interface())
+		w.found[path] = locate(v.Interface()).Name
 	case reflect.Chan, reflect.UnsafePointer:
 	default:
 		w.found[path] = showValue(v)

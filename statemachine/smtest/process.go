@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/connectraft/connect/internal/vet"
 )
 
 // Some inputs are the same for all copies in a process: its id, its time zone, its environment, and the package-level variables
@@ -102,7 +104,7 @@ func (c *check) identity() string {
 	names := map[string]bool{}
 	for _, request := range c.requests {
 		if d := request.Declaration(); d != nil {
-			function, _, _ := locate(d.Func)
+			function := locate(d.Func).Name
 			names[d.Name+" "+function] = true
 		}
 	}
@@ -116,13 +118,13 @@ func (s *subject) compareProcess(checks []*check) (seed uint64, err error) {
 		return 0, nil
 	}
 	order := processOrder{Test: s.t.Name(), Call: s.call, SetsClock: s.noClock != "" && !s.hasRealClock}
-	suspects := s.sources().suspects(append(s.writes(), s.newState)...)
-	if !slices.ContainsFunc(suspects, func(one suspect) bool {
-		return one.isOfProcess() || one.cause == byZone || order.SetsClock && (one.cause == byClock || one.cause == byTimer)
+	suspects := s.suspects(append(s.writes(), s.newState)...)
+	if !slices.ContainsFunc(suspects, func(one vet.Suspect) bool {
+		return one.IsPerProcess() || one.Cause == vet.ByZone || order.SetsClock && (one.Cause == vet.ByClock || one.Cause == vet.ByTimer)
 	}) {
 		return 0, nil
 	}
-	if s.sources().hasTestMain() {
+	if s.source().HasTestMain(startDir) {
 		s.note("no copy ran in another process: the package has a TestMain, which may do what must not happen twice")
 		return 0, nil
 	}
@@ -154,7 +156,7 @@ func (s *subject) compareProcess(checks []*check) (seed uint64, err error) {
 			continue
 		}
 		err = c.explainElsewhere(order, d, causes)
-		if causes[0] == byZone || s.dependsOnProcess() {
+		if causes[0] == vet.ByZone || s.dependsOnProcess() {
 			return c.seed, err
 		}
 		s.warn("%v\nIf the test causes this difference, call smtest.OneProcess(t)", err)
@@ -166,23 +168,23 @@ func (s *subject) compareProcess(checks []*check) (seed uint64, err error) {
 // dependsOnProcess reports whether the source of the service explains a difference between processes. The test itself may have
 // given the new state something of its process, such as a random key.
 func (s *subject) dependsOnProcess() bool {
-	isOfService := func(one suspect) bool { return one.isOfProcess() && !strings.Contains(one.place, "_test.go:") }
-	return slices.ContainsFunc(s.sources().suspects(s.writes()...), suspect.isOfProcess) ||
-		slices.ContainsFunc(s.sources().suspects(s.newState), isOfService)
+	isOfService := func(one vet.Suspect) bool { return one.IsPerProcess() && !strings.Contains(one.Place, "_test.go:") }
+	return slices.ContainsFunc(s.suspects(s.writes()...), vet.Suspect.IsPerProcess) ||
+		slices.ContainsFunc(s.suspects(s.newState), isOfService)
 }
 
-func (c *check) divergeElsewhere(traces [2]*trace, want *trace) (*divergence, []cause, error) {
+func (c *check) divergeElsewhere(traces [2]*trace, want *trace) (*divergence, []vet.Cause, error) {
 	traces[0].variation = variation{name: "a copy in another process", isElsewhere: true}
 	traces[1].variation = variation{name: "a copy in another time zone", isElsewhere: true}
 	if d, err := c.diverge(traces[0], want); d != nil || err != nil {
-		return d, []cause{byProcess, byEnvironment, byVariable, byRandom, byClock}, err
+		return d, []vet.Cause{vet.ByProcess, vet.ByEnvironment, vet.ByVariable, vet.ByRandom, vet.ByClock}, err
 	}
 	d, err := c.diverge(traces[1], want)
-	return d, []cause{byZone}, err
+	return d, []vet.Cause{vet.ByZone}, err
 }
 
 // explainElsewhere runs another child, which takes a snapshot after every command.
-func (c *check) explainElsewhere(order processOrder, d *divergence, causes []cause) error {
+func (c *check) explainElsewhere(order processOrder, d *divergence, causes []vet.Cause) error {
 	order.Seeds, order.IsDetailed, order.SetsClock = []uint64{c.seed}, true, false
 	report, errChild := c.runChild(order)
 	want, err := c.record(firstCopy, d.after, true)
@@ -219,9 +221,9 @@ func (s *subject) runChild(order processOrder) (report processReport, err error)
 	child.Dir = startDir
 	child.Env = append(slices.Clone(startEnvironment), processVariable+"="+string(encoded), fmt.Sprint("GOMAXPROCS=", runtime.GOMAXPROCS(0)+1),
 		"GORACE="+os.Getenv("GORACE")+" atexit_sleep_ms=0")
-	for _, found := range s.sources().suspects(s.writes()...) {
-		if found.variable != "" {
-			child.Env = append(child.Env, found.variable+"="+os.Getenv(found.variable)+"1")
+	for _, found := range s.suspects(s.writes()...) {
+		if found.Variable != "" {
+			child.Env = append(child.Env, found.Variable+"="+os.Getenv(found.Variable)+"1")
 		}
 	}
 	errRun := child.Run()

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -210,8 +211,8 @@ func (q question) explain(replies []reply) error {
 	} else if len(q.askAtOtherTimes()) == 0 {
 		cause += " It may also be time.Now, which this test cannot set."
 	}
-	for _, found := range q.sources().suspects(q.request.Declaration().Func) {
-		if (found.cause == byClock) == (cause == clockCause) && found.cause <= byVariable {
+	for _, found := range q.suspects(q.request.Declaration().Func) {
+		if (found.Cause == vet.ByClock) == (cause == clockCause) && found.Cause <= vet.ByVariable {
 			cause += fmt.Sprintf(" See %v.", found)
 			break
 		}

@@ -26,8 +26,6 @@ type subject struct {
 
 	stateType reflect.Type // nil until there is a copy
 	newState  any          // the function that makes a state; nil = the machine is not one of typed commands
-	code      *sources     // nil until it is needed
-	codeFor   int          // the number of commands that were known when it was read
 	isLarge   bool         // a snapshot was larger than watchedBytes
 
 	tally    tally
@@ -148,11 +146,4 @@ func (s *subject) writes() []any {
 		}
 	}
 	return functions
-}
-
-func (s *subject) sources() *sources {
-	if s.code == nil || s.codeFor != len(s.tally) {
-		s.code, s.codeFor = readSources(append(s.writes(), s.newState)), len(s.tally)
-	}
-	return s.code
 }

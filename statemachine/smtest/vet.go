@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -35,6 +37,35 @@ func Vet(t testing.TB) {
 	}
 }
 
+// sources caches a *vet.Source for each list of directories.
+var sources sync.Map
+
+// source returns the code of the test's package, and of the packages of the writes that are known so far.
+func (s *subject) source() *vet.Source {
+	dirs := []string{startDir}
+	for _, f := range append(s.writes(), s.newState) {
+		if file := locate(f).File; filepath.IsAbs(file) && !slices.Contains(dirs, filepath.Dir(file)) {
+			dirs = append(dirs, filepath.Dir(file))
+		}
+	}
+	key := strings.Join(dirs, "\n")
+	source, ok := sources.Load(key)
+	if !ok {
+		source = vet.LoadSource(dirs...)
+		sources.Store(key, source)
+	}
+	return source.(*vet.Source)
+}
+
+// suspects returns the lines that may make the functions nondeterministic.
+func (s *subject) suspects(functions ...any) []vet.Suspect {
+	var located []vet.Func
+	for _, f := range functions {
+		located = append(located, locate(f))
+	}
+	return s.source().Suspects(located...)
+}
+
 // testedSource reads the source of the running test, once for all tests.
 var testedSource = sync.OnceValues(func() (*vet.Tested, error) { return vet.LoadTested(context.Background(), startDir) })
 
@@ -54,8 +85,8 @@ func (c *check) checkBolt() error {
 			c.warn("the commands were not checked for unsafe uses of bbolt: %v", err)
 			return nil
 		}
-		_, file, line := locate(d.Func)
-		findings, err := source.CheckBolt(vet.Command{Name: d.Name, IsRead: d.IsRead, IsVolatile: d.IsVolatile, File: file, Line: line})
+		at := locate(d.Func)
+		findings, err := source.CheckBolt(vet.Command{Name: d.Name, IsRead: d.IsRead, IsVolatile: d.IsVolatile, File: at.File, Line: at.Line})
 		if err != nil {
 			return err
 		}
