@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -39,7 +39,7 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fs := vfs.NewMem()
+			fs := crashfs.NewMem()
 			log, err := wal.Open(wal.Options{FS: fs, Dir: "wal", SegmentBytes: 1 << 20,
 				Identity: wal.Identity{ClusterID: "test", NodeID: 1}})
 			if err != nil {
@@ -55,8 +55,8 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 					t.Error(err)
 				}
 			}()
-			fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Times: -1, Do: vfs.Effect{Err: vfs.ErrIO}})
-			if err := write(n); !errors.Is(err, vfs.ErrIO) {
+			fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Times: -1, Do: crashfs.Effect{Err: crashfs.ErrIO}})
+			if err := write(n); !errors.Is(err, crashfs.ErrIO) {
 				t.Errorf("written with %v, want the disk's error", err)
 			}
 			select {
@@ -74,7 +74,7 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 // The log syncs by itself when nothing is appended any more. If that fails the node has to stop as well.
 func TestLogThatFailsAtRestStopsTheNode(t *testing.T) {
 	t.Parallel()
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	log, err := wal.Open(wal.Options{FS: fs, Dir: "wal", SegmentBytes: 1 << 20,
 		Identity: wal.Identity{ClusterID: "test", NodeID: 1}})
 	if err != nil {
@@ -86,7 +86,7 @@ func TestLogThatFailsAtRestStopsTheNode(t *testing.T) {
 	if err := n.Err(); err != nil {
 		t.Fatalf("a good log has stopped the node: %v", err)
 	}
-	fs.Inject(vfs.Fault{Ops: vfs.OpSyncData, Times: -1, Do: vfs.Effect{Err: vfs.ErrIO}})
+	fs.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Times: -1, Do: crashfs.Effect{Err: crashfs.ErrIO}})
 	if err := log.Append([]wal.Update{{Group: 1, State: &wal.State{Term: 1}}}, true); err == nil {
 		t.Fatal("the disk has taken the append")
 	}
@@ -100,7 +100,7 @@ func TestLogThatFailsAtRestStopsTheNode(t *testing.T) {
 // must not give.
 func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	t.Parallel()
-	log, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "wal", SegmentBytes: 1 << 20,
+	log, err := wal.Open(wal.Options{FS: crashfs.NewMem(), Dir: "wal", SegmentBytes: 1 << 20,
 		Identity: wal.Identity{ClusterID: "test", NodeID: 1}})
 	if err != nil {
 		t.Fatal(err)

@@ -53,7 +53,7 @@ func (d *directory) OpenPlaceholder(owner wal.Identity) (log *wal.Log, err error
 	if d.lock, err = wal.Lock(vfs.OS{}, d.node.path(walDir)); err != nil {
 		return nil, err
 	}
-	return wal.Open(wal.Options{FS: vfs.NewMem(), Dir: walDir, SegmentBytes: 4 << 10, Identity: owner})
+	return wal.Open(wal.Options{FS: new(vfs.Scratch), Dir: walDir, SegmentBytes: 4 << 10, Identity: owner})
 }
 
 // unlock releases the lock that OpenPlaceholder has taken, if any.

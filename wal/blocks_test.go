@@ -4,14 +4,14 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
 // TestWritesCoverNewBlocks: a file system reads a block that is written in part, unless the block is in memory. So the first
 // write to a block covers all of it, up to where the log has been.
 func TestWritesCoverNewBlocks(t *testing.T) {
 	const block = 4 << 10
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.SegmentBytes = 16 * block
 	recording := fs.Record()
@@ -23,7 +23,7 @@ func TestWritesCoverNewBlocks(t *testing.T) {
 	checked := 0
 	for i := range recording.Len() {
 		op := recording.Op(i)
-		if op.Kind != vfs.OpWrite || filepath.Ext(op.Name) != ".wal" {
+		if op.Kind != crashfs.OpWrite || filepath.Ext(op.Name) != ".wal" {
 			continue
 		}
 		blocks := written[op.Name]

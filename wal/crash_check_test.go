@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -46,7 +46,7 @@ func (w *workload) boundsAt(position int) bounds {
 // checkImage opens an image as a node with peers does, which must find nothing to ask them for, and holds
 // what it shows against the bounds; then it wants the same again after a power cut at once and after a kill;
 // then it appends, closes and opens once more. It returns how many operations the first open took.
-func (w *workload) checkImage(fs *vfs.Mem, b bounds) (opened int, err error) {
+func (w *workload) checkImage(fs *crashfs.Mem, b bounds) (opened int, err error) {
 	before := fs.Operations()
 	log, err := wal.Open(w.repairOptions(fs))
 	if err != nil {
@@ -61,7 +61,7 @@ func (w *workload) checkImage(fs *vfs.Mem, b bounds) (opened int, err error) {
 		return opened, err
 	}
 	want := w.history.models[n]
-	for cut := range fs.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassNone}) {
+	for cut := range fs.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassNone}) {
 		if err := w.expectOn(cut.FS, want); err != nil {
 			return opened, fmt.Errorf("power cut right after open: %w", err)
 		}
@@ -77,7 +77,7 @@ func (w *workload) checkImage(fs *vfs.Mem, b bounds) (opened int, err error) {
 }
 
 // checkUsable appends to every group and to a new one, and finds it all after a close.
-func (w *workload) checkUsable(fs *vfs.Mem, log *wal.Log, have model) error {
+func (w *workload) checkUsable(fs *crashfs.Mem, log *wal.Log, have model) error {
 	var updates []wal.Update
 	for _, id := range append(slices.Sorted(maps.Keys(have)), 1000) {
 		u := nextUpdate(id, have[id])
@@ -114,7 +114,7 @@ func nextUpdate(id uint64, g groupModel) wal.Update {
 }
 
 // expectOn opens a log, wants to see exactly the model, and closes it.
-func (w *workload) expectOn(fs *vfs.Mem, want model) error {
+func (w *workload) expectOn(fs *crashfs.Mem, want model) error {
 	log, err := wal.Open(w.repairOptions(fs))
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (w *workload) expectOn(fs *vfs.Mem, want model) error {
 	return log.Close()
 }
 
-func (w *workload) optionsOn(fs *vfs.Mem) wal.Options {
+func (w *workload) optionsOn(fs *crashfs.Mem) wal.Options {
 	o := w.options
 	// Another incarnation than the one of the workload, if one is drawn.
 	o.FS, o.Inline, o.Rand = fs, true, rand.NewChaCha8([32]byte{2})
@@ -135,7 +135,7 @@ func (w *workload) optionsOn(fs *vfs.Mem) wal.Options {
 // checkFiles wants no file that recovery should have cleaned up, nor more bytes than the log
 // accounted for before the last open, besides the ballast, the superblocks, a segment that this
 // open prepares, and as much again by which its head makes the one before grow.
-func (w *workload) checkFiles(fs *vfs.Mem, accounted int64) error {
+func (w *workload) checkFiles(fs *crashfs.Mem, accounted int64) error {
 	const superblocks = 4 << 10
 	if used := fs.Used(); used > accounted+3*w.options.SegmentBytes+superblocks {
 		return fmt.Errorf("%d bytes on disk, the log accounts for %d", used, accounted)
@@ -155,7 +155,7 @@ func (w *workload) checkFiles(fs *vfs.Mem, accounted int64) error {
 // checkRecovery crashes the recovery that was recorded, at every operation before Open returned:
 // anything within the bounds may come of that.
 func (w *workload) checkRecovery(
-	recording *vfs.Recording, opened int, want bounds, seen *imageSet,
+	recording *crashfs.Recording, opened int, want bounds, seen *imageSet,
 ) error {
 	recording.Stop()
 	done := map[uint64]bool{}

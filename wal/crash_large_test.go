@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -37,20 +38,20 @@ func TestCrashEnumerationLargeEntries(t *testing.T) {
 		seen.len(), seen.recoveries())
 }
 
-func isLargeWrite(op *vfs.Op) bool {
-	return op.Kind == vfs.OpWrite && len(op.Data) > 16<<10 && !allZeros(op.Data)
+func isLargeWrite(op *crashfs.Op) bool {
+	return op.Kind == crashfs.OpWrite && len(op.Data) > 16<<10 && !allZeros(op.Data)
 }
 
 // TestFaultLargeEntries fails each write with nothing of it on the disk, with a part that ends in
 // large data, and with all of it.
 func TestFaultLargeEntries(t *testing.T) {
 	t.Parallel()
-	for _, do := range []vfs.Effect{
-		{Err: vfs.ErrNoSpace}, {Err: vfs.ErrNoSpace, Short: 5000}, {Err: vfs.ErrIO, Short: 1 << 20},
+	for _, do := range []crashfs.Effect{
+		{Err: vfs.ErrNoSpace}, {Err: vfs.ErrNoSpace, Short: 5000}, {Err: crashfs.ErrIO, Short: 1 << 20},
 	} {
 		begin := func() *workload { return largeWorkload(t, 3) }
 		full, poisoned := 0, 0
-		eachFaultIn(t, vfs.Fault{Ops: vfs.OpWrite, Do: do}, begin, func(t *testing.T, w *workload) {
+		eachFaultIn(t, crashfs.Fault{Ops: crashfs.OpWrite, Do: do}, begin, func(t *testing.T, w *workload) {
 			full += w.full
 			if errors.Is(w.err, wal.ErrPoisoned) {
 				poisoned++

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -17,7 +17,7 @@ import (
 // which it must never be fenced again.
 type mendWorkload struct {
 	*workload
-	recording *vfs.Recording
+	recording *crashfs.Recording
 	opened    int
 	mended    map[uint64]int
 }
@@ -58,14 +58,14 @@ func TestCrashDuringMend(t *testing.T) {
 	}
 }
 
-func (w *workload) repairOptions(fs *vfs.Mem) wal.Options {
+func (w *workload) repairOptions(fs *crashfs.Mem) wal.Options {
 	o := w.optionsOn(fs)
 	o.Repair = true
 	return o
 }
 
 // recordMend opens a damaged log, mends all of it, and closes it.
-func (w *workload) recordMend(t *testing.T, fs *vfs.Mem) *mendWorkload {
+func (w *workload) recordMend(t *testing.T, fs *crashfs.Mem) *mendWorkload {
 	t.Helper()
 	m := &mendWorkload{workload: w, recording: fs.Record(), mended: map[uint64]int{}}
 	log, err := wal.Open(w.repairOptions(fs))
@@ -110,7 +110,7 @@ func (m *mendWorkload) enumerate(t *testing.T) (images int) {
 }
 
 // check opens an image twice: what the first open showed must be there again.
-func (m *mendWorkload) check(fs *vfs.Mem, position int) error {
+func (m *mendWorkload) check(fs *crashfs.Mem, position int) error {
 	var fenced []uint64
 	for range 2 {
 		log, err := wal.Open(m.repairOptions(fs))

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -22,18 +22,18 @@ func TestActivationTornBetweenFrames(t *testing.T) {
 		w.append(true, wal.Update{Group: 5, Entries: w.entries(5, next, 1, 1, 900)})
 	}
 	w.recording.Stop()
-	borders := func(*vfs.Op) []int {
+	borders := func(*crashfs.Op) []int {
 		var cuts []int
 		for cut := 512; cut < 2048; cut += 8 {
 			cuts = append(cuts, cut)
 		}
 		return cuts
 	}
-	policy := vfs.ImagePolicy{Classes: vfs.ClassTorn, Edges: borders, CutsMax: 1000}
+	policy := crashfs.ImagePolicy{Classes: crashfs.ClassTorn, Edges: borders, CutsMax: 1000}
 	checked := 0
 	for replay := w.recording.Replay(); replay.Next(); {
 		op := w.recording.Op(replay.Position() - 1)
-		if op.Kind != vfs.OpWrite || op.Offset != 0 || !strings.Contains(op.Name, ".wal") {
+		if op.Kind != crashfs.OpWrite || op.Offset != 0 || !strings.Contains(op.Name, ".wal") {
 			continue
 		}
 		for image := range replay.CrashImages(policy) {
@@ -118,7 +118,7 @@ func TestWritesCoverWholeSectors(t *testing.T) {
 	files := map[string]map[int64]bool{} // which sectors have data
 	for position := range w.recording.Len() {
 		op := w.recording.Op(position)
-		if op.Kind != vfs.OpWrite || !strings.Contains(op.Name, ".wal") {
+		if op.Kind != crashfs.OpWrite || !strings.Contains(op.Name, ".wal") {
 			continue
 		}
 		if op.Offset%sector != 0 || len(op.Data)%sector != 0 {
@@ -139,7 +139,7 @@ func TestWritesCoverWholeSectors(t *testing.T) {
 		t.Errorf("only %d segments were written", len(files))
 	}
 	for replay := w.recording.Replay(); replay.Next(); {
-		for image := range replay.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassSharedSector}) {
+		for image := range replay.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassSharedSector}) {
 			t.Fatalf("a power cut may spoil durable bytes: %v", image)
 		}
 	}

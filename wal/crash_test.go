@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
 var imagesMax = flag.Int("wal.images", 1000,
@@ -84,19 +84,19 @@ func (w *workload) runLong() {
 }
 
 func (w *workload) segmentsMade() int {
-	return w.countOps(func(op *vfs.Op) bool {
-		return op.Kind == vfs.OpRename && strings.HasSuffix(op.NewName, ".wal")
+	return w.countOps(func(op *crashfs.Op) bool {
+		return op.Kind == crashfs.OpRename && strings.HasSuffix(op.NewName, ".wal")
 	})
 }
 
 // segmentsFreed counts the segments that were removed, or used again under another name.
 func (w *workload) segmentsFreed() int {
-	return w.countOps(func(op *vfs.Op) bool {
-		return op.Kind&(vfs.OpRemove|vfs.OpRename) != 0 && strings.HasSuffix(op.Name, ".wal")
+	return w.countOps(func(op *crashfs.Op) bool {
+		return op.Kind&(crashfs.OpRemove|crashfs.OpRename) != 0 && strings.HasSuffix(op.Name, ".wal")
 	})
 }
 
-func (w *workload) countOps(is func(*vfs.Op) bool) (n int) {
+func (w *workload) countOps(is func(*crashfs.Op) bool) (n int) {
 	for position := range w.recording.Len() {
 		if is(w.recording.Op(position)) {
 			n++
@@ -142,12 +142,12 @@ func (s *imageSet) recoveries() int {
 	return s.recovery
 }
 
-var imagePolicy = vfs.ImagePolicy{
+var imagePolicy = crashfs.ImagePolicy{
 	Seed: 1, Samples: 8, CutsMax: 24, PendingMax: 12, Edges: frameEdges,
 }
 
 // recoveryPolicy is for crashes inside of recovery, of which there are very many.
-var recoveryPolicy = vfs.ImagePolicy{
+var recoveryPolicy = crashfs.ImagePolicy{
 	Seed: 2, SubsetMax: 3, Samples: 2, CutsMax: 5, PendingMax: 3, Edges: frameEdges,
 }
 
@@ -156,7 +156,7 @@ var recoveryPolicy = vfs.ImagePolicy{
 const recoveryEvery = 400
 
 // frameEdges finds the borders of frames in a write: see frame.go for the layout.
-func frameEdges(op *vfs.Op) []int {
+func frameEdges(op *crashfs.Op) []int {
 	const headerBytes, entryHeaderBytes = 112, 16
 	var edges []int
 	for at := 0; at+8 <= len(op.Data); at += 8 {
@@ -170,7 +170,7 @@ func frameEdges(op *vfs.Op) []int {
 
 // job is an image to check, of a crash after position operations.
 type job struct {
-	image    vfs.Image
+	image    crashfs.Image
 	position int
 	// deep asks to crash the recovery of this image too.
 	deep bool

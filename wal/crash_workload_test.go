@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -27,9 +28,9 @@ var crashSegments = []int64{4 << 10, 6 << 10, 12 << 10}
 // workload drives a log and keeps its history.
 type workload struct {
 	t         testing.TB
-	fs        *vfs.Mem
+	fs        *crashfs.Mem
 	log       *wal.Log
-	recording *vfs.Recording
+	recording *crashfs.Recording
 	history   history
 	rng       *rand.Rand
 	options   wal.Options
@@ -72,7 +73,7 @@ func newWorkload(t testing.TB, seed uint64) *workload {
 
 // unopenedWorkload leaves it to the caller to open the log.
 func unopenedWorkload(t testing.TB, seed uint64) *workload {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	options := crashOptions(fs)
 	options.SegmentBytes = crashSegments[seed%uint64(len(crashSegments))]
 	return &workload{

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
 // The log has moved the first entry of an idle group to its end. The second entry is in the oldest segment, which is deleted.
 func TestDeletedSegmentAfterAMove(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	busy := uint64(0)
 	for idle := uint64(1); idle <= 2; idle++ {

@@ -7,17 +7,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 func TestFailedSyncPoisons(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 5, 1, 50)
-	fs.Inject(vfs.Fault{Ops: vfs.OpSyncData, Do: vfs.SyncFailsOnce()})
+	fs.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Do: crashfs.SyncFailsOnce()})
 	first := l.Append([]wal.Update{{Group: 1, Entries: entries(1, 6, 6, 1, 50)}}, true)
 	if !errors.Is(first, wal.ErrPoisoned) || !errors.Is(first, syscall.EIO) {
 		t.Fatalf("append with a failed sync: %v", first)
@@ -48,7 +50,7 @@ func TestFailedSyncPoisons(t *testing.T) {
 	if last < 5 {
 		t.Fatalf("entries up to %d, 5 were acknowledged", last)
 	}
-	for image := range fs.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassNone}) {
+	for image := range fs.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassNone}) {
 		o.FS = image.FS
 		again := open(t, o)
 		expectEntries(t, again.Group(1), entries(1, 1, last, 1, 50))
@@ -56,10 +58,10 @@ func TestFailedSyncPoisons(t *testing.T) {
 }
 
 func TestFailedWritePoisons(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	l := open(t, testOptions(fs))
 	appendEach(t, l, 1, 1, 5, 1, 50)
-	fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Do: vfs.Effect{Err: vfs.ErrNoSpace, Short: 10}})
+	fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Do: crashfs.Effect{Err: vfs.ErrNoSpace, Short: 10}})
 	err := l.Append([]wal.Update{{Group: 1, Entries: entries(1, 6, 6, 1, 50)}}, true)
 	if !errors.Is(err, wal.ErrPoisoned) {
 		t.Fatalf("append with a short write: %v", err)
@@ -73,16 +75,16 @@ func TestFullDisk(t *testing.T) {
 
 // inlineOrNot tests a new log that prepares its segments inline, and one that has a goroutine for
 // that.
-func inlineOrNot(t *testing.T, test func(t *testing.T, fs *vfs.Mem, o wal.Options, l *wal.Log)) {
+func inlineOrNot(t *testing.T, test func(t *testing.T, fs *crashfs.Mem, o wal.Options, l *wal.Log)) {
 	inTime(t, true, test)
 	inTime(t, false, test)
 }
 
 // inTime tests a new log in virtual time.
 func inTime(t *testing.T, inline bool,
-	test func(t *testing.T, fs *vfs.Mem, o wal.Options, l *wal.Log)) {
+	test func(t *testing.T, fs *crashfs.Mem, o wal.Options, l *wal.Log)) {
 	synctest.Test(t, func(t *testing.T) {
-		fs := vfs.NewMem()
+		fs := crashfs.NewMem()
 		o := testOptions(fs)
 		o.Inline = inline
 		l := open(t, o)
@@ -91,7 +93,7 @@ func inTime(t *testing.T, inline bool,
 	})
 }
 
-func fullDisk(t *testing.T, fs *vfs.Mem, o wal.Options, l *wal.Log) {
+func fullDisk(t *testing.T, fs *crashfs.Mem, o wal.Options, l *wal.Log) {
 	fs.SetLimit(fs.Used() + 3*o.SegmentBytes)
 	last := fill(t, l, 1)
 	if !l.Full() || !l.Stats().Full {
@@ -154,7 +156,7 @@ func fill(t *testing.T, l *wal.Log, first uint64) uint64 {
 // TestRoomIsFoundWithoutCommands gives a full disk room again while no command is appended: the log
 // finds it by its timer, or inline with the next append, whatever that carries.
 func TestRoomIsFoundWithoutCommands(t *testing.T) {
-	inlineOrNot(t, func(t *testing.T, fs *vfs.Mem, o wal.Options, l *wal.Log) {
+	inlineOrNot(t, func(t *testing.T, fs *crashfs.Mem, o wal.Options, l *wal.Log) {
 		fs.SetLimit(fs.Used() + 2*o.SegmentBytes)
 		fill(t, l, 1)
 		fs.SetLimit(0)
@@ -175,7 +177,7 @@ func TestRoomIsFoundWithoutCommands(t *testing.T) {
 // ballast.
 func TestOpenOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fs := vfs.NewMem()
+		fs := crashfs.NewMem()
 		o := testOptions(fs)
 		l := open(t, o)
 		fs.SetLimit(fs.Used() + 2*o.SegmentBytes)
@@ -190,8 +192,8 @@ func TestOpenOnFullDisk(t *testing.T) {
 
 // TestSegmentCreationFailsOnce is a disk that is full for a moment while a segment is prepared.
 func TestSegmentCreationFailsOnce(t *testing.T) {
-	inlineOrNot(t, func(t *testing.T, fs *vfs.Mem, _ wal.Options, l *wal.Log) {
-		fs.Inject(vfs.Fault{Ops: vfs.OpPreallocate, Do: vfs.Effect{Err: vfs.ErrNoSpace}})
+	inlineOrNot(t, func(t *testing.T, fs *crashfs.Mem, _ wal.Options, l *wal.Log) {
+		fs.Inject(crashfs.Fault{Ops: crashfs.OpPreallocate, Do: crashfs.Effect{Err: vfs.ErrNoSpace}})
 		for i := uint64(1); i <= 100; i++ {
 			u := []wal.Update{{Group: 1, Entries: entries(1, i, i, 1, 400)}}
 			err := l.Append(u, true)
@@ -217,9 +219,9 @@ func TestNoFileHandleForSegment(t *testing.T) {
 	inlineOrNot(t, noFileHandle)
 }
 
-func noFileHandle(t *testing.T, fs *vfs.Mem, o wal.Options, l *wal.Log) {
-	remove := fs.Inject(vfs.Fault{Ops: vfs.OpOpen, Glob: "*.wal*", Times: -1,
-		Do: vfs.Effect{Err: vfs.ErrNoHandles}})
+func noFileHandle(t *testing.T, fs *crashfs.Mem, o wal.Options, l *wal.Log) {
+	remove := fs.Inject(crashfs.Fault{Ops: crashfs.OpOpen, Glob: "*.wal*", Times: -1,
+		Do: crashfs.Effect{Err: vfs.ErrNoHandles}})
 	last := fill(t, l, 1)
 	if !l.Full() {
 		t.Error("the log does not say that it is full")
@@ -259,17 +261,17 @@ func noFileHandle(t *testing.T, fs *vfs.Mem, o wal.Options, l *wal.Log) {
 
 // TestSyncStarted looks at the log while a write or a sync hangs.
 func TestSyncStarted(t *testing.T) {
-	for _, op := range []vfs.OpKind{vfs.OpWrite, vfs.OpSyncData} {
+	for _, op := range []crashfs.OpKind{crashfs.OpWrite, crashfs.OpSyncData} {
 		synctest.Test(t, func(t *testing.T) { hang(t, op) })
 	}
 }
 
-func hang(t *testing.T, op vfs.OpKind) {
-	fs := vfs.NewMem()
+func hang(t *testing.T, op crashfs.OpKind) {
+	fs := crashfs.NewMem()
 	l := open(t, testOptions(fs))
 	appendEach(t, l, 1, 1, 1, 1, 50)
 	stalled := make(chan struct{})
-	fs.Inject(vfs.Fault{Ops: op, Do: vfs.Effect{Hook: func(vfs.Op) { <-stalled }}})
+	fs.Inject(crashfs.Fault{Ops: op, Do: crashfs.Effect{Hook: func(crashfs.Op) { <-stalled }}})
 	begin := time.Now()
 	result := make(chan error)
 	go func() {
@@ -294,10 +296,10 @@ func hang(t *testing.T, op vfs.OpKind) {
 
 // How long a sync has taken does not depend on the wall clock, which may be set meanwhile.
 func TestSyncStartedIsMonotonic(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	l := open(t, testOptions(fs))
 	var started time.Time
-	fs.Inject(vfs.Fault{Ops: vfs.OpSyncData, Do: vfs.Effect{Hook: func(vfs.Op) { started = l.SyncStarted() }}})
+	fs.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Do: crashfs.Effect{Hook: func(crashfs.Op) { started = l.SyncStarted() }}})
 	appendEach(t, l, 1, 1, 1, 1, 50)
 	if started.IsZero() || started == started.Round(0) {
 		t.Errorf("the sync started at %v, without a monotonic reading", started)
@@ -308,7 +310,7 @@ func TestSyncStartedIsMonotonic(t *testing.T) {
 // TestNewestSegmentLostAfterCrash loses the newest segment of a log that was not closed. The
 // superblock may not know all that stood there, so every group is fenced.
 func TestNewestSegmentLostAfterCrash(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 3, 1, 50)
@@ -334,13 +336,13 @@ func TestNewestSegmentLostAfterCrash(t *testing.T) {
 // TestRecyclingWithoutFileHandle sets segments free while no file can be opened: none of their files
 // stays after under an unused name.
 func TestRecyclingWithoutFileHandle(t *testing.T) {
-	for _, op := range []vfs.OpKind{vfs.OpOpen, vfs.OpSyncDir} {
-		fs := vfs.NewMem()
+	for _, op := range []crashfs.OpKind{crashfs.OpOpen, crashfs.OpSyncDir} {
+		fs := crashfs.NewMem()
 		o := testOptions(fs)
 		l := open(t, o)
 		appendEach(t, l, 1, 1, 100, 1, 400)
-		remove := fs.Inject(vfs.Fault{Ops: op, Glob: "*", Times: -1,
-			Do: vfs.Effect{Err: vfs.ErrNoHandles}})
+		remove := fs.Inject(crashfs.Fault{Ops: op, Glob: "*", Times: -1,
+			Do: crashfs.Effect{Err: vfs.ErrNoHandles}})
 		if err := l.Compact(1, 100); err != nil {
 			t.Fatal(err)
 		}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -22,18 +23,18 @@ const faultSteps = 40
 var faultsEvery = flag.Int("wal.faults", 3, "tests that fail an operation of each workload take every nth one")
 
 // opsOnDisk are the operations that a device may fail.
-const opsOnDisk = vfs.OpWrite | vfs.OpTruncate | vfs.OpPreallocate | vfs.OpCreate | vfs.OpRemove |
-	vfs.OpRename | vfs.OpAnySync | vfs.OpRead | vfs.OpOpen | vfs.OpList | vfs.OpMkdir
+const opsOnDisk = crashfs.OpWrite | crashfs.OpTruncate | crashfs.OpPreallocate | crashfs.OpCreate | crashfs.OpRemove |
+	crashfs.OpRename | crashfs.OpAnySync | crashfs.OpRead | crashfs.OpOpen | crashfs.OpList | crashfs.OpMkdir
 
 // eachFault runs a workload once for each n with the fault hitting the nth operation, until a
 // workload ends without being hit, and lets outcome judge the workload. It steps n by -wal.faults.
-func eachFault(t *testing.T, fault vfs.Fault, outcome func(t *testing.T, w *workload)) {
+func eachFault(t *testing.T, fault crashfs.Fault, outcome func(t *testing.T, w *workload)) {
 	t.Helper()
 	eachFaultIn(t, fault, func() *workload { return unopenedWorkload(t, 3) }, outcome)
 }
 
 func eachFaultIn(
-	t *testing.T, fault vfs.Fault, begin func() *workload,
+	t *testing.T, fault crashfs.Fault, begin func() *workload,
 	outcome func(t *testing.T, w *workload),
 ) {
 	t.Helper()
@@ -43,7 +44,7 @@ func eachFaultIn(
 		hit := false
 		fault.Nth = n
 		f := fault
-		f.Do.Hook = func(vfs.Op) { hit = true }
+		f.Do.Hook = func(crashfs.Op) { hit = true }
 		remove := w.fs.Inject(f)
 		w.open()
 		if w.err == nil {
@@ -101,12 +102,12 @@ func expectPoisoned(t *testing.T, w *workload) {
 func TestFaultEIOAtEveryOperation(t *testing.T) {
 	t.Parallel()
 	poisoned := 0
-	fault := vfs.Fault{Ops: opsOnDisk, Do: vfs.Effect{Err: vfs.ErrIO}}
+	fault := crashfs.Fault{Ops: opsOnDisk, Do: crashfs.Effect{Err: crashfs.ErrIO}}
 	eachFault(t, fault, func(t *testing.T, w *workload) {
 		if w.log != nil && w.log.Err() != nil {
 			poisoned++
 			expectPoisoned(t, w)
-		} else if w.err != nil && !errors.Is(w.err, vfs.ErrIO) {
+		} else if w.err != nil && !errors.Is(w.err, crashfs.ErrIO) {
 			t.Fatalf("the workload ended with %v", w.err)
 		}
 		expectSurvival(t, w)
@@ -120,17 +121,17 @@ func TestFaultEIOAtEveryOperation(t *testing.T) {
 // next open writes anew what may be clean in memory and not on the disk.
 func TestFaultSyncFailsOnceThenLies(t *testing.T) {
 	t.Parallel()
-	fault := vfs.Fault{Ops: vfs.OpSyncData | vfs.OpSync, Do: vfs.SyncFailsOnce()}
+	fault := crashfs.Fault{Ops: crashfs.OpSyncData | crashfs.OpSync, Do: crashfs.SyncFailsOnce()}
 	eachFault(t, fault, expectSurvival)
 }
 
 // TestFaultNoSpaceAtEveryOperation wants a full disk to be retryable where nothing was written.
 func TestFaultNoSpaceAtEveryOperation(t *testing.T) {
 	t.Parallel()
-	const ops = vfs.OpWrite | vfs.OpPreallocate | vfs.OpCreate | vfs.OpMkdir
+	const ops = crashfs.OpWrite | crashfs.OpPreallocate | crashfs.OpCreate | crashfs.OpMkdir
 	for _, short := range []int{0, 100} {
 		full, poisoned := 0, 0
-		fault := vfs.Fault{Ops: ops, Do: vfs.Effect{Err: vfs.ErrNoSpace, Short: short}}
+		fault := crashfs.Fault{Ops: ops, Do: crashfs.Effect{Err: vfs.ErrNoSpace, Short: short}}
 		eachFault(t, fault, func(t *testing.T, w *workload) {
 			full += w.full
 			switch {
@@ -156,9 +157,9 @@ func TestFaultNoSpaceAtEveryOperation(t *testing.T) {
 func TestFaultLostSync(t *testing.T) {
 	t.Parallel()
 	damaged, whole := 0, 0
-	fault := vfs.Fault{Ops: vfs.OpSyncData | vfs.OpSync, Do: vfs.Effect{LoseSync: true}}
+	fault := crashfs.Fault{Ops: crashfs.OpSyncData | crashfs.OpSync, Do: crashfs.Effect{LoseSync: true}}
 	eachFault(t, fault, func(t *testing.T, w *workload) {
-		for image := range w.fs.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassNone | vfs.ClassAll}) {
+		for image := range w.fs.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassNone | crashfs.ClassAll}) {
 			log, err := wal.Open(w.optionsOn(image.FS))
 			if isDamage(err) {
 				damaged++
@@ -185,11 +186,11 @@ func isDamage(err error) bool {
 // damage is typed; a frame at the wrong place is never accepted.
 func TestFaultMisdirectedWrite(t *testing.T) {
 	t.Parallel()
-	targets := []vfs.Misdirect{{Shift: 512}, {Shift: -512}, {Shift: 8}, {Shift: 4096},
+	targets := []crashfs.Misdirect{{Shift: 512}, {Shift: -512}, {Shift: 8}, {Shift: 4096},
 		{Name: crashDir + "/nowhere"}}
 	for _, to := range targets {
 		damaged := 0
-		fault := vfs.Fault{Ops: vfs.OpWrite, Glob: "*.wal*", Do: vfs.Effect{Misdirect: &to}}
+		fault := crashfs.Fault{Ops: crashfs.OpWrite, Glob: "*.wal*", Do: crashfs.Effect{Misdirect: &to}}
 		begin := func() *workload {
 			w := unopenedWorkload(t, 3)
 			w.peaceful = true
@@ -218,7 +219,7 @@ func TestFaultMisdirectedWrite(t *testing.T) {
 
 // expectWholeOrDamaged opens an image and wants all of the present model; what the log itself says
 // is in the error.
-func (w *workload) expectWholeOrDamaged(fs *vfs.Mem) error {
+func (w *workload) expectWholeOrDamaged(fs *crashfs.Mem) error {
 	log, err := wal.Open(w.optionsOn(fs))
 	if err != nil {
 		return err
@@ -227,8 +228,8 @@ func (w *workload) expectWholeOrDamaged(fs *vfs.Mem) error {
 }
 
 // visible is a copy of what a process sees, without its locks, all of it durable.
-func visible(fs *vfs.Mem) *vfs.Mem {
-	for image := range fs.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassAll}) {
+func visible(fs *crashfs.Mem) *crashfs.Mem {
+	for image := range fs.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassAll}) {
 		return image.FS
 	}
 	panic("a policy without images")
@@ -251,8 +252,8 @@ func TestFaultBitFlipOnRead(t *testing.T) {
 		hits = 0
 		for bit := range 40 {
 			fs := visible(base.fs)
-			remove := fs.Inject(vfs.Fault{Ops: vfs.OpRead, Nth: n, Do: vfs.Effect{
-				FlipBit: true, FlipBitAt: bit * 7919, Hook: func(vfs.Op) { hits++ },
+			remove := fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Nth: n, Do: crashfs.Effect{
+				FlipBit: true, FlipBitAt: bit * 7919, Hook: func(crashfs.Op) { hits++ },
 			}})
 			err := base.expectWholeOrDamaged(fs)
 			remove()
@@ -276,7 +277,7 @@ func TestFaultBitFlipInRunningLog(t *testing.T) {
 	w.open()
 	caught := 0
 	for bit := range 2000 {
-		remove := w.fs.Inject(vfs.Fault{Ops: vfs.OpRead, Do: vfs.Effect{
+		remove := w.fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Do: crashfs.Effect{
 			FlipBit: true, FlipBitAt: bit * 7919,
 		}})
 		for id, want := range w.history.now() {
@@ -307,7 +308,7 @@ func TestFaultStall(t *testing.T) {
 	w := newWorkload(t, 5)
 	w.run(5)
 	entered, release, done := make(chan struct{}), make(chan struct{}), make(chan error)
-	w.fs.Inject(vfs.Fault{Ops: vfs.OpSyncData, Do: vfs.Effect{Hook: func(vfs.Op) {
+	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Do: crashfs.Effect{Hook: func(crashfs.Op) {
 		close(entered)
 		<-release
 	}}})
@@ -452,7 +453,7 @@ func (w *workload) boundsBeforeLastWrite() (from, to int) {
 	for position > 0 {
 		op := w.recording.Op(position - 1)
 		position--
-		if op.Kind == vfs.OpWrite && strings.Contains(op.Name, ".wal") && !allZeros(op.Data) {
+		if op.Kind == crashfs.OpWrite && strings.Contains(op.Name, ".wal") && !allZeros(op.Data) {
 			break
 		}
 	}
@@ -485,7 +486,7 @@ func TestMissingFileIsNeverSilent(t *testing.T) {
 
 // checkRepair opens a damaged log with Repair, holds each group against the model, mends the fenced
 // ones from it, and wants everything back. It returns how many were fenced.
-func (w *workload) checkRepair(fs *vfs.Mem) (fenced int, err error) {
+func (w *workload) checkRepair(fs *crashfs.Mem) (fenced int, err error) {
 	o := w.optionsOn(fs)
 	o.Repair = true
 	log, err := wal.Open(o)
@@ -543,7 +544,7 @@ func fileBytes(t *testing.T, fs vfs.FS, name string) []byte {
 }
 
 // spoil damages a file durably.
-func spoil(t *testing.T, fs *vfs.Mem, path string, at int, d damage) {
+func spoil(t *testing.T, fs *crashfs.Mem, path string, at int, d damage) {
 	t.Helper()
 	before := fileBytes(t, fs, path)
 	after := d.apply(bytes.Clone(before), at)

@@ -5,9 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
-	"github.com/connectraft/connect/wal"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/wal"
 )
 
 // A fence that the caller raises is like one of damage: it stands over restarts, through a rotation,
@@ -15,7 +16,7 @@ import (
 func TestFenceStandsUntilItIsLifted(t *testing.T) {
 	for name, group := range map[string]uint64{"of a group with a log": 4, "of an unknown group": 9} {
 		t.Run(name, func(t *testing.T) {
-			o := testOptions(vfs.NewMem())
+			o := testOptions(crashfs.NewMem())
 			o.Repair = true
 			l := open(t, o)
 			appendEach(t, l, 4, 1, 10, 2, 100)
@@ -58,7 +59,7 @@ func TestFenceStandsUntilItIsLifted(t *testing.T) {
 
 // The frame that has raised a fence is lost itself. The frames after it tell of the fence too.
 func TestFenceOutlivesItsFrame(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.Repair = true
 	l := open(t, o)
@@ -88,7 +89,7 @@ func TestFenceOutlivesItsFrame(t *testing.T) {
 
 // A fence that the caller has raised is told from damage, also when the log has let go of its first segments.
 func TestFenceOfTheCallerNamesNoFile(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	last := appendUntilRotation(t, l, 1, 1, 900)
 	if err := l.Compact(1, last-1); err != nil {
@@ -127,7 +128,7 @@ func TestRejoinedGroup(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := testOptions(vfs.NewMem())
+			o := testOptions(crashfs.NewMem())
 			o.Repair = true
 			l := open(t, o)
 			appendEach(t, l, 4, 1, 10, 1, 100)
@@ -165,7 +166,7 @@ func TestRejoinedGroup(t *testing.T) {
 // A start after a kill writes what the old segment ends with again, and the old segment may go. The checkpoint of the new one is
 // not the only frame that tells of the fence.
 func TestFenceSurvivesItsCheckpoint(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	snapshot := wal.Mark{Index: 20, Term: 2, ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}}
 	o.Repair, o.Snapshots = true, func(uint64) []wal.Mark { return []wal.Mark{snapshot} }
@@ -202,7 +203,7 @@ func TestWordsAboutGroupsAreDurable(t *testing.T) {
 			func(l *wal.Log) bool { return l.Group(4).LastIndex() == 0 && l.Group(4).State() == (wal.State{}) }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			fs := vfs.NewMem()
+			fs := crashfs.NewMem()
 			o := testOptions(fs)
 			o.Repair = true
 			l := open(t, o)
@@ -210,7 +211,7 @@ func TestWordsAboutGroupsAreDurable(t *testing.T) {
 			if err := test.do(l); err != nil {
 				t.Fatal(err)
 			}
-			for image := range fs.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassNone}) {
+			for image := range fs.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassNone}) {
 				o.FS = image.FS
 				if !test.kept(open(t, o)) {
 					t.Errorf("a power cut takes it back (%v)", image)

@@ -8,10 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/vfs"
-	"github.com/connectraft/connect/wal"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/wal"
 )
 
 var updateGolden = flag.Bool("update", false, "write the golden files of the present format version")
@@ -27,7 +28,7 @@ const (
 // close.
 func goldenLog(t *testing.T) wal.Options {
 	t.Helper()
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.SegmentBytes, o.ReserveBytes = 4<<10, -1
 	o.Now = func() time.Time { return time.Unix(0, 0) }
@@ -122,7 +123,7 @@ func TestGoldenFiles(t *testing.T) {
 // copyGolden returns the log of a directory of golden files. A node with peers opens it, which is stricter.
 func copyGolden(t *testing.T, dir string) wal.Options {
 	t.Helper()
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.SegmentBytes, o.ReserveBytes, o.Repair = 4<<10, -1, true
 	if err := o.FS.MkdirAll(o.Dir); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -41,7 +42,7 @@ func inspectedLog(t testing.TB, o wal.Options) {
 }
 
 func TestInspectReport(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	inspectedLog(t, o)
 	operations, fingerprint := fs.Operations(), fs.Fingerprint()
@@ -104,7 +105,7 @@ func TestInspectAgreesWithOpen(t *testing.T) {
 	t.Parallel()
 	for name, clean := range map[string]bool{"closed": true, "killed": false} {
 		t.Run(name, func(t *testing.T) {
-			whole := vfs.NewMem()
+			whole := crashfs.NewMem()
 			o := testOptions(whole)
 			o.SegmentBytes = 4 << 10
 			inspectedLog(t, o)
@@ -137,7 +138,7 @@ func TestInspectAgreesWithOpen(t *testing.T) {
 }
 
 // agree compares the report with what Open says, and returns whether the log was taken.
-func agree(t *testing.T, fs *vfs.Mem, o wal.Options) bool {
+func agree(t *testing.T, fs *crashfs.Mem, o wal.Options) bool {
 	t.Helper()
 	before := fs.Fingerprint()
 	r := inspect(t, o)
@@ -165,7 +166,7 @@ func agree(t *testing.T, fs *vfs.Mem, o wal.Options) bool {
 }
 
 func TestInspectNamesEveryHole(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	for i := uint64(1); i <= 100; i += 2 {
 		mustAppend(t, l, wal.Update{Group: 4, Entries: entries(4, i, i+1, 2, 100)},
@@ -197,7 +198,7 @@ func TestInspectNamesEveryHole(t *testing.T) {
 
 // TestInspectTellsHarmless spoils entries that are compacted: the place is told, and is no damage.
 func TestInspectTellsHarmless(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 4, 1, 9, 2, 100)
 	if err := l.Compact(4, 5); err != nil {
@@ -212,7 +213,7 @@ func TestInspectTellsHarmless(t *testing.T) {
 }
 
 func TestInspectErrors(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	_, err := wal.Inspect(wal.InspectOptions{FS: fs, Dir: "/missing"})
 	if !errors.Is(err, os.ErrNotExist) {
@@ -234,7 +235,7 @@ func TestInspectErrors(t *testing.T) {
 func TestInspectLive(t *testing.T) {
 	t.Parallel()
 	for name, make := range map[string]func() (vfs.FS, string){
-		"memory": func() (vfs.FS, string) { return vfs.NewMem(), "/log" },
+		"memory": func() (vfs.FS, string) { return crashfs.NewMem(), "/log" },
 		"disk":   func() (vfs.FS, string) { return vfs.OS{}, filepath.Join(t.TempDir(), "log") },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -285,7 +286,7 @@ func (h *listHook) List(dir string) ([]string, error) {
 // one in memory. What follows says that the end of these old bytes was durable; none of it is damage,
 // not even for a moment.
 func TestInspectReadsOldBytesAgain(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.SegmentBytes = 8 << 20
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 20, 1, 10_000)
@@ -309,7 +310,7 @@ func TestInspectReadsOldBytesAgain(t *testing.T) {
 
 // TestInspectSurveysAgain lets a log move on to other segments while its directory is surveyed.
 func TestInspectSurveysAgain(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 20, 1, 300)
 	hook := &listHook{FS: o.FS, listed: func(call int) {
@@ -406,7 +407,7 @@ func appendWhile(t *testing.T, l *wal.Log, acknowledged *atomic.Uint64) (pace ch
 }
 
 func TestInspectTorn(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 9, 1, 700)
@@ -430,7 +431,7 @@ func TestInspectTorn(t *testing.T) {
 // A segment that is not needed any more is written over while it is read: what its reader finds there
 // is not shown as damage.
 func TestInspectShowsNoDamageInASegmentThatWent(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 200, 1, 300)
 	before := len(segmentNames(t, o))
@@ -459,7 +460,7 @@ func TestInspectShowsNoDamageInASegmentThatWent(t *testing.T) {
 
 // A log that has neither a superblock nor a header left is refused by Open, and is not whole.
 func TestInspectTellsWhatNobodyCanRead(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	inspectedLog(t, o)
 	for _, name := range []string{"superblock.a", "superblock.b"} {
 		if err := o.FS.Remove(filepath.Join(o.Dir, name)); err != nil {
@@ -478,7 +479,7 @@ func TestInspectTellsWhatNobodyCanRead(t *testing.T) {
 
 // What a file held before it became a segment again is nothing that a crash has torn.
 func TestInspectShowsNothingBehindACleanEnd(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	last := uint64(0)
 	for range 12 { // so files are used again

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -66,7 +67,7 @@ func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
 
 // Only a superblock that is not synced shows that the last frame was durable. A power cut must not take that evidence away.
 func TestLostEndThatWasFoundOutlastsAPowerCut(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.Repair, o.KeepIfEndLost = true, true
 	l := open(t, o)
@@ -77,7 +78,7 @@ func TestLostEndThatWasFoundOutlastsAPowerCut(t *testing.T) {
 	if l = open(t, o); l.Group(1).Damage() == nil {
 		t.Fatal("the loss is not found")
 	}
-	for image := range fs.CrashImages(vfs.ImagePolicy{}) {
+	for image := range fs.CrashImages(crashfs.ImagePolicy{}) {
 		if o.FS = image.FS; open(t, o).Group(1).Damage() == nil {
 			t.Fatalf("%v: the log passes for whole", image)
 		}

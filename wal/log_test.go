@@ -8,12 +8,13 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
-	"github.com/connectraft/connect/wal"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/wal"
 )
 
 func TestMain(m *testing.M) {
@@ -32,7 +33,7 @@ func shortOrLong(short, full int) int {
 }
 
 func TestRoundTrip(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	conf := &raftpb.ConfState{Voters: []uint64{1, 2, 3}, Learners: []uint64{4}}
 	list := entries(7, 1, 5, 2, 100)
@@ -62,7 +63,7 @@ func TestRoundTrip(t *testing.T) {
 }
 
 func TestUnknownGroupIsEmpty(t *testing.T) {
-	l := open(t, testOptions(vfs.NewMem()))
+	l := open(t, testOptions(crashfs.NewMem()))
 	g := l.Group(5)
 	if g.FirstIndex() != 1 || g.LastIndex() != 0 || g.State() != (wal.State{}) {
 		t.Fatalf("first %d, last %d, state %+v", g.FirstIndex(), g.LastIndex(), g.State())
@@ -78,7 +79,7 @@ func TestUnknownGroupIsEmpty(t *testing.T) {
 }
 
 func TestReadErrors(t *testing.T) {
-	l := open(t, testOptions(vfs.NewMem()))
+	l := open(t, testOptions(crashfs.NewMem()))
 	mustAppend(t, l, wal.Update{Group: 1, Mark: &wal.Mark{Index: 10, Term: 3},
 		Entries: entries(1, 11, 20, 3, 10)})
 	if err := l.Compact(1, 12); err != nil {
@@ -107,7 +108,7 @@ func TestReadErrors(t *testing.T) {
 }
 
 func TestSuffixOverwrite(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	mustAppend(t, l, wal.Update{Group: 1, Entries: entries(1, 1, 10, 1, 50)})
 	mustAppend(t, l, wal.Update{Group: 1, Entries: entries(1, 5, 6, 2, 50)})
@@ -118,7 +119,7 @@ func TestSuffixOverwrite(t *testing.T) {
 }
 
 func TestSuffixOverwriteWithinOneAppend(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	mustAppend(t, l,
 		wal.Update{Group: 1, Entries: entries(1, 1, 4, 1, 50)},
@@ -132,7 +133,7 @@ func TestSuffixOverwriteWithinOneAppend(t *testing.T) {
 }
 
 func TestMarkEmptiesTheLog(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	mustAppend(t, l, wal.Update{Group: 1, Entries: entries(1, 1, 10, 1, 50)})
 	conf := &raftpb.ConfState{Voters: []uint64{2}}
@@ -152,7 +153,7 @@ func TestMarkEmptiesTheLog(t *testing.T) {
 }
 
 func TestInvalidUpdatesChangeNothing(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	mustAppend(t, l, wal.Update{Group: 1, State: &wal.State{Term: 3},
 		Mark: &wal.Mark{Index: 4, Term: 1}, Entries: entries(1, 5, 6, 1, 10)})
@@ -183,7 +184,7 @@ func TestInvalidUpdatesChangeNothing(t *testing.T) {
 
 func TestRotationKeepsEverything(t *testing.T) {
 	for _, inline := range []bool{true, false} {
-		o := testOptions(vfs.NewMem())
+		o := testOptions(crashfs.NewMem())
 		o.Inline = inline
 		l := open(t, o)
 		for i := uint64(1); i <= 200; i++ {
@@ -209,7 +210,7 @@ func TestRotationKeepsEverything(t *testing.T) {
 }
 
 func TestAppendLargerThanASegment(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	mustAppend(t, l, wal.Update{Group: 1, Entries: entries(1, 1, 2, 1, 50)})
 	mustAppend(t, l, wal.Update{Group: 1, Entries: entries(1, 3, 60, 1, 1000)})
@@ -220,7 +221,7 @@ func TestAppendLargerThanASegment(t *testing.T) {
 }
 
 func TestCompactionFreesFiles(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 100, 1, 400)
 	before := l.Stats()
@@ -244,7 +245,7 @@ func TestCompactionFreesFiles(t *testing.T) {
 }
 
 func TestSmallIdleGroupDoesNotPin(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	conf := &raftpb.ConfState{Voters: []uint64{1}}
 	mustAppend(t, l, wal.Update{Group: 2, State: &wal.State{Term: 4, Vote: 2, Commit: 3},
@@ -272,7 +273,7 @@ func TestSmallIdleGroupDoesNotPin(t *testing.T) {
 
 // TestManyGroups has more groups than their checkpoints fit into a segment.
 func TestManyGroups(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	const groups = 300
@@ -308,7 +309,7 @@ func TestManyGroups(t *testing.T) {
 func TestProgress(t *testing.T) {
 	// The test runs alone and frees its log. Otherwise the next collection would wait for five times its size.
 	t.Cleanup(runtime.GC)
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.SegmentBytes = 16 << 20
 	l := open(t, o)
 	for i := uint64(1); i <= 150; i++ {
@@ -329,7 +330,7 @@ func TestProgress(t *testing.T) {
 }
 
 func TestStatsNamesTheGroupThatPins(t *testing.T) {
-	l := open(t, testOptions(vfs.NewMem()))
+	l := open(t, testOptions(crashfs.NewMem()))
 	mustAppend(t, l, wal.Update{Group: 2, Entries: entries(2, 1, 10, 4, 500)})
 	appendEach(t, l, 1, 1, 60, 1, 400)
 	if err := l.Compact(1, 58); err != nil {
@@ -348,7 +349,7 @@ func TestStatsNamesTheGroupThatPins(t *testing.T) {
 }
 
 func TestRemoveGroup(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	for i := uint64(1); i <= 60; i++ {
 		mustAppend(t, l, wal.Update{Group: 1, Entries: entries(1, i, i, 1, 200)},
@@ -371,7 +372,7 @@ func TestRemoveGroup(t *testing.T) {
 }
 
 func TestLock(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	if _, err := wal.Open(o); !errors.Is(err, wal.ErrLocked) {
 		t.Fatalf("second open: %v, want ErrLocked", err)
@@ -381,7 +382,7 @@ func TestLock(t *testing.T) {
 }
 
 func TestIdentityMismatch(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	closeLog(t, open(t, o))
 	for _, id := range []wal.Identity{{ClusterID: "other", NodeID: 1}, {ClusterID: "test", NodeID: 2}} {
 		other := o
@@ -396,7 +397,7 @@ func TestIdentityMismatch(t *testing.T) {
 }
 
 func TestCloseIsIdempotent(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	l := open(t, testOptions(fs))
 	closeLog(t, l)
 	closeLog(t, l)
@@ -409,7 +410,7 @@ func TestCloseIsIdempotent(t *testing.T) {
 }
 
 func TestUncachedReads(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.CacheBytes = 1
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 100, 1, 300)
@@ -429,7 +430,7 @@ func TestUncachedReads(t *testing.T) {
 // TestConcurrentReads reads while the log is appended to, compacted and rotated.
 func TestConcurrentReads(t *testing.T) {
 	t.Parallel()
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.Inline, o.CacheBytes = false, 4<<10
 	l := open(t, o)
 	g := l.Group(1)
@@ -475,7 +476,7 @@ func TestConcurrentReads(t *testing.T) {
 }
 
 func TestNextChange(t *testing.T) {
-	l := open(t, testOptions(vfs.NewMem()))
+	l := open(t, testOptions(crashfs.NewMem()))
 	list := entries(1, 1, 10, 1, 100)
 	list[5].Type = raftpb.EntryConfChangeV2.Enum()
 	mustAppend(t, l, wal.Update{Group: 1, Entries: list})
@@ -495,9 +496,9 @@ func TestNextChange(t *testing.T) {
 }
 
 // watchReads returns a function that reports whether entries of a group come from a file.
-func watchReads(t *testing.T, fs *vfs.Mem, l *wal.Log) func(group, first, last uint64) bool {
+func watchReads(t *testing.T, fs *crashfs.Mem, l *wal.Log) func(group, first, last uint64) bool {
 	reads := 0
-	fs.Inject(vfs.Fault{Ops: vfs.OpRead, Times: -1, Do: vfs.Effect{Hook: func(vfs.Op) { reads++ }}})
+	fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Times: -1, Do: crashfs.Effect{Hook: func(crashfs.Op) { reads++ }}})
 	return func(group, first, last uint64) bool {
 		t.Helper()
 		reads = 0
@@ -510,7 +511,7 @@ func watchReads(t *testing.T, fs *vfs.Mem, l *wal.Log) func(group, first, last u
 
 // What was applied leaves the cache first, and what was not stays within the limit.
 func TestAppliedEntriesLeaveTheCacheFirst(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.SegmentBytes, o.CacheBytes = 1<<20, 100<<10
 	l := open(t, o)
@@ -539,7 +540,7 @@ func TestAppliedEntriesLeaveTheCacheFirst(t *testing.T) {
 
 // The last entry of an idle group, which somebody may lack, keeps none of another group in the cache.
 func TestIdleGroupKeepsNothingElseInTheCache(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.SegmentBytes, o.CacheBytes = 1<<20, 100<<10
 	l := open(t, o)

@@ -7,15 +7,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
 // endLog leaves a log of two groups as a kill does. Its newest segment has a handful of entries that only the
 // superblock could confirm, and that is from before that segment.
-func endLog(t *testing.T) (fs *vfs.Mem, o wal.Options, newest string) {
+func endLog(t *testing.T) (fs *crashfs.Mem, o wal.Options, newest string) {
 	t.Helper()
-	fs = vfs.NewMem()
+	fs = crashfs.NewMem()
 	o = testOptions(fs)
 	o.Repair = true
 	l := open(t, o)
@@ -99,12 +99,12 @@ func TestLogThatMayHaveLostItsEndIsFenced(t *testing.T) {
 			writeFile(t, o, "superblock.b", make([]byte, 512), 0)
 		}},
 		{"newest segment that the disk does not read", func(t *testing.T, o wal.Options, newest string) {
-			o.FS.(*vfs.Mem).Inject(vfs.Fault{Ops: vfs.OpRead, Glob: newest, Times: -1,
-				Do: vfs.Effect{Err: vfs.ErrIO}})
+			o.FS.(*crashfs.Mem).Inject(crashfs.Fault{Ops: crashfs.OpRead, Glob: newest, Times: -1,
+				Do: crashfs.Effect{Err: crashfs.ErrIO}})
 		}},
 		{"a superblock that the disk does not read", func(t *testing.T, o wal.Options, _ string) {
-			o.FS.(*vfs.Mem).Inject(vfs.Fault{Ops: vfs.OpRead, Glob: "superblock.a", Times: -1,
-				Do: vfs.Effect{Err: vfs.ErrIO}})
+			o.FS.(*crashfs.Mem).Inject(crashfs.Fault{Ops: crashfs.OpRead, Glob: "superblock.a", Times: -1,
+				Do: crashfs.Effect{Err: crashfs.ErrIO}})
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -148,7 +148,7 @@ func TestCleanEndStaysKnown(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fs := vfs.NewMem()
+			fs := crashfs.NewMem()
 			o := testOptions(fs)
 			o.Repair = true
 			l := open(t, o)
@@ -203,7 +203,7 @@ func TestInspectionAndLoneLogAgree(t *testing.T) {
 // Damage to one superblock loses nothing: both say the same.
 func TestEitherSuperblockTellsOfTheEnd(t *testing.T) {
 	for _, spoiled := range []string{"superblock.a", "superblock.b"} {
-		fs := vfs.NewMem()
+		fs := crashfs.NewMem()
 		o := testOptions(fs)
 		l := open(t, o)
 		last := appendUntilRotation(t, l, 1, 1, 900)
@@ -251,7 +251,7 @@ func TestLoneLogWithoutItsEnd(t *testing.T) {
 // The damage begins in the last frame that the superblock knows of, whose header is whole. What stood after it may
 // have been of any group.
 func TestDamageThatReachesTheEndFencesEveryGroup(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.Repair = true
 	l := open(t, o)
@@ -276,7 +276,7 @@ func TestNewestAppendsThatReadZeroFenceEveryGroup(t *testing.T) {
 	const appends = 12
 	for lost := uint64(1); lost < appends; lost++ {
 		t.Run(fmt.Sprintf("last %d", lost), func(t *testing.T) {
-			fs := vfs.NewMem()
+			fs := crashfs.NewMem()
 			o := testOptions(fs)
 			o.SegmentBytes, o.Repair = 64<<10, true
 			l := open(t, o)
@@ -301,7 +301,7 @@ func TestNewestAppendsThatReadZeroFenceEveryGroup(t *testing.T) {
 // A process that is killed leaves a superblock that only the kernel has. If the next one wrote to the other file
 // first, a power cut could tear both, and the log would seem to have lost its end.
 func TestSuperblockOfKilledProcessIsSyncedFirst(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 3, 1, 100)
@@ -316,13 +316,13 @@ func TestSuperblockOfKilledProcessIsSyncedFirst(t *testing.T) {
 		if !strings.HasPrefix(name, "superblock.") {
 			continue
 		}
-		if op.Kind == vfs.OpWrite {
+		if op.Kind == crashfs.OpWrite {
 			if synced[name] || len(synced) != 1 {
 				t.Errorf("%s is written first, synced before is %v", name, synced)
 			}
 			return
 		}
-		synced[name] = synced[name] || op.Kind == vfs.OpSyncData
+		synced[name] = synced[name] || op.Kind == crashfs.OpSyncData
 	}
 	t.Error("the next process wrote no superblock")
 }

@@ -7,13 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
 
 func TestMetadataSurvivesRotationAndRestart(t *testing.T) {
 	for _, size := range []int{1, 4, 5, 5000} {
-		o, want := testOptions(vfs.NewMem()), bytes.Repeat([]byte{'m'}, size)
+		o, want := testOptions(crashfs.NewMem()), bytes.Repeat([]byte{'m'}, size)
 		o.Metadata = want
 		l := open(t, o)
 		appendUntilRotation(t, l, 1, 1, 500)
@@ -29,7 +30,7 @@ func TestMetadataSurvivesRotationAndRestart(t *testing.T) {
 
 // A power failure during SetMetadata leaves the old or the new value. Afterwards it leaves the new one.
 func TestSetMetadataIsAtomicAndDurable(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.Metadata = []byte("old")
 	l, next := open(t, o), strings.Repeat("new", 300) // spans sectors, so it can be torn
@@ -42,7 +43,7 @@ func TestSetMetadataIsAtomicAndDurable(t *testing.T) {
 			}
 		}
 	}
-	remove := fs.Inject(vfs.Fault{Ops: vfs.OpSync | vfs.OpSyncData, Times: -1, Do: vfs.Effect{Hook: func(vfs.Op) { expect("old", next) }}})
+	remove := fs.Inject(crashfs.Fault{Ops: crashfs.OpSync | crashfs.OpSyncData, Times: -1, Do: crashfs.Effect{Hook: func(crashfs.Op) { expect("old", next) }}})
 	if err := l.SetMetadata([]byte(next)); err != nil || checks == 0 {
 		t.Fatalf("%v, after %d fsyncs", err, checks)
 	}

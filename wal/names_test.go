@@ -3,16 +3,16 @@ package wal_test
 import (
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
 // killed runs work on the file system and ends the process in front of its operation number n, counted
 // from 1. It reports false when work needs fewer operations.
-func killed(fs *vfs.Mem, n int, work func()) (died bool) {
-	remove := fs.Inject(vfs.Fault{Nth: n, Do: vfs.Effect{Hook: func(vfs.Op) { panic(fs) }},
-		Ops: vfs.OpWrite | vfs.OpTruncate | vfs.OpPreallocate | vfs.OpCreate | vfs.OpRemove |
-			vfs.OpRename | vfs.OpAnySync})
+func killed(fs *crashfs.Mem, n int, work func()) (died bool) {
+	remove := fs.Inject(crashfs.Fault{Nth: n, Do: crashfs.Effect{Hook: func(crashfs.Op) { panic(fs) }},
+		Ops: crashfs.OpWrite | crashfs.OpTruncate | crashfs.OpPreallocate | crashfs.OpCreate | crashfs.OpRemove |
+			crashfs.OpRename | crashfs.OpAnySync})
 	defer remove()
 	defer func() {
 		if v := recover(); v != nil {
@@ -33,7 +33,7 @@ func TestNamesOfKilledProcessBecomeDurable(t *testing.T) {
 	t.Parallel()
 	for n, more := 1, true; more; n++ {
 		for m := 1; ; m++ {
-			fs := vfs.NewMem()
+			fs := crashfs.NewMem()
 			o := testOptions(fs)
 			appendEach(t, open(t, o), 1, 1, 3, 1, 100)
 			fs.Kill()

@@ -7,19 +7,20 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
-	"github.com/connectraft/connect/wal"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/wal"
 )
 
 // crash ends a log without Close: what was written stays, what was synced and what not.
-func crash(fs *vfs.Mem, l *wal.Log) {
+func crash(fs *crashfs.Mem, l *wal.Log) {
 	fs.Kill()
 	_ = l.Close()
 }
 
 func TestCrashKeepsWhatWasWritten(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 50, 1, 100)
@@ -37,7 +38,7 @@ func TestCrashKeepsWhatWasWritten(t *testing.T) {
 
 // TestTornTailIsCut tears the last append, which was not synced.
 func TestTornTailIsCut(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 9, 1, 100)
@@ -59,7 +60,7 @@ func TestTornTailIsCut(t *testing.T) {
 // the same as before, or, where only the last append is hit, which was not synced, it lacks that one.
 func TestEveryBitFlipIsSeen(t *testing.T) {
 	build := func() wal.Options {
-		fs := vfs.NewMem()
+		fs := crashfs.NewMem()
 		o := testOptions(fs)
 		l := open(t, o)
 		write := mustAppend
@@ -118,7 +119,7 @@ func expectEntry(t *testing.T, g *wal.Group, want *raftpb.Entry) {
 }
 
 func TestDamageIsRefusedWithItsPlace(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 4, 1, 100, 2, 100)
 	closeLog(t, l)
@@ -135,7 +136,7 @@ func TestDamageIsRefusedWithItsPlace(t *testing.T) {
 }
 
 func TestRepairFencesAndMends(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.Repair = true
 	l := open(t, o)
 	for i := uint64(1); i <= 100; i++ {
@@ -195,7 +196,7 @@ func expectFence(t *testing.T, g *wal.Group, last, holeFirst, holeLast, resume, 
 
 // TestLostTailIsFenced removes the newest segment after a clean close.
 func TestLostTailIsFenced(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	n := uint64(100)
@@ -245,7 +246,7 @@ func TestLostTailIsFenced(t *testing.T) {
 // The floor is a lower bound of what a group has acknowledged, so a mark beyond it proves nothing:
 // only the caller knows when the group is whole.
 func TestMarkDoesNotLiftTheFence(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.Repair = true
 	l := open(t, o)
 	appendEach(t, l, 4, 1, 100, 2, 100)
@@ -273,7 +274,7 @@ func TestMarkDoesNotLiftTheFence(t *testing.T) {
 // TestGroupMadeAnewAfterCrash removes a group and makes it anew with a crash after each step, so
 // that its removal and its new life begin in segments of which only the head counts.
 func TestGroupMadeAnewAfterCrash(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	mustAppend(t, l, wal.Update{Group: 1, Mark: &wal.Mark{Index: 10, Term: 3},
@@ -313,7 +314,7 @@ func (m *modelGroup) last() uint64 { return m.base + uint64(len(m.entries)) }
 
 func runModel(t *testing.T, seed uint64) {
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.SegmentBytes = 4 << 10
 

@@ -6,13 +6,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
 // One segment is made in advance while the log is in use, and more when it is not.
 func TestSegmentsAreMadeWhileNobodyAppends(t *testing.T) {
-	inTime(t, false, func(t *testing.T, _ *vfs.Mem, o wal.Options, l *wal.Log) {
+	inTime(t, false, func(t *testing.T, _ *crashfs.Mem, o wal.Options, l *wal.Log) {
 		segment := o.SegmentBytes
 		for i := uint64(1); i <= 100; i++ {
 			time.Sleep(50 * time.Millisecond) // virtual time
@@ -35,9 +35,9 @@ func TestSegmentsAreMadeWhileNobodyAppends(t *testing.T) {
 
 // A new log waits for its first segment, so that takes as few syncs as it can: on a slow disk a node would be down for long.
 func TestFirstSegmentTakesFewSyncs(t *testing.T) {
-	fs, syncs := vfs.NewMem(), 0
-	fs.Inject(vfs.Fault{Ops: vfs.OpSyncData | vfs.OpSync, Glob: "*01.wal*", Times: -1,
-		Do: vfs.Effect{Hook: func(vfs.Op) { syncs++ }}})
+	fs, syncs := crashfs.NewMem(), 0
+	fs.Inject(crashfs.Fault{Ops: crashfs.OpSyncData | crashfs.OpSync, Glob: "*01.wal*", Times: -1,
+		Do: crashfs.Effect{Hook: func(crashfs.Op) { syncs++ }}})
 	o := testOptions(fs)
 	o.SegmentBytes = 16 << 20
 	closeLog(t, open(t, o))
@@ -49,9 +49,9 @@ func TestFirstSegmentTakesFewSyncs(t *testing.T) {
 // A segment that is being prepared takes long on a slow disk. A log that is closed does not wait for it.
 func TestCloseWaitsForNoSegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fs := vfs.NewMem()
-		fs.Inject(vfs.Fault{Ops: vfs.OpSyncData, Glob: "*02.wal*", Times: -1,
-			Do: vfs.Effect{Hook: func(vfs.Op) { time.Sleep(time.Second) }}}) // virtual time
+		fs := crashfs.NewMem()
+		fs.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Glob: "*02.wal*", Times: -1,
+			Do: crashfs.Effect{Hook: func(crashfs.Op) { time.Sleep(time.Second) }}}) // virtual time
 		o := testOptions(fs)
 		o.Inline, o.SegmentBytes = false, 16<<20
 		l := open(t, o)
@@ -70,9 +70,9 @@ func TestCloseWaitsForNoSegment(t *testing.T) {
 
 // A sync that takes long is no rest.
 func TestNoSegmentIsMadeBesideALongSync(t *testing.T) {
-	inTime(t, false, func(t *testing.T, fs *vfs.Mem, _ wal.Options, l *wal.Log) {
+	inTime(t, false, func(t *testing.T, fs *crashfs.Mem, _ wal.Options, l *wal.Log) {
 		made := int64(0)
-		fs.Inject(vfs.Fault{Ops: vfs.OpSyncData, Glob: "*.wal", Do: vfs.Effect{Hook: func(vfs.Op) {
+		fs.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Glob: "*.wal", Do: crashfs.Effect{Hook: func(crashfs.Op) {
 			before := l.Stats().DiskBytes
 			time.Sleep(time.Second) // virtual time
 			made = l.Stats().DiskBytes - before
@@ -87,7 +87,7 @@ func TestNoSegmentIsMadeBesideALongSync(t *testing.T) {
 
 // That there is no room for one more than the next segment has no effect.
 func TestNoRoomForOneMoreSegment(t *testing.T) {
-	inTime(t, false, func(t *testing.T, fs *vfs.Mem, o wal.Options, l *wal.Log) {
+	inTime(t, false, func(t *testing.T, fs *crashfs.Mem, o wal.Options, l *wal.Log) {
 		segment := o.SegmentBytes
 		fs.SetLimit(fs.Used() + segment/2)
 		time.Sleep(time.Second) // virtual time
@@ -97,7 +97,7 @@ func TestNoRoomForOneMoreSegment(t *testing.T) {
 		}
 		fs.SetLimit(fs.Used() + 100*segment)
 		stalled := make(chan struct{})
-		fs.Inject(vfs.Fault{Ops: vfs.OpPreallocate, Do: vfs.Effect{Hook: func(vfs.Op) { <-stalled }}})
+		fs.Inject(crashfs.Fault{Ops: crashfs.OpPreallocate, Do: crashfs.Effect{Hook: func(crashfs.Op) { <-stalled }}})
 		for i := uint64(1); l.Stats().Rotations == 0; i++ {
 			appendEach(t, l, 1, i, i, 1, 400)
 		}
@@ -111,10 +111,10 @@ func TestNoRoomForOneMoreSegment(t *testing.T) {
 
 // Zeros are written while a segment lasts long enough for its appends to gain by them.
 func TestFastLogIsSparedTheZeros(t *testing.T) {
-	inTime(t, false, func(t *testing.T, fs *vfs.Mem, _ wal.Options, l *wal.Log) {
+	inTime(t, false, func(t *testing.T, fs *crashfs.Mem, _ wal.Options, l *wal.Log) {
 		var zeros atomic.Int64
-		fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Glob: "*.tmp", Times: -1,
-			Do: vfs.Effect{Hook: func(vfs.Op) { zeros.Add(1) }}})
+		fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Glob: "*.tmp", Times: -1,
+			Do: crashfs.Effect{Hook: func(crashfs.Op) { zeros.Add(1) }}})
 		last := uint64(0)
 		// rotate fills a segment whose appends take so long each, and says whether the one that is
 		// made then gets zeros.
@@ -146,7 +146,7 @@ func TestFastLogIsSparedTheZeros(t *testing.T) {
 // damaged after a kill may have been acknowledged, and must not pass for a torn write.
 func TestNewestAppendIsConfirmedAtRest(t *testing.T) {
 	for _, synced := range []bool{true, false} {
-		inTime(t, false, func(t *testing.T, fs *vfs.Mem, o wal.Options, l *wal.Log) {
+		inTime(t, false, func(t *testing.T, fs *crashfs.Mem, o wal.Options, l *wal.Log) {
 			appendEach(t, l, 1, 1, 4, 1, 100)
 			newest := wal.Update{Group: 1, Entries: entries(1, 5, 5, 1, 100)}
 			if err := l.Append([]wal.Update{newest}, synced); err != nil {
@@ -168,9 +168,9 @@ func TestNewestAppendIsConfirmedAtRest(t *testing.T) {
 // The append that needs the next segment must not wait for a sync of each of its steps.
 func TestAppendAfterCloseWaitsForFewSyncs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fs := vfs.NewMem()
-		fs.Inject(vfs.Fault{Ops: vfs.OpSyncData | vfs.OpSync, Glob: "*02.wal*", Times: -1,
-			Do: vfs.Effect{Hook: func(vfs.Op) { time.Sleep(time.Second) }}}) // virtual time
+		fs := crashfs.NewMem()
+		fs.Inject(crashfs.Fault{Ops: crashfs.OpSyncData | crashfs.OpSync, Glob: "*02.wal*", Times: -1,
+			Do: crashfs.Effect{Hook: func(crashfs.Op) { time.Sleep(time.Second) }}}) // virtual time
 		o := testOptions(fs)
 		o.Inline, o.SegmentBytes = false, 16<<20
 		l := open(t, o)

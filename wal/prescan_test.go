@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -16,7 +17,7 @@ import (
 // that reads segments before their turn sees the same log, or the same damage, as one that does not.
 func TestConcurrentPrescanAgrees(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
-	whole := vfs.NewMem()
+	whole := crashfs.NewMem()
 	o := testOptions(whole)
 	o.SegmentBytes = 4 << 10
 	inspectedLog(t, o)
@@ -56,10 +57,10 @@ func sameAhead(t *testing.T, o wal.Options) bool {
 		for _, repair := range []bool{false, true} {
 			o.Inline, o.Repair, o.FS = inline, repair, fs
 			switch fs := fs.(type) {
-			case *vfs.Mem:
+			case *crashfs.Mem:
 				o.FS = visible(fs)
 			case refusingFS:
-				o.FS = refusingFS{FS: visible(fs.FS.(*vfs.Mem)), name: fs.name, at: fs.at}
+				o.FS = refusingFS{FS: visible(fs.FS.(*crashfs.Mem)), name: fs.name, at: fs.at}
 			}
 			l, err := wal.Open(o)
 			damaged = damaged || err != nil
@@ -111,7 +112,7 @@ type refusingFile struct {
 
 func (r refusingFile) ReadAt(p []byte, off int64) (int, error) {
 	if r.at >= off && r.at < off+int64(len(p)) {
-		return 0, vfs.ErrIO
+		return 0, crashfs.ErrIO
 	}
 	return r.File.ReadAt(p, off)
 }
@@ -121,7 +122,7 @@ func (r refusingFile) ReadAt(p []byte, off int64) (int, error) {
 func TestPrescanOfManyFrames(t *testing.T) {
 	t.Parallel()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.SegmentBytes = 16 << 20
 	l := open(t, o)
 	const groups, rounds = 2000, 150
@@ -164,13 +165,13 @@ func TestPrescanOfManyFrames(t *testing.T) {
 // TestConcurrentPrescanEndsWithOpen: an open that fails leaves nothing behind that reads its files.
 func TestConcurrentPrescanEndsWithOpen(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	inspectedLog(t, o)
 	o.Inline = false
 	for n := 1; n < 100; n++ {
-		remove := fs.Inject(vfs.Fault{Ops: vfs.OpRead, Nth: n, Times: -1,
-			Do: vfs.Effect{Err: vfs.ErrIO}})
+		remove := fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Nth: n, Times: -1,
+			Do: crashfs.Effect{Err: crashfs.ErrIO}})
 		l, err := wal.Open(o)
 		remove()
 		if err == nil {
@@ -180,7 +181,7 @@ func TestConcurrentPrescanEndsWithOpen(t *testing.T) {
 		if n := fs.OpenHandles(); n != 0 {
 			t.Fatalf("%d files are open after %v", n, err)
 		}
-		if !errors.Is(err, vfs.ErrIO) && !isDamage(err) {
+		if !errors.Is(err, crashfs.ErrIO) && !isDamage(err) {
 			t.Fatal(err)
 		}
 	}

@@ -6,15 +6,17 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
-	"google.golang.org/protobuf/proto"
 )
 
 // A reader takes old entries part after part, and meanwhile the log overwrites those that it is about to ask for: what was
 // read ahead may not be handed out then.
 func TestReadAhead(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.Inline, o.SegmentBytes, o.CacheBytes = false, 256<<10, 1
 	l := open(t, o)
 	const last, size, part = 400, 100, 2000
@@ -60,7 +62,7 @@ func (h hiccupFS) OpenFile(name string, flag int) (vfs.File, error) {
 
 func (h hiccupFile) ReadAt(p []byte, off int64) (int, error) {
 	if h.left.Add(-1) == -1 {
-		return 0, vfs.ErrIO
+		return 0, crashfs.ErrIO
 	}
 	return h.File.ReadAt(p, off)
 }
@@ -70,7 +72,7 @@ func (h hiccupFile) ReadAt(p []byte, off int64) (int, error) {
 func TestReadAheadOfAHiccup(t *testing.T) {
 	left := new(atomic.Int64)
 	left.Store(math.MaxInt64)
-	o := testOptions(hiccupFS{vfs.NewMem(), left})
+	o := testOptions(hiccupFS{crashfs.NewMem(), left})
 	o.Inline, o.SegmentBytes, o.CacheBytes = false, 256<<10, 1
 	l := open(t, o)
 	mustAppend(t, l, wal.Update{Group: 1, Entries: entries(1, 1, 400, 1, 100)})

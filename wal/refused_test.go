@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -31,7 +32,7 @@ type unreadFile struct {
 
 func (u unreadFile) ReadAt(p []byte, off int64) (int, error) {
 	if off+int64(len(p)) > u.from {
-		return 0, vfs.ErrIO
+		return 0, crashfs.ErrIO
 	}
 	return u.File.ReadAt(p, off)
 }
@@ -39,7 +40,7 @@ func (u unreadFile) ReadAt(p []byte, off int64) (int, error) {
 // votes leaves a log of many groups that have voted. It has one segment in use, whose checkpoints take several blocks.
 func votes(t *testing.T) (o wal.Options, segment string) {
 	t.Helper()
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o = testOptions(fs)
 	o.SegmentBytes, o.Repair = 64<<10, true
 	l := open(t, o)

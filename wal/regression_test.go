@@ -9,10 +9,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
-	"github.com/connectraft/connect/wal"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/wal"
 )
 
 // movedLog returns the options of a closed log of one segment, to whose end compaction has moved
@@ -20,7 +21,7 @@ import (
 // there.
 func movedLog(t *testing.T, last uint64) wal.Options {
 	t.Helper()
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 9, 1, 2, 3, 40)
 	written := appendUntilRotation(t, l, 1, 1, 900)
@@ -80,7 +81,7 @@ func TestLostCheckpointBeforeMovedEntries(t *testing.T) {
 // second one leaves only the header of a frame and its first entry, in front of what the first
 // has left. The frame as a whole was never written.
 func TestStalePayloadUnderNewHeader(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	const torn, size = 2560, 1000
 	l := open(t, o)
@@ -128,13 +129,13 @@ func TestStalePayloadUnderNewHeader(t *testing.T) {
 // take a superblock. The old one calls the log clean; while that stands nothing may be appended, for
 // its loss would not be missed.
 func TestCleanCloseIsNoProofForLaterAppends(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 2, 3, 40)
 	closeLog(t, l)
 	mend := failSuperblocks(fs)
-	if l, err := wal.Open(o); !errors.Is(err, vfs.ErrIO) {
+	if l, err := wal.Open(o); !errors.Is(err, crashfs.ErrIO) {
 		t.Errorf("open without a superblock: %v, want ErrIO", err)
 		if err == nil {
 			closeLog(t, l)
@@ -145,16 +146,16 @@ func TestCleanCloseIsNoProofForLaterAppends(t *testing.T) {
 }
 
 // failSuperblocks makes every write of a superblock fail until the returned function is called.
-func failSuperblocks(fs *vfs.Mem) (mend func()) {
-	return fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Glob: "superblock.*", Times: -1,
-		Do: vfs.Effect{Err: vfs.ErrIO}})
+func failSuperblocks(fs *crashfs.Mem) (mend func()) {
+	return fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Glob: "superblock.*", Times: -1,
+		Do: crashfs.Effect{Err: crashfs.ErrIO}})
 }
 
 // TestTornActivationProvesOlderSegment crashes in the write that begins a segment, of which only
 // the header is left. A header is written after the sync of the older segment, so it proves that
 // the last append there was durable, although the segment that it heads does not count.
 func TestTornActivationProvesOlderSegment(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 3, 3, 1500)
@@ -183,7 +184,7 @@ func TestTornActivationProvesOlderSegment(t *testing.T) {
 // none. It must not be acknowledged: without the superblock no node would miss the group when its
 // segment is gone.
 func TestFirstAppendNeedsItsFloor(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	l := open(t, testOptions(fs))
 	failSuperblocks(fs)
 	err := l.Append([]wal.Update{{Group: 1, State: &wal.State{Term: 3, Vote: 2},
@@ -196,7 +197,7 @@ func TestFirstAppendNeedsItsFloor(t *testing.T) {
 // TestSegmentWithoutIdentityIsNotFresh loses both superblocks and the header of the only segment.
 // Frames are left, so the directory is not that of a new log.
 func TestSegmentWithoutIdentityIsNotFresh(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 3, 3, 40)
 	closeLog(t, l)
@@ -214,7 +215,7 @@ func TestSegmentWithoutIdentityIsNotFresh(t *testing.T) {
 // TestSuperblockOfLaterVersionIsRefused changes the version of both superblocks to one that does
 // not exist yet; their checksums are right.
 func TestSuperblockOfLaterVersionIsRefused(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 3, 3, 40)
 	closeLog(t, l)
@@ -242,14 +243,14 @@ func TestSuperblockOfLaterVersionIsRefused(t *testing.T) {
 // group has appended entry 3, whose frame stands there in the file name, and more was done.
 func tornMove(t *testing.T, more func(l *wal.Log)) (o wal.Options, name string, frame int64) {
 	t.Helper()
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o = testOptions(fs)
 	l := open(t, o)
 	appendEach(t, l, 9, 1, 2, 3, 184) // makes a frame of one sector when it is moved
 	last := appendUntilRotation(t, l, 1, 1, 900)
 	appendEach(t, l, 9, 3, 3, 3, 40)
 	more(l)
-	fs.Inject(vfs.Fault{Ops: vfs.OpSyncData, Glob: "*.wal", Do: vfs.Effect{Err: vfs.ErrIO}})
+	fs.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Glob: "*.wal", Do: crashfs.Effect{Err: crashfs.ErrIO}})
 	if err := l.Compact(1, last); err == nil {
 		t.Fatal("compaction does not fail")
 	}
@@ -275,11 +276,11 @@ func TestLostFrameBeforeTornMove(t *testing.T) {
 // a bad sector.
 func TestUnreadablePlaces(t *testing.T) {
 	fault := func(o wal.Options, name string) {
-		o.FS.(*vfs.Mem).Inject(vfs.Fault{Ops: vfs.OpRead, Glob: name, Times: -1,
-			Do: vfs.Effect{Err: vfs.ErrIO}})
+		o.FS.(*crashfs.Mem).Inject(crashfs.Fault{Ops: crashfs.OpRead, Glob: name, Times: -1,
+			Do: crashfs.Effect{Err: crashfs.ErrIO}})
 	}
 	t.Run("prepared segment after a clean close", func(t *testing.T) {
-		o := testOptions(vfs.NewMem())
+		o := testOptions(crashfs.NewMem())
 		l := open(t, o)
 		appendEach(t, l, 1, 1, 3, 3, 40)
 		closeLog(t, l)
@@ -292,7 +293,7 @@ func TestUnreadablePlaces(t *testing.T) {
 		closeLog(t, l)
 	})
 	t.Run("old segment with repair", func(t *testing.T) {
-		o := testOptions(vfs.NewMem())
+		o := testOptions(crashfs.NewMem())
 		l := open(t, o)
 		appendEach(t, l, 2, 1, 1, 3, 40)
 		appendUntilRotation(t, l, 1, 3, 1500)
@@ -311,7 +312,7 @@ func TestUnreadablePlaces(t *testing.T) {
 		closeLog(t, l)
 	})
 	t.Run("every file with repair", func(t *testing.T) {
-		o := testOptions(vfs.NewMem())
+		o := testOptions(crashfs.NewMem())
 		l := open(t, o)
 		appendEach(t, l, 1, 1, 1, 3, 40)
 		closeLog(t, l)
@@ -334,7 +335,7 @@ func TestUnreadablePlaces(t *testing.T) {
 // TestGroupMadeAnewKeepsNoMembership spoils the frame that removed a group, which was then made
 // anew without a mark. The membership of its former life is not that of the new one.
 func TestGroupMadeAnewKeepsNoMembership(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	conf := &raftpb.ConfState{Voters: []uint64{1, 2, 3}}
 	mustAppend(t, l, wal.Update{Group: 9, Mark: &wal.Mark{ConfState: conf},
@@ -356,7 +357,7 @@ func TestGroupMadeAnewKeepsNoMembership(t *testing.T) {
 
 // TestVoteStandsForItsTerm gives a group a second vote in the same term, and none in place of one.
 func TestVoteStandsForItsTerm(t *testing.T) {
-	l := open(t, testOptions(vfs.NewMem()))
+	l := open(t, testOptions(crashfs.NewMem()))
 	mustAppend(t, l, wal.Update{Group: 1, State: &wal.State{Term: 5, Vote: 2}})
 	for _, vote := range []uint64{3, 0} {
 		err := l.Append([]wal.Update{{Group: 1, State: &wal.State{Term: 5, Vote: vote}}}, true)
@@ -390,7 +391,7 @@ func TestFloorDoesNotTakeStateBack(t *testing.T) {
 // TestNewGroupOnFullDisk makes groups on a disk without room for a larger superblock. Whatever
 // that means for the new group, the log goes on.
 func TestNewGroupOnFullDisk(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.SegmentBytes, o.ReserveBytes = 256<<10, -1
 	l := open(t, o)
@@ -408,7 +409,7 @@ func TestNewGroupOnFullDisk(t *testing.T) {
 // TestLargeIdleGroupDoesNotPin has more in an idle group than is moved at once. What the log keeps may grow
 // to a multiple of that, and no further.
 func TestLargeIdleGroupDoesNotPin(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.SegmentBytes = 64 << 10
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 40, 1, 1<<10)
@@ -433,7 +434,7 @@ func TestLargeIdleGroupDoesNotPin(t *testing.T) {
 
 // TestCrashLoopLeavesFewSegments writes a little and is killed, again and again.
 func TestCrashLoopLeavesFewSegments(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	for i := uint64(1); i <= 50; i++ {
 		l := open(t, o)
@@ -449,7 +450,7 @@ func TestCrashLoopLeavesFewSegments(t *testing.T) {
 // of an idle group are moved. The superblock names the new group all the same: without the newest segment
 // the log does not open as if the group had never been.
 func TestFirstAppendIsListedBesideAMove(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	appendEach(t, l, 1, 1, 1, 1, 100)
@@ -477,7 +478,7 @@ func TestFirstAppendIsListedBesideAMove(t *testing.T) {
 // A group has a hole, and its last frame may be among those that are lost after that. When the hole is
 // filled the end is in doubt still.
 func TestFilledHoleDoesNotHideALostEnd(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.Repair = true
 	l := open(t, o)
@@ -503,7 +504,7 @@ func TestFilledHoleDoesNotHideALostEnd(t *testing.T) {
 // A snapshot covers what a group has lost, so the log goes on after that, also when the snapshot has gone
 // for a newer one; not where something is missing after it too.
 func TestSnapshotCoversAHole(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 4, 1, 100, 2, 100)
 	closeLog(t, l)
@@ -537,7 +538,7 @@ func TestSnapshotCoversAHole(t *testing.T) {
 // The oldest segment is gone, as after a compaction, so nothing that is left is damaged. What the snapshot covers must stay
 // covered when the snapshot has gone.
 func TestSnapshotCoversALostSegment(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 4, 1, 100, 2, 100)
 	closeLog(t, l)
@@ -556,7 +557,7 @@ func TestSnapshotCoversALostSegment(t *testing.T) {
 // TestCrashLoopMovesAnIdleGroup is killed again and again while an idle group has more in the oldest
 // segment than one start moves. What one start has moved counts for the next one.
 func TestCrashLoopMovesAnIdleGroup(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.SegmentBytes = 64 << 10
 	l := open(t, o)
@@ -576,7 +577,7 @@ func TestCrashLoopMovesAnIdleGroup(t *testing.T) {
 // group can be lost: the entries stand, and the frames after that one say all else.
 func TestMovedEntriesNeedNoOtherFrame(t *testing.T) {
 	for lost, more := 0, true; more; lost++ {
-		o := testOptions(vfs.NewMem())
+		o := testOptions(crashfs.NewMem())
 		l := open(t, o)
 		want := entries(1, 1, 9, 1, 250)
 		mustAppend(t, l, wal.Update{Group: 1, State: &wal.State{Term: 1, Vote: 1}, Entries: want})
@@ -633,7 +634,7 @@ func spoilCheckpoint(t *testing.T, o wal.Options, group uint64) {
 // The newest checkpoint of an idle group is lost. The superblock of a clean close says that no group has
 // anything after what it has.
 func TestLostCheckpointHarmsNoIdleGroup(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	for id := uint64(1); id <= 3; id++ {
 		appendEach(t, l, id, 1, 3, 1, 100)
@@ -652,7 +653,7 @@ func TestLostCheckpointHarmsNoIdleGroup(t *testing.T) {
 
 // The frame is lost that told of the membership last, and the log begins elsewhere since. A snapshot has it.
 func TestSnapshotCoversALostMembership(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	appendEach(t, l, 4, 1, 10, 2, 100)
 	appendUntilRotation(t, l, 5, 2, 1000)
@@ -676,7 +677,7 @@ func TestSnapshotCoversALostMembership(t *testing.T) {
 
 // The frame is lost that removed a group. The superblock of the clean close does not name the group any more.
 func TestRemovedGroupNeedsNoFrame(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	l := open(t, o)
 	for id := uint64(1); id <= 3; id++ {
 		appendEach(t, l, id, 1, 3, 1, 100)
@@ -708,7 +709,7 @@ func TestRemovedGroupNeedsNoFrame(t *testing.T) {
 // TestSecondFrameOfAWriteReadsZero loses the second of two frames in a sector, which then looks like the end of the
 // write. The append after it proves that both were durable. The power cut has lost the unsynced superblocks of both appends.
 func TestSecondFrameOfAWriteReadsZero(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	for group := uint64(1); group <= 2; group++ {

@@ -6,9 +6,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
-	"github.com/connectraft/connect/wal"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/wal"
 )
 
 // TestRepairModel spoils logs of random workloads in random places, opens them with Repair, and
@@ -31,7 +32,7 @@ func TestRepairModel(t *testing.T) {
 
 func repairModel(t *testing.T, seed uint64) (fenced int) {
 	rnd := rand.New(rand.NewPCG(seed, 2))
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.SegmentBytes = 4 << 10
 	l := open(t, o)
 	model := map[uint64]*modelGroup{}

@@ -6,9 +6,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
-	"github.com/connectraft/connect/wal"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/wal"
 )
 
 // These tests are the faults that other Go logs are known to get wrong, one test for each, on a log
@@ -22,7 +23,7 @@ const (
 // rowLog writes the log. With close false it is left as a kill leaves it.
 func rowLog(t *testing.T, shut bool) wal.Options {
 	t.Helper()
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.SegmentBytes = 128 << 10
 	l := open(t, o)
@@ -146,7 +147,7 @@ func TestRowTailSegmentGone(t *testing.T) {
 
 // TestRowCloseBehindTheSealingAppend closes after each append around a rotation, and goes on.
 func TestRowCloseBehindTheSealingAppend(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.SegmentBytes = 4 << 10
 	rotations := uint64(0)
 	for i := uint64(1); i <= 40; i++ {
@@ -163,7 +164,7 @@ func TestRowCloseBehindTheSealingAppend(t *testing.T) {
 
 // TestRowTornBatchOfFrames tears an append whose data is a copy of frames of this very log.
 func TestRowTornBatchOfFrames(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.SegmentBytes = 128 << 10
 	l := open(t, o)
@@ -182,7 +183,7 @@ func TestRowTornBatchOfFrames(t *testing.T) {
 // TestRowAppendAcrossRotation syncs an append that goes to a new segment while older ones are not
 // synced. Then everything that was not synced is lost.
 func TestRowAppendAcrossRotation(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	index, before := uint64(0), l.Stats().Rotations
@@ -195,7 +196,7 @@ func TestRowAppendAcrossRotation(t *testing.T) {
 		}
 	}
 	mustAppend(t, l) // syncs only
-	for image := range fs.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassNone}) {
+	for image := range fs.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassNone}) {
 		o.FS = image.FS
 		expectLog(t, o, index)
 		l := open(t, o)
@@ -207,7 +208,7 @@ func TestRowAppendAcrossRotation(t *testing.T) {
 
 // TestRowRemovedGroupLeavesOthers removes a group whose entries share segments with others.
 func TestRowRemovedGroupLeavesOthers(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)
 	for i := uint64(1); i <= 100; i++ {
@@ -236,17 +237,17 @@ func TestRowIndexIsRebuilt(t *testing.T) {
 
 // TestRowRestartOpensEachFileOnce counts what Open opens and reads.
 func TestRowRestartOpensEachFileOnce(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.SegmentBytes = 16 << 10
 	l := open(t, o)
 	appendEach(t, l, rowGroup, 1, 100, 1, rowPayload)
 	closeLog(t, l)
 	opens, reads := 0, 0
-	fs.Inject(vfs.Fault{Ops: vfs.OpOpen, Glob: "*.wal", Times: -1,
-		Do: vfs.Effect{Hook: func(vfs.Op) { opens++ }}})
-	fs.Inject(vfs.Fault{Ops: vfs.OpRead, Glob: "*.wal", Times: -1,
-		Do: vfs.Effect{Hook: func(vfs.Op) { reads++ }}})
+	fs.Inject(crashfs.Fault{Ops: crashfs.OpOpen, Glob: "*.wal", Times: -1,
+		Do: crashfs.Effect{Hook: func(crashfs.Op) { opens++ }}})
+	fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Glob: "*.wal", Times: -1,
+		Do: crashfs.Effect{Hook: func(crashfs.Op) { reads++ }}})
 	files := len(segmentNames(t, o))
 	l = open(t, o)
 	if opens == 0 || reads == 0 || opens > files || reads > 3*files {

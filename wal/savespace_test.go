@@ -5,12 +5,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
 func TestSaveSpaceRemovesSpareSegments(t *testing.T) {
-	inTime(t, false, func(t *testing.T, fs *vfs.Mem, o wal.Options, l *wal.Log) {
+	inTime(t, false, func(t *testing.T, fs *crashfs.Mem, o wal.Options, l *wal.Log) {
 		wantPrepared := func(when string, want int64) {
 			t.Helper()
 			time.Sleep(time.Minute) // virtual: an idle log prepares segments

@@ -6,14 +6,14 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
 // TestSparseEntriesAreCopied reads small entries that lie between larger ones of another group. The larger ones must not stay in
 // memory with the small ones, because maxBytes does not count them.
 func TestSparseEntriesAreCopied(t *testing.T) {
-	o := testOptions(vfs.NewMem())
+	o := testOptions(crashfs.NewMem())
 	o.SegmentBytes, o.CacheBytes = 16<<20, 1
 	l := open(t, o)
 	const count = 1000

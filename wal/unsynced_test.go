@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -18,7 +18,7 @@ func TestDamageBeforeTheAppendThatSynced(t *testing.T) {
 		"mark":    {Group: 1, Mark: &wal.Mark{Index: 9, Term: 1, ConfState: &raftpb.ConfState{Voters: []uint64{1}}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fs := vfs.NewMem()
+			fs := crashfs.NewMem()
 			o := testOptions(fs)
 			l := open(t, o)
 			appendEach(t, l, 1, 1, 1, 1, 20)
@@ -48,7 +48,7 @@ func TestDamageBeforeTheAppendThatSynced(t *testing.T) {
 
 // What a node leaves unsynced costs the next append nothing, and neither does a sync without updates.
 func TestOneSyncAfterUnsyncedWrites(t *testing.T) {
-	l := open(t, testOptions(vfs.NewMem()))
+	l := open(t, testOptions(crashfs.NewMem()))
 	appendEach(t, l, 1, 1, 2, 1, 20)
 	oneSync := func(what string, updates ...wal.Update) {
 		t.Helper()

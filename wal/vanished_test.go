@@ -3,14 +3,14 @@ package wal_test
 import (
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
 // The very first frame of a log is the only one of its group. The superblock knows the group, and
 // later frames of another one prove that the frame was durable.
 func TestFirstFrameOfLogIsDamaged(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.Repair = true
 	l := open(t, o)

@@ -28,7 +28,7 @@ var layoutRules = []struct {
 	{
 		"harnesses are not linked into a service",
 		func(from, to string) bool { return !isHarness(from) && isHarness(to) },
-		[2]string{"server", "internal/test/waittest"},
+		[2]string{"node", "internal/test/crashfs"},
 	},
 	{
 		"internal/system is the bottom layer, and imports nothing outside itself",

@@ -102,6 +102,8 @@ func edges() []edge {
 		{"internal/test/sim", "internal/raft/replicaid", "hosts are members, and run their replicas"},
 		{"internal/test/sim", "internal/raft/generation", "a data directory has a generation"},
 		{"internal/test/sim", "internal/vfs", "on disks in memory"},
+		{"internal/test/sim", "internal/test/crashfs", "which crash and fail"},
+		{"internal/test/crashfs", "internal/vfs", "it implements the file system of the log"},
 		{"internal/test/sim", "wal", "over the real log"},
 		{"internal/test/sim", "snap", "snapshots have the manifests of files"},
 		{"internal/test/sim", "transport", "with the real encodings of frames"},

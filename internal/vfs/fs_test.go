@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -17,7 +18,7 @@ import (
 func eachFS(t *testing.T, test func(t *testing.T, fsys vfs.FS, dir string)) {
 	t.Run("OS", func(t *testing.T) { test(t, vfs.OS{}, t.TempDir()) })
 	t.Run("Mem", func(t *testing.T) {
-		m := vfs.NewMem()
+		m := crashfs.NewMem()
 		must(t, m.MkdirAll("/dir"))
 		test(t, m, "/dir")
 		if n := m.OpenHandles(); n != 0 {
@@ -179,4 +180,27 @@ func TestFSLock(t *testing.T) {
 		must(t, err)
 		must(t, again.Close())
 	})
+}
+
+func TestScratch(t *testing.T) {
+	fsys := new(vfs.Scratch)
+	name := filepath.Join("dir", "a")
+	must(t, vfs.ReplaceFile(fsys, name, []byte("hello")))
+	must(t, vfs.WriteFile(fsys, "elsewhere", nil))
+	if names, err := fsys.List("dir"); err != nil || !slices.Equal(names, []string{"a"}) {
+		t.Errorf("names %v, %v; want only a", names, err)
+	}
+	f := open(t, fsys, name, os.O_RDWR)
+	must(t, f.Truncate(2))
+	_, err := f.WriteVectorAt([][]byte{[]byte("x"), []byte("y")}, 3)
+	must(t, err)
+	must(t, f.Preallocate(6))
+	must(t, f.Preallocate(1))
+	if got, want := read(t, fsys, name), "he\x00xy\x00"; got != want {
+		t.Errorf("content %q, want %q", got, want)
+	}
+	must(t, fsys.Remove(name))
+	if got := read(t, fsys, name); got != "missing" {
+		t.Errorf("removed file is %q", got)
+	}
 }

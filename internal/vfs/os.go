@@ -21,7 +21,8 @@ var _ FS = OS{}
 // openFlags are the flags that FS.OpenFile allows.
 const openFlags = os.O_RDONLY | os.O_RDWR | os.O_CREATE | os.O_EXCL
 
-func checkOpenFlags(name string, flag int) error {
+// CheckOpenFlags returns an error if flag is not allowed by [FS.OpenFile].
+func CheckOpenFlags(name string, flag int) error {
 	if flag&^openFlags != 0 {
 		err := fmt.Errorf("flag %#x: %w", flag, fs.ErrInvalid)
 		return &fs.PathError{Op: "open", Path: name, Err: err}
@@ -31,7 +32,7 @@ func checkOpenFlags(name string, flag int) error {
 
 // OpenFile opens a regular file; new files get mode 0600.
 func (OS) OpenFile(name string, flag int) (File, error) {
-	if err := checkOpenFlags(name, flag); err != nil {
+	if err := CheckOpenFlags(name, flag); err != nil {
 		return nil, err
 	}
 	f, err := os.OpenFile(name, flag, 0o600)

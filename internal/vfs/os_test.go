@@ -5,28 +5,12 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/vfs"
 )
-
-func TestUnsafeNoSyncShouts(t *testing.T) {
-	var out bytes.Buffer
-	unsafe := vfs.UnsafeNoSync(vfs.OS{}, slog.New(slog.NewTextHandler(&out, nil)))
-	if !strings.Contains(out.String(), "UNSAFE") {
-		t.Errorf("log %q does not say UNSAFE", out.String())
-	}
-	if !vfs.IsUnsafe(unsafe) || vfs.IsUnsafe(vfs.OS{}) {
-		t.Error("IsUnsafe tells the two apart wrongly")
-	}
-	if err := unsafe.SyncDir(filepath.Join(t.TempDir(), "missing")); err != nil {
-		t.Errorf("SyncDir reached the disk: %v", err)
-	}
-}
 
 func TestOSErrors(t *testing.T) {
 	dir := t.TempDir()

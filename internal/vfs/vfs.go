@@ -1,9 +1,7 @@
 // Package vfs is the small file system that the write-ahead log is written against.
 //
-// [OS] is the host's file system. [Mem] is one in memory: it tracks unsynced operations, builds the images that
-// a crash can leave, and injects faults, so that storage code can be tested against everything a disk may do. A
-// node also uses a Mem for the empty log that stands in for a lost one. Files have no cursor: every read and
-// write names its offset.
+// [OS] is the host's file system, and [Scratch] a minimal one in memory. Tests inject crashes and faults with
+// internal/test/crashfs. Files have no cursor: every read and write names its offset.
 package vfs
 
 import "io"

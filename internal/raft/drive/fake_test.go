@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -24,7 +25,7 @@ import (
 // fake is a process and a group's Environment in which nothing happens by itself.
 type fake struct {
 	t      *testing.T
-	disk   *vfs.Mem
+	disk   *crashfs.Mem
 	group  *Group
 	inbox  Inbox
 	turns  int // that were called for
@@ -58,7 +59,7 @@ var (
 // newFake makes a driver of group 1 on node 1, with a log in memory.
 func newFake(t *testing.T, first ...uint64) (*fake, *Driver) {
 	t.Helper()
-	f := &fake{t: t, disk: vfs.NewMem()}
+	f := &fake{t: t, disk: crashfs.NewMem()}
 	n := &Node{Log: slog.New(slog.DiscardHandler), Network: f, Process: f, Peers: NewPeers(1),
 		Forwards: NewRequests[SentBatch](0), Clock: clocks.New(func() clocks.Reading { return clocks.Reading{} }),
 		Options: Options{ClusterName: "test", Member: 1, Tick: time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1,

@@ -9,7 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replicaid"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -24,7 +24,7 @@ func voters(ids ...uint64) *pb.ConfState { return &pb.ConfState{Voters: ids} }
 func newReplica(t *testing.T, id uint64, first ...uint64) (*fake, *Driver) {
 	t.Helper()
 	f, d := newFake(t, first...)
-	setLog(d.Node, openLog(t, logOptions(vfs.NewMem(), id)))
+	setLog(d.Node, openLog(t, logOptions(crashfs.NewMem(), id)))
 	return f, f.start(d.Node, first...)
 }
 
@@ -109,7 +109,7 @@ func TestReplicaIsRetiredWithinTheProcess(t *testing.T) {
 	if got := a.wait(100); got != isRetired || d.Wal().Damage() != nil {
 		t.Fatalf("%s; the log is marked: %v", got, d.Wal().Damage())
 	}
-	setLog(n, openLog(t, logOptions(vfs.NewMem(), newDisk)))
+	setLog(n, openLog(t, logOptions(crashfs.NewMem(), newDisk)))
 	if got := a.wait(1); got != hasBegun || n.ID() != newDisk || d.Wal().LastIndex() != 0 {
 		t.Errorf("%s as %d with a log up to %d, want an empty one of %d", got, n.ID(), d.Wal().LastIndex(), newDisk)
 	}

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -48,7 +48,7 @@ func TestElectionReadsNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			reads := 0
-			f.disk.Inject(vfs.Fault{Ops: vfs.OpRead, Times: -1, Do: vfs.Effect{Hook: func(vfs.Op) { reads++ }}})
+			f.disk.Inject(crashfs.Fault{Ops: crashfs.OpRead, Times: -1, Do: crashfs.Effect{Hook: func(crashfs.Op) { reads++ }}})
 			pass := func() {
 				in := f.inbox.Take()
 				d.Turn(&in)

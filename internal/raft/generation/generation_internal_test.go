@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
 func TestLaterGenerationsCompareGreater(t *testing.T) {
@@ -79,7 +79,7 @@ func TestADamagedGenerationIsNotZero(t *testing.T) {
 
 func TestACrashLeavesOneOfTwoGenerations(t *testing.T) {
 	before, after := New(""), New("")
-	disk := vfs.NewMem()
+	disk := crashfs.NewMem()
 	if err := write(disk, "data", before); err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func TestACrashLeavesOneOfTwoGenerations(t *testing.T) {
 	recording.Stop()
 	images, seen := 0, map[ID]bool{}
 	for replay := recording.Replay(); ; {
-		for image := range replay.CrashImages(vfs.ImagePolicy{}) {
+		for image := range replay.CrashImages(crashfs.ImagePolicy{}) {
 			g, err := read(image.FS, "data")
 			if err != nil || g != before && g != after {
 				t.Fatalf("after %d operations, %v: %q, %v", replay.Position(), image, g, err)

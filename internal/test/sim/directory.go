@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -22,7 +23,7 @@ type directory struct {
 	isLegacy               bool   // a release up to 0.3 has created it
 	hasRetiredLog          bool
 
-	disk   *vfs.Mem
+	disk   *crashfs.Mem
 	files  *recorder              // around disk
 	snaps  *snapStore             // the snapshots that are durable
 	states map[uint64]*savedState // by group, as of their last commits
@@ -55,7 +56,7 @@ type directory struct {
 // newDirectory makes an empty directory.
 func (h *host) newDirectory() *directory {
 	w, n := h.w, h.w.plan.config.groups+1
-	d := &directory{replicaID: h.id, disk: vfs.NewMem(), snaps: newSnapStore(),
+	d := &directory{replicaID: h.id, disk: crashfs.NewMem(), snaps: newSnapStore(),
 		states: map[uint64]*savedState{}, promised: map[uint64]*logView{}, owed: map[uint64]*debt{},
 		weak: make([]bool, n), bare: make([]bool, n), forgotten: make([]indexTerm, n), awaited: make([]indexTerm, n)}
 	d.files = &recorder{FS: d.disk, lies: w.is(skipSync), dirLies: w.is(skipDirSync)}
@@ -154,7 +155,7 @@ func (d dataDirectory) OpenPlaceholder(owner wal.Identity) (*wal.Log, error) {
 	d.h.note("log lost")
 	d.h.weaken()
 	d.w.stats.reached.add(logUnreadable, true)
-	return wal.Open(wal.Options{FS: vfs.NewMem(), Dir: walDir, SegmentBytes: 4 << 10, Inline: true,
+	return wal.Open(wal.Options{FS: new(vfs.Scratch), Dir: walDir, SegmentBytes: 4 << 10, Inline: true,
 		Rand: randReader{d.w.rng.identity}, Identity: owner})
 }
 

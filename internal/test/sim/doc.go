@@ -1,7 +1,7 @@
 // Package sim runs whole clusters on a virtual clock, in one goroutine, from one seed.
 //
 // A cluster runs the production code: package drive with the cores and apply stages below it, over the
-// real log on vfs.Mem, connected by the real encodings of frames, under faults that the seed draws. The
+// real log on crashfs.Mem, connected by the real encodings of frames, under faults that the seed draws. The
 // simulation replaces what package node adds (goroutines, sockets, files) with events in virtual time;
 // see process.go and group.go. Snapshots are kept in memory, and handshakes are function calls
 // (handshake.go). A host is a member: when it loses its log it rejoins as a new replica (rejoin.go).

@@ -5,7 +5,7 @@ import (
 	"os"
 	"path"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
 func (w *world) injectDisk(f fault, h *host, r *rand.Rand) {
@@ -16,9 +16,9 @@ func (w *world) injectDisk(f fault, h *host, r *rand.Rand) {
 			return // a log that fails a read while it opens takes that for damage
 		}
 		h.weaken()
-		do := choose(r, vfs.Effect{Err: vfs.ErrIO},
-			vfs.Effect{FlipBit: true, FlipBitAt: r.IntN(1 << 20)})
-		remove := disk.Inject(vfs.Fault{Ops: vfs.OpRead, Nth: 1 + r.IntN(20), Times: 1 + r.IntN(2),
+		do := choose(r, crashfs.Effect{Err: crashfs.ErrIO},
+			crashfs.Effect{FlipBit: true, FlipBitAt: r.IntN(1 << 20)})
+		remove := disk.Inject(crashfs.Fault{Ops: crashfs.OpRead, Nth: 1 + r.IntN(20), Times: 1 + r.IntN(2),
 			Do: do})
 		h.misread = true
 		h.disarm = append(h.disarm, remove)
@@ -32,15 +32,15 @@ func (w *world) injectDisk(f fault, h *host, r *rand.Rand) {
 		disk.SetLimit(disk.Used() + r.Int64N(8<<10))
 		w.after(f.lasts, h.giveRoom)
 	case faultIO:
-		ops := choose(r, vfs.OpWrite, vfs.OpSyncData|vfs.OpSync, vfs.OpSyncDir, vfs.OpCreate,
-			vfs.OpRename, vfs.OpPreallocate)
-		remove := disk.Inject(vfs.Fault{Ops: ops, Nth: 1 + r.IntN(3),
-			Do: vfs.Effect{Err: vfs.ErrIO, Short: r.IntN(100)}})
+		ops := choose(r, crashfs.OpWrite, crashfs.OpSyncData|crashfs.OpSync, crashfs.OpSyncDir, crashfs.OpCreate,
+			crashfs.OpRename, crashfs.OpPreallocate)
+		remove := disk.Inject(crashfs.Fault{Ops: ops, Nth: 1 + r.IntN(3),
+			Do: crashfs.Effect{Err: crashfs.ErrIO, Short: r.IntN(100)}})
 		h.disarm = append(h.disarm, remove)
 		w.after(f.lasts, remove)
 	case faultLie:
-		remove := disk.Inject(vfs.Fault{Ops: vfs.OpSyncData | vfs.OpSync, Nth: 1 + r.IntN(3),
-			Do: vfs.SyncFailsOnce()})
+		remove := disk.Inject(crashfs.Fault{Ops: crashfs.OpSyncData | crashfs.OpSync, Nth: 1 + r.IntN(3),
+			Do: crashfs.SyncFailsOnce()})
 		h.disarm = append(h.disarm, remove)
 		w.after(f.lasts, remove)
 	}

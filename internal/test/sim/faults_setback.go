@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
 // A disk is set back to an older copy: a machine is rolled back to a snapshot, or firmware has lost
@@ -24,7 +24,7 @@ import (
 
 // backup is a copy of what a host has on its disk.
 type backup struct {
-	disk     *vfs.Mem
+	disk     *crashfs.Mem
 	snaps    *snapStore
 	states   map[uint64]*savedState
 	promised map[uint64]*logView

@@ -8,7 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
 // host is a member: a machine with a clock, a place in the network and a data directory. Its process may die, and its directory
@@ -28,16 +28,16 @@ type host struct {
 	suspended        bool
 	stoodAt          int64 // what the monotonic clock shows while suspended
 
-	pausedUntil  int64    // nothing happens on this host before this time
-	stalledUntil int64    // its disk answers nothing before this time
-	broken       lasting  // for good
-	permanent    bool     // broken for good: it does not start again by itself
-	starts       int64    // when a start is due; -1 = none is
-	crashStart   int      // the next start crashes at this operation of the disk; 0 = not
-	deaths       []death  // of the present process and the next ones
-	disarm       []func() // end the faults of the disk
-	misreads     []func() // end the faults that flip what is read
-	own          *vfs.Mem // while foreign: its own disk
+	pausedUntil  int64        // nothing happens on this host before this time
+	stalledUntil int64        // its disk answers nothing before this time
+	broken       lasting      // for good
+	permanent    bool         // broken for good: it does not start again by itself
+	starts       int64        // when a start is due; -1 = none is
+	crashStart   int          // the next start crashes at this operation of the disk; 0 = not
+	deaths       []death      // of the present process and the next ones
+	disarm       []func()     // end the faults of the disk
+	misreads     []func()     // end the faults that flip what is read
+	own          *crashfs.Mem // while foreign: its own disk
 	release      release
 	promises     []promises // by group
 	foreign      bool       // the disk is that of another cluster's node
@@ -78,7 +78,7 @@ func (h *host) watch() {
 	if h.w.trace.out == nil {
 		return
 	}
-	h.disk.Inject(vfs.Fault{Ops: changing, Times: -1, Do: vfs.Effect{Hook: func(op vfs.Op) {
+	h.disk.Inject(crashfs.Fault{Ops: changing, Times: -1, Do: crashfs.Effect{Hook: func(op crashfs.Op) {
 		h.w.trace.say("n%d disk %v", h.id, &op)
 	}}})
 }
@@ -220,8 +220,8 @@ var errDied = errors.New("sim: the process has died")
 // died.
 func (h *host) dying(work func()) (died bool) {
 	if h.crashStart > 0 {
-		remove := h.disk.Inject(vfs.Fault{Nth: h.crashStart, Times: -1, Ops: changing,
-			Do: vfs.Effect{Err: errDied, Hook: func(vfs.Op) { died = true }}})
+		remove := h.disk.Inject(crashfs.Fault{Nth: h.crashStart, Times: -1, Ops: changing,
+			Do: crashfs.Effect{Err: errDied, Hook: func(crashfs.Op) { died = true }}})
 		defer remove()
 		h.crashStart = 0
 	}
@@ -230,8 +230,8 @@ func (h *host) dying(work func()) (died bool) {
 }
 
 // changing is the set of operations that change the disk, which are those that matter to a crash.
-const changing = vfs.OpWrite | vfs.OpTruncate | vfs.OpPreallocate | vfs.OpCreate | vfs.OpRemove |
-	vfs.OpRename | vfs.OpAnySync
+const changing = crashfs.OpWrite | crashfs.OpTruncate | crashfs.OpPreallocate | crashfs.OpCreate | crashfs.OpRemove |
+	crashfs.OpRename | crashfs.OpAnySync
 
 // crash ends the process. A kill leaves everything that was written; a power cut leaves only what a real
 // disk might keep. An append under way may be not started, partly done, or done and not answered.

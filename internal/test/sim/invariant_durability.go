@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -189,7 +190,7 @@ func (h *host) attempted(group uint64) (entries map[uint64]entryID, replaced boo
 func (h *host) checkOpenError(err error) {
 	h.w.trace.say("n%d cannot open: %v", h.id, err)
 	if errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, wal.ErrDiskFull) ||
-		errors.Is(err, vfs.ErrIO) || errors.Is(err, errDied) {
+		errors.Is(err, crashfs.ErrIO) || errors.Is(err, errDied) {
 		h.note("cannot open")
 		return
 	}

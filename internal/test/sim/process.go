@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
@@ -390,7 +390,7 @@ func (p *process) interrupt() {
 		p.writer.attempt()
 	case 2:
 		p.h.note("dies before the sync")
-		remove := p.h.disk.Inject(vfs.Fault{Ops: vfs.OpAnySync, Times: -1, Do: vfs.Effect{Err: errDied}})
+		remove := p.h.disk.Inject(crashfs.Fault{Ops: crashfs.OpAnySync, Times: -1, Do: crashfs.Effect{Err: errDied}})
 		p.writer.attempt()
 		remove()
 	default:

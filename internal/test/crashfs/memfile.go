@@ -1,9 +1,11 @@
-package vfs
+package crashfs
 
 import (
 	"io"
 	"io/fs"
 	"slices"
+
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 // memFile is an open file of a Mem.
@@ -16,7 +18,7 @@ type memFile struct {
 	closed   bool
 }
 
-var _ File = (*memFile)(nil)
+var _ vfs.File = (*memFile)(nil)
 
 // checkLocked returns an error if the handle is closed, or is read-only and kind writes.
 func (f *memFile) checkLocked(kind OpKind) error {
@@ -73,7 +75,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		n = min(out.short, len(p))
 	} else if room := f.m.roomLocked(f.n, off); int64(n) > room {
-		n, err = int(max(room, 0)), ErrNoSpace
+		n, err = int(max(room, 0)), vfs.ErrNoSpace
 	}
 	if n > 0 {
 		f.writeLocked(append([]byte(nil), p[:n]...), off, out.misdirect)
@@ -124,7 +126,7 @@ func (f *memFile) resize(op *Op) error {
 		return err
 	}
 	if op.Kind == OpPreallocate && f.m.roomLocked(f.n, 0) < op.Size {
-		return pathError("preallocate", f.name, ErrNoSpace)
+		return pathError("preallocate", f.name, vfs.ErrNoSpace)
 	}
 	f.m.applyLocked(op)
 	return nil

@@ -1,4 +1,4 @@
-package vfs
+package crashfs
 
 // Recording is the operations of a workload on a Mem, and the state before the first of them.
 //

@@ -1,4 +1,4 @@
-package vfs
+package crashfs
 
 // Kill simulates kill -9 of the process that uses the file system. Its handles and locks are gone, everything
 // written stays visible, and pending operations stay pending.

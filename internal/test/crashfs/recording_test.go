@@ -1,4 +1,4 @@
-package vfs_test
+package crashfs_test
 
 import (
 	"bytes"
@@ -8,11 +8,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
 // workload performs n random steps and calls moment after each.
-func workload(t testing.TB, m *vfs.Mem, seed uint64, n int, moment func()) {
+func workload(t testing.TB, m *crashfs.Mem, seed uint64, n int, moment func()) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 0))
 	files := map[string]vfs.File{}
@@ -56,7 +57,7 @@ func workload(t testing.TB, m *vfs.Mem, seed uint64, n int, moment func()) {
 // TestReplayEqualsLive compares the images that a replay gives at each position with those that the
 // live file system gave at that moment.
 func TestReplayEqualsLive(t *testing.T) {
-	policy := vfs.ImagePolicy{Seed: 3, Samples: 4, CutsMax: 6, PendingMax: 4}
+	policy := crashfs.ImagePolicy{Seed: 3, Samples: 4, CutsMax: 6, PendingMax: 4}
 	for seed := range uint64(8) {
 		m := newDir(t)
 		workload(t, m, seed+100, 10, func() {}) // The recording starts in the middle of things.
@@ -94,9 +95,9 @@ func TestAllPendingIsWhatIsVisible(t *testing.T) {
 		m := newDir(t)
 		lost := 0
 		workload(t, m, seed, 60, func() {
-			for image := range m.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassAll | vfs.ClassNone}) {
+			for image := range m.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassAll | crashfs.ClassNone}) {
 				same := image.FS.Fingerprint() == m.Fingerprint()
-				if image.Class == vfs.ClassAll && !same {
+				if image.Class == crashfs.ClassAll && !same {
 					t.Fatalf("seed %d: everything pending is not what was visible", seed)
 				}
 				if !same {
@@ -140,7 +141,7 @@ func TestFileEqualsBytes(t *testing.T) {
 	}
 }
 
-func fingerprints(images iter.Seq[vfs.Image]) []uint64 {
+func fingerprints(images iter.Seq[crashfs.Image]) []uint64 {
 	var sums []uint64
 	for image := range images {
 		sums = append(sums, image.FS.Fingerprint())
@@ -155,7 +156,7 @@ func BenchmarkCrashImages(b *testing.B) {
 	b.ReportAllocs()
 	images := 0
 	for b.Loop() {
-		for image := range m.CrashImages(vfs.ImagePolicy{}) {
+		for image := range m.CrashImages(crashfs.ImagePolicy{}) {
 			_ = image.FS.Fingerprint()
 			images++
 		}

@@ -1,21 +1,21 @@
-package vfs_test
+package crashfs_test
 
 import (
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
 func TestImagesTornWrite(t *testing.T) {
 	m := newDir(t)
 	f := durableFile(t, m, "/d/f", strings.Repeat("-", 10))
 	write(t, f, "abcdefgh", 1)
-	got := outcomes(t, m, "/d/f", vfs.ImagePolicy{
-		Classes:     vfs.ClassTorn,
+	got := outcomes(t, m, "/d/f", crashfs.ImagePolicy{
+		Classes:     crashfs.ClassTorn,
 		SectorBytes: 4,
-		Edges:       func(*vfs.Op) []int { return []int{-3, 5, 99} },
+		Edges:       func(*crashfs.Op) []int { return []int{-3, 5, 99} },
 	})
 	// Sectors of the file end at 4 and 8, so the write falls into abc, defg and h.
 	want := []string{
@@ -33,7 +33,7 @@ func TestImagesManySectorsAreSampled(t *testing.T) {
 	f := durableFile(t, m, "/d/f", "")
 	write(t, f, strings.Repeat("x", 100*512), 0)
 	count := 0
-	policy := vfs.ImagePolicy{Classes: vfs.ClassTorn, CutsMax: 10, Samples: 5}
+	policy := crashfs.ImagePolicy{Classes: crashfs.ClassTorn, CutsMax: 10, Samples: 5}
 	for image := range m.CrashImages(policy) {
 		count++
 		got := read(t, image.FS, "/d/f")
@@ -54,11 +54,11 @@ func TestImagesZeroAndStale(t *testing.T) {
 	must(t, m.Remove("/d/old"))
 	must(t, m.SyncDir("/d"))
 	write(t, f, "cdef", 2)
-	expectOutcomes(t, m, "/d/f", vfs.ClassZero, "ab\x00\x00\x00\x00")
-	expectOutcomes(t, m, "/d/f", vfs.ClassStale, "abSTAL")
+	expectOutcomes(t, m, "/d/f", crashfs.ClassZero, "ab\x00\x00\x00\x00")
+	expectOutcomes(t, m, "/d/f", crashfs.ClassStale, "abSTAL")
 	must(t, f.SyncData())
 	write(t, f, "CD", 2)
-	expectOutcomes(t, m, "/d/f", vfs.ClassZero) // The size was durable already.
+	expectOutcomes(t, m, "/d/f", crashfs.ClassZero) // The size was durable already.
 }
 
 func TestImagesGarbageStaysInItsWrite(t *testing.T) {
@@ -66,7 +66,7 @@ func TestImagesGarbageStaysInItsWrite(t *testing.T) {
 	f := durableFile(t, m, "/d/f", strings.Repeat("-", 16))
 	write(t, f, "abcdef", 5)
 	spoilt := 0
-	for image := range m.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassGarbage, SectorBytes: 8}) {
+	for image := range m.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassGarbage, SectorBytes: 8}) {
 		got := read(t, image.FS, "/d/f")
 		if got[:5] != "-----" || got[11:] != "-----" {
 			t.Errorf("%v: bytes outside of the write changed: %q", image, got)
@@ -85,9 +85,9 @@ func TestImagesSharedSectorSpoilsDurableBytes(t *testing.T) {
 	f := durableFile(t, m, "/d/f", strings.Repeat("-", 16))
 	write(t, f, "abcdef", 5)
 	count := 0
-	for image := range m.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassSharedSector, SectorBytes: 4}) {
+	for image := range m.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassSharedSector, SectorBytes: 4}) {
 		count++
-		want := vfs.LostRange{Name: "d/f", From: 4, To: 5}
+		want := crashfs.LostRange{Name: "d/f", From: 4, To: 5}
 		if image.Lost == nil || *image.Lost != want {
 			t.Fatalf("lost %v, want %v", image.Lost, want)
 		}
@@ -98,8 +98,8 @@ func TestImagesSharedSectorSpoilsDurableBytes(t *testing.T) {
 	if count != 2 {
 		t.Errorf("%d images, want 2", count)
 	}
-	for image := range m.CrashImages(vfs.ImagePolicy{}) {
-		if image.Class == vfs.ClassSharedSector {
+	for image := range m.CrashImages(crashfs.ImagePolicy{}) {
+		if image.Class == crashfs.ClassSharedSector {
 			t.Error("the default policy destroys durable bytes")
 		}
 	}
@@ -112,8 +112,8 @@ func TestImagesAreIndependent(t *testing.T) {
 	f := durableFile(t, m, "/d/f", big)
 	write(t, f, "pending", 4090)
 	live := read(t, m, "/d/f")
-	var images []vfs.Image
-	for image := range m.CrashImages(vfs.ImagePolicy{}) {
+	var images []crashfs.Image
+	for image := range m.CrashImages(crashfs.ImagePolicy{}) {
 		images = append(images, image)
 	}
 	before := make([]uint64, len(images))
@@ -141,7 +141,7 @@ func TestImagesAreIndependent(t *testing.T) {
 func TestImagesOfImage(t *testing.T) {
 	m := newDir(t)
 	write(t, durableFile(t, m, "/d/f", "--"), "a", 0)
-	for image := range m.CrashImages(vfs.ImagePolicy{Classes: vfs.ClassNone | vfs.ClassAll}) {
+	for image := range m.CrashImages(crashfs.ImagePolicy{Classes: crashfs.ClassNone | crashfs.ClassAll}) {
 		first := read(t, image.FS, "/d/f")
 		write(t, open(t, image.FS, "/d/f", create), "b", 1)
 		expectOutcomes(t, image.FS, "/d/f", simpleClasses, first, first[:1]+"b")
@@ -161,7 +161,7 @@ func TestImagesAreDeterministic(t *testing.T) {
 			}
 		}
 		var sums []uint64
-		for image := range m.CrashImages(vfs.ImagePolicy{Seed: 7}) {
+		for image := range m.CrashImages(crashfs.ImagePolicy{Seed: 7}) {
 			sums = append(sums, image.FS.Fingerprint())
 		}
 		return sums
@@ -173,13 +173,13 @@ func TestImagesAreDeterministic(t *testing.T) {
 }
 
 func TestFingerprint(t *testing.T) {
-	trees := map[string]func(m *vfs.Mem){
-		"empty": func(m *vfs.Mem) {},
-		"file":  func(m *vfs.Mem) { open(t, m, "/d/f", create) },
-		"name":  func(m *vfs.Mem) { open(t, m, "/d/g", create) },
-		"byte":  func(m *vfs.Mem) { write(t, open(t, m, "/d/f", create), "a", 0) },
-		"place": func(m *vfs.Mem) { write(t, open(t, m, "/d/f", create), "\x00a", 0) },
-		"size":  func(m *vfs.Mem) { must(t, open(t, m, "/d/f", create).Truncate(5000)) },
+	trees := map[string]func(m *crashfs.Mem){
+		"empty": func(m *crashfs.Mem) {},
+		"file":  func(m *crashfs.Mem) { open(t, m, "/d/f", create) },
+		"name":  func(m *crashfs.Mem) { open(t, m, "/d/g", create) },
+		"byte":  func(m *crashfs.Mem) { write(t, open(t, m, "/d/f", create), "a", 0) },
+		"place": func(m *crashfs.Mem) { write(t, open(t, m, "/d/f", create), "\x00a", 0) },
+		"size":  func(m *crashfs.Mem) { must(t, open(t, m, "/d/f", create).Truncate(5000)) },
 	}
 	seen := map[uint64]string{}
 	for name, build := range trees {

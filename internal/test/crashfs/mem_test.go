@@ -1,4 +1,4 @@
-package vfs_test
+package crashfs_test
 
 import (
 	"errors"
@@ -6,19 +6,20 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
 // newDir returns a file system with an empty, durable directory /d.
-func newDir(t testing.TB) *vfs.Mem {
+func newDir(t testing.TB) *crashfs.Mem {
 	t.Helper()
-	m := vfs.NewMem()
+	m := crashfs.NewMem()
 	must(t, m.MkdirAll("/d"))
 	return m
 }
 
 // durableFile makes a file whose name and bytes survive everything.
-func durableFile(t testing.TB, m *vfs.Mem, name, data string) vfs.File {
+func durableFile(t testing.TB, m *crashfs.Mem, name, data string) vfs.File {
 	t.Helper()
 	f := open(t, m, name, create)
 	write(t, f, data, 0)
@@ -28,7 +29,7 @@ func durableFile(t testing.TB, m *vfs.Mem, name, data string) vfs.File {
 }
 
 // outcomes returns what a file may hold after a crash, sorted, for a union of classes.
-func outcomes(t testing.TB, m *vfs.Mem, name string, policy vfs.ImagePolicy) []string {
+func outcomes(t testing.TB, m *crashfs.Mem, name string, policy crashfs.ImagePolicy) []string {
 	t.Helper()
 	var found []string
 	for image := range m.CrashImages(policy) {
@@ -40,72 +41,72 @@ func outcomes(t testing.TB, m *vfs.Mem, name string, policy vfs.ImagePolicy) []s
 	return found
 }
 
-func expectOutcomes(t *testing.T, m *vfs.Mem, name string, classes vfs.Class, want ...string) {
+func expectOutcomes(t *testing.T, m *crashfs.Mem, name string, classes crashfs.Class, want ...string) {
 	t.Helper()
 	slices.Sort(want)
-	got := outcomes(t, m, name, vfs.ImagePolicy{Classes: classes})
+	got := outcomes(t, m, name, crashfs.ImagePolicy{Classes: classes})
 	if !slices.Equal(got, want) {
 		t.Errorf("after a crash %s may be %q, want %q", name, got, want)
 	}
 }
 
-const simpleClasses = vfs.ClassNone | vfs.ClassAll | vfs.ClassPrefix | vfs.ClassMissing
+const simpleClasses = crashfs.ClassNone | crashfs.ClassAll | crashfs.ClassPrefix | crashfs.ClassMissing
 
 // TestMemSyncPromises holds what each kind of sync does and, more important, what it does not.
 func TestMemSyncPromises(t *testing.T) {
 	tests := []struct {
 		name string
-		run  func(t *testing.T, m *vfs.Mem)
+		run  func(t *testing.T, m *crashfs.Mem)
 		want []string
 	}{
-		{"bytes and name synced", func(t *testing.T, m *vfs.Mem) {
+		{"bytes and name synced", func(t *testing.T, m *crashfs.Mem) {
 			durableFile(t, m, "/d/f", "new")
 		}, []string{"new"}},
-		{"name not synced", func(t *testing.T, m *vfs.Mem) {
+		{"name not synced", func(t *testing.T, m *crashfs.Mem) {
 			f := open(t, m, "/d/f", create)
 			write(t, f, "new", 0)
 			must(t, f.Sync())
 		}, []string{"missing", "new"}},
-		{"bytes not synced", func(t *testing.T, m *vfs.Mem) {
+		{"bytes not synced", func(t *testing.T, m *crashfs.Mem) {
 			write(t, open(t, m, "/d/f", create), "new", 0)
 			must(t, m.SyncDir("/d"))
 		}, []string{"", "new"}},
-		{"name synced in the wrong directory", func(t *testing.T, m *vfs.Mem) {
+		{"name synced in the wrong directory", func(t *testing.T, m *crashfs.Mem) {
 			f := open(t, m, "/d/f", create)
 			write(t, f, "new", 0)
 			must(t, f.Sync())
 			must(t, m.SyncDir("/"))
 		}, []string{"missing", "new"}},
-		{"overwrite not synced", func(t *testing.T, m *vfs.Mem) {
+		{"overwrite not synced", func(t *testing.T, m *crashfs.Mem) {
 			write(t, durableFile(t, m, "/d/f", "old"), "NEW", 0)
 		}, []string{"old", "NEW"}},
-		{"sync of another file", func(t *testing.T, m *vfs.Mem) {
+		{"sync of another file", func(t *testing.T, m *crashfs.Mem) {
 			write(t, durableFile(t, m, "/d/f", "old"), "NEW", 0)
 			durableFile(t, m, "/d/g", "x")
 		}, []string{"old", "NEW"}},
-		{"remove not synced", func(t *testing.T, m *vfs.Mem) {
+		{"remove not synced", func(t *testing.T, m *crashfs.Mem) {
 			durableFile(t, m, "/d/f", "old")
 			must(t, m.Remove("/d/f"))
 		}, []string{"old", "missing"}},
-		{"remove synced", func(t *testing.T, m *vfs.Mem) {
+		{"remove synced", func(t *testing.T, m *crashfs.Mem) {
 			durableFile(t, m, "/d/f", "old")
 			must(t, m.Remove("/d/f"))
 			must(t, m.SyncDir("/d"))
 		}, []string{"missing"}},
-		{"truncate not synced", func(t *testing.T, m *vfs.Mem) {
+		{"truncate not synced", func(t *testing.T, m *crashfs.Mem) {
 			must(t, durableFile(t, m, "/d/f", "old").Truncate(1))
 		}, []string{"old", "o"}},
-		{"closed, not synced", func(t *testing.T, m *vfs.Mem) {
+		{"closed, not synced", func(t *testing.T, m *crashfs.Mem) {
 			f := durableFile(t, m, "/d/f", "old")
 			write(t, f, "NEW", 0)
 			must(t, f.Close())
 		}, []string{"old", "NEW"}},
-		{"two writes may be reordered", func(t *testing.T, m *vfs.Mem) {
+		{"two writes may be reordered", func(t *testing.T, m *crashfs.Mem) {
 			f := durableFile(t, m, "/d/f", "----")
 			write(t, f, "aa", 0)
 			write(t, f, "bb", 2)
 		}, []string{"----", "aa--", "--bb", "aabb"}},
-		{"removed and made again", func(t *testing.T, m *vfs.Mem) {
+		{"removed and made again", func(t *testing.T, m *crashfs.Mem) {
 			durableFile(t, m, "/d/f", "old")
 			must(t, m.Remove("/d/f"))
 			f := open(t, m, "/d/f", create)
@@ -129,10 +130,10 @@ func TestMemRenameIsOldXorNew(t *testing.T) {
 	write(t, tmp, "new", 0)
 	must(t, tmp.Sync())
 	must(t, m.Rename("/d/tmp", "/d/f"))
-	expectOutcomes(t, m, "/d/f", vfs.ClassDefault, "old", "new")
+	expectOutcomes(t, m, "/d/f", crashfs.ClassDefault, "old", "new")
 	must(t, m.SyncDir("/d"))
-	expectOutcomes(t, m, "/d/f", vfs.ClassDefault, "new")
-	expectOutcomes(t, m, "/d/tmp", vfs.ClassDefault, "missing")
+	expectOutcomes(t, m, "/d/f", crashfs.ClassDefault, "new")
+	expectOutcomes(t, m, "/d/tmp", crashfs.ClassDefault, "missing")
 }
 
 // TestMemRenameBeforeSync shows the classic mistake: without a sync before the rename the new name
@@ -154,7 +155,7 @@ func TestMemRenameAcrossDirectories(t *testing.T) {
 	must(t, f.Sync())
 	must(t, m.Rename("/d/f", "/e/f"))
 	must(t, m.SyncDir("/e"))
-	for image := range m.CrashImages(vfs.ImagePolicy{}) {
+	for image := range m.CrashImages(crashfs.ImagePolicy{}) {
 		from, to := read(t, image.FS, "/d/f"), read(t, image.FS, "/e/f")
 		if from != "missing" || to != "x" {
 			t.Errorf("%v: the old name holds %q, the new one %q", image, from, to)
@@ -191,7 +192,7 @@ func TestMemImageHasNoLocks(t *testing.T) {
 	m := newDir(t)
 	_, err := m.Lock("/d/LOCK")
 	must(t, err)
-	for image := range m.CrashImages(vfs.ImagePolicy{}) {
+	for image := range m.CrashImages(crashfs.ImagePolicy{}) {
 		lock, err := image.FS.Lock("/d/LOCK")
 		must(t, err)
 		must(t, lock.Close())
@@ -240,4 +241,45 @@ func TestMemCrashDraw(t *testing.T) {
 	if want := []string{"NEW", "NEd", "Nld", "old"}; !slices.Equal(found, want) {
 		t.Errorf("draws %q, want %q", found, want)
 	}
+}
+
+// TestMemVectorIsOneWrite: one operation for faults, for the recording and for crashes, with the
+// bytes as they were at the time of the write.
+func TestMemVectorIsOneWrite(t *testing.T) {
+	m := crashfs.NewMem()
+	must(t, m.MkdirAll("/dir"))
+	f := open(t, m, "/dir/a", create)
+	write(t, f, "......", 0)
+	must(t, f.Sync())
+	must(t, m.SyncDir("/dir"))
+	recording := m.Record()
+	parts := [][]byte{[]byte("ab"), []byte("cd"), []byte("ef")}
+	if _, err := f.WriteVectorAt(parts, 0); err != nil {
+		t.Fatal(err)
+	}
+	copy(parts[1], "XX")
+	if recording.Len() != 1 || string(recording.Op(0).Data) != "abcdef" {
+		t.Fatalf("%d operations, the first is %v", recording.Len(), recording.Op(0))
+	}
+	torn := map[string]bool{}
+	for image := range m.CrashImages(crashfs.ImagePolicy{SectorBytes: 3}) {
+		torn[read(t, image.FS, "/dir/a")] = true
+	}
+	for _, want := range []string{"......", "a.....", "abc...", "...def", "abcde.", "abcdef"} {
+		if !torn[want] {
+			t.Errorf("no crash leaves %q", want)
+		}
+	}
+	fault := crashfs.Fault{Ops: crashfs.OpWrite, Do: crashfs.Effect{Err: crashfs.ErrIO, Short: 3}}
+	m.Inject(fault)
+	n, err := f.WriteVectorAt([][]byte{[]byte("gh"), []byte("ij")}, 0)
+	if n != 3 || !errors.Is(err, crashfs.ErrIO) || read(t, m, "/dir/a") != "ghidef" {
+		t.Errorf("a short write: %d, %v, file %q", n, err, read(t, m, "/dir/a"))
+	}
+	m.SetLimit(8)
+	n, err = f.WriteVectorAt([][]byte{[]byte("kl"), []byte("mn")}, 6)
+	if n != 2 || !errors.Is(err, vfs.ErrNoSpace) {
+		t.Errorf("a full disk: %d, %v", n, err)
+	}
+	must(t, f.Close())
 }

@@ -1,9 +1,10 @@
-package vfs_test
+package crashfs_test
 
 import (
 	"errors"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -11,13 +12,13 @@ func TestFaultChoosesOperations(t *testing.T) {
 	m := newDir(t)
 	f := durableFile(t, m, "/d/a.log", "")
 	g := durableFile(t, m, "/d/b.txt", "")
-	remove := m.Inject(vfs.Fault{
-		Ops: vfs.OpWrite, Glob: "*.log", Nth: 2, Times: 2, Do: vfs.Effect{Err: vfs.ErrIO},
+	remove := m.Inject(crashfs.Fault{
+		Ops: crashfs.OpWrite, Glob: "*.log", Nth: 2, Times: 2, Do: crashfs.Effect{Err: crashfs.ErrIO},
 	})
 	var failed []bool
 	for range 5 {
 		_, err := f.WriteAt([]byte("x"), 0)
-		failed = append(failed, errors.Is(err, vfs.ErrIO))
+		failed = append(failed, errors.Is(err, crashfs.ErrIO))
 		write(t, g, "x", 0)
 		must(t, f.SyncData())
 	}
@@ -27,10 +28,10 @@ func TestFaultChoosesOperations(t *testing.T) {
 		}
 	}
 	remove()
-	always := m.Inject(vfs.Fault{Ops: vfs.OpAnySync, Glob: "/d/a*", Times: -1,
-		Do: vfs.Effect{Err: vfs.ErrIO}})
+	always := m.Inject(crashfs.Fault{Ops: crashfs.OpAnySync, Glob: "/d/a*", Times: -1,
+		Do: crashfs.Effect{Err: crashfs.ErrIO}})
 	for range 3 {
-		if err := f.Sync(); !errors.Is(err, vfs.ErrIO) {
+		if err := f.Sync(); !errors.Is(err, crashfs.ErrIO) {
 			t.Errorf("sync: %v, want EIO", err)
 		}
 	}
@@ -39,45 +40,45 @@ func TestFaultChoosesOperations(t *testing.T) {
 }
 
 func TestFaultOnEveryOperation(t *testing.T) {
-	calls := map[vfs.OpKind]func(m *vfs.Mem, f vfs.File) error{
-		vfs.OpOpen: func(m *vfs.Mem, _ vfs.File) error {
+	calls := map[crashfs.OpKind]func(m *crashfs.Mem, f vfs.File) error{
+		crashfs.OpOpen: func(m *crashfs.Mem, _ vfs.File) error {
 			_, err := m.OpenFile("/d/f", create)
 			return err
 		},
-		vfs.OpCreate: func(m *vfs.Mem, _ vfs.File) error {
+		crashfs.OpCreate: func(m *crashfs.Mem, _ vfs.File) error {
 			_, err := m.OpenFile("/d/new", create)
 			return err
 		},
-		vfs.OpRead: func(_ *vfs.Mem, f vfs.File) error {
+		crashfs.OpRead: func(_ *crashfs.Mem, f vfs.File) error {
 			_, err := f.ReadAt(make([]byte, 1), 0)
 			return err
 		},
-		vfs.OpWrite: func(_ *vfs.Mem, f vfs.File) error {
+		crashfs.OpWrite: func(_ *crashfs.Mem, f vfs.File) error {
 			_, err := f.WriteAt([]byte("x"), 0)
 			return err
 		},
-		vfs.OpList: func(m *vfs.Mem, _ vfs.File) error {
+		crashfs.OpList: func(m *crashfs.Mem, _ vfs.File) error {
 			_, err := m.List("/d")
 			return err
 		},
-		vfs.OpLock: func(m *vfs.Mem, _ vfs.File) error {
+		crashfs.OpLock: func(m *crashfs.Mem, _ vfs.File) error {
 			_, err := m.Lock("/d/LOCK")
 			return err
 		},
-		vfs.OpTruncate:    func(_ *vfs.Mem, f vfs.File) error { return f.Truncate(1) },
-		vfs.OpPreallocate: func(_ *vfs.Mem, f vfs.File) error { return f.Preallocate(100) },
-		vfs.OpSyncData:    func(_ *vfs.Mem, f vfs.File) error { return f.SyncData() },
-		vfs.OpSync:        func(_ *vfs.Mem, f vfs.File) error { return f.Sync() },
-		vfs.OpSyncDir:     func(m *vfs.Mem, _ vfs.File) error { return m.SyncDir("/d") },
-		vfs.OpRemove:      func(m *vfs.Mem, _ vfs.File) error { return m.Remove("/d/f") },
-		vfs.OpRename:      func(m *vfs.Mem, _ vfs.File) error { return m.Rename("/d/f", "/d/g") },
-		vfs.OpMkdir:       func(m *vfs.Mem, _ vfs.File) error { return m.MkdirAll("/d/sub") },
+		crashfs.OpTruncate:    func(_ *crashfs.Mem, f vfs.File) error { return f.Truncate(1) },
+		crashfs.OpPreallocate: func(_ *crashfs.Mem, f vfs.File) error { return f.Preallocate(100) },
+		crashfs.OpSyncData:    func(_ *crashfs.Mem, f vfs.File) error { return f.SyncData() },
+		crashfs.OpSync:        func(_ *crashfs.Mem, f vfs.File) error { return f.Sync() },
+		crashfs.OpSyncDir:     func(m *crashfs.Mem, _ vfs.File) error { return m.SyncDir("/d") },
+		crashfs.OpRemove:      func(m *crashfs.Mem, _ vfs.File) error { return m.Remove("/d/f") },
+		crashfs.OpRename:      func(m *crashfs.Mem, _ vfs.File) error { return m.Rename("/d/f", "/d/g") },
+		crashfs.OpMkdir:       func(m *crashfs.Mem, _ vfs.File) error { return m.MkdirAll("/d/sub") },
 	}
 	for kind, call := range calls {
 		m := newDir(t)
 		f := durableFile(t, m, "/d/f", "data")
 		before := m.Fingerprint()
-		m.Inject(vfs.Fault{Ops: kind, Do: vfs.Effect{Err: vfs.ErrNoSpace}})
+		m.Inject(crashfs.Fault{Ops: kind, Do: crashfs.Effect{Err: vfs.ErrNoSpace}})
 		if err := call(m, f); !errors.Is(err, vfs.ErrNoSpace) {
 			t.Errorf("%v: %v, want ErrNoSpace", kind, err)
 		}
@@ -93,7 +94,7 @@ func TestFaultOnEveryOperation(t *testing.T) {
 func TestFaultShortWrite(t *testing.T) {
 	m := newDir(t)
 	f := durableFile(t, m, "/d/f", "----")
-	m.Inject(vfs.Fault{Ops: vfs.OpWrite, Do: vfs.Effect{Err: vfs.ErrNoSpace, Short: 2}})
+	m.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Do: crashfs.Effect{Err: vfs.ErrNoSpace, Short: 2}})
 	n, err := f.WriteAt([]byte("abcd"), 0)
 	if n != 2 || !errors.Is(err, vfs.ErrNoSpace) {
 		t.Errorf("short write: %d, %v", n, err)
@@ -106,9 +107,9 @@ func TestFaultShortWrite(t *testing.T) {
 func TestFaultSyncFailsOnceThenLies(t *testing.T) {
 	m := newDir(t)
 	f := durableFile(t, m, "/d/f", "--")
-	m.Inject(vfs.Fault{Ops: vfs.OpSyncData, Do: vfs.SyncFailsOnce()})
+	m.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Do: crashfs.SyncFailsOnce()})
 	write(t, f, "a", 0)
-	if err := f.SyncData(); !errors.Is(err, vfs.ErrIO) {
+	if err := f.SyncData(); !errors.Is(err, crashfs.ErrIO) {
 		t.Fatalf("sync: %v, want EIO", err)
 	}
 	write(t, f, "b", 1)
@@ -116,13 +117,13 @@ func TestFaultSyncFailsOnceThenLies(t *testing.T) {
 	if got := read(t, m, "/d/f"); got != "ab" {
 		t.Errorf("the page cache holds %q", got)
 	}
-	expectOutcomes(t, m, "/d/f", vfs.ClassDefault, "-b")
+	expectOutcomes(t, m, "/d/f", crashfs.ClassDefault, "-b")
 }
 
 func TestFaultLostSync(t *testing.T) {
 	m := newDir(t)
 	f := durableFile(t, m, "/d/f", "-")
-	m.Inject(vfs.Fault{Ops: vfs.OpSyncData, Do: vfs.Effect{LoseSync: true}})
+	m.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Do: crashfs.Effect{LoseSync: true}})
 	write(t, f, "a", 0)
 	must(t, f.SyncData())
 	expectOutcomes(t, m, "/d/f", simpleClasses, "-", "a")
@@ -130,7 +131,7 @@ func TestFaultLostSync(t *testing.T) {
 	expectOutcomes(t, m, "/d/f", simpleClasses, "a")
 	g := open(t, m, "/d/g", create)
 	must(t, g.Sync())
-	m.Inject(vfs.Fault{Ops: vfs.OpSyncDir, Do: vfs.Effect{LoseSync: true}})
+	m.Inject(crashfs.Fault{Ops: crashfs.OpSyncDir, Do: crashfs.Effect{LoseSync: true}})
 	must(t, m.SyncDir("/d"))
 	expectOutcomes(t, m, "/d/g", simpleClasses, "", "missing")
 }
@@ -138,7 +139,7 @@ func TestFaultLostSync(t *testing.T) {
 func TestFaultBitFlipIsTransient(t *testing.T) {
 	m := newDir(t)
 	f := durableFile(t, m, "/d/f", "abc")
-	m.Inject(vfs.Fault{Ops: vfs.OpRead, Do: vfs.Effect{FlipBit: true, FlipBitAt: 9}})
+	m.Inject(crashfs.Fault{Ops: crashfs.OpRead, Do: crashfs.Effect{FlipBit: true, FlipBitAt: 9}})
 	for _, want := range []string{"a`c", "abc"} {
 		got := make([]byte, 3)
 		if _, err := f.ReadAt(got, 0); err != nil || string(got) != want {
@@ -150,20 +151,20 @@ func TestFaultBitFlipIsTransient(t *testing.T) {
 func TestFaultMisdirectedWrite(t *testing.T) {
 	tests := []struct {
 		name string
-		to   vfs.Misdirect
+		to   crashfs.Misdirect
 		f, g string
 	}{
-		{"other offset", vfs.Misdirect{Shift: 2}, "--xy", "...."},
-		{"before the start", vfs.Misdirect{Shift: -1}, "----", "...."},
-		{"other file", vfs.Misdirect{Name: "/d/g"}, "----", "xy.."},
-		{"no such file", vfs.Misdirect{Name: "/d/none"}, "----", "...."},
+		{"other offset", crashfs.Misdirect{Shift: 2}, "--xy", "...."},
+		{"before the start", crashfs.Misdirect{Shift: -1}, "----", "...."},
+		{"other file", crashfs.Misdirect{Name: "/d/g"}, "----", "xy.."},
+		{"no such file", crashfs.Misdirect{Name: "/d/none"}, "----", "...."},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			m := newDir(t)
 			f := durableFile(t, m, "/d/f", "----")
 			durableFile(t, m, "/d/g", "....")
-			m.Inject(vfs.Fault{Ops: vfs.OpWrite, Do: vfs.Effect{Misdirect: &test.to}})
+			m.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Do: crashfs.Effect{Misdirect: &test.to}})
 			write(t, f, "xy", 0)
 			if got := read(t, m, "/d/f"); got != test.f {
 				t.Errorf("f holds %q, want %q", got, test.f)
@@ -178,14 +179,14 @@ func TestFaultMisdirectedWrite(t *testing.T) {
 func TestFaultStall(t *testing.T) {
 	m := newDir(t)
 	f := durableFile(t, m, "/d/f", "-")
-	entered, release, done := make(chan vfs.Op), make(chan struct{}), make(chan error)
-	m.Inject(vfs.Fault{Ops: vfs.OpSyncData, Do: vfs.Effect{Hook: func(op vfs.Op) {
+	entered, release, done := make(chan crashfs.Op), make(chan struct{}), make(chan error)
+	m.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Do: crashfs.Effect{Hook: func(op crashfs.Op) {
 		entered <- op
 		<-release
 	}}})
 	write(t, f, "a", 0)
 	go func() { done <- f.SyncData() }()
-	if op := <-entered; op.Name != "d/f" || op.Kind != vfs.OpSyncData {
+	if op := <-entered; op.Name != "d/f" || op.Kind != crashfs.OpSyncData {
 		t.Errorf("stalled %v", &op)
 	}
 	durableFile(t, m, "/d/other", "x") // The rest of the disk goes on.

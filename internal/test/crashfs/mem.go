@@ -1,4 +1,4 @@
-package vfs
+package crashfs
 
 import (
 	"errors"
@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 // Mem is a file system in memory that knows what a crash may leave behind.
@@ -37,7 +39,7 @@ type Mem struct {
 	open int
 }
 
-var _ FS = (*Mem)(nil)
+var _ vfs.FS = (*Mem)(nil)
 
 // NewMem returns an empty file system.
 func NewMem() *Mem { return newMem(newDisk()) }
@@ -45,8 +47,8 @@ func NewMem() *Mem { return newMem(newDisk()) }
 func newMem(d *disk) *Mem { return &Mem{disk: d, locks: map[string]*memLock{}} }
 
 // OpenFile opens a regular file; a new one has a name that is not durable until SyncDir.
-func (m *Mem) OpenFile(name string, flag int) (File, error) {
-	if err := checkOpenFlags(name, flag); err != nil {
+func (m *Mem) OpenFile(name string, flag int) (vfs.File, error) {
+	if err := vfs.CheckOpenFlags(name, flag); err != nil {
 		return nil, err
 	}
 	if err := m.fault(&Op{Kind: OpOpen, Name: clean(name)}).err; err != nil {
@@ -223,7 +225,7 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 	defer m.mu.Unlock()
 	name = clean(name)
 	if m.locks[name] != nil {
-		return nil, pathError("lock", name, ErrLocked)
+		return nil, pathError("lock", name, vfs.ErrLocked)
 	}
 	if _, err := m.createLocked(name); err != nil {
 		return nil, pathError("lock", name, err)
