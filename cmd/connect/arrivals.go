@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 )
@@ -39,14 +41,14 @@ func (c *cluster) await(ctx context.Context, addresses []string, start string,
 		go func() {
 			s, err := c.awaitNode(ctx, address, start, fit)
 			if err != nil {
-				arrived <- arrival{at: i, err: bad("the node at %s: %w", address, err)}
+				arrived <- arrival{at: i, err: cli.Failf("the node at %s: %w", address, err)}
 				return
 			}
 			self := s.Self
 			if admin.Dialable(self.Admin, self.Peer) != self.Admin {
 				self.Admin = address // it listens on every address, and this is one of them
 			}
-			if isEmpty(s) && !isMember(c.members, self.ID) {
+			if isEmpty(s) && !remote.IsMember(c.members, self.ID) {
 				self.Incarnation = 0 // the node draws a new incarnation if the cluster has had its id before
 			}
 			arrived <- arrival{at: i, node: self}
@@ -99,7 +101,7 @@ func (c *cluster) newcomers(ctx context.Context, addresses []string, add func([]
 				left--
 				nodes = append(nodes, a.node)
 				if over == nil {
-					over = time.After(min(companionWait, c.timeout/companionPart))
+					over = time.After(min(companionWait, c.Timeout/companionPart))
 				}
 			case <-over:
 				waits = false
@@ -115,7 +117,7 @@ func (c *cluster) newcomers(ctx context.Context, addresses []string, add func([]
 
 // fitToJoin accepts a node that waits to be added or has a new log, or is a member already.
 func (c *cluster) fitToJoin(s *admin.Status) error {
-	if s.State == admin.StateWaiting || hasNewLog(s) || isMember(c.members, s.Self.ID) {
+	if s.State == admin.StateWaiting || hasNewLog(s) || remote.IsMember(c.members, s.Self.ID) {
 		return nil
 	}
 	return fmt.Errorf("it does not wait to be added: %s", cmp.Or(s.NotReady, "it serves"))
@@ -126,9 +128,9 @@ func (c *cluster) fitToJoin(s *admin.Status) error {
 // earlier may have been added by then.
 func (c *cluster) checkFirst(group uint64, nodes []admin.Member) error {
 	for _, n := range nodes {
-		if group > firstGroup && !isMember(c.members, n.ID) {
-			return bad("node %d has to be a member of group %d before it can join group %d; add it to all groups without "+
-				"--group, or with --group %d to that one", n.ID, firstGroup, group, firstGroup)
+		if group > remote.FirstGroup && !remote.IsMember(c.members, n.ID) {
+			return cli.Failf("node %d has to be a member of group %d before it can join group %d; add it to all groups without "+
+				"--group, or with --group %d to that one", n.ID, remote.FirstGroup, group, remote.FirstGroup)
 		}
 	}
 	return nil
@@ -139,7 +141,7 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 	fit func(s *admin.Status) error) (*admin.Status, error) {
 	var before error // of the previous attempt
 	for {
-		s, err := c.ask(ctx, admin.Member{Admin: address}, firstGroup)
+		s, err := c.Ask(ctx, admin.Member{Admin: address}, remote.FirstGroup)
 		if err != nil && ctx.Err() != nil {
 			err = cmp.Or(before, err) // an interrupted request says nothing about the node
 		}
@@ -153,7 +155,7 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 			if err = fit(s); err == nil {
 				return s, nil
 			}
-			if _, never := errors.AsType[*finalError](err); never {
+			if _, never := errors.AsType[*remote.FinalError](err); never {
 				return nil, err
 			}
 		}
@@ -162,11 +164,11 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 		}
 		before = err
 		step := "; start it " + start
-		if isOtherPort(err) {
+		if remote.IsOtherPort(err) {
 			err, step = fmt.Errorf("%w; is this its client or peer port? Name a node by its admin address", err), ""
 		}
-		c.say("waiting for the node at %s: %v", address, err)
-		if !pause(ctx) {
+		c.Say("waiting for the node at %s: %v", address, err)
+		if !remote.Pause(ctx) {
 			return nil, fmt.Errorf("%w%s", err, step)
 		}
 	}

@@ -15,11 +15,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/load"
 	"github.com/connectraft/connect/internal/operate/load/caller"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/system/input"
+)
+
+// Variables of the environment that say who a client is.
+const (
+	userVariable     = "CONNECT_USER"
+	passwordVariable = "CONNECT_PASSWORD"
 )
 
 // benchmark is what the flags of connect bench say. It is printed with the result.
@@ -75,7 +83,7 @@ Exit codes: 0 measured; 1 nothing was answered; 2 wrong command line or cluster 
 	f.StringVar(&b.Prefix, "prefix", "connect-bench:", "what every key begins with")
 	f.StringVar(&b.Write, "write", "set {key} {value}", "the `command` that writes; '' with --reads 100 to write nothing")
 	f.StringVar(&b.Read, "read", "get {key}", "the `command` that reads")
-	f.Uint64Var(&b.Group, "group", firstGroup, "the `id` of the group")
+	f.Uint64Var(&b.Group, "group", remote.FirstGroup, "the `id` of the group")
 	return newAsk(command, 0, func(ctx context.Context, c *cluster, _ []string) error { return b.run(ctx, c) })
 }
 
@@ -88,7 +96,7 @@ func (b *benchmark) run(ctx context.Context, c *cluster) error {
 	if err != nil {
 		return err
 	}
-	secure, err := c.clientTLS()
+	secure, err := c.ClientTLS()
 	if err != nil {
 		return err
 	}
@@ -107,7 +115,7 @@ func (b *benchmark) run(ctx context.Context, c *cluster) error {
 		return err
 	}
 	if result.Reads.Count+result.Writes.Count == 0 {
-		return bad("nothing was answered after the warm-up")
+		return cli.Failf("nothing was answered after the warm-up")
 	}
 	return nil
 }
@@ -120,10 +128,10 @@ var (
 
 // prepare writes the keys, and finds out whether the service knows the commands.
 func (b *benchmark) prepare(ctx context.Context, c *cluster, dial load.Dial) error {
-	c.say("writing %d keys that begin with %s", b.Keys, b.Prefix)
+	c.Say("writing %d keys that begin with %s", b.Keys, b.Prefix)
 	err := load.Prepare(ctx, b.Plan, dial)
 	if err != nil && ctx.Err() != nil {
-		return bad("interrupted before the load began")
+		return cli.Failf("interrupted before the load began")
 	}
 	if failure, refused := errors.AsType[*load.Failure](err); refused {
 		help := ""
@@ -138,10 +146,10 @@ func (b *benchmark) prepare(ctx context.Context, c *cluster, dial load.Dial) err
 		case commandRefused.MatchString(err.Error()):
 			help = "; if the service has no such command, give its own with --write and --read"
 		}
-		return bad("%w\nnothing was measured%s", failure.Err, help)
+		return cli.Failf("%w\nnothing was measured%s", failure.Err, help)
 	}
 	if err != nil {
-		return bad("%w", err)
+		return cli.Failf("%w", err)
 	}
 	return nil
 }
@@ -203,12 +211,12 @@ func (b *benchmark) dial(addresses []string, secure *tls.Config, commands *calle
 
 // clientAddresses returns where the members of a group serve clients, that of the leader first.
 func (c *cluster) clientAddresses(ctx context.Context, group uint64) ([]string, error) {
-	answers := c.survey(ctx, group)
+	answers := c.Survey(ctx, group)
 	m := overview.Newest(answers, group)
 	if m == nil {
 		return nil, noMembership(answers, group)
 	}
-	leader, _ := leaderOf(answers, group)
+	leader, _ := remote.LeaderOf(answers, group)
 	members := slices.Concat(m.Voters, m.Learners)
 	slices.SortStableFunc(members, func(a, b admin.Member) int {
 		return cmp.Compare(rank(a, leader), rank(b, leader))
@@ -220,7 +228,7 @@ func (c *cluster) clientAddresses(ctx context.Context, group uint64) ([]string, 
 		}
 	}
 	if len(addresses) == 0 {
-		return nil, bad("no member of group %d serves clients", group)
+		return nil, cli.Failf("no member of group %d serves clients", group)
 	}
 	return addresses, nil
 }

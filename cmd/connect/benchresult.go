@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/operate/load"
 	"github.com/connectraft/connect/internal/operate/overview"
 )
@@ -22,35 +23,35 @@ func (c *cluster) tellSecond(s load.Second) {
 
 // printLoad prints the result of a load.
 func (c *cluster) printLoad(b *benchmark, r *load.Result) error {
-	if c.json {
-		return c.printJSON(struct {
+	if c.JSON {
+		return c.PrintJSON(struct {
 			*benchmark
 			*load.Result
 		}{b, r})
 	}
-	t := newTable(c.OutOrStdout())
-	t.line("", "ANSWERED", "P50", "P90", "P99", "P99.9", "LONGEST")
+	t := cli.NewTable(c.OutOrStdout())
+	t.Line("", "ANSWERED", "P50", "P90", "P99", "P99.9", "LONGEST")
 	for _, row := range []struct {
 		name string
 		load.Latencies
 	}{{"reads", r.Reads}, {"writes", r.Writes}} {
 		if row.Count > 0 {
-			t.line(row.name, row.Count, millis(row.P50), millis(row.P90), millis(row.P99), millis(row.P999), millis(row.Longest))
+			t.Line(row.name, row.Count, millis(row.P50), millis(row.P90), millis(row.P99), millis(row.P999), millis(row.Longest))
 		}
 	}
-	if err := t.flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
-	c.printf("%.0f requests a second for %.1f s\n", r.PerSecond, r.Seconds)
+	c.Printf("%.0f requests a second for %.1f s\n", r.PerSecond, r.Seconds)
 	if r.Missed > 0 {
-		c.printf("%d requests were due and never sent: the cluster, or this machine, does not keep up with --rate, or "+
+		c.Printf("%d requests were due and never sent: the cluster, or this machine, does not keep up with --rate, or "+
 			"--clients is too small\n", r.Missed)
 	}
 	for _, f := range r.Failures {
-		c.printf("%d failed: %s (%.200s)\n", f.Count, overview.Line(f.Kind), overview.Line(f.First))
+		c.Printf("%d failed: %s (%.200s)\n", f.Count, overview.Line(f.Kind), overview.Line(f.First))
 	}
 	if r.Failed.Count > 0 {
-		c.printf("the table is without failed requests; half of them took up to %s, the longest %s\n", millis(r.Failed.P50),
+		c.Printf("the table is without failed requests; half of them took up to %s, the longest %s\n", millis(r.Failed.P50),
 			millis(r.Failed.Longest))
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
@@ -13,7 +14,7 @@ import (
 func TestPrintLoadWithFailures(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	c := &cluster{Command: new(cobra.Command)}
+	c := &cluster{Cluster: &remote.Cluster{Command: new(cobra.Command)}}
 	c.SetOut(&out)
 	err := c.printLoad(new(benchmark), &load.Result{Seconds: 8, PerSecond: 100, Writes: load.Latencies{Count: 800, Longest: 60},
 		Failures: []load.FailureCount{{Kind: "outcome unknown", Count: 300, First: "the node is silent"}},

@@ -13,6 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/system/dial"
@@ -53,11 +55,11 @@ Exit codes: 0 done; 1 something cannot be written, or cannot be used as it is; 2
 				m.dir = filepath.Dir(cfg.TLS.CA)
 			}
 			m.dir, m.cluster, m.tell = cmp.Or(m.dir, "certs"), cfg.Cluster.ID, c.ErrOrStderr()
-			if err := checkPath("the directory", m.dir); err != nil {
+			if err := cli.CheckPath("the directory", m.dir); err != nil {
 				return err
 			}
 			if err := m.make(cfg); err != nil {
-				return bad("%w", err)
+				return cli.Failf("%w", err)
 			}
 			if m.made+m.unfit == 0 {
 				_, _ = fmt.Fprintf(m.tell, "%s has them all already\n", m.dir)
@@ -66,7 +68,7 @@ Exit codes: 0 done; 1 something cannot be written, or cannot be used as it is; 2
 				return nil
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "\n[tls]\ncert = %q\nkey = %q\nca = %q\n",
-				certFile(m.dir, nodeFile("{id}")), keyFile(m.dir, nodeFile("{id}")), certFile(m.dir, caFile))
+				remote.CertFile(m.dir, remote.NodeFile("{id}")), remote.KeyFile(m.dir, remote.NodeFile("{id}")), remote.CertFile(m.dir, remote.CAFile))
 			return err
 		}}
 	f := command.Flags()
@@ -85,25 +87,25 @@ func (m *certMaker) make(cfg *config.Config) error {
 	}
 	for i := range cfg.Members {
 		member := &cfg.Members[i]
-		if err := m.issue(nodeFile(member.ID), certs.NodeName(m.cluster, member.ID), hostsOf(member)); err != nil {
+		if err := m.issue(remote.NodeFile(member.ID), certs.NodeName(m.cluster, member.ID), hostsOf(member)); err != nil {
 			return err
 		}
 	}
-	return errors.Join(m.issue(operatorFile, certs.OperatorName(m.cluster), nil),
-		m.issue(clientFile, certs.ClientName(m.cluster), nil))
+	return errors.Join(m.issue(remote.OperatorFile, certs.OperatorName(m.cluster), nil),
+		m.issue(remote.ClientFile, certs.ClientName(m.cluster), nil))
 }
 
 // openAuthority takes the CA that is there, or makes one if there is none.
 func (m *certMaker) openAuthority() error {
-	cert, certErr := os.ReadFile(certFile(m.dir, caFile))
-	key, keyErr := os.ReadFile(keyFile(m.dir, caFile))
+	cert, certErr := os.ReadFile(remote.CertFile(m.dir, remote.CAFile))
+	key, keyErr := os.ReadFile(remote.KeyFile(m.dir, remote.CAFile))
 	if errors.Is(certErr, fs.ErrNotExist) && errors.Is(keyErr, fs.ErrNotExist) {
 		var pair certs.Pair
 		var err error
 		if m.ca, pair, err = certs.NewAuthority(m.cluster); err != nil {
 			return err
 		}
-		return m.write(caFile, pair)
+		return m.write(remote.CAFile, pair)
 	}
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return fmt.Errorf("%w\nthe CA is not whole: copy its other file from where the first certificates were made. "+
@@ -121,10 +123,10 @@ const newCAAdvice = `make a new CA, which loses no data: follow "Replace the CA"
 
 // issue makes the certificate for a name unless it is there.
 func (m *certMaker) issue(file, name string, hosts []string) error {
-	if _, err := os.Stat(certFile(m.dir, file)); err == nil && !m.renews {
+	if _, err := os.Stat(remote.CertFile(m.dir, file)); err == nil && !m.renews {
 		if lack := m.lackOf(file, name, hosts); lack != "" {
 			m.unfit++
-			_, _ = fmt.Fprintf(m.tell, "%s stays, and %s; to have it made again with a new key, remove it first\n", certFile(m.dir, file), lack)
+			_, _ = fmt.Fprintf(m.tell, "%s stays, and %s; to have it made again with a new key, remove it first\n", remote.CertFile(m.dir, file), lack)
 		}
 		return nil
 	}
@@ -137,10 +139,10 @@ func (m *certMaker) issue(file, name string, hosts []string) error {
 
 // lackOf says what is wrong with a certificate that is there, or "" if nothing is.
 func (m *certMaker) lackOf(file, name string, hosts []string) string {
-	if _, err := os.Stat(keyFile(m.dir, file)); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(remote.KeyFile(m.dir, file)); errors.Is(err, fs.ErrNotExist) {
 		return "its key is not here"
 	}
-	text, err := os.ReadFile(certFile(m.dir, file))
+	text, err := os.ReadFile(remote.CertFile(m.dir, file))
 	if err != nil {
 		return err.Error()
 	}
@@ -149,14 +151,14 @@ func (m *certMaker) lackOf(file, name string, hosts []string) string {
 
 // write writes the key before the certificate, so that a crash leaves no certificate without its key.
 func (m *certMaker) write(file string, pair certs.Pair) error {
-	if err := replaceFile(keyFile(m.dir, file), pair.Key, 0o600); err != nil {
+	if err := cli.ReplaceFile(remote.KeyFile(m.dir, file), pair.Key, 0o600); err != nil {
 		return err
 	}
-	if err := replaceFile(certFile(m.dir, file), pair.Cert, 0o644); err != nil {
+	if err := cli.ReplaceFile(remote.CertFile(m.dir, file), pair.Cert, 0o644); err != nil {
 		return err
 	}
 	m.made++
-	_, _ = fmt.Fprintf(m.tell, "%s and its key\n", certFile(m.dir, file))
+	_, _ = fmt.Fprintf(m.tell, "%s and its key\n", remote.CertFile(m.dir, file))
 	return nil
 }
 
@@ -173,22 +175,6 @@ func makeDir(dir string) error {
 		return err
 	}
 	return vfs.OS{}.SyncName(dir)
-}
-
-// replaceFile writes a file atomically and durably.
-func replaceFile(path string, text []byte, mode os.FileMode) error {
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := (vfs.OS{}).Rename(path+".new", path); err != nil {
-		return err
-	}
-	return vfs.OS{}.SyncName(path)
 }
 
 // hostsOf returns where clients may look for a node: at its addresses, and on its own machine.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/security/certs"
 )
 
@@ -45,17 +47,17 @@ func read(t *testing.T, dir string) map[string]string {
 // TestCertificatesOfACluster makes those of two members, then of a third, and then new ones of all.
 func TestCertificatesOfACluster(t *testing.T) {
 	dir := t.TempDir()
-	if code, _, stderr := runIn(t, dir, "init", "--cluster", "main", "127.0.0.1", "db-2.example.com"); code != exitGood {
+	if code, _, stderr := runIn(t, dir, "init", "--cluster", "main", "127.0.0.1", "db-2.example.com"); code != cli.ExitOK {
 		t.Fatal(stderr)
 	}
 	made := func(args ...string) (stdout string, files map[string]string) {
 		t.Helper()
 		code, stdout, stderr := runIn(t, dir, append([]string{"cert"}, args...)...)
-		if code != exitGood {
+		if code != cli.ExitOK {
 			t.Fatalf("exit code %d: %s", code, stderr)
 		}
 		for _, id := range []uint64{1, 2} {
-			files := certs.Files{Cert: certFile("certs", nodeFile(id)), Key: keyFile("certs", nodeFile(id)), CA: "certs/ca.crt"}
+			files := certs.Files{Cert: remote.CertFile("certs", remote.NodeFile(id)), Key: remote.KeyFile("certs", remote.NodeFile(id)), CA: "certs/ca.crt"}
 			if _, err := certs.Load(files, certs.NodeName("main", id)); err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +107,7 @@ func TestHalfOfACAIsNone(t *testing.T) {
 		}
 		before := read(t, "certs")
 		code, _, stderr := runIn(t, dir, "cert", "--renew")
-		if code != exitBad || !strings.Contains(stderr, lost) || !strings.Contains(stderr, "Replace the CA") ||
+		if code != cli.ExitFailed || !strings.Contains(stderr, lost) || !strings.Contains(stderr, "Replace the CA") ||
 			len(read(t, "certs")) != len(before) {
 			t.Errorf("without %s: exit code %d: %s", lost, code, stderr)
 		}
@@ -116,7 +118,7 @@ func TestHalfOfACAIsNone(t *testing.T) {
 // not be to start or replace it, because it runs.
 func TestStatusOfAMemberWithoutTLS(t *testing.T) {
 	dir := t.TempDir()
-	if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != exitGood {
+	if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != cli.ExitOK {
 		t.Fatal(stderr)
 	}
 	file := read(t, ".")["cluster.toml"]
@@ -128,7 +130,7 @@ func TestStatusOfAMemberWithoutTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, _, stderr := runIn(t, dir, "status")
-	if code != exitBad || !strings.Contains(stderr, "Member 1 runs without TLS") {
+	if code != cli.ExitFailed || !strings.Contains(stderr, "Member 1 runs without TLS") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 }
@@ -136,15 +138,15 @@ func TestStatusOfAMemberWithoutTLS(t *testing.T) {
 // A key may be only on the machine of its node. If it is lost, the command says how to make a new one.
 func TestCertWithoutItsKey(t *testing.T) {
 	dir := t.TempDir()
-	if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != exitGood {
+	if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != cli.ExitOK {
 		t.Fatal(stderr)
 	}
 	runIn(t, dir, "cert")
-	if err := os.Remove(keyFile("certs", "node-1")); err != nil {
+	if err := os.Remove(remote.KeyFile("certs", "node-1")); err != nil {
 		t.Fatal(err)
 	}
-	want := certFile("certs", "node-1") + " stays, and its key is not here; to have it made again with a new key, remove it first\n"
-	if code, _, stderr := runIn(t, dir, "cert"); code != exitGood || stderr != want {
+	want := remote.CertFile("certs", "node-1") + " stays, and its key is not here; to have it made again with a new key, remove it first\n"
+	if code, _, stderr := runIn(t, dir, "cert"); code != cli.ExitOK || stderr != want {
 		t.Errorf("exit code %d; it says %q, want %q", code, stderr, want)
 	}
 }

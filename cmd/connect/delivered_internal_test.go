@@ -20,6 +20,9 @@ import (
 	"unicode/utf16"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/cmd/connect/internal/backupcmd"
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/security/certs"
@@ -122,7 +125,7 @@ func TestValuesAsToolsDeliverThem(t *testing.T) {
 			args := slices.Clone(args)
 			args[slices.Index(args, "{}")] = v
 			code, stdout, stderr := runIn(t, dir, args...)
-			return code == exitGood, stdout + stderr
+			return code == cli.ExitOK, stdout + stderr
 		}
 	}
 	var accepted atomic.Bool
@@ -192,11 +195,11 @@ func TestValuesAsToolsDeliverThem(t *testing.T) {
 		{"connect --admin", address, ofValues, func(t *testing.T, v string) (bool, string) { return status(t, v, "--token-file", "token") }},
 		{"connect --token-file", "token", ofValues, func(t *testing.T, v string) (bool, string) { return status(t, address, "--token-file", v) }},
 		{"connect restore", "data", ofValues, variable("CONNECT_NODE_DATA", func(*testing.T, string) (bool, string) {
-			targets, err := restored("cluster.toml", "", "")
+			targets, err := backupcmd.RestoreTargets("cluster.toml", "", "")
 			return err == nil && targets[0].Dir == filepath.Join("data", "1"), fmt.Sprint(err)
 		})},
 		{"CONNECT_CERTS", "certs", ofValues, func(_ *testing.T, v string) (bool, string) {
-			_, err := secureRoute(v, "")
+			_, err := remote.SecureRoute(v, "")
 			return err == nil, fmt.Sprint(err)
 		}},
 		{"CONNECT_TOKEN", secret, ofSecrets, variable("CONNECT_TOKEN", asks)},
@@ -279,7 +282,7 @@ func TestCertOfARenamedHost(t *testing.T) {
 	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); !strings.Contains(stderr, "node-1.crt stays, and it lacks new.example") {
 		t.Errorf("it says %q", stderr)
 	}
-	if err := os.Remove(certFile("certs", "node-1")); err != nil {
+	if err := os.Remove(remote.CertFile("certs", "node-1")); err != nil {
 		t.Fatal(err)
 	}
 	runIn(t, dir, "cert", "--config", renamed)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/vfs"
@@ -38,7 +40,7 @@ func TestDevFollowsEdits(t *testing.T) {
 
 	edit(`"push"`, `"add"`) // the log has a push
 	dev.await("node 1 does not serve with the new program", "--fresh", "go on with the previous program")
-	f.connect(exitGood, "", "status", "--wait")
+	f.connect(cli.ExitOK, "", "status", "--wait")
 
 	f.call(nodes[1], "take", "")
 	dev.await("has stopped", `command "take"`, "main.go:18", "index out of range", "when you save it")
@@ -47,7 +49,7 @@ func TestDevFollowsEdits(t *testing.T) {
 
 	edit("s.Jobs[99]", `"mended"`, "(int, error) { return len(s.Jobs)", "(int, error) { s.Jobs = s.Jobs[:]; return -len(s.Jobs)")
 	dev.await("node 1 runs as", "node 2 runs as", "node 3 runs as", "all nodes run the new program")
-	f.connect(exitGood, "", "status", "--wait")
+	f.connect(cli.ExitOK, "", "status", "--wait")
 	for _, m := range nodes {
 		f.call(m, "size", "-1")
 	}
@@ -67,20 +69,20 @@ func TestDevMovesToFreePorts(t *testing.T) {
 	if said := dev.await(greeted); strings.Contains(said, "  node 3: ") {
 		t.Errorf("node 3 is no member yet:\n%s", said)
 	}
-	f.connect(exitGood, "", "member", "add", nodes[2].Admin) // the cluster remembers the address of this one
+	f.connect(cli.ExitOK, "", "member", "add", nodes[2].Admin) // the cluster remembers the address of this one
 	dev.await("  node 3: redis-cli")
-	f.connect(exitGood, "", "status", "--wait")
+	f.connect(cli.ExitOK, "", "status", "--wait")
 	f.call(nodes[0], "push", "1")
-	f.connect(exitBad, "another connect dev runs", "dev", "--fresh", program)
+	f.connect(cli.ExitFailed, "another connect dev runs", "dev", "--fresh", program)
 	dev.stop()
 
 	first := other.dev(program)
 	first.await(greeted)
 	dev = f.dev(program)
 	dev.await("is in use", greeted)
-	moved := f.members(movedFile)
+	moved := f.members(clusterfile.MovedFile)
 	for _, args := range [][]string{{"status", "--wait"}, {"member", "list"}, {"member", "list", "--config", "./cluster.toml"}} {
-		out := f.connect(exitGood, moved[2].Admin, args...)
+		out := f.connect(cli.ExitOK, moved[2].Admin, args...)
 		if slices.ContainsFunc(nodes, func(m config.Member) bool {
 			return strings.Contains(out, m.Admin) || strings.Contains(out, m.Client) // where clients are sent
 		}) {
@@ -90,11 +92,11 @@ func TestDevMovesToFreePorts(t *testing.T) {
 	f.call(moved[2], "push", "2")
 	other.call(nodes[0], "size", "0")
 	dev.stop()
-	f.connect(exitGood, nodes[0].Admin, "member", "list") // the cluster file means what it says again
+	f.connect(cli.ExitOK, nodes[0].Admin, "member", "list") // the cluster file means what it says again
 	first.stop()
 
 	f.dev(program).await(greeted)
-	f.connect(exitGood, nodes[2].Admin, "status", "--wait")
+	f.connect(cli.ExitOK, nodes[2].Admin, "status", "--wait")
 	f.call(nodes[2], "size", "2")
 	if f.read("cluster.toml") != file {
 		t.Error("the cluster file was changed")
@@ -112,11 +114,11 @@ func TestDevGoesOnWithoutANode(t *testing.T) {
 	f.call(nodes[0], "push", "1")
 	dev.stop()
 
-	lock, err := wal.Lock(vfs.OS{}, filepath.Join(f.dir, dataOf(1), "wal")) // as a node that was started by hand
+	lock, err := wal.Lock(vfs.OS{}, filepath.Join(f.dir, clusterfile.DevDir+"/1", "wal")) // as a node that was started by hand
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.connect(exitBad, "other processes use the data of the nodes 1", "dev", "--fresh", program)
+	f.connect(cli.ExitFailed, "other processes use the data of the nodes 1", "dev", "--fresh", program)
 	dev = f.dev("--watch=false", program)
 	dev.await("node 1 does not start", "goes on")
 	dev.seen = 0
@@ -127,8 +129,8 @@ func TestDevGoesOnWithoutANode(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	others := []string{devDir + "/notes", devDir + "/2026/notes", "data/1/wal/lock"}
-	for _, name := range append(others, logOf(9), dataOf(9)+"/wal/lock") { // 9 was a member once
+	others := []string{clusterfile.DevDir + "/notes", clusterfile.DevDir + "/2026/notes", "data/1/wal/lock"}
+	for _, name := range append(others, clusterfile.DevDir+"/9.log", clusterfile.DevDir+"/9/wal/lock") { // 9 was a member once
 		f.write(name, "")
 	}
 	f.dev("--fresh", program).await(greeted)
@@ -136,7 +138,7 @@ func TestDevGoesOnWithoutANode(t *testing.T) {
 	for _, name := range others {
 		f.read(name)
 	}
-	if _, err := os.Stat(filepath.Join(f.dir, dataOf(9))); err == nil {
+	if _, err := os.Stat(filepath.Join(f.dir, clusterfile.DevDir+"/9")); err == nil {
 		t.Error("the data of a former member is still there")
 	}
 }

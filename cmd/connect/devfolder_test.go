@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/children"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -41,7 +44,7 @@ func newDevFolder(t *testing.T, first, joining int) *devFolder {
 		f.write("cluster.toml", text)
 		// The claim keeps other tests out of the whole block of ports.
 		block := config.Member{Peer: fmt.Sprint("127.0.0.1:", base)}
-		if claim, taken := claimPorts(append([]config.Member{block}, f.members("cluster.toml")...), nil); taken == "" {
+		if claim, taken := clusterfile.ClaimPorts(append([]config.Member{block}, f.members("cluster.toml")...), nil); taken == "" {
 			t.Cleanup(func() { _ = claim.Close() })
 			return f
 		}
@@ -53,7 +56,7 @@ func (f *devFolder) write(name, text string) {
 	path := filepath.Join(f.dir, name)
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err == nil {
-		err = replaceFile(path, []byte(text), 0o644)
+		err = cli.ReplaceFile(path, []byte(text), 0o644)
 	}
 	if err != nil {
 		f.Fatal(err)
@@ -111,7 +114,7 @@ func (f *devFolder) connect(code int, want string, args ...string) string {
 // call sends a command of the service to a node, and fails the test if the answer lacks a text.
 func (f *devFolder) call(m config.Member, command, want string) {
 	f.Helper()
-	response, err := plainRoute().http.Post("http://"+m.HTTP+"/"+command, "application/json", http.NoBody)
+	response, err := remote.PlainRoute().HTTP.Post("http://"+m.HTTP+"/"+command, "application/json", http.NoBody)
 	if err != nil {
 		f.Fatal(err)
 	}

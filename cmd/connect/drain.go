@@ -7,7 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 func newDrain() *cobra.Command {
@@ -23,26 +26,26 @@ Exit codes: 0 it leads no group, 1 it still leads one, 2 wrong command line, 3 i
 		if err != nil {
 			return err
 		}
-		id, answers := list[0], c.survey(ctx, firstGroup)
+		id, answers := list[0], c.Survey(ctx, remote.FirstGroup)
 		if err := checkKnown(answers, list); err != nil {
 			return err
 		}
-		i := slices.IndexFunc(answers, func(a answer) bool { return a.Member.ID == id })
+		i := slices.IndexFunc(answers, func(a overview.Answer) bool { return a.Member.ID == id })
 		if answers[i].Err != nil {
-			return bad("member %d at %s: %w", id, answers[i].Member.Admin, answers[i].Err)
+			return cli.Failf("member %d at %s: %w", id, answers[i].Member.Admin, answers[i].Err)
 		}
-		if g := answers[i].Group(firstGroup); g != nil && g.Role == "leader" && len(g.Membership.Voters) == 1 {
-			return bad("member %d is the only voter of group %d: there is nobody to hand over to", id, firstGroup)
+		if g := answers[i].Group(remote.FirstGroup); g != nil && g.Role == "leader" && len(g.Membership.Voters) == 1 {
+			return cli.Failf("member %d is the only voter of group %d: there is nobody to hand over to", id, remote.FirstGroup)
 		}
-		c.say("member %d hands over %d of %d groups", id, answers[i].Status.Summary.Leading,
+		c.Say("member %d hands over %d of %d groups", id, answers[i].Status.Summary.Leading,
 			answers[i].Status.Summary.Groups)
-		err = c.call(ctx, http.MethodPost, answers[i].Member.Admin, "/v1/drain", &admin.Drain{},
+		err = c.Call(ctx, http.MethodPost, answers[i].Member.Admin, "/v1/drain", &admin.Drain{},
 			new(admin.Done))
-		if err != nil && unknownOutcome(err) { // the member knows the outcome, if it still answers
-			s, asked := c.ask(context.WithoutCancel(ctx), answers[i].Member, firstGroup)
+		if err != nil && remote.UnknownOutcome(err) { // the member knows the outcome, if it still answers
+			s, asked := c.Ask(context.WithoutCancel(ctx), answers[i].Member, remote.FirstGroup)
 			switch {
 			case asked == nil && s.Summary.Leading > 0:
-				return bad("member %d still leads %d groups: %w", id, s.Summary.Leading, err)
+				return cli.Failf("member %d still leads %d groups: %w", id, s.Summary.Leading, err)
 			case asked == nil:
 				err = nil
 			}
@@ -50,9 +53,9 @@ Exit codes: 0 it leads no group, 1 it still leads one, 2 wrong command line, 3 i
 		switch {
 		case err == nil:
 			return c.done("member %d leads no group", id)
-		case unknownOutcome(err):
-			return &exitError{exitUnknown, err}
+		case remote.UnknownOutcome(err):
+			return &cli.ExitError{Code: cli.ExitUnknown, Err: err}
 		}
-		return bad("member %d: %w", id, err)
+		return cli.Failf("member %d: %w", id, err)
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"sync"
@@ -14,10 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/raft/replicaid"
-	"github.com/connectraft/connect/internal/system/escape"
 )
 
 // lookPeriod is the time between two searches for members that are new or have come back.
@@ -35,9 +35,9 @@ come back, are followed too. It ends with exit code 1 when the members that answ
 		f := &follower{cluster: c, streams: make(map[string]bool), end: cancel}
 		defer f.running.Wait()
 		defer cancel()
-		first := c.survey(ctx, firstGroup)
+		first := c.Survey(ctx, remote.FirstGroup)
 		if f.follow(ctx, first) == 0 && ctx.Err() == nil {
-			return noAnswer(first)
+			return remote.NoAnswer(first)
 		}
 		ticker := time.NewTicker(lookPeriod)
 		defer ticker.Stop()
@@ -46,9 +46,9 @@ come back, are followed too. It ends with exit code 1 when the members that answ
 			case <-ctx.Done():
 				return nil
 			case <-ticker.C:
-				answers := c.survey(ctx, firstGroup)
+				answers := c.Survey(ctx, remote.FirstGroup)
 				if err := denialOf(answers); err != nil {
-					return bad("the members no longer accept the token: %w", err)
+					return cli.Failf("the members no longer accept the token: %w", err)
 				}
 				f.follow(ctx, answers)
 			}
@@ -59,7 +59,7 @@ come back, are followed too. It ends with exit code 1 when the members that answ
 var errEnded = errors.New("it stops, has too many readers, or no longer accepts the token")
 
 // denialOf returns an error if a member has refused the token, and none has accepted it.
-func denialOf(answers []answer) (err error) {
+func denialOf(answers []overview.Answer) (err error) {
 	for _, a := range answers {
 		if a.Err == nil {
 			return nil
@@ -81,7 +81,7 @@ type follower struct {
 }
 
 // follow opens a stream to each member that answers and has none yet, and returns how many it has opened.
-func (f *follower) follow(ctx context.Context, answers []answer) (begun int) {
+func (f *follower) follow(ctx context.Context, answers []overview.Answer) (begun int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, a := range answers {
@@ -92,9 +92,9 @@ func (f *follower) follow(ctx context.Context, answers []answer) (begun int) {
 		f.streams[address] = true
 		begun++
 		f.running.Go(func() {
-			err := f.stream(ctx, http.MethodGet, address, "/v1/events", nil, f.print)
+			err := f.Stream(ctx, http.MethodGet, address, "/v1/events", nil, f.print)
 			if ctx.Err() == nil {
-				f.say("member %d: no more events: %v", id, cmp.Or(err, errEnded))
+				f.Say("member %d: no more events: %v", id, cmp.Or(err, errEnded))
 			}
 			f.mu.Lock()
 			defer f.mu.Unlock()
@@ -108,28 +108,21 @@ func (f *follower) follow(ctx context.Context, answers []answer) (begun int) {
 func (f *follower) print(line []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.json {
-		f.printf("%s\n", line)
+	if f.JSON {
+		f.Printf("%s\n", line)
 	} else {
 		var e admin.Event
 		if err := json.Unmarshal(line, &e); err != nil {
 			return err
 		}
 		e.Peer = replicaid.Member(e.Peer) // an older node reports replica IDs
-		f.printf("%s\n", eventText(&e))
+		f.Printf("%s\n", eventText(&e))
 	}
-	err := flush(f.OutOrStdout())
+	err := cli.Flush(f.OutOrStdout())
 	if err != nil {
 		f.end()
 	}
 	return err
-}
-
-func flush(w io.Writer) error {
-	if b, ok := escape.Raw(w).(interface{ Flush() error }); ok {
-		return b.Flush()
-	}
-	return nil
 }
 
 func eventText(e *admin.Event) string {

@@ -21,7 +21,7 @@ func (c *cluster) printGenerations(rows []overview.Row) {
 		return
 	}
 	for _, generation := range slices.Sorted(maps.Keys(members)) {
-		c.printf("generation %s: members %s\n", cmp.Or(generation, "0"), ids(members[generation]))
+		c.Printf("generation %s: members %s\n", cmp.Or(generation, "0"), overview.IDs(members[generation]))
 	}
 }
 
@@ -36,6 +36,6 @@ func (c *cluster) printConflict(rows []overview.Row) {
 		if !h.Created.IsZero() {
 			age = "bootstrapped " + time.Since(h.Created).Round(time.Second).String() + " ago"
 		}
-		c.printf("cluster %s: %s, members %s, last index %d\n", h.UUID, age, ids(h.Members), h.LastIndex)
+		c.Printf("cluster %s: %s, members %s, last index %d\n", h.UUID, age, overview.IDs(h.Members), h.LastIndex)
 	}
 }

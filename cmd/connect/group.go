@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 )
@@ -53,7 +55,7 @@ Exit codes: 0 every group has a leader and nothing is wrong, 1 not so, 2 wrong c
 			}
 		}
 		if sick > 0 {
-			return bad("%d of %d groups are not healthy", sick, len(rows))
+			return cli.Failf("%d of %d groups are not healthy", sick, len(rows))
 		}
 		return nil
 	})
@@ -62,7 +64,7 @@ Exit codes: 0 every group has a leader and nothing is wrong, 1 not so, 2 wrong c
 // groupRows asks every member for its groups, and the leader of the first group which groups exist.
 func (c *cluster) groupRows(ctx context.Context) ([]groupRow, error) {
 	byID := make(map[uint64]*groupRow)
-	err := c.everyGroup(ctx, func(on *admin.Status, g *admin.Group) { addGroup(byID, g, on) })
+	err := c.EveryGroup(ctx, func(on *admin.Status, g *admin.Group) { addGroup(byID, g, on) })
 	if err != nil {
 		return nil, err
 	}
@@ -79,10 +81,10 @@ func (c *cluster) groupRows(ctx context.Context) ([]groupRow, error) {
 // may run a group that is in no catalog, so a group stays if it has a leader or runs on the leader of the first group.
 // If the first group has no leader, the rows stay as the members have reported them.
 func (c *cluster) compareCatalog(ctx context.Context, byID map[uint64]*groupRow) {
-	if c.catalogAt == "" {
+	if c.CatalogAt == "" {
 		return
 	}
-	list, err := c.groupsAt(ctx, c.catalogAt)
+	list, err := c.GroupsAt(ctx, c.CatalogAt)
 	if err != nil || list.Catalog == nil { // an older node does not tell
 		return
 	}
@@ -109,7 +111,7 @@ func addGroup(byID map[uint64]*groupRow, g *admin.Group, on *admin.Status) {
 	leads := g.Role == "leader"
 	if leads && g.Term >= r.Term || r.Leader == 0 && g.Term >= r.Term {
 		r.Term, r.Commit = g.Term, max(r.Commit, g.Commit)
-		r.Voters, r.Learners = idsOf(g.Membership.Voters), idsOf(g.Membership.Learners)
+		r.Voters, r.Learners = remote.IDsOf(g.Membership.Voters), remote.IDsOf(g.Membership.Learners)
 		if leads {
 			r.Leader = on.Self.ID
 		}
@@ -127,11 +129,11 @@ func addGroup(byID map[uint64]*groupRow, g *admin.Group, on *admin.Status) {
 }
 
 func (c *cluster) printGroups(rows []groupRow) error {
-	if c.json {
-		return printLines(c, rows)
+	if c.JSON {
+		return remote.PrintLines(c.Cluster, rows)
 	}
-	t := newTable(c.OutOrStdout())
-	t.line("GROUP", "LEADER", "TERM", "COMMIT", "VOTERS", "LEARNERS", "HEALTH")
+	t := cli.NewTable(c.OutOrStdout())
+	t.Line("GROUP", "LEADER", "TERM", "COMMIT", "VOTERS", "LEARNERS", "HEALTH")
 	for _, r := range rows {
 		health := "ok"
 		switch {
@@ -140,13 +142,13 @@ func (c *cluster) printGroups(rows []groupRow) error {
 		case r.Leader == 0:
 			health = "no leader"
 		}
-		learners := ids(r.Learners)
+		learners := overview.IDs(r.Learners)
 		if learners == "" {
 			learners = "-"
 		}
-		t.line(r.Group, number(r.Leader), r.Term, r.Commit, ids(r.Voters), learners, health)
+		t.Line(r.Group, number(r.Leader), r.Term, r.Commit, overview.IDs(r.Voters), learners, health)
 	}
-	return t.flush()
+	return t.Flush()
 }
 
 func newGroupCreate() *cobra.Command {
@@ -156,7 +158,7 @@ func newGroupCreate() *cobra.Command {
 an id that was removed does not return.`}
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		return c.eachGroup(ctx, args, "created", func(address string, id uint64) error {
-			return c.call(ctx, http.MethodPost, address, "/v1/groups", &admin.NewGroup{Group: id},
+			return c.Call(ctx, http.MethodPost, address, "/v1/groups", &admin.NewGroup{Group: id},
 				new(admin.Done))
 		})
 	})
@@ -169,7 +171,7 @@ func newGroupRemove() *cobra.Command {
 their ids do not return.`}
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		return c.eachGroup(ctx, args, "removed", func(address string, id uint64) error {
-			return c.call(ctx, http.MethodDelete, address, fmt.Sprintf("/v1/groups/%d", id), nil,
+			return c.Call(ctx, http.MethodDelete, address, fmt.Sprintf("/v1/groups/%d", id), nil,
 				new(admin.Done))
 		})
 	})
@@ -196,16 +198,16 @@ func (c *cluster) eachGroup(ctx context.Context, args []string, done string,
 // oneGroup does something to a group, on whatever node answers, until it is done.
 func (c *cluster) oneGroup(ctx context.Context, id uint64,
 	do func(address string, id uint64) error) error {
-	r := &retrier{group: id}
+	r := &remote.Retrier{Group: id}
 	for {
-		answers := c.survey(ctx, firstGroup)
-		address, led := leaderOf(answers, firstGroup)
+		answers := c.Survey(ctx, remote.FirstGroup)
+		address, led := remote.LeaderOf(answers, remote.FirstGroup)
 		if address == "" {
-			return noMembership(answers, firstGroup)
+			return noMembership(answers, remote.FirstGroup)
 		}
 		var err error
 		if !led {
-			err = c.askVoters(ctx, overview.Newest(answers, firstGroup))
+			err = c.AskVoters(ctx, overview.Newest(answers, remote.FirstGroup))
 		}
 		if err == nil {
 			err = do(address, id)
@@ -215,17 +217,17 @@ func (c *cluster) oneGroup(ctx context.Context, id uint64,
 		case err == nil:
 			return nil
 		case answered && e.Kind == admin.KindExists:
-			c.say("group %d: nothing to do: it is so already", id)
+			c.Say("group %d: nothing to do: it is so already", id)
 			return nil
 		case answered && e.Kind == admin.KindNotFound:
-			return bad("group %d: %w; see connect group list", id, err)
-		case !r.again(err):
-			return r.refused(err)
+			return cli.Failf("group %d: %w; see connect group list", id, err)
+		case !r.Again(err):
+			return r.Refused(err)
 		}
-		r.unknown = r.unknown || unknownOutcome(err)
-		c.sayAgain(id, err)
-		if !pause(ctx) {
-			return r.end(ctx, err)
+		r.Unknown = r.Unknown || remote.UnknownOutcome(err)
+		c.SayAgain(id, err)
+		if !remote.Pause(ctx) {
+			return r.End(ctx, err)
 		}
 	}
 }

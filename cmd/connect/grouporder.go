@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 )
@@ -18,10 +20,10 @@ import (
 // node joins the first group before any other and is removed from it last. With --group, or in a cluster of one group,
 // only rest is used.
 type groupOrder struct {
-	first groupRequest // for the first group, before the others; nil = none
-	rest  groupRequest // for the other groups
-	last  groupRequest // for the first group, after the others; nil = none
-	named []uint64     // members that some group must have at the end
+	first remote.GroupRequest // for the first group, before the others; nil = none
+	rest  remote.GroupRequest // for the other groups
+	last  remote.GroupRequest // for the first group, after the others; nil = none
+	named []uint64            // members that some group must have at the end
 }
 
 // groupsAtOnce bounds the groups that are changed at the same time.
@@ -33,9 +35,9 @@ func newChange(command *cobra.Command,
 	var group uint64
 	command.Flags().Uint64Var(&group, "group", 0, "only the group of this `id`")
 	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
-		answers := c.survey(ctx, firstGroup) // for the cluster's id, and for other members to ask
-		if c.members = overview.Newest(answers, firstGroup); c.members == nil {
-			return noAnswer(answers)
+		answers := c.Survey(ctx, remote.FirstGroup) // for the cluster's id, and for other members to ask
+		if c.members = overview.Newest(answers, remote.FirstGroup); c.members == nil {
+			return remote.NoAnswer(answers)
 		}
 		return work(ctx, c, group, args)
 	})
@@ -45,7 +47,7 @@ func newChange(command *cobra.Command,
 // first and leaves last, and then looks for the remaining ids in all other groups.
 func (c *cluster) checkMembers(ctx context.Context, group uint64, list []uint64,
 	has func(m *admin.Membership, id uint64) bool) error {
-	m, err := c.changeGroup(ctx, max(group, firstGroup), func(*admin.Membership) (admin.ChangeRequest, error) {
+	m, err := c.ChangeGroup(ctx, max(group, remote.FirstGroup), func(*admin.Membership) (admin.ChangeRequest, error) {
 		return admin.ChangeRequest{}, nil
 	})
 	if err != nil {
@@ -53,8 +55,8 @@ func (c *cluster) checkMembers(ctx context.Context, group uint64, list []uint64,
 	}
 	unknown := slices.DeleteFunc(slices.Clone(list), func(id uint64) bool { return has(m, id) })
 	if len(unknown) > 0 && group == 0 {
-		err = c.everyGroup(ctx, func(_ *admin.Status, g *admin.Group) {
-			unknown = slices.DeleteFunc(unknown, func(id uint64) bool { return isMember(&g.Membership, id) })
+		err = c.EveryGroup(ctx, func(_ *admin.Status, g *admin.Group) {
+			unknown = slices.DeleteFunc(unknown, func(id uint64) bool { return remote.IsMember(&g.Membership, id) })
 		})
 	}
 	switch {
@@ -63,19 +65,19 @@ func (c *cluster) checkMembers(ctx context.Context, group uint64, list []uint64,
 	case len(unknown) == 0:
 		return nil
 	case group != 0:
-		return bad("group %d has no member %s; the members are %s", group, ids(unknown), ids(memberIDs(m)))
+		return cli.Failf("group %d has no member %s; the members are %s", group, overview.IDs(unknown), overview.IDs(memberIDs(m)))
 	}
-	return bad("no group has a member %s; the members are %s", ids(unknown), ids(memberIDs(m)))
+	return cli.Failf("no group has a member %s; the members are %s", overview.IDs(unknown), overview.IDs(memberIDs(m)))
 }
 
 // wasMember reports whether a group has or had a member. It is true for any id if the node is of a release that does
 // not list removed members.
 func wasMember(m *admin.Membership, id uint64) bool {
-	return isMember(m, id) || m.Removed == nil || slices.Contains(m.Removed, id)
+	return remote.IsMember(m, id) || m.Removed == nil || slices.Contains(m.Removed, id)
 }
 
 func memberIDs(m *admin.Membership) []uint64 {
-	list := idsOf(slices.Concat(m.Voters, m.Learners))
+	list := remote.IDsOf(slices.Concat(m.Voters, m.Learners))
 	slices.Sort(list)
 	return list
 }
@@ -87,12 +89,12 @@ func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrd
 		return err
 	}
 	for _, id := range order.named {
-		if !slices.ContainsFunc(results, func(m *admin.Membership) bool { return isMember(m, id) }) {
-			return bad("no group has member %d: see connect member list", id)
+		if !slices.ContainsFunc(results, func(m *admin.Membership) bool { return remote.IsMember(m, id) }) {
+			return cli.Failf("no group has member %d: see connect member list", id)
 		}
 	}
-	if !c.changed.Load() {
-		c.say("nothing to do: it is so already")
+	if !c.Changed.Load() {
+		c.Say("nothing to do: it is so already")
 	}
 	return c.printMemberships(results)
 }
@@ -100,10 +102,10 @@ func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrd
 // changeInOrder changes one group, or all for group 0, and returns their members sorted by group id.
 func (c *cluster) changeInOrder(ctx context.Context, group uint64, order groupOrder) ([]*admin.Membership, error) {
 	if group != 0 {
-		m, err := c.changeGroup(ctx, group, order.rest)
+		m, err := c.ChangeGroup(ctx, group, order.rest)
 		return []*admin.Membership{m}, err
 	}
-	groups, err := c.groups(ctx)
+	groups, err := c.GroupIDs(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +114,7 @@ func (c *cluster) changeInOrder(ctx context.Context, group uint64, order groupOr
 	}
 	done := make(map[uint64]*admin.Membership)
 	if order.first != nil {
-		if done[firstGroup], err = c.changeGroup(ctx, firstGroup, order.first); err != nil {
+		if done[remote.FirstGroup], err = c.ChangeGroup(ctx, remote.FirstGroup, order.first); err != nil {
 			return nil, err
 		}
 	}
@@ -120,7 +122,7 @@ func (c *cluster) changeInOrder(ctx context.Context, group uint64, order groupOr
 		return nil, err
 	}
 	if order.last != nil {
-		if done[firstGroup], err = c.changeGroup(ctx, firstGroup, order.last); err != nil {
+		if done[remote.FirstGroup], err = c.ChangeGroup(ctx, remote.FirstGroup, order.last); err != nil {
 			return nil, err
 		}
 		// A group that was created meanwhile has copied the old members of the first group, so change it too.
@@ -137,13 +139,13 @@ func (c *cluster) changeInOrder(ctx context.Context, group uint64, order groupOr
 
 // changeOthers changes every group that is not in done, except the first, and adds it to done. It lists the groups
 // again until it finds no new one.
-func (c *cluster) changeOthers(ctx context.Context, request groupRequest, done map[uint64]*admin.Membership) error {
+func (c *cluster) changeOthers(ctx context.Context, request remote.GroupRequest, done map[uint64]*admin.Membership) error {
 	for {
-		groups, err := c.groups(ctx)
+		groups, err := c.GroupIDs(ctx)
 		if err != nil {
 			return err
 		}
-		groups = slices.DeleteFunc(groups, func(id uint64) bool { return id == firstGroup || done[id] != nil })
+		groups = slices.DeleteFunc(groups, func(id uint64) bool { return id == remote.FirstGroup || done[id] != nil })
 		if len(groups) == 0 {
 			return nil
 		}
@@ -157,9 +159,9 @@ func (c *cluster) changeOthers(ctx context.Context, request groupRequest, done m
 				continue
 			}
 			// The group was just created, or has been removed meanwhile: the next list shows which.
-			c.say("waiting for group %d: it runs on no member that answers", groups[i])
-			if !pause(ctx) {
-				return bad("group %d: not done: %s; it runs on no member that answers", groups[i], why(ctx))
+			c.Say("waiting for group %d: it runs on no member that answers", groups[i])
+			if !remote.Pause(ctx) {
+				return cli.Failf("group %d: not done: %s; it runs on no member that answers", groups[i], remote.EndReason(ctx))
 			}
 		}
 	}
@@ -167,7 +169,7 @@ func (c *cluster) changeOthers(ctx context.Context, request groupRequest, done m
 
 // changeAll changes groups concurrently, and returns their members in the same order, nil for a group that no member
 // runs. After an error it starts on no further group.
-func (c *cluster) changeAll(ctx context.Context, groups []uint64, request groupRequest) (
+func (c *cluster) changeAll(ctx context.Context, groups []uint64, request remote.GroupRequest) (
 	[]*admin.Membership, error) {
 	results := make([]*admin.Membership, len(groups))
 	var next atomic.Int64
@@ -181,8 +183,8 @@ func (c *cluster) changeAll(ctx context.Context, groups []uint64, request groupR
 					return
 				}
 				var err error
-				results[i], err = c.changeGroup(ctx, groups[i], request)
-				if err != nil && !errors.Is(err, errNowhere) {
+				results[i], err = c.ChangeGroup(ctx, groups[i], request)
+				if err != nil && !errors.Is(err, remote.ErrNowhere) {
 					failed.CompareAndSwap(nil, &err)
 					return
 				}
@@ -198,20 +200,20 @@ func (c *cluster) changeAll(ctx context.Context, groups []uint64, request groupR
 
 // printMemberships prints the groups; of many, only the first.
 func (c *cluster) printMemberships(results []*admin.Membership) error {
-	if c.json {
-		return printLines(c, results)
+	if c.JSON {
+		return remote.PrintLines(c.Cluster, results)
 	}
 	const shown = 8
 	for i, m := range results {
 		if i == shown {
-			c.printf("and %d other groups\n", len(results)-shown)
+			c.Printf("and %d other groups\n", len(results)-shown)
 			return nil
 		}
-		c.printf("group %d: voters %s", m.Group, ids(voterIDs(m)))
+		c.Printf("group %d: voters %s", m.Group, overview.IDs(voterIDs(m)))
 		if len(m.Learners) > 0 {
-			c.printf(", learners %s", ids(idsOf(m.Learners)))
+			c.Printf(", learners %s", overview.IDs(remote.IDsOf(m.Learners)))
 		}
-		c.printf("\n")
+		c.Printf("\n")
 	}
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 )
@@ -40,15 +42,15 @@ Exit codes: 0 done, 1 a member has not done it, 2 wrong command line, 3 it is no
 				return err
 			}
 		}
-		answers := c.survey(ctx, firstGroup)
+		answers := c.Survey(ctx, remote.FirstGroup)
 		if err := checkKnown(answers, only); err != nil {
 			return err
 		}
-		members := overview.Newest(answers, firstGroup)
+		members := overview.Newest(answers, remote.FirstGroup)
 		var errs []error
 		for i := range answers {
 			a := &answers[i]
-			wasRemoved := a.Err != nil && members != nil && a.Member.ID != 0 && !isMember(members, a.Member.ID)
+			wasRemoved := a.Err != nil && members != nil && a.Member.ID != 0 && !remote.IsMember(members, a.Member.ID)
 			if slices.Contains(only, a.Member.ID) || len(only) == 0 && !wasRemoved {
 				errs = append(errs, c.logLevel(ctx, a, wanted))
 			}
@@ -58,26 +60,26 @@ Exit codes: 0 done, 1 a member has not done it, 2 wrong command line, 3 it is no
 }
 
 // logLevel asks a member for its level, or changes it if one is wanted.
-func (c *cluster) logLevel(ctx context.Context, a *answer, wanted *admin.LogLevel) error {
+func (c *cluster) logLevel(ctx context.Context, a *overview.Answer, wanted *admin.LogLevel) error {
 	if a.Err != nil {
-		return bad("member %d at %s: %w", a.Member.ID, a.Member.Admin, a.Err)
+		return cli.Failf("member %d at %s: %w", a.Member.ID, a.Member.Admin, a.Err)
 	}
 	var is admin.LogLevel
 	var err error
 	if wanted == nil {
-		err = c.call(ctx, http.MethodGet, a.Member.Admin, "/v1/log", nil, &is)
+		err = c.Call(ctx, http.MethodGet, a.Member.Admin, "/v1/log", nil, &is)
 	} else {
-		err = c.call(ctx, http.MethodPost, a.Member.Admin, "/v1/log", wanted, &is)
+		err = c.Call(ctx, http.MethodPost, a.Member.Admin, "/v1/log", wanted, &is)
 	}
 	switch {
-	case wanted != nil && unknownOutcome(err):
-		return &exitError{exitUnknown, err}
+	case wanted != nil && remote.UnknownOutcome(err):
+		return &cli.ExitError{Code: cli.ExitUnknown, Err: err}
 	case err != nil:
-		return bad("member %d: %w", a.Member.ID, err)
-	case c.json:
+		return cli.Failf("member %d: %w", a.Member.ID, err)
+	case c.JSON:
 		is.Member = a.Member.ID
-		return c.printJSON(is)
+		return c.PrintJSON(is)
 	}
-	c.printf("member %d: %s\n", a.Member.ID, is.Level)
+	c.Printf("member %d: %s\n", a.Member.ID, is.Level)
 	return nil
 }

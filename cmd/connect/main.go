@@ -44,33 +44,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/backupcmd"
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/dev"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/system/escape"
 )
-
-// Exit codes of every command.
-const (
-	exitGood    = 0 // done; the cluster is healthy; the log is whole
-	exitBad     = 1 // not done; the cluster is not healthy; the log is damaged
-	exitUsage   = 2 // the command line is wrong, or what it names cannot be read
-	exitUnknown = 3 // it is not known whether, or how far, it was done; or the output is not whole
-)
-
-// errBad ends a command with exitBad, after the command has printed the reason.
-var errBad = errors.New("not good")
-
-// exitError ends a command with a code of its own.
-type exitError struct {
-	code int
-	err  error
-}
-
-func (e *exitError) Error() string { return e.err.Error() }
-func (e *exitError) Unwrap() error { return e.err }
-
-// bad is an error that ends a command with exitBad.
-func bad(format string, args ...any) error {
-	return &exitError{exitBad, fmt.Errorf(format, args...)}
-}
 
 func main() {
 	// A second signal ends the process at once, unless it comes within twiceTime of the first.
@@ -82,16 +62,6 @@ func main() {
 // twiceTime is how long further signals are ignored after the first. A signal often arrives twice: from the terminal and from
 // a parent process that forwards it, or from timeout(1). Only tests change it.
 var twiceTime = time.Second
-
-// endAtOnce restores the default handling of signals, so that the first one ends the process. Call it before work that ignores
-// the context and is safe to kill.
-func endAtOnce(ctx context.Context) error {
-	signal.Reset(os.Interrupt, syscall.SIGTERM)
-	if ctx.Err() != nil {
-		return bad("interrupted")
-	}
-	return nil
-}
 
 // run is the whole program, without signal handling and exit.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
@@ -109,18 +79,18 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	switch {
 	case err == nil:
-		return exitGood
-	case errors.Is(err, errBad):
-		return exitBad
+		return cli.ExitOK
+	case errors.Is(err, cli.ErrFailed):
+		return cli.ExitFailed
 	}
 	_, _ = fmt.Fprintf(stderr, "%s: %v%s\n", command.CommandPath(), err, whyMissing(err))
-	if e, ok := errors.AsType[*exitError](err); ok {
-		return e.code
+	if e, ok := errors.AsType[*cli.ExitError](err); ok {
+		return e.Code
 	}
 	if lost != nil {
-		return exitUnknown
+		return cli.ExitUnknown
 	}
-	return exitUsage
+	return cli.ExitUsage
 }
 
 // longConfig accepts -config, which is how the programs of nodes spell it, for --config.
@@ -145,8 +115,8 @@ not be written.`
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.PersistentPreRunE = checkPathFlags
 	root.CompletionOptions.DisableDefaultCmd = true
-	root.AddCommand(newNew(), newInit(), newCert(), newDev(), newVet(), newStatus(), newMember(), newTransfer(), newDrain(), newSnapshot(),
-		newUpgrade(), newBackup(), newRestore(), newGroup(), newUser(), newEvents(), newLog(), newBench(),
+	root.AddCommand(newNew(), newInit(), newCert(), dev.NewCommand(), newVet(), newStatus(), newMember(), newTransfer(), newDrain(), newSnapshot(),
+		newUpgrade(), backupcmd.NewBackup(), backupcmd.NewRestore(), newGroup(), newUser(), newEvents(), newLog(), newBench(),
 		newWAL(), newReplay(), newRecover(), newVersion())
 	return root
 }
@@ -160,4 +130,24 @@ func family(use, short string) *cobra.Command {
 			}
 			return c.Help()
 		}}
+}
+
+// Defaults of --timeout.
+const (
+	changeLimit = 10 * time.Minute // a new member may have to fetch a large snapshot
+	quickLimit  = 30 * time.Second
+)
+
+// cluster is one run of a command of this package that talks to a cluster.
+type cluster struct {
+	*remote.Cluster
+	// members is the membership of the first group at the start of a command that changes members.
+	members *admin.Membership
+}
+
+// newAsk is [remote.NewCommand] for the commands of this package.
+func newAsk(command *cobra.Command, timeout time.Duration, do func(context.Context, *cluster, []string) error) *cobra.Command {
+	return remote.NewCommand(command, timeout, func(ctx context.Context, c *remote.Cluster, args []string) error {
+		return do(ctx, &cluster{Cluster: c}, args)
+	})
 }

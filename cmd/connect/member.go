@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -31,36 +33,36 @@ groups.`
 func newMemberList() *cobra.Command {
 	var group uint64
 	command := &cobra.Command{Use: "list", Short: "Print the members of a group", Args: cobra.NoArgs}
-	command.Flags().Uint64Var(&group, "group", firstGroup, "the `id` of the group")
+	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
-		answers := c.survey(ctx, group)
+		answers := c.Survey(ctx, group)
 		m := overview.Newest(answers, group)
 		if m == nil {
 			return noMembership(answers, group)
 		}
-		if c.json {
-			return c.printJSON(m)
+		if c.JSON {
+			return c.PrintJSON(m)
 		}
-		t := newTable(c.OutOrStdout())
-		t.line("ID", "ROLE", "PEER", "CLIENT", "ADMIN")
+		t := cli.NewTable(c.OutOrStdout())
+		t.Line("ID", "ROLE", "PEER", "CLIENT", "ADMIN")
 		for _, v := range m.Voters {
-			t.line(v.ID, "voter", v.Peer, v.Client, v.Admin)
+			t.Line(v.ID, "voter", v.Peer, v.Client, v.Admin)
 		}
 		for _, l := range m.Learners {
-			t.line(l.ID, "learner", l.Peer, l.Client, l.Admin)
+			t.Line(l.ID, "learner", l.Peer, l.Client, l.Admin)
 		}
-		return t.flush()
+		return t.Flush()
 	})
 }
 
 // noMembership says why no node tells the members.
-func noMembership(answers []answer, group uint64) error {
+func noMembership(answers []overview.Answer, group uint64) error {
 	for _, a := range answers {
 		if a.Err == nil {
-			return bad("group %d runs on no member that answers; see connect group list", group)
+			return cli.Failf("group %d runs on no member that answers; see connect group list", group)
 		}
 	}
-	return noAnswer(answers)
+	return remote.NoAnswer(answers)
 }
 
 func newMemberAdd() *cobra.Command {
@@ -84,7 +86,7 @@ for a few seconds only.`}
 }
 
 // addRequest asks for nodes to be voters, or with learner for them to be members at least.
-func (c *cluster) addRequest(nodes []admin.Member, learner bool) groupRequest {
+func (c *cluster) addRequest(nodes []admin.Member, learner bool) remote.GroupRequest {
 	return func(m *admin.Membership) (r admin.ChangeRequest, err error) {
 		for _, n := range nodes {
 			if err := c.requestMember(&r, m, n, learner); err != nil {
@@ -105,7 +107,7 @@ func (c *cluster) requestMember(r *admin.ChangeRequest, m *admin.Membership, n a
 		r.Add = append(r.Add, n)
 	case found.Incarnation != 0 && n.Incarnation != 0 && found.Incarnation != n.Incarnation:
 		return fmt.Errorf("member %d is another node, or the same with another data directory: to put this node in "+
-			"its place: %s", n.ID, c.reach().Complete(fmt.Sprintf("connect member replace %d=%s", n.ID, word(n.Admin))))
+			"its place: %s", n.ID, c.Reach().Complete(fmt.Sprintf("connect member replace %d=%s", n.ID, overview.Word(n.Admin))))
 	case !learner:
 		r.Promote = append(r.Promote, n.ID)
 	}
@@ -118,13 +120,13 @@ func newMemberPromote() *cobra.Command {
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		list, err := parseIDs(args)
 		if err == nil {
-			err = c.checkMembers(ctx, group, list, isMember)
+			err = c.checkMembers(ctx, group, list, remote.IsMember)
 		}
 		if err != nil {
 			return err
 		}
 		promote := func(m *admin.Membership) (admin.ChangeRequest, error) {
-			isStranger := func(id uint64) bool { return !isMember(m, id) }
+			isStranger := func(id uint64) bool { return !remote.IsMember(m, id) }
 			return admin.ChangeRequest{Promote: slices.DeleteFunc(slices.Clone(list), isStranger)}, nil
 		}
 		return c.changeGroups(ctx, group, groupOrder{first: promote, rest: promote, named: list})
@@ -144,12 +146,12 @@ A member that starts with a new peer address does this by itself, if the others 
 			return err
 		}
 		move := readdressRequest(nodes)
-		return c.changeGroups(ctx, group, groupOrder{first: move, rest: move, named: idsOf(nodes)})
+		return c.changeGroups(ctx, group, groupOrder{first: move, rest: move, named: remote.IDsOf(nodes)})
 	})
 }
 
 // readdressRequest asks for members to be known by their present addresses. It leaves out those that are not in the group.
-func readdressRequest(nodes []admin.Member) groupRequest {
+func readdressRequest(nodes []admin.Member) remote.GroupRequest {
 	return func(m *admin.Membership) (r admin.ChangeRequest, err error) {
 		for _, n := range nodes {
 			switch found, _ := m.Find(n.ID); {
@@ -178,7 +180,7 @@ func checkIDs(args []string) error {
 
 func checkAddresses(args []string) error {
 	for _, address := range args {
-		if err := checkAddress(address); err != nil {
+		if err := remote.CheckAddress(address); err != nil {
 			return err
 		}
 	}
@@ -218,17 +220,4 @@ func distinct[T comparable](list []T) (once []T) {
 	return once
 }
 
-func isMember(membership *admin.Membership, id uint64) bool {
-	m, _ := membership.Find(id)
-	return m != nil
-}
-
-func voterIDs(m *admin.Membership) []uint64 { return idsOf(m.Voters) }
-
-func idsOf(members []admin.Member) []uint64 {
-	list := []uint64{} // in JSON no null
-	for _, m := range members {
-		list = append(list, m.ID)
-	}
-	return list
-}
+func voterIDs(m *admin.Membership) []uint64 { return remote.IDsOf(m.Voters) }

@@ -17,6 +17,9 @@ import (
 	"text/template"
 
 	"github.com/spf13/cobra"
+
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
 )
 
 //go:embed template
@@ -42,7 +45,7 @@ Exit codes: 0 written; 1 the directory exists, or the modules cannot be had; 2 w
 
 // ignored is what a new service keeps out of its repository: data, programs, and the keys and tokens that connect cert and
 // connect user make in its directory.
-const ignored = "/" + devDir + "/\n/data/\n/bin/\n/certs/\n*.token\n/dev.log\n"
+const ignored = "/" + clusterfile.DevDir + "/\n/data/\n/bin/\n/certs/\n*.token\n/dev.log\n"
 
 // service is what the templates are about.
 type service struct {
@@ -79,15 +82,15 @@ func writeService(c *cobra.Command, module string) error {
 	}
 	s.Title = strings.ToUpper(s.Package[:1]) + s.Package[1:]
 	if _, err := os.Lstat(dir); err == nil {
-		return bad("%s exists already: it stays as it is", dir)
+		return cli.Failf("%s exists already: it stays as it is", dir)
 	}
-	cluster, err := clusterFile(uniqueID(s.Package), []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, true)
+	cluster, err := clusterfile.Generate(uniqueID(s.Package), []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, true)
 	if err != nil {
 		return err
 	}
 	for _, sub := range []string{s.Package, "cmd/worker"} {
 		if err := os.MkdirAll(filepath.Join(dir, filepath.FromSlash(sub)), 0o755); err != nil {
-			return bad("%w", err)
+			return cli.Failf("%w", err)
 		}
 	}
 	source := sourceDir()
@@ -105,7 +108,7 @@ func writeService(c *cobra.Command, module string) error {
 	}
 	for name, text := range files {
 		if err := writeNew(filepath.Join(dir, filepath.FromSlash(name)), text, 0o644); err != nil {
-			return bad("%w", err)
+			return cli.Failf("%w", err)
 		}
 	}
 	if source != "" {
@@ -166,7 +169,7 @@ func getModules(ctx context.Context, dir string) error {
 	tidy.Dir = dir
 	out, err := tidy.CombinedOutput()
 	if err != nil {
-		return bad("%s is written, and 'go mod tidy' has failed there: %w\n%s", dir, err, out)
+		return cli.Failf("%s is written, and 'go mod tidy' has failed there: %w\n%s", dir, err, out)
 	}
 	return nil
 }

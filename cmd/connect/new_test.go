@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/config"
 )
 
@@ -33,7 +34,7 @@ func TestInit(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		code, stdout, stderr := runIn(t, dir, append([]string{"init", "--http"}, test.hosts...)...)
-		if code != exitGood {
+		if code != cli.ExitOK {
 			t.Fatalf("%v: exit code %d: %s", test.hosts, code, stderr)
 		}
 		if want := "-id N -data data/N"; !strings.Contains(stdout, want) { // nodes on one machine cannot share a directory
@@ -48,12 +49,12 @@ func TestInit(t *testing.T) {
 			last.HTTP == "" {
 			t.Errorf("%v: %v", test.hosts, c)
 		}
-		if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != exitBad || !strings.Contains(stderr, "exists") {
+		if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != cli.ExitFailed || !strings.Contains(stderr, "exists") {
 			t.Errorf("again: exit code %d: %s", code, stderr)
 		}
 	}
 	for _, bad := range []string{"a b", "10.0.0.1:7001/x", ""} {
-		if code, _, stderr := runIn(t, t.TempDir(), "init", bad); code != exitUsage || stderr == "" {
+		if code, _, stderr := runIn(t, t.TempDir(), "init", bad); code != cli.ExitUsage || stderr == "" {
 			t.Errorf("host %q: exit code %d: %s", bad, code, stderr)
 		}
 	}
@@ -65,10 +66,10 @@ func TestNewRefuses(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "taken"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]int{"taken": exitBad, "example.com/taken": exitBad, "9lives": exitUsage,
-		"Queue": exitUsage, "main": exitUsage, "a b": exitUsage, "..": exitUsage, "": exitUsage,
-		"type": exitUsage, "example.com/rand": exitUsage, "log": exitUsage,
-		"/tmp/queue": exitUsage, "./queue": exitUsage, "../queue": exitUsage, "a b/queue": exitUsage, "a//queue": exitUsage} {
+	for name, want := range map[string]int{"taken": cli.ExitFailed, "example.com/taken": cli.ExitFailed, "9lives": cli.ExitUsage,
+		"Queue": cli.ExitUsage, "main": cli.ExitUsage, "a b": cli.ExitUsage, "..": cli.ExitUsage, "": cli.ExitUsage,
+		"type": cli.ExitUsage, "example.com/rand": cli.ExitUsage, "log": cli.ExitUsage,
+		"/tmp/queue": cli.ExitUsage, "./queue": cli.ExitUsage, "../queue": cli.ExitUsage, "a b/queue": cli.ExitUsage, "a//queue": cli.ExitUsage} {
 		if code, _, stderr := runIn(t, dir, "new", name); code != want || stderr == "" {
 			t.Errorf("%q: exit code %d, want %d: %s", name, code, want, stderr)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/system/input"
 )
@@ -24,7 +25,7 @@ const passwordBytesMax = 4 << 10
 func askPassword(c *cobra.Command, user string) (string, error) {
 	in, ok := c.InOrStdin().(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
-		if err := endAtOnce(c.Context()); err != nil {
+		if err := cli.ResetSignals(c.Context()); err != nil {
 			return "", err
 		}
 		return firstLine(c.InOrStdin())

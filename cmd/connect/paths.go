@@ -2,12 +2,12 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/system/input"
 )
 
@@ -15,17 +15,10 @@ import (
 func checkPathFlags(c *cobra.Command, _ []string) error {
 	for _, name := range []string{"data", "dir", "follow", "output", "token-file", "users"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Changed {
-			if err := checkPath("--"+name, f.Value.String()); err != nil {
+			if err := cli.CheckPath("--"+name, f.Value.String()); err != nil {
 				return err
 			}
 		}
-	}
-	return nil
-}
-
-func checkPath(what, path string) error {
-	if flaw := input.PathFlaw(path); flaw != "" {
-		return fmt.Errorf("%s %q: the path %s; want the plain path", what, path, flaw)
 	}
 	return nil
 }

@@ -6,14 +6,16 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/connectraft/connect/cmd/connect/internal/dev"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 func TestMain(m *testing.M) {
-	askTimeout, twiceTime = waittest.Patience, waittest.Max // a starved machine exceeds the real ones
-	devPatience, devUptimeMin = waittest.Patience, waittest.Patience
+	remote.AskTimeout, twiceTime = waittest.Patience, waittest.Max // a starved machine exceeds the real ones
+	dev.StartTimeout, dev.MinUptime = waittest.Patience, waittest.Patience
 	proctest.AsProgram(main)
 	for _, variable := range []string{"CONNECT_CONFIG", "CONNECT_CERTS"} {
 		if err := os.Unsetenv(variable); err != nil {

@@ -3,11 +3,9 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"time"
 
-	"golang.org/x/term"
-
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
@@ -26,12 +24,7 @@ const (
 )
 
 func newProgress(w io.Writer, began time.Time) *progress {
-	return &progress{w: w, terminal: isTerminal(w), last: began}
-}
-
-func isTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
+	return &progress{w: w, terminal: cli.IsTerminal(w), last: began}
 }
 
 // show is called now and then with the bytes read and the bytes to read.
@@ -45,7 +38,7 @@ func (p *progress) show(done, total int64) {
 	} else {
 		return
 	}
-	line := fmt.Sprintf("%s of %s read (%d %%)", bytesText(done), bytesText(total),
+	line := fmt.Sprintf("%s of %s read (%d %%)", overview.Bytes(done), overview.Bytes(total),
 		done*100/max(total, 1))
 	if p.terminal {
 		_, _ = fmt.Fprintf(p.w, "\r\x1b[K%s", line)
@@ -61,6 +54,3 @@ func (p *progress) clear() {
 		_, _ = fmt.Fprint(p.w, "\r\x1b[K")
 	}
 }
-
-// bytesText is a number of bytes for people.
-func bytesText(n int64) string { return overview.Bytes(n) }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
@@ -49,7 +51,7 @@ the same command again.`}
 		}
 		v, err := recovery.Judge(r.survivors())
 		if err != nil {
-			return bad("%w", err)
+			return cli.Failf("%w", err)
 		}
 		if err := r.print(v); err != nil {
 			return err
@@ -79,7 +81,7 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 	answered := map[uint64]bool{} // by incarnation
 	// Ask the members before reading directories. A large directory may use up the timeout, and then every member would seem
 	// to be down.
-	for _, a := range r.survey(ctx, firstGroup) {
+	for _, a := range r.Survey(ctx, remote.FirstGroup) {
 		if a.Status == nil {
 			if !isGone(a.Err) {
 				r.unclear = append(r.unclear, fmt.Sprintf("a node at %s answers, and does not say how it is: %v",
@@ -87,9 +89,9 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 			}
 			continue
 		}
-		s, err := r.ask(ctx, a.Member, 0)
+		s, err := r.Ask(ctx, a.Member, 0)
 		if err != nil {
-			return bad("member %d at %s: %w", a.Member.ID, a.Member.Admin, err)
+			return cli.Failf("member %d at %s: %w", a.Member.ID, a.Member.Admin, err)
 		}
 		answered[s.Self.Incarnation] = true
 		survivor := survivorOf(s, a.Member.Admin)
@@ -102,7 +104,7 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 		}
 	}
 	if ctx.Err() != nil {
-		return bad("nothing was changed: the time ran out before all members were asked; use a longer --timeout")
+		return cli.Failf("nothing was changed: the time ran out before all members were asked; use a longer --timeout")
 	}
 	named := len(dirs) > 0
 	if !named {
@@ -110,27 +112,27 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 	}
 	for _, dir := range dirs {
 		if to := recovery.AsideOf(dir); to != "" { // by this command, when it was given before
-			r.say("left out: %s was renamed to %s", dir, to)
+			r.Say("left out: %s was renamed to %s", dir, to)
 			continue
 		}
 		s, err := recovery.Read(dir)
-		if err == nil && r.id != "" && s.Cluster != "" && s.Cluster != r.id { // the members of its cluster were not asked
-			err = fmt.Errorf("%s belongs to cluster %q, and the cluster file or --admin names %q", dir, s.Cluster, r.id)
+		if err == nil && r.ID != "" && s.Cluster != "" && s.Cluster != r.ID { // the members of its cluster were not asked
+			err = fmt.Errorf("%s belongs to cluster %q, and the cluster file or --admin names %q", dir, s.Cluster, r.ID)
 		}
 		switch files := wal.Lookalikes(vfs.OS{}, filepath.Join(dir, "wal")); {
 		case files != "" && !errors.Is(err, wal.ErrLocked) && (err != nil || !s.IsWhole()):
-			return bad("nothing was changed: the log is damaged, and %s. If they are of no use, move them out of that directory", files)
+			return cli.Failf("nothing was changed: the log is damaged, and %s. If they are of no use, move them out of that directory", files)
 		case errors.Is(err, wal.ErrLocked):
-			r.say("a node runs on %s", dir)
+			r.Say("a node runs on %s", dir)
 			log, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal")})
 			if err != nil || !answered[log.Incarnation] {
 				r.unclear = append(r.unclear, fmt.Sprintf("the node that runs on %s does not say how it is: stop it, and run "+
 					"the command again", dir))
 			}
 		case err != nil && named && !errors.Is(err, recovery.ErrNoLog):
-			return bad("%w", err)
+			return cli.Failf("%w", err)
 		case err != nil:
-			r.say("left out: %v", err)
+			r.Say("left out: %v", err)
 		default:
 			r.stopped = append(r.stopped, s)
 		}
@@ -147,12 +149,12 @@ func isGone(err error) bool {
 		return true
 	}
 	_, isOther := errors.AsType[*overview.StrangerError](err)
-	return isOther || errors.Is(err, errNoAnswer)
+	return isOther || errors.Is(err, remote.ErrNoAnswer)
 }
 
 // dataDirs are the data directories of nodes that the cluster file leads to: that of its node, or those in it.
 func (r *rescue) dataDirs() (dirs []string) {
-	cfg, err := config.Load(cmp.Or(r.file, os.Getenv("CONNECT_CONFIG"), "cluster.toml"),
+	cfg, err := config.Load(cmp.Or(r.File, os.Getenv("CONNECT_CONFIG"), "cluster.toml"),
 		config.Overrides{NoNode: true, Environ: os.Getenv})
 	if err != nil || cfg.Node.Data == "" {
 		return nil
@@ -182,7 +184,7 @@ func survivorOf(s *admin.Status, address string) *recovery.Survivor {
 		last := recovery.Position{Term: cmp.Or(g.LastTerm, g.Term), Index: max(g.LastIndex, g.Commit)}
 		survivor.Groups[g.Group] = &recovery.Group{
 			Last: last, Term: g.Term, Commit: g.Commit, Leader: g.Leader,
-			State:  recovery.Members(idsOf(g.Membership.Voters), idsOf(g.Membership.Leaving), idsOf(g.Membership.Learners)),
+			State:  recovery.Members(remote.IDsOf(g.Membership.Voters), remote.IDsOf(g.Membership.Leaving), remote.IDsOf(g.Membership.Learners)),
 			Damage: g.Failed,
 		}
 		if g.NewDisk {
@@ -195,7 +197,7 @@ func survivorOf(s *admin.Status, address string) *recovery.Survivor {
 // decide refuses, or says what to type, or acts.
 func (r *rescue) decide(v *recovery.Verdict, apply, abandon bool) error {
 	if living := slices.Concat(r.unclear, v.Objections); len(living) > 0 && !abandon {
-		return bad("nothing was changed: %s", strings.Join(living, "\n  "))
+		return cli.Failf("nothing was changed: %s", strings.Join(living, "\n  "))
 	}
 	// The survivor that is recovered must be a directory that no node runs on.
 	v, err := recovery.Judge(r.stopped)
@@ -204,7 +206,7 @@ func (r *rescue) decide(v *recovery.Verdict, apply, abandon bool) error {
 	}
 	if err != nil {
 		r.proposeRestore()
-		return bad("nothing was changed: %w", err)
+		return cli.Failf("nothing was changed: %w", err)
 	}
 	if !apply && r.saved.hasMore {
 		return r.proposeWithBackup(v, abandon)
@@ -213,9 +215,9 @@ func (r *rescue) decide(v *recovery.Verdict, apply, abandon bool) error {
 		return r.propose(v, abandon)
 	}
 	result, err := v.Apply()
-	keepOwner(r.ErrOrStderr(), v.Target.Dir)
+	cli.KeepOwner(r.ErrOrStderr(), v.Target.Dir)
 	if err != nil {
-		return bad("%w", err)
+		return cli.Failf("%w", err)
 	}
 	return r.report(v, result)
 }

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/connectraft/connect/cmd/connect/internal/backupcmd"
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/generation"
@@ -20,50 +22,50 @@ type comparison struct {
 
 // compareBackup reports the groups of which a backup has more than any survivor. Everything in a backup was committed.
 func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
-	given, err := verifyBackup(path)
+	given, err := backupcmd.Verify(path)
 	if err != nil {
 		return err
 	}
 	r.saved.path = path
-	if v.Cluster != "" && given.whole.Cluster != v.Cluster {
-		r.say("the backup is of cluster %q, and cannot be compared with what is left of %q", given.whole.Cluster, v.Cluster)
+	if v.Cluster != "" && given.Full.Cluster != v.Cluster {
+		r.Say("the backup is of cluster %q, and cannot be compared with what is left of %q", given.Full.Cluster, v.Cluster)
 		return nil
 	}
-	if len(v.Groups) > 0 && given.whole.Generation != string(v.Groups[0].Best.Generation) {
-		r.say("the backup is of generation %s, and cannot be compared with what is left", cmp.Or(given.whole.Generation, "0"))
-		r.saved.hasMore, r.saved.hasLess = given.whole.Generation > string(v.Groups[0].Best.Generation), true
+	if len(v.Groups) > 0 && given.Full.Generation != string(v.Groups[0].Best.Generation) {
+		r.Say("the backup is of generation %s, and cannot be compared with what is left", cmp.Or(given.Full.Generation, "0"))
+		r.saved.hasMore, r.saved.hasLess = given.Full.Generation > string(v.Groups[0].Best.Generation), true
 		return nil
 	}
-	uuid := cmp.Or(given.whole.UUID, clusterid.Derive(v.Cluster, generation.ID(given.whole.Generation)).UUID)
+	uuid := cmp.Or(given.Full.UUID, clusterid.Derive(v.Cluster, generation.ID(given.Full.Generation)).UUID)
 	if len(v.Groups) > 0 && cmp.Or(v.Groups[0].Best.UUID, uuid) != uuid {
-		r.say("the backup is of another cluster with the same id, UUID %s, and cannot be compared with what is left", uuid)
+		r.Say("the backup is of another cluster with the same id, UUID %s, and cannot be compared with what is left", uuid)
 		r.saved.hasMore, r.saved.hasLess = true, true
 		return nil
 	}
 	var less []uint64
 	for _, c := range v.Groups {
-		end := given.ends[c.Group].Position
+		end := given.Ends[c.Group].Position
 		at, left := recovery.Position{Term: end.Term, Index: end.Index}, c.Best.Groups[c.Group].Last
 		if at.Compare(left) > 0 {
-			r.say("the backup has more of group %d than any survivor: entry %d, and they end at %d", c.Group, at.Index,
+			r.Say("the backup has more of group %d than any survivor: entry %d, and they end at %d", c.Group, at.Index,
 				left.Index)
 			r.saved.hasMore = true
 		} else if at.Compare(left) < 0 {
 			less = append(less, c.Group)
 		}
 	}
-	for _, group := range slices.Sorted(maps.Keys(given.ends)) {
+	for _, group := range slices.Sorted(maps.Keys(given.Ends)) {
 		isLeft := slices.ContainsFunc(r.survivors(), func(s *recovery.Survivor) bool { return s.Groups[group] != nil })
 		if isLeft && !slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return c.Group == group }) {
-			r.say("the backup has group %d, which goes on from no survivor", group)
+			r.Say("the backup has group %d, which goes on from no survivor", group)
 			r.saved.hasMore = true
 		}
 	}
 	switch r.saved.hasLess = len(less) > 0; {
 	case !r.saved.hasMore:
-		r.say("the survivors have everything that is in the backup")
+		r.Say("the survivors have everything that is in the backup")
 	case r.saved.hasLess:
-		r.say("groups of which a survivor has more than the backup: %s", ids(less))
+		r.Say("groups of which a survivor has more than the backup: %s", overview.IDs(less))
 	}
 	return nil
 }
@@ -72,12 +74,12 @@ func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
 // something that the backup lacks.
 func (r *rescue) proposeWithBackup(v *recovery.Verdict, abandon bool) error {
 	if r.saved.hasLess {
-		r.say("neither has everything: go on with one of them, and see \"Copy lost data back\" in docs/incidents.md")
+		r.Say("neither has everything: go on with one of them, and see \"Copy lost data back\" in docs/incidents.md")
 		if err := r.propose(v, abandon); err != nil {
 			return err
 		}
 	} else {
-		r.say("nothing was changed; a recovery would lack writes that the backup has")
+		r.Say("nothing was changed; a recovery would lack writes that the backup has")
 	}
 	r.proposeRestore()
 	return nil
@@ -88,15 +90,15 @@ func (r *rescue) proposeRestore() {
 	if !r.saved.hasMore {
 		return
 	}
-	command := "connect restore " + word(r.saved.path)
-	if r.file != "" {
-		command += " --config " + word(r.file)
+	command := "connect restore " + overview.Word(r.saved.path)
+	if r.File != "" {
+		command += " --config " + overview.Word(r.File)
 	}
 	member := "--id ID --data DIR"
 	if len(r.stopped) > 0 {
-		member = fmt.Sprintf("--id %d --data %s", r.stopped[0].ID, word(r.stopped[0].Dir))
+		member = fmt.Sprintf("--id %d --data %s", r.stopped[0].ID, overview.Word(r.stopped[0].Dir))
 	}
-	r.say(`to begin a new cluster from the backup:
+	r.Say(`to begin a new cluster from the backup:
   1. in the cluster file, replace the members whose machines are gone, or take them out; give all machines that file
   2. stop all nodes, and move their data directories away
   3. on the machine of each member, as the user of its node, run this with its own --id and --data:

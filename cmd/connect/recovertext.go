@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/recovery"
 )
@@ -48,32 +50,32 @@ func (r *rescue) rows(v *recovery.Verdict) (rows []survivorRow) {
 // print shows the survivors and what each knows.
 func (r *rescue) print(v *recovery.Verdict) error {
 	rows := r.rows(v)
-	if r.json {
-		return printLines(r.cluster, rows)
+	if r.JSON {
+		return remote.PrintLines(r.Cluster, rows)
 	}
-	t := newTable(r.OutOrStdout())
-	t.line("GROUP", "MEMBER", "AT", "LAST", "TERM", "COMMITTED", "UNTIL", "LOG")
+	t := cli.NewTable(r.OutOrStdout())
+	t.Line("GROUP", "MEMBER", "AT", "LAST", "TERM", "COMMITTED", "UNTIL", "LOG")
 	for _, row := range rows {
-		t.line(row.Group, row.Member, row.Place, row.LastIndex, row.LastTerm, row.Commit, timeText(row.Until),
+		t.Line(row.Group, row.Member, row.Place, row.LastIndex, row.LastTerm, row.Commit, timeText(row.Until),
 			cmp.Or(row.Problem, "whole"))
 	}
-	if err := t.flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	for _, c := range v.Groups {
 		r.printChoice(&c)
 	}
 	for _, why := range v.Hopeless {
-		r.printf("%s\n", why)
+		r.Printf("%s\n", why)
 	}
 	for _, s := range r.stopped {
 		if s.Ended != "" && slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return !slices.Contains(c.Present, s.ID) }) {
-			r.printf("member %d has given up the log in %s, which does not count here and may have more: to compare it, name a "+
+			r.Printf("member %d has given up the log in %s, which does not count here and may have more: to compare it, name a "+
 				"copy of %s in which what has ended is back in its place\n", s.ID, s.Ended, s.Dir)
 		}
 	}
 	for _, s := range v.Behind {
-		r.printf("member %d at %s is of an earlier generation: the cluster was restored or recovered without it\n", s.ID,
+		r.Printf("member %d at %s is of an earlier generation: the cluster was restored or recovered without it\n", s.ID,
 			cmp.Or(s.Dir, s.Admin))
 	}
 	return nil
@@ -81,13 +83,13 @@ func (r *rescue) print(v *recovery.Verdict) error {
 
 func (r *rescue) printChoice(c *recovery.Choice) {
 	g := c.Best.Groups[c.Group]
-	r.printf("group %d: member %d knows most; of the voters %s there are %s\n", c.Group, c.Best.ID, ids(c.Voters),
-		cmp.Or(ids(c.Present), "none"))
+	r.Printf("group %d: member %d knows most; of the voters %s there are %s\n", c.Group, c.Best.ID, overview.IDs(c.Voters),
+		cmp.Or(overview.IDs(c.Present), "none"))
 	if !g.Until.IsZero() && !c.Majority {
-		r.printf("  writes that were acknowledged after %s may be missing\n", timeText(g.Until))
+		r.Printf("  writes that were acknowledged after %s may be missing\n", timeText(g.Until))
 	}
 	if c.Uncertain > 0 && !c.Majority {
-		r.printf("  entries at its end that are not known to be committed, and will count: %d\n", c.Uncertain)
+		r.Printf("  entries at its end that are not known to be committed, and will count: %d\n", c.Uncertain)
 	}
 }
 
@@ -100,47 +102,44 @@ func timeText(t time.Time) string {
 
 // propose ends a dry run.
 func (r *rescue) propose(v *recovery.Verdict, abandon bool) error {
-	if r.json {
+	if r.JSON {
 		return nil
 	}
 	command := "connect recover --apply"
 	if abandon {
 		command += " --abandon-living"
 	}
-	words := []string{r.reach().Complete(command)}
+	words := []string{r.Reach().Complete(command)}
 	for _, s := range r.stopped {
-		words = append(words, word(s.Dir))
+		words = append(words, overview.Word(s.Dir))
 	}
 	if v.Done {
-		r.printf("member %d goes on alone already: start it\n", v.Target.ID)
+		r.Printf("member %d goes on alone already: start it\n", v.Target.ID)
 		if len(v.Behind)+len(v.Sources) == 0 {
 			return nil
 		}
-		r.printf("to rename the directories of the others:\n  %s\n", strings.Join(words, " "))
+		r.Printf("to rename the directories of the others:\n  %s\n", strings.Join(words, " "))
 		return nil
 	}
 	if r.saved.path == "" {
-		r.printf("a backup may have more: to compare one first, add --backup with its file or directory\n")
+		r.Printf("a backup may have more: to compare one first, add --backup with its file or directory\n")
 	}
-	r.printf("nothing was changed; to let member %d go on alone, without the members that are lost:\n  %s\n", v.Target.ID,
+	r.Printf("nothing was changed; to let member %d go on alone, without the members that are lost:\n  %s\n", v.Target.ID,
 		strings.Join(words, " "))
 	return nil
 }
 
-// word quotes a path or an address for the shell if that is needed.
-func word(text string) string { return overview.Word(text) }
-
 // report says what was done, and what is left to do.
 func (r *rescue) report(v *recovery.Verdict, result *recovery.Result) error {
-	if r.json {
-		return r.printJSON(map[string]any{"member": v.Target.ID, "directory": v.Target.Dir, "generation": result.Generation,
+	if r.JSON {
+		return r.PrintJSON(map[string]any{"member": v.Target.ID, "directory": v.Target.Dir, "generation": result.Generation,
 			"renamed": result.Aside})
 	}
-	r.printf("member %d goes on alone, as generation %s of cluster %q\n", v.Target.ID, result.Generation, v.Cluster)
+	r.Printf("member %d goes on alone, as generation %s of cluster %q\n", v.Target.ID, result.Generation, v.Cluster)
 	for _, dir := range slices.Sorted(maps.Keys(result.Aside)) {
-		r.printf("%s was renamed to %s\n", dir, result.Aside[dir])
+		r.Printf("%s was renamed to %s\n", dir, result.Aside[dir])
 	}
-	r.printf("next:\n  start member %d on %s\n  start each other node on an empty directory, and run:\n    %s\n"+
+	r.Printf("next:\n  start member %d on %s\n  start each other node on an empty directory, and run:\n    %s\n"+
 		"  leave out the address of a machine that is gone; for a new one see \"Recover without the majority\" in docs/incidents.md\n",
 		v.Target.ID, v.Target.Dir, r.addCommand(v.Target.ID))
 	return nil
@@ -149,15 +148,15 @@ func (r *rescue) report(v *recovery.Verdict, result *recovery.Result) error {
 // addCommand adds the other nodes to the member that goes on alone. Only the cluster file still names them.
 func (r *rescue) addCommand(alone uint64) string {
 	address, others := "HOST:PORT", []string{}
-	for _, m := range r.asked {
+	for _, m := range r.Asked {
 		if m.ID == alone {
-			address = word(m.Admin)
+			address = overview.Word(m.Admin)
 		}
 	}
-	for _, m := range toAsk(r.configured) {
+	for _, m := range remote.ToAsk(r.Configured) {
 		if m.ID != alone {
-			others = append(others, word(m.Admin))
+			others = append(others, overview.Word(m.Admin))
 		}
 	}
-	return r.reach().Complete("connect member add " + cmp.Or(strings.Join(others, " "), "HOST:PORT...") + " --admin " + address)
+	return r.Reach().Complete("connect member add " + cmp.Or(strings.Join(others, " "), "HOST:PORT...") + " --admin " + address)
 }

@@ -10,7 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/system/escape"
 )
 
@@ -48,15 +50,15 @@ func checkVotersLeft(m *admin.Membership, remove []uint64, force bool) error {
 	left := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { return slices.Contains(remove, id) })
 	switch {
 	case len(left) == 0:
-		return fmt.Errorf("nobody would be left: the voters are %s", ids(voters))
+		return fmt.Errorf("nobody would be left: the voters are %s", overview.IDs(voters))
 	case force || 2*len(left) >= len(voters):
 		return nil
 	case len(left) == 1:
 		return &fewLeftError{fmt.Sprintf("of the %d voters %s one would be left, member %d, and the "+
-			"only copy of the data with it", len(voters), ids(voters), left[0])}
+			"only copy of the data with it", len(voters), overview.IDs(voters), left[0])}
 	}
 	return &fewLeftError{fmt.Sprintf("of the %d voters %s only %s would be left, fewer than half",
-		len(voters), ids(voters), ids(left))}
+		len(voters), overview.IDs(voters), overview.IDs(left))}
 }
 
 // fewLeftError says that a removal would leave so few voters that it has to be confirmed.
@@ -69,7 +71,7 @@ func (e *fewLeftError) Error() string { return e.text + "; if that is what you w
 func (c *cluster) confirmRemoval(ctx context.Context, group uint64, list []uint64) (confirmed bool, err error) {
 	var few error
 	newest := make(map[uint64]*admin.Membership)
-	err = c.everyGroup(ctx, func(_ *admin.Status, g *admin.Group) {
+	err = c.EveryGroup(ctx, func(_ *admin.Status, g *admin.Group) {
 		m := newest[g.Group]
 		if len(g.Membership.Voters) > 0 && (m == nil || m.Version < g.Membership.Version) {
 			newest[g.Group] = &g.Membership
@@ -93,16 +95,16 @@ func (c *cluster) confirmRemoval(ctx context.Context, group uint64, list []uint6
 	if c.yes(ctx, few) {
 		return true, nil
 	}
-	return false, bad("not done: %w", few)
+	return false, cli.Failf("not done: %w", few)
 }
 
 // yes asks on the terminal, if there is one, whether to go on in spite of a warning.
 func (c *cluster) yes(ctx context.Context, warning error) bool {
 	in := c.InOrStdin()
-	if !isTerminal(in) || !isTerminal(escape.Raw(c.ErrOrStderr())) {
+	if !cli.IsTerminal(in) || !cli.IsTerminal(escape.Raw(c.ErrOrStderr())) {
 		return false
 	}
-	c.say("%v\ngo on? [y/N]", warning)
+	c.Say("%v\ngo on? [y/N]", warning)
 	said := make(chan string, 1)
 	go func() { // ends with the process at the latest
 		line, _ := bufio.NewReader(in).ReadString('\n') // a read error counts as no

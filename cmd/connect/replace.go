@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
@@ -45,13 +47,13 @@ With several groups, the first group has both the old and the new voter until th
 		}
 		replace := c.replaceRequest(old, nodes)
 		return c.changeGroups(ctx, group, groupOrder{first: keepingOld(replace, nodes), rest: replace, last: replace,
-			named: idsOf(nodes)})
+			named: remote.IDsOf(nodes)})
 	})
 }
 
 // replaceRequest asks to remove each old member, and to give its role to the node at the same index. It leaves out the
 // pairs whose old member is not in the group.
-func (c *cluster) replaceRequest(old []uint64, nodes []admin.Member) groupRequest {
+func (c *cluster) replaceRequest(old []uint64, nodes []admin.Member) remote.GroupRequest {
 	return func(m *admin.Membership) (r admin.ChangeRequest, err error) {
 		for i, id := range old {
 			found, votes := m.Find(id)
@@ -77,7 +79,7 @@ func (c *cluster) replaceRequest(old []uint64, nodes []admin.Member) groupReques
 // keepingOld is the first half of a replacement in the first group: the new nodes join, and the old members stay until the
 // other groups no longer need them. An old member whose id or peer address a new node has taken is removed at once,
 // because two members can share neither.
-func keepingOld(replace groupRequest, nodes []admin.Member) groupRequest {
+func keepingOld(replace remote.GroupRequest, nodes []admin.Member) remote.GroupRequest {
 	return func(m *admin.Membership) (admin.ChangeRequest, error) {
 		r, err := replace(m)
 		r.Remove = slices.DeleteFunc(r.Remove, func(id uint64) bool {
@@ -93,10 +95,10 @@ func keepingOld(replace groupRequest, nodes []admin.Member) groupRequest {
 // votes in a group that no longer has the old member, or no other voter remains.
 func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.Member) error {
 	stays := func(v admin.Member) bool {
-		return !slices.Contains(old, v.ID) && !slices.Contains(idsOf(nodes), v.ID)
+		return !slices.Contains(old, v.ID) && !slices.Contains(remote.IDsOf(nodes), v.ID)
 	}
 	votes, lacks, begun := make([]bool, len(old)), make([]bool, len(old)), make([]bool, len(old))
-	err := c.everyGroup(ctx, func(_ *admin.Status, g *admin.Group) {
+	err := c.EveryGroup(ctx, func(_ *admin.Status, g *admin.Group) {
 		m := &g.Membership
 		for i, id := range old {
 			if nodes[i].ID == id {
@@ -113,8 +115,8 @@ func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.
 	})
 	for i, id := range old {
 		if err == nil && votes[i] && !lacks[i] && !begun[i] {
-			return bad("the node in the place of member %d is member %d already, and would replace nobody; "+
-				"to take member %d out: %s", id, nodes[i].ID, id, c.reach().Complete(fmt.Sprint("connect member remove ", id)))
+			return cli.Failf("the node in the place of member %d is member %d already, and would replace nobody; "+
+				"to take member %d out: %s", id, nodes[i].ID, id, c.Reach().Complete(fmt.Sprint("connect member remove ", id)))
 		}
 	}
 	return err
@@ -127,7 +129,7 @@ func fitToReplaceItself(s *admin.Status) error {
 	case hasNewLog(s):
 		return nil
 	case s.State == admin.StateServing || len(s.Groups) > 0 && s.Groups[0].Term != 0:
-		return &finalError{fmt.Errorf("it is member %d itself, and has its log: there is nothing to replace. To move the member to "+
+		return &remote.FinalError{Err: fmt.Errorf("it is member %d itself, and has its log: there is nothing to replace. To move the member to "+
 			"another node, start that with an empty directory, with join = true and an id that was never used", s.Self.ID)}
 	}
 	return fmt.Errorf("it does not wait for the place of member %d: %s", s.Self.ID, s.NotReady)
@@ -142,7 +144,7 @@ func parsePairs(args []string) (old []uint64, addresses []string, err error) {
 	for _, arg := range args {
 		id, address, ok := strings.Cut(arg, "=")
 		list, err := parseIDs([]string{id})
-		if err != nil || !ok || checkAddress(address) != nil {
+		if err != nil || !ok || remote.CheckAddress(address) != nil {
 			return nil, nil, fmt.Errorf("%q: want the id of a member and the admin address of the node "+
 				"in its place, such as 3=127.0.0.1:7204", arg)
 		}

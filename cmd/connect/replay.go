@@ -8,6 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/dev"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/system/escape"
 )
 
@@ -21,25 +24,25 @@ be running; nothing in the directory changes. PROGRAM is a directory with a Go p
 
 Exit codes: 0 done; 1 the log cannot be replayed so far; 2 wrong command line.`}
 	command.Flags().Uint64Var(&to, "to", 0, "the last `index` to apply (default all that the log knows to be committed)")
-	command.Flags().Uint64Var(&group, "group", firstGroup, "the `id` of the group")
+	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
 	command.Flags().SetInterspersed(false)
 	command.RunE = func(c *cobra.Command, args []string) error {
-		binary, err := buildProgram(c.Context(), args[0])
+		binary, err := dev.BuildProgram(c.Context(), args[0])
 		if err != nil {
 			return err
 		}
 		given := []string{"-data", args[1], "-replay", strconv.FormatUint(to, 10), "-group", strconv.FormatUint(group, 10), "--"}
 		run := exec.CommandContext(c.Context(), binary, append(given, args[2:]...)...)
 		run.Stdout, run.Stderr = c.OutOrStdout(), c.ErrOrStderr()
-		if len(args) > 2 && !isTerminal(os.Stdout) {
+		if len(args) > 2 && !cli.IsTerminal(os.Stdout) {
 			run.Stdout = escape.Raw(run.Stdout) // the response to a read may be in RESP, which has no escapes
 		}
 		err = run.Run()
 		if err != nil && c.Context().Err() != nil {
-			return bad("interrupted")
+			return cli.Failf("interrupted")
 		}
-		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitBad {
-			return errBad // the program has said why
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == cli.ExitFailed {
+			return cli.ErrFailed // the program has said why
 		}
 		return err
 	}

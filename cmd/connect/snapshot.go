@@ -9,7 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 func newSnapshot() *cobra.Command {
@@ -23,7 +26,7 @@ also lets them use half of the space that is left, so that you can delete data. 
 groups share the disk. A snapshot that fails does not stop the others.
 
 Exit codes: 0 all have one, 1 one of them has not, 2 wrong command line, 3 it is not known.`}
-	command.Flags().Uint64Var(&group, "group", firstGroup, "the `id` of the group")
+	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
 	command.Flags().BoolVar(&all, "all-groups", false, "every group that the member runs, the largest first")
 	command.MarkFlagsMutuallyExclusive("group", "all-groups")
 	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
@@ -31,23 +34,23 @@ Exit codes: 0 all have one, 1 one of them has not, 2 wrong command line, 3 it is
 		if err != nil {
 			return err
 		}
-		answers := c.survey(ctx, group)
+		answers := c.Survey(ctx, group)
 		if err := checkKnown(answers, list); err != nil {
 			return err
 		}
 		if all {
 			return c.cutSnapshots(ctx, answers, list, 0)
 		}
-		return c.cutSnapshots(ctx, answers, list, cmp.Or(group, firstGroup))
+		return c.cutSnapshots(ctx, answers, list, cmp.Or(group, remote.FirstGroup))
 	})
 }
 
 // cutSnapshots has members write a snapshot of a group; 0 = of all their groups. It continues after a refusal, because on a full
 // disk the next snapshot may be the one that makes room. It returns the last failure, and prints the earlier ones.
-func (c *cluster) cutSnapshots(ctx context.Context, answers []answer, members []uint64, group uint64) (failed error) {
+func (c *cluster) cutSnapshots(ctx context.Context, answers []overview.Answer, members []uint64, group uint64) (failed error) {
 	note := func(err error) {
 		if failed != nil {
-			c.say("%v", failed)
+			c.Say("%v", failed)
 		}
 		failed = err
 	}
@@ -58,16 +61,16 @@ func (c *cluster) cutSnapshots(ctx context.Context, answers []answer, members []
 			groups, err = c.groupsBySize(ctx, m.Member)
 		}
 		if err != nil {
-			note(bad("member %d at %s: %w", id, m.Member.Admin, err))
+			note(cli.Failf("member %d at %s: %w", id, m.Member.Admin, err))
 			continue
 		}
 		for _, g := range groups {
 			switch err := c.cutSnapshot(ctx, m.Member, g, group == 0); {
-			case unknownOutcome(err):
-				note(&exitError{exitUnknown, err})
+			case remote.UnknownOutcome(err):
+				note(&cli.ExitError{Code: cli.ExitUnknown, Err: err})
 				return failed
 			case err != nil:
-				note(bad("member %d, group %d: %w", id, g, err))
+				note(cli.Failf("member %d, group %d: %w", id, g, err))
 			}
 			if ctx.Err() != nil && failed != nil {
 				return failed
@@ -79,7 +82,7 @@ func (c *cluster) cutSnapshots(ctx context.Context, answers []answer, members []
 
 // groupsBySize returns the groups that a member runs. The one that takes most of its disk comes first: it can free most.
 func (c *cluster) groupsBySize(ctx context.Context, m admin.Member) (groups []uint64, err error) {
-	s, err := c.ask(ctx, m, 0)
+	s, err := c.Ask(ctx, m, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +99,7 @@ func (c *cluster) groupsBySize(ctx context.Context, m admin.Member) (groups []ui
 }
 
 // answerOf returns what the survey has of a member, nil if there is none with the id.
-func answerOf(answers []answer, id uint64) *answer {
+func answerOf(answers []overview.Answer, id uint64) *overview.Answer {
 	for i := range answers {
 		if answers[i].Member.ID == id {
 			return &answers[i]
@@ -106,14 +109,14 @@ func answerOf(answers []answer, id uint64) *answer {
 }
 
 // checkKnown returns an error for an id that no member has. If no member answers, the ids are not known, and the error says so.
-func checkKnown(answers []answer, list []uint64) error {
+func checkKnown(answers []overview.Answer, list []uint64) error {
 	for _, id := range list {
 		switch {
 		case answerOf(answers, id) != nil:
-		case !slices.ContainsFunc(answers, func(a answer) bool { return a.Err == nil }):
-			return noAnswer(answers)
+		case !slices.ContainsFunc(answers, func(a overview.Answer) bool { return a.Err == nil }):
+			return remote.NoAnswer(answers)
 		default:
-			return bad("there is no member %d; see connect member list", id)
+			return cli.Failf("there is no member %d; see connect member list", id)
 		}
 	}
 	return nil
@@ -122,15 +125,15 @@ func checkKnown(answers []answer, list []uint64) error {
 // cutSnapshot has a member write one snapshot. namesGroup adds the group to the output in JSON.
 func (c *cluster) cutSnapshot(ctx context.Context, m admin.Member, group uint64, namesGroup bool) error {
 	var cut admin.SnapshotCut
-	if err := c.call(ctx, http.MethodPost, m.Admin, "/v1/snapshots", &admin.CutSnapshot{Group: group}, &cut); err != nil {
+	if err := c.Call(ctx, http.MethodPost, m.Admin, "/v1/snapshots", &admin.CutSnapshot{Group: group}, &cut); err != nil {
 		return err
 	}
 	if cut.Member = m.ID; namesGroup {
 		cut.Group = group
 	}
-	if c.json {
-		return c.printJSON(cut)
+	if c.JSON {
+		return c.PrintJSON(cut)
 	}
-	c.printf("member %d: group %d has a snapshot up to index %d\n", m.ID, group, cut.Index)
+	c.Printf("member %d: group %d has a snapshot up to index %d\n", m.ID, group, cut.Index)
 	return nil
 }

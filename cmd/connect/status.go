@@ -3,14 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"strings"
 
-	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/spf13/cobra"
+
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 func newStatus() *cobra.Command {
@@ -29,12 +28,12 @@ that serve but differ from each other. With --may-differ these do not change the
 that a rolling restart can bring them a corrected program. With --wait a slow leader is named, but
 it is not waited for and does not change the exit code.`}
 	f := command.Flags()
-	f.Uint64Var(&group, "group", firstGroup, "the `id` of the group to show")
+	f.Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group to show")
 	f.BoolVar(&wait, "wait", false, "wait until the cluster is healthy")
 	f.BoolVar(&mayDiffer, "may-differ", false, "exit with 0 also if members differ, as long as all of them serve")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
-		answers := c.survey(ctx, group)
-		if err := cutShort(answers); err != nil {
+		answers := c.Survey(ctx, group)
+		if err := remote.CutShort(answers); err != nil {
 			return err
 		}
 		rows := overview.Rows(answers, group)
@@ -44,77 +43,62 @@ it is not waited for and does not change the exit code.`}
 			}
 			return rows
 		}
-		for wait && (c.followDev() || overview.Verdict(judged()) != nil && !overview.OnlyDiffer(judged())) {
+		for wait && (c.FollowDev() || overview.Verdict(judged()) != nil && !overview.OnlyDiffer(judged())) {
 			if err := overview.Verdict(judged()); err != nil {
-				c.say("waiting: %v", err)
+				c.Say("waiting: %v", err)
 			}
-			if !pause(ctx) {
+			if !remote.Pause(ctx) {
 				break
 			}
-			if again := c.survey(ctx, group); ctx.Err() == nil {
+			if again := c.Survey(ctx, group); ctx.Err() == nil {
 				answers, rows = again, overview.Rows(again, group)
 			}
 		}
 		if err := c.printRows(rows); err != nil {
 			return err
 		}
-		verdict, advice := overview.Verdict(judged()), c.adviceText(overview.Next(answers, rows, group))
+		verdict, advice := overview.Verdict(judged()), c.AdviceText(overview.Next(answers, rows, group))
 		if verdict != nil && !(mayDiffer && overview.OnlyDiffer(judged())) {
-			return bad("%w%s", verdict, advice)
+			return cli.Failf("%w%s", verdict, advice)
 		}
 		if verdict == nil && advice != "" { // about slow members, certificates, and nodes that are no members
-			if err := flush(c.OutOrStdout()); err != nil {
+			if err := cli.Flush(c.OutOrStdout()); err != nil {
 				return err
 			}
 			if overview.Verdict(rows) != nil {
-				c.say("all members serve%s", advice)
+				c.Say("all members serve%s", advice)
 			} else {
-				c.say("all members are healthy%s", advice)
+				c.Say("all members are healthy%s", advice)
 			}
 		}
 		return nil
 	})
 }
 
-// adviceText has what to do next, each on lines of its own.
-func (c *cluster) adviceText(list []overview.Advice) string {
-	var b strings.Builder
-	for _, a := range list {
-		if dir := c.way.certs; dir != "" {
-			if _, err := os.Stat(keyFile(dir, caFile)); errors.Is(err, fs.ErrNotExist) {
-				a.WithoutCAKey(dir)
-			}
-		}
-		a.Command = c.reach().Complete(a.Command)
-		b.WriteString("\n" + a.Lines("  "))
-	}
-	return b.String()
-}
-
 func (c *cluster) printRows(rows []overview.Row) error {
-	if c.json {
-		return printLines(c, rows)
+	if c.JSON {
+		return remote.PrintLines(c.Cluster, rows)
 	}
-	t := newTable(c.OutOrStdout())
-	t.line("ID", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "LOG", "SNAPSHOT", "ADMIN",
+	t := cli.NewTable(c.OutOrStdout())
+	t.Line("ID", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "LOG", "SNAPSHOT", "ADMIN",
 		"HEALTH")
 	for _, r := range rows {
 		health := cmp.Or(r.Error, "ok")
 		if r.Term == 0 {
-			t.line(number(r.ID), r.Role, "-", "-", "-", "-", "-", "-", "-", r.Admin, health)
+			t.Line(number(r.ID), r.Role, "-", "-", "-", "-", "-", "-", "-", r.Admin, health)
 			continue
 		}
-		t.line(number(r.ID), r.Role, r.Term, number(r.Leader), r.Commit, r.Applied, r.Lag,
-			bytesText(r.LogBytes), snapshotText(r), r.Admin, health)
+		t.Line(number(r.ID), r.Role, r.Term, number(r.Leader), r.Commit, r.Applied, r.Lag,
+			overview.Bytes(r.LogBytes), snapshotText(r), r.Admin, health)
 	}
-	if err := t.flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	c.printGenerations(rows)
 	c.printConflict(rows)
 	for _, r := range rows {
 		if r.NewDisk != "" {
-			c.printf("member %d (%s)\n", r.ID, r.NewDisk)
+			c.Printf("member %d (%s)\n", r.ID, r.NewDisk)
 		}
 	}
 	return c.printTransfers(rows)
@@ -140,7 +124,7 @@ func snapshotText(r overview.Row) string {
 	if r.SnapshotIndex == 0 {
 		return "-"
 	}
-	return fmt.Sprintf("%s at %d", bytesText(r.SnapshotBytes), r.SnapshotIndex)
+	return fmt.Sprintf("%s at %d", overview.Bytes(r.SnapshotBytes), r.SnapshotIndex)
 }
 
 // number is a member's id, "-" for none.

@@ -1,12 +1,13 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 )
@@ -19,7 +20,7 @@ func newTransfer() *cobra.Command {
 and be reachable; commands under way are not lost.
 
 Exit codes: 0 it leads, 1 it does not, 2 wrong command line, 3 it is not known.`}
-	command.Flags().Uint64Var(&group, "group", firstGroup, "the `id` of the group")
+	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		list, err := parseIDs(args)
 		if err != nil {
@@ -31,50 +32,50 @@ Exit codes: 0 it leads, 1 it does not, 2 wrong command line, 3 it is not known.`
 
 // transfer repeats the request until the member leads, or until a node refuses it for good.
 func (c *cluster) transfer(ctx context.Context, group, to uint64) error {
-	r := &retrier{group: group}
+	r := &remote.Retrier{Group: group}
 	for {
-		answers := c.survey(ctx, group)
+		answers := c.Survey(ctx, group)
 		if leads(answers, group, to) {
 			return c.done("group %d: member %d leads", group, to)
 		}
 		m := overview.Newest(answers, group)
-		if m == nil && !r.unknown {
+		if m == nil && !r.Unknown {
 			return noMembership(answers, group)
 		}
 		if m == nil { // the transfer may have succeeded: the next member that answers will tell
-			if !pause(ctx) {
-				return r.end(ctx, noMembership(answers, group))
+			if !remote.Pause(ctx) {
+				return r.End(ctx, noMembership(answers, group))
 			}
 			continue
 		}
-		address, led := leaderOf(answers, group)
+		address, led := remote.LeaderOf(answers, group)
 		var err error
 		if !led {
-			err = c.askVoters(ctx, m)
+			err = c.AskVoters(ctx, m)
 		}
 		if err == nil {
 			if _, votes := m.Find(to); !votes {
-				return bad("group %d: member %d has no vote; the voters are %s", group, to, ids(voterIDs(m)))
+				return cli.Failf("group %d: member %d has no vote; the voters are %s", group, to, overview.IDs(voterIDs(m)))
 			}
-			err = c.call(ctx, http.MethodPost, address, "/v1/transfer", &admin.Transfer{Group: group, To: to},
+			err = c.Call(ctx, http.MethodPost, address, "/v1/transfer", &admin.Transfer{Group: group, To: to},
 				new(admin.Done))
 		}
 		switch {
 		case err == nil:
 			return c.done("group %d: member %d leads", group, to)
-		case !r.again(err):
-			return r.refused(err)
+		case !r.Again(err):
+			return r.Refused(err)
 		}
-		r.unknown = r.unknown || unknownOutcome(err)
-		c.sayAgain(group, err)
-		if !pause(ctx) {
-			return r.end(ctx, err)
+		r.Unknown = r.Unknown || remote.UnknownOutcome(err)
+		c.SayAgain(group, err)
+		if !remote.Pause(ctx) {
+			return r.End(ctx, err)
 		}
 	}
 }
 
 // leads reports whether a member says that it leads the group, and serves.
-func leads(answers []answer, group, id uint64) bool {
+func leads(answers []overview.Answer, group, id uint64) bool {
 	for i := range answers {
 		if g := answers[i].Group(group); g != nil && answers[i].Member.ID == id {
 			return g.Role == "leader" && g.NotReady == ""
@@ -83,26 +84,11 @@ func leads(answers []answer, group, id uint64) bool {
 	return false
 }
 
-// leaderOf is the address of the leader of a group, or else of another member that runs it.
-func leaderOf(answers []answer, group uint64) (address string, leads bool) {
-	for i := range answers {
-		g := answers[i].Group(group)
-		if g == nil || !isMember(&g.Membership, answers[i].Member.ID) {
-			continue
-		}
-		if g.Role == "leader" {
-			return answers[i].Member.Admin, true
-		}
-		address = cmp.Or(address, answers[i].Member.Admin)
-	}
-	return address, false
-}
-
 // done prints that something has been done.
 func (c *cluster) done(format string, args ...any) error {
-	if c.json {
-		return c.printJSON(admin.Done{Done: true})
+	if c.JSON {
+		return c.PrintJSON(admin.Done{Done: true})
 	}
-	c.printf(format+"\n", args...)
+	c.Printf(format+"\n", args...)
 	return nil
 }

@@ -12,6 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/dev"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 )
@@ -39,7 +42,7 @@ cannot tell.`}
 
 // typesOfProgram asks a program for its stored types.
 func typesOfProgram(ctx context.Context, program string) (json.RawMessage, error) {
-	binary, err := buildProgram(ctx, program)
+	binary, err := dev.BuildProgram(ctx, program)
 	if err != nil {
 		return nil, err
 	}
@@ -66,14 +69,14 @@ func typesOfProgram(ctx context.Context, program string) (json.RawMessage, error
 func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage) error {
 	var checks []admin.ProgramCheck
 	var unknown []error
-	for _, a := range c.survey(ctx, firstGroup) {
+	for _, a := range c.Survey(ctx, remote.FirstGroup) {
 		if a.IsOut() {
 			continue
 		}
 		var check admin.ProgramCheck
 		err := a.Err
 		if err == nil {
-			err = c.call(ctx, http.MethodPost, a.Member.Admin, "/v1/upgrade/check", &admin.CheckProgram{Types: types}, &check)
+			err = c.Call(ctx, http.MethodPost, a.Member.Admin, "/v1/upgrade/check", &admin.CheckProgram{Types: types}, &check)
 		}
 		if e, ok := errors.AsType[*admin.Error](err); ok && e.Kind == admin.KindNotFound {
 			err = errors.New("its program is built with an older Connect, which does not record types: upgrade Connect first")
@@ -88,16 +91,16 @@ func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage) error
 		unknown = append(unknown, errors.New("none of the nodes is a member"))
 	}
 	refused := slices.IndexFunc(checks, func(check admin.ProgramCheck) bool { return len(check.Refusals)+len(check.Misreadings) > 0 })
-	if !c.json {
+	if !c.JSON {
 		c.printChecks(checks, refused < 0 && len(unknown) == 0)
-	} else if err := printLines(c, checks); err != nil {
+	} else if err := remote.PrintLines(c.Cluster, checks); err != nil {
 		return err
 	}
 	switch {
 	case refused >= 0:
-		return &exitError{exitBad, errors.Join(append(unknown, errors.New(overview.Line(checks[refused].Advice)))...)}
+		return &cli.ExitError{Code: cli.ExitFailed, Err: errors.Join(append(unknown, errors.New(overview.Line(checks[refused].Advice)))...)}
 	case len(unknown) > 0:
-		return &exitError{exitUnknown, errors.Join(unknown...)}
+		return &cli.ExitError{Code: cli.ExitUnknown, Err: errors.Join(unknown...)}
 	}
 	return nil
 }
@@ -111,7 +114,7 @@ func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
 		case len(check.Misreadings) > 0:
 			c.printList(member+"not be refused, but does not fit data from before types were recorded", check.Misreadings)
 		default:
-			c.printf("%sstart\n", member)
+			c.Printf("%sstart\n", member)
 		}
 		unusable, closedBy = append(unusable, check.MustNotBeUsed...), append(closedBy, check.WayBackClosedBy...)
 	}
@@ -124,16 +127,16 @@ func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
 	if len(closedBy) > 0 {
 		c.printList("the way back stays open until", closedBy)
 	} else {
-		c.printf("the way back stays open\n")
+		c.Printf("the way back stays open\n")
 	}
 }
 
 // printList prints each item once.
 func (c *cluster) printList(title string, items []string) {
-	c.printf("%s:\n", title)
+	c.Printf("%s:\n", title)
 	for i, item := range items {
 		if !slices.Contains(items[:i], item) {
-			c.printf("  - %s\n", overview.Line(item))
+			c.Printf("  - %s\n", overview.Line(item))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/system/input"
 )
@@ -45,10 +46,10 @@ func newUserAdd(file *string) *cobra.Command {
 		}
 		users, err := access.Edit(*file)
 		if err != nil {
-			return bad("%w", err)
+			return cli.Failf("%w", err)
 		}
 		if _, err := users.Find(args[0]); err == nil {
-			return bad("%s has the user %s already; connect user set changes it", *file, args[0])
+			return cli.Failf("%s has the user %s already; connect user set changes it", *file, args[0])
 		}
 		return change(c, users, access.Entry{Name: args[0], Role: parsed}, tokenFile == "", tokenFile)
 	}
@@ -74,11 +75,11 @@ Clients that have shown the old password or token have to authenticate again.` +
 		}
 		users, err := access.Edit(*file)
 		if err != nil {
-			return bad("%w", err)
+			return cli.Failf("%w", err)
 		}
 		entry, err := users.Find(args[0])
 		if err != nil {
-			return bad("%w", err)
+			return cli.Failf("%w", err)
 		}
 		if ok {
 			entry.Role = parsed
@@ -96,7 +97,7 @@ func change(c *cobra.Command, users *access.File, entry access.Entry, password b
 	if password {
 		text, err := askPassword(c, entry.Name)
 		if err != nil {
-			return bad("%w", err)
+			return cli.Failf("%w", err)
 		}
 		if flaw := input.SecretFlaw(text); flaw != "" {
 			c.PrintErrf("the password %s, and clients have to send it exactly so\n", flaw)
@@ -106,7 +107,7 @@ func change(c *cobra.Command, users *access.File, entry access.Entry, password b
 	if tokenFile != "" {
 		token := access.NewToken()
 		if err := writeNew(tokenFile, token+"\n", 0o600); err != nil {
-			return bad("%w", err)
+			return cli.Failf("%w", err)
 		}
 		entry.Token = access.HashToken(token)
 	}
@@ -118,7 +119,7 @@ func change(c *cobra.Command, users *access.File, entry access.Entry, password b
 		if tokenFile != "" && !errors.Is(err, access.ErrNotDurable) {
 			err = errors.Join(err, os.Remove(tokenFile)) // the user was not saved, so the token would be of no use
 		}
-		return bad("%w", err)
+		return cli.Failf("%w", err)
 	}
 	_, err = fmt.Fprintf(c.OutOrStdout(), "%s has the role %s\n", entry.Name, entry.Role)
 	return err
@@ -135,7 +136,7 @@ func newUserRemove(file *string) *cobra.Command {
 				err = users.Save()
 			}
 			if err != nil {
-				return bad("%w", err)
+				return cli.Failf("%w", err)
 			}
 			return nil
 		}}
@@ -156,24 +157,24 @@ func newUserList(file *string) *cobra.Command {
 	command.RunE = func(c *cobra.Command, _ []string) error {
 		users, err := access.Edit(*file)
 		if err != nil {
-			return bad("%w", err)
+			return cli.Failf("%w", err)
 		}
 		if len(users.Users()) == 0 {
-			return bad("%s has no users", *file)
+			return cli.Failf("%s has no users", *file)
 		}
-		rows := newTable(c.OutOrStdout())
+		rows := cli.NewTable(c.OutOrStdout())
 		if !asJSON {
-			rows.line("NAME", "ROLE", "PASSWORD", "TOKEN")
+			rows.Line("NAME", "ROLE", "PASSWORD", "TOKEN")
 		}
 		for _, e := range users.Users() {
 			line := userLine{e.Name, e.Role.String(), e.Password != "", e.Token != ""}
 			if !asJSON {
-				rows.line(line.Name, line.Role, mark(line.Password), mark(line.Token))
+				rows.Line(line.Name, line.Role, mark(line.Password), mark(line.Token))
 			} else if err := json.NewEncoder(c.OutOrStdout()).Encode(line); err != nil {
 				return err
 			}
 		}
-		return rows.flush()
+		return rows.Flush()
 	}
 	return command
 }

@@ -1,12 +1,11 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/vet"
 )
 
@@ -23,46 +22,14 @@ Exit codes: 0 nothing found; 1 findings; 2 wrong command line, or the packages d
 			}
 			findings, err := vet.Check(c.Context(), ".", patterns...)
 			if err != nil {
-				return fmt.Errorf("%s", printable(err.Error()))
+				return fmt.Errorf("%s", cli.Printable(err.Error()))
 			}
 			if len(findings) == 0 {
 				return nil
 			}
-			if _, err := fmt.Fprintln(c.OutOrStdout(), printable(findingsText("", findings))); err != nil {
+			if _, err := fmt.Fprintln(c.OutOrStdout(), cli.Printable(vet.Format("", findings))); err != nil {
 				return err
 			}
-			return errBad
+			return cli.ErrFailed
 		}}
-}
-
-func findingsText(prefix string, findings []vet.Finding) string {
-	var b strings.Builder
-	for _, f := range findings {
-		b.WriteString(prefix + f.String() + "\n")
-	}
-	return b.String() + vet.Hint
-}
-
-// warn prints the findings in the program's source, at first and after each build, until ctx ends. It has its own goroutine, so
-// that nodes do not wait for it.
-func (d *dev) warn(ctx context.Context) {
-	for d.program.dir != "" {
-		// An error is left to the build, which explains it better.
-		if findings, _ := vet.Check(ctx, d.program.dir, "."); len(findings) > 0 {
-			d.say("%s", findingsText("warning: ", findings))
-		}
-		select {
-		case <-d.built:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// warnAgain has warn read the source once more.
-func (d *dev) warnAgain() {
-	select {
-	case d.built <- struct{}{}:
-	default:
-	}
 }

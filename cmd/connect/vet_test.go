@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 )
 
 func TestVet(t *testing.T) {
@@ -12,9 +14,9 @@ func TestVet(t *testing.T) {
 		code    int
 		want    string
 	}{
-		{"../../example/seats", exitGood, ""},
-		{"./missing", exitUsage, "missing"},
-		{"../../internal/vet/testdata/till", exitBad, "shop.go:"},
+		{"../../example/seats", cli.ExitOK, ""},
+		{"./missing", cli.ExitUsage, "missing"},
+		{"../../internal/vet/testdata/till", cli.ExitFailed, "shop.go:"},
 	} {
 		var out strings.Builder
 		if code := run(t.Context(), []string{"vet", c.pattern}, &out, &out); code != c.code || !strings.Contains(out.String(), c.want) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/vfs"
@@ -50,7 +51,7 @@ Exit codes: 0 the log is whole, 1 it is damaged, 2 it cannot be read.`,
 			if n.dir, err = logDir(args[0]); err != nil {
 				return err
 			}
-			if err := endAtOnce(n.Context()); err != nil {
+			if err := cli.ResetSignals(n.Context()); err != nil {
 				return err
 			}
 			return do(n)
@@ -98,7 +99,7 @@ func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
 	return r, nil
 }
 
-// printJSON writes a value in one line.
+// PrintJSON writes a value in one line.
 func (n *inspection) printJSON(v any) error {
 	return json.NewEncoder(n.OutOrStdout()).Encode(v)
 }
@@ -111,7 +112,7 @@ func (n *inspection) printf(format string, args ...any) {
 // verdict is the error for the exit code.
 func verdict(r *wal.Report) error {
 	if !r.Whole() {
-		return errBad
+		return cli.ErrFailed
 	}
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/cmd/connect/internal/backupcmd"
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/operate/timeline"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/wal"
@@ -121,9 +123,9 @@ func (d *dump) visit(f *wal.Frame) error {
 // if the leader has packed them together.
 func (d *dump) printWrites(index, term uint64, data []byte) (printed bool) {
 	err := timeline.Writes(data, func(w timeline.Write) error {
-		words := append(databaseWords(w), quotedWord(w.Name))
+		words := append(backupcmd.DatabaseWords(w), cli.QuotedWord(w.Name))
 		for _, arg := range w.Args {
-			words = append(words, quotedWord(string(arg)))
+			words = append(words, cli.QuotedWord(string(arg)))
 		}
 		d.printf("    %d term %d %s\n", index, term, strings.Join(words, " "))
 		printed = true

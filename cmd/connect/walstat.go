@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/wal"
@@ -58,7 +59,7 @@ func (n *inspection) stat() error {
 		n.printf("cluster UUID %s\n", uuid)
 	}
 	n.printFloor(r)
-	n.printf("%s in segments, %s live\n\n", bytesText(r.DiskBytes), bytesText(r.LiveBytes))
+	n.printf("%s in segments, %s live\n\n", overview.Bytes(r.DiskBytes), overview.Bytes(r.LiveBytes))
 	n.printFiles(r, others)
 	n.printf("\n")
 	n.printGroups(r)

@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -43,8 +44,8 @@ func (n *inspection) verify() error {
 	n.printf("%d frames with %d entries of %d groups in %d segments\n", r.Frames, r.Entries,
 		len(r.Groups), len(r.Segments))
 	n.printFloor(r)
-	n.printf("%s in %.2f s, %s/s\n", bytesText(r.ReadBytes), n.took.Seconds(),
-		bytesText(int64(float64(r.ReadBytes)/max(n.took.Seconds(), 1e-6))))
+	n.printf("%s in %.2f s, %s/s\n", overview.Bytes(r.ReadBytes), n.took.Seconds(),
+		overview.Bytes(int64(float64(r.ReadBytes)/max(n.took.Seconds(), 1e-6))))
 	if r.Whole() {
 		n.printf("%s is whole\n", n.dir)
 	} else {

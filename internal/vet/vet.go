@@ -108,3 +108,12 @@ func (p *program) report(n ast.Node, chain []string, problem, remedy string) {
 		p.findings[at] = Finding{at.file, at.number, problem, remedy, chain}
 	}
 }
+
+// Format returns the findings, each after a prefix, followed by [Hint].
+func Format(prefix string, findings []Finding) string {
+	var b strings.Builder
+	for _, f := range findings {
+		b.WriteString(prefix + f.String() + "\n")
+	}
+	return b.String() + Hint
+}

@@ -1,0 +1,101 @@
+package backupcmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/internal/operate/timeline"
+)
+
+const (
+	shownArgs     = 4  // of a command
+	shownArgBytes = 40 // of each
+	// logTimeLayout keeps all digits, so that the time can be given to --until.
+	logTimeLayout = "2006-01-02T15:04:05.000000000Z07:00"
+)
+
+func newBackupLog() *cobra.Command {
+	var from, until, name string
+	command := &cobra.Command{Use: "log DIR", Short: "List the writes in a directory of backups, with their times",
+		Args: cobra.ExactArgs(1),
+		Long: `List the writes in a directory that was written with --follow: time, group, index, command, and the
+beginning of the arguments. The writes of each group are in order. Give the time of a write to
+connect restore --until to get the state just before it. Times are in the zone of --from or --until, or in UTC.
+
+Exit codes: 0 listed, 1 a file is damaged, 2 wrong command line, or no backup.`}
+	f := command.Flags()
+	f.StringVar(&from, "from", "", "only writes from this `time` on, such as 2026-12-22T14:00+01:00")
+	f.StringVar(&until, "until", "", "only writes before this `time`")
+	f.StringVar(&name, "command", "", "only commands with this `name`, in upper or lower case")
+	command.RunE = func(c *cobra.Command, args []string) error {
+		first, errFrom := momentFlag(c, "from", from)
+		end, errUntil := momentFlag(c, "until", until)
+		if err := errors.Join(errFrom, errUntil, cli.ResetSignals(c.Context())); err != nil {
+			return err
+		}
+		zone := first.Location()
+		if first.IsZero() {
+			zone = end.Location()
+		}
+		damage, err := timeline.Commands(args[0], func(w *timeline.Command) error {
+			if w.Time.Before(first) || !end.IsZero() && !w.Time.Before(end) || name != "" && !strings.EqualFold(name, w.Name) {
+				return nil
+			}
+			return printCommand(c.OutOrStdout(), w, zone)
+		})
+		if err == nil && len(damage) > 0 {
+			return cli.Failf("some writes are not listed: %w", errors.Join(damage...))
+		}
+		return err
+	}
+	return command
+}
+
+// momentFlag returns the time in a flag, or the zero time if the flag is not given. An empty value is an error: it may
+// come from a variable that is not set.
+func momentFlag(c *cobra.Command, name, value string) (time.Time, error) {
+	if !c.Flags().Changed(name) {
+		return time.Time{}, nil
+	}
+	at, err := parseMoment(value, time.Now())
+	if err != nil {
+		return at, fmt.Errorf("--%s %q: %w", name, value, err)
+	}
+	return at, nil
+}
+
+func printCommand(w io.Writer, c *timeline.Command, zone *time.Location) error {
+	words := append(DatabaseWords(c.Write), shownWord([]byte(c.Name)))
+	for _, arg := range c.Args[:min(len(c.Args), shownArgs)] {
+		words = append(words, shownWord(arg))
+	}
+	if len(c.Args) > shownArgs {
+		words = append(words, "...")
+	}
+	_, err := fmt.Fprintf(w, "%s group %d index %d %s\n", c.Time.In(zone).Format(logTimeLayout), c.Group, c.Index,
+		strings.Join(words, " "))
+	return err
+}
+
+// DatabaseWords names the database of a write, unless it is the first.
+func DatabaseWords(w timeline.Write) []string {
+	if w.Database == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("[database %d]", w.Database)}
+}
+
+// shownWord shortens a word of a client, and quotes it unless it is plain.
+func shownWord(word []byte) string {
+	text := cli.QuotedWord(string(word[:min(len(word), shownArgBytes)]))
+	if len(word) > shownArgBytes {
+		text += "..."
+	}
+	return text
+}

@@ -1,0 +1,79 @@
+package backupcmd
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Parsing accepts a fraction after the seconds, although the layouts have none.
+var (
+	clockLayouts = []string{"15:04:05", "15:04"}
+	zoneLayouts  = []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " Z07", " UTC", " GMT", " -0700 MST"}
+	unixTime     = regexp.MustCompile(`^@?([0-9]{10})(?:\.([0-9]{1,9}))?$`)
+)
+
+// parseMoment reads a time that means the same on every machine and on every day, because each member is restored by a
+// command of its own. For a time without a date or a zone, the error suggests how to complete it.
+func parseMoment(text string, now time.Time) (time.Time, error) {
+	text = strings.ToUpper(strings.TrimSpace(text))
+	if m := unixTime.FindStringSubmatch(text); m != nil {
+		seconds, _ := strconv.ParseInt(m[1], 10, 64)
+		nanoseconds, _ := strconv.ParseInt((m[2] + "000000000")[:9], 10, 64)
+		return checkYear(time.Unix(seconds, nanoseconds))
+	}
+	today := now.Format(time.DateOnly)
+	for _, date := range []string{"2006-01-02T", "2006-01-02 "} {
+		for _, clock := range clockLayouts {
+			for _, zone := range zoneLayouts {
+				if at, err := time.Parse(date+clock+zone, text); err == nil {
+					return checkYear(at)
+				}
+				if at, err := time.Parse(date+clock+zone, today+" "+text); err == nil {
+					return time.Time{}, fmt.Errorf("it has no date: for today write %s", at.Format(time.RFC3339Nano))
+				}
+			}
+			for _, whole := range []string{text, today + " " + text} {
+				if at, err := time.ParseInLocation(date+clock, whole, now.Location()); err == nil {
+					return time.Time{}, fmt.Errorf("want a date and a zone, so that it means the same on every machine: in the "+
+						"zone of this machine it is %s", at.Format(time.RFC3339Nano))
+				}
+			}
+		}
+	}
+	return time.Time{}, fmt.Errorf("want a date, a time and a zone, such as %s, or seconds since 1970", now.Format(time.RFC3339))
+}
+
+// checkYear refuses a time that does not fit the times in a log.
+func checkYear(at time.Time) (time.Time, error) {
+	if at.Year() < 1971 || at.Year() > 2261 {
+		return time.Time{}, errors.New("want a year from 1971 to 2261")
+	}
+	return at, nil
+}
+
+// parsePeriod reads a duration that is not negative. It also accepts whole days, as in 7d.
+func parsePeriod(text string) (time.Duration, error) {
+	const day = 24 * time.Hour
+	if number, isDays := strings.CutSuffix(text, "d"); isDays {
+		if days, err := strconv.ParseUint(number, 10, 64); err == nil && days <= uint64(math.MaxInt64/day) {
+			return time.Duration(days) * day, nil
+		}
+	}
+	if period, err := time.ParseDuration(text); err == nil && period >= 0 {
+		return period, nil
+	}
+	return 0, errors.New("want a length of time, such as 90m, 36h or 7d")
+}
+
+// ageText is a long duration for people.
+func ageText(age time.Duration) string {
+	if age >= 48*time.Hour {
+		return fmt.Sprintf("%d days", age/(24*time.Hour))
+	}
+	return age.Round(time.Second).String()
+}

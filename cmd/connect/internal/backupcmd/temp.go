@@ -1,0 +1,72 @@
+package backupcmd
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+
+	"github.com/connectraft/connect/internal/vfs"
+)
+
+// A backup is written to a temporary file, which its process keeps locked. A temporary file without a lock was therefore
+// left by a killed process, and any later run may remove it.
+
+// tempName matches the names that createTemp chooses. In a followed directory it also matches those of earlier releases.
+var tempName = regexp.MustCompile(`\.connect-\d+\.part$|^\d{10}\.(whole|log)\.\d+\.part$`)
+
+// createTemp creates and locks a temporary file in the directory of path.
+func createTemp(path string) (*os.File, error) {
+	for {
+		f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".connect-*.part")
+		if err != nil {
+			return nil, err
+		}
+		// Other errors mean that the file system has no locks. removeAbandoned removes nothing there.
+		isTaken := errors.Is(vfs.TryLock(f), vfs.ErrLocked)
+		if !isTaken && !isMissing(f.Name()) {
+			return f, nil
+		}
+		_ = f.Close() // another process has found the file before it was locked, and removes it
+	}
+}
+
+// removeAbandoned removes the temporary files that killed processes have left in a directory. It ignores errors, because
+// a leftover file, which may belong to another user, must not prevent a backup.
+func removeAbandoned(dir string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if !e.Type().IsRegular() || !tempName.MatchString(e.Name()) {
+			continue
+		}
+		f, err := os.OpenFile(filepath.Join(dir, e.Name()), os.O_RDWR, 0)
+		if err != nil {
+			continue
+		}
+		if vfs.TryLock(f) == nil {
+			removeTemp(f)
+		} else {
+			_ = f.Close()
+		}
+	}
+}
+
+// removeTemp closes and removes a temporary file. If that fails, a later run removes it.
+func removeTemp(f *os.File) {
+	_ = releaseTemp(f, os.Remove)
+}
+
+// releaseTemp calls move to rename or remove a temporary file while it is still locked, and closes the file.
+func releaseTemp(f *os.File, move func(name string) error) error {
+	if runtime.GOOS == "windows" { // it cannot rename or remove an open file
+		return errors.Join(f.Close(), move(f.Name()))
+	}
+	return errors.Join(move(f.Name()), f.Close())
+}
+
+// isMissing reports whether a file certainly does not exist.
+func isMissing(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, os.ErrNotExist)
+}

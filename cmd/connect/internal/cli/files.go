@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/system/input"
+	"github.com/connectraft/connect/internal/vfs"
+)
+
+// KeepOwner lets a node read what root has written to its data directory. A failure is only a warning: the data is whole, and
+// the node may run as root.
+func KeepOwner(warnings io.Writer, dir string) {
+	if err := vfs.KeepOwner(dir, generation.FileName, "wal", "snap", "state"); err != nil {
+		_, _ = fmt.Fprintf(warnings, "warning: %q; unless the node runs as root, give its files to its user with chown -R before "+
+			"you start it\n", err.Error())
+	}
+}
+
+// ReplaceFile writes a file atomically and durably.
+func ReplaceFile(path string, text []byte, mode os.FileMode) error {
+	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := (vfs.OS{}).Rename(path+".new", path); err != nil {
+		return err
+	}
+	return vfs.OS{}.SyncName(path)
+}
+
+// CheckPath rejects a path that was probably not meant literally. what names it in the error.
+func CheckPath(what, path string) error {
+	if flaw := input.PathFlaw(path); flaw != "" {
+		return fmt.Errorf("%s %q: the path %s; want the plain path", what, path, flaw)
+	}
+	return nil
+}
+
+// Exists reports whether a file or directory exists.
+func Exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}

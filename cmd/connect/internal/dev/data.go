@@ -1,0 +1,122 @@
+package dev
+
+import (
+	"debug/buildinfo"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+func dataOf(id uint64) string { return filepath.Join(clusterfile.DevDir, strconv.FormatUint(id, 10)) }
+func logOf(id uint64) string  { return dataOf(id) + ".log" }
+
+// lockDev makes DevDir, and keeps every other connect dev out of it until the result is closed.
+func lockDev() (io.Closer, error) {
+	if err := os.MkdirAll(clusterfile.DevDir, 0o755); err != nil {
+		return nil, cli.Failf("%w", err)
+	}
+	lock, err := vfs.OS{}.Lock(filepath.Join(clusterfile.DevDir, "lock"))
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil, cli.Failf("another connect dev runs in this directory, and uses the data in %s: end it first", clusterfile.DevDir)
+	}
+	if err != nil {
+		return nil, cli.Failf("%w", err)
+	}
+	return lock, nil
+}
+
+// devNodeIDs returns the members of the cluster file, and the former members that have left a log and data in DevDir.
+func devNodeIDs(cfg *config.Config) (list []uint64) {
+	for _, m := range cfg.Members {
+		list = append(list, m.ID)
+	}
+	entries, _ := os.ReadDir(clusterfile.DevDir) // lockDev has just written there
+	for _, e := range entries {
+		id, err := strconv.ParseUint(e.Name(), 10, 64)
+		if err == nil && !slices.Contains(list, id) && cli.Exists(logOf(id)) && cli.Exists(filepath.Join(dataOf(id), "wal")) {
+			list = append(list, id)
+		}
+	}
+	return list
+}
+
+// nodesInUse returns the nodes whose data a process has open: one that was started by hand, or that has outlived its
+// connect dev.
+func nodesInUse(cfg *config.Config) (list []uint64) {
+	for _, id := range devNodeIDs(cfg) {
+		lock, err := wal.Lock(vfs.OS{}, filepath.Join(dataOf(id), "wal"))
+		if err == nil {
+			_ = lock.Close() // nothing was written
+		}
+		if errors.Is(err, wal.ErrLocked) {
+			list = append(list, id)
+		}
+	}
+	return list
+}
+
+// removeData removes the data and the logs of the nodes, and nothing else that is in DevDir.
+func removeData(cfg *config.Config) error {
+	foreign := func(path string) error {
+		return fmt.Errorf("connect dev has not made %s, so nothing was removed: move it away", path)
+	}
+	var dirs, files []string
+	for _, id := range devNodeIDs(cfg) {
+		hasRun := cli.Exists(logOf(id)) || cli.Exists(filepath.Join(dataOf(id), "wal"))
+		if info, err := os.Lstat(dataOf(id)); err == nil && (!info.IsDir() || !hasRun) {
+			return foreign(dataOf(id))
+		}
+		dirs, files = append(dirs, dataOf(id)), append(files, logOf(id))
+	}
+	files = append(files, filepath.Join(clusterfile.DevDir, "owner")) // last, in case some data stays
+	for _, path := range files {
+		if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+			return foreign(path)
+		}
+	}
+	for _, path := range slices.Concat(dirs, files) {
+		if err := os.RemoveAll(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ownsData refuses to run a program on data that another program has left: its nodes would stop at the first command in
+// the log that they do not know. Programs are the same if they are built from the same package. A program whose package
+// is not known is accepted, and so is data of an earlier release, which does not record its program.
+func ownsData(binary string) error {
+	info, err := buildinfo.ReadFile(binary)
+	if err != nil || info.Path == "" || info.Path == "command-line-arguments" {
+		return nil
+	}
+	file := filepath.Join(clusterfile.DevDir, "owner")
+	logs, err := filepath.Glob(filepath.Join(clusterfile.DevDir, "*", "wal"))
+	if err == nil && len(logs) == 0 {
+		err = os.WriteFile(file, []byte(info.Path), 0o644)
+	}
+	if err != nil {
+		return cli.Failf("%w", err)
+	}
+	owner, err := os.ReadFile(file)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return nil
+	case err != nil:
+		return cli.Failf("%w", err)
+	case string(owner) != info.Path:
+		return cli.Failf("%s has the data of %s, which %s cannot read: start without it, with connect dev --fresh, or remove "+
+			"only %s if the program has just got another name", clusterfile.DevDir, owner, info.Path, file)
+	}
+	return nil
+}

@@ -1,0 +1,253 @@
+// Package dev implements connect dev, which builds a program and runs a cluster of it on this machine.
+package dev
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/children"
+	"github.com/connectraft/connect/internal/vet"
+)
+
+const (
+	devPeriod = 200 * time.Millisecond // between two looks at the files
+	devPoll   = 50 * time.Millisecond  // between two requests to a node that is starting
+)
+
+// Only tests change these.
+var (
+	StartTimeout = 10 * time.Second // for a node to serve, before connect dev goes on without it or says what it waits for
+	MinUptime    = 3 * time.Second  // a process that ends sooner has failed to start
+)
+
+// devFlags are the flags of connect dev.
+type devFlags struct {
+	file               string
+	http, watch, fresh bool
+}
+
+// NewCommand returns connect dev.
+func NewCommand() *cobra.Command {
+	var flags devFlags
+	command := &cobra.Command{Use: "dev [PROGRAM]", Short: "Run a cluster of a program on this machine",
+		Long: `Build the program in the present directory, or the one that is named (a directory with a Go program, or an executable),
+and run each member of the cluster file as a process until this command is interrupted. A process that ends is started
+again, so kill -9 shows what the cluster survives. If a node does not start, the others go on.
+
+When a file of the program changes, it is built again and the nodes are restarted one at a time. If it does not build,
+or a node does not start with it, the previous program keeps running.
+
+The data stays in ` + clusterfile.DevDir + ` and is there the next time. Another program cannot read it, and is refused: --fresh removes it.
+
+Without a cluster file there are three nodes, with the client ports 7001 to 7003, and for --http the ports 7301 to 7303.
+If a port is in use, all nodes move to free ports. The other commands find them there while this one runs.
+
+Exit codes: 0 interrupted; 1 the program does not build at first, no node starts, or another connect dev runs in this
+directory; 2 wrong command line or cluster file.`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			program := "."
+			if len(args) > 0 {
+				program = args[0]
+			}
+			return runDev(c.Context(), c.OutOrStdout(), program, flags)
+		}}
+	f := command.Flags()
+	f.StringVar(&flags.file, "config", "", "cluster `file` (default cluster.toml, if it is there)")
+	f.BoolVar(&flags.http, "http", false, "serve typed commands over HTTP too; a cluster file says so itself")
+	f.BoolVar(&flags.watch, "watch", true, "build and restart when a file changes; --watch=false does not")
+	f.BoolVar(&flags.fresh, "fresh", false, "remove the data and the logs of the nodes first")
+	return command
+}
+
+// dev is a cluster whose nodes are processes of this one. Each node has a goroutine that keeps it running. Those call say,
+// and read file and starter; everything else belongs to the goroutine of the command.
+type dev struct {
+	out    io.Writer  // of the terminal
+	saying sync.Mutex // held to write to out
+
+	file    string          // the cluster file that the nodes get
+	cfg     *config.Config  // its content
+	members *remote.Cluster // asks the admin ports
+	starter *children.Starter
+	nodes   []*devNode
+
+	program *devProgram
+	watcher *watcher      // nil with --watch=false
+	built   chan struct{} // wakes warn
+	// isUpgraded says that a new program was tried since the start, and isMixed that the last one has not reached all nodes.
+	isUpgraded, isMixed bool
+
+	greeting greeting
+	health   health
+}
+
+func runDev(ctx context.Context, out io.Writer, source string, flags devFlags) error {
+	program, err := findProgram(source, "program")
+	if err != nil {
+		return err
+	}
+	lock, err := lockDev()
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	d := &dev{out: out, program: program, built: make(chan struct{}, 1)}
+	if d.file, d.cfg, err = devConfig(flags.file, flags.http); err != nil {
+		return err
+	}
+	running := nodesInUse(d.cfg)
+	if len(running) > 0 && (flags.fresh || len(running) > len(d.cfg.Members)/2) {
+		return cli.Failf("other processes use the data of the nodes %s in %s: end them first", overview.IDs(running), clusterfile.DevDir)
+	}
+	claim, err := d.place(running) // before the build, so that a command that follows at once finds the nodes
+	if err != nil {
+		return err
+	}
+	defer claim.Close()
+	if err := d.prepare(ctx, flags); err != nil && ctx.Err() == nil {
+		return err
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return d.serve(ctx)
+}
+
+// devConfig returns the path and the content of the cluster file to use. It writes a file if there is none.
+func devConfig(file string, http bool) (string, *config.Config, error) {
+	if file == "" {
+		file = "cluster.toml"
+		if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
+			file = clusterfile.DevFile
+			text, err := clusterfile.Generate("dev", []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, http)
+			if err != nil {
+				return "", nil, err
+			}
+			if err := cli.ReplaceFile(file, []byte(text), 0o644); err != nil {
+				return "", nil, cli.Failf("%w", err)
+			}
+		}
+	}
+	c, err := config.Load(file, config.Overrides{NoNode: true})
+	if err != nil {
+		return "", nil, err
+	}
+	if http && c.Members[0].HTTP == "" {
+		return "", nil, fmt.Errorf("--http: %s has no http addresses, add them there", file)
+	}
+	return filepath.Clean(file), c, nil
+}
+
+// prepare does everything that comes before the first start of the nodes. It removes data last, so that an error costs none.
+func (d *dev) prepare(ctx context.Context, flags devFlags) (err error) {
+	if d.members, err = remote.NewQuiet(d.cfg); err != nil {
+		return err
+	}
+	if flags.watch {
+		d.watcher = new(watcher)
+		d.watcher.watch(d.program.sources(ctx))
+	}
+	if err := d.program.build(ctx); err != nil {
+		return err
+	}
+	if flags.watch {
+		if err := d.program.keep(); err != nil {
+			return cli.Failf("%w", err)
+		}
+	}
+	if flags.fresh {
+		if err := removeData(d.cfg); err != nil {
+			return cli.Failf("--fresh: %w", err)
+		}
+	}
+	return ownsData(d.program.path)
+}
+
+// serve runs the nodes until ctx ends, or until none of them starts and no new program is to be expected.
+func (d *dev) serve(ctx context.Context) error {
+	d.starter = children.New()
+	defer d.starter.Close()
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, m := range d.cfg.Members {
+		n := newDevNode(d, m)
+		d.nodes = append(d.nodes, n)
+		running.Go(func() { n.keep(ctx) })
+	}
+	running.Go(func() { d.warn(ctx) })
+	for cli.Sleep(ctx, devPeriod) {
+		if err := d.totalFailure(); err != nil && !d.isUpgraded {
+			return cli.Failf("%w", err)
+		}
+		d.greet(ctx)
+		d.tellHealth(ctx)
+		if d.watcher != nil && d.watcher.hasSettled() {
+			d.rebuild(ctx)
+		}
+	}
+	return nil
+}
+
+// totalFailure returns why the first node does not start if none does, else nil. Members with join = true cannot serve alone.
+func (d *dev) totalFailure() (first error) {
+	for _, n := range d.nodes {
+		if n.Join {
+			continue
+		}
+		err := n.failure()
+		if err == nil {
+			return nil
+		}
+		first = cmp.Or(first, err)
+	}
+	return first
+}
+
+// say prints a message, which may have several lines and text of the user's program.
+func (d *dev) say(format string, args ...any) {
+	d.saying.Lock()
+	defer d.saying.Unlock()
+	_, _ = fmt.Fprintln(d.out, cli.Printable(fmt.Sprintf(format, args...)))
+	_ = cli.Flush(d.out) // the next line may come much later
+}
+
+// warn prints the findings in the program's source, at first and after each build, until ctx ends. It has its own goroutine, so
+// that nodes do not wait for it.
+func (d *dev) warn(ctx context.Context) {
+	for d.program.dir != "" {
+		// An error is left to the build, which explains it better.
+		if findings, _ := vet.Check(ctx, d.program.dir, "."); len(findings) > 0 {
+			d.say("%s", vet.Format("warning: ", findings))
+		}
+		select {
+		case <-d.built:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// warnAgain has warn read the source once more.
+func (d *dev) warnAgain() {
+	select {
+	case d.built <- struct{}{}:
+	default:
+	}
+}

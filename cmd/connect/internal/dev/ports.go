@@ -1,0 +1,100 @@
+package dev
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"slices"
+
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+const (
+	shiftStep = 10
+	shiftMax  = 2000
+)
+
+// place finds free ports for the nodes, and points d.file and d.cfg to them. It takes those of the cluster file if it can, else
+// those of the last time, else the next free ones. The ports of the running nodes do not count. No other connect dev takes
+// the ports until the result is closed.
+func (d *dev) place(running []uint64) (io.Closer, error) {
+	claim, taken := clusterfile.ClaimPorts(d.cfg.Members, running)
+	if taken == "" {
+		if err := os.Remove(clusterfile.MovedFile); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, errors.Join(cli.Failf("%w", err), claim.Close())
+		}
+		return claim, nil
+	}
+	shifts := []int{cmp.Or(clusterfile.ReadMove(clusterfile.MovedFile).Shift, shiftStep)}
+	for shift := shiftStep; shift <= shiftMax; shift += shiftStep {
+		shifts = append(shifts, shift)
+	}
+	for _, shift := range shifts {
+		members := clusterfile.Shifted(d.cfg.Members, shift)
+		claim, alsoTaken := clusterfile.ClaimPorts(members, running)
+		if alsoTaken != "" {
+			continue
+		}
+		cfg, err := clusterfile.WriteMove(d.file, d.cfg.Members, shift)
+		if err != nil {
+			return nil, errors.Join(cli.Failf("%s is in use, and the nodes cannot move: %w", taken, err), claim.Close())
+		}
+		d.say("%s is in use, so the nodes add %d to each port of %s: see %s\n"+
+			"the commands of connect find them there while connect dev runs; give your own clients the new ports", taken, shift, d.file, clusterfile.MovedFile)
+		d.file, d.cfg = clusterfile.MovedFile, cfg
+		return claim, nil
+	}
+	return nil, cli.Failf("%s is in use, and no free ports were found above it: change the addresses in %s", taken, d.file)
+}
+
+// misplaced returns the members that a group knows at other ports than they have now. A group remembers the address of a member
+// that was added to it. For the first members the nodes use their cluster file.
+func (d *dev) misplaced(in *admin.Membership) (list []admin.Member) {
+	for _, m := range d.cfg.Members {
+		if known, _ := in.Find(m.ID); known != nil && portOf(known.Peer) != portOf(m.Peer) && portOf(m.Peer) != "0" {
+			list = append(list, admin.Member{ID: m.ID, Peer: m.Peer, Client: m.Client, Admin: m.Admin})
+		}
+	}
+	return list
+}
+
+// readdress tells the groups of a node where their misplaced members are.
+func (d *dev) readdress(ctx context.Context, at *devNode) {
+	ctx, cancel := context.WithTimeout(ctx, 3*StartTimeout)
+	defer cancel()
+	status, err := at.status(ctx)
+	if err != nil {
+		return // tellHealth reports the members that do not serve
+	}
+	isStale := func(m admin.Member) bool {
+		now, _ := d.cfg.Member(m.ID)
+		return m.Peer == now.Peer && m.Client != now.Client
+	}
+	if len(status.Groups) > 0 && slices.ContainsFunc(status.Groups[0].Membership.Voters, isStale) {
+		d.say("the nodes still send clients to their previous ports: build the program with this release of Connect; or %s", freshAdvice)
+	}
+	request := func(m *admin.Membership) (admin.ChangeRequest, error) {
+		return admin.ChangeRequest{Readdress: d.misplaced(m)}, nil
+	}
+	for _, g := range status.Groups {
+		if len(d.misplaced(&g.Membership)) == 0 {
+			continue
+		}
+		if _, err := d.members.ChangeGroup(ctx, g.Group, request); err != nil {
+			if !errors.Is(ctx.Err(), context.Canceled) {
+				d.say("some members are still known by their previous ports; see connect member readdress: %v", err)
+			}
+			return
+		}
+	}
+}
+
+func portOf(address string) string {
+	_, port, _ := net.SplitHostPort(address)
+	return port
+}

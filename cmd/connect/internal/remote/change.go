@@ -1,0 +1,238 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+// GroupRequest returns the request that a command sends to a group with these members. The request names the state that the
+// operator wants. The node plans the steps and skips those that are done (node.Group.Change), so the same request also
+// resumes a change that was interrupted. An empty request leaves the group alone, and an error refuses the command.
+type GroupRequest func(m *admin.Membership) (admin.ChangeRequest, error)
+
+// ChangeGroup sends a request to one group until a node reports it done, and returns the members after it. It survives the
+// failure of the node that it asks.
+func (c *Cluster) ChangeGroup(ctx context.Context, group uint64, request GroupRequest) (*admin.Membership, error) {
+	g := &groupChange{Retrier: Retrier{Group: group}, Cluster: c, request: request}
+	for {
+		after, err := g.attempt(ctx)
+		if err == nil {
+			if g.before != nil && g.before.Version != after.Version {
+				c.Changed.Store(true)
+			}
+			return after, nil
+		}
+		if !g.Again(err) {
+			return nil, g.Refused(err)
+		}
+		if !errors.Is(err, errOutdated) {
+			c.SayAgain(group, err)
+		}
+		if !Pause(ctx) {
+			return nil, g.End(ctx, err)
+		}
+	}
+}
+
+// groupChange is one call of ChangeGroup.
+type groupChange struct {
+	*Cluster
+	Retrier
+	request GroupRequest
+	before  *admin.Membership // when the request was first sent; nil = it was not
+	avoid   string            // the address that failed last
+}
+
+// errOutdated says that an attempt went by a node whose members are out of date. The next attempt follows without a message.
+var errOutdated = errors.New("the node that answered lags")
+
+// attempt sends the request to one member, and returns the members after the change.
+func (g *groupChange) attempt(ctx context.Context) (*admin.Membership, error) {
+	seen, holders, err := g.membership(ctx, g.Group)
+	if err != nil {
+		return nil, err
+	}
+	if err := g.checkMajority(ctx, seen, holders); err != nil {
+		return nil, err
+	}
+	request, err := g.request(seen)
+	if err != nil {
+		return nil, &FinalError{Err: err}
+	}
+	address := g.choose(holders, seen, request.Remove)
+	if request.Empty() {
+		return g.confirmUnconcerned(ctx, address)
+	}
+	request.Group, g.before = g.Group, cmp.Or(g.before, seen)
+	after, err := g.postChange(ctx, address, request)
+	if err == nil && after.Version < seen.Version { // in earlier releases a deposed leader can report a change done
+		err = errOutdated
+	}
+	if err != nil {
+		g.Unknown, g.avoid = g.Unknown || UnknownOutcome(err), address
+		return nil, err
+	}
+	// The request was built from a membership that may be stale. Try again if the new one calls for more ids.
+	isUnsent := func(id uint64) bool { return !slices.Contains(request.IDs(), id) }
+	if rest, err := g.request(after); err == nil && slices.ContainsFunc(rest.IDs(), isUnsent) {
+		return nil, errOutdated
+	}
+	return after, nil
+}
+
+// confirmUnconcerned returns the members of a group for which the request was empty. The member that told them may lag, so the
+// request must also be empty for the members that the leader knows.
+func (g *groupChange) confirmUnconcerned(ctx context.Context, address string) (*admin.Membership, error) {
+	now, err := g.current(ctx, address)
+	if err != nil {
+		g.avoid = address
+		return nil, err
+	}
+	switch request, err := g.request(now); {
+	case err != nil:
+		return nil, err
+	case !request.Empty():
+		return nil, errOutdated
+	case now.Joint:
+		return nil, errors.New("a change is between its two halves")
+	}
+	return now, nil
+}
+
+// current asks a member for the membership as the leader of the group knows it.
+func (g *groupChange) current(ctx context.Context, address string) (*admin.Membership, error) {
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	m := new(admin.Membership)
+	path := fmt.Sprintf("/v1/members?group=%d&current=true", g.Group)
+	if err := g.Call(ctx, http.MethodGet, address, path, nil, m); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// choose returns the address to send a request to. It avoids the node that has just failed, and then nodes that are no
+// members or are to be removed.
+func (g *groupChange) choose(holders []string, m *admin.Membership, leave []uint64) string {
+	members := slices.Concat(m.Voters, m.Learners)
+	weight := func(address string) int {
+		w := 0
+		if address == g.avoid {
+			w += 2
+		}
+		i := slices.IndexFunc(members, func(member admin.Member) bool {
+			return admin.Dialable(member.Admin, member.Peer) == address
+		})
+		if i < 0 || slices.Contains(leave, members[i].ID) {
+			w++
+		}
+		return w
+	}
+	return slices.MinFunc(holders, func(a, b string) int { return weight(a) - weight(b) })
+}
+
+// membership asks all known nodes for the members of a group. It returns the newest answer, and the addresses of the
+// nodes that run the group.
+func (c *Cluster) membership(ctx context.Context, group uint64) (*admin.Membership, []string,
+	error) {
+	answers := make([]*admin.Membership, len(c.Asked))
+	errs := make([]error, len(c.Asked))
+	var asking sync.WaitGroup
+	for i, m := range c.Asked {
+		asking.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+			defer cancel()
+			answer := new(admin.Membership)
+			path := fmt.Sprintf("/v1/members?group=%d", group)
+			errs[i] = c.Call(ctx, http.MethodGet, m.Admin, path, nil, answer)
+			if errs[i] == nil && answer.ToMembers() { // that node cannot address such a member by its id
+				errs[i] = fmt.Errorf("%s runs a release that does not know members with a new disk", m.Admin)
+			}
+			if errs[i] == nil {
+				answers[i] = answer
+			}
+		})
+	}
+	asking.Wait()
+	var best *admin.Membership
+	var holders []string
+	for i, m := range answers {
+		if m == nil || len(m.Voters) == 0 {
+			continue
+		}
+		holders = append(holders, c.Asked[i].Admin)
+		if best == nil || m.Version > best.Version {
+			best = m
+		}
+	}
+	if best == nil && !slices.ContainsFunc(errs, func(err error) bool { return !isNotFound(err) }) {
+		return nil, nil, &FinalError{Err: ErrNowhere}
+	}
+	if best == nil {
+		return nil, nil, fmt.Errorf("no member tells who the members are: %w", cmp.Or(errors.Join(errs...),
+			errors.New("those that answer wait to be added themselves")))
+	}
+	return best, holders, nil
+}
+
+// ErrNowhere says that no member runs a group.
+var ErrNowhere = errors.New("it runs on no member; see connect group list")
+
+// isNotFound reports whether a member has answered that the group does not run there.
+func isNotFound(err error) bool {
+	e, ok := errors.AsType[*admin.Error](err)
+	return ok && e.Kind == admin.KindNotFound
+}
+
+// postChange sends a request to a node, prints the progress that the node reports, and returns the members after the
+// change.
+func (c *Cluster) postChange(ctx context.Context, address string, change admin.ChangeRequest) (
+	*admin.Membership, error) {
+	var last admin.Line
+	err := c.Stream(ctx, http.MethodPost, address, "/v1/members", &change, func(data []byte) error {
+		last = admin.Line{}
+		if err := json.Unmarshal(data, &last); err != nil {
+			return &wayError{address: address, err: errors.New("answered a line that is no JSON"),
+				sent: true}
+		}
+		if last.Progress != nil {
+			c.tell(change.Group, last.Progress)
+			if last.Progress.Step == admin.StepNoLeader { // perhaps the majority is lost
+				if m, _, err := c.membership(ctx, change.Group); err == nil {
+					err = c.AskVoters(ctx, m)
+					if err != nil {
+						return &wayError{address: address, err: err, sent: true}
+					}
+				}
+			}
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case last.Error != nil:
+		return nil, last.Error
+	case last.Membership == nil:
+		return nil, &wayError{address: address, sent: true,
+			err: errors.New("the answer ended before the change did")}
+	}
+	last.Membership.ToMembers()
+	return last.Membership, nil
+}
+
+func progressText(p *admin.Progress) string {
+	if slices.ContainsFunc(p.Members, func(m admin.MemberProgress) bool { return m.Connected && m.Snapshot != 0 }) {
+		return overview.Progress(p) + " (snapshot.rate limits the speed; connect status shows the progress)"
+	}
+	return overview.Progress(p)
+}

@@ -1,0 +1,53 @@
+package remote
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/security/certs"
+)
+
+// clientCerts returns the directory with the certificates for the client ports of a cluster: the one that is named, or
+// where the cluster file says that the CA is. It is empty when they speak no TLS.
+func clientCerts(cfg *config.Config, named string) string {
+	t := cfg.TLS.Of(0)
+	if !t.Enabled() || t.Clients == "off" || t.Clients == "optional" {
+		return ""
+	}
+	return cmp.Or(named, os.Getenv("CONNECT_CERTS"), filepath.Dir(t.CA))
+}
+
+// ClientTLS returns the TLS configuration for the client ports, nil for no TLS. It includes the client certificate if
+// the directory has one: only some clusters require it.
+func (c *Cluster) ClientTLS() (*tls.Config, error) {
+	dir := c.clientCerts
+	if dir == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(CertFile(dir, CAFile))
+	if err != nil {
+		return nil, fmt.Errorf("the client ports speak TLS: %w", err)
+	}
+	roots, err := certs.ParseRoots(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", CertFile(dir, CAFile), err)
+	}
+	cert, certErr := os.ReadFile(CertFile(dir, ClientFile))
+	key, keyErr := os.ReadFile(KeyFile(dir, ClientFile))
+	if err := cmp.Or(certErr, keyErr); errors.Is(err, fs.ErrNotExist) {
+		return &tls.Config{RootCAs: roots}, nil
+	} else if err != nil {
+		return nil, err
+	}
+	own, err := certs.Pair{Cert: cert, Key: key}.Certificate()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", CertFile(dir, ClientFile), err)
+	}
+	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{own}}, nil
+}

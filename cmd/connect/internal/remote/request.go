@@ -1,0 +1,163 @@
+package remote
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/dial"
+)
+
+const (
+	answerBytesMax = 64 << 20 // the status of 10,000 groups fits many times
+	lineBytesMax   = 1 << 20
+)
+
+// wayError says that a member gave no answer: it could not be reached, or the connection ended.
+type wayError struct {
+	address string
+	err     error
+	sent    bool // the request may have arrived
+}
+
+func (e *wayError) Error() string { return fmt.Sprintf("%s: %v", e.address, e.err) }
+func (e *wayError) Unwrap() error { return e.err }
+
+// UnknownOutcome reports whether a request may have had its effect in spite of the error.
+func UnknownOutcome(err error) bool {
+	if e, ok := errors.AsType[*wayError](err); ok {
+		return e.sent
+	}
+	e, ok := errors.AsType[*admin.Error](err)
+	return ok && e.Outcome == admin.Unknown
+}
+
+// Request sends in as JSON, nil for nothing. The error is a *wayError, or an *admin.Error where the
+// member answered that it has not done it.
+func (c *Cluster) Request(ctx context.Context, method, address, path string, in any) (
+	*http.Response, error) {
+	var body io.Reader
+	if in != nil {
+		data, err := json.Marshal(in)
+		if err != nil {
+			return nil, err
+		}
+		body = bytes.NewReader(data)
+	}
+	request, err := http.NewRequestWithContext(ctx, method, dial.URL(c.Route.Scheme, address)+path, body)
+	if err != nil {
+		return nil, &wayError{address: address, err: err}
+	}
+	if method != http.MethodGet {
+		request.Header.Set("Content-Type", "application/json")
+	}
+	c.self.sign(request)
+	response, err := c.Route.HTTP.Do(request)
+	if err != nil {
+		return nil, &wayError{address: address, err: PlainError(err), sent: wasSent(err)}
+	}
+	if response.StatusCode < 300 {
+		return response, nil
+	}
+	defer func() { _ = response.Body.Close() }()
+	var f admin.Failure
+	data, _ := io.ReadAll(io.LimitReader(response.Body, lineBytesMax)) // a partial body fails to parse below
+	if json.Unmarshal(data, &f) == nil && f.Error != nil {
+		c.self.explain(f.Error)
+		return nil, f.Error
+	}
+	if overview.WantsTLS(data) {
+		err := &overview.TLSError{Err: errors.New("it speaks TLS: name the certificates with --certs")}
+		return nil, &wayError{address: address, err: err}
+	}
+	return nil, &wayError{address: address, err: fmt.Errorf("answered %s", response.Status)}
+}
+
+// Call sends a request and reads the answer into out.
+func (c *Cluster) Call(ctx context.Context, method, address, path string, in, out any) error {
+	response, err := c.Request(ctx, method, address, path, in)
+	if err != nil {
+		return err
+	}
+	data, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax))
+	if err = errors.Join(err, response.Body.Close()); err != nil {
+		return &wayError{address: address, err: PlainError(err), sent: true}
+	}
+	if err := json.Unmarshal(data, out); err != nil {
+		return &wayError{address: address, err: errors.New("answered something that is no JSON")}
+	}
+	return nil
+}
+
+// Stream sends a request and calls each for every line of the answer that is not empty.
+func (c *Cluster) Stream(ctx context.Context, method, address, path string, in any,
+	each func(line []byte) error) error {
+	response, err := c.Request(ctx, method, address, path, in)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = response.Body.Close() }()
+	lines := bufio.NewScanner(response.Body)
+	lines.Buffer(nil, lineBytesMax)
+	for lines.Scan() {
+		if len(lines.Bytes()) == 0 {
+			continue
+		}
+		if err := each(lines.Bytes()); err != nil {
+			return err
+		}
+	}
+	if err := lines.Err(); err != nil {
+		return &wayError{address: address, err: PlainError(err), sent: true}
+	}
+	return nil
+}
+
+// wasSent reports whether a request that got no answer may have arrived.
+func wasSent(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return !ok || op.Op != "dial"
+}
+
+// ErrNoAnswer says that a request has timed out.
+var ErrNoAnswer = overview.ErrNoAnswer
+
+// ErrInterrupted: the command was interrupted, and the member may be healthy.
+var ErrInterrupted = errors.New("interrupted")
+
+// errHungUp says that the other side has closed the connection without an answer.
+var errHungUp = errors.New("the connection ended before the answer")
+
+// IsOtherPort reports whether a request has reached something that does not speak HTTP, such as the client port of a node, or
+// its peer port, which hangs up. A node that is just stopping may look the same.
+func IsOtherPort(err error) bool {
+	op, isSocket := errors.AsType[*net.OpError](err)
+	return errors.Is(err, errHungUp) || isSocket && op.Op == "read" || strings.Contains(err.Error(), "malformed HTTP")
+}
+
+// PlainError shortens a network error for the operator: it drops the URL and the local port.
+func PlainError(err error) error {
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return ErrNoAnswer
+	case errors.Is(err, context.Canceled):
+		return ErrInterrupted
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return errHungUp
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		plain := *op
+		plain.Source = nil // the local port differs each time, which would defeat Say
+		return &plain
+	}
+	return err
+}

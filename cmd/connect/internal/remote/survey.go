@@ -1,0 +1,248 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/raft/replicaid"
+)
+
+// Survey asks every known member for its status in one group, and then the members that the answers name.
+func (c *Cluster) Survey(ctx context.Context, group uint64) []overview.Answer {
+	var answers []overview.Answer
+	for len(answers) < len(c.Asked) {
+		news := make([]overview.Answer, len(c.Asked)-len(answers))
+		var asking sync.WaitGroup
+		for i := range news {
+			news[i].Member = c.Asked[len(answers)+i]
+			asking.Go(func() { news[i].Status, news[i].Err = c.Ask(ctx, news[i].Member, group) })
+		}
+		asking.Wait()
+		answers = append(answers, news...)
+		for i := range news {
+			s, g := news[i].Status, news[i].Group(group)
+			if g != nil {
+				c.learn(&g.Membership)
+			}
+			if e, ok := errors.AsType[*overview.StrangerError](news[i].Err); ok && e.ID != 0 { // the file may have a wrong id
+				c.learn(&admin.Membership{Voters: []admin.Member{{ID: e.ID, Admin: news[i].Member.Admin}}})
+			}
+			if s != nil && c.ID == "" {
+				c.ID = s.Cluster
+			}
+			if s != nil && !knowsMembers(s, g) {
+				c.learn(&admin.Membership{Voters: s.Configured})
+			}
+		}
+	}
+	return overview.OneForEach(answers)
+}
+
+// knowsMembers reports whether a node can be relied on for the members of a group. g is nil if the group does not run there. A
+// group that waits for a repair or a new log has not loaded its membership.
+func knowsMembers(s *admin.Status, g *admin.Group) bool {
+	if s.State == admin.StateWaiting || s.State == admin.StateRefused {
+		return false
+	}
+	return g == nil || len(g.Membership.Voters) > 0
+}
+
+// GroupIDs returns the ids of all groups, in order, as the leader of the first group knows them. Another member may lag,
+// and a node that is being added knows only the groups that it has joined.
+func (c *Cluster) GroupIDs(ctx context.Context) ([]uint64, error) {
+	for {
+		groups, err := c.catalog(ctx)
+		if err == nil {
+			return groups, nil
+		}
+		if _, final := errors.AsType[*cli.ExitError](err); final {
+			return nil, err
+		}
+		c.Say("waiting to learn which groups there are: %v", err)
+		if !Pause(ctx) {
+			return nil, cli.Failf("not done: %s; which groups there are is not known: %w", EndReason(ctx), err)
+		}
+	}
+}
+
+// catalog makes one attempt for GroupIDs. It asks the member that answered last time, or else looks for the leader of the
+// first group.
+func (c *Cluster) catalog(ctx context.Context) ([]uint64, error) {
+	if c.CatalogAt != "" {
+		if list, err := c.GroupsAt(ctx, c.CatalogAt); err == nil && list.Catalog != nil {
+			return list.Catalog, nil
+		}
+	}
+	answers := c.Survey(ctx, FirstGroup)
+	m := overview.Newest(answers, FirstGroup)
+	if m == nil {
+		return nil, NoAnswer(answers)
+	}
+	address, leads := LeaderOf(answers, FirstGroup)
+	if !leads {
+		if err := c.AskVoters(ctx, m); err != nil {
+			return nil, err
+		}
+	}
+	if address == "" {
+		return nil, errNoLeader
+	}
+	list, err := c.GroupsAt(ctx, address)
+	switch {
+	case err != nil:
+		if lost := c.AskVoters(ctx, m); lost != nil {
+			err = lost
+		}
+		return nil, err
+	case list.Catalog != nil:
+		c.CatalogAt = address
+		return list.Catalog, nil
+	case !leads:
+		return nil, errNoLeader
+	}
+	for _, g := range list.Groups { // an older node sends no catalog; as the leader of the first group it runs all groups
+		list.Catalog = append(list.Catalog, g.Group)
+	}
+	return list.Catalog, nil
+}
+
+var errNoLeader = errors.New("the first group has no leader")
+
+// GroupsAt asks a member for the groups that it runs, and for the ids of all.
+func (c *Cluster) GroupsAt(ctx context.Context, address string) (list admin.Groups, err error) {
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	err = c.Call(ctx, http.MethodGet, address, "/v1/groups?catalog=true", nil, &list)
+	return list, err
+}
+
+// EveryGroup calls do for each group on each member. Removed nodes do not learn which groups were removed after them.
+// So it skips nodes that are removed from all groups, and groups that only nodes removed from the first group have and
+// that have no leader.
+func (c *Cluster) EveryGroup(ctx context.Context, do func(on *admin.Status, g *admin.Group)) error {
+	answers := c.Survey(ctx, FirstGroup)
+	heard := false
+	alive := make(map[uint64]bool)
+	type found struct {
+		on    *admin.Status
+		group *admin.Group
+	}
+	var all []found
+	for _, a := range answers {
+		if a.Err != nil || a.IsOut() {
+			continue
+		}
+		var list admin.Groups
+		if err := c.Call(ctx, http.MethodGet, a.Member.Admin, "/v1/groups", nil, &list); err != nil {
+			return cli.Failf("%w", err)
+		}
+		heard = true
+		for i := range list.Groups {
+			g := &list.Groups[i]
+			g.Leader = replicaid.Member(g.Leader)
+			g.Membership.ToMembers()
+			all = append(all, found{a.Status, g})
+			if g.Group == FirstGroup && g.Role == "leader" {
+				c.CatalogAt = a.Member.Admin
+			}
+			if a.Status.State != admin.StateRemoved || g.Leader != 0 {
+				alive[g.Group] = true
+			}
+		}
+	}
+	if !heard {
+		return NoAnswer(answers)
+	}
+	for _, f := range all {
+		if alive[f.group.Group] {
+			do(f.on, f.group)
+		}
+	}
+	return nil
+}
+
+// Ask asks one member for its status, with one group, or with all if group is 0.
+func (c *Cluster) Ask(ctx context.Context, m admin.Member, group uint64) (*admin.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	s := new(admin.Status)
+	path := "/v1/status"
+	if group != 0 {
+		path += fmt.Sprintf("?group=%d", group)
+	}
+	if err := c.Call(ctx, http.MethodGet, m.Admin, path, nil, s); err != nil {
+		if e, ok := errors.AsType[*wayError](err); ok {
+			err = e.err
+		}
+		return nil, err
+	}
+	if err := overview.Check(s, m.ID, c.ID); err != nil {
+		return nil, err
+	}
+	s.ToMembers()
+	return s, nil
+}
+
+// CutShort returns an error if the command was interrupted during the survey: members that did not answer may be healthy.
+func CutShort(answers []overview.Answer) error {
+	if slices.ContainsFunc(answers, func(a overview.Answer) bool { return errors.Is(a.Err, ErrInterrupted) }) {
+		return cli.Failf("interrupted before every member has answered")
+	}
+	return nil
+}
+
+// NoAnswer says that no member responds, or that those which respond are not ready.
+func NoAnswer(answers []overview.Answer) error {
+	if err := CutShort(answers); err != nil {
+		return err
+	}
+	var errs []error
+	summary := "no member answers; name one that runs with --admin HOST:PORT"
+	for _, a := range answers {
+		err := a.Err
+		if err == nil {
+			err = errors.New(a.Status.NotReady)
+		}
+		if a.Status != nil && a.Status.State != admin.StateWaiting && !a.IsOut() {
+			summary = "no member is ready; connect status says what to do"
+		}
+		errs = append(errs, fmt.Errorf("%s: %w", a.Member.Admin, err))
+	}
+	return cli.Failf("%s\n%w", summary, errors.Join(errs...))
+}
+
+// LeaderOf is the address of the leader of a group, or else of another member that runs it.
+func LeaderOf(answers []overview.Answer, group uint64) (address string, leads bool) {
+	for i := range answers {
+		g := answers[i].Group(group)
+		if g == nil || !IsMember(&g.Membership, answers[i].Member.ID) {
+			continue
+		}
+		if g.Role == "leader" {
+			return answers[i].Member.Admin, true
+		}
+		address = cmp.Or(address, answers[i].Member.Admin)
+	}
+	return address, false
+}
+
+func IDsOf(members []admin.Member) []uint64 {
+	list := []uint64{} // in JSON no null
+	for _, m := range members {
+		list = append(list, m.ID)
+	}
+	return list
+}
+
+func IsMember(membership *admin.Membership, id uint64) bool {
+	m, _ := membership.Find(id)
+	return m != nil
+}
