@@ -23,8 +23,8 @@ type TLS struct {
 // Enabled reports whether there is TLS at all.
 func (t TLS) Enabled() bool { return t.Cert != "" }
 
-// Of returns the settings for one node, with {id} replaced and defaults filled in.
-func (t TLS) Of(id uint64) TLS {
+// ForNode returns the settings for one node, with {id} replaced and defaults filled in.
+func (t TLS) ForNode(id uint64) TLS {
 	d := defaultTLS()
 	t.Peers, t.Clients = cmp.Or(t.Peers, d.Peers), cmp.Or(t.Clients, d.Clients)
 	t.Operators = cmp.Or(t.Operators, d.Operators)
@@ -67,7 +67,7 @@ func (l *loader) checkCertificates() {
 		return
 	}
 	id := l.config.Node.ID
-	t := l.config.TLS.Of(id)
+	t := l.config.TLS.ForNode(id)
 	_, err := certs.Load(certs.Files{Cert: t.Cert, Key: t.Key, CA: t.CA}, certs.NodeName(l.config.Cluster.ID, id))
 	if p, ok := errors.AsType[*certs.Problem](err); ok {
 		l.report(child(tlsTable, p.Key), p.Reason, p.Want)

@@ -50,11 +50,6 @@ func (n *Node) Cluster() ClusterInfo {
 // backup or recovered without its quorum. Nodes of other generations are refused.
 func (n *Node) Generation() string { return string(n.drive.Identity().Cluster.Generation) }
 
-// MeetsNamesake reports whether this node rejects its clients because of a conflict with another cluster.
-//
-// Deprecated: Use the Conflict of [Node.Cluster].
-func (n *Node) MeetsNamesake() bool { return n.Cluster().Conflict != "" }
-
 // BeganApart returns the members at whose configured address this node has last found a node of another cluster with the same
 // ClusterID and generation, each with the incarnation of that node.
 //

@@ -13,8 +13,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Difference says how another member's replica differs from this one. It does not say which of the two is right.
-type Difference struct {
+// Divergence says how another member's replica differs from this one. It does not say which of the two is right.
+type Divergence struct {
 	Member uint64
 	Found  time.Time // when this node noticed it
 	Index  uint64    // the first entry at which the two are known to differ
@@ -136,7 +136,7 @@ func (g *Group) judge(peer uint64, of pairing, own, other *checksums) {
 		d := c.difference(peer)
 		detail := fmt.Sprintf("nodes %d and %d differ in %s: %s", g.node.options.ID, d.Member, d.What, differenceAdvice)
 		g.log.Error("replicas differ", "peer", peer, "detail", detail)
-		g.emit(Event{Kind: ReplicasDiffer, Peer: peer, Index: d.Index, Detail: detail})
+		g.emit(Event{Kind: ReplicasDiverged, Peer: peer, Index: d.Index, Detail: detail})
 	case differed && !c.differs():
 		g.log.Info("replicas agree again", "peer", peer)
 	}
@@ -240,13 +240,13 @@ func (s *stateSum) fieldsUnlike(other *stateSum) string {
 	return " (" + strings.Join(names, ", ") + ")"
 }
 
-func (c *comparison) difference(peer uint64) Difference {
+func (c *comparison) difference(peer uint64) Divergence {
 	answer := c.answer
 	if c.state.index != 0 && c.excused.index != 0 && (answer.index == 0 || c.excused.index < answer.index) {
 		answer = c.excused
 	}
 	first := cmp.Or(answer, c.state)
-	d := Difference{Member: replicaid.Member(peer), Found: c.found, Index: first.index, What: first.what}
+	d := Divergence{Member: replicaid.Member(peer), Found: c.found, Index: first.index, What: first.what}
 	if answer.index != 0 && c.state.index != 0 {
 		d.Index, d.What = min(answer.index, c.state.index), answer.what+" and "+c.state.what
 	}
@@ -262,9 +262,9 @@ func (c *checks) forget(left []uint64) {
 	}
 }
 
-// Differences returns the members whose replica is known to differ from this one, by id. A difference ends when one of the two
+// Divergences returns the members whose replica is known to differ from this one, by id. A difference ends when one of the two
 // restarts or leaves the group, and a difference of the states also when they are found equal again.
-func (g *Group) Differences() (list []Difference) {
+func (g *Group) Divergences() (list []Divergence) {
 	g.checks.mu.Lock()
 	defer g.checks.mu.Unlock()
 	for peer := range g.checks.mu.peers {
@@ -272,14 +272,14 @@ func (g *Group) Differences() (list []Difference) {
 			list = append(list, c.difference(peer))
 		}
 	}
-	slices.SortFunc(list, func(a, b Difference) int { return cmp.Compare(a.Member, b.Member) })
+	slices.SortFunc(list, func(a, b Divergence) int { return cmp.Compare(a.Member, b.Member) })
 	return list
 }
 
 // differing is Status.Differs.
 func (g *Group) differing() string {
 	var parts []string
-	for _, d := range g.Differences() {
+	for _, d := range g.Divergences() {
 		parts = append(parts, fmt.Sprintf("from node %d in %s", d.Member, d.What))
 	}
 	if len(parts) == 0 {

@@ -86,12 +86,12 @@ var (
 	// ErrRefused: the others know this member with another data directory. They may be another cluster with the same id: see
 	// [ClusterInfo].
 	ErrRefused = drive.ErrRefused
-	// ErrNewDisk: this node has lost its log, or the end of it, and has not fully rejoined the group
+	// ErrRejoining: this node has lost its log, or the end of it, and has not fully rejoined the group
 	// yet. It rejoins by itself, unless the error's text says what an operator has to do. While the node
 	// waits to become a learner, the error also matches ErrRefused if the cluster expects the member at
 	// this address, and ErrNotAdded otherwise. Once the node is a learner it serves calls, and only
 	// Ready returns this error.
-	ErrNewDisk = drive.ErrNewDisk
+	ErrRejoining = drive.ErrNewDisk
 )
 
 // NotLeaderError says that a request for the leader reached a node that does not lead. Not applied.
@@ -173,7 +173,7 @@ type Advice struct {
 //	ErrSessionExpired  no        no, not even under another sequence
 //	ErrSequenceTooOld  perhaps   no
 //	ErrSessionFull     no        yes, the same sequence   anyone, later
-//	ErrNotAdded, ErrRemoved, ErrRefused, ErrNewDisk
+//	ErrNotAdded, ErrRemoved, ErrRefused, ErrRejoining
 //	                   no        yes                      another node
 //	ErrConflict, ErrInvalidChange
 //	                   no        of no use

@@ -53,7 +53,7 @@ var advised = map[string]struct {
 	"ErrNotAdded":       {node.ErrNotAdded, elsewhere},
 	"ErrRemoved":        {node.ErrRemoved, elsewhere},
 	"ErrRefused":        {node.ErrRefused, elsewhere},
-	"ErrNewDisk":        {node.ErrNewDisk, elsewhere},
+	"ErrRejoining":      {node.ErrRejoining, elsewhere},
 	"ChangeError":       {&node.ChangeError{Err: node.ErrNoQuorum}, later},
 	"ErrUnknown":        {node.ErrUnknown, node.Advice{Outcome: node.Unknown}},
 	"NotLeaderError": {&node.NotLeaderError{Leader: 3},
@@ -117,7 +117,7 @@ func exportedErrors(t *testing.T) map[string]bool {
 	}
 	names := map[string]bool{}
 	for _, name := range files {
-		if strings.HasSuffix(name, "_test.go") {
+		if strings.HasSuffix(name, "_test.go") || name == "deprecated.go" { // that file has only aliases
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)

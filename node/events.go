@@ -18,12 +18,12 @@ const (
 	// MembershipChanged: the configuration of the entry at Index is in force; Detail lists it.
 	MembershipChanged EventKind = "membership_changed"
 
-	// SnapshotCut: this node has written a snapshot up to Index. It has Bytes and took Took, of which
+	// SnapshotCreated: this node has written a snapshot up to Index. It has Bytes and took Took, of which
 	// the state machine was paused for Stood.
-	SnapshotCut EventKind = "snapshot_cut"
-	// SnapshotPutOff: a snapshot has been due on this node for an election timeout, and waits for the
+	SnapshotCreated EventKind = "snapshot_cut"
+	// SnapshotDeferred: a snapshot has been due on this node for an election timeout, and waits for the
 	// reason in Detail.
-	SnapshotPutOff EventKind = "snapshot_put_off"
+	SnapshotDeferred EventKind = "snapshot_put_off"
 	// SnapshotSent: Peer has made the snapshot up to Index durable.
 	SnapshotSent EventKind = "snapshot_sent"
 	// SnapshotReceived: the snapshot up to Index came from Peer and is durable here.
@@ -34,29 +34,25 @@ const (
 	// why. It is retried.
 	SnapshotFailed EventKind = "snapshot_failed"
 
-	// DamageFound: the group's log or a snapshot of it cannot be read; Detail says where.
-	DamageFound EventKind = "damage_found"
-	// DamageMended: the entries missing from the log up to Index were fetched from Peer.
-	DamageMended EventKind = "damage_mended"
+	// CorruptionDetected: the group's log or a snapshot of it cannot be read; Detail says where.
+	CorruptionDetected EventKind = "damage_found"
+	// CorruptionRepaired: the entries missing from the log up to Index were fetched from Peer.
+	CorruptionRepaired EventKind = "damage_mended"
 	// LogReset: this node has started a new log and rejoins as the same member, first as a learner;
 	// Detail says why.
 	LogReset EventKind = "log_renewed"
-	// Deprecated: Use LogReset.
-	//
-	//go:fix inline
-	LogRenewed = LogReset
 	// GroupFenced is not reported any more: see LogReset.
 	GroupFenced EventKind = "group_fenced"
 	// GroupUnfenced is not reported any more.
 	GroupUnfenced EventKind = "group_unfenced"
 	// DiskFull: this node accepts no commands until its disk has room.
 	DiskFull EventKind = "disk_full"
-	// DiskRoom: there is room again.
-	DiskRoom EventKind = "disk_room"
+	// DiskSpaceAvailable: there is room again.
+	DiskSpaceAvailable EventKind = "disk_room"
 	// DiskHung: a sync of the log has been under way for Took; leaderships go to members with faster disks.
 	DiskHung EventKind = "disk_hung"
-	// DiskReturned: that sync has returned.
-	DiskReturned EventKind = "disk_returned"
+	// DiskRecovered: that sync has returned.
+	DiskRecovered EventKind = "disk_returned"
 	// SlowStage: one step of a stage took Took, which is longer than Options.SlowStage. Detail names the
 	// stage: [StageApply], [StageLog] or [StageLoop].
 	SlowStage EventKind = "slow_stage"
@@ -68,9 +64,9 @@ const (
 	// GroupStopped: the group was stopped on purpose.
 	GroupStopped EventKind = "group_stopped"
 
-	// ReplicasDiffer: the state machines of Peer and of this node have answered a command differently, or
+	// ReplicasDiverged: the state machines of Peer and of this node have answered a command differently, or
 	// have different states, at Index; Detail says what differs and what to do.
-	ReplicasDiffer EventKind = "replicas_differ"
+	ReplicasDiverged EventKind = "replicas_differ"
 
 	// PeerUp: the connections to Peer are established.
 	PeerUp EventKind = "peer_up"

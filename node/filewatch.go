@@ -105,9 +105,9 @@ func (n *Node) prepareRescue() error {
 	return vfs.OS{}.MkdirAll(n.path(snapDir))
 }
 
-// SnapshotsDenied returns an error if a snapshot has failed and the directory for snapshots still cannot be written.
+// SnapshotDirError returns an error if a snapshot has failed and the directory for snapshots still cannot be written.
 // The node serves meanwhile, but its log only grows.
-func (n *Node) SnapshotsDenied() error {
+func (n *Node) SnapshotDirError() error {
 	if err := n.files.denied.Load(); err != nil {
 		return *err
 	}
@@ -119,7 +119,7 @@ func (n *Node) SnapshotsDenied() error {
 func (n *Node) checkSnapshots() {
 	for _, g := range n.Groups() {
 		s := &g.drive.Snapshots
-		if m := s.Newest(); g.state == nil && m != nil && n.snaps.IsGone(*m) && s.Newest() == m && !g.drive.GroupRemoved.Load() {
+		if m := s.Newest(); g.state == nil && m != nil && n.snaps.IsMissing(*m) && s.Newest() == m && !g.drive.GroupRemoved.Load() {
 			g.log.Warn("the newest snapshot was deleted: taking another", "index", m.Index)
 			g.drive.GiveUpLog()
 		}

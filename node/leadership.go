@@ -47,9 +47,9 @@ func (n *Node) Drain(ctx context.Context) error {
 	}
 }
 
-// Transfer moves the leadership of the group to a voter, and returns nil when that voter leads. It may be called on any node.
+// TransferLeadership moves the leadership of the group to a voter, and returns nil when that voter leads. It may be called on any node.
 // ErrTransferFailed says that the voter did not take over, ErrInvalidChange that the node is no voter.
-func (g *Group) Transfer(ctx context.Context, to uint64) error {
+func (g *Group) TransferLeadership(ctx context.Context, to uint64) error {
 	confirm, handed := false, false
 	for {
 		a, leader, err := g.askLeader(ctx, controlRequest{Ask: askLook, Confirm: confirm})

@@ -22,7 +22,7 @@ const (
 	transfersMax = 8
 )
 
-// Change changes the membership and returns the new one when the change is complete. Otherwise a [ChangeError] says why
+// ChangeMembership changes the membership and returns the new one when the change is complete. Otherwise a [ChangeError] says why
 // it is not, and how far it got. It may be called on any node, and continues when the leader changes. Parts of the
 // change that are already true are skipped.
 //
@@ -32,7 +32,7 @@ const (
 //
 // With a Version the change is refused with ErrConflict if the membership has changed since. A concurrent change is
 // taken into account, unless it contradicts this one: that is ErrConflict as well.
-func (g *Group) Change(ctx context.Context, c Change, progress func(ChangeProgress)) (Membership,
+func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(ChangeProgress)) (Membership,
 	error) {
 	o := &operation{group: g, asked: c, report: progress, seen: map[uint64]bool{}, runs: map[uint64]uint64{},
 		close: map[uint64]time.Time{}}

@@ -16,8 +16,8 @@ import (
 // commands to a peer when they connect.
 type programs struct {
 	node *Node
-	// elsewhere is what KnownElsewhere returns, by command; it is replaced as a whole. nil = all know the same.
-	elsewhere atomic.Pointer[map[string][]Program]
+	// elsewhere is what CommandMismatches returns, by command; it is replaced as a whole. nil = all know the same.
+	elsewhere atomic.Pointer[map[string][]CommandMismatch]
 	heard     chan struct{} // closed when all members have announced, or the wait has timed out
 	once      sync.Once     // closes heard
 	mu        struct {
@@ -36,8 +36,8 @@ type announcement struct {
 	extraSessions bool // see controlRequest.ExtraSessions
 }
 
-// Program is what another member's program knows of a command.
-type Program struct {
+// CommandMismatch is what another member's program knows of a command.
+type CommandMismatch struct {
 	Member  uint64
 	IsKnown bool
 	Form    string // as in Options.Commands
@@ -104,7 +104,7 @@ func (p *programs) update() {
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.mu.announced, p.isObsolete)
 	p.node.drive.ExtraSessions.Store(int32(p.extraSessionsLocked(members, speaks)))
-	elsewhere := map[string][]Program{}
+	elsewhere := map[string][]CommandMismatch{}
 	for name, own := range p.node.options.Commands {
 		for _, id := range members {
 			t, hasTold := p.mu.announced[id]
@@ -112,14 +112,14 @@ func (p *programs) update() {
 				continue // an old version that knows the command, or not heard since this node started
 			}
 			if form, ok := t.commands[name]; !ok || form != own {
-				elsewhere[name] = append(elsewhere[name], Program{replicaid.Member(id), ok, form})
+				elsewhere[name] = append(elsewhere[name], CommandMismatch{replicaid.Member(id), ok, form})
 			}
 		}
 	}
 	for _, id := range members {
 		for name, form := range p.mu.announced[id].commands {
 			if _, known := p.node.options.Commands[name]; !known {
-				elsewhere[name] = append(elsewhere[name], Program{replicaid.Member(id), true, form})
+				elsewhere[name] = append(elsewhere[name], CommandMismatch{replicaid.Member(id), true, form})
 			}
 		}
 	}
@@ -130,7 +130,7 @@ func (p *programs) update() {
 	p.elsewhere.Store(&elsewhere)
 }
 
-// KnownElsewhere returns the other members whose program differs from this one in a command. For a
+// CommandMismatches returns the other members whose program differs from this one in a command. For a
 // command in Options.Commands, those are the members that do not know it or know it in another form; for
 // any other command, the members that know it. Usually there are none, and the call is almost free.
 // Shortly after the node's start it waits a moment, or until ctx ends, for members that have not
@@ -138,7 +138,7 @@ func (p *programs) update() {
 //
 // A node whose version of Connect announces nothing is taken to know exactly the commands whose form is
 // empty. A member that this node has not heard from since its start is taken to know every command.
-func (n *Node) KnownElsewhere(ctx context.Context, command string) []Program {
+func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandMismatch {
 	select {
 	case <-n.programs.heard:
 	default:
@@ -151,7 +151,7 @@ func (n *Node) KnownElsewhere(ctx context.Context, command string) []Program {
 }
 
 // Unconfirmed returns the other members that have not announced that they know a command, in ascending order. Unlike
-// [Node.KnownElsewhere] it includes those that this node has not heard from since its start, and does not wait.
+// [Node.CommandMismatches] it includes those that this node has not heard from since its start, and does not wait.
 func (n *Node) Unconfirmed(command string) []uint64 {
 	members, p := n.registry.members(), n.programs
 	p.mu.Lock()
@@ -162,8 +162,8 @@ func (n *Node) Unconfirmed(command string) []uint64 {
 	}))))
 }
 
-// KnowsPrograms reports whether KnownElsewhere returns without waiting for other members.
-func (n *Node) KnowsPrograms() bool {
+// PeerCommandsKnown reports whether CommandMismatches returns without waiting for other members.
+func (n *Node) PeerCommandsKnown() bool {
 	select {
 	case <-n.programs.heard:
 		return true

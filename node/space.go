@@ -173,14 +173,14 @@ type DiskShortage int
 
 // The levels of a DiskShortage.
 const (
-	// DiskAmple: the disk has room for all that the node would like to keep.
-	DiskAmple = DiskShortage(drive.NoShortage)
-	// DiskTight: each group keeps one snapshot instead of two, and only the log after it. All commands are accepted.
-	DiskTight = DiskShortage(drive.Tight)
-	// DiskOnlySmall: as a leader the node refuses commands above 1 KiB with ErrDiskFull. Smaller ones can delete data.
-	DiskOnlySmall = DiskShortage(drive.OnlySmall)
-	// DiskNoCommands: as a leader the node refuses all commands with ErrDiskFull. See [Node.ReleaseDiskReserve].
-	DiskNoCommands = DiskShortage(drive.NoCommands)
+	// DiskOK: the disk has room for all that the node would like to keep.
+	DiskOK = DiskShortage(drive.NoShortage)
+	// DiskLow: each group keeps one snapshot instead of two, and only the log after it. All commands are accepted.
+	DiskLow = DiskShortage(drive.Tight)
+	// DiskSmallWritesOnly: as a leader the node refuses commands above 1 KiB with ErrDiskFull. Smaller ones can delete data.
+	DiskSmallWritesOnly = DiskShortage(drive.OnlySmall)
+	// DiskReadOnly: as a leader the node refuses all commands with ErrDiskFull. See [Node.ReleaseDiskReserve].
+	DiskReadOnly = DiskShortage(drive.NoCommands)
 )
 
 var shortageNames = [...]string{"ample", "tight", "only_small", "no_commands"}
@@ -192,9 +192,9 @@ func (s DiskShortage) String() string { return shortageNames[s] }
 func (n *Node) DiskShortage() DiskShortage { return DiskShortage(n.drive.Disk.Shortage()) }
 
 // ReleaseDiskReserve lets commands use half of the space that this node has kept back by refusing them, so that clients can
-// delete data. Stop the clients that add data first. It does nothing below DiskOnlySmall.
+// delete data. Stop the clients that add data first. It does nothing below DiskSmallWritesOnly.
 func (n *Node) ReleaseDiskReserve() {
-	if n.DiskShortage() < DiskOnlySmall {
+	if n.DiskShortage() < DiskSmallWritesOnly {
 		return
 	}
 	k := n.space
@@ -204,9 +204,9 @@ func (n *Node) ReleaseDiskReserve() {
 	k.check(false)
 }
 
-// EndedFiles returns the directories in which this node keeps the files of a log that it has given up, and their total size.
+// AbandonedFiles returns the directories in which this node keeps the files of a log that it has given up, and their total size.
 // The node never reads them, and they can be deleted once it is ready.
-func (n *Node) EndedFiles() (dirs []string, bytes int64) {
+func (n *Node) AbandonedFiles() (dirs []string, bytes int64) {
 	for _, part := range []string{walDir, snapDir, stateDir} {
 		beside, inside := n.endedPaths(part)
 		for _, dir := range []string{beside, inside} {

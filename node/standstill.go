@@ -12,6 +12,6 @@ func (s groupEnvironment) SendPermitNote(to uint64, note drive.PermitNote) {
 	}
 }
 
-// StandsStill reports whether the state machine of this node is writing a snapshot and applies nothing. The node answers no
+// BlockedBySnapshot reports whether the state machine of this node is writing a snapshot and applies nothing. The node answers no
 // reads from its own state meanwhile, so reads at [AtLeast], and at [Stale] for any age, are quicker on another node.
-func (g *Group) StandsStill() bool { return g.drive.StandstillFor() != 0 }
+func (g *Group) BlockedBySnapshot() bool { return g.drive.StandstillFor() != 0 }

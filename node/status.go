@@ -23,15 +23,15 @@ type Status struct {
 	Inflight int64  `json:"inflight"`         // commands admitted and not finished
 	Resting  bool   `json:"resting"`          // quiesced: idle, and costs nothing until the next request
 	Failed   string `json:"failed,omitempty"` // why the group stopped on this node
-	// Differs says which members differ from this one, and what to do: see [Group.Differences].
+	// Differs says which members differ from this one, and what to do: see [Group.Divergences].
 	Differs string `json:"differs,omitempty"`
 	// Absent says why this node is not a member of the group, and what to do: it was removed, it is
 	// refused, or it waits to be added. Ready returns the same as an error.
 	Absent string `json:"absent,omitempty"`
 }
 
-// Transfers returns the snapshots of the group that are being sent or received.
-func (g *Group) Transfers() []SnapshotTransfer { return g.snapshots.inFlight.list() }
+// SnapshotTransfers returns the snapshots of the group that are being sent or received.
+func (g *Group) SnapshotTransfers() []SnapshotTransfer { return g.snapshots.inFlight.list() }
 
 // Applied returns the index up to which this node has applied the log.
 func (g *Group) Applied() uint64 { return g.drive.Applier.Applied() }
@@ -89,7 +89,7 @@ func (g *Group) Ready() error {
 	if d.Failure() != nil {
 		return fmt.Errorf("group %d: %w", g.id, d.StopError())
 	}
-	if err := d.Absence(); errors.Is(err, ErrNewDisk) && g.node.Generation() != "" {
+	if err := d.Absence(); errors.Is(err, ErrRejoining) && g.node.Generation() != "" {
 		return fmt.Errorf("%w; if the cluster was just restored and has no leader, restore this node from the same backup too", err)
 	} else if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (g *Group) Ready() error {
 	if since := d.Applier.Hangs(); since != 0 {
 		return fmt.Errorf("group %d: the state machine has not returned for %v", g.id, since)
 	}
-	if g.StandsStill() {
+	if g.BlockedBySnapshot() {
 		return fmt.Errorf("group %d: %w", g.id, errStandsStill)
 	}
 	if d.Leaderless() {

@@ -83,9 +83,9 @@ func (t Tracking) ChangedAll() {
 	}
 }
 
-// Matches reports whether a text fits a pattern of Redis, as PSUBSCRIBE and KEYS take them: * is any text, ? any byte, [a-c] and [^a-c]
+// MatchGlob reports whether a text fits a pattern of Redis, as PSUBSCRIBE and KEYS take them: * is any text, ? any byte, [a-c] and [^a-c]
 // one byte of a class or not of it, and a backslash quotes the next byte.
-func Matches(pattern, text string) bool { return announce.Matches(pattern, text) }
+func MatchGlob(pattern, text string) bool { return announce.Matches(pattern, text) }
 
 // announcing connects a state to the hub if it has something to announce. m is the machine around the state.
 func announcing(m statemachine.Machine, state any, hub *announce.Hub, group uint64) statemachine.Machine {

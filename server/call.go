@@ -140,9 +140,9 @@ func (s *Server) Snapshot(ctx context.Context) error {
 	return err
 }
 
-// Leading reports whether this node leads the first group. Leadership may end at any moment, so use it to choose which
+// IsLeader reports whether this node leads the first group. Leadership may end at any moment, so use it to choose which
 // node does some work, and not as a lock. For a lock, use a command of the service.
-func (s *Server) Leading() bool { return s.backend.First.Leader() == s.backend.Config.Node.ID }
+func (s *Server) IsLeader() bool { return s.backend.First.Leader() == s.backend.Config.Node.ID }
 
 // WaitReady waits until the node serves clients, as /readyz reports it. If ctx ends first, the error says why the node
 // is not ready. It fails at once if the node or its service has failed, or the server is closed.

@@ -69,10 +69,10 @@ func (s CommandSpec) Allocates(estimate func(Command) int64) CommandSpec {
 	return s
 }
 
-// Later marks a command that the first release of the service did not have. Some versions of Connect do not report
+// RequiresUpgrade marks a command that the first release of the service did not have. Some versions of Connect do not report
 // which commands their programs know. During an upgrade from such a version the command is refused until every node
 // runs the new program, because it would stop the service on an old one.
-func (s CommandSpec) Later() CommandSpec {
+func (s CommandSpec) RequiresUpgrade() CommandSpec {
 	s.spec.IsLater = true
 	return s
 }
@@ -81,7 +81,7 @@ func (s CommandSpec) Later() CommandSpec {
 // So a command can gain arguments, while calls of the older command in the log keep their meaning.
 func (s CommandSpec) Extends(older string) CommandSpec {
 	s.spec.Extends = strings.ToLower(older)
-	return s.Later()
+	return s.RequiresUpgrade()
 }
 
 // When narrows [CommandSpec.Extends] to the calls for which takes returns true. The two commands may then be of different kinds, so
@@ -102,7 +102,7 @@ func (s CommandSpec) When(takes func(Command) bool) CommandSpec {
 // The node adds it if needs returns true for the names of the transaction's commands, and all members have announced that they know it.
 // Other transactions, such as those of earlier releases in the log, are applied without it. needs may be called concurrently.
 func AroundTransaction(name string, needs func(names []string) bool) CommandSpec {
-	s := Write(name, -2).Later().Frees() // the other commands decide whether the transaction may grow the state
+	s := Write(name, -2).RequiresUpgrade().Frees() // the other commands decide whether the transaction may grow the state
 	s.spec.Encloses = new(commands.EnclosesFunc(needs))
 	return s
 }

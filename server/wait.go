@@ -9,20 +9,20 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Waits declares a command that may wait for a change of the state, as BLPOP does; see [NothingYet].
+// Waits declares a command that may wait for a change of the state, as BLPOP does; see [WouldBlock].
 //
-// It implies [CommandSpec.Later]. Do not add it to a command that an earlier release of the service had: during the upgrade the
+// It implies [CommandSpec.RequiresUpgrade]. Do not add it to a command that an earlier release of the service had: during the upgrade the
 // replicas would answer differently. Declare a new command, with [CommandSpec.Extends] if it should keep the name.
 func (s CommandSpec) Waits() CommandSpec {
 	s.spec.Waits = true
-	return s.Later()
+	return s.RequiresUpgrade()
 }
 
-// NothingYet returns the error with which Apply or Query says that a command has to wait. The command must be declared with
+// WouldBlock returns the error with which Apply or Query says that a command has to wait. The command must be declared with
 // [CommandSpec.Waits], and must not have changed anything:
 //
 //	if _, isHeld := s.holders[name]; isHeld {
-//		return nil, server.NothingYet(timeout, false, name)
+//		return nil, server.WouldBlock(timeout, false, name)
 //	}
 //
 // The node that has the client runs the command again when the [statemachine.Versioner] of the state reports another version for one of
@@ -30,14 +30,14 @@ func (s CommandSpec) Waits() CommandSpec {
 // arrived, the client gets final as the answer, which may be an error. A timeout of 0 never passes, and a negative one has passed.
 //
 // Only clients of the Redis protocol wait, and not inside a transaction. All others get final at once.
-func NothingYet(timeout time.Duration, final any, keys ...string) error {
+func WouldBlock(timeout time.Duration, final any, keys ...string) error {
 	return &nothingYet{timeout: timeout, final: final, keys: keys}
 }
 
-// RetryWith returns an error of [NothingYet] after which the command is tried again with other arguments. With them a command
+// RetryWith returns an error of [WouldBlock] after which the command is tried again with other arguments. With them a command
 // remembers what its first attempt has seen. A read of the lines that are added to a log from now on says:
 //
-//	return nil, server.RetryWith(server.NothingYet(timeout, nil, name), name, strconv.Itoa(len(s.logs[name])))
+//	return nil, server.RetryWith(server.WouldBlock(timeout, nil, name), name, strconv.Itoa(len(s.logs[name])))
 //
 // The command with these arguments must have nothing yet either, and they must fit its arity. Any other error is returned as it is.
 // Like [CommandSpec.Waits], this is not for a command that an earlier release of the service had.
@@ -49,8 +49,8 @@ func RetryWith(err error, args ...string) error {
 	return &nothingYet{yet.timeout, yet.final, yet.keys, NewCommand("", args...).words.Args}
 }
 
-// FinalAnswer returns the final answer in an error of [NothingYet]. It is for a command that runs others and must not wait, such as a script.
-func FinalAnswer(err error) (final any, ok bool) {
+// TimeoutResponse returns the final answer in an error of [WouldBlock]. It is for a command that runs others and must not wait, such as a script.
+func TimeoutResponse(err error) (final any, ok bool) {
 	yet, ok := errors.AsType[*nothingYet](err)
 	if !ok {
 		return nil, false

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// IsGone reports whether the file of a snapshot does not exist. The store does not notice when another program deletes one.
-func (s *Store) IsGone(m Manifest) bool {
+// IsMissing reports whether the file of a snapshot does not exist. The store does not notice when another program deletes one.
+func (s *Store) IsMissing(m Manifest) bool {
 	_, err := os.Stat(filepath.Join(s.dir, m.identity().name()))
 	return errors.Is(err, fs.ErrNotExist)
 }

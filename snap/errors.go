@@ -23,10 +23,10 @@ var (
 	ErrMismatch = errors.New("snap: body does not match its manifest")
 )
 
-// DamageError reports a snapshot file that is truncated, corrupted or unreadable. It is returned by Load,
+// CorruptionError reports a snapshot file that is truncated, corrupted or unreadable. It is returned by Load,
 // OpenFile, File and Reader. No part of the file may be used. The file stays on disk, but the store no longer
 // lists it; the caller uses an older snapshot or asks another node for one.
-type DamageError struct {
+type CorruptionError struct {
 	// File is the path of the damaged file.
 	File string
 	// Offset is the byte of the file at which the damaged part begins, or -1 if that is unknown.
@@ -37,7 +37,7 @@ type DamageError struct {
 	Expected, Found string
 }
 
-func (e *DamageError) Error() string {
+func (e *CorruptionError) Error() string {
 	place := ""
 	if e.Offset >= 0 {
 		place = fmt.Sprintf(" at offset %d", e.Offset)
@@ -46,13 +46,13 @@ func (e *DamageError) Error() string {
 		e.File, place, e.What, e.Expected, e.Found)
 }
 
-// readErrorToDamage turns the operating system's error for a failed read into a DamageError, because the
+// readErrorToDamage turns the operating system's error for a failed read into a CorruptionError, because the
 // content of a bad sector is lost just as if it were corrupted. It returns other errors unchanged.
 func readErrorToDamage(file string, err error) error {
 	if _, ok := errors.AsType[syscall.Errno](err); !ok {
 		return err
 	}
-	return &DamageError{File: file, Offset: -1, What: "file", Expected: "one that can be read", Found: err.Error()}
+	return &CorruptionError{File: file, Offset: -1, What: "file", Expected: "one that can be read", Found: err.Error()}
 }
 
 // WriteError reports that a snapshot file could not be written. It is returned by Write, Commit and Receive.

@@ -11,10 +11,10 @@ import (
 
 // RemoveBefore removes the snapshots of a group that end before index, including damaged ones. A snapshot that
 // is open is no longer listed, and is removed when its last Reader or File is closed.
-func (s *Store) RemoveBefore(group, index uint64) error { return s.RemoveBeforeBut(group, index) }
+func (s *Store) RemoveBefore(group, index uint64) error { return s.RemoveBeforeExcept(group, index) }
 
-// RemoveBeforeBut is RemoveBefore, but keeps the snapshots at the indexes in except.
-func (s *Store) RemoveBeforeBut(group, index uint64, except ...uint64) error {
+// RemoveBeforeExcept is RemoveBefore, but keeps the snapshots at the indexes in except.
+func (s *Store) RemoveBeforeExcept(group, index uint64, except ...uint64) error {
 	victims := s.entries(group, func(id identity) bool {
 		return id.index < index && !slices.Contains(except, id.index)
 	})
@@ -136,9 +136,9 @@ func (s *Store) unpin(e *entry) error {
 	return s.removeLocked([]*entry{e})
 }
 
-// markDamaged stops listing a file if err is a *DamageError.
+// markDamaged stops listing a file if err is a *CorruptionError.
 func (s *Store) markDamaged(e *entry, err error) {
-	damage, ok := errors.AsType[*DamageError](err)
+	damage, ok := errors.AsType[*CorruptionError](err)
 	if !ok {
 		return
 	}

@@ -46,16 +46,16 @@ type Writer struct {
 	chunks        uint64   // chunks in the database
 	bytes         uint64   // length of the stream so far
 	err           error    // returned by later calls: the first error, or ErrFinished
-	syncEachBatch bool     // see SyncAlong
+	syncEachBatch bool     // see SyncIncrementally
 }
 
-// pauseMax bounds the pause after each batch with SyncAlong.
+// pauseMax bounds the pause after each batch with SyncIncrementally.
 const pauseMax = 500 * time.Millisecond
 
-// SyncAlong makes Write sync each full batch, and then pause four times as long as the batch took, to leave
+// SyncIncrementally makes Write sync each full batch, and then pause four times as long as the batch took, to leave
 // disk and processor to the commands. Use it for snapshots that are written while commands run: one large sync
 // at the end would block other syncs, including those of the log.
-func (w *Writer) SyncAlong() { w.syncEachBatch = true }
+func (w *Writer) SyncIncrementally() { w.syncEachBatch = true }
 
 // Create starts a snapshot. It does no I/O; the file is created after the first 4 MiB or at Commit. It returns
 // [ErrInvalid] for a meta that does not fit into a manifest.
@@ -73,7 +73,7 @@ func (s *Store) Create(meta Meta) (*Writer, error) {
 // newChunk makes a chunk without data; it grows with what is written to it.
 func newChunk() []byte { return make([]byte, chunkCRCBytes, 4<<10) }
 
-// Write appends a copy of p to the stream, and writes to the file every 4 MiB. Without SyncAlong it waits for
+// Write appends a copy of p to the stream, and writes to the file every 4 MiB. Without SyncIncrementally it waits for
 // the disk only once, for a small sync when the file is created. It returns a [*WriteError], after which the
 // Writer is finished.
 func (w *Writer) Write(p []byte) (int, error) {

@@ -140,7 +140,7 @@ func (c *Command[S, A, R]) Start(ctx context.Context, starter Starter, args A) (
 		if err != nil {
 			return answer, err
 		}
-		return c.Answer(encoded)
+		return c.DecodeResponse(encoded)
 	}
 }
 
@@ -178,9 +178,9 @@ func (c *Command[S, A, R]) request(command []byte) Request {
 	return Request{Command: command, IsRead: c.declaration.IsRead, declaration: c.declaration}
 }
 
-// Answer decodes an answer that a [Caller] has returned. Its strings may share the memory of encoded, which must not
+// DecodeResponse decodes an answer that a [Caller] has returned. Its strings may share the memory of encoded, which must not
 // change afterwards.
-func (c *Command[S, A, R]) Answer(encoded []byte) (R, error) {
+func (c *Command[S, A, R]) DecodeResponse(encoded []byte) (R, error) {
 	scratch := c.scratch.Get().(*scratch[A, R])
 	answer, err := c.decode(scratch, encoded)
 	c.scratch.Put(scratch)

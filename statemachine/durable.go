@@ -27,7 +27,7 @@ type Durable interface {
 	// Open opens the state in a directory that is the machine's own, and returns the records as of the last commit, in any
 	// order. It is the first call. In an empty directory the state is that at the beginning of the log, without records.
 	//
-	// If the state is unusable, the error must wrap [ErrDamaged]. The node then moves the directory's content aside,
+	// If the state is unusable, the error must wrap [ErrCorrupt]. The node then moves the directory's content aside,
 	// opens the machine again with an empty directory, and rebuilds the state from a snapshot, a peer or the log. Any
 	// other error, such as a lock held by another process, makes the start fail.
 	Open(dir string) ([]Record, error)
@@ -45,8 +45,8 @@ type Durable interface {
 // Record is a key and a value that a [Durable] machine stores for Connect. Keys are short; a value may be several MiB.
 type Record struct{ Key, Value []byte }
 
-// ErrDamaged is wrapped by the error of [Durable.Open] when the state in the directory is unusable.
-var ErrDamaged = errors.New("statemachine: the state on disk is damaged")
+// ErrCorrupt is wrapped by the error of [Durable.Open] when the state in the directory is unusable.
+var ErrCorrupt = errors.New("statemachine: the state on disk is damaged")
 
 // DurableOf returns machine as a [Durable], following any Unwrap() Machine methods. It returns nil if the state is in
 // memory.

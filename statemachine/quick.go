@@ -7,10 +7,10 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// Quicker is an optional capability of a [Durable] machine. View sees only the last commit, so a read that must reflect
+// QuickReader is an optional capability of a [Durable] machine. View sees only the last commit, so a read that must reflect
 // later commands waits for the next commit. A quick read is instead answered by Query, between two commands. That is
 // much cheaper, but a slow read would delay the commands.
-type Quicker interface {
+type QuickReader interface {
 	// Quick reports whether a read is expected to be quick.
 	Quick(query []byte) bool
 }
@@ -39,7 +39,7 @@ func (p *readStreak) record(took time.Duration) {
 	}
 }
 
-// Quick reports whether reads of the same command have been quick so far. Use it to implement [Quicker].
+// Quick reports whether reads of the same command have been quick so far. Use it to implement [QuickReader].
 func (c *Commands[S]) Quick(query []byte) bool {
 	name, _, err := typed.Split(query)
 	if err != nil {

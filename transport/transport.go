@@ -120,10 +120,10 @@ func (t *Transport) SetFallback(id uint64, address string) {
 	}
 }
 
-// SetSearch says that a peer may have moved; "" says that it has not. Whenever a dial of the peer's address fails, the
+// SetAddressHint says that a peer may have moved; "" says that it has not. Whenever a dial of the peer's address fails, the
 // next one goes to the address in its newest handshake, or to this address if there was none. It has no effect on an
 // unknown peer.
-func (t *Transport) SetSearch(id uint64, address string) {
+func (t *Transport) SetAddressHint(id uint64, address string) {
 	if p := (*t.peers.Load())[id]; p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()

@@ -23,7 +23,7 @@ var (
 	ErrClosed = errors.New("wal: log is closed")
 	// ErrInvalid matches the error of a call that contradicts the log: entries that leave a gap or lie before
 	// the mark, an update over a size limit, a repair that does not fit. Nothing was written. The cause is a
-	// bug in the caller or, for Mend, entries from a peer that do not match the log.
+	// bug in the caller or, for Log.Repair, entries from a peer that do not match the log.
 	ErrInvalid = errors.New("wal: invalid argument")
 )
 
@@ -45,9 +45,9 @@ func (e *IdentityError) Error() string {
 		e.Dir, e.Found.NodeID, e.Found.ClusterID, e.Want.NodeID, e.Want.ClusterID)
 }
 
-// DamageError describes a part of the log that was durable and is now lost. Without Options.Repair, Open
-// returns it and changes nothing. Group.Damage returns it for a fenced group.
-type DamageError struct {
+// CorruptionError describes a part of the log that was durable and is now lost. Without Options.Repair, Open
+// returns it and changes nothing. Group.Corruption returns it for a fenced group.
+type CorruptionError struct {
 	// File is the name of the file inside the log's directory, and Offset the first bad byte. File is
 	// empty if the log was lost as a whole, or the damage was found in an earlier run.
 	File   string `json:"file"`
@@ -60,7 +60,7 @@ type DamageError struct {
 	// Floor is the highest index that the group is known to have held durably.
 	Floor uint64 `json:"floor"`
 	// Resume is the index of the first intact entry after the hole, or 0 if there is none. The entries given to
-	// Mend must end with it.
+	// Log.Repair must end with it.
 	Resume uint64 `json:"resume"`
 	// OpenEnd says that entries after Floor may be missing too.
 	OpenEnd bool `json:"open_end,omitempty"`
@@ -73,9 +73,9 @@ type DamageError struct {
 }
 
 // IsHole reports whether intact entries follow the damage, and nothing says that the end is lost too.
-func (e *DamageError) IsHole() bool { return e.Resume != 0 && !e.OpenEnd && e.Rejoined == 0 }
+func (e *CorruptionError) IsHole() bool { return e.Resume != 0 && !e.OpenEnd && e.Rejoined == 0 }
 
-func (e *DamageError) Error() string {
+func (e *CorruptionError) Error() string {
 	where := ""
 	if e.File != "" {
 		where = fmt.Sprintf(" in %s at offset %d", e.File, e.Offset)

@@ -6,12 +6,12 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Mend fills the first hole of a fenced group with entries from a peer. The hole must be followed by intact
+// Repair fills the first hole of a fenced group with entries from a peer. The hole must be followed by intact
 // entries. entries run from Damage().FirstIndex to Damage().Resume inclusive, and the last one must have the
 // same term as the log's entry at Resume: by the log matching property the entries then fit. On return they are
 // durable, and Damage is nil unless there is another hole or the end of the log is lost too. Entries that do
 // not fit return ErrInvalid and change nothing.
-func (l *Log) Mend(group uint64, entries []*raftpb.Entry) error {
+func (l *Log) Repair(group uint64, entries []*raftpb.Entry) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()
 	if err := l.usable(); err != nil {
@@ -52,7 +52,7 @@ func (l *Log) Mend(group uint64, entries []*raftpb.Entry) error {
 
 // Unfence durably lifts the fence of a group that has no hole, and accepts the present end of its log. The
 // caller has made sure that no acknowledgement of later entries counts any more. For a group with intact
-// entries after a hole it returns ErrInvalid: Mend the hole, or append over it.
+// entries after a hole it returns ErrInvalid: Repair the hole, or append over it.
 func (l *Log) Unfence(group uint64) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()

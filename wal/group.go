@@ -12,7 +12,7 @@ import (
 // goroutine, even during Append, and see the result of the last finished Append.
 //
 // A group with a hole (see Damage) appears to end before it: LastIndex is the last entry before the hole.
-// Intact entries after the hole are kept for Mend.
+// Intact entries after the hole are kept for Log.Repair.
 type Group struct {
 	id  uint64
 	log *Log
@@ -32,9 +32,9 @@ type Group struct {
 	// group has not rejoined or has lost something since. damage describes the fence.
 	fenced, openEnd     bool
 	floor, rejoinedTerm uint64
-	damage              *DamageError
+	damage              *CorruptionError
 	// covered is the result of Covered. Only recovery sets it.
-	covered *DamageError
+	covered *CorruptionError
 
 	// Only the appender, or recovery, writes the fields below.
 
@@ -108,18 +108,18 @@ func (g *Group) Term(index uint64) (uint64, error) {
 	return g.index.at(index).term, nil
 }
 
-// Damage is not nil for a group that is fenced: it may not vote, campaign or acknowledge entries
-// up to Floor before Log.Mend or Log.Unfence has lifted the fence. A mark does not lift it, because
+// Corruption is not nil for a group that is fenced: it may not vote, campaign or acknowledge entries
+// up to Floor before Log.Repair or Log.Unfence has lifted the fence. A mark does not lift it, because
 // the floor is only a lower bound of what the group has acknowledged. The fence survives a restart.
-func (g *Group) Damage() *DamageError {
+func (g *Group) Corruption() *CorruptionError {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return g.damage
 }
 
-// Covered is not nil if Open has found damage in the group's log that a snapshot covers. Nothing is lost, and
+// CoveredCorruption is not nil if Open has found damage in the group's log that a snapshot covers. Nothing is lost, and
 // the next Open finds no damage, but the disk has failed to keep what was written.
-func (g *Group) Covered() *DamageError { return g.covered }
+func (g *Group) CoveredCorruption() *CorruptionError { return g.covered }
 
 // termAt returns the term at the mark or at an index that the group has. Only the appender and recovery call
 // it.
@@ -158,7 +158,7 @@ func (g *Group) setFence(raised bool, floor uint64) {
 
 // updateDamage recomputes visible and damage after the index or the fence has changed. A nil cause keeps the
 // previous one. The caller holds mu, or is recovery.
-func (g *Group) updateDamage(cause *DamageError) {
+func (g *Group) updateDamage(cause *CorruptionError) {
 	g.visible = g.index.last
 	hole := g.index.nextMissing(g.index.mark + 1)
 	if hole != 0 {
@@ -168,7 +168,7 @@ func (g *Group) updateDamage(cause *DamageError) {
 		g.damage = nil
 		return
 	}
-	d := DamageError{}
+	d := CorruptionError{}
 	if cause == nil {
 		cause = g.damage
 	}

@@ -8,10 +8,10 @@ import (
 
 // Conditions of a [Frame].
 const (
-	// FrameWhole: every checksum matches.
-	FrameWhole = "whole"
-	// FrameDamaged: it was durable once and does not verify.
-	FrameDamaged = "damaged"
+	// FrameIntact: every checksum matches.
+	FrameIntact = "whole"
+	// FrameCorrupt: it was durable once and does not verify.
+	FrameCorrupt = "damaged"
 	// FrameTorn: it lies after the end of the log and nothing records it as durable. It is a write in progress
 	// or one that a crash has torn, and is not damage.
 	FrameTorn = "torn"
@@ -38,7 +38,7 @@ type Frame struct {
 	Commit   uint64 `json:"commit"`
 	Base     uint64 `json:"base"`
 	BaseTerm uint64 `json:"base_term"`
-	// Condition is FrameWhole, FrameDamaged or FrameTorn, and Problem says more about the latter two.
+	// Condition is FrameIntact, FrameCorrupt or FrameTorn, and Problem says more about the latter two.
 	Condition string `json:"condition"`
 	Problem   string `json:"problem,omitempty"`
 	// Entries are only there if the frame is whole.
@@ -69,12 +69,12 @@ type Report struct {
 	Segments     []SegmentReport `json:"segments"`
 	Groups       []GroupReport   `json:"groups"`
 	// Floor is the newest superblock, nil if none is valid.
-	Floor *FloorReport `json:"floor"`
+	Floor *SuperblockReport `json:"floor"`
 	// Damage has one element for each run of entries that a group lost. It is empty if and only
 	// if Open would take the log without Options.Repair.
-	Damage []*DamageError `json:"damage"`
+	Damage []*CorruptionError `json:"damage"`
 	// BadPlaces are all regions that were durable and do not verify, including the harmless ones.
-	BadPlaces []BadPlace `json:"bad_places"`
+	BadPlaces []CorruptRegion `json:"bad_places"`
 	// Torn is the first frame after the end that is not zero, nil if there is none.
 	Torn *Frame `json:"torn"`
 }
@@ -106,9 +106,9 @@ type GroupReport struct {
 	Fenced bool   `json:"fenced"`
 }
 
-// FloorReport is the newest superblock: everything before Offset in File, and every frame below NextSequence,
+// SuperblockReport is the newest superblock: everything before Offset in File, and every frame below NextSequence,
 // was durable.
-type FloorReport struct {
+type SuperblockReport struct {
 	Counter      uint64 `json:"counter"`
 	File         string `json:"file"`
 	Offset       int64  `json:"offset"`
@@ -117,8 +117,8 @@ type FloorReport struct {
 	Clean bool `json:"clean"`
 }
 
-// BadPlace is a part of a file that was durable and does not verify.
-type BadPlace struct {
+// CorruptRegion is a part of a file that was durable and does not verify.
+type CorruptRegion struct {
 	File     string `json:"file"`
 	Offset   int64  `json:"offset"`
 	Expected string `json:"expected"`
@@ -136,8 +136,8 @@ type BadPlace struct {
 // noFindings says that not even a harmless bad place was found.
 func (r *Report) noFindings() bool { return len(r.Damage)+len(r.BadPlaces) == 0 }
 
-// Whole says that no group has lost anything.
-func (r *Report) Whole() bool { return len(r.Damage) == 0 }
+// Intact says that no group has lost anything.
+func (r *Report) Intact() bool { return len(r.Damage) == 0 }
 
 // sameAs says whether two passes found the same.
 func (r *Report) sameAs(other *Report) bool {
@@ -147,16 +147,16 @@ func (r *Report) sameAs(other *Report) bool {
 
 // keepConfirmed drops what another pass has not found.
 func (r *Report) keepConfirmed(other *Report) {
-	r.Damage = slices.DeleteFunc(r.Damage, func(d *DamageError) bool {
-		return !slices.ContainsFunc(other.Damage, func(o *DamageError) bool { return sameDamage(d, o) })
+	r.Damage = slices.DeleteFunc(r.Damage, func(d *CorruptionError) bool {
+		return !slices.ContainsFunc(other.Damage, func(o *CorruptionError) bool { return sameDamage(d, o) })
 	})
-	r.BadPlaces = slices.DeleteFunc(r.BadPlaces, func(b BadPlace) bool {
+	r.BadPlaces = slices.DeleteFunc(r.BadPlaces, func(b CorruptRegion) bool {
 		return !slices.Contains(other.BadPlaces, b)
 	})
 }
 
 // sameDamage ignores the floor and the end of the hole, which change while the log is written.
-func sameDamage(a, b *DamageError) bool {
+func sameDamage(a, b *CorruptionError) bool {
 	return a.File == b.File && a.Offset == b.Offset && a.Group == b.Group &&
 		a.FirstIndex == b.FirstIndex && a.Expected == b.Expected
 }

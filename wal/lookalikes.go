@@ -8,13 +8,13 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// lookalikesNamed bounds the names in the text of Lookalikes.
+// lookalikesNamed bounds the names in the text of DescribeStrayFiles.
 const lookalikesNamed = 4
 
-// Lookalikes describes the files in the directory of a log that are named like a segment with something added, such as
+// DescribeStrayFiles describes the files in the directory of a log that are named like a segment with something added, such as
 // 0000000000000001.wal.1.gz, and says what to do with them. They may hold what a damaged log lacks. It returns "" if there
 // are none, or the directory cannot be listed. A nil fs means the operating system's.
-func Lookalikes(fs vfs.FS, dir string) string {
+func DescribeStrayFiles(fs vfs.FS, dir string) string {
 	names, _ := orOS(fs).List(dir)
 	names = slices.DeleteFunc(names, func(name string) bool {
 		id, added, found := strings.Cut(name, segmentSuffix)

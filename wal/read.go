@@ -28,7 +28,7 @@ type span struct {
 // read from disk, at most 4 MiB at a time, and verified.
 //
 // It returns raft.ErrCompacted if lo is below FirstIndex, raft.ErrUnavailable if hi is above LastIndex+1, and a
-// *DamageError if an entry on disk does not verify.
+// *CorruptionError if an entry on disk does not verify.
 func (g *Group) Entries(lo, hi, maxBytes uint64) ([]*raftpb.Entry, error) {
 	for {
 		entries, spans, err := g.lookup(lo, hi, maxBytes)
@@ -50,9 +50,9 @@ func (g *Group) Entries(lo, hi, maxBytes uint64) ([]*raftpb.Entry, error) {
 	}
 }
 
-// NextChange returns the index of the first entry in [lo, hi) that is not of type EntryNormal, or hi if there is none. It
+// NextConfChange returns the index of the first entry in [lo, hi) that is not of type EntryNormal, or hi if there is none. It
 // does not read the disk. An entry that the log does not have counts as a change.
-func (g *Group) NextChange(lo, hi uint64) uint64 {
+func (g *Group) NextConfChange(lo, hi uint64) uint64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	for i := lo; i < hi; i++ {
@@ -206,7 +206,7 @@ func (s *segment) read(group uint64, sp *span, entries []*raftpb.Entry) ([]*raft
 		word, term, size := entryAt(buf[at:], s.salt, int64(p.offset))
 		index := sp.firstIndex + uint64(i)
 		if size == 0 || word != p.word || term != p.term {
-			return nil, &DamageError{File: segmentName(s.id), Offset: int64(p.offset), Group: group,
+			return nil, &CorruptionError{File: segmentName(s.id), Offset: int64(p.offset), Group: group,
 				FirstIndex: index, LastIndex: index, Floor: index,
 				Expected: fmt.Sprintf("entry of term %d with %d bytes", p.term, wordBytes(p.word)),
 				Found:    "bytes that fail their checksum"}

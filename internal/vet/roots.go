@@ -133,7 +133,9 @@ func (p *program) selected(id *ast.Ident) string {
 func (p *program) checkDeclarations() {
 	for v, r := range p.commands {
 		isServed := slices.ContainsFunc(p.served, func(t types.Type) bool { return types.Identical(t, r.state) })
-		isOnlyCalled := every(p.uses[v], func(use *ast.Ident) bool { return matches(p.selected(use), "Call Start With Answer Follow Updates") })
+		isOnlyCalled := every(p.uses[v], func(use *ast.Ident) bool {
+			return matches(p.selected(use), "Call Start With DecodeResponse Watch Updates Answer Follow") // the last two are deprecated
+		})
 		if isServed && isOnlyCalled && isGlobal(v) {
 			p.report(r.entry, nil, fmt.Sprintf("no service lists %s, so the cluster refuses %s as unknown", v.Name(), r.title),
 				"Add it to the commands of server.Typed or server.OnDisk.")
