@@ -109,7 +109,7 @@ func ExampleClient_Stream() {
 	}
 	defer c.Close()
 
-	for hold, err := range seats.Holder.Follow(ctx, c, "1A") {
+	for hold, err := range seats.Holder.Watch(ctx, c, "1A") {
 		switch {
 		case err == nil:
 			fmt.Println("held by", hold.Who)

@@ -21,28 +21,28 @@ var (
 )
 
 // Stream follows a read of the first group; see [Group.Stream].
-func (c *Client) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.Notice, error] {
+func (c *Client) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return c.first.Stream(ctx, request, confirms)
 }
 
 // Stream follows a read of the session's group; see [Group.Stream]. Like any read it does not use the session, and does not
 // keep it from expiring.
-func (s *Session) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.Notice, error] {
+func (s *Session) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return s.group.Stream(ctx, request, confirms)
 }
 
 // Stream follows a read. Programs usually call it through a declared command:
 //
-//	for hold, err := range seats.Holder.Follow(ctx, group, "1A") { … }
+//	for hold, err := range seats.Holder.Watch(ctx, group, "1A") { … }
 //
 // Any node can serve the read, over the connection that it shares with other requests. If that node fails, is silent or has no
 // leader, the sequence goes on with another node. If no node can serve it, it yields one error that matches
 // [statemachine.ErrUnconfirmed], and keeps trying: Options.Timeout does not end it.
 //
-// Any other error is the last item. It is one that [Group.Call] may return, or it matches [statemachine.ErrFollowLimit]. Nodes
+// Any other error is the last item. It is one that [Group.Call] may return, or it matches [statemachine.ErrWatchLimit]. Nodes
 // whose programs cannot follow reads are skipped; if there are no others, the error matches [ErrRefused].
-func (g *Group) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.Notice, error] {
-	return func(yield func(statemachine.Notice, error) bool) {
+func (g *Group) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
+	return func(yield func(statemachine.StreamEvent, error) bool) {
 		s := &stream{group: g, yield: yield,
 			request: wire.Frame{Kind: wire.Follow, Request: wire.Request{Group: g.id, Confirms: confirms}, Payload: request.Command}}
 		err := g.client.options.checkSize(request.Command)
@@ -53,7 +53,7 @@ func (g *Group) Stream(ctx context.Context, request statemachine.Request, confir
 			err = s.run(ctx)
 		}
 		if err != errLoopLeft {
-			yield(statemachine.Notice{}, err)
+			yield(statemachine.StreamEvent{}, err)
 		}
 	}
 }
@@ -65,7 +65,7 @@ var errLoopLeft = errors.New("the loop was left")
 type stream struct {
 	group   *Group
 	request wire.Frame
-	yield   func(statemachine.Notice, error) bool
+	yield   func(statemachine.StreamEvent, error) bool
 	hint    string // the leader that a node has named last; "" = none
 	search  search
 }
@@ -147,7 +147,7 @@ func (s *stream) nextNode() (address string) {
 // judge ends a pass in which no node has served the stream. It tells the caller if that is due. An error ends the stream.
 func (s *stream) judge() error {
 	doubt, final := s.search.endPass(&s.group.client.options)
-	if doubt != nil && !s.yield(statemachine.Notice{}, doubt) {
+	if doubt != nil && !s.yield(statemachine.StreamEvent{}, doubt) {
 		return errLoopLeft
 	}
 	return final
@@ -173,7 +173,7 @@ func (s *stream) visit(ctx context.Context, p *peer) visit {
 		v.wasServed, s.search = true, search{}
 	}
 	for ; end == nil && err == nil; notice, end, err = sub.next(ctx) {
-		if !s.yield(statemachine.Notice(notice), nil) {
+		if !s.yield(statemachine.StreamEvent(notice), nil) {
 			return v.final(errLoopLeft)
 		}
 	}
@@ -276,7 +276,7 @@ func (v visit) answered(reply *wire.Frame) visit {
 	case wire.NoGroup:
 		v.cause, v.err = noGroup, &requestError{ErrUnavailable, refusal}
 	case wire.FollowLimit:
-		v.cause = noRoom // the code in its text matches statemachine.ErrFollowLimit
+		v.cause = noRoom // the code in its text matches statemachine.ErrWatchLimit
 	}
 	return v
 }

@@ -6,7 +6,7 @@ import "github.com/connectraft/connect/internal/system/input"
 // directory, and lose it with its container. It does not correct them, because a node may have its data there already.
 func (l *loader) checkPaths() {
 	c := l.config
-	t := c.TLS.Of(c.Node.ID)
+	t := c.TLS.ForNode(c.Node.ID)
 	for _, p := range []struct{ key, path string }{{"node.data", c.Node.Data}, {"access.users", c.Access.Users},
 		{"tls.cert", t.Cert}, {"tls.key", t.Key}, {"tls.ca", t.CA}} {
 		if flaw := input.PathFlaw(p.path); flaw != "" && l.good[p.key] {

@@ -27,7 +27,7 @@ func (g *Group) OpenSnapshot(ctx context.Context) (*SnapshotReader, error) {
 		return nil, err
 	}
 	r, err := g.openNewest(ctx)
-	if _, damaged := errors.AsType[*snap.DamageError](err); damaged || errors.Is(err, fs.ErrNotExist) {
+	if _, damaged := errors.AsType[*snap.CorruptionError](err); damaged || errors.Is(err, fs.ErrNotExist) {
 		return g.openNewest(ctx) // the damaged or deleted snapshot is distrusted now, so this takes a new one
 	}
 	return r, err

@@ -28,7 +28,7 @@ import (
 //     the log that is known to be committed, and may list a group that has been removed since.
 //   - A founder that still has the data directory that it had when the group was created begins the group at once. It
 //     knows that the group is new to it: ids are never reused, and the log records every group that it has had, even
-//     one whose entries are lost (wal.Group.Damage). The creating entry has the incarnations of the founders'
+//     one whose entries are lost (wal.Group.Corruption). The creating entry has the incarnations of the founders'
 //     directories, which the creating node knows from their handshakes.
 //   - Any other founder may have had another directory then. It asks its peers, and begins empty if they have begun.
 //   - A node that is no founder waits to be added, as for any group.
@@ -197,7 +197,7 @@ func (k *groupReconciler) isBusy(group uint64) bool {
 // so the newest catalog is checked again.
 func (k *groupReconciler) mayStart(created apply.CreatedGroup) bool {
 	log := k.node.wal().Group(created.ID)
-	return log.LastIndex() > 0 || log.Damage() != nil ||
+	return log.LastIndex() > 0 || log.Corruption() != nil ||
 		k.caughtUp() && !k.wanted.Load().Removed(created.ID)
 }
 

@@ -393,7 +393,7 @@ func TestChangeOfARemovedGroupSaysSo(t *testing.T) {
 		begun := sync.OnceFunc(func() { close(waits) })
 		ended := make(chan error, 1)
 		go func() {
-			_, err := c.nodes[1].Group(5).Change(background(t), node.Change{
+			_, err := c.nodes[1].Group(5).ChangeMembership(background(t), node.Change{
 				Add: []node.Member{c.newMember(4)}}, func(node.ChangeProgress) { begun() })
 			ended <- err
 		}()

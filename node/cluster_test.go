@@ -112,7 +112,7 @@ func TestNodeThatBeganAloneIsNotAdded(t *testing.T) {
 		before := s.positions(4)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*longEnough)
 		defer cancel()
-		if _, err := s.nodes[1].Group(1).Change(ctx, node.Change{Add: []node.Member{{ID: 4, Address: s.addresses[4]}}}, nil); err == nil {
+		if _, err := s.nodes[1].Group(1).ChangeMembership(ctx, node.Change{Add: []node.Member{{ID: 4, Address: s.addresses[4]}}}, nil); err == nil {
 			t.Error("the node was added")
 		}
 		if after := s.positions(4); after != before {

@@ -198,7 +198,7 @@ func TestLeaderWithAWrongFileStopsNoOtherMember(t *testing.T) {
 		s.stop(4, 5)
 		s.start(1, []uint64{1, 4, 5})
 		time.Sleep(longEnough)
-		if err := s.nodes[2].Group(1).Transfer(background(t), 1); err != nil {
+		if err := s.nodes[2].Group(1).TransferLeadership(background(t), 1); err != nil {
 			t.Fatal(err)
 		}
 		s.begin(4, 5)
@@ -246,7 +246,7 @@ func TestOnlyTheMachineOfAMemberTakesItsPlace(t *testing.T) {
 		production.start(1, all)
 		time.Sleep(longEnough)
 		lost := production.nodes[1]
-		if err := lost.Group(1).Ready(); !errors.Is(err, node.ErrNewDisk) || !errors.Is(err, node.ErrRefused) || lost.MeetsNamesake() {
+		if err := lost.Group(1).Ready(); !errors.Is(err, node.ErrRejoining) || !errors.Is(err, node.ErrRefused) || lost.MeetsNamesake() {
 			t.Errorf("the member that has lost its directory says: %v", err)
 		}
 		production.serve(2, 3)

@@ -135,7 +135,7 @@ func TestSingleNodeNamesTheManualForADamagedLog(t *testing.T) {
 			t.Fatal("a single node opens a damaged log")
 		}
 		const section, manual = "What to do about damage", "docs/incidents.md"
-		if damage, ok := errors.AsType[*wal.DamageError](err); !ok || damage.Group != 1 || damage.FirstIndex == 0 {
+		if damage, ok := errors.AsType[*wal.CorruptionError](err); !ok || damage.Group != 1 || damage.FirstIndex == 0 {
 			t.Errorf("%v, want the group and the entries", err)
 		}
 		if want := fmt.Sprintf("%q in %s", section, manual); !strings.Contains(err.Error(), want) {
@@ -243,7 +243,7 @@ func TestSnapshotCoversDamage(t *testing.T) {
 		if err != nil || total(r.Answer) != want {
 			t.Errorf("the total is %d (%v), want %d", total(r.Answer), err, want)
 		}
-		damage, _ := await(t, events, node.DamageFound) // so that an operator hears of the disk
+		damage, _ := await(t, events, node.CorruptionDetected) // so that an operator hears of the disk
 		if damage.Group != 1 || damage.Index == 0 || damage.Index > newest || !strings.Contains(damage.Detail, ".wal at offset") {
 			t.Errorf("%+v, want the place of the damage", damage)
 		}

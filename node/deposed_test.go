@@ -15,7 +15,7 @@ func underBlindLeader(t *testing.T) (c *linkedCluster, old, next uint64) {
 	c.electionTicks = map[uint64]int{old: 1000}
 	c.restart(old)
 	c.within("the node leads that does not notice", func() bool {
-		return c.nodes[next].Group(1).Transfer(background(t), old) == nil
+		return c.nodes[next].Group(1).TransferLeadership(background(t), old) == nil
 	})
 	return c, old, next
 }
@@ -48,7 +48,7 @@ func TestDeposedLeaderCallsNoChangeComplete(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), 20*c.tick)
 		defer cancel()
-		if m, err := group(old).Change(ctx, at("first:1"), nil); !errors.Is(err, context.DeadlineExceeded) {
+		if m, err := group(old).ChangeMembership(ctx, at("first:1"), nil); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the change ended with %v and %s while the others have it otherwise", err, &m)
 		}
 		if role := group(old).Status().Role; role != "leader" {
@@ -72,7 +72,7 @@ func TestDeposedLeaderHasNotTakenOver(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*c.tick)
 		defer cancel()
 		g := c.nodes[old].Group(1)
-		if err := g.Transfer(ctx, old); !errors.Is(err, context.DeadlineExceeded) {
+		if err := g.TransferLeadership(ctx, old); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the transfer ended with %v while node %d leads", err, c.nodes[next].Group(1).Leader())
 		}
 		if role := g.Status().Role; role != "leader" {

@@ -22,7 +22,7 @@
 //
 // A node whose log is gone, or may lack its end, has forgotten its votes and acknowledgements. If a
 // majority goes on without it, the node starts a new log and, after [Options.ReplaceAfter], rejoins as
-// the same member, first as a learner. Meanwhile [Group.Ready] wraps [ErrNewDisk]. The id that this
+// the same member, first as a learner. Meanwhile [Group.Ready] wraps [ErrRejoining]. The id that this
 // package shows for the node stays the same.
 //
 // # Duties of the caller

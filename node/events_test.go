@@ -202,7 +202,7 @@ func TestPeersAndSnapshotsAreToldToSubscribers(t *testing.T) {
 			c.add(leader, 1)
 			return c.groups[leader].Status().FirstIndex > first+20
 		})
-		if e, _ := await(t, s, node.SnapshotCut); e.Index == 0 || e.Bytes == 0 {
+		if e, _ := await(t, s, node.SnapshotCreated); e.Index == 0 || e.Bytes == 0 {
 			t.Errorf("a snapshot was cut: %+v", e)
 		}
 		theirs := c.startWatched(other)
@@ -265,8 +265,8 @@ func TestDamageIsToldToSubscribers(t *testing.T) {
 		c.stop(other)
 		c.flip(other, "needle 4 in the log")
 		s := c.startWatched(other)
-		damage, _ := await(t, s, node.DamageFound)
-		mended, _ := await(t, s, node.DamageMended)
+		damage, _ := await(t, s, node.CorruptionDetected)
+		mended, _ := await(t, s, node.CorruptionRepaired)
 		_, between := await(t, s, node.GroupStarted)
 		if damage.Index == 0 || damage.Detail == "" || mended.Index < damage.Index || mended.Peer == 0 {
 			t.Errorf("damage %+v, mended %+v", damage, mended)
@@ -292,7 +292,7 @@ func TestNewLogIsToldToSubscribers(t *testing.T) {
 		c.stop(other)
 		c.loseEndOfLog(other)
 		s := c.startWatched(other)
-		await(t, s, node.DamageFound)
+		await(t, s, node.CorruptionDetected)
 		await(t, s, node.LogReset)
 		c.ready()
 		if got := c.agree(); got != want {

@@ -144,11 +144,11 @@ func TestSnapshotsDenied(t *testing.T) {
 			t.Fatal("a snapshot without a directory succeeds")
 		}
 		c.within("the node names the directory", func() bool {
-			err := c.nodes[1].SnapshotsDenied()
+			err := c.nodes[1].SnapshotDirError()
 			return err != nil && strings.Contains(err.Error(), dir)
 		})
 		c.delete(dir)
-		c.within("the complaint ends", func() bool { return c.nodes[1].SnapshotsDenied() == nil })
+		c.within("the complaint ends", func() bool { return c.nodes[1].SnapshotDirError() == nil })
 	})
 }
 

@@ -16,7 +16,7 @@ func TestRemovalNoticeDoesNotCrossClusters(t *testing.T) {
 			s, all := newSite(t), []uint64{1, 2, 3}
 			s.begin(all...)
 			s.age(all, all...)
-			if err := s.nodes[3].Group(1).Transfer(background(t), 3); err != nil {
+			if err := s.nodes[3].Group(1).TransferLeadership(background(t), 3); err != nil {
 				t.Fatal(err)
 			}
 			s.begin(4, 5)
@@ -28,7 +28,7 @@ func TestRemovalNoticeDoesNotCrossClusters(t *testing.T) {
 			other := s.nodes[4].Group(1)
 			ctx, cancel := context.WithTimeout(t.Context(), longEnough)
 			defer cancel()
-			if _, err := other.Change(ctx, node.Change{Add: []node.Member{{ID: 3, Address: s.addresses[3]}}}, nil); err == nil {
+			if _, err := other.ChangeMembership(ctx, node.Change{Add: []node.Member{{ID: 3, Address: s.addresses[3]}}}, nil); err == nil {
 				t.Fatal("the node was added")
 			}
 			if s.serve(all...); t.Failed() {

@@ -26,7 +26,7 @@ func TestJoinedNodeWithDamagedLogComesBack(t *testing.T) {
 		c.stop(4)
 		c.damageFirstTerm(4)
 		s := c.startWatched(4)
-		await(t, s, node.DamageFound)
+		await(t, s, node.CorruptionDetected)
 		c.change(leader, node.Change{Learn: []node.Member{four}})
 		await(t, s, node.LogReset)
 		c.ready()

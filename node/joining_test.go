@@ -42,7 +42,7 @@ func TestMemberVotesOnlyWhenItsStateIsComplete(t *testing.T) {
 		}
 		const looksMax = 60 // many times as long as a member has to be close to the leader before it votes
 		looks, written := 0, false
-		m, err := c.groups[1].Change(background(t), node.Change{Add: []node.Member{two}}, func(p node.ChangeProgress) {
+		m, err := c.groups[1].ChangeMembership(background(t), node.Change{Add: []node.Member{two}}, func(p node.ChangeProgress) {
 			switch {
 			case len(halts) == 0:
 			case p.Phase == node.PhaseSwitching:

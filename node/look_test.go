@@ -47,17 +47,17 @@ func TestNewLeaderTellsTheMembersWhenItKnows(t *testing.T) {
 		}
 		<-machine.entered
 		nothing := node.Change{Remove: []uint64{9}}
-		if err := at.Transfer(background(t), late); err != nil {
+		if err := at.TransferLeadership(background(t), late); err != nil {
 			t.Fatal(err)
 		}
 		c.within("the node that asks knows the new leader", func() bool { return at.Leader() == late })
 		ctx, cancel := context.WithTimeout(t.Context(), 20*c.options.Tick)
 		defer cancel()
-		if _, err := at.Change(ctx, nothing, nil); !errors.Is(err, context.DeadlineExceeded) || at.Leader() != late {
+		if _, err := at.ChangeMembership(ctx, nothing, nil); !errors.Is(err, context.DeadlineExceeded) || at.Leader() != late {
 			t.Errorf("the change ended with %v, and node %d leads", err, at.Leader())
 		}
 		letGo()
-		if _, err := at.Change(background(t), nothing, nil); err != nil {
+		if _, err := at.ChangeMembership(background(t), nothing, nil); err != nil {
 			t.Error(err)
 		}
 	})

@@ -47,7 +47,7 @@ func TestHungMachineTakesNoLeadership(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.within("the node says that its state machine hangs", func() bool { return c.groups[hung].Ready() != nil })
-		if err := c.groups[leader].Transfer(background(t), hung); !errors.Is(err, node.ErrTransferFailed) {
+		if err := c.groups[leader].TransferLeadership(background(t), hung); !errors.Is(err, node.ErrTransferFailed) {
 			t.Errorf("the transfer to the node whose state machine hangs ended with %v", err)
 		}
 		if now := c.groups[leader].Status().Leader; now == hung {
@@ -64,7 +64,7 @@ func TestOnlyVoterNeedsNoConfirmation(t *testing.T) {
 		c.ready()
 		release := node.HoldMachine(c.groups[1])
 		defer release()
-		if _, err := c.groups[1].Change(background(t), node.Change{Promote: []uint64{9}}, nil); !errors.Is(err, node.ErrInvalidChange) {
+		if _, err := c.groups[1].ChangeMembership(background(t), node.Change{Promote: []uint64{9}}, nil); !errors.Is(err, node.ErrInvalidChange) {
 			t.Errorf("the change ends with %v, want ErrInvalidChange", err)
 		}
 	})

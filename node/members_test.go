@@ -22,7 +22,7 @@ func TestChangesAtOnce(t *testing.T) {
 		for at, m := range map[uint64]node.Member{1: four, 2: five} {
 			g := c.groups[at]
 			both.Go(func() {
-				_, err := g.Change(background(t), node.Change{Add: []node.Member{m}}, nil)
+				_, err := g.ChangeMembership(background(t), node.Change{Add: []node.Member{m}}, nil)
 				if err != nil {
 					t.Errorf("adding node %d: %v", m.ID, err)
 				}
@@ -92,7 +92,7 @@ func TestDamagedMemberAsksTheMembersOfNow(t *testing.T) {
 		c.start(5)
 		c.within("node 5 waits", func() bool {
 			err := c.groups[5].Ready()
-			return errors.Is(err, node.ErrNewDisk) && strings.Contains(err.Error(), "nothing is changed")
+			return errors.Is(err, node.ErrRejoining) && strings.Contains(err.Error(), "nothing is changed")
 		})
 		c.start(2)
 		c.start(3)

@@ -40,7 +40,7 @@ func (c *testCluster) change(at uint64, change node.Change) node.Membership {
 // changeMembers has a group change its members, which must succeed.
 func changeMembers(t *testing.T, g *node.Group, change node.Change) node.Membership {
 	t.Helper()
-	m, err := g.Change(background(t), change, nil)
+	m, err := g.ChangeMembership(background(t), change, nil)
 	if err != nil {
 		t.Fatalf("change: %v", err)
 	}
@@ -172,7 +172,7 @@ func TestFromThreeToFiveToThreeOthers(t *testing.T) {
 			t.Errorf("ready before it is added: %v, want ErrNotAdded", err)
 		}
 		var phases []node.Phase
-		m, err := c.groups[asked].Change(background(t), node.Change{Add: []node.Member{four, five}},
+		m, err := c.groups[asked].ChangeMembership(background(t), node.Change{Add: []node.Member{four, five}},
 			func(p node.ChangeProgress) {
 				if !slices.Contains(phases, p.Phase) {
 					phases = append(phases, p.Phase)
@@ -235,7 +235,7 @@ func TestChangeOnAnotherVersionIsAConflict(t *testing.T) {
 		before := c.registered().Version
 		four := c.join(4)
 		c.change(1, node.Change{Version: before, Learn: []node.Member{four}})
-		_, err := c.groups[2].Change(background(t), node.Change{Version: before, Remove: []uint64{4}}, nil)
+		_, err := c.groups[2].ChangeMembership(background(t), node.Change{Version: before, Remove: []uint64{4}}, nil)
 		if !errors.Is(err, node.ErrConflict) || node.OutcomeOf(err) != node.NotApplied {
 			t.Errorf("a change decided on an older version: %v, want ErrConflict", err)
 		}
@@ -271,7 +271,7 @@ func TestChangesThatCannotBe(t *testing.T) {
 			"everybody": {node.Change{Remove: []uint64{1, 2, 3}}, "leaves no voter"},
 		}
 		for name, test := range cases {
-			_, err := c.groups[1].Change(background(t), test.change, nil)
+			_, err := c.groups[1].ChangeMembership(background(t), test.change, nil)
 			if !errors.Is(err, node.ErrInvalidChange) || !strings.Contains(err.Error(), test.say) {
 				t.Errorf("%s: %v, want ErrInvalidChange with %q", name, err, test.say)
 			}
@@ -297,7 +297,7 @@ func TestRemovalThatLosesTheQuorumIsRefused(t *testing.T) {
 		c.stop(others[0])
 		silent, stands := fmt.Sprintf("these are silent: [%d]", others[0]), fmt.Sprintf("node %d is a voter", others[1])
 		c.within("it is refused for the one that is down, and no other", func() bool {
-			_, err := c.groups[leader].Change(background(t), node.Change{Remove: []uint64{others[1]}}, nil)
+			_, err := c.groups[leader].ChangeMembership(background(t), node.Change{Remove: []uint64{others[1]}}, nil)
 			if !errors.Is(err, node.ErrNoQuorum) {
 				t.Fatalf("removing one of the two that run: %v, want ErrNoQuorum", err)
 			}
@@ -326,7 +326,7 @@ func TestRemovedLeaderHandsOver(t *testing.T) {
 		c.ready()
 		leader := c.leader()
 		var phases []node.Phase
-		_, err := c.groups[leader].Change(background(t), node.Change{Remove: []uint64{leader}},
+		_, err := c.groups[leader].ChangeMembership(background(t), node.Change{Remove: []uint64{leader}},
 			func(p node.ChangeProgress) { phases = append(phases, p.Phase) })
 		if err != nil {
 			t.Fatal(err)
@@ -392,7 +392,7 @@ func TestWipedNodeIsReplacedUnderAnotherId(t *testing.T) {
 		const want = "looking for the leader"
 		c.within("the wiped node says that it finds no leader", func() bool {
 			err := c.groups[lost].Ready()
-			return errors.Is(err, node.ErrNewDisk) && errors.Is(err, node.ErrNotAdded) && strings.Contains(err.Error(), want)
+			return errors.Is(err, node.ErrRejoining) && errors.Is(err, node.ErrNotAdded) && strings.Contains(err.Error(), want)
 		})
 		if s := c.groups[lost].Status(); s.Role != "absent" || !strings.Contains(s.Absent, want) {
 			t.Errorf("status %+v does not say so", s)
@@ -475,7 +475,7 @@ func TestUnfinishedChangeSaysWhatStands(t *testing.T) {
 			}
 		}
 		ctx, end := context.WithCancelCause(t.Context())
-		_, err := c.groups[1].Change(ctx, node.Change{Add: []node.Member{four}},
+		_, err := c.groups[1].ChangeMembership(ctx, node.Change{Add: []node.Member{four}},
 			func(p node.ChangeProgress) {
 				if p.Phase == node.PhaseCatchingUp && len(p.Now.Learners) == 1 {
 					end(context.DeadlineExceeded)
@@ -514,7 +514,7 @@ func TestChangeSurvivesItsLeaders(t *testing.T) {
 			})
 			killed := uint64(0)
 			var kills sync.WaitGroup
-			m, err := c.groups[asked].Change(background(t),
+			m, err := c.groups[asked].ChangeMembership(background(t),
 				node.Change{Add: []node.Member{four, five}}, func(p node.ChangeProgress) {
 					if p.Phase == phase && killed == 0 {
 						killed = c.otherThan(asked)
@@ -553,7 +553,7 @@ func (c *testCluster) otherThan(id uint64) uint64 {
 	if leader := c.leader(); leader != id {
 		return leader
 	}
-	if err := c.groups[id].Transfer(background(c.t), id%3+1); err != nil {
+	if err := c.groups[id].TransferLeadership(background(c.t), id%3+1); err != nil {
 		c.t.Fatal(err)
 	}
 	return id%3 + 1
@@ -567,7 +567,7 @@ func TestTransferSaysHowItEnds(t *testing.T) {
 			to := c.follower()
 			// Asked on the node that is to lead, on the one that does, and on the third.
 			for at := range c.groups {
-				if err := c.groups[at].Transfer(background(t), to); err != nil {
+				if err := c.groups[at].TransferLeadership(background(t), to); err != nil {
 					t.Fatalf("transfer to node %d, asked on node %d: %v", to, at, err)
 				}
 			}
@@ -576,13 +576,13 @@ func TestTransferSaysHowItEnds(t *testing.T) {
 			}
 		}
 		leader := c.leader()
-		err := c.groups[leader].Transfer(background(t), 9)
+		err := c.groups[leader].TransferLeadership(background(t), 9)
 		if !errors.Is(err, node.ErrInvalidChange) {
 			t.Errorf("a transfer to a node that is none: %v, want ErrInvalidChange", err)
 		}
 		down := c.follower()
 		c.stop(down)
-		err = c.groups[c.leader()].Transfer(background(t), down)
+		err = c.groups[c.leader()].TransferLeadership(background(t), down)
 		if !errors.Is(err, node.ErrTransferFailed) {
 			t.Errorf("a transfer to a node that is down: %v, want ErrTransferFailed", err)
 		}
@@ -599,7 +599,7 @@ func TestChangeOnItsVersionAfterATransfer(t *testing.T) {
 		before := c.registered().Version
 		leader, at, four := c.leader(), c.follower(), c.join(4)
 		meanwhile := sync.OnceFunc(func() { c.change(at, node.Change{Learn: []node.Member{four}}) })
-		_, err := c.groups[at].Change(background(t), node.Change{Version: before,
+		_, err := c.groups[at].ChangeMembership(background(t), node.Change{Version: before,
 			Remove: []uint64{leader}}, func(p node.ChangeProgress) {
 			if p.Phase == node.PhaseTransferring {
 				meanwhile()
@@ -653,7 +653,7 @@ func TestReaddressedClientsAreAnotherVersion(t *testing.T) {
 		}
 		version = c.change(1, readdress("one:1")).Version
 		c.change(1, readdress("two:2"))
-		_, err := c.groups[1].Change(background(t), readdress("three:3"), nil)
+		_, err := c.groups[1].ChangeMembership(background(t), readdress("three:3"), nil)
 		if !errors.Is(err, node.ErrConflict) {
 			t.Errorf("a second change of one version: %v, want ErrConflict", err)
 		}
@@ -670,7 +670,7 @@ func TestChangeOnAVersionThatTheLeaderHasNotApplied(t *testing.T) {
 		before := at.Membership().Version
 		ends := make(chan error, 2)
 		change := func(g *node.Group, version uint64, m node.Member) {
-			_, err := g.Change(background(t), node.Change{Version: version, Readdress: []node.Member{m}}, nil)
+			_, err := g.ChangeMembership(background(t), node.Change{Version: version, Readdress: []node.Member{m}}, nil)
 			ends <- err
 		}
 		go change(leader, 0, node.Member{ID: 1, Client: "one:1"})

@@ -83,7 +83,7 @@ func TestMovedLeaderIsFoundByWhoWasDown(t *testing.T) {
 		c.connected()
 		c.stop(down)
 		c.within("the node that has moved leads", func() bool {
-			err := c.groups[other].Transfer(background(t), moved)
+			err := c.groups[other].TransferLeadership(background(t), moved)
 			return c.groups[moved].Status().Role == "leader" || err == nil
 		})
 		m := c.change(other, node.Change{Readdress: []node.Member{to}})
@@ -121,7 +121,7 @@ func TestOptionsPlaceAFirstMemberUntilAChange(t *testing.T) {
 		}
 		restartWith("", "registered:1")
 		restartWith("own:1", "own:1")
-		c.within("node 1 leads", func() bool { return c.groups[2].Transfer(background(t), 1) == nil })
+		c.within("node 1 leads", func() bool { return c.groups[2].TransferLeadership(background(t), 1) == nil })
 		c.change(1, node.Change{Readdress: []node.Member{{ID: 2, Client: "own:1"}}}) // no news to this leader, but to the others
 		restartWith("stale:1", "own:1")
 	})

@@ -41,7 +41,7 @@ type Options struct {
 	ID        uint64 // this node; must be among Members
 	Dir       string // data directory, of this node alone; created when missing
 	// Members lists this node and the voters that a fresh data directory starts with. After that the
-	// group's own membership applies; see Group.Change.
+	// group's own membership applies; see Group.ChangeMembership.
 	Members []Member
 	// Others are nodes that are not initial voters but may know of an existing cluster, such as the
 	// nodes in a cluster file that joined later. They are dialled like Members, and a node with a fresh
@@ -49,7 +49,7 @@ type Options struct {
 	// entry for this node is ignored.
 	Others []Member
 	// Join says that this node is not an initial voter: with a fresh data directory it waits until
-	// Group.Change adds it. Members then lists this node and, optionally, others that it can ask. Join
+	// Group.ChangeMembership adds it. Members then lists this node and, optionally, others that it can ask. Join
 	// has no effect on a directory that has data.
 	Join bool
 
@@ -60,7 +60,7 @@ type Options struct {
 
 	// Commands maps the name of each command that this program's service knows to its form: a text,
 	// possibly empty, that changes whenever the command changes in a way that other members must know.
-	// The map is sent to the other nodes; see [Node.KnownElsewhere].
+	// The map is sent to the other nodes; see [Node.CommandMismatches].
 	Commands map[string]string
 
 	// Questions is for package server. Its type is internal, and it is not part of the API: leave it nil.
@@ -99,7 +99,7 @@ type Options struct {
 
 	// ReplaceAfter applies to a node that has lost its log. It rejoins by itself once the leaders have
 	// not heard from the old log for this long; default one minute, negative = it rejoins only through
-	// [Group.Change].
+	// [Group.ChangeMembership].
 	ReplaceAfter time.Duration
 
 	// SlowStage is how long one step of a stage may take before a SlowStage event is emitted; default

@@ -61,13 +61,13 @@ func TestMemberThatCannotTellItsCommands(t *testing.T) {
 		n = openNode(t, o)
 		start()
 		eventually(t, "node 1 gets a connection", func() bool { return len(n.Peers()) == 1 && n.Peers()[0].Connected })
-		if lacking := n.KnownElsewhere(t.Context(), "pay"); len(lacking) != 0 {
+		if lacking := n.CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
 			t.Errorf("a member that cannot tell counts as one that does not know the command: %+v", lacking)
 		}
 		reaches.Store(true)
 		eventually(t, "the member that tells nothing counts as old", func() bool {
 			p.heartbeat()
-			return len(n.KnownElsewhere(t.Context(), "pay")) == 1
+			return len(n.CommandMismatches(t.Context(), "pay")) == 1
 		})
 	})
 }
@@ -89,15 +89,15 @@ func TestMemberGoesBackToAnOldVersion(t *testing.T) {
 		if err := p.SendUrgent(1, 0, 7, append(make([]byte, 8), `{"ask":"knows","commands":{"pay":"int"}}`...)); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the member has told that it knows the command", n.KnowsPrograms)
-		if lacking := n.KnownElsewhere(t.Context(), "pay"); len(lacking) != 0 {
+		eventually(t, "the member has told that it knows the command", n.PeerCommandsKnown)
+		if lacking := n.CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
 			t.Fatalf("the member does not know the command: %+v", lacking)
 		}
 		time.Sleep(10 * tick) // of the virtual clock
 		p.restart(t)
 		eventually(t, "the member counts as old", func() bool {
 			_ = beat(2) // fails until it is connected
-			return len(n.KnownElsewhere(t.Context(), "pay")) == 1
+			return len(n.CommandMismatches(t.Context(), "pay")) == 1
 		})
 	})
 }
@@ -119,7 +119,7 @@ func TestAnnouncementOvertakesTheFirstBeat(t *testing.T) {
 			}
 			time.Sleep(tick) // of the virtual clock
 		}
-		if lacking := n.KnownElsewhere(t.Context(), "pay"); len(lacking) != 0 {
+		if lacking := n.CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
 			t.Errorf("the member does not know the command: %+v", lacking)
 		}
 	})

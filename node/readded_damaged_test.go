@@ -47,7 +47,7 @@ func addAgainDamaged(t *testing.T, restarted bool) {
 	c.start(3)
 	c.within("node 3 waits to be added", func() bool {
 		err := c.groups[3].Ready()
-		return errors.Is(err, node.ErrNotAdded) && !errors.Is(err, node.ErrNewDisk)
+		return errors.Is(err, node.ErrNotAdded) && !errors.Is(err, node.ErrRejoining)
 	})
 	c.change(1, node.Change{Learn: []node.Member{c.options.Members[2]}})
 	c.ready()

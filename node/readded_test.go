@@ -60,7 +60,7 @@ func TestMemberThatMissedAReaddingFollowsTheReaddedOne(t *testing.T) {
 		c.registered()
 		lead := func(id uint64) {
 			c.within("the leadership is transferred", func() bool {
-				return c.groups[id].Status().Role == "leader" || c.groups[1].Transfer(background(t), id) == nil
+				return c.groups[id].Status().Role == "leader" || c.groups[1].TransferLeadership(background(t), id) == nil
 			})
 		}
 		lead(1)

@@ -23,7 +23,7 @@ func TestReadyWhileTheLeadershipIsHandedOver(t *testing.T) {
 		}
 		for range 5 {
 			to := c.follower()
-			if err := c.groups[to].Transfer(background(t), to); err != nil {
+			if err := c.groups[to].TransferLeadership(background(t), to); err != nil {
 				t.Error(err)
 				break
 			}

@@ -118,7 +118,7 @@ func (r *registry) placeMemberLocked(d *apply.Membership, id uint64) {
 	r.mu.placed[id] = true
 	t.SetPeer(id, address)
 	t.SetFallback(id, r.fallback(id, address))
-	t.SetSearch(id, search)
+	t.SetAddressHint(id, search)
 }
 
 // fallback returns the address to try if another node answers at a member's address. That is the address in the

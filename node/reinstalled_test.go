@@ -48,7 +48,7 @@ func TestHighMemberNumberIsNotAddedWithANewLog(t *testing.T) {
 		c.wipe(high)
 		time.Sleep(longEnough)
 		c.start(high)
-		if _, err := c.groups[1].Change(background(t), add, nil); !errors.Is(err, node.ErrInvalidChange) {
+		if _, err := c.groups[1].ChangeMembership(background(t), add, nil); !errors.Is(err, node.ErrInvalidChange) {
 			t.Errorf("the second addition ends with %v, want ErrInvalidChange", err)
 		}
 	})

@@ -13,7 +13,7 @@ import (
 )
 
 // rejoiner executes the requests of drive.Rejoin, which bootstraps a cluster, resets a lost log, and rejoins the groups. It asks the
-// leaders for the same steps as Group.Change, so the other members need no special code.
+// leaders for the same steps as Group.ChangeMembership, so the other members need no special code.
 type rejoiner struct {
 	node      *Node
 	wake      chan struct{} // causes an early tick

@@ -184,7 +184,7 @@ func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 		}
 		c.ready()
 		for id, g := range c.groups {
-			if err := g.Transfer(background(t), id); err != nil {
+			if err := g.TransferLeadership(background(t), id); err != nil {
 				t.Fatal(err)
 			}
 			c.within("the member leads", func() bool { return g.Leader() == id && g.Status().Leader == id })
@@ -249,8 +249,8 @@ func TestWhatIsKeptOfAReplica(t *testing.T) {
 			}
 			s := c.startWatched(3)
 			time.Sleep(3 * replaceAfter)
-			if err := c.says(3, "no other leader than this member, at 1 2"); !errors.Is(err, node.ErrNewDisk) {
-				t.Errorf("%v is not ErrNewDisk", err)
+			if err := c.says(3, "no other leader than this member, at 1 2"); !errors.Is(err, node.ErrRejoining) {
+				t.Errorf("%v is not ErrRejoining", err)
 			}
 			c.wantEnded(3) // without a majority
 			c.start(2)
@@ -443,7 +443,7 @@ func TestSecondMachineTakesNoPlace(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
 		before := c.registered()
-		if err := c.groups[1].Transfer(background(t), 1); err != nil {
+		if err := c.groups[1].TransferLeadership(background(t), 1); err != nil {
 			t.Fatal(err)
 		}
 		o := c.nodeOptions(3)

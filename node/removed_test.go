@@ -87,12 +87,12 @@ func TestRemovedNodeCallsNoChangeDone(t *testing.T) {
 			return true
 		})
 		for name, remove := range map[string][]uint64{"another": {5}, "another and itself": {5, away}} {
-			now, err := gone.Change(background(t), node.Change{Remove: remove}, nil)
+			now, err := gone.ChangeMembership(background(t), node.Change{Remove: remove}, nil)
 			if !errors.Is(err, node.ErrRemoved) {
 				t.Errorf("%s: the change ends with %v and %v, want ErrRemoved", name, err, now)
 			}
 		}
-		if _, err := gone.Change(background(t), node.Change{Remove: []uint64{away}}, nil); err != nil {
+		if _, err := gone.ChangeMembership(background(t), node.Change{Remove: []uint64{away}}, nil); err != nil {
 			t.Errorf("to be removed again: %v", err)
 		}
 		voters := []uint64{leader, stays, other}
@@ -169,7 +169,7 @@ func TestRemovedNodeWaitsForAMajority(t *testing.T) {
 		}
 		ended := make(chan end, 1)
 		go func() {
-			m, err := gone.Change(background(t), node.Change{Remove: []uint64{away}}, nil)
+			m, err := gone.ChangeMembership(background(t), node.Change{Remove: []uint64{away}}, nil)
 			e := end{err: err}
 			for _, g := range stay {
 				if g.Membership().Version >= m.Version {

@@ -46,7 +46,7 @@ func (c *testCluster) serves(group uint64, ids ...uint64) {
 // lead makes a member the leader of the first group.
 func (c *testCluster) lead(id uint64) {
 	c.t.Helper()
-	c.within(fmt.Sprintf("node %d leads", id), func() bool { return c.groups[id].Transfer(background(c.t), id) == nil })
+	c.within(fmt.Sprintf("node %d leads", id), func() bool { return c.groups[id].TransferLeadership(background(c.t), id) == nil })
 }
 
 // The next version of a program starts a second group, long after a member has got a new disk.

@@ -36,7 +36,7 @@ func (n *Node) Slowness() *Slowness {
 }
 
 // AvoidsLeading reports whether a member, which may be this one, should get no leadership: it is slow, it was not long ago,
-// or its disk is full. [Group.Transfer] does not check this.
+// or its disk is full. [Group.TransferLeadership] does not check this.
 func (n *Node) AvoidsLeading(member uint64) bool {
 	if member == n.options.ID {
 		own := n.drive.Report.Load()

@@ -69,7 +69,7 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 			}
 		}
 
-		if err := c.groups[1].Transfer(background(t), slow); err != nil {
+		if err := c.groups[1].TransferLeadership(background(t), slow); err != nil {
 			t.Fatal(err)
 		}
 		if c.write(20, hasHandedOver) {

@@ -44,7 +44,7 @@ func (s *snapshots) List() []snap.Manifest { return s.store().List(s.group.id) }
 
 // RemoveBefore removes the snapshots before index, except the listed ones.
 func (s *snapshots) RemoveBefore(index uint64, except ...uint64) error {
-	return s.store().RemoveBeforeBut(s.group.id, index, except...)
+	return s.store().RemoveBeforeExcept(s.group.id, index, except...)
 }
 
 // Load opens a snapshot for the state machine to restore.
@@ -138,7 +138,7 @@ func (s *snapshots) distrust(index uint64, err error) {
 			err = r.Close()
 		}
 	}
-	if _, damaged := errors.AsType[*snap.DamageError](err); damaged || isAny(err, snap.ErrNotFound, fs.ErrNotExist) {
+	if _, damaged := errors.AsType[*snap.CorruptionError](err); damaged || isAny(err, snap.ErrNotFound, fs.ErrNotExist) {
 		s.group.drive.Distrust(index)
 	}
 }

@@ -271,7 +271,7 @@ func TestSecondStartHarmsNoSnapshot(t *testing.T) {
 			t.Errorf("the second start ended with %v, want ErrLocked", err)
 		}
 		close(m.goOn)
-		if _, before := await(t, events, node.SnapshotCut); slices.ContainsFunc(before, func(e node.Event) bool {
+		if _, before := await(t, events, node.SnapshotCreated); slices.ContainsFunc(before, func(e node.Event) bool {
 			return e.Kind == node.SnapshotFailed
 		}) {
 			t.Errorf("the snapshot that was being written is lost: %v", before)

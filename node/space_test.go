@@ -125,7 +125,7 @@ func TestClusterGetsOutOfItsOwnFullDisks(t *testing.T) {
 			t.Fatal("the command that deletes data is refused")
 		}
 		for _, n := range c.nodes {
-			c.within("the node has room again", func() bool { return n.DiskShortage() <= node.DiskTight })
+			c.within("the node has room again", func() bool { return n.DiskShortage() <= node.DiskLow })
 		}
 		c.within("a large command is accepted", func() bool { return c.accepts(make([]byte, largeCommand)) })
 	})
@@ -136,7 +136,7 @@ func TestReserveOutlastsSmallCommands(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newSmallDisks(t, 1, smallDisk)
 		size := c.fill(largeCommand) + c.fill(1<<10)
-		c.awaitShortage(node.DiskNoCommands)
+		c.awaitShortage(node.DiskReadOnly)
 		if _, err := c.groups[1].Snapshot(background(t)); err != nil {
 			t.Errorf("a snapshot of the whole state: %v", err)
 		}
@@ -193,7 +193,7 @@ func TestOlderSnapshotStaysWhileTheNewestIsDamaged(t *testing.T) {
 		}
 		flipMiddle(t, c.snapshotFiles(1, firstGroup)[1])
 		c.size[1].Store(1400 << 10)
-		c.awaitShortage(node.DiskTight)
+		c.awaitShortage(node.DiskLow)
 		synctest.Wait()
 		c.stop(1)
 		c.start(1)
@@ -223,9 +223,9 @@ func TestIdleClusterOnShortDisksComesToRest(t *testing.T) {
 		c := newSmallDisks(t, 3, smallDisk)
 		c.fill(largeCommand)
 		time.Sleep(5 * time.Second) // virtual
-		c.awaitShortage(node.DiskOnlySmall)
+		c.awaitShortage(node.DiskSmallWritesOnly)
 		writes, next := c.writes.Load(), c.follower()
-		if err := c.groups[next].Transfer(background(t), next); err != nil {
+		if err := c.groups[next].TransferLeadership(background(t), next); err != nil {
 			t.Fatal(err)
 		}
 		term := c.groups[next].Status().Term

@@ -37,7 +37,7 @@ func (k *spaceKeeper) relieve() {
 		begun, step := time.Now(), u.reserve()/earlyShare
 		isDue := backoff == 0 && k.written.Load()-written >= step
 		// Only a snapshot shows that clients have deleted data.
-		mayHelp := u.logFull || k.node.DiskShortage() > DiskTight || u.live >= step
+		mayHelp := u.logFull || k.node.DiskShortage() > DiskLow || u.live >= step
 		if !u.needsSnapshots() || !isDue && (!mayHelp || begun.Before(pauseEnd)) {
 			continue
 		}

@@ -80,7 +80,7 @@ func (g *Group) waitsFor() error {
 	if r != nil {
 		members = g.waitsForMembers(r.Awaited())
 	}
-	if damage := g.drive.Wal().Damage(); damage != nil {
+	if damage := g.drive.Wal().Corruption(); damage != nil {
 		return fmt.Errorf("the log is damaged, asking the other members%s: %w", members, damage)
 	}
 	return fmt.Errorf("the group is new to this node, asking the other members how far they are%s", members)

@@ -17,7 +17,7 @@ func (n *Node) closeStorage() error {
 
 // explainOpenError says what it means that the log cannot be opened. A missing or corrupted log is an error only without peers.
 func (n *Node) explainOpenError(err error) error {
-	damage, isDamage := errors.AsType[*wal.DamageError](err)
+	damage, isDamage := errors.AsType[*wal.CorruptionError](err)
 	switch {
 	case errors.Is(err, wal.ErrMissing), isDamage && damage.Group == 0:
 		return n.withLookalikes(fmt.Errorf("open the log: %w: put it back; if it is lost, so is what this node has stored since its "+
@@ -30,7 +30,7 @@ func (n *Node) explainOpenError(err error) error {
 
 // withLookalikes adds to an error about the log the files that may hold what it lacks. err may be nil.
 func (n *Node) withLookalikes(err error) error {
-	if files := wal.Lookalikes(n.options.logFS, n.path(walDir)); err != nil && files != "" {
+	if files := wal.DescribeStrayFiles(n.options.logFS, n.path(walDir)); err != nil && files != "" {
 		return fmt.Errorf("%w; %s", err, files)
 	}
 	return err

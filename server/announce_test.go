@@ -73,7 +73,7 @@ func (r *radio) Query(c server.Command) (any, error) {
 		text += r.Values[key]
 	}
 	if text == "" && c.Name() == "await" {
-		return nil, server.NothingYet(0, nil)
+		return nil, server.WouldBlock(0, nil)
 	}
 	return server.Simple(text), nil
 }

@@ -130,11 +130,11 @@ func TestAnswersWithoutAForm(t *testing.T) {
 }
 
 func TestFinalAnswerOfWait(t *testing.T) {
-	if final, ok := FinalAnswer(RetryWith(NothingYet(time.Second, NullArray, "k"), "k")); final != NullArray || !ok {
+	if final, ok := TimeoutResponse(RetryWith(WouldBlock(time.Second, NullArray, "k"), "k")); final != NullArray || !ok {
 		t.Errorf("got %v, %v; want the null array", final, ok)
 	}
 	for _, err := range []error{nil, errors.New("another")} {
-		if _, ok := FinalAnswer(err); ok {
+		if _, ok := TimeoutResponse(err); ok {
 			t.Errorf("%v has a final answer", err)
 		}
 	}

@@ -47,7 +47,7 @@ func TestLeadershipsAreSpread(t *testing.T) {
 					}
 				}
 				for id := range uint64(groups) {
-					if err := servers[0].Node().Group(id+1).Transfer(t.Context(), 1); err != nil {
+					if err := servers[0].Node().Group(id+1).TransferLeadership(t.Context(), 1); err != nil {
 						t.Fatal(err)
 					}
 				}

@@ -51,7 +51,7 @@ func TestCallersAndTheirEnd(t *testing.T) {
 		cfg.Access.Users = filepath.Join(t.TempDir(), "users.toml")
 		writeUsers(t, cfg.Access.Users, "ops")
 		use := func(_ string, c server.Command) (string, any, error) { return c.Arg(0), server.Simple("OK"), nil }
-		s := openWith(t, cfg, server.RESP(new(room), server.Write("enter", 1).WithCaller(), server.AtEnd("gone"),
+		s := openWith(t, cfg, server.RESP(new(room), server.Write("enter", 1).WithCaller(), server.OnDisconnect("gone"),
 			server.Read("guests", 1).WithCaller(), server.Connection("use", 2, use)), server.Options{})
 		var clients [4]*rawClient
 		for i := range clients {
@@ -104,7 +104,7 @@ func (f *floors) Query(server.Command) (server.Simple, error) {
 func TestEndReachesTheDatabasesOfItsWrites(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		service := server.RESP(new(floors), server.Write("enter", 1).WithCaller(), server.AtEnd("gone"), server.Read("ends", 1))
+		service := server.RESP(new(floors), server.Write("enter", 1).WithCaller(), server.OnDisconnect("gone"), server.Read("ends", 1))
 		cfg := anyPort(t)
 		cfg.Members[0].HTTP = ""
 		s := openWith(t, cfg, service.WithDatabases(3), server.Options{})

@@ -24,7 +24,7 @@ func (s shop) Apply(_ statemachine.Meta, c server.Command) (any, error) { return
 func (shop) Query(c server.Command) (any, error) {
 	err := errors.New(c.Arg(0) + " shut")
 	if c.Name() == "queue" {
-		return nil, server.NothingYet(time.Millisecond, err)
+		return nil, server.WouldBlock(time.Millisecond, err)
 	}
 	return nil, err
 }
@@ -85,7 +85,7 @@ func TestTypedCommandsDoNotAnswerWithACodeOfTheCluster(t *testing.T) {
 			t.Errorf("over HTTP: %d %s", status, text)
 		}
 		_, err = buy.Call(t.Context(), openClient(t, cfg.Self().Client), "FOLLOWLIMIT")
-		if e, ok := errors.AsType[*statemachine.Error](err); !ok || e.Code() != "ERR" || errors.Is(err, statemachine.ErrFollowLimit) ||
+		if e, ok := errors.AsType[*statemachine.Error](err); !ok || e.Code() != "ERR" || errors.Is(err, statemachine.ErrWatchLimit) ||
 			!errors.Is(err, statemachine.NewError("FOLLOWLIMIT", "shut")) {
 			t.Errorf("in Go: %#v", err)
 		}

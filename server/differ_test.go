@@ -87,7 +87,7 @@ func (c *trio) expectOdd(parts ...string) {
 	c.Helper()
 	for i, s := range c.servers {
 		var members []uint64
-		for _, d := range s.Node().Group(1).Differences() {
+		for _, d := range s.Node().Group(1).Divergences() {
 			members = append(members, d.Member)
 			for _, part := range parts {
 				if !strings.Contains(d.What, part) || d.Found.IsZero() || d.Index == 0 {
@@ -122,7 +122,7 @@ func TestDifferenceIsFound(t *testing.T) {
 					c.expectOdd(want)
 					told := 0
 					for len(events.C) > 0 {
-						if e := <-events.C; e.Kind == node.ReplicasDiffer && e.Peer == 3 && strings.Contains(e.Detail, want) {
+						if e := <-events.C; e.Kind == node.ReplicasDiverged && e.Peer == 3 && strings.Contains(e.Detail, want) {
 							told++
 						}
 					}

@@ -22,7 +22,7 @@ func (d *doors) Apply(_ statemachine.Meta, c server.Command) (bool, error) {
 		return isHolder, nil
 	}
 	if _, isHeld := d.Holders[name]; isHeld {
-		return false, server.NothingYet(10*time.Second, false, name) // the timeout, the answer after it, and the keys
+		return false, server.WouldBlock(10*time.Second, false, name) // the timeout, the answer after it, and the keys
 	}
 	d.Holders[name] = owner
 	return true, nil
@@ -48,6 +48,6 @@ func doorsService() server.Service {
 }
 
 // "LOCK name owner" waits up to ten seconds for "UNLOCK name owner" of the holder.
-func ExampleNothingYet() {
+func ExampleWouldBlock() {
 	server.Main(doorsService())
 }

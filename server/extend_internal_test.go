@@ -8,7 +8,7 @@ import (
 
 // TestExtendedCommand calls a command whose newer form is another one in the log.
 func TestExtendedCommand(t *testing.T) {
-	table, err := newTable([]CommandSpec{Write("set", -3), Write("set.more", -4).Extends("SET"), Write("add", 2).Later()})
+	table, err := newTable([]CommandSpec{Write("set", -3), Write("set.more", -4).Extends("SET"), Write("add", 2).RequiresUpgrade()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,7 +47,7 @@ func TestClientFollowsReads(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		f, ofSession := startFollowing(t, b.note.Follow(ctx, c, "a")), startFollowing(t, b.note.Follow(t.Context(), session, "a"))
+		f, ofSession := startFollowing(t, b.note.Watch(ctx, c, "a")), startFollowing(t, b.note.Watch(t.Context(), session, "a"))
 		f.expect("", errBlank)
 		ofSession.expect("", errBlank)
 		time.Sleep(20 * time.Second) // of the virtual clock: neither Options.Timeout nor silence ends a subscriber
@@ -59,7 +59,7 @@ func TestClientFollowsReads(t *testing.T) {
 		cancel()
 		f.expectLast(context.Canceled)
 		expectSubscribers(t, s, 1)
-		for range b.note.Follow(t.Context(), c.Group(1), "b") {
+		for range b.note.Watch(t.Context(), c.Group(1), "b") {
 			expectSubscribers(t, s, 2)
 			break
 		}
@@ -80,7 +80,7 @@ func TestBusyLoopOfAClientGetsTheNewestAnswer(t *testing.T) {
 		s := openTyped(t, b.service(), server.Options{})
 		c := openClient(t, s.ClientAddr().String())
 		b.set(t, c, "a", "0")
-		busy, quick := startFollowing(t, b.note.Updates(t.Context(), c, "a")), startFollowing(t, b.note.Follow(t.Context(), c, "a"))
+		busy, quick := startFollowing(t, b.note.Updates(t.Context(), c, "a")), startFollowing(t, b.note.Watch(t.Context(), c, "a"))
 		quick.expect("0", nil)
 		settle()
 		for _, text := range []string{"1", "2", "3"} {
@@ -105,7 +105,7 @@ func TestLastErrorsOfAClientsSubscribers(t *testing.T) {
 		b := newBoardService()
 		s := openTyped(t, b.service(), server.Options{})
 		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, ReplyBytes: 1 << 10, CommandBytes: 1 << 10})
-		follow := func(key string) followed[string] { return startFollowing(t, b.note.Follow(t.Context(), c, key)) }
+		follow := func(key string) followed[string] { return startFollowing(t, b.note.Watch(t.Context(), c, key)) }
 		grows, panics, stays := follow("a"), follow("b"), follow("c")
 		for _, f := range []followed[string]{grows, panics, stays} {
 			f.expect("", errBlank)
@@ -116,9 +116,9 @@ func TestLastErrorsOfAClientsSubscribers(t *testing.T) {
 		panics.expectLast(client.ErrRefused)
 		follow(strings.Repeat("k", 2<<10)).expectLast(client.ErrTooLarge)
 		unknown := statemachine.Read("unknown", func(*board, string) (string, error) { return "", nil })
-		startFollowing(t, unknown.Follow(t.Context(), c, "a")).expectLast(client.ErrRefused)
+		startFollowing(t, unknown.Watch(t.Context(), c, "a")).expectLast(client.ErrRefused)
 		startFollowing(t, c.Stream(t.Context(), statemachine.Request{Command: client.Command("pin")}, false)).expectLast(client.ErrRefused)
-		startFollowing(t, b.note.Follow(t.Context(), c.Group(7), "a")).expectLast(client.ErrUnavailable)
+		startFollowing(t, b.note.Watch(t.Context(), c.Group(7), "a")).expectLast(client.ErrUnavailable)
 		b.set(t, s, "c", "still")
 		stays.expect("still", nil)
 		expectSubscribers(t, s, 1)
@@ -129,10 +129,10 @@ func TestLastErrorsOfAClientsSubscribers(t *testing.T) {
 func TestClientFollowsWords(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		follow := func(streamer statemachine.Streamer, query []byte) followed[statemachine.Notice] {
+		follow := func(streamer statemachine.Streamer, query []byte) followed[statemachine.StreamEvent] {
 			return startFollowing(t, streamer.Stream(t.Context(), statemachine.Request{Command: query, IsRead: true}, false))
 		}
-		expect := func(f followed[statemachine.Notice], want string) {
+		expect := func(f followed[statemachine.StreamEvent], want string) {
 			t.Helper()
 			if notice, err := f.next(); string(notice.Answer) != want || err != nil {
 				t.Fatalf("got %q, %v, want %q", notice.Answer, err, want)
@@ -156,7 +156,7 @@ func TestClientFollowsWords(t *testing.T) {
 		b.set(t, c, "a", "one")
 		b.set(t, c, "b", "two")
 		first, second, other := follow(c, client.Command("note", "a")), follow(c, client.Command("note", "a")), follow(c, client.Command("note", "b"))
-		typed := startFollowing(t, b.note.Follow(t.Context(), c, "a"))
+		typed := startFollowing(t, b.note.Watch(t.Context(), c, "a"))
 		expect(first, "$3\r\none\r\n")
 		expect(second, "$3\r\none\r\n")
 		expect(other, "$3\r\ntwo\r\n")
@@ -178,7 +178,7 @@ func TestSubscriberOfAClientOutlivesANode(t *testing.T) {
 				b.set(t, servers[0], "a", "one")
 				leader := int(servers[0].Node().Group(1).Leader()) - 1
 				c := openClient(t, clientAddresses(configs, leader+test.talksTo)...)
-				f := startFollowing(t, b.note.Follow(t.Context(), c, "a"))
+				f := startFollowing(t, b.note.Watch(t.Context(), c, "a"))
 				f.expect("one", nil)
 				expectSubscribers(t, servers[(leader+test.talksTo)%3], 1)
 				writer, err := openClient(t, configs[(leader+2)%3].Self().Client).OpenSession(t.Context())
@@ -244,7 +244,7 @@ func TestSubscribersLeaveASilentNodeWithOneDial(t *testing.T) {
 		c := openClientWith(t, client.Options{Addresses: clientAddresses(configs, 0), Dialer: dialer})
 		var all []followed[string]
 		for range 100 {
-			all = append(all, startFollowing(t, b.note.Follow(t.Context(), c, "a")))
+			all = append(all, startFollowing(t, b.note.Watch(t.Context(), c, "a")))
 		}
 		for _, f := range all {
 			f.expect("", errBlank)
@@ -268,7 +268,7 @@ func TestSubscriberOfAClientHearsOfEachOutageOnce(t *testing.T) {
 		b, configs := newBoardService(), threeConfigs(t)
 		servers := serveAll(t, configs, b.service)
 		b.set(t, servers[0], "a", "one")
-		f := startFollowing(t, b.note.Follow(t.Context(), openClient(t, clientAddresses(configs, 0)...), "a"))
+		f := startFollowing(t, b.note.Watch(t.Context(), openClient(t, clientAddresses(configs, 0)...), "a"))
 		f.expect("one", nil)
 		raft := configs[0].Raft
 		for _, outage := range []struct {
@@ -308,9 +308,9 @@ func TestSubscribersOfAClientFillTheNodes(t *testing.T) {
 		serveAll(t, configs, b.service)
 		c := openClient(t, clientAddresses(configs, 0)...)
 		for range configs {
-			startFollowing(t, b.note.Follow(t.Context(), c, "a")).expect("", errBlank)
+			startFollowing(t, b.note.Watch(t.Context(), c, "a")).expect("", errBlank)
 		}
-		startFollowing(t, b.note.Follow(t.Context(), c, "a")).expectLast(statemachine.ErrFollowLimit)
+		startFollowing(t, b.note.Watch(t.Context(), c, "a")).expectLast(statemachine.ErrWatchLimit)
 	})
 }
 
@@ -323,7 +323,7 @@ func TestRemovedUserLosesIdleSubscribers(t *testing.T) {
 		s := openWith(t, cfg, b.service(), server.Options{})
 		follow := func(user, password, key string) followed[string] {
 			c := openClientWith(t, client.Options{Addresses: []string{cfg.Self().Client}, User: user, Password: password})
-			return startFollowing(t, b.note.Follow(t.Context(), c, key))
+			return startFollowing(t, b.note.Watch(t.Context(), c, key))
 		}
 		follow("", "", "a").expectLast(client.ErrRefused)
 		follow("web", "wrong", "a").expectLast(client.ErrRefused)
@@ -387,13 +387,13 @@ func TestSubscribersSkipOldNodes(t *testing.T) {
 		b := newBoardService()
 		c := openClient(t, old, openTyped(t, b.service(), server.Options{}).ClientAddr().String())
 		for range 3 {
-			startFollowing(t, b.note.Follow(t.Context(), c.Group(1), "a")).expect("", errBlank)
+			startFollowing(t, b.note.Watch(t.Context(), c.Group(1), "a")).expect("", errBlank)
 		}
 		if n := asked.Load(); n != 1 {
 			t.Errorf("the old node was asked %d times on one connection", n)
 		}
 		for _, addresses := range [][]string{{old}, {old, nettest.Address(t)}} {
-			_, err := startFollowing(t, b.note.Follow(t.Context(), openClient(t, addresses...), "a")).next()
+			_, err := startFollowing(t, b.note.Watch(t.Context(), openClient(t, addresses...), "a")).next()
 			if !errors.Is(err, client.ErrRefused) || !strings.Contains(err.Error(), "upgrade") {
 				t.Errorf("with %d addresses: %v", len(addresses), err)
 			}
@@ -419,10 +419,10 @@ func TestSubscriberOfAClientBeginsAnew(t *testing.T) {
 			}
 			return append(wire.AppendNoticeHead(nil, request.ID, wire.Notice{Generation: "later", Index: 1000, Answer: answer}), answer...)
 		})
-		f := startFollowing(t, b.note.Follow(t.Context(), openClient(t, cfg.Self().Client, restored), "a"))
+		f := startFollowing(t, b.note.Watch(t.Context(), openClient(t, cfg.Self().Client, restored), "a"))
 		f.expect("one", nil)
 		closeServer(t, s)
-		f.expect("", statemachine.ErrBegunAnew)
+		f.expect("", statemachine.ErrHistoryReset)
 		f.expect("one", nil)
 	})
 }
@@ -438,7 +438,7 @@ func (b *boardService) expectNote(c *frameClient, id uint64) string {
 	c.t.Helper()
 	reply := c.receive()
 	notice, ok := wire.ParseNotice(&reply)
-	text, err := b.note.Answer(notice.Answer)
+	text, err := b.note.DecodeResponse(notice.Answer)
 	if reply.ID != id || reply.Status != wire.OK || !ok || err != nil {
 		c.t.Fatalf("request %d: %v, %.100q, %v; want an answer to request %d", reply.ID, reply.Status, reply.Payload, err, id)
 	}
@@ -540,7 +540,7 @@ func BenchmarkMemoryOfSubscribers(b *testing.B) {
 		cfg.Members = []config.Member{{ID: 1, Peer: "127.0.0.1:0", Client: "127.0.0.1:0", Admin: "127.0.0.1:0"}}
 		cfg.Limits.Subscribers = 2 * subscribers
 		s := serveWith(b, cfg, board.service(), server.Options{})
-		await(b, "the node leads", s.Leading)
+		await(b, "the node leads", s.IsLeader)
 
 		before, raw := inUse(), dialAt(b, s.ClientAddr().String())
 		_, err := raw.conn.Write(wire.AppendPreamble(nil))
@@ -568,7 +568,7 @@ func BenchmarkMemoryOfSubscribers(b *testing.B) {
 		for i := range subscribers {
 			ended.Go(func() {
 				isServed := false
-				for range board.note.Follow(b.Context(), c, fmt.Sprint(i%answers)) {
+				for range board.note.Watch(b.Context(), c, fmt.Sprint(i%answers)) {
 					if !isServed {
 						isServed = true
 						served.Done()
@@ -619,7 +619,7 @@ func TestSubscribersDoNotStormANodeThatEndsConnections(t *testing.T) {
 		c, b := openClientWith(t, client.Options{Addresses: []string{address}, Dialer: dialer}), newBoardService()
 		var all []followed[string]
 		for range 200 {
-			all = append(all, startFollowing(t, b.note.Follow(t.Context(), c, "a")))
+			all = append(all, startFollowing(t, b.note.Watch(t.Context(), c, "a")))
 		}
 		begun := time.Now()
 		for _, f := range all {
@@ -662,7 +662,7 @@ func TestIdleSubscriberCostsAWriteNoTime(t *testing.T) {
 		b := newBoardService()
 		s, dialer := openTyped(t, b.service(), server.Options{}), &delayingDialer{Dialer: nettest.Dialer(t)}
 		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, Dialer: dialer})
-		startFollowing(t, b.note.Follow(t.Context(), c, "a")).expect("", errBlank)
+		startFollowing(t, b.note.Watch(t.Context(), c, "a")).expect("", errBlank)
 		for phase := range time.Duration(10) {
 			b.set(t, c, "b", "before")
 			time.Sleep(phase * 100 * time.Millisecond) // of the virtual clock

@@ -53,8 +53,8 @@ func openDepots(t *testing.T, change func(*config.Config)) (nodes []*server.Serv
 	for _, s := range nodes {
 		awaitReady(t, s)
 	}
-	if !nodes[0].Leading() {
-		if err := nodes[0].Node().Group(1).Transfer(t.Context(), 1); err != nil {
+	if !nodes[0].IsLeader() {
+		if err := nodes[0].Node().Group(1).TransferLeadership(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -128,7 +128,7 @@ func TestNodeWithANewLogIsNoProxyOfAnotherCluster(t *testing.T) {
 		createGroup(t, first, openClient(t, others[0].Self().Client), 2)
 		awaitRegistered(t, others[0])
 		for _, g := range first.Node().Groups() { // while member 3 leads, the node does not even begin a new log
-			if err := g.Transfer(t.Context(), 1); err != nil {
+			if err := g.TransferLeadership(t.Context(), 1); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -66,7 +66,7 @@ func TestEachMemberNamesItself(t *testing.T) {
 		servers[2] = serve(t, configs[2], counterService)
 		awaitSlots(configs[0], configs[1], configs[2])
 		awaitReady(t, servers[2])
-		if _, err := servers[0].Node().Group(1).Change(t.Context(), node.Change{Remove: []uint64{3}}, nil); err != nil {
+		if _, err := servers[0].Node().Group(1).ChangeMembership(t.Context(), node.Change{Remove: []uint64{3}}, nil); err != nil {
 			t.Fatal(err)
 		}
 		awaitSlots(configs[0], configs[1])

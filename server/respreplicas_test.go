@@ -13,7 +13,7 @@ func TestWaitCountsTheReplicasOfAMajority(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)
 		servers := serveAll(t, configs, shapesService)
-		follower := (slices.IndexFunc(servers, (*server.Server).Leading) + 1) % 3
+		follower := (slices.IndexFunc(servers, (*server.Server).IsLeader) + 1) % 3
 		c := dial(t, configs[follower])
 		c.expect("make null\r\nwait 1 0\r\nwait 2 100\r\n", "$-1", ":1", ":1")
 		c.expect("wait 2 0\r\n", "-ERR WAIT counts only the replicas of a majority; ask for at most 1")

@@ -21,7 +21,7 @@ func (l *tail) Apply(_ statemachine.Meta, c server.Command) (any, error) {
 }
 
 func (l *tail) Query(c server.Command) (any, error) {
-	nothingYet := server.NothingYet(0, "never", "log")
+	nothingYet := server.WouldBlock(0, "never", "log")
 	switch seen, _ := strconv.Atoi(c.Arg(0)); {
 	case c.Arg(0) == "now":
 		return nil, server.RetryWith(nothingYet, strconv.Itoa(len(l.lines)))

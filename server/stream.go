@@ -21,22 +21,22 @@ var (
 
 // Stream follows a read of the first group from the server's own process. Usually it is called through the command:
 //
-//	for hold, err := range seats.Holder.Follow(ctx, s, "1A") { … }
+//	for hold, err := range seats.Holder.Watch(ctx, s, "1A") { … }
 //
 // While this node has no leader the sequence reports statemachine.ErrUnconfirmed once, and waits. It ends with node.ErrClosed when the
 // server is closed.
-func (s *Server) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.Notice, error] {
+func (s *Server) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return groupCaller{s, backend.FirstGroup}.Stream(ctx, request, confirms)
 }
 
 // GroupStreamer is [Server.Group] for a program that also follows reads.
 func (s *Server) GroupStreamer(id uint64) statemachine.Streamer { return groupCaller{s, id} }
 
-func (c groupCaller) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.Notice, error] {
-	return func(yield func(statemachine.Notice, error) bool) {
+func (c groupCaller) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
+	return func(yield func(statemachine.StreamEvent, error) bool) {
 		l := &localStream{groupCaller: c, yield: yield, confirms: confirms}
 		if err := l.run(ctx, request); err != nil {
-			yield(statemachine.Notice{}, err)
+			yield(statemachine.StreamEvent{}, err)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func (c groupCaller) Stream(ctx context.Context, request statemachine.Request, c
 // localStream is one loop over Stream. It runs on the goroutine of that loop.
 type localStream struct {
 	groupCaller
-	yield    func(statemachine.Notice, error) bool
+	yield    func(statemachine.StreamEvent, error) bool
 	confirms bool
 	servedAt time.Time // when the stream began or last had a message
 	isTold   bool      // ErrUnconfirmed was yielded since
@@ -75,7 +75,7 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 		}
 		// A node that has just started has no leader either, and that is not worth telling.
 		if ctx.Err() == nil && !l.isTold && time.Since(l.servedAt) >= 2*b.ElectionTimeout() {
-			if l.isTold = true; !l.yield(statemachine.Notice{}, fmt.Errorf("%w: %w", statemachine.ErrUnconfirmed, err)) {
+			if l.isTold = true; !l.yield(statemachine.StreamEvent{}, fmt.Errorf("%w: %w", statemachine.ErrUnconfirmed, err)) {
 				return nil
 			}
 		}
@@ -101,7 +101,7 @@ func (l *localStream) receive(ctx context.Context, outbox *follow.Outbox, read *
 		if m.Err != nil {
 			return m.Err
 		}
-		notice := statemachine.Notice{Generation: m.Generation, Index: m.Index}
+		notice := statemachine.StreamEvent{Generation: m.Generation, Index: m.Index}
 		if m.Answer != nil {
 			notice.Answer = read.Answer(m.Answer.Bytes)
 		}
@@ -115,7 +115,7 @@ func (l *localStream) receive(ctx context.Context, outbox *follow.Outbox, read *
 // isPassing reports whether this node may serve a subscriber again that it has ended with err. A removed node may: it can be added
 // again, and a peer that lags may have been wrong.
 func isPassing(err error) bool {
-	for _, lasting := range []error{statemachine.ErrFollowLimit, node.ErrClosed, node.ErrGroupFailed, node.ErrGroupRemoved,
+	for _, lasting := range []error{statemachine.ErrWatchLimit, node.ErrClosed, node.ErrGroupFailed, node.ErrGroupRemoved,
 		node.ErrQueryPanic, node.ErrTooLarge} {
 		if errors.Is(err, lasting) {
 			return false

@@ -131,7 +131,7 @@ func TestFollowInTheProcess(t *testing.T) {
 		s := openTyped(t, b.service(), server.Options{})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		f := startFollowing(t, b.note.Follow(ctx, s, "a"))
+		f := startFollowing(t, b.note.Watch(ctx, s, "a"))
 		f.expect("", errBlank)
 		b.set(t, s, "a", "one")
 		f.expect("one", nil)
@@ -142,18 +142,18 @@ func TestFollowInTheProcess(t *testing.T) {
 		cancel()
 		f.expectLast(context.Canceled)
 
-		panics, closes := startFollowing(t, b.note.Follow(t.Context(), s, "a")), startFollowing(t, b.note.Follow(t.Context(), s, "b"))
+		panics, closes := startFollowing(t, b.note.Watch(t.Context(), s, "a")), startFollowing(t, b.note.Watch(t.Context(), s, "b"))
 		panics.expect("two", nil)
 		closes.expect("", errBlank)
 		b.set(t, s, "a", "panic")
 		panics.expectLast(node.ErrQueryPanic)
 
-		for _, err := range b.pin.Follow(t.Context(), s, pin{}) {
+		for _, err := range b.pin.Watch(t.Context(), s, pin{}) {
 			if err == nil || !strings.Contains(err.Error(), "only a read can be followed") {
 				t.Errorf("a write: %v", err)
 			}
 		}
-		startFollowing(t, b.note.Follow(t.Context(), s.GroupStreamer(7), "a")).expectLast(statemachine.NewError("NOGROUP", ""))
+		startFollowing(t, b.note.Watch(t.Context(), s.GroupStreamer(7), "a")).expectLast(statemachine.NewError("NOGROUP", ""))
 		closeServer(t, s)
 		closes.expectLast(node.ErrClosed)
 	})
@@ -166,7 +166,7 @@ func TestOnlyReadsThatMayHaveChangedRun(t *testing.T) {
 		s := openTyped(t, b.service(), server.Options{})
 		var all []followed[string]
 		for i := range 300 {
-			all = append(all, startFollowing(t, b.note.Follow(t.Context(), s, fmt.Sprint(i%100))))
+			all = append(all, startFollowing(t, b.note.Watch(t.Context(), s, fmt.Sprint(i%100))))
 		}
 		for _, f := range all {
 			f.expect("", errBlank)
@@ -191,7 +191,7 @@ func TestSlowSubscriberSkipsAnswers(t *testing.T) {
 		b := newBoardService()
 		s := openTyped(t, b.service(), server.Options{})
 		b.set(t, s, "a", "0")
-		slow := startFollowing(t, b.note.Follow(t.Context(), s, "a"))
+		slow := startFollowing(t, b.note.Watch(t.Context(), s, "a"))
 		time.Sleep(time.Second) // of the virtual clock
 		begun := time.Now()
 		for i := range 200 {
@@ -233,14 +233,14 @@ func TestLimitsOfSubscribers(t *testing.T) {
 		b, cfg := newBoardService(), anyPort(t)
 		cfg.Limits.Subscribers, cfg.Limits.SubscribedBytes = 2, 8<<10
 		s := openWith(t, cfg, b.service(), server.Options{})
-		follow := func(key string) followed[string] { return startFollowing(t, b.note.Follow(t.Context(), s, key)) }
-		follow(strings.Repeat("k", 8<<10)).expectLast(statemachine.ErrFollowLimit)
+		follow := func(key string) followed[string] { return startFollowing(t, b.note.Watch(t.Context(), s, key)) }
+		follow(strings.Repeat("k", 8<<10)).expectLast(statemachine.ErrWatchLimit)
 		grows, stays := follow("a"), follow("b")
 		grows.expect("", errBlank)
 		stays.expect("", errBlank)
-		follow("a").expectLast(statemachine.ErrFollowLimit)
+		follow("a").expectLast(statemachine.ErrWatchLimit)
 		b.set(t, s, "a", strings.Repeat("x", 8<<10))
-		grows.expectLast(statemachine.ErrFollowLimit)
+		grows.expectLast(statemachine.ErrWatchLimit)
 		b.set(t, s, "b", "small")
 		stays.expect("small", nil)
 		follow("b").expect("small", nil) // in the room of the one that has ended
@@ -256,7 +256,7 @@ func TestSubscriberStaysThroughAnElectionAndHearsOfALostMajority(t *testing.T) {
 		b.set(t, servers[0], "a", "one")
 		leader := int(servers[0].Node().Group(1).Leader()) - 1
 		stays, other := servers[(leader+1)%3], servers[(leader+2)%3]
-		f := startFollowing(t, b.note.Follow(t.Context(), stays, "a"))
+		f := startFollowing(t, b.note.Watch(t.Context(), stays, "a"))
 		f.expect("one", nil)
 		closeServer(t, servers[leader])
 		b.set(t, other, "a", "two")
@@ -290,7 +290,7 @@ func TestFollowAStateOnDisk(t *testing.T) {
 	})
 	nettest.Virtual(t, func(t *testing.T) {
 		s := openTyped(t, server.OnDisk(bolt.Buckets("b"), put, get), server.Options{})
-		f := startFollowing(t, get.Follow(t.Context(), s, struct{}{}))
+		f := startFollowing(t, get.Watch(t.Context(), s, struct{}{}))
 		f.expect("", nil)
 		for i := range 40 { // the first 32 reads use views, and the others count as quick
 			if _, err := put.Call(t.Context(), s, fmt.Sprint(i)); err != nil {
@@ -344,7 +344,7 @@ func TestVolatileReadRunsWithoutAWrite(t *testing.T) {
 		due := time.Now().Add(5 * time.Second)
 		isDue := statemachine.Read("due", func(*board, struct{}) (bool, error) { return time.Now().After(due), nil }).Volatile()
 		s := openTyped(t, server.Typed(func() *board { return new(board) }, isDue), server.Options{})
-		f := startFollowing(t, isDue.Follow(t.Context(), s, struct{}{}))
+		f := startFollowing(t, isDue.Watch(t.Context(), s, struct{}{}))
 		f.expect(false, nil)
 		f.expect(true, nil)
 	})
@@ -357,7 +357,7 @@ func TestLoneWriteReachesASubscriberOnAFollowerAtOnce(t *testing.T) {
 		b := newBoardService()
 		servers := serveAll(t, threeConfigs(t), b.service)
 		leader := int(servers[0].Node().Group(1).Leader()) - 1
-		f := startFollowing(t, b.note.Follow(t.Context(), servers[(leader+1)%3], "a"))
+		f := startFollowing(t, b.note.Watch(t.Context(), servers[(leader+1)%3], "a"))
 		f.expect("", errBlank)
 		var delays []time.Duration
 		for i := range 9 {

@@ -28,11 +28,11 @@ func TestFiguresOfSubscribers(t *testing.T) {
 		time.Sleep(time.Second) // of the virtual clock: the history has its first sample
 		var all []followed[string]
 		for _, key := range []string{"a", "a", "a", "b", "b"} {
-			f := startFollowing(t, b.note.Follow(t.Context(), s, key))
+			f := startFollowing(t, b.note.Watch(t.Context(), s, key))
 			f.expect("", errBlank)
 			all = append(all, f)
 		}
-		startFollowing(t, b.note.Follow(t.Context(), s, "c")).expectLast(statemachine.ErrFollowLimit)
+		startFollowing(t, b.note.Watch(t.Context(), s, "c")).expectLast(statemachine.ErrWatchLimit)
 		b.set(t, s, "a", "new")
 		for _, f := range all[:3] {
 			f.expect("new", nil)

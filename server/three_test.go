@@ -138,7 +138,7 @@ func TestThreeNodesOverTCP(t *testing.T) {
 	})
 	var leader int
 	await(t, "a node leads", func() bool {
-		leader = slices.IndexFunc(servers, (*server.Server).Leading)
+		leader = slices.IndexFunc(servers, (*server.Server).IsLeader)
 		return leader >= 0
 	})
 	closeServer(t, servers[leader])

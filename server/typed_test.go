@@ -43,7 +43,7 @@ func anyPort(t *testing.T) *config.Config {
 func openTyped(t *testing.T, service server.Service, o server.Options) *server.Server {
 	t.Helper()
 	s := openWith(t, anyPort(t), service, o)
-	if !s.Leading() {
+	if !s.IsLeader() {
 		t.Error("the only node is ready and does not lead")
 	}
 	return s

@@ -219,7 +219,7 @@ func TestUpgradeOfAnswers(t *testing.T) {
 				})
 				time.Sleep(time.Minute) // in which differences are found
 				for len(events.C) > 0 {
-					if e := <-events.C; e.Kind == node.ReplicasDiffer {
+					if e := <-events.C; e.Kind == node.ReplicasDiverged {
 						t.Errorf("%s", e.Detail)
 					}
 				}

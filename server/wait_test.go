@@ -62,7 +62,7 @@ func (p *piles) first(args []string, removes bool) (any, error) {
 			return server.Simple(items[0]), nil
 		}
 	}
-	return nil, fmt.Errorf("wrapped: %w", server.NothingYet(timeout, server.NullArray, args[1:]...))
+	return nil, fmt.Errorf("wrapped: %w", server.WouldBlock(timeout, server.NullArray, args[1:]...))
 }
 
 func (p *piles) NextWake() time.Time { return p.Due }
@@ -319,7 +319,7 @@ func TestWaitersOutliveTheLeader(t *testing.T) {
 		service, _ := pilesService(true)
 		configs := threeConfigs(t)
 		servers := serveAll(t, configs, service)
-		leader := slices.IndexFunc(servers, (*server.Server).Leading)
+		leader := slices.IndexFunc(servers, (*server.Server).IsLeader)
 		one, two := (leader+1)%3, (leader+2)%3
 		first, second := waitWith(t, configs[one], "take 0 a"), waitWith(t, configs[one], "take 0 a")
 		third := waitWith(t, configs[one], "take 0 a")
@@ -329,7 +329,7 @@ func TestWaitersOutliveTheLeader(t *testing.T) {
 		settle()
 		kill(t, servers[leader])
 		killed := time.Now()
-		await(t, "a new leader", func() bool { return servers[one].Leading() || servers[two].Leading() })
+		await(t, "a new leader", func() bool { return servers[one].IsLeader() || servers[two].IsLeader() })
 		if took := time.Since(killed); took > 4500*time.Millisecond {
 			t.Skipf("several split votes took %v, and waiters need not outlast that", took)
 		}
@@ -417,7 +417,7 @@ func (b *blinking) Apply(_ statemachine.Meta, c server.Command) (any, error) {
 	if c.Name() == "once" {
 		b.hasFailed, b.isHeld = true, true
 	}
-	return nil, server.NothingYet(0, false, "door")
+	return nil, server.WouldBlock(0, false, "door")
 }
 
 func (b *blinking) Version(string) uint64 {
@@ -446,7 +446,7 @@ func TestLastWaiterGetsItsTurnWhileTheStateKeepsChanging(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(false)
 		configs := threeConfigs(t)
-		cfg := configs[slices.IndexFunc(serveAll(t, configs, service), (*server.Server).Leading)]
+		cfg := configs[slices.IndexFunc(serveAll(t, configs, service), (*server.Server).IsLeader)]
 		for i := range 40 {
 			waitWith(t, cfg, fmt.Sprint("take 0 empty", i))
 		}

@@ -17,7 +17,7 @@ import (
 func wantDamage(t *testing.T, s *snap.Store, what string) {
 	t.Helper()
 	r, err := s.Load(7, 5)
-	damage, ok := errors.AsType[*snap.DamageError](err)
+	damage, ok := errors.AsType[*snap.CorruptionError](err)
 	if !ok {
 		t.Fatalf("%s: Load = %v, %v; want damage", what, r, err)
 	}

@@ -26,7 +26,7 @@
 // disk may return other bytes then.
 //
 // bbolt checks only its meta pages and trusts every other byte. So [Store.Load] verifies the digest before it
-// opens the database, opens it read-only, and turns a panic or a memory fault in bbolt into a [*DamageError].
+// opens the database, opens it read-only, and turns a panic or a memory fault in bbolt into a [*CorruptionError].
 // bbolt never reads past the last page that its meta pages count, so it does not see the trailer.
 //
 // # Names

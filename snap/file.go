@@ -23,7 +23,7 @@ var (
 )
 
 // OpenFile opens a snapshot for sending. It checks only the trailer; the receiver verifies the body. The file
-// is not removed before Close. It returns [ErrNotFound], a [*DamageError] or an error of the operating system.
+// is not removed before Close. It returns [ErrNotFound], a [*CorruptionError] or an error of the operating system.
 func (s *Store) OpenFile(group, index uint64) (*File, error) {
 	e, err := s.pin(group, index)
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *Store) OpenFile(group, index uint64) (*File, error) {
 // Manifest returns the manifest of the file.
 func (f *File) Manifest() Manifest { return f.manifest }
 
-// Read implements io.Reader. It returns a [*DamageError] if the disk cannot read a part of the file.
+// Read implements io.Reader. It returns a [*CorruptionError] if the disk cannot read a part of the file.
 func (f *File) Read(p []byte) (int, error) {
 	n, err := f.file.Read(p)
 	return n, f.checkRead(err)
@@ -64,7 +64,7 @@ func (f *File) ReadAt(p []byte, offset int64) (int, error) {
 	return n, f.checkRead(err)
 }
 
-// checkRead turns a read error of the disk into a *DamageError, and marks the snapshot as damaged.
+// checkRead turns a read error of the disk into a *CorruptionError, and marks the snapshot as damaged.
 func (f *File) checkRead(err error) error {
 	if err == nil || err == io.EOF {
 		return err

@@ -33,7 +33,7 @@ type Reader struct {
 }
 
 // Load verifies the whole file of a snapshot against its digest, and then opens its stream. It returns
-// [ErrNotFound], a [*DamageError], after which the snapshot is no longer listed, or an error of the operating
+// [ErrNotFound], a [*CorruptionError], after which the snapshot is no longer listed, or an error of the operating
 // system. The caller closes the Reader; the file is not removed before that.
 func (s *Store) Load(group, index uint64) (*Reader, error) {
 	e, err := s.pin(group, index)
@@ -113,7 +113,7 @@ func (r *Reader) openBuckets() error {
 func (r *Reader) Meta() Meta { return r.meta }
 
 // Read reads the stream. It returns io.EOF only after the last byte of a complete stream, and a
-// [*DamageError] if the file has changed since it was verified.
+// [*CorruptionError] if the file has changed since it was verified.
 func (r *Reader) Read(p []byte) (int, error) {
 	if r.err == nil && r.db == nil {
 		r.err = os.ErrClosed
@@ -177,12 +177,12 @@ func (r *Reader) checkChunk(key []byte) error {
 	return nil
 }
 
-// damaged turns an error in the content of the verified file into a DamageError.
+// damaged turns an error in the content of the verified file into a CorruptionError.
 func (r *Reader) damaged(what, expected string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &DamageError{File: r.path, Offset: -1, What: what, Expected: expected, Found: err.Error()}
+	return &CorruptionError{File: r.path, Offset: -1, What: what, Expected: expected, Found: err.Error()}
 }
 
 // Close releases the file. It is idempotent.

@@ -126,7 +126,7 @@ func (s *Store) holds(m Manifest) bool {
 // verifyAndSync verifies all of f against m and syncs it.
 func verifyAndSync(f *os.File, m Manifest) error {
 	found, err := verify(f)
-	if damage, ok := errors.AsType[*DamageError](err); ok {
+	if damage, ok := errors.AsType[*CorruptionError](err); ok {
 		return fmt.Errorf("%w: %s: expected %s, found %s",
 			ErrMismatch, damage.What, damage.Expected, damage.Found)
 	}

@@ -54,7 +54,7 @@ func TestFailedOpenIsNoDamage(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if damage, ok := errors.AsType[*snap.DamageError](err); ok {
+	if damage, ok := errors.AsType[*snap.CorruptionError](err); ok {
 		t.Errorf("a file that is locked is called damaged: %v", damage)
 	}
 	r, err := s.Load(m.Group, m.Index)

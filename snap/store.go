@@ -46,15 +46,15 @@ type Store struct {
 // entry is a file under its final name. Its fields are guarded by Store.mu.
 type entry struct {
 	id          identity
-	manifest    Manifest     // may be zero if Open found the damage
-	damage      *DamageError // nil unless the file is known to be damaged
-	pins        int          // open Readers and Files, which delay the removal
-	removeLater bool         // marked for removal at the last unpin; no longer listed
+	manifest    Manifest         // may be zero if Open found the damage
+	damage      *CorruptionError // nil unless the file is known to be damaged
+	pins        int              // open Readers and Files, which delay the removal
+	removeLater bool             // marked for removal at the last unpin; no longer listed
 }
 
 // Open opens the store in dir and creates the directory if it does not exist. It reads the trailer of
 // every snapshot, but no bodies. A file with a damaged trailer is logged and kept, is not listed, and
-// Load of it returns its [*DamageError].
+// Load of it returns its [*CorruptionError].
 func Open(dir string, o Options) (*Store, error) {
 	s := &Store{dir: dir, logger: o.Logger}
 	if s.logger == nil {
@@ -103,14 +103,14 @@ func (s *Store) discover(name string) error {
 	if err == nil {
 		err = checkIdentity(path, e.manifest, id)
 	}
-	if damage, ok := errors.AsType[*DamageError](err); ok {
+	if damage, ok := errors.AsType[*CorruptionError](err); ok {
 		s.logger.Warn("snapshot is damaged", "file", path, "error", damage)
 		e.damage, err = damage, nil
 	}
 	if err != nil {
 		// One bad sector in an old snapshot must not keep the store from opening.
 		s.logger.Warn("snapshot cannot be read", "file", path, "error", err)
-		e.damage = &DamageError{File: path, Offset: -1, What: "trailer",
+		e.damage = &CorruptionError{File: path, Offset: -1, What: "trailer",
 			Expected: "one that can be read", Found: err.Error()}
 	}
 	s.putLocked(e)
@@ -122,7 +122,7 @@ func checkIdentity(path string, m Manifest, id identity) error {
 	if m.identity() == id {
 		return nil
 	}
-	return &DamageError{File: path, Offset: -1, What: "group, index and term of the name",
+	return &CorruptionError{File: path, Offset: -1, What: "group, index and term of the name",
 		Expected: id.name(), Found: m.identity().name()}
 }
 

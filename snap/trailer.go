@@ -47,7 +47,7 @@ func readTrailer(f *os.File) (Manifest, error) {
 // of another kind is reported as such, and then the checksum, before it trusts any field.
 func parseTrailer(file string, size int64, tail []byte) (Manifest, error) {
 	damage := func(offset int64, what string, expected, found any) (Manifest, error) {
-		return Manifest{}, &DamageError{File: file, Offset: offset, What: what,
+		return Manifest{}, &CorruptionError{File: file, Offset: offset, What: what,
 			Expected: fmt.Sprint(expected), Found: fmt.Sprint(found)}
 	}
 	if len(tail) < footerBytes {
@@ -95,7 +95,7 @@ func verify(f *os.File) (Manifest, error) {
 		return Manifest{}, err
 	}
 	if digest != m.Digest {
-		return Manifest{}, &DamageError{File: f.Name(), Offset: 0, What: "digest",
+		return Manifest{}, &CorruptionError{File: f.Name(), Offset: 0, What: "digest",
 			Expected: fmt.Sprintf("%x", m.Digest), Found: fmt.Sprintf("%x", digest)}
 	}
 	return m, nil

@@ -55,8 +55,8 @@ func TestUnreadableSnapshotIsDamaged(t *testing.T) {
 			}
 			defer place.Close()
 			err = read(s, place)
-			if _, ok := errors.AsType[*DamageError](err); !ok {
-				t.Errorf("got %v, want a *DamageError", err)
+			if _, ok := errors.AsType[*CorruptionError](err); !ok {
+				t.Errorf("got %v, want a *CorruptionError", err)
 			}
 			if list := s.List(1); len(list) != 0 {
 				t.Errorf("still listed: %+v", list)

@@ -277,7 +277,7 @@ func TestUnknownCommands(t *testing.T) {
 	}
 	if answer, err := older.Query(request.Command); err != nil {
 		t.Errorf("a read has stopped the machine: %v", err)
-	} else if _, err := reserve.Answer(answer); err == nil {
+	} else if _, err := reserve.DecodeResponse(answer); err == nil {
 		t.Error("an unknown read was answered")
 	}
 }

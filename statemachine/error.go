@@ -70,7 +70,7 @@ func (e *Error) Code() string { return e.code }
 // Is reports whether target is an error with the same code.
 func (e *Error) Is(target error) bool {
 	other, ok := target.(*Error)
-	return ok && (e.code == other.code || e.original != "" && e.original == other.code && other != ErrFollowLimit)
+	return ok && (e.code == other.code || e.original != "" && e.original == other.code && other != ErrWatchLimit)
 }
 
 // otherCode is the code of errors that have none of their own.

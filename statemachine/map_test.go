@@ -297,7 +297,7 @@ func TestSnapshotOfANewerProgram(t *testing.T) {
 		t.Fatalf("the new field is not used yet: %v", err)
 	}
 	answer := must[[]byte](t)(older.Query(must[statemachine.Request](t)(name.With("a")).Command))
-	if got, err := name.Answer(answer); got != "aa" || err != nil {
+	if got, err := name.DecodeResponse(answer); got != "aa" || err != nil {
 		t.Errorf("%q, %v, want both jobs", got, err)
 	}
 	if err := restore(newJob{"a", []string{"b"}}); err == nil || !strings.Contains(err.Error(), "start the one that has written it") {

@@ -38,7 +38,7 @@ type peer struct {
 		// fallback is the address from SetFallback, or one at which the peer has answered a dial for another
 		// node.
 		fallback string
-		// search is the address from SetSearch.
+		// search is the address from SetAddressHint.
 		search string
 		// alternate is a second address to dial, or empty. It is set when the peer changes its announced
 		// address to one that differs from configured, or when another node answers at configured. A peer

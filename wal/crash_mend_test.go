@@ -75,7 +75,7 @@ func (w *workload) recordMend(t *testing.T, fs *crashfs.Mem) *mendWorkload {
 	m.opened = m.recording.Len()
 	want := w.history.now()
 	for _, id := range slices.Sorted(maps.Keys(want)) {
-		if log.Group(id).Damage() != nil {
+		if log.Group(id).Corruption() != nil {
 			if err := want[id].mend(log, id); err != nil {
 				t.Fatal(err)
 			}
@@ -135,7 +135,7 @@ func (m *mendWorkload) fencedGroups(log *wal.Log, position int) ([]uint64, error
 	var fenced []uint64
 	for id, want := range m.history.now() {
 		g := log.Group(id)
-		hole := g.Damage()
+		hole := g.Corruption()
 		until, damaged := m.mended[id]
 		switch {
 		case hole == nil && damaged && position < until && want.entriesDiffer(g) != nil:

@@ -107,7 +107,7 @@ func (g groupModel) differs(got *wal.Group) error {
 
 // missing says what of the model a group has not. That it was compacted may be forgotten.
 func (g groupModel) missing(got *wal.Group) error {
-	if d := got.Damage(); d != nil {
+	if d := got.Corruption(); d != nil {
 		return fmt.Errorf("fenced: %w", d)
 	}
 	if got.State() != g.state {
@@ -155,7 +155,7 @@ func (g groupModel) entriesDiffer(got *wal.Group) error {
 func (m model) entriesDiffer(l *wal.Log) error {
 	for _, id := range slices.Sorted(maps.Keys(m)) {
 		got := l.Group(id)
-		if d := got.Damage(); d != nil {
+		if d := got.Corruption(); d != nil {
 			return fmt.Errorf("group %d is fenced: %w", id, d)
 		}
 		if got.LastIndex() != m[id].last() || got.FirstIndex() > m[id].mark.Index+1 {
@@ -172,7 +172,7 @@ func (m model) entriesDiffer(l *wal.Log) error {
 // mend gives the log of a fenced group what a peer has, hole by hole.
 func (g groupModel) mend(l *wal.Log, id uint64) error {
 	for range 100 {
-		hole := l.Group(id).Damage()
+		hole := l.Group(id).Corruption()
 		if hole == nil {
 			return nil
 		}
@@ -180,13 +180,13 @@ func (g groupModel) mend(l *wal.Log, id uint64) error {
 			return fmt.Errorf("mend hole %+v: %w", *hole, err)
 		}
 	}
-	return fmt.Errorf("fenced after 100 holes: %w", l.Group(id).Damage())
+	return fmt.Errorf("fenced after 100 holes: %w", l.Group(id).Corruption())
 }
 
 // mendHole gives the hole and the entry after it. A peer that has compacted that, or has a shorter
 // log than the floor because entries were replaced by fewer, sends a snapshot. A group that by the
 // peer's log has lost nothing is let go.
-func (g groupModel) mendHole(l *wal.Log, id uint64, hole *wal.DamageError) error {
+func (g groupModel) mendHole(l *wal.Log, id uint64, hole *wal.CorruptionError) error {
 	last := hole.Resume
 	if last == 0 {
 		last = g.last()
@@ -200,7 +200,7 @@ func (g groupModel) mendHole(l *wal.Log, id uint64, hole *wal.DamageError) error
 	}
 	entries := g.entries[hole.FirstIndex-g.mark.Index-1 : last-g.mark.Index]
 	if hole.Resume != 0 {
-		return l.Mend(id, entries)
+		return l.Repair(id, entries)
 	}
 	if err := l.Append([]wal.Update{{Group: id, Entries: entries}}, true); err != nil {
 		return err

@@ -69,7 +69,7 @@ func TestOnlyFrameOfGroupIsDamaged(t *testing.T) {
 		fs := visible(w.fs)
 		spoil(t, fs, file, at+4, d)
 		_, err := wal.Open(w.optionsOn(fs))
-		damage, ok := errors.AsType[*wal.DamageError](err)
+		damage, ok := errors.AsType[*wal.CorruptionError](err)
 		if !ok || damage.Group != 2 || damage.FirstIndex != 1 || damage.LastIndex != 1 {
 			t.Errorf("%s in the header: open gives %v, want the loss of group 2", d.name, err)
 		}
@@ -80,7 +80,7 @@ func TestOnlyFrameOfGroupIsDamaged(t *testing.T) {
 		if err := w.history.now()[1].differs(log.Group(1)); err != nil {
 			t.Errorf("%s in the header of the other group's frame: %v", d.name, err)
 		}
-		if log.Group(2).Damage() == nil {
+		if log.Group(2).Corruption() == nil {
 			t.Errorf("%s in the header: group 2 is not fenced", d.name)
 		}
 	}
@@ -170,7 +170,7 @@ func TestRemovedGroupStaysRemovedBehindDamage(t *testing.T) {
 		if err != nil {
 			t.Fatalf("bit at %d: %v", at, err)
 		}
-		if g := log.Group(mortalGroup); g.LastIndex() > 0 && g.Damage() == nil {
+		if g := log.Group(mortalGroup); g.LastIndex() > 0 && g.Corruption() == nil {
 			t.Fatalf("bit at %d: the removed group is back, not fenced", at)
 		}
 	}

@@ -5,7 +5,7 @@ package wal
 func (r *recovery) assessDamage() error {
 	r.dropRemovedGroups()
 	r.compareWithSuperblock()
-	var first *DamageError
+	var first *CorruptionError
 	for _, g := range r.log.sortedGroups() {
 		info := r.replay.info[g]
 		if info == nil || g.sequence == 0 {
@@ -202,7 +202,7 @@ func (r *recovery) skipToSnapshot(g *Group) bool {
 }
 
 // causeOf describes the lost region that damaged a group.
-func (r *recovery) causeOf(info *groupReplay) *DamageError {
+func (r *recovery) causeOf(info *groupReplay) *CorruptionError {
 	region := info.cause
 	switch {
 	case region != nil:
@@ -210,8 +210,8 @@ func (r *recovery) causeOf(info *groupReplay) *DamageError {
 		region = &lostRegion{file: segmentName(r.chain[0].previous), expected: "a segment in use",
 			found: "no file"}
 	default:
-		return &DamageError{Expected: "a group that is whole", Found: "a fence from an earlier run"}
+		return &CorruptionError{Expected: "a group that is whole", Found: "a fence from an earlier run"}
 	}
-	return &DamageError{File: region.file, Offset: region.offset, Expected: region.expected,
+	return &CorruptionError{File: region.file, Offset: region.offset, Expected: region.expected,
 		Found: region.found}
 }

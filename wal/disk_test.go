@@ -28,7 +28,7 @@ func TestFailedSyncPoisons(t *testing.T) {
 		"append":  func() error { return l.Append(nil, true) },
 		"compact": func() error { return l.Compact(1, 2) },
 		"remove":  func() error { return l.RemoveGroup(1) },
-		"mend":    func() error { return l.Mend(1, nil) },
+		"mend":    func() error { return l.Repair(1, nil) },
 		"unfence": func() error { return l.Unfence(1) },
 		"err":     l.Err,
 	} {
@@ -325,7 +325,7 @@ func TestNewestSegmentLostAfterCrash(t *testing.T) {
 	}
 	o.Repair = true
 	l = open(t, o)
-	if l.Group(1).Damage() == nil || l.Group(2).Damage() == nil {
+	if l.Group(1).Corruption() == nil || l.Group(2).Corruption() == nil {
 		t.Fatal("a group that lost its log looks fresh")
 	}
 	if s := l.Group(2).State(); s.Term != 7 || s.Vote != 2 {

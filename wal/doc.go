@@ -9,7 +9,7 @@
 //   - Updates for which a synced [Log.Append] has returned survive any crash. Term, vote and commit never go
 //     back, and a suffix that an append has discarded never comes back.
 //   - Damage to acknowledged data is never truncated away and never read as data. It is reported as a
-//     [DamageError]: by [Open] or, with Options.Repair, by [Group.Damage] of the affected groups.
+//     [CorruptionError]: by [Open] or, with Options.Repair, by [Group.Corruption] of the affected groups.
 //   - After a failed write or sync the log accepts no more writes ([ErrPoisoned]). A full disk is temporary
 //     ([ErrDiskFull]).
 //

@@ -178,7 +178,7 @@ func TestFaultLostSync(t *testing.T) {
 }
 
 func isDamage(err error) bool {
-	_, ok := errors.AsType[*wal.DamageError](err)
+	_, ok := errors.AsType[*wal.CorruptionError](err)
 	return ok
 }
 
@@ -495,7 +495,7 @@ func (w *workload) checkRepair(fs *crashfs.Mem) (fenced int, err error) {
 	}
 	want := w.history.now()
 	for _, id := range log.Groups() {
-		if _, ok := want[id]; !ok && log.Group(id).Damage() != nil {
+		if _, ok := want[id]; !ok && log.Group(id).Corruption() != nil {
 			// Its removal is in the hole; the cluster removes it again.
 			if err := log.RemoveGroup(id); err != nil {
 				return 0, fmt.Errorf("remove group %d: %w", id, err)
@@ -504,7 +504,7 @@ func (w *workload) checkRepair(fs *crashfs.Mem) (fenced int, err error) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(want)) {
 		g := log.Group(id)
-		hole := g.Damage()
+		hole := g.Corruption()
 		if hole == nil {
 			if err := want[id].missing(g); err != nil {
 				return fenced, fmt.Errorf("group %d is not fenced: %w", id, err)

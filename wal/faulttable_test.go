@@ -39,7 +39,7 @@ type outcome string
 const (
 	// whole: opens, all 100 entries are there and identical, and it takes more.
 	whole outcome = "opens, all 100 entries identical"
-	// refused: Open returns a DamageError and changes nothing.
+	// refused: Open returns a CorruptionError and changes nothing.
 	refused outcome = "refuses to open: typed error with file, offset, group and index range"
 	// cutTorn: opens without the write that was torn, and takes more.
 	cutTorn outcome = "opens without the torn write, all 99 entries before it identical"
@@ -159,7 +159,7 @@ func writeTable(t *testing.T, o wal.Options) (crashed string) {
 func judge(t *testing.T, o wal.Options) outcome {
 	t.Helper()
 	log, err := wal.Open(o)
-	if damage, ok := errors.AsType[*wal.DamageError](err); ok {
+	if damage, ok := errors.AsType[*wal.CorruptionError](err); ok {
 		t.Log(damage)
 		if damage.File == "" || damage.Group != 1 || damage.FirstIndex == 0 {
 			return outcome(fmt.Sprintf("reports half: %v", damage))

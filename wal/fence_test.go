@@ -24,7 +24,7 @@ func TestFenceStandsUntilItIsLifted(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 3 {
-				if l.Group(group).Damage() == nil {
+				if l.Group(group).Corruption() == nil {
 					t.Fatal("the group is not fenced")
 				}
 				l = reopen(t, l, o)
@@ -32,7 +32,7 @@ func TestFenceStandsUntilItIsLifted(t *testing.T) {
 			appendEach(t, l, 5, 1, 200, 2, 1000) // through several segments
 			mustAppend(t, l, wal.Update{Group: group, State: &wal.State{Term: 7}})
 			l = reopen(t, l, o)
-			if l.Group(group).Damage() == nil {
+			if l.Group(group).Corruption() == nil {
 				t.Fatal("the fence is gone")
 			}
 			closeLog(t, l)
@@ -47,7 +47,7 @@ func TestFenceStandsUntilItIsLifted(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 2 {
-				if d := l.Group(group).Damage(); d != nil {
+				if d := l.Group(group).Corruption(); d != nil {
 					t.Fatalf("still fenced: %v", d)
 				}
 				l = reopen(t, l, o)
@@ -81,7 +81,7 @@ func TestFenceOutlivesItsFrame(t *testing.T) {
 		t.Fatal(err)
 	}
 	l = open(t, o)
-	if l.Group(4).Damage() == nil {
+	if l.Group(4).Corruption() == nil {
 		t.Errorf("the fence is forgotten: the group may vote again in terms of before, state %+v", l.Group(4).State())
 	}
 	closeLog(t, l)
@@ -100,7 +100,7 @@ func TestFenceOfTheCallerNamesNoFile(t *testing.T) {
 	}
 	closeLog(t, l)
 	_, err := wal.Open(o)
-	damage, ok := errors.AsType[*wal.DamageError](err)
+	damage, ok := errors.AsType[*wal.CorruptionError](err)
 	if !ok || damage.File != "" || strings.Contains(err.Error(), "at offset") {
 		t.Errorf("open says %v, want that the fence is from an earlier run", err)
 	}
@@ -138,7 +138,7 @@ func TestRejoinedGroup(t *testing.T) {
 			if err := l.Fence(4); err != nil {
 				t.Fatal(err)
 			}
-			if l.Group(4).Damage().Rejoined != 0 {
+			if l.Group(4).Corruption().Rejoined != 0 {
 				t.Fatal("rejoined from the beginning")
 			}
 			if err := l.Rejoin(4, 7); err != nil {
@@ -147,14 +147,14 @@ func TestRejoinedGroup(t *testing.T) {
 			appendEach(t, l, 4, 11, 12, 2, 100)
 			for range 2 {
 				l = reopen(t, l, o)
-				if d := l.Group(4).Damage(); d == nil || d.Rejoined != 7 || d.FirstIndex != 13 || d.Floor > 12 {
+				if d := l.Group(4).Corruption(); d == nil || d.Rejoined != 7 || d.FirstIndex != 13 || d.Floor > 12 {
 					t.Fatalf("%+v after a restart", d)
 				}
 			}
 			lose(t, l, o)
 			for range 2 {
 				l = open(t, o)
-				if d := l.Group(4).Damage(); d == nil || d.Rejoined != 0 {
+				if d := l.Group(4).Corruption(); d == nil || d.Rejoined != 0 {
 					t.Fatalf("%+v after another loss", d)
 				}
 				closeLog(t, l)
@@ -180,7 +180,7 @@ func TestFenceSurvivesItsCheckpoint(t *testing.T) {
 	closeLog(t, open(t, o))
 	name, _ := find(t, o, payload(4, 21, 2, 100))
 	spoilHeader(t, o, name, 512) // the checkpoint
-	if open(t, o).Group(4).Damage() == nil {
+	if open(t, o).Group(4).Corruption() == nil {
 		t.Error("the fence is lost with the checkpoint")
 	}
 }
@@ -188,7 +188,7 @@ func TestFenceSurvivesItsCheckpoint(t *testing.T) {
 // What is said about a group counts from when the call returns, also when the power is cut then and nothing that waits for a
 // sync is left: a fence that is gone lets a group vote that has forgotten its votes, and a removed group would be back.
 func TestWordsAboutGroupsAreDurable(t *testing.T) {
-	fenced := func(l *wal.Log) bool { return l.Group(4).Damage() != nil }
+	fenced := func(l *wal.Log) bool { return l.Group(4).Corruption() != nil }
 	for _, test := range []struct {
 		name string
 		do   func(*wal.Log) error
@@ -196,7 +196,7 @@ func TestWordsAboutGroupsAreDurable(t *testing.T) {
 	}{
 		{"fence", func(l *wal.Log) error { return l.Fence(4) }, fenced},
 		{"rejoin", func(l *wal.Log) error { return errors.Join(l.Fence(4), l.Rejoin(4, 7)) },
-			func(l *wal.Log) bool { return fenced(l) && l.Group(4).Damage().Rejoined == 7 }},
+			func(l *wal.Log) bool { return fenced(l) && l.Group(4).Corruption().Rejoined == 7 }},
 		{"unfence", func(l *wal.Log) error { return errors.Join(l.Fence(4), l.Unfence(4)) },
 			func(l *wal.Log) bool { return !fenced(l) }},
 		{"remove", func(l *wal.Log) error { return l.RemoveGroup(4) },

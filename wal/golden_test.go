@@ -72,7 +72,7 @@ func expectGolden(t *testing.T, o wal.Options) {
 		t.Errorf("state of group 2 is %+v", s)
 	}
 	for group := uint64(1); group <= 2; group++ {
-		if d := l.Group(group).Damage(); d != nil {
+		if d := l.Group(group).Corruption(); d != nil {
 			t.Errorf("group %d is fenced: %v", group, d)
 		}
 	}

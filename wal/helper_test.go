@@ -129,11 +129,11 @@ func expectEntries(t testing.TB, g *wal.Group, want []*raftpb.Entry) {
 	}
 }
 
-func expectDamage(t testing.TB, err error) *wal.DamageError {
+func expectDamage(t testing.TB, err error) *wal.CorruptionError {
 	t.Helper()
-	damage, ok := errors.AsType[*wal.DamageError](err)
+	damage, ok := errors.AsType[*wal.CorruptionError](err)
 	if !ok {
-		t.Fatalf("got error %v, want a *DamageError", err)
+		t.Fatalf("got error %v, want a *CorruptionError", err)
 	}
 	return damage
 }

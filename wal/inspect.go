@@ -169,7 +169,7 @@ func (n *inspection) close() error {
 // run reads the log as Open with Options.Repair does.
 func (n *inspection) run() error {
 	unreadable := n.checkNewLog()
-	if _, ok := errors.AsType[*DamageError](unreadable); unreadable != nil && !ok {
+	if _, ok := errors.AsType[*CorruptionError](unreadable); unreadable != nil && !ok {
 		return unreadable
 	}
 	if err := n.readChain(); err != nil {
@@ -186,7 +186,7 @@ func (n *inspection) run() error {
 		return err
 	}
 	n.fillReport()
-	if d, ok := errors.AsType[*DamageError](unreadable); ok {
+	if d, ok := errors.AsType[*CorruptionError](unreadable); ok {
 		n.report.Damage = append(n.report.Damage, d)
 	}
 	return nil

@@ -49,7 +49,7 @@ func TestInspectReport(t *testing.T) {
 	sequence, count := uint64(1), uint64(0)
 	seen := make(map[uint64]string)
 	r, err := wal.Inspect(wal.InspectOptions{FS: fs, Dir: o.Dir, Visit: func(f *wal.Frame) error {
-		if f.Sequence != sequence || f.Condition != wal.FrameWhole {
+		if f.Sequence != sequence || f.Condition != wal.FrameIntact {
 			t.Errorf("frame %+v, want sequence %d", f, sequence)
 		}
 		sequence++
@@ -297,13 +297,13 @@ func TestInspectReadsOldBytesAgain(t *testing.T) {
 	}}
 	next := uint64(1)
 	r, err := wal.Inspect(wal.InspectOptions{FS: hook, Dir: o.Dir, Visit: func(f *wal.Frame) error {
-		if f.Condition != wal.FrameWhole || f.LastIndex != 0 && f.LastIndex != next {
+		if f.Condition != wal.FrameIntact || f.LastIndex != 0 && f.LastIndex != next {
 			t.Errorf("frame %+v, want entry %d", f, next)
 		}
 		next = max(next, f.LastIndex+1)
 		return nil
 	}})
-	if err != nil || !r.Whole() || r.Groups[0].LastIndex != 300 || hook.lists != 2 {
+	if err != nil || !r.Intact() || r.Groups[0].LastIndex != 300 || hook.lists != 2 {
 		t.Fatalf("%v, report %+v after %d lists", err, r, hook.lists)
 	}
 }
@@ -324,7 +324,7 @@ func TestInspectSurveysAgain(t *testing.T) {
 		}
 	}}
 	r, err := wal.Inspect(wal.InspectOptions{FS: hook, Dir: o.Dir})
-	if err != nil || !r.Whole() || r.Groups[0].LastIndex != 170 || r.Groups[0].FirstIndex != 166 {
+	if err != nil || !r.Intact() || r.Groups[0].LastIndex != 170 || r.Groups[0].FirstIndex != 166 {
 		t.Fatalf("%v, report %+v", err, r)
 	}
 	if hook.lists != 6 {
@@ -337,7 +337,7 @@ func TestInspectSurveysAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if r, err := wal.Inspect(wal.InspectOptions{FS: hook, Dir: o.Dir}); err == nil && !r.Whole() {
+	if r, err := wal.Inspect(wal.InspectOptions{FS: hook, Dir: o.Dir}); err == nil && !r.Intact() {
 		t.Errorf("a log that never holds still is damaged: %+v", r.Damage)
 	}
 }
@@ -444,7 +444,7 @@ func TestInspectShowsNoDamageInASegmentThatWent(t *testing.T) {
 			}
 			appendEach(t, l, 1, 201, 300, 1, 300)
 		}
-		if f.Condition == wal.FrameDamaged {
+		if f.Condition == wal.FrameCorrupt {
 			t.Errorf("shown as damaged: %s at %d: %s", f.File, f.Offset, f.Problem)
 		}
 		return nil

@@ -38,7 +38,7 @@ func (n *inspection) observe(h *header, payload []byte, locations []location, s 
 		if gone, err := n.fileGone(own); gone || err != nil {
 			return err
 		}
-		f.Condition, f.Problem = FrameDamaged, own.describe()
+		f.Condition, f.Problem = FrameCorrupt, own.describe()
 	} else {
 		f.Entries = entriesIn(h, payload, locations, offset)
 	}
@@ -65,7 +65,7 @@ func (n *inspection) visitRegions(own *lostRegion) error {
 			continue
 		}
 		err = n.visit(&Frame{File: r.file, Offset: r.offset, Sequence: r.firstLost,
-			Condition: FrameDamaged, Problem: r.describe()})
+			Condition: FrameCorrupt, Problem: r.describe()})
 		if err != nil {
 			return err
 		}
@@ -90,7 +90,7 @@ func (n *inspection) fileGone(r *lostRegion) (bool, error) {
 func frameOf(h *header, file string, offset int64) Frame {
 	f := Frame{File: file, Offset: offset, Length: h.frameBytes(), Sequence: h.sequence,
 		Kind: h.kindName(), Group: h.group, Term: h.state.Term, Vote: h.state.Vote,
-		Commit: h.state.Commit, Base: h.base, BaseTerm: h.baseTerm, Condition: FrameWhole}
+		Commit: h.state.Commit, Base: h.base, BaseTerm: h.baseTerm, Condition: FrameIntact}
 	if h.entries > 0 {
 		f.FirstIndex, f.LastIndex = h.first, h.last()
 	}

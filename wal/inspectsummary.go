@@ -11,7 +11,7 @@ func (n *inspection) fillReport() {
 	}
 	n.log.countLiveBytes()
 	r.Segments, r.Groups = []SegmentReport{}, []GroupReport{}
-	r.Damage, r.BadPlaces = []*DamageError{}, []BadPlace{}
+	r.Damage, r.BadPlaces = []*CorruptionError{}, []CorruptRegion{}
 	n.reportSegments()
 	n.reportFloor()
 	n.reportGroups()
@@ -47,7 +47,7 @@ func (n *inspection) reportSegments() {
 
 func (n *inspection) reportFloor() {
 	if s := n.super; s != nil {
-		n.report.Floor = &FloorReport{Counter: s.counter, File: segmentName(s.segment),
+		n.report.Floor = &SuperblockReport{Counter: s.counter, File: segmentName(s.segment),
 			Offset: s.durable, NextSequence: s.sequence, Clean: s.clean}
 	}
 }
@@ -72,11 +72,11 @@ func (n *inspection) reportGroups() {
 }
 
 // damageOf returns one damage for each hole of a group, and one for its end if that is lost.
-func (n *inspection) damageOf(g *Group) []*DamageError {
+func (n *inspection) damageOf(g *Group) []*CorruptionError {
 	if g.damage == nil {
 		return nil
 	}
-	var list []*DamageError
+	var list []*CorruptionError
 	for hole := g.index.nextMissing(g.mark.Index + 1); hole != 0; {
 		d := *g.damage
 		d.Resume = g.index.nextPresent(hole)
@@ -99,7 +99,7 @@ func (n *inspection) damageOf(g *Group) []*DamageError {
 
 // locateDamage points d at the last damaged frame that held the first entry of its hole, if that frame's header
 // is intact.
-func (n *inspection) locateDamage(d *DamageError) {
+func (n *inspection) locateDamage(d *CorruptionError) {
 	for _, region := range n.replay.regions {
 		h, known := n.damagedFrames[region]
 		if !known {
@@ -118,7 +118,7 @@ func (n *inspection) reportBadPlaces() {
 		damaged[d.Group] = true
 	}
 	for _, region := range n.replay.regions {
-		b := BadPlace{File: region.file, Offset: region.offset, Expected: region.expected,
+		b := CorruptRegion{File: region.file, Offset: region.offset, Expected: region.expected,
 			Found: region.found, Harmless: len(damaged) == 0}
 		if h, known := n.damagedFrames[region]; known {
 			b.Group, b.Harmless = h.group, !damaged[h.group]

@@ -40,7 +40,7 @@ func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
 	check(errors.Join(log.Append(vote, true), log.Close()))
 	segment := filepath.Join(o.Dir, "0000000000000001.wal")
 	check(errors.Join(os.Rename(segment, segment+".1"), os.WriteFile(segment, nil, 0o600)))
-	if text := wal.Lookalikes(o.FS, o.Dir); !strings.Contains(text, `("0000000000000001.wal.1")`) {
+	if text := wal.DescribeStrayFiles(o.FS, o.Dir); !strings.Contains(text, `("0000000000000001.wal.1")`) {
 		t.Errorf("the lookalikes are %q", text)
 	}
 
@@ -48,8 +48,8 @@ func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
 	for range 2 {
 		log, err = wal.Open(o)
 		check(err)
-		if err := log.Append(vote, true); log.Group(1).Damage() == nil || !errors.Is(err, wal.ErrInvalid) {
-			t.Errorf("the damage is %v, and an append ends with %v", log.Group(1).Damage(), err)
+		if err := log.Append(vote, true); log.Group(1).Corruption() == nil || !errors.Is(err, wal.ErrInvalid) {
+			t.Errorf("the damage is %v, and an append ends with %v", log.Group(1).Corruption(), err)
 		}
 		if check(log.Close()); !maps.Equal(files(), before) {
 			t.Fatal("the files have changed")
@@ -59,8 +59,8 @@ func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
 	check(os.Rename(segment+".1", segment))
 	log, err = wal.Open(o)
 	check(err)
-	if g := log.Group(1); g.Damage() != nil || g.State() != *vote[0].State || wal.Lookalikes(o.FS, o.Dir) != "" {
-		t.Errorf("with its segment back, the log has %+v and the damage %v", g.State(), g.Damage())
+	if g := log.Group(1); g.Corruption() != nil || g.State() != *vote[0].State || wal.DescribeStrayFiles(o.FS, o.Dir) != "" {
+		t.Errorf("with its segment back, the log has %+v and the damage %v", g.State(), g.Corruption())
 	}
 	check(log.Close())
 }
@@ -75,11 +75,11 @@ func TestLostEndThatWasFoundOutlastsAPowerCut(t *testing.T) {
 	crash(fs, l)
 	file, at := findFrame(t, o, payload(1, 5, 1, 20))
 	writeFile(t, o, file, make([]byte, 512), at)
-	if l = open(t, o); l.Group(1).Damage() == nil {
+	if l = open(t, o); l.Group(1).Corruption() == nil {
 		t.Fatal("the loss is not found")
 	}
 	for image := range fs.CrashImages(crashfs.ImagePolicy{}) {
-		if o.FS = image.FS; open(t, o).Group(1).Damage() == nil {
+		if o.FS = image.FS; open(t, o).Group(1).Corruption() == nil {
 			t.Fatalf("%v: the log passes for whole", image)
 		}
 	}

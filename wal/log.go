@@ -13,7 +13,7 @@ import (
 )
 
 // Log is the write-ahead log of one process. Its methods may be called from any goroutine; those that write
-// (Append, Compact, RemoveGroup, Mend, Fence, Unfence, Rejoin, Close) are serialised.
+// (Append, Compact, RemoveGroup, Repair, Fence, Unfence, Rejoin, Close) are serialised.
 //
 // A write is encoded, written and synced in the calling goroutine, which the comments call the appender. One
 // background goroutine, the worker, prepares segments, writes superblocks and removes files. Short-lived

@@ -489,7 +489,7 @@ func TestNextChange(t *testing.T) {
 		{7, 13, 11},  // is still to come
 		{20, 22, 20}, // is far away
 	} {
-		if got := l.Group(1).NextChange(c.lo, c.hi); got != c.want {
+		if got := l.Group(1).NextConfChange(c.lo, c.hi); got != c.want {
 			t.Errorf("[%d, %d): %d, want %d", c.lo, c.hi, got, c.want)
 		}
 	}

@@ -116,7 +116,7 @@ func (r *recovery) fenceOnlyWithPeers(region *lostRegion) *lostRegion {
 	return region
 }
 
-// hasLostEnd reports whether a group has damage that Mend cannot repair.
+// hasLostEnd reports whether a group has damage that Log.Repair cannot repair.
 func (l *Log) hasLostEnd() bool {
 	return slices.ContainsFunc(l.sortedGroups(), func(g *Group) bool { return g.damage != nil && !g.damage.IsHole() })
 }

@@ -120,7 +120,7 @@ func TestLogThatMayHaveLostItsEndIsFenced(t *testing.T) {
 			for range 3 {
 				l := open(t, o)
 				for group := uint64(1); group <= 2; group++ {
-					if l.Group(group).Damage() == nil {
+					if l.Group(group).Corruption() == nil {
 						t.Errorf("group %d may have lost entries behind %d, and is not fenced", group,
 							l.Group(group).LastIndex())
 					}
@@ -159,7 +159,7 @@ func TestCleanEndStaysKnown(t *testing.T) {
 			spoil(t, o, newest, names[slices.Index(names, newest)+1])
 			for last := uint64(3); last < 6; last++ {
 				l = open(t, o)
-				if damage := l.Group(1).Damage(); damage != nil || l.Group(1).LastIndex() != last {
+				if damage := l.Group(1).Corruption(); damage != nil || l.Group(1).LastIndex() != last {
 					t.Fatalf("the log ends at %d with damage %v, want %d and none", l.Group(1).LastIndex(), damage,
 						last)
 				}
@@ -191,7 +191,7 @@ func TestInspectionAndLoneLogAgree(t *testing.T) {
 			t.Fatal(err)
 		}
 		l, err := wal.Open(o)
-		if report.Whole() != (err == nil) {
+		if report.Intact() != (err == nil) {
 			t.Errorf("without %q: open gives %v, and the inspection %v", name, err, report.Damage)
 		}
 		if err == nil {
@@ -263,7 +263,7 @@ func TestDamageThatReachesTheEndFencesEveryGroup(t *testing.T) {
 	writeFile(t, o, name, make([]byte, o.SegmentBytes-at), at)
 	l = open(t, o)
 	for group := uint64(1); group <= 2; group++ {
-		if l.Group(group).Damage() == nil {
+		if l.Group(group).Corruption() == nil {
 			t.Errorf("group %d is not fenced, its log ends at %d", group, l.Group(group).LastIndex())
 		}
 	}
@@ -288,7 +288,7 @@ func TestNewestAppendsThatReadZeroFenceEveryGroup(t *testing.T) {
 			for range 2 {
 				l = open(t, o)
 				for group := uint64(1); group <= 2; group++ {
-					if l.Group(group).Damage() == nil {
+					if l.Group(group).Corruption() == nil {
 						t.Errorf("group %d is not fenced, the log ends at %d of %d", group, l.Group(1).LastIndex(), appends)
 					}
 				}

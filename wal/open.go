@@ -11,8 +11,8 @@ import (
 )
 
 // Open opens or creates the log in a directory, and reads all of it. It returns ErrLocked, ErrMissing, an
-// *IdentityError, a *DamageError, an error that matches ErrDiskFull, or an error of the file system. The first
-// four leave the log on disk unchanged. With Options.Repair it returns a *DamageError only if it cannot tell
+// *IdentityError, a *CorruptionError, an error that matches ErrDiskFull, or an error of the file system. The first
+// four leave the log on disk unchanged. With Options.Repair it returns a *CorruptionError only if it cannot tell
 // which groups the log had.
 func Open(o Options) (*Log, error) {
 	o = o.withDefaults()
@@ -171,11 +171,11 @@ func (r *recovery) checkNewLog() error {
 			return fmt.Errorf("wal: read segment %d: %w", f.id, err)
 		}
 		if err := f.scan.readError(0, f.scan.size); err != nil { // unreadable bytes read as zeros
-			return &DamageError{File: segmentName(f.id), Expected: "a segment header or a superblock",
+			return &CorruptionError{File: segmentName(f.id), Expected: "a segment header or a superblock",
 				Found: "the disk does not read it: " + err.Error()}
 		}
 		if !zero {
-			return &DamageError{File: segmentName(f.id), Expected: "a segment header or a superblock",
+			return &CorruptionError{File: segmentName(f.id), Expected: "a segment header or a superblock",
 				Found: "neither"}
 		}
 	}
@@ -192,7 +192,7 @@ func (r *recovery) checkGroupsKnown() error {
 		return nil
 	}
 	region := r.replay.regions[0] // without a superblock, checkEnd has recorded a region
-	return &DamageError{File: region.file, Offset: region.offset, Expected: region.expected, Found: region.found}
+	return &CorruptionError{File: region.file, Offset: region.offset, Expected: region.expected, Found: region.found}
 }
 
 // closeUnusedFiles closes the files that were not handed over to the log.

@@ -149,8 +149,8 @@ func TestRepairFencesAndMends(t *testing.T) {
 	for range 3 { // the fence survives restarts
 		l = open(t, o)
 		expectFence(t, l.Group(4), 49, 50, 50, 51, 100)
-		if l.Group(5).Damage() != nil {
-			t.Fatalf("group 5 is fenced: %v", l.Group(5).Damage())
+		if l.Group(5).Corruption() != nil {
+			t.Fatalf("group 5 is fenced: %v", l.Group(5).Corruption())
 		}
 		expectEntries(t, l.Group(5), entries(5, 1, 100, 2, 100))
 		closeLog(t, l)
@@ -162,19 +162,19 @@ func TestRepairFencesAndMends(t *testing.T) {
 		"none": nil, "too short": entries(4, 50, 50, 2, 100), "too early": entries(4, 49, 51, 2, 100),
 		"other term": append(entries(4, 50, 50, 2, 100), entry(4, 51, 3, 100)),
 	} {
-		if err := l.Mend(4, bad); !errors.Is(err, wal.ErrInvalid) {
+		if err := l.Repair(4, bad); !errors.Is(err, wal.ErrInvalid) {
 			t.Errorf("mend with %s: %v", name, err)
 		}
 	}
 	if err := l.Unfence(4); !errors.Is(err, wal.ErrInvalid) {
 		t.Errorf("unfence with a hole: %v", err)
 	}
-	if err := l.Mend(4, entries(4, 50, 51, 2, 100)); err != nil {
+	if err := l.Repair(4, entries(4, 50, 51, 2, 100)); err != nil {
 		t.Fatal(err)
 	}
 	o.Repair = false
 	for range 3 {
-		if d := l.Group(4).Damage(); d != nil {
+		if d := l.Group(4).Corruption(); d != nil {
 			t.Fatalf("still fenced: %v", d)
 		}
 		expectEntries(t, l.Group(4), entries(4, 1, 100, 2, 100))
@@ -184,7 +184,7 @@ func TestRepairFencesAndMends(t *testing.T) {
 
 func expectFence(t *testing.T, g *wal.Group, last, holeFirst, holeLast, resume, floor uint64) {
 	t.Helper()
-	d := g.Damage()
+	d := g.Corruption()
 	if d == nil {
 		t.Fatal("group is not fenced")
 	}
@@ -227,7 +227,7 @@ func TestLostTailIsFenced(t *testing.T) {
 	expectFence(t, l.Group(4), last, last+1, n, 0, n)
 	mustAppend(t, l, wal.Update{Group: 4, Entries: entries(4, last+1, last+2, 2, 100)})
 	expectFence(t, l.Group(4), last+2, last+3, n, 0, n)
-	if err := l.Mend(4, entries(4, last+3, n+1, 2, 100)); !errors.Is(err, wal.ErrInvalid) {
+	if err := l.Repair(4, entries(4, last+3, n+1, 2, 100)); !errors.Is(err, wal.ErrInvalid) {
 		t.Errorf("mend of a lost end: %v", err)
 	}
 	mustAppend(t, l, wal.Update{Group: 4, Entries: entries(4, last+3, n+1, 2, 100)})
@@ -235,7 +235,7 @@ func TestLostTailIsFenced(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if d := l.Group(4).Damage(); d != nil {
+		if d := l.Group(4).Corruption(); d != nil {
 			t.Fatalf("still fenced: %v", d)
 		}
 		expectEntries(t, l.Group(4), entries(4, 1, n+1, 2, 100))
@@ -255,7 +255,7 @@ func TestMarkDoesNotLiftTheFence(t *testing.T) {
 	l = open(t, o)
 	mustAppend(t, l, wal.Update{Group: 4, Mark: &wal.Mark{Index: 200, Term: 2}})
 	for range 2 {
-		if l.Group(4).Damage() == nil {
+		if l.Group(4).Corruption() == nil {
 			t.Fatal("a mark has lifted the fence")
 		}
 		l = reopen(t, l, o)
@@ -264,7 +264,7 @@ func TestMarkDoesNotLiftTheFence(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if d := l.Group(4).Damage(); d != nil {
+		if d := l.Group(4).Corruption(); d != nil {
 			t.Fatalf("still fenced: %v", d)
 		}
 		l = reopen(t, l, o)

@@ -45,11 +45,11 @@ type Options struct {
 	// ReserveBytes is the size of the ballast file, which is deleted when the disk is full so that votes and
 	// compactions can still be written. 0 means SegmentBytes, -1 means no ballast.
 	ReserveBytes int64
-	// Repair decides how Open handles damage. If false, Open fails with a *DamageError. If true, Open succeeds
-	// and fences the affected groups (see Group.Damage).
+	// Repair decides how Open handles damage. If false, Open fails with a *CorruptionError. If true, Open succeeds
+	// and fences the affected groups (see Group.Corruption).
 	Repair bool
 	// KeepIfEndLost is for a caller that gives up a log whose end is lost. If a group has damage that is no hole (see
-	// DamageError.IsHole), Open with Repair then changes nothing on disk, and the log refuses all writes with ErrInvalid.
+	// CorruptionError.IsHole), Open with Repair then changes nothing on disk, and the log refuses all writes with ErrInvalid.
 	KeepIfEndLost bool
 	// Existing says that there was a log before: Open returns ErrMissing instead of making a new one.
 	Existing bool

@@ -83,7 +83,7 @@ func tell(t *testing.T, l *wal.Log, err error) string {
 	var b strings.Builder
 	for _, id := range l.Groups() {
 		g := l.Group(id)
-		fmt.Fprintln(&b, id, g.State(), g.Mark().Index, g.FirstIndex(), g.LastIndex(), g.Damage())
+		fmt.Fprintln(&b, id, g.State(), g.Mark().Index, g.FirstIndex(), g.LastIndex(), g.Corruption())
 		list, err := g.Entries(g.FirstIndex(), g.LastIndex()+1, 1<<30)
 		fmt.Fprintln(&b, list, err)
 	}

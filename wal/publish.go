@@ -121,9 +121,9 @@ func (l *Log) dropRange(g *Group, from, to uint64) {
 // publishFence raises or lifts a fence.
 func (l *Log) publishFence(g *Group, f *stagedFrame) {
 	if f.header.has(flagFence) {
-		var cause *DamageError
+		var cause *CorruptionError
 		if g.damage == nil {
-			cause = &DamageError{Expected: "the log of a group that has begun",
+			cause = &CorruptionError{Expected: "the log of a group that has begun",
 				Found: "a log that was lost as a whole"}
 		}
 		g.setFence(true, f.source.floor)

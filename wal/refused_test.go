@@ -75,7 +75,7 @@ func TestLogThatMayHaveForgottenGroupsIsRefused(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if report.Whole() {
+			if report.Intact() {
 				t.Error("an inspection finds nothing")
 			}
 			l, err := wal.Open(o)

@@ -47,7 +47,7 @@ func expectWholeOrDamage(t *testing.T, o wal.Options, last uint64) {
 	}
 	defer l.Close()
 	g := l.Group(9)
-	if g.Damage() == nil && (g.FirstIndex() != 1 || g.LastIndex() != last) {
+	if g.Corruption() == nil && (g.FirstIndex() != 1 || g.LastIndex() != last) {
 		t.Errorf("open is silent, and the group has entries %d to %d, want 1 to %d", g.FirstIndex(),
 			g.LastIndex(), last)
 	}
@@ -305,7 +305,7 @@ func TestUnreadablePlaces(t *testing.T) {
 		if err != nil {
 			t.Fatalf("repair does not open the log: %v", err)
 		}
-		if l.Group(1).Damage() == nil {
+		if l.Group(1).Corruption() == nil {
 			t.Error("group 1 is not fenced")
 		}
 		expectEntries(t, l.Group(3), entries(3, 1, 1, 3, 40))
@@ -323,7 +323,7 @@ func TestUnreadablePlaces(t *testing.T) {
 		if err == nil {
 			closeLog(t, l)
 		}
-		if _, ok := errors.AsType[*wal.DamageError](err); !ok {
+		if _, ok := errors.AsType[*wal.CorruptionError](err); !ok {
 			t.Errorf("open says %v, want damage: a new log would take the place of this one", err)
 		}
 		if after := segmentNames(t, o); !slices.Equal(before, after) {
@@ -351,7 +351,7 @@ func TestGroupMadeAnewKeepsNoMembership(t *testing.T) {
 	l = open(t, o)
 	if got := l.Group(9).Mark().ConfState; got != nil {
 		t.Errorf("the group has the membership %v of its former life, damage %v", got,
-			l.Group(9).Damage())
+			l.Group(9).Corruption())
 	}
 }
 
@@ -490,11 +490,11 @@ func TestFilledHoleDoesNotHideALostEnd(t *testing.T) {
 	name, frame := findFrame(t, o, payload(4, 20, 2, 20))
 	spoilHeader(t, o, name, frame)
 	l = open(t, o)
-	if err := l.Mend(4, entries(4, 10, 11, 2, 20)); err != nil {
+	if err := l.Repair(4, entries(4, 10, 11, 2, 20)); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
-		if g := l.Group(4); g.Damage() == nil {
+		if g := l.Group(4); g.Corruption() == nil {
 			t.Fatalf("the group passes for whole and ends at %d; it had acknowledged 20", g.LastIndex())
 		}
 		l = reopen(t, l, o)
@@ -735,7 +735,7 @@ func TestSecondFrameOfAWriteReadsZero(t *testing.T) {
 	o.Repair = true
 	l = open(t, o)
 	expectEntries(t, l.Group(1), entries(1, 1, 3, 1, 20))
-	if l.Group(1).Damage() != nil || l.Group(2).Damage() == nil {
-		t.Errorf("damage of group 1 is %v, of group 2 %v", l.Group(1).Damage(), l.Group(2).Damage())
+	if l.Group(1).Corruption() != nil || l.Group(2).Corruption() == nil {
+		t.Errorf("damage of group 1 is %v, of group 2 %v", l.Group(1).Corruption(), l.Group(2).Corruption())
 	}
 }

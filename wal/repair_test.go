@@ -52,14 +52,14 @@ func repairModel(t *testing.T, seed uint64) (fenced int) {
 			checkTruth(t, l.Group(id), m)
 		}
 		for _, id := range l.Groups() {
-			if model[id] == nil && l.Group(id).Damage() == nil {
+			if model[id] == nil && l.Group(id).Corruption() == nil {
 				t.Fatalf("group %d has come back to life", id)
 			}
 		}
 		l = reopen(t, l, o)
 	}
 	for id, m := range model {
-		if l.Group(id).Damage() != nil {
+		if l.Group(id).Corruption() != nil {
 			fenced++
 			heal(t, l, id, m)
 		} else if err := l.Compact(id, m.base); err != nil {
@@ -161,7 +161,7 @@ func damageFiles(t *testing.T, rnd *rand.Rand, o wal.Options) {
 // checkTruth checks a group after damage.
 func checkTruth(t *testing.T, g *wal.Group, m *modelGroup) {
 	t.Helper()
-	d := g.Damage()
+	d := g.Corruption()
 	if d == nil {
 		// A compaction that was lost leaves more than there has to be.
 		if g.State() != m.state || g.Mark().Index > m.base || g.LastIndex() != m.last() {
@@ -184,11 +184,11 @@ func heal(t *testing.T, l *wal.Log, id uint64, m *modelGroup) {
 	t.Helper()
 	g := l.Group(id)
 	for range 10 {
-		d := g.Damage()
+		d := g.Corruption()
 		if d == nil || d.Resume == 0 || d.FirstIndex <= m.base || d.Resume > m.last() {
 			break
 		}
-		if err := l.Mend(id, m.entries[d.FirstIndex-m.base-1:d.Resume-m.base]); err != nil {
+		if err := l.Repair(id, m.entries[d.FirstIndex-m.base-1:d.Resume-m.base]); err != nil {
 			break // what stands after the hole is not what the peers have
 		}
 		checkTruth(t, g, m)
@@ -207,7 +207,7 @@ func heal(t *testing.T, l *wal.Log, id uint64, m *modelGroup) {
 	if err := l.Unfence(id); err != nil {
 		t.Fatal(err)
 	}
-	if d := g.Damage(); d != nil {
+	if d := g.Corruption(); d != nil {
 		t.Fatalf("group %d is fenced still: %v", id, d)
 	}
 }

@@ -54,7 +54,7 @@ func expectRefused(t *testing.T, o wal.Options, first, last uint64) {
 	o.Repair = true
 	l := open(t, o)
 	expectFence(t, l.Group(rowGroup), first-1, first, last, last+1, 100)
-	if err := l.Mend(rowGroup, entries(rowGroup, first, last+1, 1, rowPayload)); err != nil {
+	if err := l.Repair(rowGroup, entries(rowGroup, first, last+1, 1, rowPayload)); err != nil {
 		t.Fatal(err)
 	}
 	expectEntries(t, l.Group(rowGroup), entries(rowGroup, 1, 100, 1, rowPayload))

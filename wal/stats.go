@@ -28,7 +28,7 @@ type GroupStats struct {
 	FirstIndex, LastIndex uint64
 	// Bytes are the encoded bytes of its entries.
 	Bytes int64
-	// Fenced says that Group.Damage is not nil.
+	// Fenced says that Group.Corruption is not nil.
 	Fenced bool
 }
 

@@ -39,7 +39,7 @@ func TestDamageBeforeTheAppendThatSynced(t *testing.T) {
 			o.Repair = true
 			l = open(t, o)
 			expectEntries(t, l.Group(2), entries(2, 1, 2, 1, 20))
-			if l.Group(1).Damage() == nil {
+			if l.Group(1).Corruption() == nil {
 				t.Error("group 1 is not fenced")
 			}
 		})

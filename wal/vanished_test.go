@@ -22,11 +22,11 @@ func TestFirstFrameOfLogIsDamaged(t *testing.T) {
 	fs.Kill()
 	spoil(t, fs, "/log/"+segmentNames(t, o)[0], 512+10, damages[0])
 	l = open(t, o)
-	if l.Group(1).Damage() == nil {
+	if l.Group(1).Corruption() == nil {
 		t.Errorf("group 1 is whole with state %+v behind index %d", l.Group(1).State(),
 			l.Group(1).LastIndex())
 	}
-	if damage := l.Group(2).Damage(); damage != nil {
+	if damage := l.Group(2).Corruption(); damage != nil {
 		t.Errorf("group 2 has lost nothing: %v", damage)
 	}
 }

@@ -180,7 +180,7 @@ func checkFault(t *testing.T, dir string, code int, first, last uint64) {
 		}
 		return
 	}
-	opened, ok := errors.AsType[*wal.DamageError](err)
+	opened, ok := errors.AsType[*wal.CorruptionError](err)
 	if !ok || r.Whole || len(r.Damage) == 0 {
 		t.Fatalf("open: %v; verify: %+v", err, r)
 	}

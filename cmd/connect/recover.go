@@ -119,7 +119,7 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 		if err == nil && r.ID != "" && s.Cluster != "" && s.Cluster != r.ID { // the members of its cluster were not asked
 			err = fmt.Errorf("%s belongs to cluster %q, and the cluster file or --admin names %q", dir, s.Cluster, r.ID)
 		}
-		switch files := wal.Lookalikes(vfs.OS{}, filepath.Join(dir, "wal")); {
+		switch files := wal.DescribeStrayFiles(vfs.OS{}, filepath.Join(dir, "wal")); {
 		case files != "" && !errors.Is(err, wal.ErrLocked) && (err != nil || !s.IsWhole()):
 			return cli.Failf("nothing was changed: the log is damaged, and %s. If they are of no use, move them out of that directory", files)
 		case errors.Is(err, wal.ErrLocked):

@@ -111,7 +111,7 @@ func (n *inspection) printf(format string, args ...any) {
 
 // verdict is the error for the exit code.
 func verdict(r *wal.Report) error {
-	if !r.Whole() {
+	if !r.Intact() {
 		return cli.ErrFailed
 	}
 	return nil
@@ -136,7 +136,7 @@ func printDamage(w io.Writer, r *wal.Report) {
 }
 
 // cited says whether a damage names the place already.
-func cited(r *wal.Report, b wal.BadPlace) bool {
+func cited(r *wal.Report, b wal.CorruptRegion) bool {
 	for _, d := range r.Damage {
 		if d.File == b.File && d.Offset == b.Offset {
 			return true
@@ -145,7 +145,7 @@ func cited(r *wal.Report, b wal.BadPlace) bool {
 	return false
 }
 
-func consequence(b wal.BadPlace) string {
+func consequence(b wal.CorruptRegion) string {
 	what := "frames"
 	if b.Group != 0 {
 		what = fmt.Sprintf("a frame of group %d", b.Group)

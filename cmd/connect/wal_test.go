@@ -149,7 +149,7 @@ func TestDump(t *testing.T) {
 	sequence := uint64(1)
 	for _, line := range lines(expect(t, 0, "wal", "dump", "--json", dir).stdout) {
 		f := decode[frame](t, line)
-		if f.Sequence != sequence || f.Condition != wal.FrameWhole || f.Length == 0 || f.Entries != nil {
+		if f.Sequence != sequence || f.Condition != wal.FrameIntact || f.Length == 0 || f.Entries != nil {
 			t.Errorf("frame %d is %q", sequence, line)
 		}
 		sequence++
@@ -228,7 +228,7 @@ func TestLive(t *testing.T) {
 			}
 			// Where a segment went while it was read, the frames go on in the next one.
 			follows := f.Sequence == sequence+1 || f.File != file && f.Sequence > sequence
-			if f.Condition != wal.FrameWhole || !follows {
+			if f.Condition != wal.FrameIntact || !follows {
 				t.Fatalf("after frame %d: %q", sequence, line)
 			}
 			sequence, file = f.Sequence, f.File

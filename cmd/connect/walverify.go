@@ -26,7 +26,7 @@ type verified struct {
 }
 
 func (n *inspection) verified(r *wal.Report) verified {
-	return verified{Dir: n.dir, Whole: r.Whole(), Seconds: n.took.Seconds(), Report: r}
+	return verified{Dir: n.dir, Whole: r.Intact(), Seconds: n.took.Seconds(), Report: r}
 }
 
 func (n *inspection) verify() error {
@@ -46,10 +46,10 @@ func (n *inspection) verify() error {
 	n.printFloor(r)
 	n.printf("%s in %.2f s, %s/s\n", overview.Bytes(r.ReadBytes), n.took.Seconds(),
 		overview.Bytes(int64(float64(r.ReadBytes)/max(n.took.Seconds(), 1e-6))))
-	if r.Whole() {
+	if r.Intact() {
 		n.printf("%s is whole\n", n.dir)
 	} else {
-		if files := wal.Lookalikes(vfs.OS{}, n.dir); files != "" {
+		if files := wal.DescribeStrayFiles(vfs.OS{}, n.dir); files != "" {
 			n.printf("%s\n", files)
 		}
 		n.printf("%s is DAMAGED\n", n.dir)

@@ -49,4 +49,4 @@ var publishCommands = []command{
 	}),
 }
 
-func matches(pattern, text string) bool { return server.Matches(pattern, text) }
+func matches(pattern, text string) bool { return server.MatchGlob(pattern, text) }

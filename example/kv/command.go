@@ -132,7 +132,7 @@ func (c *command) spec() server.CommandSpec {
 	case c.isRead || slices.Contains(firstRelease, c.name):
 		return spec
 	}
-	return spec.Later()
+	return spec.RequiresUpgrade()
 }
 
 // keys returns which arguments are keys, as package server wants it. Like Redis, it names none for commands that begin

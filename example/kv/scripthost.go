@@ -128,7 +128,7 @@ func (h *host) Run(words []string, meter script.Meter) (any, error) {
 		h.before.save(&h.request, c)
 	}
 	answer, err := h.runPriced(c)
-	if final, ok := server.FinalAnswer(err); ok {
+	if final, ok := server.TimeoutResponse(err); ok {
 		if err, ok := final.(error); ok {
 			return nil, err
 		}

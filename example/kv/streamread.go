@@ -262,7 +262,7 @@ func (x *streamRead) wait() error {
 			return errManyStreams
 		}
 	}
-	err := server.NothingYet(x.timeout, server.NullArray, keys...)
+	err := server.WouldBlock(x.timeout, server.NullArray, keys...)
 	if x.waited {
 		return err
 	}

@@ -58,7 +58,7 @@ func (r *request) orWait(timeoutArg, first, end int, take func() (any, error)) (
 		return found, err
 	}
 	args := slices.Collect(r.Args())
-	err = server.NothingYet(timeout, server.NullArray, args[first:end]...) // only the timeout of the first attempt counts
+	err = server.WouldBlock(timeout, server.NullArray, args[first:end]...) // only the timeout of the first attempt counts
 	if hasWaited {
 		return nil, err
 	}

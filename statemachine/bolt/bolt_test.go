@@ -153,7 +153,7 @@ func TestDamage(t *testing.T) {
 	m, _, err := open(t, dir)
 	must(t, err)
 	fill(t, m, "1", 2000)
-	if _, _, err := open(t, dir); err == nil || errors.Is(err, statemachine.ErrDamaged) || !strings.Contains(err.Error(), "in use") {
+	if _, _, err := open(t, dir); err == nil || errors.Is(err, statemachine.ErrCorrupt) || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("a state that is in use: %v", err)
 	}
 	must(t, m.Close())
@@ -173,8 +173,8 @@ func TestDamage(t *testing.T) {
 		if test.doubted {
 			must(t, os.WriteFile(filepath.Join(dir, "doubted"), nil, 0o600))
 		}
-		if _, _, err := open(t, dir); !errors.Is(err, statemachine.ErrDamaged) {
-			t.Errorf("%s: %v, want %v", name, err, statemachine.ErrDamaged)
+		if _, _, err := open(t, dir); !errors.Is(err, statemachine.ErrCorrupt) {
+			t.Errorf("%s: %v, want %v", name, err, statemachine.ErrCorrupt)
 		}
 	}
 }

@@ -47,8 +47,8 @@ func TestPageThatCannotBeReadIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // as open does
-	if err := m.check(whole); !errors.Is(err, statemachine.ErrDamaged) {
-		t.Errorf("%v, want %v", err, statemachine.ErrDamaged)
+	if err := m.check(whole); !errors.Is(err, statemachine.ErrCorrupt) {
+		t.Errorf("%v, want %v", err, statemachine.ErrCorrupt)
 	}
 	if err := m.Close(); err != nil {
 		t.Error(err)

@@ -55,7 +55,7 @@ func (m *machine) open() (err error) {
 	defer debug.SetPanicOnFault(before)
 	defer func() {
 		if v := recover(); v != nil { // bbolt trusts its pages
-			err = fmt.Errorf("bolt: %w: %s: %v", statemachine.ErrDamaged, path, v)
+			err = fmt.Errorf("bolt: %w: %s: %v", statemachine.ErrCorrupt, path, v)
 			if m.db == nil && file != nil {
 				_ = file.Close() // releases the lock
 			}
@@ -116,7 +116,7 @@ func openError(path string, err error) error {
 	case isPath || isSystem:
 		return fmt.Errorf("bolt: open the state: %w", err)
 	}
-	return fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrDamaged, path, err)
+	return fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrCorrupt, path, err)
 }
 
 // check rejects a truncated file. If the doubt file exists, it also checks every page.
@@ -129,17 +129,17 @@ func (m *machine) check(path string) error {
 	_, doubted := os.Stat(doubt)
 	err = m.db.View(func(tx *bbolt.Tx) (err error) {
 		if tx.Size() > info.Size() {
-			return fmt.Errorf("bolt: %w: %s has %d of %d bytes", statemachine.ErrDamaged, path, info.Size(), tx.Size())
+			return fmt.Errorf("bolt: %w: %s has %d of %d bytes", statemachine.ErrCorrupt, path, info.Size(), tx.Size())
 		}
 		if doubted != nil {
 			return nil
 		}
 		if err := readAll(tx); err != nil {
-			return fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrDamaged, path, err)
+			return fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrCorrupt, path, err)
 		}
 		for found := range tx.Check() { // drain the channel, or its goroutine leaks
 			if err == nil {
-				err = fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrDamaged, path, found)
+				err = fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrCorrupt, path, found)
 			}
 		}
 		return err

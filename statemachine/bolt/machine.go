@@ -47,10 +47,10 @@ type machine struct {
 }
 
 var (
-	_ statemachine.Machine = (*machine)(nil)
-	_ statemachine.Durable = (*machine)(nil)
-	_ statemachine.Freezer = (*machine)(nil)
-	_ statemachine.Quicker = (*machine)(nil)
+	_ statemachine.Machine     = (*machine)(nil)
+	_ statemachine.Durable     = (*machine)(nil)
+	_ statemachine.Freezer     = (*machine)(nil)
+	_ statemachine.QuickReader = (*machine)(nil)
 )
 
 // errNotOpen is returned to a program that uses the machine as if its state was in memory.

@@ -24,7 +24,7 @@ func Records(dir string) (records []statemachine.Record, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the file may be shorter than its meta page says
 	defer func() {
 		if v := recover(); v != nil { // bbolt trusts its pages
-			records, err = nil, fmt.Errorf("bolt: %w: %s: %v", statemachine.ErrDamaged, path, v)
+			records, err = nil, fmt.Errorf("bolt: %w: %s: %v", statemachine.ErrCorrupt, path, v)
 		}
 	}()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})

@@ -125,7 +125,7 @@ func (c *Cluster) Leader() uint64 {
 	var leader uint64
 	c.wait("no node leads", func() error {
 		for i, m := range c.nodes {
-			if m.server != nil && m.server.Leading() && m.server.Node().Group(1).Ready() == nil {
+			if m.server != nil && m.server.IsLeader() && m.server.Node().Group(1).Ready() == nil {
 				leader = uint64(i + 1)
 				return nil
 			}

@@ -38,7 +38,7 @@ func TestCluster(t *testing.T) {
 	c.WaitReady(first)
 	second := c.Leader()
 	c.Partition(second)
-	if err := waittest.Until(c.String, func() bool { return !c.Server(second).Leading() }); err != nil {
+	if err := waittest.Until(c.String, func() bool { return !c.Server(second).IsLeader() }); err != nil {
 		t.Fatalf("a leader that was cut off still leads: %v", err)
 	}
 	reserve("3C")

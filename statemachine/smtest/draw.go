@@ -31,7 +31,7 @@ func Earlier[S, A, R any](r *rand.Rand, command *statemachine.Command[S, A, R]) 
 		return answer, false
 	}
 	age := r.IntN(2) * r.IntN(min(len(answers), earlierAnswers)) // mostly the newest, whose token is most likely to be valid
-	answer, err := command.Answer(bytes.Clone(answers[len(answers)-1-age]))
+	answer, err := command.DecodeResponse(bytes.Clone(answers[len(answers)-1-age]))
 	return answer, err == nil
 }
 

@@ -181,7 +181,7 @@ func (s *subscriber) follow(ctx context.Context, c *client.Client, begun func())
 	defer begun()
 	ctx, cancel := context.WithCancel(ctx) // so that the loops do not contend for one context
 	defer cancel()
-	for a, err := range get.Follow(ctx, c, getArgs{Key: s.key}) {
+	for a, err := range get.Watch(ctx, c, getArgs{Key: s.key}) {
 		if errors.Is(err, statemachine.ErrUnconfirmed) {
 			setbacks.Add(1)
 			continue

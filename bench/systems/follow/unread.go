@@ -62,7 +62,7 @@ func blockLoop(ctx context.Context, n node) error {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	for _, err := range get.Follow(ctx, c, getArgs{Padding: padding}) {
+	for _, err := range get.Watch(ctx, c, getArgs{Padding: padding}) {
 		if err != nil {
 			return err
 		}

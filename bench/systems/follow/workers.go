@@ -62,7 +62,7 @@ func (w *waiter) inGo(ctx context.Context) error {
 		}
 		return lease.Job, err
 	}
-	for _, err := range queue.Offers.Follow(ctx, c, struct{}{}) {
+	for _, err := range queue.Offers.Watch(ctx, c, struct{}{}) {
 		if err == nil {
 			err = w.take(ctx, claim)
 		}

@@ -18,8 +18,8 @@ import (
 // job. Otherwise the job is offered again when its lease ends. Choose a leaseTime that outlasts an election, such as 10 seconds.
 func Work(ctx context.Context, c *client.Client, leaseTime time.Duration, do func(context.Context, Lease) error) error {
 	w := &worker{cluster: patient{c}, leaseTime: leaseTime, do: do}
-	for _, err := range Offers.Follow(ctx, c, struct{}{}) {
-		if errors.Is(err, statemachine.ErrUnconfirmed) || errors.Is(err, statemachine.ErrBegunAnew) {
+	for _, err := range Offers.Watch(ctx, c, struct{}{}) {
+		if errors.Is(err, statemachine.ErrUnconfirmed) || errors.Is(err, statemachine.ErrHistoryReset) {
 			continue // an answer comes when the cluster is back
 		}
 		for err == nil {

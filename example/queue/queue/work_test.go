@@ -71,7 +71,7 @@ func awaitFinished(t *testing.T, c *client.Client) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	for size, err := range queue.Size.Follow(ctx, c, struct{}{}) {
+	for size, err := range queue.Size.Watch(ctx, c, struct{}{}) {
 		if err == nil && size == 0 {
 			return
 		}
@@ -96,7 +96,7 @@ func TestJobsAreDoneOnceWhileLeadersDie(t *testing.T) {
 			}
 			seen[job.ID] = true
 			if n%15 == 5 {
-				if i := slices.IndexFunc(cluster.Servers, (*server.Server).Leading); i >= 0 {
+				if i := slices.IndexFunc(cluster.Servers, (*server.Server).IsLeader); i >= 0 {
 					cluster.Kill(i)
 					cluster.Restart(i)
 				}

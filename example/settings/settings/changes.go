@@ -54,11 +54,11 @@ func (s *State) changes(a ChangesArgs) ([]Change, error) {
 
 // EachChange calls handle once for each change after a version, in order, until ctx ends.
 //
-// It returns [ErrMissed] if it falls more than [Kept] changes behind, and statemachine.ErrBegunAnew if the cluster is restored while
+// It returns [ErrMissed] if it falls more than [Kept] changes behind, and statemachine.ErrHistoryReset if the cluster is restored while
 // it waits. It may miss a restore while handle runs. To start over, call [Latest], then [List], and go on after that version.
 func EachChange(ctx context.Context, c statemachine.Streamer, after uint64, handle func(Change)) error {
 	for {
-		for page, err := range Changes.Follow(ctx, c, ChangesArgs{After: after}) {
+		for page, err := range Changes.Watch(ctx, c, ChangesArgs{After: after}) {
 			if err != nil && !errors.Is(err, statemachine.ErrUnconfirmed) {
 				return err
 			}

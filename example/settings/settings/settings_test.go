@@ -102,7 +102,7 @@ func TestWriteElsewhereRunsNoRead(t *testing.T) {
 		mustSet(t, s, "log/level", "info") // the key that ends the loop
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		next, stop := iter.Pull2(counted.Follow(ctx, s, ListArgs{Prefix: "db/"}))
+		next, stop := iter.Pull2(counted.Watch(ctx, s, ListArgs{Prefix: "db/"}))
 		defer stop()
 		expect := func(want ...Setting) {
 			t.Helper()
@@ -147,7 +147,7 @@ func TestEachChangeArrivesWhileLeadersDie(t *testing.T) {
 		for n := range uint64(writes) {
 			want = append(want, Change{Version: n + 1, Key: "light", Value: strconv.FormatBool(n%2 == 0)})
 			mustSet(t, session, "light", want[n].Value)
-			if i := slices.IndexFunc(cluster.Servers, (*server.Server).Leading); n%40 == 20 && i >= 0 {
+			if i := slices.IndexFunc(cluster.Servers, (*server.Server).IsLeader); n%40 == 20 && i >= 0 {
 				cluster.Kill(i)
 				cluster.Restart(i)
 			}

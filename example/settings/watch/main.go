@@ -31,11 +31,11 @@ func main() {
 }
 
 func printSettings(ctx context.Context, c *client.Client, prefix string) error {
-	for list, err := range settings.List.Follow(ctx, c, settings.ListArgs{Prefix: prefix}) {
+	for list, err := range settings.List.Watch(ctx, c, settings.ListArgs{Prefix: prefix}) {
 		switch {
 		case err == nil:
 			fmt.Printf("%+v\n", list)
-		case errors.Is(err, statemachine.ErrUnconfirmed), errors.Is(err, statemachine.ErrBegunAnew):
+		case errors.Is(err, statemachine.ErrUnconfirmed), errors.Is(err, statemachine.ErrHistoryReset):
 			log.Print(err) // keep the last settings: an answer comes when the cluster is back
 		default:
 			return err

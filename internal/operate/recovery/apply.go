@@ -209,7 +209,7 @@ func (t *target) soleMemberUpdate(c *Choice, term uint64) (wal.Update, error) {
 // with entries after it does not, and keeps its fence.
 func (t *target) unfence() error {
 	for _, group := range t.log.Groups() {
-		if d := t.log.Group(group).Damage(); d == nil || d.Resume != 0 {
+		if d := t.log.Group(group).Corruption(); d == nil || d.Resume != 0 {
 			continue
 		}
 		if err := t.log.Unfence(group); err != nil {

@@ -172,7 +172,7 @@ type reader struct {
 func (r *reader) read() error {
 	state := r.log.State()
 	r.Term, r.Commit, r.knew = state.Term, min(state.Commit, r.log.LastIndex()), state.Commit
-	if d := r.log.Damage(); d != nil {
+	if d := r.log.Corruption(); d != nil {
 		r.Damage = d.Error()
 	}
 	mark := r.log.Mark()

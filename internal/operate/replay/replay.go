@@ -79,7 +79,7 @@ func (r *replay) run() error {
 		return err
 	}
 	r.state.Committed = max(min(state.Commit, last), r.state.Snapshot)
-	if d := r.log.Damage(); d != nil {
+	if d := r.log.Corruption(); d != nil {
 		r.state.Damage = d
 	}
 	if r.To == 0 {
@@ -112,7 +112,7 @@ func (r *replay) run() error {
 const entryBytes = 4 << 20 // read at once
 
 func (r *replay) beyond(last uint64) error {
-	if d := r.log.Damage(); d != nil {
+	if d := r.log.Corruption(); d != nil {
 		return fmt.Errorf("index %d: the log ends at %d, because %w", r.To, last, d)
 	}
 	return fmt.Errorf("index %d: the log ends at %d", r.To, last)

@@ -43,7 +43,7 @@ func (s *Stage) IsDurable() bool { return s.durable != nil }
 // Open has the state machine open the state in a directory, and loads the records that were committed with it. It reports
 // false when there is no state: the caller then calls Begin or Restore, as for a state in memory.
 //
-// Unreadable records are reported as [statemachine.ErrDamaged]. Records of another version are not, because a damaged state is
+// Unreadable records are reported as [statemachine.ErrCorrupt]. Records of another version are not, because a damaged state is
 // replaced, and this one must still be there when the node returns to that version.
 func (s *Stage) Open(dir string) (found bool, err error) {
 	records, err := s.durable.Open(dir)
@@ -54,7 +54,7 @@ func (s *Stage) Open(dir string) (found bool, err error) {
 	if err := opened.readRecords(records); errors.Is(err, errOtherVersion) {
 		return false, fmt.Errorf("the state in %s: %w", dir, err)
 	} else if err != nil {
-		return false, fmt.Errorf("%w: the records in %s: %w", statemachine.ErrDamaged, dir, err)
+		return false, fmt.Errorf("%w: the records in %s: %w", statemachine.ErrCorrupt, dir, err)
 	}
 	*s = *opened
 	return true, nil
@@ -79,7 +79,7 @@ func (s *Stage) View() (query func([]byte) ([]byte, error)) { return s.durable.V
 
 // IsQuick reports whether a read of a state on disk is cheap enough for Query, so that it needs no View.
 func (s *Stage) IsQuick(query []byte) bool {
-	q, ok := s.durable.(statemachine.Quicker)
+	q, ok := s.durable.(statemachine.QuickReader)
 	return ok && q.Quick(query)
 }
 

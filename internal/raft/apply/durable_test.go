@@ -166,8 +166,8 @@ func TestDamagedRecords(t *testing.T) {
 		s, _ := begun(&lasting{disk: d})
 		must(t, s.Commit())
 		damage(d.records)
-		if found, err := apply.New(&lasting{disk: d}).Open(""); found || !errors.Is(err, statemachine.ErrDamaged) {
-			t.Errorf("%s: %v, %v, want %v", name, found, err, statemachine.ErrDamaged)
+		if found, err := apply.New(&lasting{disk: d}).Open(""); found || !errors.Is(err, statemachine.ErrCorrupt) {
+			t.Errorf("%s: %v, %v, want %v", name, found, err, statemachine.ErrCorrupt)
 		}
 	}
 }
@@ -184,7 +184,7 @@ func TestRecordsOfAnotherVersion(t *testing.T) {
 		must(t, s.Commit())
 		change(d.records)
 		found, err := apply.New(&lasting{disk: d}).Open("")
-		if found || !errors.Is(err, apply.ErrMalformed) || errors.Is(err, statemachine.ErrDamaged) {
+		if found || !errors.Is(err, apply.ErrMalformed) || errors.Is(err, statemachine.ErrCorrupt) {
 			t.Errorf("%s: %v, %v, want an error that is no damage", name, found, err)
 		}
 	}

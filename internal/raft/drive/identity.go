@@ -66,7 +66,7 @@ func (n *Node) Wal() *wal.Log { return n.replica.Load().wal }
 // without a UUID, and Rejoin continues from there.
 func (n *Node) OpenLog(hasPeers bool) error {
 	log, err := n.openOwnLog(hasPeers)
-	damage, isDamage := errors.AsType[*wal.DamageError](err)
+	damage, isDamage := errors.AsType[*wal.CorruptionError](err)
 	isUnreadable := isDamage && damage.Group == 0
 	var lost error
 	if hasPeers && (isUnreadable || errors.Is(err, wal.ErrMissing)) {
@@ -97,7 +97,7 @@ func (n *Node) openOwnLog(hasPeers bool) (*wal.Log, error) {
 		o.Identity.NodeID = e.Found.NodeID
 		log, err = n.Directory.OpenLog(o)
 	}
-	if damage, ok := errors.AsType[*wal.DamageError](err); ok && IsOwnFence(damage) {
+	if damage, ok := errors.AsType[*wal.CorruptionError](err); ok && IsOwnFence(damage) {
 		o.Repair = true
 		log, err = n.Directory.OpenLog(o)
 	}
@@ -170,7 +170,7 @@ func (n *Node) SetLog(log *wal.Log, cluster clusterid.ID, record clusterid.Recor
 	n.identity.Store(&Identity{Cluster: cluster, Created: record.Created, ID: owner.NodeID, Incarnation: owner.Incarnation})
 	n.replica.Store(r)
 	for _, id := range log.Groups() {
-		if damage := log.Group(id).Damage(); damage != nil && !damage.IsHole() {
+		if damage := log.Group(id).Corruption(); damage != nil && !damage.IsHole() {
 			var cause error = damage
 			if IsOwnFence(damage) {
 				cause = errFenced

@@ -106,8 +106,8 @@ func TestReplicaIsRetiredWithinTheProcess(t *testing.T) {
 		t.Fatalf("the replica is retired with %+v, want the first cause", e)
 	}
 	a := startAsking(f, d)
-	if got := a.wait(100); got != isRetired || d.Wal().Damage() != nil {
-		t.Fatalf("%s; the log is marked: %v", got, d.Wal().Damage())
+	if got := a.wait(100); got != isRetired || d.Wal().Corruption() != nil {
+		t.Fatalf("%s; the log is marked: %v", got, d.Wal().Corruption())
 	}
 	setLog(n, openLog(t, logOptions(crashfs.NewMem(), newDisk)))
 	if got := a.wait(1); got != hasBegun || n.ID() != newDisk || d.Wal().LastIndex() != 0 {

@@ -29,7 +29,7 @@ type fetched struct {
 func (r *Startup) fillHole() (bool, error) {
 	d := r.driver
 	if r.damage == nil {
-		r.damage, r.lacking = d.Wal().Damage(), map[uint64]bool{}
+		r.damage, r.lacking = d.Wal().Corruption(), map[uint64]bool{}
 		d.Log.Warn("log damaged, asking the peers", "damage", r.damage)
 		d.Env.Emit(Event{Kind: DamageFound, Index: r.damage.FirstIndex, Detail: r.damage.Error()})
 		r.askNow()
@@ -66,7 +66,7 @@ func (r *Startup) tryEntries(peer uint64, entries []*pb.Entry) (bool, error) {
 	if len(entries) == 0 {
 		return false, nil
 	}
-	err := d.Node.Process.OnLog(func() error { return d.Node.Wal().Mend(d.ID, entries) })
+	err := d.Node.Process.OnLog(func() error { return d.Node.Wal().Repair(d.ID, entries) })
 	switch {
 	case err == nil:
 		last := entries[len(entries)-1].GetIndex()

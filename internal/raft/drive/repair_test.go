@@ -172,7 +172,7 @@ func TestHoleIsFilledOrRetiresTheReplica(t *testing.T) {
 			f, d := newDamaged(t, 4)
 			a := startAsking(f, d)
 			a.wait(1)
-			damage := d.Wal().Damage()
+			damage := d.Wal().Corruption()
 			for _, peer := range c.cannot {
 				a.hearFrame(peer, KindEntries, append(binary.LittleEndian.AppendUint64(nil, damage.FirstIndex), 0))
 			}

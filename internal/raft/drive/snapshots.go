@@ -247,8 +247,8 @@ func (g *Group) writeState(write func(io.Writer) error, w io.Writer) (err error)
 
 // writeFrozen writes a frozen state, beside the apply stage.
 func (g *Group) writeFrozen(write func(io.Writer) error, w io.Writer) error {
-	if s, ok := w.(interface{ SyncAlong() }); ok {
-		s.SyncAlong()
+	if s, ok := w.(interface{ SyncIncrementally() }); ok {
+		s.SyncIncrementally()
 	}
 	return g.writeState(write, untilClosed{g, w})
 }

@@ -26,7 +26,7 @@ func (d *Driver) Start() (needsPeers bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	alone, damage := d.alone(), d.Wal().Damage()
+	alone, damage := d.alone(), d.Wal().Corruption()
 	if damage != nil && n.Retirement() != nil { // else the Startup reports it
 		d.Env.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
 	}
@@ -98,7 +98,7 @@ func (r *Startup) step() (done bool, err error) {
 	case d.New.Load() && !r.decideEmptyLog():
 		return false, nil
 	}
-	for d.Wal().Damage() != nil {
+	for d.Wal().Corruption() != nil {
 		if filled, err := r.fillHole(); !filled {
 			return false, err
 		}
@@ -128,7 +128,7 @@ func (d *Driver) startCore() error {
 	if !d.Node.markStarted() {
 		return errRetired
 	}
-	if covered := d.Wal().Covered(); covered != nil { // harmless, but the disk may be failing
+	if covered := d.Wal().CoveredCorruption(); covered != nil { // harmless, but the disk may be failing
 		d.Env.Emit(Event{Kind: DamageFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
 	}
 	begins := d.IsNew() && !d.beginsEmpty()
@@ -224,7 +224,7 @@ func (g *Group) startsWithCluster() bool {
 
 // IsNew reports whether the log has neither data nor damage of the group.
 func (g *Group) IsNew() bool {
-	return g.Wal().LastIndex() == 0 && g.Wal().State() == (wal.State{}) && g.Wal().Damage() == nil
+	return g.Wal().LastIndex() == 0 && g.Wal().State() == (wal.State{}) && g.Wal().Corruption() == nil
 }
 
 // beginsEmpty reports whether the group has to wait for a snapshot from a leader: its log is empty, and this replica is no initial voter,
@@ -266,7 +266,7 @@ func (g *Group) knownMembers() *pb.ConfState {
 
 // IsOwnFence reports whether damage is only a fence that Retire or an earlier release has put into the log: real damage names a file.
 // Such a node has peers to ask, even if neither the options nor a snapshot names them.
-func IsOwnFence(d *wal.DamageError) bool { return d.File == "" && d.Group != 0 }
+func IsOwnFence(d *wal.CorruptionError) bool { return d.File == "" && d.Group != 0 }
 
 // errNoSnapshot is why a group does not begin whose log begins after a snapshot that is gone, or cannot be read.
 var errNoSnapshot = errors.New("no usable snapshot reaches it")

@@ -24,7 +24,7 @@ type Startup struct {
 	tick        int                   // how many ticks the current question has taken
 	now         int64                 // the tick of the last Step
 	woken       bool                  // an answer caused that Step, not a tick
-	damage      *wal.DamageError      // the hole that is being filled; nil = none is
+	damage      *wal.CorruptionError  // the hole that is being filled; nil = none is
 	lacking     map[uint64]bool       // peers that cannot fill it
 	missing     []uint64              // the silent members that were logged last
 	pauseTicks  int                   // for how many more Steps it waits for room on the disk

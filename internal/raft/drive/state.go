@@ -23,7 +23,7 @@ import (
 
 // StateStore is the state that the machine of a group keeps on disk.
 type StateStore interface {
-	// Open opens it, and reports whether anything was committed. The error wraps statemachine.ErrDamaged if another state has
+	// Open opens it, and reports whether anything was committed. The error wraps statemachine.ErrCorrupt if another state has
 	// to take its place.
 	Open() (found bool, err error)
 	// Replace sets aside what is there and opens an empty one.
@@ -40,7 +40,7 @@ func (g *Group) openState() (lostEnd bool, err error) {
 	}
 	g.committed.Store(nil)
 	found, err := g.openGuarded()
-	if errors.Is(err, statemachine.ErrDamaged) {
+	if errors.Is(err, statemachine.ErrCorrupt) {
 		g.Log.Error("the state on disk is damaged, another one takes its place", "err", err)
 		g.Env.Emit(Event{Kind: DamageFound, Detail: err.Error()})
 		g.Applier.commits.failure, err = err, g.State.Replace()

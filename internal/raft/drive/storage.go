@@ -90,7 +90,7 @@ var ordinary = slices.Repeat([]*pb.Entry{{}}, 1024)
 // postpones the election.
 func (s *storage) kinds(lo, hi uint64) []*pb.Entry {
 	hi = min(hi, lo+uint64(len(ordinary)))
-	change := s.NextChange(lo, hi)
+	change := s.NextConfChange(lo, hi)
 	if change == lo {
 		return []*pb.Entry{{Index: &lo, Type: pb.EntryConfChangeV2.Enum()}}
 	}

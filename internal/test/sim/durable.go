@@ -51,7 +51,7 @@ func (m *durableMachine) Open(string) (records []statemachine.Record, err error)
 		return nil, nil
 	}
 	if saved.rotten {
-		return nil, fmt.Errorf("sim: %w", statemachine.ErrDamaged)
+		return nil, fmt.Errorf("sim: %w", statemachine.ErrCorrupt)
 	}
 	*m.machine = (&durableMachine{machine: &saved.machine}).clone()
 	for key, value := range saved.records {

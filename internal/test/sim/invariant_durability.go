@@ -41,7 +41,7 @@ func (h *host) promiseBatch(batch []drive.Ready) {
 			}
 		}
 		if h.awaited[r.Driver.ID] != (indexTerm{}) && !h.lacks(r.Driver.ID) {
-			h.weak[r.Driver.ID] = h.misread || r.Driver.Wal().Damage() != nil
+			h.weak[r.Driver.ID] = h.misread || r.Driver.Wal().Corruption() != nil
 		}
 	}
 }
@@ -93,22 +93,22 @@ func (h *host) checkRecovered(log *wal.Log) {
 		found := viewOf(h, g)
 		h.w.oracle.group(id).checkMatching(found, 0, h.id)
 		if promised := h.promised[id]; promised != nil {
-			h.checkKept(id, promised, found, g.Damage())
+			h.checkKept(id, promised, found, g.Corruption())
 		}
-		if damage := g.Damage(); damage != nil {
+		if damage := g.Corruption(); damage != nil {
 			h.note("damage", damage.FirstIndex, damage.LastIndex, damage.Floor, damage.Resume)
 			h.w.stats.damages++
 			h.w.trace.say("n%d g%d %v", h.id, id, damage)
 		}
 		h.promised[id] = found
-		if g.Damage() == nil && found.last() == 0 && h.owed[id] == nil && !h.isInitialReplica() {
+		if g.Corruption() == nil && found.last() == 0 && h.owed[id] == nil && !h.isInitialReplica() {
 			h.weak[id] = h.lacks(id) // the group may not start for a long time, and has nothing to lose
 		}
 	}
 	h.inFlight, h.mending = nil, nil
 }
 
-func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.DamageError) {
+func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.CorruptionError) {
 	if damage != nil {
 		h.owe(group, promised)
 		if !h.spoiled && !h.misread && !h.isWeak() { // else an earlier process may have fenced the log
@@ -194,7 +194,7 @@ func (h *host) checkOpenError(err error) {
 		h.note("cannot open")
 		return
 	}
-	damage, damaged := errors.AsType[*wal.DamageError](err)
+	damage, damaged := errors.AsType[*wal.CorruptionError](err)
 	if h.misread || h.refusesNext(err) {
 		h.note("cannot open")
 		return

@@ -301,7 +301,7 @@ func (p *process) Later(work func()) { p.after(p.tickPeriod(), func() { p.writer
 // OnLog does work on the log at once: a group that begins has nothing in the Ready channel.
 func (p *process) OnLog(work func() error) error {
 	for _, g := range p.groups {
-		if g.drive.Wal().Damage() != nil {
+		if g.drive.Wal().Corruption() != nil {
 			p.h.mending = append(p.h.mending, g.id)
 		}
 	}

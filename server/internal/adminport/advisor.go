@@ -116,7 +116,7 @@ func (a *Port) needsLogin() bool {
 func (a *Port) completeCommands(list []overview.Advice) {
 	var reach overview.Reach
 	if a.backend.TLS.OperatorsNeedTLS() {
-		reach.CertsInUse = filepath.Dir(a.backend.Config.TLS.Of(a.backend.Config.Node.ID).CA)
+		reach.CertsInUse = filepath.Dir(a.backend.Config.TLS.ForNode(a.backend.Config.Node.ID).CA)
 		if dir, err := filepath.Abs(reach.CertsInUse); err == nil {
 			reach.CertsInUse = dir
 		}

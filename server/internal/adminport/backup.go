@@ -129,7 +129,7 @@ func (b *backupStream) catchUp(ctx context.Context) bool {
 			continue
 		}
 		s := g.Status()
-		if s.Resting || id != backend.FirstGroup && s.LastIndex == have.Index && s.Leader != 0 && len(g.Transfers()) == 0 {
+		if s.Resting || id != backend.FirstGroup && s.LastIndex == have.Index && s.Leader != 0 && len(g.SnapshotTransfers()) == 0 {
 			continue
 		}
 		reads.Go(func() error { return g.CatchUp(ctx) })

@@ -12,7 +12,7 @@ func (a *Port) files(isFull bool) admin.Files {
 	n := a.backend.Node
 	f := admin.Files{LogDeleted: n.LogDeleted() != nil,
 		NoInodes: isFull && vfs.OutOfInodes(filepath.Join(a.backend.Config.Node.Data, "wal"))}
-	if err := n.SnapshotsDenied(); err != nil {
+	if err := n.SnapshotDirError(); err != nil {
 		f.SnapshotsDenied = err.Error()
 	}
 	return f

@@ -94,7 +94,7 @@ func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 	note, forget := a.recorder.trackChange(g.ID())
 	defer forget()
 	go func() {
-		m, err := g.Change(ctx, change, func(p node.ChangeProgress) {
+		m, err := g.ChangeMembership(ctx, change, func(p node.ChangeProgress) {
 			select {
 			case progress <- p:
 			default: // the caller reads too slowly; a later line has the newer progress
@@ -161,7 +161,7 @@ func (a *Port) postTransfer(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
-	answerDone(w, g.Transfer(ctx, wanted.To))
+	answerDone(w, g.TransferLeadership(ctx, wanted.To))
 }
 
 // postDrain hands every leadership of this node over.

@@ -87,7 +87,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	}
 	ready := a.backend.Ready(0)
 	st.State = stateOf(ready)
-	if errors.Is(ready, node.ErrNewDisk) && a.backend.First.Ready() == nil { // only other groups have not admitted this node yet
+	if errors.Is(ready, node.ErrRejoining) && a.backend.First.Ready() == nil { // only other groups have not admitted this node yet
 		st.State = admin.StateNotReady
 	}
 	if ready != nil {
@@ -96,7 +96,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	for _, g := range a.backend.Node.Groups() {
 		status, notReady := g.Status(), g.Ready()
 		addToSummary(&st.Summary, &status, notReady)
-		st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrNewDisk)
+		st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrRejoining)
 		if s := stopOf(&status, notReady); s != nil && (st.Stop == nil || s.Group == only) {
 			st.Stop = s
 		}
@@ -137,7 +137,7 @@ func (a *Port) reportWithHistory(only uint64) *admin.Status {
 		}
 		brief := admin.GroupBrief{Group: status.Group, Role: status.Role, Leader: status.Leader, Term: status.Term,
 			Commit: status.Commit, Applied: status.Applied, Trouble: cmp.Or(status.Failed, trouble, status.Differs)}
-		for _, t := range g.Transfers() {
+		for _, t := range g.SnapshotTransfers() {
 			brief.Transfers = append(brief.Transfers, admin.SnapshotTransfer(t))
 		}
 		st.Recent.Groups = append(st.Recent.Groups, brief)
@@ -169,7 +169,7 @@ func stateOf(notReady error) string {
 
 // addToSummary counts a group, unless this node is no member of it.
 func addToSummary(s *admin.Summary, group *node.Status, notReady error) {
-	if errors.Is(notReady, node.ErrNotAdded) && !errors.Is(notReady, node.ErrNewDisk) || errors.Is(notReady, node.ErrRemoved) {
+	if errors.Is(notReady, node.ErrNotAdded) && !errors.Is(notReady, node.ErrRejoining) || errors.Is(notReady, node.ErrRemoved) {
 		return
 	}
 	s.Groups++
@@ -194,14 +194,14 @@ func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
 		SnapshotBytes: s.SnapshotBytes, SnapshotAge: s.SnapshotAge, SnapshotTook: s.SnapshotTook,
 		Standstill: s.Standstill, Inflight: s.Inflight, Failed: s.Failed, Differs: s.Differs,
 		Membership: membershipOf(s.Group, g.Membership())}
-	for _, d := range g.Differences() {
+	for _, d := range g.Divergences() {
 		report.Differences = append(report.Differences, admin.Difference(d))
 	}
-	for _, t := range g.Transfers() {
+	for _, t := range g.SnapshotTransfers() {
 		report.Transfers = append(report.Transfers, admin.SnapshotTransfer(t))
 	}
 	if notReady != nil {
-		report.NotReady, report.NewDisk = notReady.Error(), errors.Is(notReady, node.ErrNewDisk)
+		report.NotReady, report.NewDisk = notReady.Error(), errors.Is(notReady, node.ErrRejoining)
 	}
 	return report
 }
@@ -209,9 +209,9 @@ func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
 // disk describes the file system of the data directory.
 func (a *Port) disk() admin.Disk {
 	d, n := metrics.DiskOf(a.backend.Config.Node.Data), a.backend.Node
-	if shortage := n.DiskShortage(); shortage != node.DiskAmple {
+	if shortage := n.DiskShortage(); shortage != node.DiskOK {
 		d.Shortage = shortage.String()
-		d.Ended, d.EndedBytes = n.EndedFiles()
+		d.Ended, d.EndedBytes = n.AbandonedFiles()
 	}
 	return d
 }

@@ -36,7 +36,7 @@ type Subscription struct {
 }
 
 // Subscribe adds a subscription for each of the distinct names, or none. They get the messages that this node applies from now on. The
-// error wraps statemachine.ErrFollowLimit.
+// error wraps statemachine.ErrWatchLimit.
 func (m *Mailbox) Subscribe(group uint64, kind Kind, names []string) ([]*Subscription, error) {
 	h := m.hub
 	h.mu.Lock()
@@ -47,7 +47,7 @@ func (m *Mailbox) Subscribe(group uint64, kind Kind, names []string) ([]*Subscri
 	}
 	if wildBytes > wildBytesMax {
 		return nil, fmt.Errorf("%w: their patterns would have more than %d bytes, each counted from its first * or [",
-			statemachine.ErrFollowLimit, wildBytesMax)
+			statemachine.ErrWatchLimit, wildBytesMax)
 	}
 	if err := h.admitLocked(names); err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func (h *Hub) admitLocked(names []string) error {
 	}
 	if h.subscribed.used+size > h.subscribed.limit {
 		return fmt.Errorf("%w: their channels, patterns and prefixes would exceed a quarter of limits.subscribed_bytes, %d bytes",
-			statemachine.ErrFollowLimit, h.subscribed.limit)
+			statemachine.ErrWatchLimit, h.subscribed.limit)
 	}
 	h.subscribed.used += size
 	return nil

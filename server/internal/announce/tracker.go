@@ -30,7 +30,7 @@ func (m *Mailbox) NewTracker() *Tracker {
 }
 
 // AddPrefixes makes the tracker hear of every key that begins with one of these, which it does not have yet. The error wraps
-// statemachine.ErrFollowLimit.
+// statemachine.ErrWatchLimit.
 func (t *Tracker) AddPrefixes(prefixes []string) error {
 	h := t.mailbox.hub
 	h.mu.Lock()

@@ -52,7 +52,7 @@ func (b *Backend) checkTyped(payload []byte) (a commands.Admitted, err error) {
 // CheckFeature returns an error in RESP form if the program of some member lacks a feature. what names the feature in
 // the error.
 func (b *Backend) CheckFeature(feature, what string) error {
-	for _, p := range b.Node.KnownElsewhere(context.Background(), feature) {
+	for _, p := range b.Node.CommandMismatches(context.Background(), feature) {
 		return fmt.Errorf("UPGRADING the program of node %d does not know %s yet; not applied, start the new one there first",
 			p.Member, what)
 	}
@@ -86,7 +86,7 @@ func (b *Backend) CheckKnownInLog(spec *commands.Spec, command []byte) error {
 	if spec.Declaration == nil { // do not wait: even a node that reports no commands knows words
 		ctx = b.noWait
 	}
-	for _, p := range b.Node.KnownElsewhere(ctx, spec.Name) {
+	for _, p := range b.Node.CommandMismatches(ctx, spec.Name) {
 		why := "does not know '" + spec.Name + "'"
 		if p.IsKnown && spec.Declaration != nil {
 			_, args, err := typed.Split(command)
@@ -110,7 +110,7 @@ func (b *Backend) orUpgrading(command []byte, err error) error {
 		value.FitsShape(args, spec.Declaration.Shape()) == nil) {
 		return err
 	}
-	for _, p := range b.Node.KnownElsewhere(b.noWait, string(name)) {
+	for _, p := range b.Node.CommandMismatches(b.noWait, string(name)) {
 		if p.IsKnown && value.FitsShape(args, p.Form) == nil {
 			return fmt.Errorf("UPGRADING the program of node %d does not know '%s' in this form yet, that of node %d does; "+
 				"not applied, start the new one there first", b.Config.Node.ID, name, p.Member)
@@ -122,5 +122,5 @@ func (b *Backend) orUpgrading(command []byte, err error) error {
 // IsKnownNow reports whether the programs of all members are known to have a feature. It does not wait for members that
 // have not reported yet.
 func (b *Backend) IsKnownNow(feature string) bool {
-	return len(b.Node.KnownElsewhere(b.noWait, feature)) == 0
+	return len(b.Node.CommandMismatches(b.noWait, feature)) == 0
 }

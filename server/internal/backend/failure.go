@@ -75,7 +75,7 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 		return Failure{wire.DiskFull, fmt.Sprintf("MEMORYFULL %s; not applied, reads and commands that free memory still work",
 			strings.TrimPrefix(err.Error(), "node: "))}
 	}
-	if errors.Is(err, statemachine.ErrFollowLimit) {
+	if errors.Is(err, statemachine.ErrWatchLimit) {
 		return Failure{wire.FollowLimit, fmt.Sprintf("FOLLOWLIMIT %v; not applied, ask another node", err)}
 	}
 	if e, ok := errors.AsType[*node.NotLeaderError](err); ok && !isUnknown {

@@ -135,7 +135,7 @@ func (b *Backend) notStarted(group uint64) error {
 
 // isExternal reports whether the reason why a group does not serve lies outside of this node.
 func isExternal(err error) bool {
-	if errors.Is(err, node.ErrNewDisk) { // which may be ErrRefused too
+	if errors.Is(err, node.ErrRejoining) { // which may be ErrRefused too
 		return false
 	}
 	for _, reason := range []error{node.ErrNotAdded, node.ErrRemoved, node.ErrRefused,

@@ -76,7 +76,7 @@ func (b *Balancer) rebalance(ctx context.Context) {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, balanceTime)
-		err := g.Transfer(limited, move.To)
+		err := g.TransferLeadership(limited, move.To)
 		cancel()
 		if err != nil { // the next plan shows whether the move is still wanted
 			b.backend.Logger.Debug("leadership not taken over", "group", move.Group, "from", move.From, "error", err)

@@ -32,7 +32,7 @@ const memberTime = time.Second
 // no member is reached, or too many clients are proxied.
 func (p *Port) DialMember() net.Conn {
 	group := p.backend.First
-	if err := group.Ready(); !errors.Is(err, node.ErrRefused) || !errors.Is(err, node.ErrNewDisk) && group.Status().LastIndex > 0 {
+	if err := group.Ready(); !errors.Is(err, node.ErrRefused) || !errors.Is(err, node.ErrRejoining) && group.Status().LastIndex > 0 {
 		return nil
 	}
 	select {

@@ -35,7 +35,7 @@ type Message struct {
 	Generation string
 	Index      uint64  // at which the answer holds; it never goes back
 	Answer     *Answer // nil = the previous one still holds. An answer that has changed back meanwhile comes again
-	// Err is not nil in the last message of a subscriber: an error of package node, or one that wraps statemachine.ErrFollowLimit.
+	// Err is not nil in the last message of a subscriber: an error of package node, or one that wraps statemachine.ErrWatchLimit.
 	// Backend.Failure explains it. The tag is free again.
 	Err error
 }

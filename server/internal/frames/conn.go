@@ -241,7 +241,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 		session := f // a copy, so that f does not escape to the heap for commands
 		kind, call.session = queueSessions, &session
 	case wire.Read:
-		if isLocalRead(f) && group.StandsStill() {
+		if isLocalRead(f) && group.BlockedBySnapshot() {
 			return wire.Behind, "BEHIND this node is writing a snapshot; not applied, ask another node"
 		}
 		kind, call.kind = queueReads+int(f.Level), commands.Read
@@ -250,7 +250,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 		}
 	}
 	if call.session == nil {
-		if call.kind == commands.Write && !c.backend.Node.KnowsPrograms() && c.backend.Commands.AreTyped() {
+		if call.kind == commands.Write && !c.backend.Node.PeerCommandsKnown() && c.backend.Commands.AreTyped() {
 			// Do not wait here: that would delay the answers to the client's liveness probes on this connection.
 			return wire.NoLeader, "CLUSTERDOWN this node has just started and waits for other members; not applied, try again"
 		}

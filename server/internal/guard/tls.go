@@ -31,7 +31,7 @@ const (
 
 // OpenTLS reads the certificates, if there are any, and logs a warning about ports that anyone can use.
 func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, error) {
-	s := &TLS{TLS: c.TLS.Of(c.Node.ID), cluster: c.Cluster.ID, dialer: dial.Or(dialer)}
+	s := &TLS{TLS: c.TLS.ForNode(c.Node.ID), cluster: c.Cluster.ID, dialer: dial.Or(dialer)}
 	if !s.Enabled() {
 		s.Peers, s.Clients, s.Operators = TLSOff, TLSOff, TLSOff
 		if c.Listen.Public {

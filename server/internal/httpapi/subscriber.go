@@ -44,7 +44,7 @@ func (a *api) follow(w http.ResponseWriter, r *http.Request, spec *commands.Spec
 	default:
 		a.backend.Metrics.Refused.Inc()
 		a.answerClusterError(w, fmt.Errorf("%w: %d HTTP connections follow a read, and the rest of limits.connections is kept for "+
-			"other requests", statemachine.ErrFollowLimit, cap(a.subscribers)), commands.Read)
+			"other requests", statemachine.ErrWatchLimit, cap(a.subscribers)), commands.Read)
 		return
 	}
 	s := &subscriber{api: a, w: w, r: r, spec: spec, outbox: a.backend.Follow.NewOutbox(), id: f.after}

@@ -121,7 +121,7 @@ func send(figures []groupMetric, group string, metrics chan<- prometheus.Metric)
 // groupMetrics returns the same metrics in the same order for every group.
 func groupMetrics(g *node.Group) []groupMetric {
 	s, membership := g.Status(), g.Membership()
-	sending, receiving := transferred(g.Transfers())
+	sending, receiving := transferred(g.SnapshotTransfers())
 	return []groupMetric{
 		{"connect_raft_is_leader", "1 on the leader of the group.", zeroOrOne(s.Role == "leader")},
 		{"connect_raft_term", "Raft term.", float64(s.Term)},

@@ -22,12 +22,12 @@ type eventCounts struct {
 // eventKinds returns the kinds whose counters start at 0: an alert on the increase of a counter misses its first value.
 func eventKinds() []node.EventKind {
 	return []node.EventKind{
-		node.LeaderChanged, node.MembershipChanged, node.SnapshotCut, node.SnapshotPutOff, node.SnapshotSent,
-		node.SnapshotReceived, node.SnapshotRestored, node.SnapshotFailed, node.DamageFound, node.DamageMended,
+		node.LeaderChanged, node.MembershipChanged, node.SnapshotCreated, node.SnapshotDeferred, node.SnapshotSent,
+		node.SnapshotReceived, node.SnapshotRestored, node.SnapshotFailed, node.CorruptionDetected, node.CorruptionRepaired,
 		node.LogReset,
 		node.GroupFenced, node.GroupUnfenced, // never counted any more, and kept for the queries that name them
-		node.DiskFull, node.DiskRoom, node.DiskHung, node.DiskReturned,
-		node.SlowStage, node.GroupStarted, node.GroupFailed, node.GroupStopped, node.ReplicasDiffer, node.PeerUp,
+		node.DiskFull, node.DiskSpaceAvailable, node.DiskHung, node.DiskRecovered,
+		node.SlowStage, node.GroupStarted, node.GroupFailed, node.GroupStopped, node.ReplicasDiverged, node.PeerUp,
 		node.PeerLost, node.PeerRefused,
 	}
 }
@@ -66,7 +66,7 @@ func (m *Metrics) WaitForEvents() { m.events.ended.Wait() }
 func (c *eventCounts) count(e *node.Event) {
 	c.byKind.WithLabelValues(string(e.Kind)).Inc()
 	c.missed.Add(float64(e.Missed))
-	if e.Kind == node.SnapshotCut {
+	if e.Kind == node.SnapshotCreated {
 		c.pauses.Observe(e.Stood.Seconds())
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// presence is what state machines know of a connection: see server.Caller and server.AtEnd. RESET does not change it.
+// presence is what state machines know of a connection: see server.Caller and server.OnDisconnect. RESET does not change it.
 type presence struct {
 	id     string  // "" until a command has needed it
 	places []place // that have to learn of the end

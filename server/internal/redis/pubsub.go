@@ -64,7 +64,7 @@ func (c *connection) subscribeTo(dst []byte, kind announce.Kind, names [][]byte)
 	added, err := c.addSubscriptions(kind, names)
 	switch {
 	case err == nil:
-	case isInTransaction, errors.Is(err, statemachine.ErrFollowLimit):
+	case isInTransaction, errors.Is(err, statemachine.ErrWatchLimit):
 		l.leaveIfIdle()
 		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
 	default: // libraries subscribe again after a lost connection, and not after an error: see push.go

@@ -1,4 +1,4 @@
-// Package waiting decides when a command that has nothing yet is tried again; see server.NothingYet.
+// Package waiting decides when a command that has nothing yet is tried again; see server.WouldBlock.
 //
 // An attempt is an ordinary write or read, which the connection of the client makes. A failed attempt answers with a commands.Wait, which
 // has the versions of the keys that it has seen. The waiter then stands in the queue of its group (queue.go), in one cohort with the

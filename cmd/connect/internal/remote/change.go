@@ -15,7 +15,7 @@ import (
 )
 
 // GroupRequest returns the request that a command sends to a group with these members. The request names the state that the
-// operator wants. The node plans the steps and skips those that are done (node.Group.Change), so the same request also
+// operator wants. The node plans the steps and skips those that are done (node.Group.ChangeMembership), so the same request also
 // resumes a change that was interrupted. An empty request leaves the group alone, and an error refuses the command.
 type GroupRequest func(m *admin.Membership) (admin.ChangeRequest, error)
 

@@ -16,7 +16,7 @@ import (
 // clientCerts returns the directory with the certificates for the client ports of a cluster: the one that is named, or
 // where the cluster file says that the CA is. It is empty when they speak no TLS.
 func clientCerts(cfg *config.Config, named string) string {
-	t := cfg.TLS.Of(0)
+	t := cfg.TLS.ForNode(0)
 	if !t.Enabled() || t.Clients == "off" || t.Clients == "optional" {
 		return ""
 	}

@@ -43,7 +43,7 @@ func PlainRoute() Route {
 // routeTo returns the route that a cluster file requires. dir has the operator's certificate; if it is empty,
 // $CONNECT_CERTS or else the directory of the CA is used.
 func routeTo(cfg *config.Config, dir string) (Route, error) {
-	t := cfg.TLS.Of(0)
+	t := cfg.TLS.ForNode(0)
 	if !t.Enabled() || isPlain(t.Operators) {
 		return PlainRoute(), nil
 	}
@@ -79,7 +79,7 @@ func ClientRoute(cfg *config.Config) (flags, scheme string) {
 	if cfg.Access.Users != "" {
 		flags = " --user NAME --askpass"
 	}
-	t := cfg.TLS.Of(0)
+	t := cfg.TLS.ForNode(0)
 	if !t.Enabled() || isPlain(t.Clients) {
 		return flags, "http"
 	}

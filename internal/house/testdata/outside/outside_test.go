@@ -87,7 +87,7 @@ func TestWAL(t *testing.T) {
 
 	report, err := wal.Inspect(wal.InspectOptions{Dir: dir})
 	check(t, err)
-	if !report.Whole() || wal.Lookalikes(nil, dir) != "" {
+	if !report.Intact() || wal.DescribeStrayFiles(nil, dir) != "" {
 		t.Errorf("the log is not intact: %+v", report)
 	}
 	check(t, wal.ViewStopped(wal.InspectOptions{Dir: dir}, nil, func(_ wal.Identity, groups map[uint64]*wal.Group) error {
