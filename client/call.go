@@ -20,17 +20,17 @@ var (
 	_ statemachine.Starter = (*Session)(nil)
 )
 
-// Call sends a command to the first group and returns its answer; see [Group.Call].
+// Call sends a command to the first group and returns its response; see [Group.Call].
 func (c *Client) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	return c.first.Call(ctx, request)
 }
 
-// Call sends a command and returns its answer. Programs usually call it through a declared command:
+// Call sends a command and returns its response. Programs usually call it through a declared command:
 //
 //	hold, err := seats.Reserve.Call(ctx, group, seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Minute})
 //
 // A write is applied once, also when nodes and connections fail: the client sends it in a session, and repeats it until it has
-// the answer. It ends with [ErrUnknown] if ctx ends first, or if the cluster has lost the session meanwhile. After any other
+// the response. It ends with [ErrUnknown] if ctx is done first, or if the cluster has lost the session meanwhile. After any other
 // error it was not applied and never will be. See also Options.AtMostOnce.
 //
 // Reads are linearizable; for other levels see [Group.At].

@@ -21,7 +21,7 @@ type Options struct {
 	// address are ignored. A name may have the addresses of several members: when a node cannot serve, the client
 	// resolves the name again and tries its other addresses.
 	Addresses []string
-	// TLS is for clusters with [tls]; nil = plain TCP. RootCAs holds the cluster's authority, and Certificates holds
+	// TLS is for clusters with [tls]; nil = plain TCP. RootCAs holds the cluster's CA, and Certificates holds
 	// the client's certificate if the cluster asks for one. A node's certificate must match the host in its address.
 	TLS *tls.Config
 	// Timeout bounds a request whose context has no deadline; such a request may take up to a sixteenth longer. It also
@@ -32,7 +32,7 @@ type Options struct {
 	CommandBytes int
 	// Inflight is how many requests may be in flight to one node; others wait. Default 1,024.
 	Inflight int
-	// ReplyBytes bounds the answers that are accepted; default 64 MiB.
+	// ReplyBytes bounds the responses that are accepted; default 64 MiB.
 	ReplyBytes int
 	// User and Password are for a cluster with users; an empty User means the user "default". A cluster without users
 	// accepts any password.
@@ -47,23 +47,23 @@ type Options struct {
 
 // Dialer opens connections, as a [net.Dialer] does. A custom Dialer can put the client on another network, such as an
 // in-memory one for a test under testing/synctest. DialContext is called from several goroutines and must return when
-// ctx ends. The connections must support deadlines.
+// ctx is done. The connections must support deadlines.
 type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Result is the answer to a request.
+// Result is the response to a request.
 type Result struct {
-	// Index is the log index of the entry that carried the command; for a read, it is the index up to which the answer
+	// Index is the log index of the entry that carried the command; for a read, it is the index up to which the response
 	// reflects the log.
 	Index uint64
-	// Answer is the state machine's answer, and belongs to the caller. A RESP service answers with a RESP value, such
+	// Answer is the state machine's response, and belongs to the caller. A RESP service answers with a RESP value, such
 	// as ":1\r\n". A value that begins with '-' is an error of the service: the command was applied, and the service
 	// rejected it.
 	Answer []byte
 }
 
-// Client is a connection to a cluster. Its methods may be called from any goroutine.
+// Client is a connection to a cluster. It is safe for concurrent use.
 type Client struct {
 	options Options
 	first   *Group

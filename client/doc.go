@@ -1,13 +1,35 @@
-// Package client talks to a Connect cluster over its binary protocol.
+// Package client is the Go client of a Connect cluster.
 //
-// A [Client] needs the client address of one member or more. It finds the leader by itself, keeps
-// one connection to each node it uses, and sends requests of many goroutines over it without
-// waiting for answers in between. Open one and share it.
+// # Usage
 //
-// A request that was certainly not applied is retried until its context ends, on another node if that helps. A write of
-// [Group.Call] or [Group.Start] is also retried when its connection broke or its leader died, and is applied once: the
-// client keeps sessions for these writes. [Group.Write] uses no session. It ends with [ErrUnknown] in those cases, because
-// the write may have been applied, and only the caller knows whether applying it twice is safe.
+// [Open] a [Client] with the client address of at least one member, and share it between goroutines. It discovers the
+// leader, keeps one connection to each node that it uses, and pipelines concurrent requests. Pass it to the commands
+// that a typed service declares:
 //
-// A read can also be followed: see [Group.Stream].
+//	c, err := client.Open(client.Options{Addresses: []string{"127.0.0.1:7001"}})
+//	…
+//	defer c.Close()
+//	hold, err := seats.Holder.Call(ctx, c, "1A")
+//	for hold, err := range seats.Holder.Watch(ctx, c, "1A") { … }
+//
+// For a RESP service, encode a request with [Command], send it with [Client.Write] or [Client.Read], and decode the
+// response with [Result.Value]. The methods of Client use Raft group 1; [Client.Group] selects another.
+//
+// # Errors and retries
+//
+// A write has one of three outcomes:
+//
+//   - Applied: the error is nil, or was returned by the service's command.
+//   - Unknown: the error matches [ErrUnknown]. The write may have been applied, or may be applied later.
+//   - Not applied: any other error.
+//
+// A request that was certainly not applied is retried until its context is done, on another node if that helps.
+// [Group.Call] and [Group.Start] also retry a write after a broken connection or a leader failure. They use sessions,
+// so the write is still applied only once. [Group.Write] uses no session and returns ErrUnknown in those cases, because
+// only the caller knows whether a retry is safe.
+//
+// # Read consistency
+//
+// Reads are [Linearizable] by default. [Group.At] and [Group.Read] accept cheaper levels: [Lease] relies on clock
+// rates, [AtLeast] gives read-your-writes on any node, and [Stale] gives bounded staleness.
 package client

@@ -18,7 +18,7 @@ var (
 	// ErrRefused: the service does not know the command, rejects its form, or panicked on this read. Repeating the
 	// request does not help.
 	ErrRefused = errors.New("client: refused")
-	// ErrTooLarge: the command or the answer to a read exceeds the limit of the cluster or of this client.
+	// ErrTooLarge: the command or the response to a read exceeds the limit of the cluster or of this client.
 	ErrTooLarge = errors.New("client: command too large")
 	// ErrClosed: the client was closed before the request was sent.
 	ErrClosed = errors.New("client: closed")

@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
-// Group is one raft group of the cluster. Its methods may be called from any goroutine.
+// Group is one raft group of the cluster. It is safe for concurrent use.
 type Group struct {
 	client *Client
 	id     uint64
@@ -25,7 +25,7 @@ func newGroup(c *Client, id uint64) *Group {
 }
 
 // Write sends a command, which is applied at most once. A nil error means that it was applied and is on the disks of a
-// majority. After an error that matches [ErrUnknown] it may or may not be applied. After any other error it was not
+// quorum. After an error that matches [ErrUnknown] it may or may not be applied. After any other error it was not
 // applied and never will be. The command is not used after Write returns.
 func (g *Group) Write(ctx context.Context, command []byte) (Result, error) {
 	return g.do(ctx, attempts{request: wire.Frame{Kind: wire.Write, Payload: command}})

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// ReadLevel says how fresh the answer to a read must be.
+// ReadLevel is the consistency level of a read.
 type ReadLevel struct {
 	level wire.Level
 	bound uint64

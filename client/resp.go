@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Value returns the answer of a RESP service as a Go value: an int64, a string, nil, or a []any of these. An error of the
+// Value returns the response of a RESP service as a Go value: an int64, a string, nil, or a []any of these. An error of the
 // service is a *statemachine.Error, returned as the error; within a list it is one of the values.
 func (r Result) Value() (any, error) {
 	v, n, err := valueOf(r.Answer)

@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Session makes writes exactly-once: the cluster remembers the answers to what a session has sent, so a write whose
-// connection broke, or whose leader died, can be retried until it is answered. Its methods may be called from any
-// goroutine. [Group.Call] and [Group.Start] need none, because the client opens sessions for them.
+// Session makes writes exactly-once: the cluster remembers the responses to what a session has sent, so a write whose
+// connection broke, or whose leader died, can be retried until it is answered. It is safe for concurrent use.
+// [Group.Call] and [Group.Start] need none, because the client opens sessions for them.
 //
 // Several writes of one session may be in flight; they are then applied in any order. A session expires after an hour
 // without use. When a group has thousands of sessions, the least recently used one may expire sooner.
@@ -63,8 +63,8 @@ func newSession(g *Group, r Result) (*Session, error) {
 func initialSequence(now time.Time) uint64 { return uint64(now.UnixMicro()) }
 
 // Do sends a command that is applied exactly once, even if nodes and connections fail meanwhile, and returns its
-// answer. If ctx ends first, an error that matches [ErrUnknown] means that the command may have been applied; any other
-// error means that it was not and never will be. After [ErrSessionExpired] the session cannot be used any more.
+// response. If ctx is done first, an error that matches [ErrUnknown] means that the command may have been applied; any
+// other error means that it was not and never will be. After [ErrSessionExpired] the session cannot be used any more.
 //
 // The cluster recognizes only the retries within one call of Do: calling Do again applies the command again. So give
 // ctx a deadline that outlasts an outage. Without a deadline, Do ends after Options.Timeout.

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Start sends a command and returns without its answer, so that one goroutine can have many commands in flight. It
+// Start sends a command and returns without its response, so that one goroutine can have many commands in flight. It
 // blocks only to connect, for one attempt to open a session, and while the node has Options.Inflight unanswered requests.
 // The caller must call Wait, which retries the command as [Group.Call] would. Commands in flight together may be applied in
 // any order.

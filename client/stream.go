@@ -20,27 +20,27 @@ var (
 	_ statemachine.Streamer = (*Session)(nil)
 )
 
-// Stream follows a read of the first group; see [Group.Stream].
+// Stream watches a read of the first group; see [Group.Stream].
 func (c *Client) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return c.first.Stream(ctx, request, confirms)
 }
 
-// Stream follows a read of the session's group; see [Group.Stream]. Like any read it does not use the session, and does not
+// Stream watches a read of the session's group; see [Group.Stream]. Like any read it does not use the session, and does not
 // keep it from expiring.
 func (s *Session) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return s.group.Stream(ctx, request, confirms)
 }
 
-// Stream follows a read. Programs usually call it through a declared command:
+// Stream watches a read. Programs usually call it through a declared command:
 //
 //	for hold, err := range seats.Holder.Watch(ctx, group, "1A") { … }
 //
 // Any node can serve the read, over the connection that it shares with other requests. If that node fails, is silent or has no
-// leader, the sequence goes on with another node. If no node can serve it, it yields one error that matches
+// leader, the sequence continues with another node. If no node can serve it, it yields one error that matches
 // [statemachine.ErrUnconfirmed], and keeps trying: Options.Timeout does not end it.
 //
-// Any other error is the last item. It is one that [Group.Call] may return, or it matches [statemachine.ErrWatchLimit]. Nodes
-// whose programs cannot follow reads are skipped; if there are no others, the error matches [ErrRefused].
+// Any other error is the last item. It is one that [Group.Call] may return, or it matches [statemachine.ErrWatchLimit].
+// Nodes whose version does not support watches are skipped; if there are no others, the error matches [ErrRefused].
 func (g *Group) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return func(yield func(statemachine.StreamEvent, error) bool) {
 		s := &stream{group: g, yield: yield,

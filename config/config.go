@@ -3,6 +3,20 @@
 // One file serves all nodes of a cluster. It lists every member, both the initial ones and those that join later. Each
 // node learns its own id from the file, the environment or a flag.
 //
+// The smallest file describes a cluster of one node:
+//
+//	[cluster]
+//	id = "example"
+//
+//	[[member]]
+//	id = 1
+//	peer = "127.0.0.1:7101"
+//	client = "127.0.0.1:7001"
+//	admin = "127.0.0.1:7201"
+//
+// server.Main loads the file itself. A program that embeds a server calls [Load], with the node's ID and data directory
+// in [Overrides], or fills in the result of [Default] and checks it with [Config.Validate].
+//
 // Parsing is strict. An unknown key, a value out of range or a malformed address is a [Problem] that names the file,
 // line, key, value and what is allowed. All problems of a file are reported at once. The package writes and starts
 // nothing, and reads only the file and the certificates that it names.
@@ -39,7 +53,7 @@ type Config struct {
 
 // Cluster identifies the cluster.
 type Cluster struct {
-	ID string // 1 to 63 of a-z, 0-9 and -; nodes of another cluster are refused
+	ID string // 1 to 63 of a-z, 0-9 and -; nodes of another cluster are rejected
 }
 
 // Node says which member this process is, and where it keeps its data.
@@ -66,7 +80,8 @@ type Member struct {
 	Leads Leads // its preference for leading groups
 }
 
-// Leads is a member's preference for leading groups; "" is LeadsNormal.
+// Leads is a member's leadership priority; "" means LeadsNormal. LeadsPreferred is the highest, and LeadsSpared the
+// lowest.
 type Leads string
 
 // A member leads a group only while no voter with a higher preference is reachable.
@@ -110,8 +125,8 @@ type Limits struct {
 	InflightBytes    int64         // the same in bytes
 	Connections      int           // client connections
 	RequestTimeout   time.Duration // after which a client is told that the outcome is unknown
-	Subscribers      int           // reads that clients follow, counted once for each client; 0 = the default
-	SubscribedBytes  int64         // the memory of those reads and their answers; 0 = the default
+	Subscribers      int           // watched reads, counted once for each client; 0 = the default
+	SubscribedBytes  int64         // the memory of those reads and their responses; 0 = the default
 	Memory           int64         // of the process; 0 = GOMEMLIMIT, else the limit of the cgroup
 }
 
@@ -120,9 +135,9 @@ type Listen struct {
 	Public bool // without it a member listens at loopback addresses only
 }
 
-// Redis configures what clients of the Redis protocol take the nodes for.
+// Redis configures how the nodes present themselves to Redis clients.
 type Redis struct {
-	Cluster bool // also the libraries that choose their mode by themselves are told that this is a Redis Cluster
+	Cluster bool // advertise Redis Cluster mode to client libraries that detect it automatically
 }
 
 // Output configures a node's logging.
@@ -132,7 +147,7 @@ type Output struct {
 	SlowWrite time.Duration // writes that take this long are logged; 0 = never
 }
 
-// Access says who may do what. Without it there is no access control.
+// Access configures authentication and authorization. The zero value disables both.
 type Access struct {
 	Users string // the file of users; a relative path is resolved from the working directory
 }

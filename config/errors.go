@@ -30,7 +30,7 @@ func (e *Error) Unwrap() []error {
 	return errs
 }
 
-// Problem is one thing that is wrong.
+// Problem is one error in a configuration.
 type Problem struct {
 	// File is the path of the file, or "environment" or "command line".
 	File string

@@ -6,8 +6,8 @@ import (
 	"github.com/connectraft/connect/internal/system/input"
 )
 
-// Overrides are the settings of a node that do not come from the file. A flag beats the
-// environment, and the environment beats the file.
+// Overrides are the settings of a node that do not come from the file. Flags take precedence over the environment, and
+// the environment over the file.
 type Overrides struct {
 	// ID and Data are the values of the flags -id and -data; empty when not given.
 	ID, Data string
@@ -16,8 +16,8 @@ type Overrides struct {
 	// Environ is usually os.Getenv; it is asked for CONNECT_NODE_ID, CONNECT_NODE_DATA, CONNECT_OUTPUT_FORMAT and
 	// CONNECT_OUTPUT_LEVEL, where empty means not set. nil means no environment.
 	Environ func(string) string
-	// NoNode is for a program that only wants to know the cluster: it is no member, [node] may be
-	// missing, and Config.Self must not be called.
+	// NoNode is for a tool that reads the cluster file but is not a member. [node] may then be missing, and Config.Self
+	// must not be called.
 	NoNode bool
 }
 

@@ -129,6 +129,8 @@ type LogEntry struct {
 
 // OpenLog returns a reader of the entries after one that the caller knows to be committed. The log keeps these and later
 // entries for a while, so that the caller can ask again.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) OpenLog(index, term uint64) (*LogReader, error) {
 	last, log := g.drive.Applier.Applied(), g.drive.Wal()
 	// KeepLog comes before any read, because the log may be truncated at any moment.

@@ -9,15 +9,15 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// Result is the answer to a command or a read.
+// Result is the response to a command or a read.
 type Result struct {
 	// Index is the log index of the entry that carried the command; of a read, the index up to
-	// which the answer reflects the log.
+	// which the response reflects the log.
 	Index  uint64
-	Answer []byte // of the state machine; belongs to the caller
+	Answer []byte // the state machine's response; belongs to the caller
 }
 
-// Call is one command or read on its way. [Call.Wait] must be called exactly once.
+// Call is a pending command or read. [Call.Wait] must be called exactly once.
 type Call struct {
 	call *pooledCall
 	use  uint32 // call.uses when this Call was made; detects a second Wait
@@ -35,12 +35,11 @@ type pooledCall struct {
 	answer answerTimer
 }
 
-// Go queues a command for the log and returns at once. The command's memory passes to the node.
-// What cannot be admitted is finished at once, with the reason.
+// Go proposes a command asynchronously, and takes ownership of its memory. If the command cannot be admitted, the call
+// fails immediately.
 //
-// Calls keep their order: one that is applied is applied after all that were made before it by the
-// same goroutine and are applied. That is why a call that fails for sure because the leader changed
-// ends with a [NotLeaderError] here, while Propose tries it again.
+// The calls of one goroutine are applied in order, except for those that are not applied at all. To keep that order, a
+// command that was dropped by a leader change fails with a [NotLeaderError], whereas Propose would retry it.
 func (g *Group) Go(command []byte) Call { return g.start(newCall(g, command)).handle() }
 
 // start admits a command and queues it for the log, or refuses it. It does not wait.
@@ -54,9 +53,9 @@ func (g *Group) start(c *pooledCall) *pooledCall {
 	return c
 }
 
-// Propose replicates a command and returns the state machine's answer. The command's memory passes
-// to the node. While there is no room it waits, after those that came before. A command that a change
-// of leader has surely lost is tried again until ctx ends. [AdviceOf] tells what an error means.
+// Propose replicates a command and returns the state machine's response. It takes ownership of the command's memory. At
+// the in-flight limit, callers wait in FIFO order. A command that was certainly dropped by a leader change is retried
+// until ctx is done. Use [AdviceOf] to interpret an error.
 func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 	c := newCall(g, command)
 	c.Retry = true
@@ -136,12 +135,14 @@ func (c *pooledCall) Notify(*drive.Call) {
 	c.done <- struct{}{}
 }
 
-// Wait returns the outcome of the call. When ctx ends first the error tells which: a call that was
-// not given to the log yet is withdrawn (NotApplied), any other is Unknown. A second Wait panics.
+// Wait returns the result of the call. If ctx is done first, a call that has not been proposed yet is withdrawn
+// ([NotApplied]); the outcome of any other is [Unknown]. A second Wait panics.
 func (c Call) Wait(ctx context.Context) (Result, error) { return c.WaitWhile(ctx, nil, nil) }
 
-// WaitWhile is [Call.Wait] for a client that may go away unnoticed. It calls isWanted whenever look delivers. If that
-// reports false, a call that was not given to the log yet is withdrawn; any other call goes on.
+// WaitWhile is [Call.Wait] with polling, for a client that may disconnect unnoticed. It calls isWanted on each tick of
+// look. If the result is false, a call that has not been proposed yet is withdrawn; any other call continues.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (c Call) WaitWhile(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
 	if !c.call.uses.CompareAndSwap(c.use, c.use+1) {
 		panic("node: Call.Wait was called before")

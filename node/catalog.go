@@ -302,7 +302,7 @@ func (n *Node) makeMachine(group uint64) (_ statemachine.Machine, err error) {
 
 // CreateGroup creates a group in the cluster and returns when it runs on this node. Its voters are
 // those of group 1. It may be called on any node that runs group 1. [ErrGroupExists],
-// [ErrGroupRemoved], [ErrGroupID] and [ErrTooManyGroups] refuse it; after any other error the group
+// [ErrGroupRemoved], [ErrGroupID] and [ErrTooManyGroups] reject it; after any other error the group
 // may have been created, and the call may be repeated: it then ends with ErrGroupExists.
 func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 	first, err := n.catalogGroup(id)
@@ -356,7 +356,7 @@ func (n *Node) RemoveGroup(ctx context.Context, id uint64) error {
 }
 
 // Catalog returns the ids of all groups of the cluster, including the first. It asks the leader of the first group, so
-// the answer has every group whose creation was acknowledged before the call, and none whose removal was. It may be
+// the response has every group whose creation was acknowledged before the call, and none whose removal was. It may be
 // called on any node that runs the first group.
 func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 	first, err := n.firstGroup()
@@ -370,6 +370,8 @@ func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 }
 
 // KnownGroups returns the ids of the groups in this node's copy of the catalog, whether or not they run here.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) KnownGroups() []uint64 {
 	ids := []uint64{apply.FirstGroup}
 	if c := n.reconciler.wanted.Load(); c != nil {

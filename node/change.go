@@ -10,9 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Change is everything that is to become different in the membership of a group. To replace a node, Add the new one and
-// Remove the old one in the same Change. With the same id in both lists, a member that has lost its log gets its place
-// back without waiting for Options.ReplaceAfter.
+// Change describes a membership change. To replace a node, Add the new one and Remove the old one in the same Change.
+// With the same id in both lists, a member that has lost its log rejoins without waiting for Options.ReplaceAfter.
 type Change struct {
 	// Version is that of the Membership that the change was decided on; 0 accepts any.
 	Version uint64
@@ -20,12 +19,12 @@ type Change struct {
 	Learn   []Member // become learners and catch up: they get the whole log, and have no vote
 	Promote []uint64 // learners that become voters once they have caught up
 	Remove  []uint64
-	// Readdress has members with their new addresses. An empty address keeps its value. Give the peer address of a
-	// first member that the leader's options do not name: until one is stored, each node prefers its own options.
+	// Readdress has members with their new addresses. An empty address keeps its value. Give the peer address of an initial
+	// member that the leader's options do not name: until one is stored, each node prefers its own options.
 	Readdress []Member
 }
 
-// Phase is what a change is doing.
+// Phase is a step of a membership change.
 type Phase string
 
 const (
@@ -36,7 +35,7 @@ const (
 	PhaseSwitching    Phase = "switching voters" // all promotions and removals, in one step
 )
 
-// MemberProgress is how far a member is from the leader.
+// MemberProgress reports how far a member lags behind the leader.
 type MemberProgress struct {
 	ID        uint64 `json:"id"`
 	Connected bool   `json:"connected"`
@@ -46,7 +45,7 @@ type MemberProgress struct {
 	Restoring bool   `json:"restoring,omitempty"` // it has the snapshot, and its state machine is reading it
 }
 
-// ChangeProgress is how far a change is.
+// ChangeProgress reports the progress of a membership change.
 type ChangeProgress struct {
 	Phase   Phase            `json:"phase"`
 	Members []MemberProgress `json:"members,omitempty"` // the members that the phase waits for
@@ -58,7 +57,7 @@ type ChangeError struct {
 	Phase   Phase
 	Now     Membership       // as last seen; zero when no leader was found
 	Members []MemberProgress // the members that the phase waited for
-	Done    string           // what became of each part, for people
+	Done    string           // the outcome of each part, human-readable
 	Begun   bool             // some step may have been made
 	Err     error            // [ErrConflict], [ErrNoQuorum] and so on, or that of the context
 }

@@ -47,7 +47,7 @@ func (n *Node) Cluster() ClusterInfo {
 }
 
 // Generation returns the generation of the cluster that this node's data belongs to. It is "" until the cluster is restored from a
-// backup or recovered without its quorum. Nodes of other generations are refused.
+// backup or recovered without its quorum. Nodes of other generations are rejected.
 func (n *Node) Generation() string { return string(n.drive.Identity().Cluster.Generation) }
 
 // BeganApart returns the members at whose configured address this node has last found a node of another cluster with the same

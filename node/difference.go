@@ -13,12 +13,12 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Divergence says how another member's replica differs from this one. It does not say which of the two is right.
+// Divergence says how another member's replica has diverged from this one. It does not say which of the two is right.
 type Divergence struct {
 	Member uint64
 	Found  time.Time // when this node noticed it
 	Index  uint64    // the first entry at which the two are known to differ
-	What   string    // for people: which answer, and which fields of the state
+	What   string    // human-readable: which response, and which fields of the state
 }
 
 // differenceAdvice is what to do about replicas that differ.
@@ -262,8 +262,9 @@ func (c *checks) forget(left []uint64) {
 	}
 }
 
-// Divergences returns the members whose replica is known to differ from this one, by id. A difference ends when one of the two
-// restarts or leaves the group, and a difference of the states also when they are found equal again.
+// Divergences returns the members whose replica is known to have diverged from this one, sorted by ID. An entry is
+// cleared when either replica restarts or leaves the group. A divergence of states is also cleared when they compare
+// equal again.
 func (g *Group) Divergences() (list []Divergence) {
 	g.checks.mu.Lock()
 	defer g.checks.mu.Unlock()

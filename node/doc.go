@@ -1,52 +1,51 @@
-// Package node hosts the raft groups of one process: it drives etcd-raft, keeps the log, takes and
-// installs snapshots, and runs the state machines.
+// Package node runs the Raft groups of one process. It drives etcd-raft, and manages the WAL, snapshots, peer
+// connections and state machines. It has no client port, admin port or configuration file: most programs use package
+// server, which adds those.
 //
-// # The path of a write
+// # Usage
 //
-// [Group.Go] admits a command and puts it into the group's inbox. The event loop that owns the group
-// packs all waiting commands into one raft entry and collects raft's Ready. The parts of the Ready go to
-// three stages, none of which blocks the loop: messages to the transport, the append to the Ready
-// channel, committed entries to the apply queue. The log writer drains the Ready channel, which all
-// groups share, and makes the batch durable with one write and one sync; only then are the
-// acknowledgements sent. The apply stage runs the state machine and completes the command.
+//  1. [Open] the node with a data directory of its own, on a disk that honours fsync. To bootstrap a cluster, give all
+//     initial members the same [Options.Members]. Set [Options.Join] on nodes that are added later.
+//  2. Start group 1 with [Node.StartGroup] and a deterministic state machine; see package statemachine.
+//  3. Write with [Group.Propose] and read with [Group.Read], on any node. [Group.Go] and [Group.GoRead] are their
+//     asynchronous forms; call [Call.Wait] once for each.
+//  4. Check [AdviceOf] before retrying a write: after an [Unknown] outcome it may have been applied. A [Session]
+//     retries safely.
+//  5. Stop the process when [Node.Done] is closed: the node has failed, and a restart is safe. For a graceful shutdown,
+//     call [Node.Drain] and then [Node.Close].
 //
-// # Many groups
+// [Group.ChangeMembership] and [Group.TransferLeadership] reconfigure a group. [Group.Ready], [Group.Status] and
+// [Node.Subscribe] monitor it.
 //
-// Every node starts group 1 with [Node.StartGroup]. Further groups are created with [Node.CreateGroup]
-// and removed with [Node.RemoveGroup], on any node and while the cluster runs. The log of group 1
-// records which groups exist, and each node runs them with state machines from [Options.Machines]. The
-// groups share the log, the connections and a few event loops. An idle group sends no messages of its
-// own and uses almost no processor time.
+// # Guarantees
 //
-// # A lost log
+// An acknowledged command is on the disks of a quorum, and is applied exactly once on every node, in the same order. A
+// node that crashes at any moment recovers from its own WAL. If an fsync fails, the node stops and acknowledges nothing
+// more.
 //
-// A node whose log is gone, or may lack its end, has forgotten its votes and acknowledgements. If a
-// majority goes on without it, the node starts a new log and, after [Options.ReplaceAfter], rejoins as
-// the same member, first as a learner. Meanwhile [Group.Ready] wraps [ErrRejoining]. The id that this
-// package shows for the node stays the same.
+// A [Linearizable] read reflects every command that any node acknowledged before the read began. So does a [Lease]
+// read, provided that the members' clock rates differ by at most 10%. A [Stale] read reflects every command that was
+// acknowledged at least the given age ago. Stale(0) may be arbitrarily old.
 //
-// # Duties of the caller
+// # Multiple groups
 //
-//  1. Give each node a directory of its own, on a disk that keeps what it has synced.
-//  2. Give each of the first members the same list of ids at its first start, and set [Options.Join] on
-//     any later node. Start a node whose directory was lost on an empty directory, never on an older
-//     copy.
-//  3. Keep the state machine deterministic; see package statemachine.
-//  4. Call [Call.Wait] once for each call, and ask [AdviceOf] before repeating a write: an Unknown
-//     outcome may mean that the command was applied.
-//  5. When [Node.Done] is closed the node cannot go on: stop the process. Restarting it is safe.
+// [Node.CreateGroup] and [Node.RemoveGroup] manage further groups, on any node and while the cluster runs. The log of
+// group 1 records which groups exist, and each node runs them with state machines from [Options.Machines]. The groups
+// share the WAL, the connections and a few event loops. An idle group sends no messages of its own and uses almost no
+// CPU.
 //
-// # What is guaranteed
+// # Disk loss
 //
-// An acknowledged command is on the disks of a majority and is applied exactly once on every node, in
-// the same order. A Linearizable read reflects every command that any node acknowledged before the read
-// began. A node that was killed at any moment recovers by itself from its own log. If a sync of the disk
-// fails, the node stops for good and acknowledges nothing more.
+// Restart a node that has lost its disk on an empty directory, never on an older copy. A node whose WAL is missing or
+// may be truncated has forgotten its votes and acknowledgements. If the other members have a quorum, it starts a new
+// WAL and, after [Options.ReplaceAfter], rejoins under the same member ID, first as a learner. Meanwhile [Group.Ready]
+// returns an error that wraps [ErrRejoining].
 //
-// A read under a [Lease] is linearizable too, as long as the clocks of the members run at the same
-// speed, within a tenth. A [Stale] read with a given age reflects every command that was acknowledged at
-// least that long ago.
+// # The write path
 //
-// Not guaranteed: that a command whose outcome is Unknown was not applied; that a read of the present
-// state, Stale(0), is recent.
+// [Group.Go] admits a command and queues it. The group's event loop packs all queued commands into one Raft entry, and
+// passes the parts of raft's Ready to three stages, none of which blocks the loop: messages to the transport, entries
+// to the log writer, and committed entries to the apply queue. The log writer makes the entries of all groups durable
+// with one write and one fsync; only then are acknowledgements sent. The apply stage runs the state machine and
+// completes the call.
 package node

@@ -27,8 +27,8 @@ var (
 	ErrWithdrawn = drive.ErrWithdrawn
 	// ErrTooLarge: the command exceeds Options.CommandBytes. Not applied; it never will be.
 	ErrTooLarge = drive.ErrTooLarge
-	// ErrDiskFull: the leader's disk has no room for the command, or this node's for a snapshot.
-	// Not applied; reads go on, and writes resume by themselves when there is room. See [DiskShortage].
+	// ErrDiskFull: the leader's disk has no space for the command, or this node's for a snapshot.
+	// Not applied; reads continue, and writes resume automatically when space is available. See [DiskShortage].
 	ErrDiskFull = drive.ErrDiskFull
 	// ErrMemoryFull: a member is near its memory limit, and the command may grow the state. Not applied;
 	// reads and commands that free memory still work, and writes resume when memory is available.
@@ -38,8 +38,8 @@ var (
 	// ErrGroupFailed: the group's state machine or its storage failed on this node; Status says
 	// why. Ask another node.
 	ErrGroupFailed = drive.ErrGroupFailed
-	// ErrQueryPanic: the state machine panicked on this read; the node's log shows where. The group goes
-	// on, and the same read would panic on any node.
+	// ErrQueryPanic: the state machine panicked on this read; the node's log shows where. The group continues, and the same
+	// read would panic on any node.
 	ErrQueryPanic = drive.ErrQueryPanic
 	// ErrGroupRemoved: the group was removed from the cluster, and its id is never used again. Not
 	// applied. CreateGroup returns it too.
@@ -48,10 +48,10 @@ var (
 	// evicted for newer sessions. This submission was not applied; whether an earlier submission of the
 	// same sequence was applied can no longer be found out. Open another session.
 	ErrSessionExpired = apply.ErrSessionExpired
-	// ErrSequenceTooOld: the session has acknowledged the answer to this sequence, or abandoned the
+	// ErrSequenceTooOld: the session has acknowledged the response to this sequence, or abandoned the
 	// sequence. This submission was not applied; an earlier one may have been.
 	ErrSequenceTooOld = apply.ErrSequenceTooOld
-	// ErrSessionFull: the session has 1,024 sequences or 1 MiB of answers that it has not
+	// ErrSessionFull: the session has 1,024 sequences or 1 MiB of responses that it has not
 	// acknowledged. This submission was not applied; repeat it under the same sequence with a newer
 	// acknowledgement.
 	ErrSessionFull = apply.ErrSessionFull
@@ -65,9 +65,9 @@ var (
 var (
 	// ErrConflict: the membership is no longer the one that the change was based on. Read it again.
 	ErrConflict = drive.ErrConflict
-	// ErrChangePending: another change, or transfer, is under way. Ask again later.
+	// ErrChangePending: another change, or transfer, is in progress. Ask again later.
 	ErrChangePending = drive.ErrChangePending
-	// ErrNoQuorum: too few members answer for the present voters, or the new ones, to commit anything.
+	// ErrNoQuorum: too few members answer for the current voters, or the new ones, to commit anything.
 	// Start the members that are down, or replace them one at a time.
 	ErrNoQuorum = drive.ErrNoQuorum
 	// ErrInvalidChange: the change can never be made as requested.
@@ -83,11 +83,11 @@ var (
 	// ErrRemoved: this node was removed from the group. It can be stopped once the change that removed
 	// it has returned.
 	ErrRemoved = drive.ErrRemoved
-	// ErrRefused: the others know this member with another data directory. They may be another cluster with the same id: see
+	// ErrRefused: the peers have registered a different data directory for this member. They may be another cluster with the same id: see
 	// [ClusterInfo].
 	ErrRefused = drive.ErrRefused
 	// ErrRejoining: this node has lost its log, or the end of it, and has not fully rejoined the group
-	// yet. It rejoins by itself, unless the error's text says what an operator has to do. While the node
+	// yet. It rejoins automatically, unless the error's text says what an operator has to do. While the node
 	// waits to become a learner, the error also matches ErrRefused if the cluster expects the member at
 	// this address, and ErrNotAdded otherwise. Once the node is a learner it serves calls, and only
 	// Ready returns this error.
@@ -112,7 +112,7 @@ func public(err error) error {
 	return err
 }
 
-// Outcome is what became of a command.
+// Outcome says whether a command was applied.
 type Outcome int
 
 const (
@@ -154,7 +154,7 @@ type Advice struct {
 
 // AdviceOf says what the error of Wait, Propose, Read or another call of a group means. nil is Applied.
 // An error from outside this package is Unknown and not safe to repeat, unless it has a method Advice()
-// Advice, as the refusals of package server do. A typed command that its Validate method refuses is not
+// Advice, as the rejections of package server do. A typed command that its Validate method rejects is not
 // applied.
 //
 //	error              applied?  the same bytes again     ask
@@ -182,7 +182,7 @@ type Advice struct {
 //	ErrTruncated       a read    of no use
 //	ErrChangePending, ErrNoQuorum, ErrTransferFailed
 //	                   no        yes                      anyone, later
-//	ChangeError        in part, if it has begun: yes, it goes on from there
+//	ChangeError        in part, if it has begun: yes, it continues from there
 //	NotLeaderError     no        yes                      the leader it names, or anyone
 //
 // For a command of a session the advice covers only this submission; an earlier submission of the same
@@ -225,7 +225,7 @@ func isAny(err error, these ...error) bool {
 	return slices.ContainsFunc(these, func(e error) bool { return errors.Is(err, e) })
 }
 
-// Refusals of CreateGroup and RemoveGroup. Nothing was changed.
+// Errors of CreateGroup and RemoveGroup. Nothing was changed.
 var (
 	// ErrGroupExists: a group of that id exists already.
 	ErrGroupExists = apply.ErrGroupExists
@@ -233,7 +233,7 @@ var (
 	ErrNoGroup = apply.ErrNoGroup
 	// ErrGroupID: no group can be created or removed under that id.
 	ErrGroupID = apply.ErrGroupID
-	// ErrTooManyGroups: there is no room for another group.
+	// ErrTooManyGroups: the limit on groups has been reached.
 	ErrTooManyGroups = apply.ErrTooManyGroups
 )
 

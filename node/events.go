@@ -18,8 +18,8 @@ const (
 	// MembershipChanged: the configuration of the entry at Index is in force; Detail lists it.
 	MembershipChanged EventKind = "membership_changed"
 
-	// SnapshotCreated: this node has written a snapshot up to Index. It has Bytes and took Took, of which
-	// the state machine was paused for Stood.
+	// SnapshotCreated: this node has written a snapshot up to Index. Bytes is its size, Took the total time, and Stood how
+	// long apply was paused.
 	SnapshotCreated EventKind = "snapshot_cut"
 	// SnapshotDeferred: a snapshot has been due on this node for an election timeout, and waits for the
 	// reason in Detail.
@@ -45,13 +45,13 @@ const (
 	GroupFenced EventKind = "group_fenced"
 	// GroupUnfenced is not reported any more.
 	GroupUnfenced EventKind = "group_unfenced"
-	// DiskFull: this node accepts no commands until its disk has room.
+	// DiskFull: this node accepts no commands until its disk has free space.
 	DiskFull EventKind = "disk_full"
-	// DiskSpaceAvailable: there is room again.
+	// DiskSpaceAvailable: the disk is no longer full.
 	DiskSpaceAvailable EventKind = "disk_room"
-	// DiskHung: a sync of the log has been under way for Took; leaderships go to members with faster disks.
+	// DiskHung: an fsync of the log has been in progress for Took; leaderships go to members with faster disks.
 	DiskHung EventKind = "disk_hung"
-	// DiskRecovered: that sync has returned.
+	// DiskRecovered: the fsync that caused DiskHung has returned.
 	DiskRecovered EventKind = "disk_returned"
 	// SlowStage: one step of a stage took Took, which is longer than Options.SlowStage. Detail names the
 	// stage: [StageApply], [StageLog] or [StageLoop].
@@ -72,7 +72,7 @@ const (
 	PeerUp EventKind = "peer_up"
 	// PeerLost: a connection to Peer broke.
 	PeerLost EventKind = "peer_lost"
-	// PeerRefused: this node refused a connection from Peer, or Peer refuses this node; Detail says
+	// PeerRefused: this node rejected a connection from Peer, or Peer rejects this node; Detail says
 	// which, why, and what to do.
 	PeerRefused EventKind = "peer_refused"
 )
@@ -80,7 +80,7 @@ const (
 // The stages that a SlowStage event names in its Detail.
 const (
 	StageApply = "apply" // the state machine, for one step of the apply stage
-	StageLog   = "log"   // one write of the log with its sync
+	StageLog   = "log"   // one write of the log with its fsync
 	StageLoop  = "loop"  // one pass of an event loop over the groups that had something to do
 )
 
@@ -95,7 +95,7 @@ type Event struct {
 	Bytes  int64         `json:"bytes,omitempty"`
 	Took   time.Duration `json:"took_ns,omitempty"`
 	Stood  time.Duration `json:"stood_ns,omitempty"` // the part of Took in which no command was applied
-	Detail string        `json:"detail,omitempty"`   // for a human
+	Detail string        `json:"detail,omitempty"`   // human-readable
 	// Missed is how many events the subscription dropped between the previous event and this one.
 	Missed uint64 `json:"missed,omitempty"`
 }

@@ -39,6 +39,8 @@ type fileWatch struct {
 }
 
 // LogDeleted returns an error while the file that this node appends to is missing from its data directory.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) LogDeleted() error {
 	if file := n.files.deleted.Load(); file != nil {
 		return fmt.Errorf("node: the log was deleted or moved while this node runs: %s is gone; before you stop the node, see: "+
@@ -107,6 +109,8 @@ func (n *Node) prepareRescue() error {
 
 // SnapshotDirError returns an error if a snapshot has failed and the directory for snapshots still cannot be written.
 // The node serves meanwhile, but its log only grows.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) SnapshotDirError() error {
 	if err := n.files.denied.Load(); err != nil {
 		return *err

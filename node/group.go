@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Group is one raft group on this node. Its methods may be called from any goroutine.
+// Group is one raft group on this node. It is safe for concurrent use.
 //
 // Three stages work for a group: the event loop calls its core, the log writer writes its part of the log, and the apply
 // stage calls its state machine. Package drive has their logic; this package adds goroutines and locks.

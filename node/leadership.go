@@ -13,7 +13,7 @@ import (
 )
 
 // Drain transfers every leadership of this node, each to the voter that lags least and, if possible, is not slow. It returns when
-// none is left. Call it before Close, so that the other nodes need not wait for an election timeout. If ctx ends first, the error
+// none is left. Call it before Close, so that the other nodes need not wait for an election timeout. If ctx is done first, the error
 // says how many groups this node still leads, and names the first. If the node closes meanwhile, Drain returns ErrClosed.
 func (n *Node) Drain(ctx context.Context) error {
 	ticker := time.NewTicker(n.options.Tick)
@@ -48,7 +48,7 @@ func (n *Node) Drain(ctx context.Context) error {
 }
 
 // TransferLeadership moves the leadership of the group to a voter, and returns nil when that voter leads. It may be called on any node.
-// ErrTransferFailed says that the voter did not take over, ErrInvalidChange that the node is no voter.
+// ErrTransferFailed says that the voter did not take over, ErrInvalidChange that the node is not a voter.
 func (g *Group) TransferLeadership(ctx context.Context, to uint64) error {
 	confirm, handed := false, false
 	for {

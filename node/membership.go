@@ -18,7 +18,7 @@ type Membership struct {
 	Version  uint64   `json:"version"` // index of the last entry that changed it
 	Voters   []Member `json:"voters"`
 	Learners []Member `json:"learners"`
-	// Joint says that the group is in a joint configuration: a commit needs a majority of Voters and a majority of the
+	// Joint says that the group is in a joint configuration: a commit needs a quorum of Voters and a quorum of the
 	// previous voters.
 	Joint   bool     `json:"joint"`
 	Leaving []Member `json:"leaving,omitempty"` // previous voters, removed when the joint configuration is left
@@ -88,8 +88,10 @@ func (g *Group) Membership() Membership {
 	return m.public()
 }
 
-// HasRemovedReplica reports whether a member was ever removed from the group, or replaced by itself with a new log. Unlike
+// HasRemovedReplica reports whether a member was ever removed from the group, or has rejoined after a WAL reset. Unlike
 // Membership.Removed it covers the second case.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) HasRemovedReplica() bool { return len(g.drive.Applier.Membership().Removed) > 0 }
 
 // membership is Membership with replica IDs, which is the form that peers exchange.

@@ -320,7 +320,7 @@ func (n *Node) DiskFull() bool { return n.drive.Disk.Refuses() }
 // MemoryFull reports whether this node or another member is near its memory limit: see [ErrMemoryFull].
 func (n *Node) MemoryFull() bool { return n.drive.MemoryFullAt() != 0 }
 
-// Done is closed when the node cannot go on; Err says why.
+// Done is closed when the node has failed; Err says why.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
 // Err returns why the node failed, nil while Done is open.

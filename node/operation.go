@@ -22,15 +22,15 @@ const (
 	transfersMax = 8
 )
 
-// ChangeMembership changes the membership and returns the new one when the change is complete. Otherwise a [ChangeError] says why
-// it is not, and how far it got. It may be called on any node, and continues when the leader changes. Parts of the
-// change that are already true are skipped.
+// ChangeMembership changes the membership and returns the new one when the change is complete. Otherwise a
+// [ChangeError] says why it is not, and how far it got. It may be called on any node, and continues when the leader
+// changes. Parts of the change that are already in effect are skipped.
 //
 // New members are learners first. Once they are close behind the leader, all promotions and removals happen in one
 // step. A leader that is to be removed transfers the leadership before that. progress, unless nil, is called on the
 // caller's goroutine each time the leader has reported its state.
 //
-// With a Version the change is refused with ErrConflict if the membership has changed since. A concurrent change is
+// With a Version the change is rejected with ErrConflict if the membership has changed since. A concurrent change is
 // taken into account, unless it contradicts this one: that is ErrConflict as well.
 func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(ChangeProgress)) (Membership,
 	error) {

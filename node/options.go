@@ -37,7 +37,7 @@ type Member struct {
 // Options configure a node. The first four fields are required; for the others the zero value means the
 // default.
 type Options struct {
-	ClusterID string // 1 to 63 bytes; nodes of other clusters are refused
+	ClusterID string // 1 to 63 bytes; nodes of other clusters are rejected
 	ID        uint64 // this node; must be among Members
 	Dir       string // data directory, of this node alone; created when missing
 	// Members lists this node and the voters that a fresh data directory starts with. After that the
@@ -45,7 +45,7 @@ type Options struct {
 	Members []Member
 	// Others are nodes that are not initial voters but may know of an existing cluster, such as the
 	// nodes in a cluster file that joined later. They are dialled like Members, and a node with a fresh
-	// data directory asks them too before it starts a new cluster (foreigncluster.go has the rules). An
+	// data directory asks them too before it bootstraps a new cluster. An
 	// entry for this node is ignored.
 	Others []Member
 	// Join says that this node is not an initial voter: with a fresh data directory it waits until
@@ -58,12 +58,12 @@ type Options struct {
 	// start, and concurrently for several groups. nil = groups are started by StartGroup only.
 	Machines func(group uint64) (statemachine.Machine, error)
 
-	// Commands maps the name of each command that this program's service knows to its form: a text,
+	// Commands maps the name of each command that this program's service knows to its form: a signature,
 	// possibly empty, that changes whenever the command changes in a way that other members must know.
 	// The map is sent to the other nodes; see [Node.CommandMismatches].
 	Commands map[string]string
 
-	// Questions is for package server. Its type is internal, and it is not part of the API: leave it nil.
+	// Experimental: Questions is for package server. Its type is internal: leave it nil.
 	Questions *question.Exchange
 	// Memory, Frees and Responses are likewise for package server. While Memory is full, only the commands
 	// for which Frees returns true are accepted. Responses bounds the bytes of responses in flight.
@@ -92,12 +92,12 @@ type Options struct {
 	ElectionTicks  int           // a follower campaigns after 1 to 2 times this; default 10
 	HeartbeatTicks int           // default 1
 
-	// SyncTimeout is how long a sync of the log may take. After that the node transfers its leaderships
-	// to members with faster disks, and does not campaign until the sync returns; default one election
+	// SyncTimeout is how long an fsync of the log may take. After that the node transfers its leaderships
+	// to members with faster disks, and does not campaign until the fsync returns; default one election
 	// timeout.
 	SyncTimeout time.Duration
 
-	// ReplaceAfter applies to a node that has lost its log. It rejoins by itself once the leaders have
+	// ReplaceAfter applies to a node that has lost its log. It rejoins automatically once the leaders have
 	// not heard from the old log for this long; default one minute, negative = it rejoins only through
 	// [Group.ChangeMembership].
 	ReplaceAfter time.Duration

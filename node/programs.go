@@ -36,7 +36,10 @@ type announcement struct {
 	extraSessions bool // see controlRequest.ExtraSessions
 }
 
-// CommandMismatch is what another member's program knows of a command.
+// CommandMismatch describes a member that declares a command differently from this node. IsKnown reports whether the
+// member supports the command at all.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 type CommandMismatch struct {
 	Member  uint64
 	IsKnown bool
@@ -130,14 +133,15 @@ func (p *programs) update() {
 	p.elsewhere.Store(&elsewhere)
 }
 
-// CommandMismatches returns the other members whose program differs from this one in a command. For a
-// command in Options.Commands, those are the members that do not know it or know it in another form; for
-// any other command, the members that know it. Usually there are none, and the call is almost free.
-// Shortly after the node's start it waits a moment, or until ctx ends, for members that have not
-// announced their commands yet.
+// CommandMismatches returns the other members that declare a command differently, as during a rolling upgrade. For a
+// command in Options.Commands, these are the members that lack it or have another form of it. For any other command,
+// they are the members that have it. Usually there are none, and the call is cheap. Shortly after startup it waits
+// briefly, or until ctx is done, for members to announce their commands.
 //
-// A node whose version of Connect announces nothing is taken to know exactly the commands whose form is
-// empty. A member that this node has not heard from since its start is taken to know every command.
+// A member whose version of Connect announces nothing is assumed to support exactly the commands with an empty form. A
+// member that this node has not heard from since startup is assumed to support every command.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandMismatch {
 	select {
 	case <-n.programs.heard:
@@ -152,6 +156,8 @@ func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandM
 
 // Unconfirmed returns the other members that have not announced that they know a command, in ascending order. Unlike
 // [Node.CommandMismatches] it includes those that this node has not heard from since its start, and does not wait.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) Unconfirmed(command string) []uint64 {
 	members, p := n.registry.members(), n.programs
 	p.mu.Lock()
@@ -163,6 +169,8 @@ func (n *Node) Unconfirmed(command string) []uint64 {
 }
 
 // PeerCommandsKnown reports whether CommandMismatches returns without waiting for other members.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) PeerCommandsKnown() bool {
 	select {
 	case <-n.programs.heard:

@@ -9,23 +9,23 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// ReadLevel says how fresh a read must be. Every level may be asked on every node, learners included.
+// ReadLevel is the consistency level of a read. Every level may be asked on every node, learners included.
 // The zero value is Linearizable.
 type ReadLevel struct{ level drive.Level }
 
-// Linearizable: the answer reflects every command acknowledged anywhere before the read began. It costs
+// Linearizable: the response reflects every command acknowledged anywhere before the read began. It costs
 // a round of heartbeats, which all reads that wait at one time share.
 var Linearizable = ReadLevel{}
 
-// Lease is Linearizable as long as the clocks of the members run at the same speed within a tenth, and all members have
+// Lease is Linearizable as long as the clocks of the members run at the same rate within 10%, and all members have
 // the same Tick and ElectionTicks. Do not use it while changing these options node by node. The leader answers at once
-// while it has a lease; otherwise, and on other nodes, the read costs a round.
+// while it has a lease; otherwise, and on other nodes, the read costs a ReadIndex round trip.
 var Lease = ReadLevel{drive.Level{Freshness: replica.Freshness{Leased: true}}}
 
-// Stale: the answer reflects every command that was acknowledged anywhere at least maxAge before the read began. That
+// Stale: the response reflects every command that was acknowledged anywhere at least maxAge before the read began. That
 // holds on every node: a node that is partitioned for longer does not answer.
 //
-// If maxAge is 0 or less, the answer is this node's present state, however old, and no other node is asked. For a state
+// If maxAge is 0 or less, the response is this node's current state, however old, and no other node is asked. For a state
 // on disk that may be the last commit, usually less than a second old, so a read may miss what an earlier read has
 // seen. To avoid that, use [AtLeast] with the index of the earlier Result.
 func Stale(maxAge time.Duration) ReadLevel {
@@ -35,7 +35,7 @@ func Stale(maxAge time.Duration) ReadLevel {
 	return ReadLevel{drive.Level{Freshness: replica.Freshness{MaxAge: maxAge}}}
 }
 
-// AtLeast: the answer reflects the log up to index, which comes from the Result of a command or of an earlier read. The
+// AtLeast: the response reflects the log up to index, which comes from the Result of a command or of an earlier read. The
 // read waits until this node has applied that index, and asks no other node.
 func AtLeast(index uint64) ReadLevel { return ReadLevel{drive.Level{Local: true, Index: index}} }
 
@@ -59,8 +59,8 @@ func (g *Group) GoRead(query []byte, level ReadLevel) Call {
 	return c.handle()
 }
 
-// Read answers a query from the state machine, as fresh as level says. While there is no room it
-// waits, as Propose does.
+// Read runs a query on the state machine at the given consistency level. At the in-flight limit it waits, as Propose
+// does.
 func (g *Group) Read(ctx context.Context, query []byte, level ReadLevel) (Result, error) {
 	return g.runRead(ctx, newRead(g, query, level))
 }

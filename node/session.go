@@ -10,17 +10,17 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// Session makes commands apply exactly once. The group keeps the answers until the session has
+// Session makes commands apply exactly once. The group keeps the responses until the session has
 // acknowledged them, so a command whose outcome is unknown is simply sent again. An outcome that would
 // be Unknown outside a session therefore becomes definite, as long as the caller waits and the session
-// has not expired. Its methods may be called from any goroutine.
+// has not expired. It is safe for concurrent use.
 //
 // A session expires when it is not used for an hour, or when the group has too many and this is the
 // least recently used one. A group keeps 4,096 sessions. It keeps up to 65,536 if that many are in use, and
-// if all members have [Options.Commands] and a release that can. Using a session keeps it alive; nothing else does.
+// if all members have [Options.Commands] and a release that supports it. Using a session keeps it alive; nothing else does.
 //
 // Commands of a session may be in flight together. They are then applied in any order, because one
-// that is sent again does not hold up the others: a caller that needs an order waits for the answer first.
+// that is sent again does not hold up the others: a caller that needs an order waits for the response first.
 type Session struct {
 	group *Group
 	id    uint64
@@ -33,8 +33,8 @@ type Session struct {
 	closed   bool
 }
 
-// OpenSession opens a session of the group. It asks again while the outcome is not known, until ctx
-// ends; a session that was opened without the answer arriving here expires by itself.
+// OpenSession opens a session of the group. It asks again while the outcome is not known, until ctx is done; a session
+// that was opened without the response arriving here expires automatically.
 func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 	result, _, err := g.proposeSystem(ctx, apply.OpenSession())
 	if err != nil {
@@ -51,7 +51,7 @@ func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 }
 
 // CloseSession closes a session by its id, wherever it was opened. Closing one that does not exist
-// (any more) is no error.
+// (any more) is not an error.
 func (g *Group) CloseSession(ctx context.Context, id uint64) error {
 	if _, _, err := g.proposeSystem(ctx, apply.CloseSession(id)); err != nil {
 		return fmt.Errorf("node: close session %d: %w", id, err)
@@ -75,12 +75,12 @@ func (g *Group) proposeSystem(ctx context.Context, command []byte) (result Resul
 // restore.
 func (s *Session) ID() uint64 { return s.id }
 
-// Propose replicates a command and returns the state machine's answer. It sends the command again
-// for as long as its fate is not known, and the command is applied once whatever happens. The
-// command's memory passes to the node.
+// Propose replicates a command and returns the state machine's response. It sends the command again for as long as its
+// outcome is unknown, and the command is applied once whatever happens. The node takes ownership of the command's
+// memory.
 //
 // It waits while 1,024 commands of the session are in flight (counted from the oldest one that has
-// not ended), and while the group has no room. When ctx ends, the error tells whether the command
+// not ended), and while the group is at its in-flight limit. When ctx is done, the error tells whether the command
 // may have been applied. [ErrSessionExpired] ends the session.
 func (s *Session) Propose(ctx context.Context, command []byte) (Result, error) {
 	c, err := s.call(ctx, command)
@@ -90,8 +90,8 @@ func (s *Session) Propose(ctx context.Context, command []byte) (Result, error) {
 	return s.group.run(ctx, c)
 }
 
-// Go is Propose without waiting for the answer. It waits only for the session's window, at most until ctx ends; if the
-// group has no room, the command is refused at once. [Call.Wait] returns the outcome. The command is sent again until
+// Go is Propose without waiting for the response. It waits only for the session's window, at most until ctx is done; if the
+// group is at its in-flight limit, the command is rejected at once. [Call.Wait] returns the outcome. The command is sent again until
 // its outcome is definite or Wait gives up.
 func (s *Session) Go(ctx context.Context, command []byte) Call {
 	c, err := s.call(ctx, command)
@@ -112,10 +112,12 @@ func (s *Session) Close(ctx context.Context) error {
 	return s.group.CloseSession(ctx, s.id)
 }
 
-// GoSession queues a command of a session whose sequences a client of a server counts. As with [Session.Go], the
-// command is sent again if needed, and refused at once if the group has no room. The caller gives each command its own
-// sequence, at most 1,024 beyond acked, and repeats a command under the same sequence. acked says that all answers up
+// GoSession queues a command of a session whose sequence numbers a remote client assigns. As with [Session.Go], the
+// command is sent again if needed, and rejected at once if the group is at its in-flight limit. The caller gives each command its own
+// sequence, at most 1,024 beyond acked, and repeats a command under the same sequence. acked says that all responses up
 // to that sequence have arrived. The first sequence should come from the time, as in a [Session].
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call {
 	c := newSessionCall(g, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
 	if session == 0 {

@@ -20,14 +20,14 @@ const (
 // Slowness says why a node is much slower than a majority of the members.
 type Slowness struct {
 	Cause string // SlowDisk or SlowProcessor
-	// Own is how long a sync of the log takes on this node, or how long it waits for a processor. Others is the same for the
-	// members that are better off.
+	// Own is how long an fsync of the log takes on this node, or how long it waits for a processor. Others is the same for the
+	// faster members.
 	Own, Others time.Duration
 	Leads       bool // it still leads a group, and so slows it down
 	Stays       bool // it does not hand that group over, because too many other members avoid leading
 }
 
-// Slowness returns why this node is slow, or nil if it is not. A slow node hands its leaderships over by itself.
+// Slowness returns why this node is slow, or nil if it is not. A slow node hands its leaderships over automatically.
 func (n *Node) Slowness() *Slowness {
 	if s := n.slowWatch.slowness.Load(); s != nil {
 		return new(*s)
@@ -35,8 +35,10 @@ func (n *Node) Slowness() *Slowness {
 	return nil
 }
 
-// AvoidsLeading reports whether a member, which may be this one, should get no leadership: it is slow, it was not long ago,
-// or its disk is full. [Group.TransferLeadership] does not check this.
+// AvoidsLeading reports whether a member, possibly this one, should not become leader, because it is or recently was
+// slow, or its disk is full. [Group.TransferLeadership] does not check this.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) AvoidsLeading(member uint64) bool {
 	if member == n.options.ID {
 		own := n.drive.Report.Load()

@@ -36,14 +36,14 @@ func (g *Group) awaitSnapshot(ctx context.Context) (index uint64, err error) {
 	}
 }
 
-// SnapshotFigures is what the snapshots of a group cost on this node.
+// SnapshotFigures has the snapshot statistics of a group on this node.
 type SnapshotFigures struct {
 	// SnapshotAge is how old the state in the newest snapshot is, in seconds. It keeps growing in an idle group.
 	SnapshotAge float64 `json:"snapshot_age_seconds"`
 	// SnapshotTook is how many seconds this node needed to write its last snapshot to disk; 0 = it has written none since its
 	// start.
 	SnapshotTook float64 `json:"snapshot_took_seconds"`
-	// Standstill is for how many seconds since its start the node has applied nothing because the state machine wrote snapshots.
+	// Standstill is the total time, in seconds, for which snapshots have blocked apply since the node started.
 	Standstill float64 `json:"standstill_seconds"`
 }
 

@@ -173,13 +173,13 @@ type DiskShortage int
 
 // The levels of a DiskShortage.
 const (
-	// DiskOK: the disk has room for all that the node would like to keep.
+	// DiskOK: the disk has enough free space.
 	DiskOK = DiskShortage(drive.NoShortage)
 	// DiskLow: each group keeps one snapshot instead of two, and only the log after it. All commands are accepted.
 	DiskLow = DiskShortage(drive.Tight)
-	// DiskSmallWritesOnly: as a leader the node refuses commands above 1 KiB with ErrDiskFull. Smaller ones can delete data.
+	// DiskSmallWritesOnly: as a leader the node rejects commands above 1 KiB with ErrDiskFull. Smaller ones can delete data.
 	DiskSmallWritesOnly = DiskShortage(drive.OnlySmall)
-	// DiskReadOnly: as a leader the node refuses all commands with ErrDiskFull. See [Node.ReleaseDiskReserve].
+	// DiskReadOnly: as a leader the node rejects all commands with ErrDiskFull. See [Node.ReleaseDiskReserve].
 	DiskReadOnly = DiskShortage(drive.NoCommands)
 )
 
@@ -191,7 +191,7 @@ func (s DiskShortage) String() string { return shortageNames[s] }
 // DiskShortage returns how short this node is of disk space, as of the last second.
 func (n *Node) DiskShortage() DiskShortage { return DiskShortage(n.drive.Disk.Shortage()) }
 
-// ReleaseDiskReserve lets commands use half of the space that this node has kept back by refusing them, so that clients can
+// ReleaseDiskReserve lets commands use half of the space that this node has reserved, so that clients can
 // delete data. Stop the clients that add data first. It does nothing below DiskSmallWritesOnly.
 func (n *Node) ReleaseDiskReserve() {
 	if n.DiskShortage() < DiskSmallWritesOnly {
@@ -204,8 +204,10 @@ func (n *Node) ReleaseDiskReserve() {
 	k.check(false)
 }
 
-// AbandonedFiles returns the directories in which this node keeps the files of a log that it has given up, and their total size.
-// The node never reads them, and they can be deleted once it is ready.
+// AbandonedFiles returns the directories with the files that a WAL reset has moved aside, and their total size. The
+// node never reads them, and they can be deleted once it is ready.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) AbandonedFiles() (dirs []string, bytes int64) {
 	for _, part := range []string{walDir, snapDir, stateDir} {
 		beside, inside := n.endedPaths(part)

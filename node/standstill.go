@@ -14,4 +14,6 @@ func (s groupEnvironment) SendPermitNote(to uint64, note drive.PermitNote) {
 
 // BlockedBySnapshot reports whether the state machine of this node is writing a snapshot and applies nothing. The node answers no
 // reads from its own state meanwhile, so reads at [AtLeast], and at [Stale] for any age, are quicker on another node.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) BlockedBySnapshot() bool { return g.drive.StandstillFor() != 0 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Status is what a group looks like on this node at one moment.
+// Status is one node's view of a group at one moment.
 type Status struct {
 	Group         uint64 `json:"group"`
 	ID            uint64 `json:"id"`
@@ -23,10 +23,10 @@ type Status struct {
 	Inflight int64  `json:"inflight"`         // commands admitted and not finished
 	Resting  bool   `json:"resting"`          // quiesced: idle, and costs nothing until the next request
 	Failed   string `json:"failed,omitempty"` // why the group stopped on this node
-	// Differs says which members differ from this one, and what to do: see [Group.Divergences].
+	// Differs says which members have diverged from this one, and what to do: see [Group.Divergences].
 	Differs string `json:"differs,omitempty"`
 	// Absent says why this node is not a member of the group, and what to do: it was removed, it is
-	// refused, or it waits to be added. Ready returns the same as an error.
+	// rejected, or it waits to be added. Ready returns the same as an error.
 	Absent string `json:"absent,omitempty"`
 }
 
@@ -36,7 +36,7 @@ func (g *Group) SnapshotTransfers() []SnapshotTransfer { return g.snapshots.inFl
 // Applied returns the index up to which this node has applied the log.
 func (g *Group) Applied() uint64 { return g.drive.Applier.Applied() }
 
-// Status returns what the group looks like on this node now.
+// Status returns this node's current view of the group.
 func (g *Group) Status() Status {
 	d := g.drive
 	s := Status{
@@ -76,6 +76,8 @@ var (
 
 // LeaderIsOverdue reports whether this node has been without a leader for longer than a usual election takes. The other members
 // may have a leader that this node cannot reach, so a server should send its clients to another node. Calls still wait here.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) LeaderIsOverdue() bool {
 	return g.drive.LeaderIsOverdue() && errors.Is(g.Ready(), ErrNoLeader)
 }

@@ -62,7 +62,9 @@ func (n *Node) checkUnlocked() error {
 	return nil // there is no log yet, or wal.Open reports the error
 }
 
-// Storage returns the log and the snapshots of all groups, for reading only. The node goes on changing them.
+// Storage returns the log and the snapshots of all groups, for reading only. The node continues changing them.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) Storage() (*wal.Log, *snap.Store) { return n.wal(), n.snaps }
 
 // intactSnapshots reads all snapshots of a group, and returns the positions of the undamaged ones.

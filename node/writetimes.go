@@ -18,8 +18,8 @@ import (
 type Observer interface {
 	// Written is called on the leader's node when a log entry with commands is applied there.
 	Written(WriteTimes)
-	// Answered is called with the time from the end of a command until its waiting caller has the
-	// answer. It is measured for one command in 64, on the node of the caller.
+	// Answered is called with the time from the end of a command until its waiting caller has the response. It is measured
+	// for one command in 64, on the node of the caller.
 	Answered(time.Duration)
 }
 
@@ -29,11 +29,11 @@ type WriteTimes struct {
 	Group, Index uint64
 	Queue        time.Duration // from the arrival of the first command until the entry was created
 	Log          time.Duration // until the entry was on the leader's disk
-	Replicate    time.Duration // until the leader knew that a majority has it as well
+	Replicate    time.Duration // until the leader knew that a quorum has it as well
 	Apply        time.Duration // until the state machine had carried out the last of its commands
 }
 
-// Total is how long the first command took, without the delivery of its answer.
+// Total is how long the first command took, without the delivery of its response.
 func (t *WriteTimes) Total() time.Duration { return t.Queue + t.Log + t.Replicate + t.Apply }
 
 // observation holds the observer of a node, and the clock that times the stages.

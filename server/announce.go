@@ -5,10 +5,10 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Publisher is an optional capability of the state machine of a service of words: its commands publish messages. The server then
-// answers SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, their UN forms and PUBSUB for Redis clients. PUBSUB counts on all nodes.
+// Publisher is an optional interface of the state machine of a RESP service: its commands publish messages. The server then
+// answers SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, the matching UNSUBSCRIBE commands and PUBSUB for Redis clients. PUBSUB counts on all nodes.
 //
-// The answers of a state machine have to be the same on all nodes, so it cannot learn how many clients a message has reached. If the
+// The responses of a state machine have to be the same on all nodes, so it cannot learn how many clients a message has reached. If the
 // service has a write "publish" or "spublish" that answers with an integer, a Redis client gets in its place the number of
 // subscriptions to the first argument on the client's node.
 type Publisher interface {
@@ -36,25 +36,25 @@ func (c Channels) PublishToShard(channel, message []byte) {
 	}
 }
 
-// Invalidator is an optional capability of the state machine of a service of words: it reports which keys it reads and changes. The
-// server then answers CLIENT TRACKING in full, so Redis clients can cache answers until they are told of a change.
+// Invalidator is an optional interface of the state machine of a RESP service: it reports which keys it reads and changes. The
+// server then answers CLIENT TRACKING in full, so Redis clients can cache responses until they are told of a change.
 type Invalidator interface {
 	// SetTracking is called once, before any command. The state has to keep the argument across Restore.
 	SetTracking(Tracking)
 }
 
-// Tracking takes the reports of an [Invalidator]. A change that is not reported leaves a stale answer in the caches of clients; a report
-// too many only costs them a read. Restore need not report anything.
+// Tracking receives the reports of an [Invalidator]. A change that is not reported leaves a stale response in the
+// caches of clients; a redundant report only costs them a read. Restore need not report anything.
 //
 // Call its methods only from Apply, Wake or Query. They never wait for a client, and cost almost nothing while no client caches. The zero
 // value does nothing.
 type Tracking struct{ source *announce.Source }
 
-// IsActive reports whether reports may have an effect during the present command. A state can skip work that only they need.
+// IsActive reports whether reports may have an effect during the current command. A state can skip work that only they need.
 func (t Tracking) IsActive() bool { return t.source != nil && t.source.IsTracked() }
 
-// Read reports that the answer of a command depends on a key, which need not exist. The client of the command, if it caches, is told of
-// the next change of the key.
+// Read reports that the response of a command depends on a key, which need not exist. The client of the command, if it
+// caches, is told of the next change of the key.
 func (t Tracking) Read(key string) {
 	if t.IsActive() {
 		t.source.Read(key)
@@ -68,7 +68,7 @@ func (t Tracking) Changed(key string) {
 	}
 }
 
-// Expired is Changed for a change that time has caused, as in Wake. It also reaches a client that has asked not to be told of its own
+// Expired is Changed for an expiry, as in Wake. It also reaches a client that has asked not to be told of its own
 // changes. If both are called for one change, call Expired first.
 func (t Tracking) Expired(key string) {
 	if t.IsActive() {
@@ -83,8 +83,8 @@ func (t Tracking) ChangedAll() {
 	}
 }
 
-// MatchGlob reports whether a text fits a pattern of Redis, as PSUBSCRIBE and KEYS take them: * is any text, ? any byte, [a-c] and [^a-c]
-// one byte of a class or not of it, and a backslash quotes the next byte.
+// MatchGlob reports whether text matches a Redis glob pattern, as used by PSUBSCRIBE and KEYS: * matches any string, ?
+// any byte, [a-c] a byte in the class and [^a-c] a byte outside it. A backslash escapes the next byte.
 func MatchGlob(pattern, text string) bool { return announce.Matches(pattern, text) }
 
 // announcing connects a state to the hub if it has something to announce. m is the machine around the state.

@@ -7,42 +7,40 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Simple is an answer in RESP's short form, such as OK.
+// Simple is a RESP simple string, such as OK.
 type Simple string
 
-// Verbatim is an answer that is a text for people: redis-cli prints it as it is.
+// Verbatim is a RESP verbatim string, which redis-cli prints without quoting.
 type Verbatim string
 
 // Formatted is a [Verbatim] in another format than txt, such as mkd. Format has three bytes; another length is cut, or padded with spaces.
 type Formatted struct{ Format, Text string }
 
-// BigNumber is an answer that is an integer of any size, in decimal digits.
+// BigNumber is a RESP big number: an integer of any size, in decimal.
 type BigNumber string
 
-// Double is an answer that is a floating-point number in these digits, where those that a float64 gets will not do.
+// Double is a floating-point response that is already formatted. Use it when the default formatting of a float64 is not
+// suitable.
 type Double string
 
 // ExactError is an error that reaches the client without "ERR" before it, whatever its first word. Use it to pass on the errors of
-// others. Only a code of the cluster still gets the prefix.
+// others. Only a reserved code still gets the prefix.
 type ExactError = commands.ExactError
 
-// Map is an answer that is a map: its keys, each followed by its value, in this order.
+// Map is an ordered map response: keys alternate with their values.
 type Map []any
 
-// Set is an answer that is a set: its elements, in this order.
+// Set is a set response, whose elements are sent in the given order.
 type Set []any
 
-// Pairs is an answer that is an array of arrays of two: the first element, the second, the first of the next pair and
-// so on. Version 2 of the protocol has one array of all elements. Redis answers so when members come with their
-// scores.
+// Pairs is a flat list of pairs, such as members alternating with their scores. RESP3 encodes it as an array of
+// two-element arrays, and RESP2 as one flat array.
 type Pairs []any
 
-// PairedMap is a [Map] that version 2 of the protocol has as an array of arrays of two, each with a key and its value. Redis answers so
-// to XREAD.
+// PairedMap is a [Map] that RESP2 encodes as an array of key-value pairs, like the response of XREAD.
 type PairedMap []any
 
-// NullArray is the null with which Redis answers in place of an array, as when the time of BLPOP is up. It differs from nil only in
-// version 2 of the protocol.
+// NullArray is the null array of RESP2, which Redis returns when BLPOP times out. In RESP3 it is the same as nil.
 const NullArray = nullArray(0)
 
 type nullArray uint8

@@ -21,9 +21,9 @@ var _ statemachine.Starter = (*Server)(nil)
 //
 //	hold, err := seats.Reserve.Call(ctx, s, seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Minute})
 //
-// A command of words, made by client.Command, is answered in RESP.
+// A RESP command, made by client.Command, is answered in RESP.
 //
-// Any node takes any command. For an error that does not come from the service, node.OutcomeOf tells whether the
+// Any node accepts any command. For an error that does not come from the service, node.OutcomeOf tells whether the
 // command may have been applied, and node.AdviceOf what to do. Without a deadline in ctx the call ends after
 // limits.request_timeout.
 func (s *Server) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
@@ -144,7 +144,7 @@ func (s *Server) Snapshot(ctx context.Context) error {
 // node does some work, and not as a lock. For a lock, use a command of the service.
 func (s *Server) IsLeader() bool { return s.backend.First.Leader() == s.backend.Config.Node.ID }
 
-// WaitReady waits until the node serves clients, as /readyz reports it. If ctx ends first, the error says why the node
+// WaitReady waits until the node serves clients, as /readyz reports it. If ctx is done first, the error says why the node
 // is not ready. It fails at once if the node or its service has failed, or the server is closed.
 func (s *Server) WaitReady(ctx context.Context) error {
 	ticker := time.NewTicker(readyPeriod)

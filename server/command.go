@@ -35,8 +35,7 @@ func (c Command) Name() string { return c.words.Name }
 // Len returns the number of arguments, the name not counted.
 func (c Command) Len() int { return len(c.words.Args) }
 
-// Arg returns a copy of argument i, 0 being the first after the name. It panics when there are
-// not so many.
+// Arg returns a copy of argument i, 0 being the first after the name. It panics if i is out of range.
 func (c Command) Arg(i int) string { return string(c.words.Args[i]) }
 
 // Bytes returns argument i without a copy: it is valid until Apply or Query returns, and must not be

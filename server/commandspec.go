@@ -34,21 +34,21 @@ func (s CommandSpec) Keys(first, last, step int) CommandSpec {
 }
 
 // KeysBy is [CommandSpec.Keys] for a command whose keys have no fixed positions, such as one with a count of keys. keys gets a call that
-// fits the arity, and sees only the arguments. It may be called by many goroutines at a time.
+// fits the arity, and sees only the arguments. It may be called concurrently.
 func (s CommandSpec) KeysBy(keys func(Command) []string) CommandSpec {
 	s.spec.KeysBy = new(commands.KeysFunc(func(w commands.Words) []string { return keys(Command{w}) }))
 	return s
 }
 
-// Doc documents the command for people who ask with redis-cli: its arguments, such as "key value [NX]", and what it
+// Doc documents the command for the help of redis-cli: its arguments, such as "key value [NX]", and what it
 // does.
 func (s CommandSpec) Doc(arguments, summary string) CommandSpec {
 	s.spec.Doc = commands.Doc{Syntax: arguments, Summary: summary}
 	return s
 }
 
-// Check adds a check of the arguments, which runs on the node that the client has reached. A command that fails it does
-// not enter the log. check may be called by many goroutines at a time.
+// Check adds a check of the arguments, which runs on the client's node. A command that fails it does
+// not enter the log. check may be called concurrently.
 func (s CommandSpec) Check(check func(Command) error) CommandSpec {
 	s.spec.Check = new(commands.CheckFunc(func(w commands.Words) error { return check(Command{w}) }))
 	return s
@@ -69,9 +69,9 @@ func (s CommandSpec) Allocates(estimate func(Command) int64) CommandSpec {
 	return s
 }
 
-// RequiresUpgrade marks a command that the first release of the service did not have. Some versions of Connect do not report
-// which commands their programs know. During an upgrade from such a version the command is refused until every node
-// runs the new program, because it would stop the service on an old one.
+// RequiresUpgrade marks a command that was added after the first release of the service. It matters during a rolling
+// upgrade from a version of Connect that does not announce its commands to peers: the command is rejected until every
+// node runs the new binary, because it would stop the service on an old one.
 func (s CommandSpec) RequiresUpgrade() CommandSpec {
 	s.spec.IsLater = true
 	return s
@@ -89,7 +89,7 @@ func (s CommandSpec) Extends(older string) CommandSpec {
 //
 //	server.Read("sort", -2), server.Write("sort.store", -4).Extends("sort").When(hasStore)
 //
-// takes runs on the node that the client has reached, and sees only the arguments. It may be called by many goroutines at a time.
+// takes runs on the client's node, and sees only the arguments. It may be called concurrently.
 func (s CommandSpec) When(takes func(Command) bool) CommandSpec {
 	s.spec.When = new(commands.WhenFunc(func(w commands.Words) bool { return takes(Command{w}) }))
 	return s

@@ -6,11 +6,11 @@ import (
 )
 
 // Connection declares a command that sets the service's state for a connection, such as a tenant or a user. It runs on
-// the node that the client has reached: change gets the state, which is empty at first, and returns the next state and
-// the answer. After an error the state is unchanged. Later commands of the connection find the state in
+// the client's node: change gets the state, which is empty at first, and returns the next state and
+// the response. After an error the state is unchanged. Later commands of the connection find the state in
 // [Command.Connection], also in [CommandSpec.Check].
 //
-// change may be called by many goroutines at a time. The command is for clients of the Redis protocol. Arity counts as
+// change may be called concurrently. The command is for clients of the Redis protocol. Arity counts as
 // for [Write].
 func Connection(
 	name string, arity int, change func(state string, c Command) (next string, answer any, err error),
@@ -26,7 +26,7 @@ func Connection(
 	return s
 }
 
-// Connection returns what commands declared with [Connection] have set for the connection that the command came over.
+// Connection returns the state of the client's connection, as set by commands declared with [Connection].
 func (c Command) Connection() string {
 	_, state := c.words.SplitText()
 	return state

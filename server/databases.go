@@ -19,7 +19,7 @@ type DatabaseMachine interface {
 	// Databases returns what SetDatabases has stored, 0 at first. Bit n is set if database n is in use. A command that names another
 	// database in its arguments has to check that bit.
 	Databases() uint64
-	// SetDatabases stores a part of the state, which belongs in its snapshots. An earlier release of the service must refuse a
+	// SetDatabases stores a part of the state, which belongs in its snapshots. An earlier release of the service must reject a
 	// snapshot in which it is not 0.
 	SetDatabases(set uint64)
 	// IsEmpty reports whether a database has no data.
@@ -33,10 +33,10 @@ type DatabaseMachine interface {
 // RESPDatabases makes a service as [RESPGroups] does, whose first group has count databases, from 2 to 64. SELECT n chooses group n if
 // n is 2 or more and there is such a group, and otherwise database n of the first group. The other groups have only database 0.
 //
-// A new cluster has all databases at once. A cluster that has run the service with RESPGroups goes on as before, with 0 and 1 as one
+// A new cluster has all databases at once. A cluster that has run the service with RESPGroups continues as before, with 0 and 1 as one
 // database, until an operator sends PARTDB. docs/kv.md has the rules.
 //
-// The admin port refuses a group that would hide the data of a database. CreateGroup of [Server.Node] does not check that.
+// The admin port rejects a group that would hide the data of a database. CreateGroup of [Server.Node] does not check that.
 func RESPDatabases(count int, newMachine func(group uint64) (DatabaseMachine, error), commands ...CommandSpec) Service {
 	service := RESPGroups(func(group uint64) (statemachine.StateMachine[Command, any], error) {
 		machine, err := newMachine(group)

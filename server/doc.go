@@ -1,60 +1,75 @@
-// Package server makes a service out of a state machine: a node of the cluster, a listener for
-// clients and one for operators, all described by one configuration file.
+// Package server runs a state machine as a replicated service. A server consists of a Raft node, a client port and an
+// admin port, all described by one configuration file.
 //
-// The shortest program is a service and a call of [Main]; example/seats shows it whole. [Typed] makes a service of
-// typed commands, [RESP] one of words. A program that has more to do than to serve uses [Open], and calls commands with
-// the [Server] itself; docs/embedding.md has the rest.
+// # Typed services
+//
+// Declare a state and its commands with package statemachine, and pass them to [Typed] and [Main]:
+//
+//	func main() { server.Main(server.Typed(seats.New, seats.Reserve, seats.Holder)) }
+//
+// Main parses the flags, loads the cluster file (see package config) and serves until it gets a signal. Run the same
+// binary on every node, each with its own -id and -data. example/seats is a complete service. For a state on disk, use
+// [OnDisk] in place of Typed.
+//
+// # Embedding
+//
+// To run a node inside a larger program, call [Open] or [OpenWith] in place of Main, then [Server.WaitReady], and
+// finally [Server.Close]. The program can call and watch commands through the [Server], without a client:
+//
+//	hold, err := seats.Holder.Call(ctx, s, "1A")
+//
+// See docs/embedding.md. A typed service needs nothing else from this package.
+//
+// # RESP services
+//
+// A RESP service defines its own Redis commands, whose arguments are strings. Declare them with [Write] and [Read],
+// implement a state machine that takes a [Command], and pass both to [RESP]. The rest of the package supports such
+// services:
+//
+//   - response types, such as [Simple], [Map] and [Set];
+//   - blocking commands: [CommandSpec.Waits] and [WouldBlock];
+//   - per-connection state: [Connection], [Caller] and [OnDisconnect];
+//   - Pub/Sub and client-side caching: [Publisher] and [Invalidator];
+//   - several Raft groups or databases: [RESPGroups] and [RESPDatabases].
 //
 // # Clients
 //
-// The client port speaks two protocols. A connection whose first byte is that of package client's
-// binary protocol (docs/internals/protocol.md) speaks it; every other one speaks RESP, the protocol of
-// Redis, with arrays or with plain lines of text. Any node takes any command; a follower forwards
-// to the leader.
-//
-// docs/redis.md is the manual for clients of Redis: both versions of the protocol, transactions, and what every server
-// answers besides the commands of its service. RESP reads are linearizable; package client has other levels, and
-// sessions.
-//
-// With an address for it in the configuration, typed commands also come as JSON over HTTP: docs/clients.md.
-//
-// A client can follow a read: it gets the answer now, and again each time the answer changes. docs/follow.md is the manual,
-// and [Server.Stream] serves the same process.
+// Any node accepts any command; followers forward writes to the leader. The client port detects the protocol from the
+// first byte of a connection: the binary protocol of package client (docs/internals/protocol.md), or RESP, including
+// inline commands (docs/redis.md). RESP reads are linearizable; package client also has weaker consistency levels, and
+// sessions. If the member has an HTTP address, it also serves typed commands as JSON (docs/clients.md). Clients can
+// watch reads (docs/follow.md).
 //
 // # Errors
 //
-// The first word of a RESP error tells what became of the command:
+// The first word of a RESP error states the outcome of the command:
 //
-//	ERR          refused, or the service's own answer
-//	CLUSTERDOWN  not applied: no leader until the request timeout ended
-//	NOTLEADER    not applied: the node that was asked as the leader is not; names the leader
-//	OVERLOADED   not applied: too many commands in flight, or too many large ones arriving; try again later
-//	QUEUETIMEOUT not applied: it timed out behind earlier commands, such as one slow command; try again later
+//	ERR          invalid command, or an error of the service
+//	CLUSTERDOWN  not applied: no leader within the request timeout
+//	NOTLEADER    not applied: this node is not the leader; the error names the leader
+//	OVERLOADED   not applied: too many commands in flight, or too many large ones arriving; retry later
+//	QUEUETIMEOUT not applied: timed out behind earlier commands, such as one slow command; retry later
 //	TOOLARGE     not applied: larger than limits.command
-//	DISKFULL     not applied: no room on the leader's disk; reads go on
+//	DISKFULL     not applied: the leader's disk is full; reads still work
 //	MEMORYFULL   not applied: a member is near its memory limit; reads and commands that free memory still work
-//	CLOSED       not applied: the node is shutting down or is no member, or the client has closed its side
-//	FAILED       not applied: the service stopped on this node; ask another
+//	CLOSED       not applied: the node is shutting down or is not a member, or the client has closed its side
+//	FAILED       not applied: the service stopped on this node; try another node
 //	NOGROUP      not applied: the group does not run on this node, or was removed
-//	UPGRADING    not applied: the program of some member does not know the command, or an argument of it,
-//	             yet; it is named
+//	UPGRADING    not applied: the named member does not support the command, or one of its arguments, yet
 //	NOAUTH       not applied: the client has not authenticated
-//	WRONGPASS    not applied: the password is not that of the user
+//	WRONGPASS    not applied: wrong password
 //	NOPERM       not applied: the user may not use the command
-//	EXECABORT    not applied: a command of the transaction was refused
-//	FOLLOWLIMIT  the node has no room for another subscriber, or for its answer; ask another
-//	UNKNOWN      a write may have been applied, or may yet be; a read was not answered in time
+//	EXECABORT    not applied: a command of the transaction was rejected
+//	FOLLOWLIMIT  the node has reached its limit of watchers or of their memory; try another node
+//	UNKNOWN      a write may have been applied, or may be applied later; a read timed out
 //
-// Of these a service can answer only with ERR; a service of words also with NOAUTH, WRONGPASS, NOPERM and EXECABORT.
-// See [statemachine.NewError].
+// These codes are reserved. A service can return only ERR, and a RESP service also NOAUTH, WRONGPASS, NOPERM and
+// EXECABORT. See [statemachine.NewError] for codes of your own. After "ERR Protocol error" the server closes the
+// connection, because it cannot find the start of the next command.
 //
-// After "ERR Protocol error" the server closes the connection: where the next command begins is
-// not known.
+// # Admin port
 //
-// # Operators
-//
-// The admin listener serves /healthz (the process runs), /readyz (it serves clients in all groups, or 503
-// and why not), /status (JSON), /metrics (Prometheus) and /debug/pprof, and under /v1/ what the command
-// connect asks for: status, members, transfer, drain, groups and events (docs/admin-api.md).
-// Requests of web pages are refused. docs/security.md describes passwords and certificates.
+// The admin port serves /healthz (liveness), /readyz (readiness of all groups, or 503 with the reason), /status (JSON),
+// /metrics (Prometheus) and /debug/pprof. Under /v1/ it has the API of the connect command (docs/admin-api.md). It
+// rejects requests made by web pages. docs/security.md describes passwords and certificates.
 package server

@@ -25,27 +25,27 @@ const (
 	exitConfig  = 2 // the command line or the configuration is wrong; nothing was started
 )
 
-// Main is the whole of a program that serves one service. It reads the flags
+// Main runs a service as the main function of a program. It reads the flags
 //
 //	-config FILE  the cluster file; else $CONNECT_CONFIG, else cluster.toml
-//	-id N         the node to be; else $CONNECT_NODE_ID, else the file's
+//	-id N         this node's ID; else $CONNECT_NODE_ID, else the file's
 //	-data DIR     its data directory; else $CONNECT_NODE_DATA, else the file's
 //	-format FORM  text or json, of the log; else $CONNECT_OUTPUT_FORMAT, else the file's
-//	-level LEVEL  the least level logged: debug, info, warn or error; else $CONNECT_OUTPUT_LEVEL, else the file's
+//	-level LEVEL  the minimum log level: debug, info, warn or error; else $CONNECT_OUTPUT_LEVEL, else the file's
 //	-wait TIME    how long to wait at the start for each thing that is not ready, such as a port in use, a
 //	              certificate or a disk; else $CONNECT_START_WAIT, else 90s. 0 = do not wait,
 //	              and do not check that the disk is mounted
 //	-version      prints the version and exits
 //	-types        prints the stored types of the service, for connect upgrade check, and exits
 //	-replay N     applies the log of a stopped node, in the directory of -data, up to index N, prints
-//	              what the state is then, and exits; with the words of a read after the flags, its answer.
+//	              what the state is then, and exits; if a read follows the flags, prints its response.
 //	              N = 0: all that is known to be committed
 //	-group N      the group of -replay, 1 unless it is given
 //
 // and serves until SIGTERM or SIGINT, when it finishes what is in flight; a second signal ends it at once
 // if it comes more than a second later. SIGHUP does nothing. It logs to stderr and does not return: it exits
 // with 0 after a signal, 1 after a failure, and 2, having started nothing, when the flags or the
-// configuration are wrong, with every problem of them on stderr. When a wait runs out, the exit code is
+// configuration are wrong, after printing every problem to stderr. When -wait expires, the exit code is
 // that of the error: 2 for the files of certificates and users, else 1.
 //
 // A reader of stdout or stderr that hangs does not block the process, and one that exits does not end it. The log

@@ -26,8 +26,8 @@ type Options struct {
 	// Listeners to use instead of the addresses in the configuration. The server closes them, also when it fails to
 	// open.
 	PeerListener, ClientListener, AdminListener, HTTPListener net.Listener
-	// Dialer opens the connections to the peer, client and admin ports of other members; nil = TCP. TLS is spoken over what
-	// it returns.
+	// Dialer opens the connections to the peer, client and admin ports of other members; nil = TCP. TLS runs over the
+	// connections that it returns.
 	Dialer Dialer
 
 	waiter *boot.Waiter // of Main; nil = every error ends the start
@@ -35,7 +35,7 @@ type Options struct {
 
 // Dialer opens connections, as a [net.Dialer] does. With a Dialer and the listeners of [Options], a server can run on
 // another network, such as one in memory for a test on the virtual clock of testing/synctest. DialContext is called
-// from several goroutines, and has to return when ctx ends. Its connections have to support deadlines.
+// from several goroutines, and has to return when ctx is done. Its connections have to support deadlines.
 type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -66,7 +66,7 @@ func checkConfig(cfg *config.Config) error {
 // ClientAddr returns the address of the client port, with the real port if the configuration says 0.
 func (s *Server) ClientAddr() net.Addr { return s.clients.Addr() }
 
-// HTTPAddr returns where clients send typed commands as JSON, nil when there is no such listener.
+// HTTPAddr returns the address of the HTTP port for typed commands, or nil if there is none.
 func (s *Server) HTTPAddr() net.Addr {
 	if s.http == nil {
 		return nil

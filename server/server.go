@@ -233,11 +233,11 @@ func (s *Server) recover(ctx context.Context) error {
 	return err
 }
 
-// Done is closed when the node has failed, for example because a sync of its log failed. Err tells why; the caller then
+// Done is closed when the node has failed, for example because an fsync of its log failed. Err tells why; the caller then
 // has to call Close.
 func (s *Server) Done() <-chan struct{} { return s.backend.Node.Done() }
 
-// Err returns why the node cannot go on, or nil.
+// Err returns why the node has failed, or nil.
 func (s *Server) Err() error { return s.backend.Node.Err() }
 
 // Close stops accepting, gives the commands of clients five seconds to finish, and ends everything that Open started.
@@ -335,8 +335,8 @@ func (s *Server) handOver() {
 	}
 }
 
-// Run opens a server and serves until ctx ends, which is no error, or the node fails. It returns when the shutdown is
-// complete, however long a running command takes.
+// Run opens a server and serves until ctx is done or the node fails. Cancellation is not an error. Run returns when the
+// shutdown is complete, however long a running command takes.
 func Run(ctx context.Context, cfg *config.Config, service Service, logger *slog.Logger) error {
 	return runWith(ctx, cfg, service, Options{Logger: logger})
 }

@@ -64,8 +64,8 @@ func (s Service) checkGroup(id uint64) error {
 	return err
 }
 
-// WithDatabases returns the service with so many databases, as Redis has 16: SELECT chooses one of them instead of a
-// group, and [Command.Database] tells the state machine which. It is for services of words.
+// WithDatabases returns a RESP service with count numbered databases, like the 16 of Redis. SELECT then chooses a
+// database instead of a group, and [Command.Database] returns its number.
 func (s Service) WithDatabases(count int) Service {
 	s.databases = count
 	if s.numbered > 0 {
@@ -80,10 +80,10 @@ func (s Service) WithDatabases(count int) Service {
 	return s
 }
 
-// RESP makes a service out of a typed state machine and its commands. Clients reach it with the
+// RESP creates a service from a typed state machine and its commands. Clients reach it with the
 // Redis protocol, with a plain line of text, or with package client.
 //
-// R is the type of the machine's answers; with R = any each answer may be of another type:
+// R is the type of the machine's responses; with R = any each response may be of another type:
 //
 //	Go                           RESP3                    RESP2
 //	integers                     integer, big number      integer, bulk string
@@ -111,7 +111,7 @@ func (s Service) WithDatabases(count int) Service {
 // a [statemachine.Error]; any other gets the prefix "ERR " unless its text begins with a word in capitals. So does an error
 // whose code the documentation of the package reserves for the cluster. See also [ExactError].
 //
-// The service has the first group of the cluster alone; see [RESPGroups].
+// The service has only group 1; see [RESPGroups].
 func RESP[R any](machine statemachine.StateMachine[Command, R], commands ...CommandSpec) Service {
 	var served atomic.Bool
 	service := RESPGroups(func(group uint64) (statemachine.StateMachine[Command, R], error) {
@@ -130,9 +130,8 @@ func RESP[R any](machine statemachine.StateMachine[Command, R], commands ...Comm
 	return service
 }
 
-// RESPGroups makes a service as [RESP] does that has a state machine for each group of the cluster:
-// newMachine makes it, in its initial state, whenever the group starts on the server's node. It may
-// be called from several goroutines at a time.
+// RESPGroups makes a service as [RESP] does that has a state machine for each group of the cluster: newMachine makes
+// it, in its initial state, whenever the group starts on the server's node. It may be called concurrently.
 func RESPGroups[R any](
 	newMachine func(group uint64) (statemachine.StateMachine[Command, R], error),
 	commands ...CommandSpec,

@@ -19,7 +19,7 @@ var (
 	_ statemachine.Streamer = groupCaller{}
 )
 
-// Stream follows a read of the first group from the server's own process. Usually it is called through the command:
+// Stream watches a read of the first group from the server's own process. Usually it is called through the command:
 //
 //	for hold, err := range seats.Holder.Watch(ctx, s, "1A") { … }
 //
@@ -29,7 +29,7 @@ func (s *Server) Stream(ctx context.Context, request statemachine.Request, confi
 	return groupCaller{s, backend.FirstGroup}.Stream(ctx, request, confirms)
 }
 
-// GroupStreamer is [Server.Group] for a program that also follows reads.
+// GroupStreamer is [Server.Group] for a program that also watches reads.
 func (s *Server) GroupStreamer(id uint64) statemachine.Streamer { return groupCaller{s, id} }
 
 func (c groupCaller) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {

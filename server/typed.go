@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Typed makes a service out of a state and its typed commands. Go programs call the commands directly, through package
-// client from another process and through [Server] from the same one. redis-cli sends words, which fill the fields of
+// Typed creates a service from a state and its typed commands. Go programs call the commands directly, through package
+// client from another process and through [Server] from the same one. Redis clients send strings, which fill the fields of
 // the arguments in order. Other programs send JSON over HTTP, if the configuration has an address for it.
 //
 // newState returns a pointer to the initial state. Each group of the cluster has a state of its own.

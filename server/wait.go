@@ -18,28 +18,29 @@ func (s CommandSpec) Waits() CommandSpec {
 	return s.RequiresUpgrade()
 }
 
-// WouldBlock returns the error with which Apply or Query says that a command has to wait. The command must be declared with
-// [CommandSpec.Waits], and must not have changed anything:
+// WouldBlock returns the error that Apply or Query returns to block a command, as BLPOP does on an empty list. The
+// command must be declared with [CommandSpec.Waits], and must not have changed anything:
 //
 //	if _, isHeld := s.holders[name]; isHeld {
 //		return nil, server.WouldBlock(timeout, false, name)
 //	}
 //
-// The node that has the client runs the command again when the [statemachine.Versioner] of the state reports another version for one of
-// the keys. Without keys, or without a Versioner, it does so after any other write. When the timeout has passed since the command
-// arrived, the client gets final as the answer, which may be an error. A timeout of 0 never passes, and a negative one has passed.
+// The client's node runs the command again when the [statemachine.Versioner] of the state reports another version for
+// one of the keys. Without keys, or without a Versioner, it does so after any other write. When the timeout has passed
+// since the command arrived, the client gets final as the response, which may be an error. A timeout of 0 means no
+// limit, and a negative one expires immediately.
 //
 // Only clients of the Redis protocol wait, and not inside a transaction. All others get final at once.
 func WouldBlock(timeout time.Duration, final any, keys ...string) error {
 	return &nothingYet{timeout: timeout, final: final, keys: keys}
 }
 
-// RetryWith returns an error of [WouldBlock] after which the command is tried again with other arguments. With them a command
-// remembers what its first attempt has seen. A read of the lines that are added to a log from now on says:
+// RetryWith returns an error of [WouldBlock] that retries the command with different arguments, so that it can remember
+// what its first attempt saw. For example, to wait for lines that are appended to a log from now on:
 //
 //	return nil, server.RetryWith(server.WouldBlock(timeout, nil, name), name, strconv.Itoa(len(s.logs[name])))
 //
-// The command with these arguments must have nothing yet either, and they must fit its arity. Any other error is returned as it is.
+// The command with these arguments must block too, and they must fit its arity. Any other error is returned as it is.
 // Like [CommandSpec.Waits], this is not for a command that an earlier release of the service had.
 func RetryWith(err error, args ...string) error {
 	yet, ok := errors.AsType[*nothingYet](err)
@@ -49,7 +50,8 @@ func RetryWith(err error, args ...string) error {
 	return &nothingYet{yet.timeout, yet.final, yet.keys, NewCommand("", args...).words.Args}
 }
 
-// TimeoutResponse returns the final answer in an error of [WouldBlock]. It is for a command that runs others and must not wait, such as a script.
+// TimeoutResponse returns the final response that was passed to [WouldBlock]; ok is false for any other error. Use it
+// in a command that runs other commands and must not block, such as a script.
 func TimeoutResponse(err error) (final any, ok bool) {
 	yet, ok := errors.AsType[*nothingYet](err)
 	if !ok {

@@ -1,5 +1,16 @@
 // Package snap stores snapshots of state machines: one immutable bbolt file for each snapshot.
 //
+// Package node manages a store for you. Use this package directly for tools, or with your own Raft driver.
+//
+// # Usage
+//
+//  1. [Open] the directory, and call [Store.RemoveUnfinished] to clean up after a crash.
+//  2. To save a snapshot, call [Store.Create], write the state, and call [Writer.Commit].
+//  3. To restore one, pick it from [Store.List] and read it with [Store.Load]. After a [*CorruptionError], use an older
+//     snapshot or fetch one from a peer.
+//  4. To transfer one, pass the bytes and the manifest from [Store.OpenFile] to the other node's [Store.Receive].
+//  5. Delete old snapshots with [Store.RemoveBefore].
+//
 // # The file
 //
 // A snapshot is a bbolt database with a trailer after its last page, so that the file can be verified on its
@@ -52,9 +63,9 @@
 // removed, and the transfer starts over.
 //
 // A crash between steps 3 and 4 leaves the complete file under either its old or its final name, so the
-// snapshot is absent or whole. Both are safe, because the call has not returned and the caller has not yet
+// snapshot is absent or complete. Both are safe, because the call has not returned and the caller has not yet
 // compacted its log. Step 3 also replaces a snapshot of the same group, index and term atomically.
 //
-// A failed write or sync aborts that snapshot and removes its temporary file; the sync is never retried on the
-// same file. A snapshot is removed with one unlink, so after a crash it is whole or gone.
+// A failed write or fsync aborts that snapshot and removes its temporary file; the fsync is never retried on the
+// same file. A snapshot is removed with one unlink, so after a crash it is intact or gone.
 package snap

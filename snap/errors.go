@@ -27,9 +27,9 @@ var (
 // OpenFile, File and Reader. No part of the file may be used. The file stays on disk, but the store no longer
 // lists it; the caller uses an older snapshot or asks another node for one.
 type CorruptionError struct {
-	// File is the path of the damaged file.
+	// File is the path of the corrupt file.
 	File string
-	// Offset is the byte of the file at which the damaged part begins, or -1 if that is unknown.
+	// Offset is the byte of the file at which the corrupt part begins, or -1 if that is unknown.
 	Offset int64
 	// What names the part that was checked.
 	What string

@@ -29,9 +29,9 @@ func (s *Store) Receive(m Manifest, body io.Reader) error {
 //
 // If body is a [Resumer] and fails with its own error, the partial file is kept. The next transfer of a file
 // with the same digest resumes at its end, from any node. After every other error nothing is left of the
-// snapshot (but see [Writer.Commit] for the last sync).
+// snapshot (but see [Writer.Commit] for the last fsync).
 //
-// If the same file is already being received, the call waits until that transfer or ctx ends, and then resumes
+// If the same file is already being received, the call waits until that transfer or ctx is done, and then resumes
 // the file.
 func (s *Store) ReceiveContext(ctx context.Context, m Manifest, body io.Reader) error {
 	if _, err := m.AppendBinary(nil); err != nil {

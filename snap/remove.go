@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// RemoveBefore removes the snapshots of a group that end before index, including damaged ones. A snapshot that
+// RemoveBefore removes the snapshots of a group that end before index, including corrupt ones. A snapshot that
 // is open is no longer listed, and is removed when its last Reader or File is closed.
 func (s *Store) RemoveBefore(group, index uint64) error { return s.RemoveBeforeExcept(group, index) }
 

@@ -15,7 +15,7 @@ import (
 
 // Options of a [Store]. The zero value is ready to use.
 type Options struct {
-	// Logger gets one record for each damaged or removed file; nil discards them.
+	// Logger gets one record for each corrupt or removed file; nil discards them.
 	Logger *slog.Logger
 }
 
@@ -53,7 +53,7 @@ type entry struct {
 }
 
 // Open opens the store in dir and creates the directory if it does not exist. It reads the trailer of
-// every snapshot, but no bodies. A file with a damaged trailer is logged and kept, is not listed, and
+// every snapshot, but no bodies. A file with a corrupt trailer is logged and kept, is not listed, and
 // Load of it returns its [*CorruptionError].
 func Open(dir string, o Options) (*Store, error) {
 	s := &Store{dir: dir, logger: o.Logger}
@@ -127,7 +127,7 @@ func checkIdentity(path string, m Manifest, id identity) error {
 }
 
 // List returns the snapshots of a group, the newest first. It reports the trailers and does not verify the
-// bodies. Files that are known to be damaged are left out.
+// bodies. Files that are known to be corrupt are left out.
 func (s *Store) List(group uint64) []Manifest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,7 +139,7 @@ func (s *Store) List(group uint64) []Manifest {
 	return manifests
 }
 
-// Groups returns the groups that have a file in the store, damaged ones included, in order.
+// Groups returns the groups that have a file in the store, corrupt ones included, in order.
 func (s *Store) Groups() []uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

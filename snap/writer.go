@@ -53,8 +53,8 @@ type Writer struct {
 const pauseMax = 500 * time.Millisecond
 
 // SyncIncrementally makes Write sync each full batch, and then pause four times as long as the batch took, to leave
-// disk and processor to the commands. Use it for snapshots that are written while commands run: one large sync
-// at the end would block other syncs, including those of the log.
+// disk and processor to the commands. Use it for snapshots that are written while commands run: one large fsync
+// at the end would block other fsyncs, including those of the log.
 func (w *Writer) SyncIncrementally() { w.syncEachBatch = true }
 
 // Create starts a snapshot. It does no I/O; the file is created after the first 4 MiB or at Commit. It returns
@@ -74,7 +74,7 @@ func (s *Store) Create(meta Meta) (*Writer, error) {
 func newChunk() []byte { return make([]byte, chunkCRCBytes, 4<<10) }
 
 // Write appends a copy of p to the stream, and writes to the file every 4 MiB. Without SyncIncrementally it waits for
-// the disk only once, for a small sync when the file is created. It returns a [*WriteError], after which the
+// the disk only once, for a small fsync when the file is created. It returns a [*WriteError], after which the
 // Writer is finished.
 func (w *Writer) Write(p []byte) (int, error) {
 	if w.err != nil {
@@ -182,7 +182,7 @@ func (w *Writer) createDB() error {
 
 // Commit ends the stream and returns when the snapshot is durable under its final name and listed;
 // a snapshot of the same group, index and term is replaced. It reads the file once to hash it and
-// syncs it. On an error there is no file, except that a failed sync of the directory leaves the
+// syncs it. On an error there is no file, except that a failed fsync of the directory leaves the
 // complete snapshot listed: it may not survive a crash. The Writer is finished either way.
 func (w *Writer) Commit() (Manifest, error) {
 	if w.err != nil {

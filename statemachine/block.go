@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/typed/block"
 )
 
-// Versioner is an optional capability of a state, or of a [StateMachine]: it reports whether the value under a key has
+// Versioner is an optional interface of a state, or of a [StateMachine]: it reports whether the value under a key has
 // changed. With it, the WATCH of the Redis protocol watches single keys. Without it, any command applied after WATCH
 // aborts EXEC, so on a busy service a transaction may need many attempts.
 type Versioner interface {

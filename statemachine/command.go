@@ -10,10 +10,10 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// Command is a command of a service whose state has type S, with arguments of type A and answers of type R. [Write] and
+// Command is a command of a service whose state has type S, with arguments of type A and responses of type R. [Write] and
 // [Read] declare one, in a variable that the service and the programs that call it share.
 //
-// Arguments and answers may be made of booleans, numbers, strings, times, durations, lists, maps, pointers and structs
+// Arguments and responses may be made of booleans, numbers, strings, times, durations, lists, maps, pointers and structs
 // whose fields are exported, and of types that have MarshalBinary or MarshalText and their counterparts. If the
 // arguments have a method Validate() error, a command that fails it does not enter the log.
 //
@@ -53,7 +53,7 @@ func Write[S, A, R any](name string, apply func(state S, meta Meta, args A) (R, 
 // Read declares a command that only reads the state. The node that receives it answers it, once its state reflects
 // every write that was acknowledged earlier.
 //
-// Clients can follow any read, and a node looks for a new answer only after a write. So query must depend on the state
+// Clients can watch any read, and a node looks for a new response only after a write. So query must depend on the state
 // and the arguments alone: not on a clock, a random number or the order of a Go map. Let a [Waker] change the state when
 // a deadline passes. Package smtest finds reads that break this rule; [Command.Volatile] exempts a read.
 func Read[S, A, R any](name string, query func(state S, args A) (R, error)) *Command[S, A, R] {
@@ -75,9 +75,9 @@ func (c *Command[S, A, R]) Doc(summary string) *Command[S, A, R] {
 	return c
 }
 
-// Volatile declares that the answer of a read may change without a write, because it uses a clock or a random number, and
-// returns the command. Package smtest then does not compare its answers. While a client follows it, nodes also run it once
-// in an election timeout, and its answers on different nodes need not be in order.
+// Volatile declares that the response of a read may change without a write, because it uses a clock or a random number, and
+// returns the command. Package smtest then does not compare its responses. While a client watches it, nodes also run it once
+// in an election timeout, and its responses on different nodes need not be in order.
 func (c *Command[S, A, R]) Volatile() *Command[S, A, R] {
 	d := c.declaration
 	if d.IsVolatile = d.IsRead; !d.IsRead {
@@ -103,21 +103,23 @@ type Request struct {
 	declaration *typed.Declaration
 }
 
-// Declaration returns the declaration that made the request, or nil. It is for package server.
+// Declaration returns the declaration that made the request, or nil.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (r Request) Declaration() *typed.Declaration { return r.declaration }
 
 // Caller sends requests to a service. A client.Client, client.Group or client.Session does so from another process, and
 // a server.Server in its own.
 type Caller interface {
-	// Call returns the encoded answer to a request. The decoded answer may share this memory, so the Caller must not
-	// write to it again. An error means that delivery failed, or that the service refused the request.
+	// Call returns the encoded response to a request. The decoded response may share this memory, so the Caller must not
+	// write to it again. An error means that delivery failed, or that the service rejected the request.
 	Call(ctx context.Context, request Request) (answer []byte, err error)
 }
 
 // Starter is a [Caller] that can have requests in flight without a goroutine for each.
 type Starter interface {
 	Caller
-	// Start sends a request and returns without its answer.
+	// Start sends a request and returns without its response.
 	Start(ctx context.Context, request Request) Pending
 }
 
@@ -127,7 +129,7 @@ type Pending interface {
 	Wait(ctx context.Context) (answer []byte, err error)
 }
 
-// Start sends the command and returns a function that waits for the answer. That function must be called once, and
+// Start sends the command and returns a function that waits for the response. That function must be called once, and
 // returns the same as [Command.Call].
 func (c *Command[S, A, R]) Start(ctx context.Context, starter Starter, args A) (wait func(context.Context) (R, error)) {
 	request, err := c.With(args)
@@ -144,8 +146,8 @@ func (c *Command[S, A, R]) Start(ctx context.Context, starter Starter, args A) (
 	}
 }
 
-// Call sends the command through caller and returns the answer. If the command's function returned an error, errors.Is
-// matches that error, and the answer returned with it is delivered too. Any other error comes from caller, and says
+// Call sends the command through caller and returns the response. If the command's function returned an error, errors.Is
+// matches that error, and the response returned with it is delivered too. Any other error comes from caller, and says
 // whether the command may have been applied.
 func (c *Command[S, A, R]) Call(ctx context.Context, caller Caller, args A) (R, error) {
 	var none R
@@ -178,7 +180,7 @@ func (c *Command[S, A, R]) request(command []byte) Request {
 	return Request{Command: command, IsRead: c.declaration.IsRead, declaration: c.declaration}
 }
 
-// DecodeResponse decodes an answer that a [Caller] has returned. Its strings may share the memory of encoded, which must not
+// DecodeResponse decodes a response that a [Caller] has returned. Its strings may share the memory of encoded, which must not
 // change afterwards.
 func (c *Command[S, A, R]) DecodeResponse(encoded []byte) (R, error) {
 	scratch := c.scratch.Get().(*scratch[A, R])
@@ -218,10 +220,12 @@ func (c *Command[S, A, R]) decode(scratch *scratch[A, R], encoded []byte) (R, er
 	return answer, nil
 }
 
-// Declaration describes the command. It is for package server.
+// Declaration describes the command.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (c *Command[S, A, R]) Declaration() *typed.Declaration { return c.declaration }
 
-// On is any command of a state of type S.
+// On is any [Command] that operates on a state of type S, whatever its argument and response types.
 type On[S any] interface {
 	Declaration() *typed.Declaration
 	bind() (binding[S], error)

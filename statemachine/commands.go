@@ -49,7 +49,7 @@ func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
 }
 
 // Apply implements [Machine.Apply] for a state. Only one goroutine at a time may call it. An unknown command stops the
-// machine: commands are checked before they enter the log, so it comes from a newer program, and continuing would let
+// machine: commands are checked before they enter the log, so it comes from a newer binary, and continuing would let
 // the replicas diverge.
 func (c *Commands[S]) Apply(state S, meta Meta, command []byte) (answer []byte, err error) {
 	before := c.blocks.advance(meta)

@@ -2,7 +2,7 @@ package statemachine
 
 import "errors"
 
-// Durable is an optional capability of a [Machine] that keeps its state on disk, in a store of its own: package bolt
+// Durable is an optional interface of a [Machine] that keeps its state on disk, in a store of its own: package bolt
 // has one for bbolt, and any store with transactions will do. After a restart the node continues from the last commit,
 // and applies the log from there. Without it the state is in memory, and the node writes snapshots of it.
 //
@@ -36,7 +36,7 @@ type Durable interface {
 	// to the caller.
 	Commit(changed []Record) error
 	// View returns a function that answers one read from the state as of the last commit, as Query does from the
-	// present state. The function is called once.
+	// current state. The function is called once.
 	View() (query func(query []byte) (answer []byte, err error))
 	// Close releases the files without committing. Open may be called again, even if the previous Open failed.
 	Close() error
@@ -50,6 +50,8 @@ var ErrCorrupt = errors.New("statemachine: the state on disk is damaged")
 
 // DurableOf returns machine as a [Durable], following any Unwrap() Machine methods. It returns nil if the state is in
 // memory.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func DurableOf(machine Machine) Durable {
 	for {
 		if d, ok := machine.(Durable); ok {

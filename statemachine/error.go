@@ -10,20 +10,20 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// Error is an error of a service that remote callers can recognize: its code travels with the answer, and errors.Is
+// Error is an error of a service that remote callers can recognize: its code travels with the response, and errors.Is
 // compares codes.
 type Error struct {
 	code, text string
 	original   string // the service's code, if errorOf has replaced it
 }
 
-// NewError makes an error with a code, one word in capitals such as TAKEN, and a text for people. Make it once, in a
+// NewError makes an error with a code, one word in capitals such as TAKEN, and a human-readable message. Create it once, in a
 // variable of the package that declares the commands. It panics if the code is malformed.
 //
-// The codes in the first table of docs/errors.md are the cluster's, except ERR: they tell a caller that its write
-// was not applied, or perhaps. NewError panics if a package declares an error with one of them while it is initialized.
-// Later it does not, because that would stop a running service: a typed command's error with such a code reaches its caller
-// as ERR. An error without a text is only for errors.Is, and may have any code.
+// The codes in the first table of docs/errors.md are reserved, except ERR: they tell a caller that its write was not
+// applied, or that its outcome is unknown. NewError panics if a package declares an error with one of them while it is
+// initialized. Later it does not, because that would stop a running service: a typed command's error with such a code
+// reaches its caller as ERR. An error without a text is only for errors.Is, and may have any code.
 func NewError(code, text string) *Error {
 	if !isCode(code) {
 		panic(fmt.Sprintf("statemachine: NewError(%q, …): want one word of the letters A to Z", code))

@@ -8,30 +8,30 @@ import (
 	"iter"
 )
 
-// What [Command.Watch] reports between two answers. The sequence goes on after these errors.
+// Errors that [Command.Watch] yields without ending the watch.
 var (
-	// ErrUnconfirmed says that the last answer may be out of date, because no node that can be reached has a leader. The next answer
+	// ErrUnconfirmed says that the last response may be out of date, because no node that can be reached has a leader. The next response
 	// is yielded even if it equals the last one.
 	ErrUnconfirmed = errors.New("statemachine: no node can confirm the answer")
-	// ErrHistoryReset says that the cluster was restored from a backup, or recovered without its majority. The next answer may be older
+	// ErrHistoryReset says that the cluster was restored from a backup, or recovered after a loss of quorum. The next response may be older
 	// than those before it.
 	ErrHistoryReset = errors.New("statemachine: the cluster has begun another history")
 )
 
-// ErrWatchLimit ends a sequence of [Command.Watch] for which the nodes have no room: see limits.subscribers and
-// limits.subscribed_bytes in the configuration.
+// ErrWatchLimit ends a [Command.Watch] when the nodes have reached limits.subscribers or limits.subscribed_bytes.
 var ErrWatchLimit = ParseError("FOLLOWLIMIT too many reads are followed")
 
-// Watch yields the answer of a read now, and again each time it changes, until ctx ends or the loop is left:
+// Watch yields the current response of a read, and then each new response, until ctx is done or the loop exits:
 //
 //	for hold, err := range seats.Holder.Watch(ctx, c, "1A") { … }
 //
-// The first answer is linearizable, and no answer is older than the one before it. The newest answer always arrives, also when leaders
-// change, nodes die and connections break. Answers in between may be left out, and a change that is undone at once may never show. So
-// to get every event, keep the events in the state by number, and follow a read of those after the last one seen.
+// The first response is linearizable, and later ones never go back in time. The latest response always arrives, even
+// across leader changes, node failures and reconnects. Unlike an etcd watch, Watch delivers states, not events: it may
+// skip intermediate responses, and miss a change that is quickly undone. To receive every event, store numbered events
+// in the state, and watch a read of those after the last one seen.
 //
-// An error of the read's own function is an answer like any other. The sequence also goes on after [ErrUnconfirmed] and
-// [ErrHistoryReset]. Any other error is its last item, such as that of ctx, or a refusal of the arguments or of the user.
+// The watch continues after an error returned by the read's own function, after [ErrUnconfirmed] and after
+// [ErrHistoryReset]. Any other error ends it, such as that of ctx, invalid arguments or a missing permission.
 func (c *Command[S, A, R]) Watch(ctx context.Context, streamer Streamer, args A) iter.Seq2[R, error] {
 	return func(yield func(R, error) bool) {
 		var none R
@@ -43,19 +43,20 @@ func (c *Command[S, A, R]) Watch(ctx context.Context, streamer Streamer, args A)
 	}
 }
 
-// Update is an answer of a followed read, and the place in the log at which it holds.
+// Update is a response of a watched read, with its log index.
 type Update[R any] struct {
 	Answer R
-	// Index is a log index at which the read has this answer. It never goes back, unless IsAnew is set. It is 0 with an error that is
-	// not the read's own.
+	// Index is a log index at which the read returns Answer. It never decreases, unless IsAnew is set. It is 0 with any
+	// error that does not come from the read's function.
 	Index uint64
-	// IsChanged is false if the update only confirms the previous answer, up to Index.
+	// IsChanged is false if the update only confirms the previous response, up to Index.
 	IsChanged bool
-	// IsAnew stands for [ErrHistoryReset].
+	// IsAnew reports that the cluster's history was reset, so this update may be older than the previous one.
+	// [Command.Watch] yields [ErrHistoryReset] in this case.
 	IsAnew bool
 }
 
-// Updates is [Command.Watch] with the index of each answer. While nothing changes it confirms the answer every few seconds.
+// Updates is [Command.Watch] with the index of each response. While nothing changes it confirms the response every few seconds.
 func (c *Command[S, A, R]) Updates(ctx context.Context, streamer Streamer, args A) iter.Seq2[Update[R], error] {
 	return c.updates(ctx, streamer, args, true)
 }
@@ -113,20 +114,21 @@ func (h *history) add(n StreamEvent) (isChanged, isAnew bool) {
 	return isChanged, isAnew
 }
 
-// Streamer is a [Caller] that can follow reads: a client.Client, a client.Group or a server.Server.
+// Streamer is a [Caller] that can watch reads: a client.Client, a client.Group or a server.Server.
 type Streamer interface {
 	Caller
-	// Stream yields the encoded answer to a read, and again when it may have changed; an answer may come twice. If confirms is set it
-	// also says every few seconds that the answer still holds. It goes on after an error that wraps [ErrUnconfirmed], with an answer
-	// as its next notice. Any other error is the last item. It never ends without an error, unless the loop is left.
+	// Stream yields the encoded response of a read, and again whenever it may have changed, so duplicates are possible. If
+	// confirms is set, it also yields a progress notification every few seconds. After an error that wraps [ErrUnconfirmed]
+	// it continues, and the next event has a response. Any other error is the last item. The sequence always ends with an
+	// error, unless the loop exits.
 	Stream(ctx context.Context, request Request, confirms bool) iter.Seq2[StreamEvent, error]
 }
 
-// StreamEvent is what a [Streamer] tells of a read.
+// StreamEvent is a response or a progress notification from a [Streamer].
 type StreamEvent struct {
 	// Generation names the history of the cluster that Index belongs to; "" until the cluster is restored or recovered.
 	Generation string
 	Index      uint64
-	// Answer is the encoded answer at Index, and must not be changed. nil means that the previous answer holds up to Index.
+	// Answer is the encoded response at Index, and must not be changed. nil means that the previous response holds up to Index.
 	Answer []byte
 }

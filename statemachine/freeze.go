@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Freezer is an optional capability of a state, or of a [StateMachine]: it lets the node write snapshots while it
+// Freezer is an optional interface of a state, or of a [StateMachine]: it lets the node write snapshots while it
 // applies commands. Without it, no command is applied while Snapshot runs. A state that is encoded by reflection and keeps its
 // data in [Map] fields does not need it.
 type Freezer interface {
@@ -18,7 +18,9 @@ type Freezer interface {
 	Freeze() (write func(w io.Writer) error)
 }
 
-// FreezeOf freezes a state that can be frozen, and returns nil for any other.
+// FreezeOf returns the result of Freeze if state is a [Freezer], and nil otherwise.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func FreezeOf(state any) (write func(w io.Writer) error) {
 	if f, ok := state.(Freezer); ok {
 		return f.Freeze()

@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Hasher is an optional capability of a state, or of a [StateMachine]. Replicas compare their answers and their states. Without a
+// Hasher is an optional interface of a state, or of a [StateMachine]. Replicas compare their responses and their states. Without a
 // Hasher they compare only a sample of a large state, and nothing of a state that writes its own snapshots.
 type Hasher interface {
 	// Hash returns a number that is the same for equal states, also after a restore, and most likely different for different

@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Snapshotter is an optional capability of the state of typed commands: the state writes and reads its own snapshots.
+// Snapshotter is an optional interface of the state of typed commands: the state writes and reads its own snapshots.
 // Without it, the state is encoded by reflection, so all its fields must be exported.
 type Snapshotter interface {
 	// Snapshot writes the whole state to w.
@@ -23,7 +23,7 @@ type Snapshotter interface {
 // NewMachine builds a [Machine] from a state and its typed commands. newState returns a pointer to the initial state;
 // it is called again for each snapshot that is restored.
 //
-// An unknown command, or one with fields that this program does not know, stops the machine, as [Typed] says.
+// An unknown command, or one with fields that this binary does not know, stops the machine, as [Typed] says.
 func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
 	table, err := NewCommands(commands...)
 	m := &machine[S]{newState: newState, commands: table}

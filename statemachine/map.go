@@ -19,7 +19,7 @@ import (
 //   - Nodes write a Map of any size to a snapshot while they apply commands, if it is a field of the state or of a struct or
 //     array in it. Its elements may have slices, maps, pointers and Maps, and commands may change those in place. Such an element
 //     is encoded in one piece while commands wait, so prefer many small elements to a few large ones.
-//   - A read that is followed runs again only when a key that it has looked at changes, or a field outside the Maps does. So keep
+//   - A watched read runs again only when a key that it has looked at changes, or a field outside the Maps does. So keep
 //     a counter that most commands change in a Map too. For that, the state's struct must consist of Maps, numbers, strings,
 //     times, and structs or arrays of these. The same holds for the elements of the Maps, except that they must not contain Maps.
 //
@@ -169,7 +169,9 @@ func (m *Map[K, V]) clear() {
 	m.tree.Clear()
 }
 
-// Stored gives the snapshot encoder access to the map's content. Services do not need it.
+// Stored gives the snapshot encoder access to the map's content.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (m *Map[K, V]) Stored() value.Sorted { return stored[K, V]{m} }
 
 // stored adapts a Map to value.Sorted.

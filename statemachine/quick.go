@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// QuickReader is an optional capability of a [Durable] machine. View sees only the last commit, so a read that must reflect
+// QuickReader is an optional interface of a [Durable] machine. View sees only the last commit, so a read that must reflect
 // later commands waits for the next commit. A quick read is instead answered by Query, between two commands. That is
 // much cheaper, but a slow read would delay the commands.
 type QuickReader interface {

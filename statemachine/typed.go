@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/typed/block"
 )
 
-// ErrNoQuery is the answer to a read if the machine does not implement [Querier].
+// ErrNoQuery is the response to a read if the machine does not implement [Querier].
 var ErrNoQuery = errors.New("statemachine: this service answers no reads")
 
 // fatalError is an error that stops the machine.
@@ -23,7 +23,7 @@ func (e *fatalError) Error() string { return e.err.Error() }
 func (e *fatalError) Unwrap() error { return e.err }
 
 // Fatal marks err as a failure of the machine itself. If Apply or Query of a typed machine returns it, the machine's
-// group stops on this node, and the error is not the command's answer. The node's status shows its text, and where
+// group stops on this node, and the error is not the command's response. The node's status shows its text, and where
 // Fatal was called.
 func Fatal(err error) error { return &fatalError{err, stop.Caller()} }
 
@@ -38,7 +38,7 @@ func asFatal(err error) *fatalError {
 // in returns the error with which a command stops the machine.
 func (e *fatalError) in(command string) error { return stop.MarkFatal(e.err, command, e.place) }
 
-// Codec turns typed commands and answers into bytes and back. Its methods are called from many
+// Codec turns typed commands and responses into bytes and back. Its methods are called from many
 // goroutines at once.
 type Codec[C, R any] interface {
 	// AppendCommand appends the encoding of a command to dst.
@@ -47,7 +47,7 @@ type Codec[C, R any] interface {
 	// understand, such as one with a field of a newer version: a node that applies part of a command silently diverges
 	// from the others.
 	ParseCommand(src []byte) (C, error)
-	// AppendAnswer appends the encoding of an answer, or of err if that is not nil.
+	// AppendAnswer appends the encoding of a response, or of err if that is not nil.
 	AppendAnswer(dst []byte, answer R, err error) []byte
 }
 

@@ -2,7 +2,7 @@ package statemachine
 
 import "time"
 
-// Waker is an optional capability of a state, or of a [StateMachine]: the node calls Wake at a time that the state
+// Waker is an optional interface of a state, or of a [StateMachine]: the node calls Wake at a time that the state
 // chooses, even if no client sends a command. Use it to expire leases.
 type Waker interface {
 	// NextWake returns when Wake is to be called next, in the replicated time of [Meta]; zero means not at all. It is

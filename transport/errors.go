@@ -3,7 +3,7 @@ package transport
 import "errors"
 
 // Errors of Transport.Send. Each means that the frame was certainly not sent, so the caller may retry it
-// unchanged or give its client a definite refusal.
+// unchanged or give its client a definite rejection.
 var (
 	// ErrUnknownPeer is returned by Send and SendSnapshot for a peer that was never added with
 	// SetPeer, or was removed. The caller adds the peer or drops what it wanted to send.

@@ -17,7 +17,7 @@ type Handler interface {
 	// HandleRaft receives raft messages of one group from an authenticated peer, in lane order. The handler
 	// owns msgs. It must not block.
 	//
-	// The transport has checked that the frame is undamaged and that it comes from the node
+	// The transport has checked that the frame is intact and that it comes from the node
 	// that the handshake named. It has not checked the messages themselves.
 	HandleRaft(from, group uint64, msgs []*raftpb.Message)
 
@@ -25,8 +25,8 @@ type Handler interface {
 	HandleRequest(from, group uint64, kind Kind, payload []byte)
 
 	// HandleSnapshot receives a snapshot stream. m is the MsgSnap. body yields exactly size bytes and then
-	// io.EOF, or another error if the stream breaks or is damaged. The call runs on the stream's own goroutine
-	// and may block. ctx ends when the connection breaks or the transport is closed. The handler returns nil
+	// io.EOF, or another error if the stream breaks or is corrupt. The call runs on the stream's own goroutine
+	// and may block. ctx is done when the connection breaks or the transport is closed. The handler returns nil
 	// once the snapshot is durable and handed to raft.
 	//
 	// body is also a Resumer. A handler that has the beginning of the body calls Resume, and then reads only the rest.
@@ -34,7 +34,7 @@ type Handler interface {
 		ctx context.Context, from, group uint64, m *raftpb.Message, size int64, body io.Reader,
 	) error
 
-	// PeerLost reports that unanswered messages to peer, or its answers, may be lost: a connection to or from
+	// PeerLost reports that unanswered messages to peer, or its responses, may be lost: a connection to or from
 	// it broke, its queue overflowed, or messages were dropped because it is unknown or not connected. It must
 	// not block.
 	PeerLost(peer uint64)
@@ -47,17 +47,17 @@ type Handler interface {
 	PeerUp(peer, incarnation uint64)
 }
 
-// Admitter is an optional interface of a Handler. AdmitPeer accepts or refuses a peer whose handshake is
+// Admitter is an optional interface of a Handler. AdmitPeer accepts or rejects a peer whose handshake is
 // otherwise valid. It is called for dialled and accepted connections, before any frame is sent or delivered.
-// This is where a node whose disk was wiped is refused, because it has its old id and a new incarnation. The
+// This is where a node whose disk was wiped is rejected, because it has its old id and a new incarnation. The
 // error's text reaches the peer and both logs, so it should say what to do. AdmitPeer is called concurrently
 // and must not block.
 type Admitter interface {
 	AdmitPeer(peer, incarnation uint64, address string) error
 }
 
-// RefusalHandler is an optional interface of a Handler. PeerRefused reports that peer has refused this node.
-// text is the reason, for people. removed is true if the peer has seen this node's removal from the cluster. It
+// RefusalHandler is an optional interface of a Handler. PeerRefused reports that peer has rejected this node.
+// text is the human-readable reason. removed is true if the peer has seen this node's removal from the cluster. It
 // is called at every attempt to connect, concurrently, and must not block.
 type RefusalHandler interface {
 	PeerRefused(peer uint64, removed bool, text string)

@@ -27,7 +27,7 @@ type HandshakeHandler interface {
 }
 
 // SetIdentity changes what this node says in handshakes, and reconnects all peers. id.NodeID must belong to the same member. Once
-// SetIdentity has returned, the handler hears of no refusal of the previous identity.
+// SetIdentity has returned, the handler hears of no rejection of the previous identity.
 func (t *Transport) SetIdentity(id Identity) {
 	t.reporting.Lock()
 	t.self.Store(&id)

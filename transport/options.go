@@ -21,7 +21,7 @@ const (
 // Options configures a Transport. ClusterID, NodeID, Address, Listener and Handler are required.
 type Options struct {
 	// ClusterID names the cluster, and its generation if that is not zero. Peers with another ClusterID are
-	// refused.
+	// rejected.
 	ClusterID string
 	// NodeID is this node's id, not zero.
 	NodeID uint64
@@ -44,7 +44,7 @@ type Options struct {
 	Handler Handler
 	// QueueBytes bounds the bytes that wait to be written, per peer and lane. Zero means 64 MiB.
 	QueueBytes int64
-	// MaxFrameBytes bounds one frame in both directions. A frame that claims to be larger is refused before
+	// MaxFrameBytes bounds one frame in both directions. A frame that claims to be larger is rejected before
 	// memory is allocated for it. Zero means 64 MiB.
 	MaxFrameBytes int64
 	// SnapshotRate bounds the bytes per second of all snapshots that this node sends, together. Zero means no limit.

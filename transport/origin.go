@@ -10,7 +10,7 @@ import "cmp"
 type OriginHandler interface {
 	// Origin returns this node's origin for a handshake.
 	Origin() string
-	// AdmitOrigin is called together with [Admitter.AdmitPeer], and refuses in the same way. dialled says that this node has
+	// AdmitOrigin is called together with [Admitter.AdmitPeer], and rejects in the same way. dialled says that this node has
 	// dialled the peer.
 	AdmitOrigin(peer, incarnation uint64, origin string, dialled bool) error
 	// IsForeign reports whether an origin is that of another cluster. It is asked for each frame, because this node may

@@ -7,6 +7,8 @@ import (
 // EncodeMessages returns the payload of a raft frame, exactly as a lane writes it. It is for tools
 // and simulations that carry payloads themselves. The error says which message cannot travel
 // between nodes; messages are only read.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func EncodeMessages(messages []*raftpb.Message) ([]byte, error) {
 	for _, m := range messages {
 		if err := checkMessage(m); err != nil {
@@ -39,6 +41,8 @@ func payloadBytes(messages []*raftpb.Message) int {
 
 // DecodeMessages decodes the payload of a raft frame, exactly as a lane reads it, and takes ownership of
 // payload. limit bounds the memory, in bytes, of the messages besides their data.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func DecodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {
 	return decodeMessages(payload, limit)
 }

@@ -11,7 +11,7 @@ import (
 // that ID, they dial the old one and are refused. The refusal tells each side about the other. Two replicas of the same member never
 // connect to each other.
 
-// ForgetPeer closes the connections to a peer and stops dialling it. Unlike RemovePeer, it does not refuse the
+// ForgetPeer closes the connections to a peer and stops dialling it. Unlike RemovePeer, it does not reject the
 // peer's handshakes.
 func (t *Transport) ForgetPeer(id uint64) {
 	t.mu.Lock()

@@ -15,8 +15,8 @@ type PeerStats struct {
 	ReceivedFrames uint64
 	ReceivedBytes  uint64
 	Drops          uint64 // frames dropped before or while they were written
-	Damaged        uint64 // connections from the peer that ended with a damaged frame
-	LastError      string // the last reason why a connection to the peer ended or was refused
+	Damaged        uint64 // connections from the peer that ended with a corrupt frame
+	LastError      string // the last reason why a connection to the peer ended or was rejected
 	LastErrorAt    time.Time
 
 	// DialledBy is the incarnation of the last node that has dialled this node with the peer's id. RefusedBy is

@@ -112,6 +112,8 @@ func (t *Transport) SetPeer(id uint64, address string) {
 // SetFallback sets a second address for a peer; "" means none. It is dialled if another node of the cluster
 // answers at the peer's address and the peer has not announced a new one, or if the peer announces this address.
 // It has no effect on an unknown peer.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (t *Transport) SetFallback(id uint64, address string) {
 	if p := (*t.peers.Load())[id]; p != nil {
 		p.mu.Lock()
@@ -120,9 +122,11 @@ func (t *Transport) SetFallback(id uint64, address string) {
 	}
 }
 
-// SetAddressHint says that a peer may have moved; "" says that it has not. Whenever a dial of the peer's address fails, the
-// next one goes to the address in its newest handshake, or to this address if there was none. It has no effect on an
+// SetAddressHint marks a peer as possibly moved; "" clears the mark. After each failed dial of the peer's address, the
+// next dial uses the address from its latest handshake, or the hint if there was no handshake. It has no effect on an
 // unknown peer.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (t *Transport) SetAddressHint(id uint64, address string) {
 	if p := (*t.peers.Load())[id]; p != nil {
 		p.mu.Lock()
@@ -132,7 +136,7 @@ func (t *Transport) SetAddressHint(id uint64, address string) {
 }
 
 // RemovePeer closes the connections to a peer and forgets it. Until SetPeer or Readmit is called for it, its
-// handshakes are refused with the reason that it was removed. RemovePeer does not wait for the connections to
+// handshakes are rejected with the reason that it was removed. RemovePeer does not wait for the connections to
 // close; if there were any, PeerLost is called afterwards.
 func (t *Transport) RemovePeer(id uint64) {
 	t.mu.Lock()
@@ -225,7 +229,7 @@ func (t *Transport) runLocked(p *peer) {
 // the next PeerUp. The transport takes ownership of msgs. It reads the messages and their entries until they
 // are written, and never modifies them.
 //
-// Votes, heartbeats, acknowledgements and read rounds overtake appends. Use SendSnapshot for snapshots.
+// Votes, heartbeats, acknowledgements and ReadIndex messages overtake appends. Use SendSnapshot for snapshots.
 func (t *Transport) SendRaft(to, group uint64, msgs []*raftpb.Message) {
 	p := (*t.peers.Load())[to]
 	if p == nil {

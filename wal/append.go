@@ -10,8 +10,8 @@ import (
 // Append writes updates in order as one write. With sync, it makes everything appended so far durable before it
 // returns; without updates it only syncs. The updates become visible through Group just before Append returns.
 //
-// An append normally costs one sync. If earlier appends have left entries, a mark, a term or a vote unsynced,
-// an append with updates and sync first syncs those, so that later damage to them is not mistaken for a torn
+// An append normally costs one fsync. If earlier appends have left entries, a mark, a term or a vote unsynced,
+// an append with updates and sync first syncs those, so that later corruption of them is not mistaken for a torn
 // write.
 //
 // ErrInvalid and ErrDiskFull leave the log unchanged. Any other error poisons it: the updates may or may not be

@@ -17,7 +17,7 @@ type Deletion struct {
 	File string
 	// Active says that appends go to that segment, so they are not durable.
 	Active bool
-	// Groups have entries in that segment or an earlier one. The log is whole again once they have compacted those
+	// Groups have entries in that segment or an earlier one. The log is complete again once they have compacted those
 	// entries. It is nil if the segment is active.
 	Groups []uint64
 }
@@ -27,6 +27,8 @@ type Deletion struct {
 // Once a segment was missing, a copy under its name counts as missing too: a move to another file system and back leaves
 // copies, and appends still go to the deleted files. Until then names are enough, because some file systems do not keep the
 // identity of a file.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (l *Log) Deleted() (d Deletion, err error) {
 	before := l.chain()
 	names, err := l.o.FS.List(l.o.Dir)

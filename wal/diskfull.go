@@ -31,7 +31,7 @@ const (
 )
 
 // Full says that the last attempt to prepare a segment found no space, or no file handle. While it
-// is true new commands should be refused; it turns false by itself when an attempt succeeds.
+// is true new commands should be rejected; it turns false automatically when an attempt succeeds.
 func (l *Log) Full() bool {
 	l.worker.mu.Lock()
 	defer l.worker.mu.Unlock()

@@ -9,7 +9,7 @@ var (
 	// ErrLocked is returned by Open when another Log, in this process or another one, has the directory open.
 	// Nothing was read or changed.
 	ErrLocked = errors.New("wal: directory is locked by another process")
-	// ErrPoisoned matches the error of every call after a failed write or sync. It is unknown how much of the
+	// ErrPoisoned matches the error of every call after a failed write or fsync. It is unknown how much of the
 	// last append reached the disk, so the log accepts no more writes. The error wraps the first failure. The
 	// caller gives up leadership and exits; the next Open finds out what survived.
 	ErrPoisoned = errors.New("wal: log is poisoned by an earlier error")
@@ -49,7 +49,7 @@ func (e *IdentityError) Error() string {
 // returns it and changes nothing. Group.Corruption returns it for a fenced group.
 type CorruptionError struct {
 	// File is the name of the file inside the log's directory, and Offset the first bad byte. File is
-	// empty if the log was lost as a whole, or the damage was found in an earlier run.
+	// empty if the log was lost as a whole, or the corruption was found in an earlier run.
 	File   string `json:"file"`
 	Offset int64  `json:"offset"`
 	// Group is the affected raft group. 0 means that the whole log is unreadable.
@@ -67,12 +67,12 @@ type CorruptionError struct {
 	// Rejoined is the term that was given to Log.Rejoin. It is 0 if the group has not rejoined, or has lost
 	// something since.
 	Rejoined uint64 `json:"rejoined,omitempty"`
-	// Expected and Found describe the damage at File and Offset.
+	// Expected and Found describe the corruption at File and Offset.
 	Expected string `json:"expected"`
 	Found    string `json:"found"`
 }
 
-// IsHole reports whether intact entries follow the damage, and nothing says that the end is lost too.
+// IsHole reports whether intact entries follow the corruption, and nothing says that the end is lost too.
 func (e *CorruptionError) IsHole() bool { return e.Resume != 0 && !e.OpenEnd && e.Rejoined == 0 }
 
 func (e *CorruptionError) Error() string {

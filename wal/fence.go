@@ -7,9 +7,9 @@ import (
 )
 
 // Repair fills the first hole of a fenced group with entries from a peer. The hole must be followed by intact
-// entries. entries run from Damage().FirstIndex to Damage().Resume inclusive, and the last one must have the
+// entries. entries run from Corruption().FirstIndex to Corruption().Resume inclusive, and the last one must have the
 // same term as the log's entry at Resume: by the log matching property the entries then fit. On return they are
-// durable, and Damage is nil unless there is another hole or the end of the log is lost too. Entries that do
+// durable, and Group.Corruption is nil unless there is another hole or the end of the log is lost too. Entries that do
 // not fit return ErrInvalid and change nothing.
 func (l *Log) Repair(group uint64, entries []*raftpb.Entry) error {
 	l.appender.Lock()
@@ -50,7 +50,7 @@ func (l *Log) Repair(group uint64, entries []*raftpb.Entry) error {
 	return l.flushStaged(true)
 }
 
-// Unfence durably lifts the fence of a group that has no hole, and accepts the present end of its log. The
+// Unfence durably lifts the fence of a group that has no hole, and accepts the current end of its log. The
 // caller has made sure that no acknowledgement of later entries counts any more. For a group with intact
 // entries after a hole it returns ErrInvalid: Repair the hole, or append over it.
 func (l *Log) Unfence(group uint64) error {
@@ -73,7 +73,7 @@ func (l *Log) Unfence(group uint64) error {
 
 // Fence durably fences a group. The caller knows that the group has acknowledged entries that this log lacks,
 // because the whole directory was lost or because the entries after a hole are abandoned. The group may be
-// unknown to the log. Damage is not nil from then on, across restarts, until Unfence.
+// unknown to the log. Group.Corruption is not nil from then on, across restarts, until Unfence.
 func (l *Log) Fence(group uint64) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()
@@ -89,7 +89,9 @@ func (l *Log) Fence(group uint64) error {
 
 // Rejoin records that a fenced group without a hole takes part again, without a vote. term is the last term in
 // which the group may have acknowledged the lost entries; a higher term must be durable. The fence stays,
-// across restarts too, and Damage reports term until the group loses something again.
+// across restarts too, and Group.Corruption reports term until the group loses something again.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (l *Log) Rejoin(group, term uint64) error {
 	l.appender.Lock()
 	defer l.appender.Unlock()

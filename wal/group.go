@@ -11,7 +11,7 @@ import (
 // Group reads the log of one raft group, with the semantics of raft.Storage. Its methods may be called from any
 // goroutine, even during Append, and see the result of the last finished Append.
 //
-// A group with a hole (see Damage) appears to end before it: LastIndex is the last entry before the hole.
+// A group with a hole (see Corruption) appears to end before it: LastIndex is the last entry before the hole.
 // Intact entries after the hole are kept for Log.Repair.
 type Group struct {
 	id  uint64
@@ -117,8 +117,10 @@ func (g *Group) Corruption() *CorruptionError {
 	return g.damage
 }
 
-// CoveredCorruption is not nil if Open has found damage in the group's log that a snapshot covers. Nothing is lost, and
-// the next Open finds no damage, but the disk has failed to keep what was written.
+// CoveredCorruption returns corruption that Open found in entries that a snapshot covers, or nil. No data is lost and
+// the next Open will not report it, but the disk has proved unreliable.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) CoveredCorruption() *CorruptionError { return g.covered }
 
 // termAt returns the term at the mark or at an index that the group has. Only the appender and recovery call

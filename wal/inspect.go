@@ -35,12 +35,12 @@ const (
 )
 
 // Inspect reads and verifies a whole log and reports what it holds. It uses the same code as Open, so both
-// agree about what is damage. Damage is listed in the report and is not an error. An error means that the
+// agree about what is corruption. Corruption is listed in the report and is not an error. An error means that the
 // directory could not be read, or comes from Visit.
 //
 // Inspect opens files read-only and takes no lock, so another process may write the log meanwhile. A write in
-// progress or a segment that is being freed can look like damage. Therefore a log that looks damaged is read
-// again, and only damage that both passes find is reported.
+// progress or a segment that is being freed can look like corruption. Therefore a log that looks corrupt is read
+// again, and only corruption that both passes find is reported.
 func Inspect(o InspectOptions) (*Report, error) {
 	report, err := inspectOnce(o)
 	o.Visit = nil

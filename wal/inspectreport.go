@@ -13,7 +13,7 @@ const (
 	// FrameCorrupt: it was durable once and does not verify.
 	FrameCorrupt = "damaged"
 	// FrameTorn: it lies after the end of the log and nothing records it as durable. It is a write in progress
-	// or one that a crash has torn, and is not damage.
+	// or one that a crash has torn, and is not corruption.
 	FrameTorn = "torn"
 )
 
@@ -24,7 +24,7 @@ type Frame struct {
 	// Length is 0 where no header can be read, and so are the fields that come from it.
 	Length   int64  `json:"length"`
 	Sequence uint64 `json:"sequence"`
-	// Kind is append, mark (an append that begins the log anew), compact, remove, checkpoint,
+	// Kind is append, mark (an append that restarts the log at a snapshot), compact, remove, checkpoint,
 	// fill, fence or unfence; empty where no header can be read.
 	Kind  string `json:"kind"`
 	Group uint64 `json:"group"`
@@ -41,7 +41,7 @@ type Frame struct {
 	// Condition is FrameIntact, FrameCorrupt or FrameTorn, and Problem says more about the latter two.
 	Condition string `json:"condition"`
 	Problem   string `json:"problem,omitempty"`
-	// Entries are only there if the frame is whole.
+	// Entries are only there if the frame is intact.
 	Entries []FrameEntry `json:"-"`
 }
 
@@ -86,7 +86,7 @@ type SegmentReport struct {
 	Use       string `json:"use"`
 	Bytes     int64  `json:"bytes"`
 	LiveBytes int64  `json:"live_bytes"`
-	// Frames counts those that are whole, and End is where the last frame ends.
+	// Frames counts those that are intact, and End is where the last frame ends.
 	Frames uint64 `json:"frames"`
 	End    int64  `json:"end"`
 }
@@ -123,7 +123,7 @@ type CorruptRegion struct {
 	Offset   int64  `json:"offset"`
 	Expected string `json:"expected"`
 	Found    string `json:"found"`
-	// Group and the index range are known if the header of the frame is whole; otherwise they
+	// Group and the index range are known if the header of the frame is intact; otherwise they
 	// are 0, and every group may have lost something here.
 	Group      uint64 `json:"group"`
 	FirstIndex uint64 `json:"first_index"`
@@ -136,7 +136,7 @@ type CorruptRegion struct {
 // noFindings says that not even a harmless bad place was found.
 func (r *Report) noFindings() bool { return len(r.Damage)+len(r.BadPlaces) == 0 }
 
-// Intact says that no group has lost anything.
+// Intact reports whether no group has lost data.
 func (r *Report) Intact() bool { return len(r.Damage) == 0 }
 
 // sameAs says whether two passes found the same.

@@ -129,8 +129,8 @@ func (l *Log) Err() error {
 	return nil
 }
 
-// SyncStarted returns when the append or sync in flight began, by Options.Now, or the zero time if none is in
-// flight. It covers the write, the sync and the wait for the next segment, because a hung disk can block any of
+// SyncStarted returns when the append or fsync in flight began, by Options.Now, or the zero time if none is in
+// flight. It covers the write, the fsync and the wait for the next segment, because a hung disk can block any of
 // them. A leader uses it to notice a hung disk and transfer leadership.
 func (l *Log) SyncStarted() time.Time {
 	n := l.syncStarted.Load()

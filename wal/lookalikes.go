@@ -11,9 +11,11 @@ import (
 // lookalikesNamed bounds the names in the text of DescribeStrayFiles.
 const lookalikesNamed = 4
 
-// DescribeStrayFiles describes the files in the directory of a log that are named like a segment with something added, such as
-// 0000000000000001.wal.1.gz, and says what to do with them. They may hold what a damaged log lacks. It returns "" if there
-// are none, or the directory cannot be listed. A nil fs means the operating system's.
+// DescribeStrayFiles returns a message for the operator about files in dir that look like renamed segments, such as
+// 0000000000000001.wal.1.gz. They may hold the entries that a corrupt log lacks. It returns "" if there are none, or
+// the directory cannot be listed. A nil fs means the operating system's.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func DescribeStrayFiles(fs vfs.FS, dir string) string {
 	names, _ := orOS(fs).List(dir)
 	names = slices.DeleteFunc(names, func(name string) bool {

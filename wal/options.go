@@ -45,17 +45,17 @@ type Options struct {
 	// ReserveBytes is the size of the ballast file, which is deleted when the disk is full so that votes and
 	// compactions can still be written. 0 means SegmentBytes, -1 means no ballast.
 	ReserveBytes int64
-	// Repair decides how Open handles damage. If false, Open fails with a *CorruptionError. If true, Open succeeds
+	// Repair decides how Open handles corruption. If false, Open fails with a *CorruptionError. If true, Open succeeds
 	// and fences the affected groups (see Group.Corruption).
 	Repair bool
-	// KeepIfEndLost is for a caller that gives up a log whose end is lost. If a group has damage that is no hole (see
-	// CorruptionError.IsHole), Open with Repair then changes nothing on disk, and the log refuses all writes with ErrInvalid.
+	// KeepIfEndLost is for a caller that gives up a log whose end is lost. If a group has corruption that is not a hole (see
+	// CorruptionError.IsHole), Open with Repair then changes nothing on disk, and the log rejects all writes with ErrInvalid.
 	KeepIfEndLost bool
 	// Existing says that there was a log before: Open returns ErrMissing instead of making a new one.
 	Existing bool
 	// Snapshots, if not nil, returns the marks of a group's intact snapshots, in any order. Open calls it when
 	// a group lacks entries. If a snapshot covers them, the group's log begins after that snapshot and does not
-	// count as damaged.
+	// count as corrupt.
 	Snapshots func(group uint64) []Mark
 	// Unreadable, if not nil, is called when the log cannot read entries of a group that it wants to move out
 	// of its oldest segment. No segment can be removed until the group compacts those entries. Unreadable must

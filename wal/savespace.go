@@ -3,6 +3,8 @@ package wal
 import "errors"
 
 // SaveSpace makes the log keep only one prepared segment while on is true. It removes the others in the background.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (l *Log) SaveSpace(on bool) {
 	w := l.worker
 	w.mu.Lock()

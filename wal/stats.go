@@ -9,12 +9,12 @@ type Stats struct {
 	DiskBytes int64
 	// LiveBytes are the encoded bytes of entries that groups still have.
 	LiveBytes int64
-	// Syncs counts the syncs of the active segment since Open, and SyncTime is the time spent in them.
+	// Syncs counts the fsyncs of the active segment since Open, and SyncTime is the time spent in them.
 	// Rotations counts the switches to a new segment.
 	Syncs     uint64
 	SyncTime  time.Duration
 	Rotations uint64
-	// Full says that the disk has no room for the next segment: see ErrDiskFull.
+	// Full says that the disk has no space for the next segment: see ErrDiskFull.
 	Full bool
 	// PinnedBy is the largest group whose first entry is in the oldest segment, or 0 if there is none. When the
 	// log is over its budget, this is the group to ask for a snapshot.

@@ -14,7 +14,7 @@ func (s State) merge(other State) State {
 	return s
 }
 
-// Mark says where the log of a group begins: after Index. A snapshot covers everything up to Index.
+// Mark is a group's compaction point: its log begins after Index. A snapshot covers everything up to Index.
 type Mark struct {
 	Index, Term uint64
 	// ConfState is the membership of the last mark that was given to Append. Compact advances Index and Term

@@ -6,7 +6,7 @@ import (
 )
 
 // View reads a log as [Inspect] does, and calls see with one group, which is readable until see returns. A
-// damaged group ends before its hole; see [Group.Corruption]. View changes nothing. Use it only on the log of a
+// corrupt group ends before its hole; see [Group.Corruption]. View changes nothing. Use it only on the log of a
 // stopped node: a running node may remove the entries that see reads.
 func View(o InspectOptions, group uint64, see func(*Group) error) error {
 	n, err := startInspection(o)

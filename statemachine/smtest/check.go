@@ -48,12 +48,12 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //   - a command panics, or a write panics or does not return with a field of its arguments left out or negative;
 //   - a write changes only a copy of the state, because it has a value receiver;
 //   - reads change the state, or are unsafe to run concurrently (run the test with -race to find all such cases);
-//   - a typed read changes its answer without a write, which its subscribers would miss: it depends on a clock, a random
+//   - a typed read changes its response without a write, which its watchers would miss: it depends on a clock, a random
 //     number or the order of a map. [statemachine.Command.Volatile] exempts a read;
 //   - draw yields a command that is never applied, because it is always invalid or always returns an error. See [Exempt].
 //     For a command that is not typed this is only a warning.
 //
-// Check logs how often each command was applied, refused and left out, and warns of what is usually a mistake.
+// Check logs how often each command was applied, rejected and left out, and warns of what is usually a mistake.
 //
 // The other clocks are those of testing/synctest. Check does without them in a benchmark and in a test that already runs on such a
 // clock, and for writes if the service has goroutines or channels; see also [RealClock]. The child process runs the test again, and only

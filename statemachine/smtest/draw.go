@@ -11,10 +11,10 @@ import (
 )
 
 // Draw returns a random command, usually from the With method of a declared command. A draw that returns an error is left out, and
-// counted. All randomness has to come from r. [Earlier] gives it the answers to earlier commands.
+// counted. All randomness has to come from r. [Earlier] gives it the responses to earlier commands.
 type Draw func(r *rand.Rand) (statemachine.Request, error)
 
-// Earlier returns one of the latest answers that a command gave without an error, so that a [Draw] can use the ids and tokens that
+// Earlier returns one of the latest responses that a command gave without an error, so that a [Draw] can use the ids and tokens that
 // the service hands out. r must be the argument of the Draw. If there is no such answer yet, Earlier returns the zero value and false.
 //
 //	lease, _ := smtest.Earlier(r, queue.Claim)

@@ -31,9 +31,9 @@ const (
 //
 //   - the source of a command uses bbolt in a way that depends on when a node commits; see package bolt;
 //   - a commit that has returned is lost, or a commit is stored only in part;
-//   - the state gives different answers after a crash than without one;
+//   - the state gives different responses after a crash than without one;
 //   - later commands change what the functions from View and Freeze see;
-//   - a read changes the state, or changes its answer without a write, as in [Check];
+//   - a read changes the state, or changes its response without a write, as in [Check];
 //   - copies with other clocks answer differently, or a command is never applied, as in [Check].
 //
 // The processes run the test binary again, with this test alone. CheckDurable does not simulate a power failure, so it

@@ -8,7 +8,7 @@ import (
 )
 
 // Exempt names commands that need not be applied in this test and its subtests: draw may never yield them, and they may always be
-// refused. The tests also stop judging what these commands do, such as changing the state before they return an error, and do not
+// rejected. The tests also stop judging what these commands do, such as changing the state before they return an error, and do not
 // try them with other arguments than those drawn. Copies of the state must still agree on them.
 func Exempt(t testing.TB, commands ...string) {
 	configure(t, func(o *options) { o.exempt = append(o.exempt, commands...) })
