@@ -5,14 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/example/seats/seats"
+	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
-// A typed command is called with its types. An error of the service is what the service has declared.
+// A typed command returns the response type and the errors that the service declares.
 func ExampleClient_Call() {
 	c, err := client.Open(client.Options{Addresses: []string{"127.0.0.1:7001", "127.0.0.1:7002"}})
 	if err != nil {
@@ -33,7 +36,7 @@ func ExampleClient_Call() {
 	}
 }
 
-// One goroutine can have many commands under way.
+// One goroutine can have many commands in flight.
 func ExampleClient_Start() {
 	ctx := context.Background()
 	c, err := client.Open(client.Options{Addresses: []string{"127.0.0.1:7001", "127.0.0.1:7002"}})
@@ -53,9 +56,8 @@ func ExampleClient_Start() {
 	}
 }
 
-// A write ends in one of three ways, and the error says which. What the service says to one that was
-// applied, its own errors too, is in the answer.
-func Example() {
+// The error of a write states its outcome. An error of the service is part of the response: that write was applied.
+func ExampleClient_Write() {
 	c, err := client.Open(client.Options{Addresses: []string{"127.0.0.1:7001", "127.0.0.1:7002"}})
 	if err != nil {
 		log.Fatal(err)
@@ -75,7 +77,7 @@ func Example() {
 	}
 }
 
-// In a session nothing is left open: what the cluster does not answer is sent again, and applied once.
+// A session retries a write until it gets a response, and the write is applied only once.
 func ExampleSession() {
 	c, err := client.Open(client.Options{Addresses: []string{"127.0.0.1:7001", "127.0.0.1:7002"}})
 	if err != nil {
@@ -100,7 +102,7 @@ func ExampleSession() {
 	fmt.Printf("incremented to %s, read %s", result.Answer, read.Answer)
 }
 
-// A read is followed until its context ends, whichever nodes fail meanwhile.
+// A watch survives node failures, and lasts until its context is done.
 func ExampleClient_Stream() {
 	ctx := context.Background()
 	c, err := client.Open(client.Options{Addresses: []string{"127.0.0.1:7001", "127.0.0.1:7002"}})
@@ -119,4 +121,44 @@ func ExampleClient_Stream() {
 			fmt.Println(err) // the loop ends by itself if the error is final
 		}
 	}
+}
+
+// A client writes and watches. The cluster here is one node in the same process.
+func Example() {
+	dir, err := os.MkdirTemp("", "example")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	cfg := config.Default()
+	cfg.Cluster.ID, cfg.Node = "example", config.Node{ID: 1, Data: dir}
+	cfg.Members = []config.Member{{ID: 1, Peer: "127.0.0.1:0", Client: "127.0.0.1:0", Admin: "127.0.0.1:0"}}
+	s, err := server.Open(cfg, server.Typed(seats.New, seats.Reserve, seats.Holder), nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer s.Close()
+
+	c, err := client.Open(client.Options{Addresses: []string{s.ClientAddr().String()}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for _, who := range []string{"ann", "bob"} {
+		_, err := seats.Reserve.Call(ctx, c, seats.ReserveArgs{Seat: "1A", Who: who, For: time.Hour})
+		fmt.Println(who, err)
+	}
+	for hold, err := range seats.Holder.Watch(ctx, c, "1A") {
+		if errors.Is(err, statemachine.ErrUnconfirmed) {
+			continue // the watch resumes when a leader is reachable
+		}
+		fmt.Println("held by", hold.Who, err)
+		break
+	}
+	// Output:
+	// ann <nil>
+	// bob somebody else holds the seat
+	// held by ann <nil>
 }

@@ -61,3 +61,9 @@ func races(ctx context.Context, c *client.Client, name, other string) {
 		_, _ = shop.Undo.Call(ctx, c, shop.Order{Name: name, Count: 1})
 	}
 }
+
+// Only clients use Spare, by the current and the deprecated names, so it is still reported as not served.
+func watches() {
+	_, _ = shop.Spare.Watch, shop.Spare.DecodeResponse
+	_, _ = shop.Spare.Follow, shop.Spare.Answer
+}
