@@ -3,28 +3,19 @@
 package docs_test
 
 import (
-	"context"
-	"flag"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
-
-	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-var tutorial = flag.Bool("docs.tutorial", false, "carry out the tutorial")
-
-// pages returns the paths of all pages: those for users, those for maintainers, and the README.
+// pages returns the paths of all pages: those for users, those for maintainers, and those outside this directory.
 func pages(t *testing.T) []string {
 	t.Helper()
-	all := []string{"../README.md"}
+	all := []string{"../README.md", "../CHANGELOG.md", "../CONTRIBUTING.md", "../SECURITY.md", "../example/README.md"}
 	for _, pattern := range []string{"*.md", "internals/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
@@ -88,7 +79,11 @@ func goFiles(t *testing.T, dir string, wanted func(path string) bool) (all []str
 
 // TestGoCodeIsFromTheRepository finds each piece of Go in the pages in a file that is built and tested.
 func TestGoCodeIsFromTheRepository(t *testing.T) {
-	files := sources(t)
+	template, err := os.ReadFile("../cmd/connect/template/service.go.tmpl") // TestTutorial builds it.
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := append(sources(t), string(template))
 	for _, page := range pages(t) {
 		for _, code := range blocks(t, page, "go") {
 			if !slices.ContainsFunc(files, func(text string) bool { return strings.Contains(text, code) }) {
@@ -146,67 +141,6 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			}
 		}
 	}
-}
-
-// patient is added to the cluster file of the tutorial. Its commands are sent without a session, so an election that a starved
-// machine brings about, or a late answer, would make their outcome unknown. Small segments spare the disk.
-const patient = `
-[raft]
-election_ticks = 50
-[limits]
-request_timeout = "1m"
-[log]
-segment = "2MiB"
-`
-
-// TestTutorial carries out every command of the tutorial, in a directory of its own, and compares what it prints with the
-// comments after the commands.
-func TestTutorial(t *testing.T) {
-	if !*tutorial {
-		t.Skip("only with -docs.tutorial: it takes a minute, and the ports of the tutorial")
-	}
-	dir := t.TempDir()
-	bin := filepath.Join(dir, "bin")
-	if out, err := exec.Command("go", "build", "-o", bin+"/connect", "../cmd/connect").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	script := "set -euo pipefail\nset -m\ntrap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n" +
-		"curl() { command curl -sS \"$@\"; }\n"
-	for _, code := range blocks(t, "tutorial.md", "sh") {
-		script += expecting(code)
-	}
-	script = strings.ReplaceAll(script, "connect status --wait", "connect status --wait --timeout "+waittest.Max.String())
-	before, after, ok := strings.Cut(script, "connect dev |")
-	if !ok {
-		t.Fatal("the tutorial does not start connect dev")
-	}
-	script = before + "cat >> cluster.toml <<'END'\n" + patient + "END\nconnect dev |" + after
-	ctx, cancel := context.WithTimeout(t.Context(), waittest.Max) // the tutorial waits for a line of connect dev without a limit
-	defer cancel()
-	command := exec.CommandContext(ctx, "bash", "-c", script)
-	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) } // so that the trap ends the nodes
-	command.Dir = dir
-	command.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
-	command.WaitDelay = time.Second
-	if out, err := command.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
-}
-
-// expecting makes a command whose line ends with a comment fail if it prints something else.
-func expecting(code string) string {
-	var b strings.Builder
-	for line := range strings.Lines(code) {
-		command, want, ok := strings.Cut(strings.TrimSuffix(line, "\n"), " # ")
-		if !ok || !strings.HasPrefix(command, "curl ") {
-			b.WriteString(line)
-			continue
-		}
-		b.WriteString("got=$(" + strings.TrimSpace(command) + ") && [[ $got == '" + want + "' ]] || " +
-			"{ echo \"" + strings.ReplaceAll(strings.TrimSpace(command), `"`, `\"`) + ": $got, want " +
-			strings.ReplaceAll(want, `"`, `\"`) + "\"; connect status; exit 1; }\n")
-	}
-	return b.String()
 }
 
 // TestTheFirstServiceIsShort holds the service of the README to a length that is read at a glance.

@@ -1,0 +1,135 @@
+package docs_test
+
+import (
+	"context"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/test/waittest"
+)
+
+var tutorial = flag.Bool("docs.tutorial", false, "carry out the tutorial")
+
+// relaxedTimeouts is added to the cluster file of the tutorial. Its commands are sent without a session, so an election or a
+// late response on a starved machine would make their outcome unknown. Small segments save disk space.
+const relaxedTimeouts = `
+[raft]
+election_ticks = 50
+[limits]
+request_timeout = "1m"
+[log]
+segment = "2MiB"
+`
+
+// prelude defines what a reader of the tutorial does by hand. The file $TERMINALS collects the output of the other terminals.
+const prelude = `
+set -euo pipefail
+set -m
+trap 'kill $(jobs -p) 2>/dev/null || true; wait; cat "$TERMINALS"' EXIT
+curl() { command curl -sS "$@"; }
+expect() { [[ $1 == "$2" ]] || { echo "got $1, want $2"; connect status; exit 1; }; }
+await() { until grep -q -- "$1\$" "$TERMINALS"; do sleep 0.2; done; }
+replace() { [[ $text == *"$1"* ]] || { echo "the file lacks $1"; exit 1; }; text=${text%%"$1"*}$2${text#*"$1"}; }
+leader() { connect status --wait | awk '$2 == "leader" { print $1 }'; }
+process() { grep "node $1 runs as process" "$TERMINALS" | tail -n 1 | grep -o '[0-9]*$'; }
+`
+
+var codeBlock = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
+
+// TestTutorial follows the tutorial in a temporary directory. It runs the sh blocks, applies the diff to the service, appends
+// the toml block to the cluster file, and waits until another terminal has printed the lines of each text block.
+func TestTutorial(t *testing.T) {
+	if !*tutorial {
+		t.Skip("only with -docs.tutorial: it takes a minute, and the ports of the tutorial")
+	}
+	page, err := os.ReadFile("tutorial.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	bin := filepath.Join(dir, "bin")
+	if out, err := exec.Command("go", "build", "-o", bin+"/connect", "../cmd/connect").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	steps := []string{prelude}
+	for _, block := range codeBlock.FindAllStringSubmatch(string(page), -1) {
+		language, code := block[1], block[2]
+		switch language {
+		case "sh":
+			for line := range strings.Lines(code) {
+				steps = append(steps, commandStep(line))
+			}
+		case "text":
+			for line := range strings.Lines(code) {
+				steps = append(steps, "await "+quote(strings.TrimSpace(line)))
+			}
+		case "diff":
+			steps = append(steps, editStep(code))
+		case "toml":
+			steps = append(steps, configStep(code))
+		case "go": // TestGoCodeIsFromTheRepository compares it with the template.
+		default:
+			t.Fatalf("cannot test a block in the language %q", language)
+		}
+	}
+	script := strings.Join(steps, "\n")
+	script = strings.ReplaceAll(script, "connect status --wait", "connect status --wait --timeout "+waittest.Max.String())
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Max) // await has no limit of its own
+	defer cancel()
+	command := exec.CommandContext(ctx, "bash", "-c", script)
+	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) } // so that the trap ends the nodes
+	command.Dir = dir
+	command.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TERMINALS="+filepath.Join(dir, "terminals"))
+	command.WaitDelay = time.Second
+	if out, err := command.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// commandStep translates one line of an sh block. A comment after curl is the expected output.
+func commandStep(line string) string {
+	command, comment, _ := strings.Cut(strings.TrimSpace(line), " # ")
+	switch {
+	case comment == "leave it running":
+		return command + ` >> "$TERMINALS" 2>&1 &`
+	case command == "cd queue":
+		return command + "\n" + configStep(relaxedTimeouts)
+	case command == "kill -9 PID":
+		return `killed=$(leader); kill -9 "$(process "$killed")"`
+	case strings.HasPrefix(command, "curl "):
+		command = strings.Replace(command, ":730N/", ":730$((killed % 3 + 1))/", 1)
+		return `expect "$(` + command + `)" ` + quote(comment)
+	default:
+		return command
+	}
+}
+
+// editStep applies all hunks of a diff to the service, and saves the file once.
+func editStep(diff string) string {
+	step := "text=$(< queue/queue.go)\n"
+	for hunk := range strings.SplitSeq(diff, "@@\n") {
+		var before, after string
+		for line := range strings.Lines(hunk) {
+			if line[0] != '+' {
+				before += line[1:]
+			}
+			if line[0] != '-' {
+				after += line[1:]
+			}
+		}
+		step += "replace " + quote(before) + " " + quote(after) + "\n"
+	}
+	return step + `echo "$text" > queue/queue.go`
+}
+
+func configStep(toml string) string { return "echo " + quote(toml) + " >> cluster.toml" }
+
+// quote returns s as one shell word.
+func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
