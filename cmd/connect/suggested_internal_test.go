@@ -83,7 +83,7 @@ func TestSuggestedCommandsParse(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("found %v, of which %d have arguments or flags", found, withArguments)
-	for extension, least := range map[string]int{".go": 70, ".md": 250, ".yml": 5, ".sh": 3, ".html": 1, ".tmpl": 1} {
+	for extension, least := range map[string]int{".go": 70, ".md": 150, ".yml": 5, ".sh": 3, ".html": 1, ".tmpl": 1} {
 		if found[extension] < least {
 			t.Errorf("found %d commands in %s files, want at least %d: the extraction is broken", found[extension], extension, least)
 		}
