@@ -2,6 +2,7 @@ package sim
 
 import (
 	"flag"
+	"fmt"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -129,6 +130,17 @@ func TestSeeds(t *testing.T) {
 		total.caughtUp,
 		total.faults)
 	t.Logf("reached: %v", total.reached)
+}
+
+// TestRejoinWhileMembersChange loses disks while the memberships of two groups drift apart, which few ordinary seeds do.
+func TestRejoinWhileMembersChange(t *testing.T) {
+	runs := under(faultChange, faultChange, faultLate, faultRejoin, faultWipe).with(rejoining(3, 2), cluster(3, 1, 2), pace(400, 300))
+	for seed := *flags.seed; seed < *flags.seed+uint64(*flags.seeds); seed++ {
+		p := runs.draw(seed)
+		if r := simulate(t, seed, p, noMutant, nil); r.violation != nil {
+			t.Errorf("seed %d: %v\ntrace: %s", seed, r.violation, writeTrace(t, fmt.Sprintf("rejoin-%d.trace", seed), seed, p, noMutant))
+		}
+	}
 }
 
 // TestSameSeedSameRun runs a seed twice.
