@@ -226,7 +226,7 @@ func TestSuperblockOfLaterVersionIsRefused(t *testing.T) {
 		if size == 0 {
 			continue
 		}
-		le.PutUint32(b[8:], 2)
+		le.PutUint32(b[8:], 3)
 		sum := crc32.Checksum(b[:size-4], crc32.MakeTable(crc32.Castagnoli))
 		le.PutUint32(b[size-4:], sum)
 		writeFile(t, o, name, b, 0)
