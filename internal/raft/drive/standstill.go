@@ -282,12 +282,24 @@ func (d *Driver) isOverdue(now int64) bool {
 	switch {
 	case c.grantedAt != 0 && !d.Leads():
 		return false
+	case s.requested.Load() && d.quorumNeedsSnapshot(): // nothing commits meanwhile, so taking turns keeps nothing available
 	case c.answeredAt != 0 && now-c.answeredAt < timeout:
 		return s.budgets.Load() >= budgetsInTurn
 	}
 	// A peer without a log, or an operator, cannot wait until more was applied: that may take for ever.
 	waited := now - c.dueAt
 	return s.budgets.Load() >= budgetsAlone && waited >= timeout || s.requested.Load() && waited >= 2*timeout
+}
+
+// quorumNeedsSnapshot reports whether this node leads, and too few live voters can catch up from its log to form a quorum.
+func (d *Driver) quorumNeedsSnapshot() bool {
+	return d.Leads() && !IsMajority(d.core.Members(), func(id uint64) bool {
+		if id == d.Node.ID() {
+			return true
+		}
+		match, _ := d.core.Reached(id)
+		return d.Node.Peers.Alive(id) && match+1 >= d.Wal().FirstIndex()
+	})
 }
 
 // canKeepLeading reports whether this node leads and may still put its snapshot off.

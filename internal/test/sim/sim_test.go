@@ -143,6 +143,17 @@ func TestRejoinWhileMembersChange(t *testing.T) {
 	}
 }
 
+// TestSeedsThatFoundBugs repeats seeds that have failed. A change of the random draws can make them miss their situations.
+func TestSeedsThatFoundBugs(t *testing.T) {
+	for seed, situation := range map[uint64]string{
+		101454: "a quorum needs the leader's snapshot, and a member that hangs holds the permit",
+	} {
+		if r := simulate(t, seed, flags.plan(t, seed), noMutant, nil); r.violation != nil {
+			t.Errorf("seed %d (%s): %v", seed, situation, r.violation)
+		}
+	}
+}
+
 // TestSameSeedSameRun runs a seed twice.
 func TestSameSeedSameRun(t *testing.T) {
 	for seed := uint64(1); seed <= 5; seed++ {
