@@ -67,12 +67,13 @@ func (d *directory) unlock() (err error) {
 func (d *directory) Contents() drive.Contents {
 	n := d.node
 	beside, inside := n.endedPaths(walDir)
-	exists := func(path string) bool {
-		_, err := os.Lstat(path)
-		return err == nil
-	}
 	return drive.Contents{Snapshots: n.snaps.Groups(), States: n.statesOnDisk(),
 		HasRetiredLog: slices.ContainsFunc([]string{beside, inside, inside + ".part"}, exists)}
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
 }
 
 func (d *directory) RetireLog() error {
@@ -85,7 +86,9 @@ func (d *directory) RetireLog() error {
 		return err
 	}
 	mayHaveEntries := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), "superblock.") }
-	if d.Contents().HasRetiredLog && !slices.ContainsFunc(entries, mayHaveEntries) {
+	_, inside := n.endedPaths(walDir)
+	isHalfMoved := exists(inside + ".part") // then the superblocks are the old log's, and putAside moves them too
+	if d.Contents().HasRetiredLog && !isHalfMoved && !slices.ContainsFunc(entries, mayHaveEntries) {
 		// A reset was interrupted while it created the new log. Keep the log that it has retired.
 		for _, e := range entries {
 			err = errors.Join(err, os.Remove(filepath.Join(n.path(walDir), e.Name())))

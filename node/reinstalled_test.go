@@ -110,3 +110,24 @@ func TestEmptyNodeOfAnEarlierReleaseStopsNoCluster(t *testing.T) {
 		s.serve(1, 2)
 	})
 }
+
+// A log on its own disk is moved file by file. After a crash before the superblocks, the next reset completes the move.
+func TestInterruptedMoveOfALogIsCompleted(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.stop(3)
+		dir, disk := filepath.Join(c.nodeOptions(3).Dir, "wal"), t.TempDir()
+		moved := filepath.Join(disk, "ended.part")
+		err := errors.Join(os.Rename(dir, moved), os.Symlink(disk, dir),
+			os.Rename(filepath.Join(moved, "superblock.b"), filepath.Join(disk, "superblock.b")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.start(3)
+		c.ready()
+		if _, err := os.Stat(filepath.Join(disk, "ended", "superblock.b")); err != nil {
+			t.Error(err)
+		}
+	})
+}

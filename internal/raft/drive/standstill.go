@@ -293,7 +293,11 @@ func (d *Driver) isOverdue(now int64) bool {
 
 // quorumNeedsSnapshot reports whether this node leads, and too few live voters can catch up from its log to form a quorum.
 func (d *Driver) quorumNeedsSnapshot() bool {
-	return d.Leads() && !IsMajority(d.core.Members(), func(id uint64) bool {
+	isNewLeader := d.Node.Peers.Ticks()-d.LeaderSince.Load() < int64(d.Node.ElectionTicks) // it does not know the peers' logs yet
+	if !d.Leads() || isNewLeader {
+		return false
+	}
+	return !IsMajority(d.core.Members(), func(id uint64) bool {
 		if id == d.Node.ID() {
 			return true
 		}
