@@ -37,6 +37,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	defer conn.Close()
 	c.Await("the log is full", func() bool {
+		fill(t, filler) // the nodes free space by compacting, which can keep up with a slow client
 		for range 200 {
 			reply, err := conn.Do("incr", waittest.Patience)
 			if err != nil {
@@ -88,7 +89,7 @@ func smallDisk(t *testing.T, size string) string {
 // fill takes all the room that is left with a file.
 func fill(t *testing.T, name string) string {
 	t.Helper()
-	f, err := os.Create(name)
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		t.Fatal(err)
 	}
