@@ -41,7 +41,7 @@ func newTable(fault func(g *table, request wire.Frame, reply *wire.Frame)) *tabl
 
 // forget drops all sessions, as a restore may. Their ids are used again.
 func (g *table) forget() {
-	g.stage.Begin(apply.Position{Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
+	g.stage.Init(apply.Position{Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
 }
 
 func (g *table) serve(_ int, request wire.Frame) (reply wire.Frame) {
@@ -59,7 +59,7 @@ func (g *table) serve(_ int, request wire.Frame) (reply wire.Frame) {
 	}
 	head := []byte{2, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0} // format, time, number of commands
 	entry := &pb.Entry{Index: new(g.stage.Index() + 1), Data: replica.AppendCommand(head, c)}
-	if err := g.stage.Entry(entry, nil, func(_ int, answer []byte, refusal error) {
+	if err := g.stage.ApplyEntry(entry, nil, func(_ int, answer []byte, refusal error) {
 		reply.Payload, reply.Status = answer, map[error]wire.Status{apply.ErrSessionExpired: wire.SessionExpired,
 			apply.ErrSequenceTooOld: wire.SequenceTooOld, apply.ErrSessionFull: wire.SessionFull}[refusal]
 	}); err != nil {

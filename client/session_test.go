@@ -314,14 +314,14 @@ func TestSessionWithTheIDOfAForgottenOne(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		machine := &echoes{}
 		stage := apply.New(machine)
-		stage.Begin(apply.Position{Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
+		stage.Init(apply.Position{Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
 		enter := func(c replica.Command) (reply wire.Frame) {
 			var scratch []byte
 			scratch = append(scratch, 2)                  // the format of an entry
 			scratch = append(scratch, make([]byte, 8)...) // its time
 			scratch = append(scratch, 1, 0, 0, 0)         // commands
 			scratch = replica.AppendCommand(scratch, c)
-			err := stage.Entry(&pb.Entry{Index: new(stage.Index() + 1), Data: scratch}, nil, func(_ int, answer []byte, refusal error) {
+			err := stage.ApplyEntry(&pb.Entry{Index: new(stage.Index() + 1), Data: scratch}, nil, func(_ int, answer []byte, refusal error) {
 				reply.Payload = answer
 				if errors.Is(refusal, apply.ErrSequenceTooOld) {
 					reply.Status = wire.SequenceTooOld

@@ -113,7 +113,7 @@ func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	d := drive.NewDriver(&drive.Group{ID: 1, Node: n.drive}, drive.NewLoop(n.drive, 8, nil))
 	ended := make(chan struct{})
 	n.ready <- drive.Ready{Driver: d, Append: &replica.Append{State: &pb.HardState{Term: new(uint64(7))}, Sync: true}}
-	n.ready <- drive.Ready{Driver: d, Last: func() { close(ended) }}
+	n.ready <- drive.Ready{Driver: d, OnFinal: func() { close(ended) }}
 	<-ended
 	close(n.ready)
 	<-n.appender.exited

@@ -49,7 +49,7 @@ func (g *Group) openNewest(ctx context.Context) (*SnapshotReader, error) {
 		r, err := g.node.snaps.Load(g.id, m.Index)
 		g.snapshots.distrust(m.Index, err)
 		if !errors.Is(err, snap.ErrNotFound) {
-			g.drive.KeepLog(m.Index) // the caller may ask for the log after the snapshot next
+			g.drive.RetainLog(m.Index) // the caller may ask for the log after the snapshot next
 			return r, err
 		}
 	}
@@ -82,7 +82,7 @@ func (g *Group) snapshotCommitted(ctx context.Context, index uint64) error {
 				return nil
 			}
 			if newest != nil {
-				g.drive.Distrust(newest.Index) // intact but too old: this forces a new snapshot
+				g.drive.MarkSnapshotCorrupt(newest.Index) // intact but too old: this forces a new snapshot
 			}
 		}
 		select {
@@ -133,8 +133,8 @@ type LogEntry struct {
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) OpenLog(index, term uint64) (*LogReader, error) {
 	last, log := g.drive.Applier.Applied(), g.drive.Wal()
-	// KeepLog comes before any read, because the log may be truncated at any moment.
-	g.drive.KeepLog(index)
+	// RetainLog comes before any read, because the log may be truncated at any moment.
+	g.drive.RetainLog(index)
 	if last <= index { // this node may lag behind the node that the caller has asked before
 		return &LogReader{group: g, next: index + 1, last: index, term: term}, nil
 	}

@@ -46,7 +46,7 @@ func (g *Group) Go(command []byte) Call { return g.start(newCall(g, command)).ha
 func (g *Group) start(c *pooledCall) *pooledCall {
 	c.sample()
 	if err := g.admit(&c.Call, true); err != nil {
-		c.Refuse(err)
+		c.Reject(err)
 		return c
 	}
 	g.drive.Propose(&c.Call)
@@ -66,7 +66,7 @@ func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 func (g *Group) run(ctx context.Context, c *pooledCall) (Result, error) {
 	c.sample()
 	if err := g.awaitAdmission(ctx, c, true); err != nil {
-		c.Refuse(err)
+		c.Reject(err)
 		return Result{}, err
 	}
 	g.drive.Propose(&c.Call)

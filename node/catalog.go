@@ -220,7 +220,7 @@ func (k *groupReconciler) note(group uint64, err error) {
 	if err == nil || errors.Is(err, ErrClosed) || before != nil && before.Error() == err.Error() {
 		return
 	}
-	k.node.log.Error("group not kept as the catalog says", "group", group, "err", err)
+	k.node.log.Error("group not kept as the catalog says", "group", group, "error", err)
 	k.node.emit(Event{Kind: GroupFailed, Group: group, Detail: err.Error()})
 }
 
@@ -276,7 +276,7 @@ func (n *Node) startCreated(created apply.CreatedGroup) error {
 	}
 	var first []uint64
 	isNew := false
-	for _, f := range created.Founders {
+	for _, f := range created.InitialMembers {
 		first = append(first, f.ID)
 		isNew = isNew || f.ID == n.id() && (f.Incarnation == n.Incarnation() || replicaid.IsRandom(f.ID))
 	}
@@ -322,7 +322,7 @@ func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 	var failed error
 	err = n.awaitGroup(ctx, id, func() (done, counts bool) {
 		g := n.Group(id)
-		if g != nil && g.drive.Begun.Load() || n.reconciler.wanted.Load().Removed(id) {
+		if g != nil && g.drive.Started.Load() || n.reconciler.wanted.Load().Removed(id) {
 			return true, true
 		}
 		if g != nil && g.drive.Failure() != nil { // it never begins
@@ -409,19 +409,19 @@ func (g *Group) changeCatalog(ctx context.Context, command []byte) error {
 	if err != nil {
 		return err
 	}
-	return apply.ParseCatalogAnswer(result.Answer)
+	return apply.ParseCatalogResponse(result.Answer)
 }
 
 // founders returns the incarnations of the voters of group 1, as far as they are known.
-func (n *Node) founders(first *Group) []apply.Founder {
+func (n *Node) founders(first *Group) []apply.InitialMember {
 	connected := map[uint64]uint64{n.id(): n.Incarnation()}
 	for _, peer := range n.transport.Stats() {
 		connected[peer.ID] = peer.Incarnation
 	}
 	membership := first.drive.Applier.Membership()
-	var founders []apply.Founder
+	var founders []apply.InitialMember
 	for _, id := range membership.State.GetVoters() {
-		f := apply.Founder{ID: id, Incarnation: connected[id]}
+		f := apply.InitialMember{ID: id, Incarnation: connected[id]}
 		if m, ok := membership.Member(id); ok && m.Incarnation != 0 {
 			f.Incarnation = m.Incarnation
 		}

@@ -72,7 +72,7 @@ func groupAtSeven(t *testing.T) *Group {
 	t.Helper()
 	g := openAlone(t).newGroup(6, blank{}, nil)
 	members := apply.New(blank{})
-	members.Begin(apply.Position{Index: 7, Term: 1, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}, nil)
+	members.Init(apply.Position{Index: 7, Term: 1, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}, nil)
 	g.drive.Applier = drive.NewApplier(g.drive.Group, members)
 	return g
 }

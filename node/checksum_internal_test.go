@@ -125,7 +125,7 @@ func TestMemberThatHasLeftDiffersNoMore(t *testing.T) {
 		g := n.newGroup(6, blank{}, nil)
 		become := func(version uint64, voters ...uint64) {
 			members := apply.New(blank{})
-			members.Begin(apply.Position{Index: version, Term: 1, Members: &pb.ConfState{Voters: voters}}, nil)
+			members.Init(apply.Position{Index: version, Term: 1, Members: &pb.ConfState{Voters: voters}}, nil)
 			g.drive.Applier = drive.NewApplier(g.drive.Group, members)
 			g.followMembers(members.Membership(), false)
 		}

@@ -151,7 +151,7 @@ func (g *Group) checksums(after uint64, other *checksums) (*checksums, error) {
 		done <- g.collectChecksums(after, other)
 	}
 	if !g.tasks.put(drive.Task{Inspect: collect}) {
-		return nil, drive.ErrNotHere
+		return nil, drive.ErrGroupNotRunning
 	}
 	select {
 	case own := <-done:

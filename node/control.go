@@ -41,7 +41,7 @@ const (
 	askMoved    = "moved"    // a notice: the members' addresses as of Version
 	askKnows    = "knows"    // a notice: which commands the program of the sender knows; its group is 0
 	askCompare  = "compare"  // exchange the checksums after Version; see compare.go. Earlier releases send "sum", which is ignored
-	askPermit   = "cut"      // a notice: who writes a snapshot, and who may; see drive.PermitNote
+	askPermit   = "cut"      // a notice: who writes a snapshot, and who may; see drive.PermitMessage
 	askProgram  = "program"  // pass Question to the server; see question.go
 )
 
@@ -55,10 +55,10 @@ type controlRequest struct {
 	Confirm bool         `json:"confirm,omitempty"` // of askLook: verify the leadership first; earlier releases ignore it
 	Now     *Membership  `json:"now,omitempty"`     // of a notice
 
-	Commands map[string]string `json:"commands,omitempty"` // see Options.Commands
-	Sums     *checksums        `json:"sums,omitempty"`     // of askCompare
-	Permit   *drive.PermitNote `json:"cut,omitempty"`
-	Question []byte            `json:"question,omitempty"` // of askProgram
+	Commands map[string]string    `json:"commands,omitempty"` // see Options.Commands
+	Sums     *checksums           `json:"sums,omitempty"`     // of askCompare
+	Permit   *drive.PermitMessage `json:"cut,omitempty"`
+	Question []byte               `json:"question,omitempty"` // of askProgram
 
 	ExtraSessions bool `json:"extra_sessions,omitempty"` // of askKnows: the sender can apply apply.OpenExtraSession
 
@@ -186,13 +186,13 @@ func (c *control) askRepeatedly(ctx context.Context, group, to uint64, r control
 		select {
 		case a, ok := <-answered:
 			if !ok {
-				return a, drive.UnknownFor(fmt.Sprintf("the connection to node %d broke", member))
+				return a, drive.UnknownOutcome(fmt.Sprintf("the connection to node %d broke", member))
 			}
 			return a, a.err(member)
 		case <-ctx.Done():
-			return controlAnswer{}, drive.UnknownFor(fmt.Sprintf("node %d did not answer", member))
+			return controlAnswer{}, drive.UnknownOutcome(fmt.Sprintf("node %d did not answer", member))
 		case <-c.node.stopping:
-			return controlAnswer{}, drive.UnknownFor("this node is closing")
+			return controlAnswer{}, drive.UnknownOutcome("this node is closing")
 		case <-again:
 		}
 	}
@@ -239,7 +239,7 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 			c.node.programs.hear(from, r)
 		}
 		if g != nil && r.Ask == askPermit && r.Permit != nil {
-			g.drive.HearPermitNote(from, *r.Permit)
+			g.drive.HandlePermitMessage(from, *r.Permit)
 		}
 		if g != nil && r.Ask == askRemoved && r.Now != nil {
 			g.hearMembers(from, r.Now)
@@ -264,7 +264,7 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 		a, err := c.serve(ctx, g, r)
 		a.GroupRemoved = c.node.reconciler.wanted.Load().Removed(group)
 		if err := c.send(from, group, kindAnswer, id, controlAnswerOf(a, err)); err != nil {
-			c.node.log.Debug("control request not answered", "to", from, "err", err)
+			c.node.log.Debug("control request not answered", "to", from, "error", err)
 		}
 	})
 	return nil
@@ -311,12 +311,12 @@ func (c *control) answered(from uint64, payload []byte) error {
 // serve carries out a request on this node.
 func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (controlAnswer, error) {
 	if g == nil {
-		return controlAnswer{}, drive.ErrNotHere
+		return controlAnswer{}, drive.ErrGroupNotRunning
 	}
 	if reason := g.drive.Failure(); reason != nil {
 		return controlAnswer{}, fmt.Errorf("%w: %s", ErrGroupFailed, *reason)
 	}
-	if !g.drive.Begun.Load() {
+	if !g.drive.Started.Load() {
 		return controlAnswer{}, fmt.Errorf("%w: the group is starting", drive.ErrNotLeader)
 	}
 	var err error

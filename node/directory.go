@@ -43,7 +43,7 @@ func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
 	o.Snapshots = n.intactSnapshots
 	o.Unreadable = func(group uint64) {
 		if g := n.driven(group); g != nil {
-			g.GiveUpLog()
+			g.CompactUnreadableLog()
 		}
 	}
 	return wal.Open(o)

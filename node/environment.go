@@ -34,29 +34,29 @@ func (s groupEnvironment) Query(read func()) { s.queries.do(read) }
 
 func (s groupEnvironment) Stopped() { s.admission.close() }
 
-func (s groupEnvironment) Emit(e drive.Event) { s.emit(eventOf(e)) }
+func (s groupEnvironment) Emit(e drive.Notification) { s.emit(eventOf(e)) }
 
 // process is what package drive sees of a Node.
 type process struct{ *Node }
 
 var _ drive.Process = process{}
 
-func (p process) Fail(err error)     { p.fail(err) }
-func (p process) Upkeep(work func()) { p.appender.upkeep.put(work) }
-func (p process) Later(work func())  { p.appender.later(work) }
+func (p process) Fail(err error)               { p.fail(err) }
+func (p process) Maintain(work func())         { p.appender.upkeep.put(work) }
+func (p process) MaintainNextTick(work func()) { p.appender.later(work) }
 
-func (p process) OnLog(work func() error) error { return p.onLog(work) }
-func (p process) Append(u wal.Update) error     { return p.appendNow(u) }
-func (p process) Read(work func())              { p.readForPeer(work) }
+func (p process) RunOnLogWriter(work func() error) error { return p.onLog(work) }
+func (p process) Append(u wal.Update) error              { return p.appendNow(u) }
+func (p process) Read(work func())                       { p.readForPeer(work) }
 
-func (p process) Random() uint64             { return rand.Uint64() }
-func (p process) Emit(e drive.Event)         { p.emit(eventOf(e)) }
-func (p process) Follow(c *apply.Catalog)    { p.reconciler.observe(c) }
-func (p process) Members() []uint64          { return p.registry.members() }
-func (p process) Yield()                     { runtime.Gosched() }
-func (p process) Each(do func(*drive.Group)) { p.groups.each(func(g *Group) { do(g.drive.Group) }) }
+func (p process) Random() uint64                  { return rand.Uint64() }
+func (p process) Emit(e drive.Notification)       { p.emit(eventOf(e)) }
+func (p process) CatalogChanged(c *apply.Catalog) { p.reconciler.observe(c) }
+func (p process) Members() []uint64               { return p.registry.members() }
+func (p process) Yield()                          { runtime.Gosched() }
+func (p process) Each(do func(*drive.Group))      { p.groups.each(func(g *Group) { do(g.drive.Group) }) }
 
-func (p process) Refusal() string { return p.refusals.ofIncarnation() }
+func (p process) Rejection() string { return p.refusals.ofIncarnation() }
 
 func (p process) SetIdentity(id transport.Identity) {
 	p.transport.SetIdentity(id)
@@ -71,9 +71,9 @@ func (n *Node) driven(id uint64) *drive.Group {
 	return nil
 }
 
-func eventOf(e drive.Event) Event {
+func eventOf(e drive.Notification) Event {
 	return Event{Kind: EventKind(e.Kind), Peer: e.Peer, Term: e.Term, Index: e.Index, Bytes: e.Bytes, Took: e.Took,
-		Stood: e.Stood, Detail: e.Detail}
+		Stood: e.Paused, Detail: e.Detail}
 }
 
 // readForPeer runs work, a disk read for a peer, on its own goroutine so that the transport's reader is
@@ -105,7 +105,7 @@ func (n *Node) driveOptions() drive.Options {
 		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
 		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
 		ClusterName: o.ClusterID, Member: o.ID, Initial: slices.Sorted(slices.Values(idsOf(o.Members))), Join: o.Join,
-		NamesOthers: n.namesOthers(), JoinTimeouts: joinTimeouts}
+		HasConfiguredPeers: n.namesOthers(), JoinTimeouts: joinTimeouts}
 	for _, m := range o.Others {
 		if !slices.Contains(d.Initial, m.ID) {
 			d.Joining = append(d.Joining, m.ID)

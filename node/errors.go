@@ -212,7 +212,7 @@ func AdviceOf(err error) Advice {
 	}](err); ok { // the arguments of a typed command were refused
 		return Advice{Outcome: NotApplied, RetrySafe: true}
 	}
-	fate, leader := drive.FateOf(err)
+	fate, leader := drive.Classify(err)
 	return Advice{Outcome(fate.Outcome), fate.RetrySafe, Ask(fate.Ask), replicaid.Member(leader)}
 }
 

@@ -77,7 +77,7 @@ func (n *Node) checkSegments() {
 		return
 	case d.Active:
 		if w.deleted.Swap(&d.File) == nil {
-			n.log.Error("the log is gone: the node behaves as on a full disk", "err", n.LogDeleted())
+			n.log.Error("the log is gone: the node behaves as on a full disk", "error", n.LogDeleted())
 		}
 		return
 	case w.deleted.Swap(nil) != nil:
@@ -90,7 +90,7 @@ func (n *Node) checkSegments() {
 	n.log.Warn("a file of the log was deleted: taking snapshots to replace it", "file", d.File, "groups", len(d.Groups))
 	for _, id := range d.Groups {
 		if g := n.driven(id); g != nil {
-			g.GiveUpLog()
+			g.CompactUnreadableLog()
 		}
 	}
 }
@@ -125,7 +125,7 @@ func (n *Node) checkSnapshots() {
 		s := &g.drive.Snapshots
 		if m := s.Newest(); g.state == nil && m != nil && n.snaps.IsMissing(*m) && s.Newest() == m && !g.drive.GroupRemoved.Load() {
 			g.log.Warn("the newest snapshot was deleted: taking another", "index", m.Index)
-			g.drive.GiveUpLog()
+			g.drive.CompactUnreadableLog()
 		}
 	}
 }
@@ -154,6 +154,6 @@ func (n *Node) checkSnapshotDir() {
 	err = fmt.Errorf("snapshots cannot be written: %w", n.withRemedy(err))
 	w.suspect.Store(true)
 	if w.denied.Swap(&err) == nil {
-		n.log.Error("the log cannot be truncated", "err", err)
+		n.log.Error("the log cannot be truncated", "error", err)
 	}
 }

@@ -21,7 +21,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	for {
 		led, first := 0, uint64(0)
 		n.groups.each(func(g *Group) {
-			if !g.drive.Leads() {
+			if !g.drive.IsLeader() {
 				return
 			}
 			led++

@@ -142,7 +142,7 @@ func (g *Group) followMembers(d *apply.Membership, same bool) {
 	for _, id := range removed {
 		g.node.control.tellRemoved(g, id, m)
 	}
-	if !g.drive.Begun.Load() || same {
+	if !g.drive.Started.Load() || same {
 		return // the group is beginning, or only an incarnation was registered
 	}
 	g.log.Info("membership changed", "membership", m.String())
@@ -156,7 +156,7 @@ func (c *control) tellRemoved(g *Group, id uint64, now Membership) {
 		return
 	}
 	if err := c.send(id, g.id, kindControl, 0, controlRequest{Ask: askRemoved, Now: &now}); err != nil {
-		g.log.Debug("removed node not told", "peer", id, "err", err)
+		g.log.Debug("removed node not told", "peer", id, "error", err)
 	}
 }
 
@@ -165,7 +165,7 @@ func (c *control) tellRemoved(g *Group, id uint64, now Membership) {
 func (s *membershipLoop) askWhetherRemoved() {
 	left := askedAtOnce
 	s.node.groups.each(func(g *Group) {
-		others := g.drive.MissesLeader(left > 0)
+		others := g.drive.PeersToQueryForRemoval(left > 0)
 		if len(others) == 0 {
 			return
 		}
@@ -178,10 +178,10 @@ func (s *membershipLoop) askWhetherRemoved() {
 }
 
 // hearMembers takes the membership that a peer has reported, and notes it if it shows that this node was removed: see
-// drive.Group.HearMembers.
+// drive.Group.HandleMembershipReport.
 func (g *Group) hearMembers(from uint64, now *Membership) {
 	self := g.node.id()
-	if now == nil || !g.drive.HearMembers(from, now.Version, now.has(self)) {
+	if now == nil || !g.drive.HandleMembershipReport(from, now.Version, now.has(self)) {
 		return
 	}
 	g.log.Info("a peer tells that this node is no member", "from", from)
@@ -235,7 +235,7 @@ func (n *Node) hasPeers() bool {
 
 // roleHere names the role of this node in the group, for Status.
 func (g *Group) roleHere() string {
-	if g.drive.Absence() != nil {
+	if g.drive.ParticipationError() != nil {
 		return "absent"
 	}
 	role := drive.RoleName(raft.StateType(g.drive.Role.Load()))

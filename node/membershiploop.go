@@ -52,7 +52,7 @@ func (s *membershipLoop) run() {
 // register stores the incarnations of the members in the lowest group, if this node leads it: see drive.Admission.Incarnation.
 func (s *membershipLoop) register() {
 	g := s.node.registry.lowest()
-	if g == nil || !g.drive.Leads() {
+	if g == nil || !g.drive.IsLeader() {
 		s.waited = 0
 		return
 	}
@@ -82,7 +82,7 @@ func (s *membershipLoop) register() {
 	}
 	r.Steps = []memberStep{{r.Members[0].ID, becomesKnown}}
 	if _, err := s.node.control.ask(s.node.ctx, g, s.node.id(), r); err != nil {
-		g.log.Debug("incarnations not registered yet", "err", err)
+		g.log.Debug("incarnations not registered yet", "error", err)
 		return
 	}
 	for _, m := range r.Members {
@@ -123,7 +123,7 @@ func (s *membershipLoop) tellAddresses() {
 			continue
 		}
 		if err := s.node.control.send(p.ID, g.id, kindControl, 0, r); err != nil {
-			g.log.Debug("peer not told where the members are", "peer", p.ID, "err", err)
+			g.log.Debug("peer not told where the members are", "peer", p.ID, "error", err)
 		}
 	}
 }

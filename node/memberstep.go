@@ -31,9 +31,9 @@ func (c *confCall) Version() uint64              { return c.version }
 func (c *confCall) End(err error, isUnknown bool) {
 	switch {
 	case isUnknown && err == nil:
-		err = drive.UnknownFor("the replica stopped")
+		err = drive.UnknownOutcome("the replica stopped")
 	case isUnknown:
-		err = drive.UnknownFor(err.Error())
+		err = drive.UnknownOutcome(err.Error())
 	case err != nil:
 		err = drive.FromCore(err)
 	}
@@ -45,7 +45,7 @@ func (c *confCall) End(err error, isUnknown bool) {
 
 // serveChange makes one step of a change as the leader, and returns when the step is applied here.
 func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
-	if !g.drive.Leads() {
+	if !g.drive.IsLeader() {
 		return drive.ErrNotLeader
 	}
 	conf := &pb.ConfChangeV2{}
@@ -116,11 +116,11 @@ func (g *Group) await(ctx context.Context, done <-chan error) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return drive.UnknownFor("it did not end in time")
+		return drive.UnknownOutcome("it did not end in time")
 	case <-g.node.stopping:
-		return drive.UnknownFor("the leader is closing")
+		return drive.UnknownOutcome("the leader is closing")
 	case <-g.node.done:
-		return drive.UnknownFor("the leader has failed")
+		return drive.UnknownOutcome("the leader has failed")
 	}
 }
 
@@ -140,7 +140,7 @@ func (g *Group) look(ctx context.Context, joining []uint64) (controlAnswer, erro
 	case v := <-seen:
 		now := g.membership()
 		a := controlAnswer{Leader: v.status.Leader, Now: &now, Leads: v.status.Current,
-			Since: min(g.drive.Applier.Since(), now.Version)}
+			Since: min(g.drive.Applier.EquivalentVersion(), now.Version)}
 		connected := g.node.connected()
 		for _, p := range v.progress {
 			a.Members = append(a.Members, g.position(p, v.status.LastIndex, connected))
@@ -148,7 +148,7 @@ func (g *Group) look(ctx context.Context, joining []uint64) (controlAnswer, erro
 		g.askApplied(ctx, a.Members, joining, v.status.Commit)
 		return a, nil
 	case <-ctx.Done():
-		return controlAnswer{}, drive.UnknownFor("the group did not answer in time")
+		return controlAnswer{}, drive.UnknownOutcome("the group did not answer in time")
 	case <-g.node.stopping:
 		return controlAnswer{}, ErrClosed
 	}
@@ -158,7 +158,7 @@ func (g *Group) look(ctx context.Context, joining []uint64) (controlAnswer, erro
 // leader. The only voter cannot be deposed, so it skips the wait, which may be long while the state machine writes a
 // snapshot.
 func (g *Group) confirm(ctx context.Context) error {
-	if g.drive.VotesAlone() {
+	if g.drive.IsOnlyVoter() {
 		return nil
 	}
 	if err := g.CatchUp(ctx); err != nil {

@@ -184,7 +184,7 @@ func (m *mover) store(g *Group, isReached bool) (done bool) {
 	}
 	r := controlRequest{Ask: askChange, Version: d.Version, Members: members, Steps: []memberStep{{own.ID, becomesKnown}}}
 	if _, _, err := g.askLeader(n.ctx, r); err != nil {
-		g.log.Debug("new addresses not stored yet", "err", err)
+		g.log.Debug("new addresses not stored yet", "error", err)
 		return false
 	}
 	g.log.Info("new addresses stored", "members", listed(idsOf(members)))

@@ -315,7 +315,7 @@ func (n *Node) LogStats() wal.Stats { return n.wal().Stats() }
 
 // DiskFull reports whether this node's disk is full. The node then accepts no commands, or only small ones (see
 // [Node.DiskShortage]), and leads a group only if no other member can.
-func (n *Node) DiskFull() bool { return n.drive.Disk.Refuses() }
+func (n *Node) DiskFull() bool { return n.drive.Disk.RejectsWrites() }
 
 // MemoryFull reports whether this node or another member is near its memory limit: see [ErrMemoryFull].
 func (n *Node) MemoryFull() bool { return n.drive.MemoryFullAt() != 0 }
@@ -338,7 +338,7 @@ func (n *Node) Err() error {
 func (n *Node) fail(err error) {
 	n.failOnce.Do(func() {
 		n.err = err
-		n.log.Error("node failed", "err", err)
+		n.log.Error("node failed", "error", err)
 		n.drive.Failed.Store(true)
 		close(n.done)
 		for _, g := range n.Groups() {
@@ -403,14 +403,14 @@ var (
 
 func (h handler) PeerLost(peer uint64) {
 	h.node.events.lost(peer, h.node.incarnationOf(peer) != 0)
-	h.node.drive.LoseForwards(peer)
+	h.node.drive.FailForwards(peer)
 	h.node.control.lost(peer)
-	h.node.groups.each(func(g *Group) { g.drive.LosePeer(peer) })
+	h.node.groups.each(func(g *Group) { g.drive.PeerDisconnected(peer) })
 }
 
 func (h handler) PeerUp(peer, _ uint64) {
 	h.node.events.up(peer)
-	h.node.drive.Beat(peer) // before any vote, which could make the peer leader
+	h.node.drive.SendHeartbeat(peer) // before any vote, which could make the peer leader
 	h.node.programs.announce(peer)
 	h.node.refusals.lifted(peer)
 	h.node.membershipLoop.kick()

@@ -368,7 +368,7 @@ func (o *operation) step(ctx context.Context, s step) error {
 // surelyNotMade reports whether an error says that a step was not made. ErrClosed and ErrGroupFailed do
 // not: the leader may have stopped after it.
 func surelyNotMade(err error) bool {
-	return isAny(err, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrNotHere, ErrChangePending, ErrNoQuorum,
+	return isAny(err, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrGroupNotRunning, ErrChangePending, ErrNoQuorum,
 		ErrInvalidChange)
 }
 
@@ -408,7 +408,7 @@ func (o *operation) transfer(ctx context.Context) error {
 
 // goesOn reports whether an error is temporary, or specific to the node that was asked.
 func (o *operation) goesOn(err error) bool {
-	return isAny(err, errChanged, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrNotHere, ErrChangePending,
+	return isAny(err, errChanged, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrGroupNotRunning, ErrChangePending,
 		ErrUnknown, ErrNoLeader, ErrGroupFailed) || errors.Is(err, ErrClosed) && !o.group.node.drive.Closing.Load()
 }
 
@@ -424,7 +424,7 @@ func (o *operation) pause(ctx context.Context) error {
 	if g.drive.RemovalUnconfirmed() {
 		return nil // a remaining member will confirm the removal soon
 	}
-	return g.drive.Absence()
+	return g.drive.ParticipationError()
 }
 
 // rest waits for a tick, unless ctx ends or the node stops.

@@ -66,7 +66,7 @@ func (p *programs) announce(peer uint64) {
 	}
 	r := controlRequest{Ask: askKnows, Commands: p.node.options.Commands, ExtraSessions: true}
 	if err := p.node.control.notify(peer, 0, r); err != nil {
-		p.node.log.Debug("commands not told", "peer", peer, "err", err)
+		p.node.log.Debug("commands not told", "peer", peer, "error", err)
 	}
 }
 

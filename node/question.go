@@ -34,7 +34,7 @@ const (
 func (c *control) askOthers(ctx context.Context, group uint64, text []byte) ([][]byte, error) {
 	g := c.node.Group(group)
 	if g == nil {
-		return nil, drive.ErrNotHere
+		return nil, drive.ErrGroupNotRunning
 	}
 	if len(text) > question.BytesMax {
 		return nil, fmt.Errorf("%w: a question to other nodes has at most %d bytes", ErrTooLarge, question.BytesMax)
@@ -43,7 +43,7 @@ func (c *control) askOthers(ctx context.Context, group uint64, text []byte) ([][
 	case c.asking <- struct{}{}:
 		defer func() { <-c.asking }()
 	case <-ctx.Done():
-		return nil, drive.UnknownFor("earlier questions to the other nodes are still unanswered")
+		return nil, drive.UnknownOutcome("earlier questions to the other nodes are still unanswered")
 	}
 	m := g.membership()
 	others := slices.DeleteFunc(idsOf(slices.Concat(m.Voters, m.Leaving, m.Learners)), func(id uint64) bool {
@@ -92,7 +92,7 @@ func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, text [
 		case c.isSilent(peer):
 			return nil, nil
 		default:
-			return nil, drive.UnknownFor(fmt.Sprintf("node %d did not answer", replicaid.Member(peer)))
+			return nil, drive.UnknownOutcome(fmt.Sprintf("node %d did not answer", replicaid.Member(peer)))
 		}
 	}
 }
@@ -137,7 +137,7 @@ func (c *control) hearQuestion(from, group, id uint64, text []byte) error {
 			err = c.node.transport.Send(from, group, kindProgramAnswer, append(binary.LittleEndian.AppendUint64(nil, id), answer...))
 		}
 		if err != nil {
-			c.node.log.Debug("control request not answered", "to", from, "err", err)
+			c.node.log.Debug("control request not answered", "to", from, "error", err)
 		}
 	})
 	return nil

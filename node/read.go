@@ -52,7 +52,7 @@ func (o *Options) lease() time.Duration {
 func (g *Group) GoRead(query []byte, level ReadLevel) Call {
 	c := newRead(g, query, level)
 	if err := g.admit(&c.Call, false); err != nil {
-		c.Refuse(err)
+		c.Reject(err)
 		return c.handle()
 	}
 	g.drive.Read(&c.Call)

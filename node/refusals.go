@@ -22,7 +22,7 @@ func (h handler) PeerRefused(peer uint64, removed bool, text string) {
 	n := h.node
 	isNew := n.refusals.add(peer, refusal{text, removed})
 	if removed {
-		n.groups.each(func(g *Group) { g.drive.HearRefusal(peer, text) })
+		n.groups.each(func(g *Group) { g.drive.HandleRejection(peer, text) })
 	} else if isNew {
 		n.log.Error("this node is refused", "by", peer, "reason", text)
 		n.emit(Event{Kind: PeerRefused, Peer: peer, Detail: "this node is refused: " + text})

@@ -206,7 +206,7 @@ func (r *registry) forget(group uint64) {
 
 // sweep closes the connections of removed members.
 func (r *registry) sweep() {
-	mayRefuse := r.node.drive.MayRefuse()
+	mayRefuse := r.node.drive.MayReject()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.Sweep(r.node.transport, mayRefuse)

@@ -97,7 +97,7 @@ func (s *Session) Go(ctx context.Context, command []byte) Call {
 	c, err := s.call(ctx, command)
 	if err != nil {
 		c = newCall(s.group, command)
-		c.Refuse(err)
+		c.Reject(err)
 		return c.handle()
 	}
 	return s.group.start(c).handle()
@@ -121,7 +121,7 @@ func (s *Session) Close(ctx context.Context) error {
 func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call {
 	c := newSessionCall(g, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
 	if session == 0 {
-		c.Refuse(ErrSessionExpired)
+		c.Reject(ErrSessionExpired)
 		return c.handle()
 	}
 	return g.start(c).handle()

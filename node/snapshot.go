@@ -27,7 +27,7 @@ func (g *Group) awaitSnapshot(ctx context.Context) (index uint64, err error) {
 		err   error
 	}
 	ended := make(chan end, 1)
-	g.drive.WantSnapshot(func(index uint64, err error) { ended <- end{index, err} })
+	g.drive.RequestSnapshot(func(index uint64, err error) { ended <- end{index, err} })
 	select {
 	case e := <-ended:
 		return e.index, e.err
@@ -49,7 +49,7 @@ type SnapshotFigures struct {
 
 // snapshotFigures returns the figures. newest is the replicated time of the newest snapshot, in ns since 1970.
 func (g *Group) snapshotFigures(newest int64) SnapshotFigures {
-	s := g.drive.Standstills()
+	s := g.drive.SnapshotStats()
 	f := SnapshotFigures{SnapshotTook: s.Took.Seconds(), Standstill: s.Total.Seconds()}
 	if newest != 0 {
 		f.SnapshotAge = max(0, time.Since(time.Unix(0, newest)).Seconds())

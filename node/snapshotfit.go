@@ -34,7 +34,7 @@ func (s *snapshots) sizes() (z groupSizes) {
 	d := s.group.drive
 	if m := d.Snapshots.Newest(); m != nil {
 		z.index, z.newest = m.Index, m.Size
-	} else if !d.Begun.Load() {
+	} else if !d.Started.Load() {
 		if list := s.List(); len(list) > 0 {
 			z.index, z.newest = list[0].Index, list[0].Size
 		}
@@ -143,7 +143,7 @@ func asDiskFull(err error) error {
 
 // awaitLog waits while the log hangs or has no room. Meanwhile snapshots from a leader cannot be restored, and would pile up.
 func (n *Node) awaitLog(ctx context.Context) error {
-	for d := &n.drive.Disk; d.Hangs.Load() || d.Stopped(); {
+	for d := &n.drive.Disk; d.Stalled.Load() || d.Stopped(); {
 		select {
 		case <-time.After(n.options.Tick):
 		case <-ctx.Done():

@@ -92,7 +92,7 @@ func (s groupEnvironment) SendSnapshot(to uint64, m *pb.Message, ended func(erro
 func (s *snapshots) send(to uint64, m *pb.Message) error {
 	g, index, begin := s.group, m.GetSnapshot().GetMetadata().GetIndex(), time.Now()
 	if err := s.stream(g.node.ctx, to, m); err != nil {
-		g.log.Warn("snapshot not sent", "to", to, "index", index, "err", err)
+		g.log.Warn("snapshot not sent", "to", to, "index", index, "error", err)
 		s.distrust(index, err)
 		g.emit(Event{Kind: SnapshotFailed, Peer: to, Index: index, Detail: "not sent: " + err.Error()})
 		return err
@@ -139,7 +139,7 @@ func (s *snapshots) distrust(index uint64, err error) {
 		}
 	}
 	if _, damaged := errors.AsType[*snap.CorruptionError](err); damaged || isAny(err, snap.ErrNotFound, fs.ErrNotExist) {
-		s.group.drive.Distrust(index)
+		s.group.drive.MarkSnapshotCorrupt(index)
 	}
 }
 
@@ -170,7 +170,7 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 	startup := g.drive.Startup.Load()
 	switch {
 	case isFromLeader(m):
-		if !g.drive.Begun.Load() || g.drive.Failure() != nil {
+		if !g.drive.Started.Load() || g.drive.Failure() != nil {
 			return fmt.Errorf("node: group %d takes no snapshot now", g.id)
 		}
 		if err := g.node.awaitLog(ctx); err != nil {
@@ -181,7 +181,7 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 		}
 		// The sender need not be the leader: a follower of an earlier release sends its own snapshot with the leader's message.
 		// The leader has checked that its log continues that snapshot.
-		g.post(drive.Mail{Kind: drive.MailSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
+		g.post(drive.Event{Kind: drive.EventSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
 		return nil
 	case startup.AcceptsSnapshot(manifest.Index): // of no leader: the group has asked for it
 		err := s.keep(ctx, from, manifest, body)
@@ -203,7 +203,7 @@ func (s *snapshots) keep(ctx context.Context, from uint64, manifest snap.Manifes
 		return errors.Join(ErrGroupRemoved, err, s.store().RemoveGroup(g.id))
 	}
 	if err != nil {
-		g.log.Warn("snapshot not received", "from", from, "index", manifest.Index, "err", err)
+		g.log.Warn("snapshot not received", "from", from, "index", manifest.Index, "error", err)
 		g.emit(Event{Kind: SnapshotFailed, Peer: from, Index: manifest.Index,
 			Detail: "not received: " + err.Error()})
 		return err

@@ -87,7 +87,7 @@ func (s *snapshots) isWorthTaking() bool {
 // canFreeSpace reports whether the apply stage of g would take a task soon.
 func (g *Group) canFreeSpace() bool {
 	d := g.drive
-	return d.Begun.Load() && d.Failure() == nil && d.Applier.Hangs() == 0 && !d.Node.Closing.Load()
+	return d.Started.Load() && d.Failure() == nil && d.Applier.StalledFor() == 0 && !d.Node.Closing.Load()
 }
 
 // shed has the group remove its older snapshot and the log before the newest one. Those are the fallback for a damaged newest
@@ -98,10 +98,10 @@ func (g *Group) shed(u *usage) {
 	case !g.canFreeSpace():
 	case g.state != nil:
 		if index := g.drive.Applier.Committed(); u.needsSnapshots() && first <= index {
-			g.drive.Shed(index)
+			g.drive.ReclaimSpace(index)
 		}
 	case newest != nil && (first <= newest.Index || len(s.List()) > 1) && s.verify(newest.Index):
-		g.drive.Shed(newest.Index)
+		g.drive.ReclaimSpace(newest.Index)
 	}
 }
 

@@ -69,7 +69,7 @@ func (n *Node) workerOf(group uint64) *worker { return n.workers[group%uint64(le
 // HandleRaft posts raft's messages from a peer to the event loop.
 func (h handler) HandleRaft(from, group uint64, messages []*pb.Message) {
 	if g := h.node.Group(group); g != nil {
-		g.post(drive.Mail{Kind: drive.MailMessages, From: from, Messages: messages})
+		g.post(drive.Event{Kind: drive.EventMessages, From: from, Messages: messages})
 	}
 }
 
@@ -79,33 +79,33 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 	var err error
 	switch kind {
 	case drive.KindForward, drive.KindPass:
-		err = n.drive.HearForward(n.driven(group), group, from, kind, payload)
+		err = n.drive.HandleForward(n.driven(group), group, from, kind, payload)
 	case drive.KindQuery:
-		err = n.drive.HearQuery(n.driven(group), group, from, payload)
+		err = n.drive.HandleQuery(n.driven(group), group, from, payload)
 	case drive.KindReply:
-		err = n.drive.HearReply(from, payload)
+		err = n.drive.HandleReply(from, payload)
 	case kindControl, kindAnswer:
 		err = n.control.handle(from, group, kind, payload)
 	case kindProgramAnswer:
 		err = n.control.hearProgramAnswer(from, payload)
-	case drive.KindFetch, drive.KindEntries, drive.KindAskTerm, drive.KindTerm, drive.KindAskSnapshot:
+	case drive.KindFetch, drive.KindEntries, drive.KindTermRequest, drive.KindTerm, drive.KindSnapshotRequest:
 		if g := n.driven(group); g != nil {
-			err = g.HearStartup(from, kind, payload)
+			err = g.HandleStartupFrame(from, kind, payload)
 		}
-	case drive.KindQuiesce, drive.KindWake, drive.KindBeat:
-		err = n.drive.Hear(from, kind, payload, n.driven)
+	case drive.KindQuiesce, drive.KindWake, drive.KindHeartbeat:
+		err = n.drive.HandleLivenessFrame(from, kind, payload, n.driven)
 	default:
 		err = fmt.Errorf("node: frame of unknown kind %d", kind)
 	}
 	if err != nil {
-		n.log.Warn("request dropped", "from", from, "group", group, "err", err)
+		n.log.Warn("request dropped", "from", from, "group", group, "error", err)
 	}
 }
 
-func (s groupEnvironment) Post(m drive.Mail) bool { return s.post(m) }
+func (s groupEnvironment) Post(m drive.Event) bool { return s.post(m) }
 
 // post puts a mail into the inbox, and schedules a turn if one is due. It reports false if the inbox is closed.
-func (g *Group) post(m drive.Mail) bool {
+func (g *Group) post(m drive.Event) bool {
 	settled := g.drive.Settled.Load()
 	g.inbox.Lock()
 	taken, due := g.inbox.Add(&m, settled)
@@ -189,7 +189,7 @@ func (g *Group) turn() {
 	g.inbox.since = 0
 	g.inbox.Unlock()
 	g.timer.wait(since, g.drive.Core())
-	g.drive.Turn(&in)
+	g.drive.Step(&in)
 	g.timer.wait(0, g.drive.Core())
 	g.inbox.Lock()
 	g.inbox.Reuse(&in)
@@ -215,7 +215,7 @@ func (s groupEnvironment) Close() drive.Input {
 
 // Persist puts a Ready into the Ready channel, which has room for it.
 func (w *worker) Persist(r drive.Ready) {
-	if r.Append != nil && r.Driver.Leads() {
+	if r.Append != nil && r.Driver.IsLeader() {
 		r.Driver.Env.(groupEnvironment).timer.pack(r.Append.Entries)
 	}
 	w.node.ready <- r
@@ -351,7 +351,7 @@ func (a *appender) finish() {
 		return
 	}
 	if err := a.node.wal().Append(updates, true); err != nil {
-		a.node.log.Warn("commit index not written at the end", "err", err)
+		a.node.log.Warn("commit index not written at the end", "error", err)
 	}
 }
 
@@ -381,7 +381,7 @@ func (s groupEnvironment) Apply(t drive.Task) bool {
 // apply runs in the apply stage.
 func (g *Group) apply(t drive.Task) {
 	begun := time.Now()
-	g.drive.Applier.Begin()
+	g.drive.Applier.MarkBusy()
 	g.drive.Applier.Do(t)
 	g.node.options.Memory.Observe()
 	g.node.slow(StageApply, g.id, begun)
@@ -390,7 +390,7 @@ func (g *Group) apply(t drive.Task) {
 // closeApply ends the apply stage and refuses its queued tasks. It waits for the reads that the stage has begun.
 func (g *Group) closeApply() {
 	for _, t := range g.tasks.end() {
-		g.drive.Applier.Refuse(t)
+		g.drive.Applier.Reject(t)
 	}
 	g.drive.Applier.Close()
 	if g.queries != nil {

@@ -6,9 +6,9 @@ import (
 
 // SendPermitNote sends a peer a notice about a standstill: a snapshot during which a member applies nothing. Notices may be lost, and
 // earlier releases ignore them.
-func (s groupEnvironment) SendPermitNote(to uint64, note drive.PermitNote) {
+func (s groupEnvironment) SendPermitNote(to uint64, note drive.PermitMessage) {
 	if err := s.node.control.notify(to, s.id, controlRequest{Ask: askPermit, Permit: &note}); err != nil {
-		s.log.Debug("notice of a snapshot not sent", "to", to, "err", err)
+		s.log.Debug("notice of a snapshot not sent", "to", to, "error", err)
 	}
 }
 
@@ -16,4 +16,4 @@ func (s groupEnvironment) SendPermitNote(to uint64, note drive.PermitNote) {
 // reads from its own state meanwhile, so reads at [AtLeast], and at [Stale] for any age, are quicker on another node.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (g *Group) BlockedBySnapshot() bool { return g.drive.StandstillFor() != 0 }
+func (g *Group) BlockedBySnapshot() bool { return g.drive.BlockedBySnapshotFor() != 0 }

@@ -59,7 +59,7 @@ func (g *Group) Status() Status {
 		s.SnapshotFigures = g.snapshotFigures(m.Time)
 	}
 	s.Differs = g.differing()
-	if err := d.Absence(); err != nil {
+	if err := d.ParticipationError(); err != nil {
 		s.Absent = err.Error()
 	}
 	if reason := d.Failure(); reason != nil {
@@ -91,7 +91,7 @@ func (g *Group) Ready() error {
 	if d.Failure() != nil {
 		return fmt.Errorf("group %d: %w", g.id, d.StopError())
 	}
-	if err := d.Absence(); errors.Is(err, ErrRejoining) && g.node.Generation() != "" {
+	if err := d.ParticipationError(); errors.Is(err, ErrRejoining) && g.node.Generation() != "" {
 		return fmt.Errorf("%w; if the cluster was just restored and has no leader, restore this node from the same backup too", err)
 	} else if err != nil {
 		return err
@@ -108,16 +108,16 @@ func (g *Group) Ready() error {
 	if restoring != nil {
 		return fmt.Errorf("group %d: %w", g.id, restoring)
 	}
-	if !d.Begun.Load() {
+	if !d.Started.Load() {
 		return fmt.Errorf("group %d: %w", g.id, g.waitsFor())
 	}
 	if since := g.node.syncing(); since > g.node.options.SyncTimeout {
 		return fmt.Errorf("group %d: a sync of the log has been under way for %v", g.id, since)
 	}
-	if d.Node.Disk.Stopped() && !d.Leads() { // it cannot append, so its reads would fall behind
+	if d.Node.Disk.Stopped() && !d.IsLeader() { // it cannot append, so its reads would fall behind
 		return fmt.Errorf("group %d: the log waits for room on the disk", g.id)
 	}
-	if since := d.Applier.Hangs(); since != 0 {
+	if since := d.Applier.StalledFor(); since != 0 {
 		return fmt.Errorf("group %d: the state machine has not returned for %v", g.id, since)
 	}
 	if g.BlockedBySnapshot() {

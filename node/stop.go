@@ -21,7 +21,7 @@ func (n *Node) removeGroup(g *Group) error {
 	g.drive.Halt()
 	g.starting.Wait()
 	left := make(chan struct{})
-	if g.post(drive.Mail{Kind: drive.MailLeave, OnLeft: func() { close(left) }}) {
+	if g.post(drive.Event{Kind: drive.EventLeave, OnLeft: func() { close(left) }}) {
 		<-left
 	}
 	g.closeApply()

@@ -75,8 +75,8 @@ type timedWrite struct {
 const timedWritesMax = 64
 
 // came returns the current time if the mail carries commands for the log, else 0.
-func (t *writeTimer) came(m *drive.Mail) int64 {
-	if t.Observer != nil && (m.Kind == drive.MailCommand || m.Kind == drive.MailCommands || m.Kind == drive.MailRetry) {
+func (t *writeTimer) came(m *drive.Event) int64 {
+	if t.Observer != nil && (m.Kind == drive.EventCommand || m.Kind == drive.EventCommands || m.Kind == drive.EventRetry) {
 		return t.now()
 	}
 	return 0
@@ -196,8 +196,8 @@ type timedStage struct {
 	timer *writeTimer
 }
 
-func (s timedStage) Entry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
-	err := s.Stage.Entry(e, members, done)
+func (s timedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
+	err := s.Stage.ApplyEntry(e, members, done)
 	s.timer.apply(e)
 	return err
 }

@@ -34,7 +34,7 @@ func restorable(t *testing.T, path string) {
 	var file, state bytes.Buffer
 	at := backup.Position{Index: 9, Term: 2}
 	stage := apply.New(nothing{})
-	stage.Begin(apply.Position{Index: at.Index, Term: at.Term, Members: &raftpb.ConfState{Voters: []uint64{7}}}, nil)
+	stage.Init(apply.Position{Index: at.Index, Term: at.Term, Members: &raftpb.ConfState{Voters: []uint64{7}}}, nil)
 	w, err := backup.NewWriter(&file, backup.Header{Cluster: "test", Member: 7, Taken: time.Now()})
 	if err == nil {
 		err = errors.Join(stage.Snapshot(&state), w.Begin(backup.Group{ID: 1, Position: at}))

@@ -162,7 +162,7 @@ func compareWithLog(t *testing.T, n *proctest.Node) error {
 	}
 	defer log.Close()
 	group, members := log.Group(1), committed.Position().Members
-	replayed.Begin(apply.Position{Index: 1, Term: 1, Members: members}, nil)
+	replayed.Init(apply.Position{Index: 1, Term: 1, Members: members}, nil)
 	for replayed.Index() < committed.Index() {
 		entries, err := group.Entries(replayed.Index()+1, committed.Index()+1, 1<<20)
 		if err != nil {
@@ -173,7 +173,7 @@ func compareWithLog(t *testing.T, n *proctest.Node) error {
 			if e.GetType() != pb.EntryNormal {
 				changed = members // who it registers is a member before and after
 			}
-			if err := replayed.Entry(e, changed, nil); err != nil {
+			if err := replayed.ApplyEntry(e, changed, nil); err != nil {
 				return err
 			}
 		}

@@ -45,7 +45,7 @@ func TestStateOnDiskKnowsTheMembers(t *testing.T) {
 			stage := apply.New(onDisk(t))
 			_, err := stage.Open(dir)
 			d.must(err)
-			stage.Begin(apply.Position{Index: committed, Term: 2, Members: &pb.ConfState{Voters: five}}, nil)
+			stage.Init(apply.Position{Index: committed, Term: 2, Members: &pb.ConfState{Voters: five}}, nil)
 			d.must(stage.Commit())
 			d.must(stage.Close())
 			d.writeLog(log.mark, log.last, &pb.ConfState{Voters: []uint64{1, 2, 9}})

@@ -289,7 +289,7 @@ func (r *reader) scanEntry(e *pb.Entry) (err error) {
 	switch {
 	case index <= r.at:
 	case e.GetType() != pb.EntryNormal:
-		r.State, err = replica.Foresee(r.State, e)
+		r.State, err = replica.NextConfState(r.State, e)
 	case len(e.GetData()) > 0 && index <= r.Commit:
 		packed, err := replica.Unpack(e.GetData())
 		if err != nil {

@@ -94,7 +94,7 @@ func (r *replay) run() error {
 			return err
 		}
 		for _, e := range entries {
-			if err := r.stage.Entry(e, nil, nil); err != nil {
+			if err := r.stage.ApplyEntry(e, nil, nil); err != nil {
 				return err
 			}
 		}
@@ -146,7 +146,7 @@ func (r *replay) loadBase() error {
 		return fmt.Errorf("the log begins after index %d, and no snapshot leads there: %w", mark.Index,
 			cmp.Or(errors.Join(damage...), errors.New("none is old enough")))
 	}
-	r.stage.Begin(apply.Position{Index: mark.Index, Term: mark.Term, Members: &pb.ConfState{}}, nil)
+	r.stage.Init(apply.Position{Index: mark.Index, Term: mark.Term, Members: &pb.ConfState{}}, nil)
 	return nil
 }
 

@@ -90,7 +90,7 @@ func TestReplayBeginsWithAnOlderSnapshot(t *testing.T) {
 	members := &pb.ConfState{Voters: []uint64{1}}
 	for _, index := range []uint64{4, 7} {
 		stage := apply.New(silent{})
-		stage.Begin(apply.Position{Index: index, Term: 1, Members: members}, nil)
+		stage.Init(apply.Position{Index: index, Term: 1, Members: members}, nil)
 		w, err := store.Create(snap.Meta{Group: 1, Index: index, Term: 1, ConfState: members})
 		if err == nil {
 			err = stage.Snapshot(w)

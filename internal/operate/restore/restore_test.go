@@ -67,7 +67,7 @@ func write(t *testing.T, sections ...section) string {
 			continue
 		}
 		stage := apply.New(&s.state)
-		stage.Begin(apply.Position{Index: s.Index, Term: s.Term, Members: &pb.ConfState{Voters: []uint64{7, 8, 9}}}, nil)
+		stage.Init(apply.Position{Index: s.Index, Term: s.Term, Members: &pb.ConfState{Voters: []uint64{7, 8, 9}}}, nil)
 		err = errors.Join(err, stage.Snapshot(w))
 	}
 	if err = errors.Join(err, w.Close()); err != nil {

@@ -66,7 +66,7 @@ func (w *world) must(err error) {
 
 func (w *world) begin(id uint64) {
 	w.groups[id] = &group{stage: apply.New(nothing{}), created: w.now}
-	w.groups[id].stage.Begin(apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
+	w.groups[id].stage.Init(apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
 }
 
 // append adds an entry with a command, or one without a time if there is none.
@@ -80,7 +80,7 @@ func (w *world) append(id uint64, commands ...replica.Command) {
 		data, clock = replica.AppendCommand(binary.LittleEndian.AppendUint32(data, 1), c), w.now
 	}
 	g.entries, g.times = append(g.entries, data), append(g.times, clock)
-	w.must(g.stage.Entry(&pb.Entry{Index: new(g.stage.Index() + 1), Term: new(uint64(1)), Data: data}, nil, nil))
+	w.must(g.stage.ApplyEntry(&pb.Entry{Index: new(g.stage.Index() + 1), Term: new(uint64(1)), Data: data}, nil, nil))
 }
 
 func (w *world) write(id uint64) { w.append(id, replica.Command{Data: []byte("write")}) }

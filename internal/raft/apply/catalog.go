@@ -24,18 +24,18 @@ const (
 	idRunsMax = 1 << 16
 )
 
-// Founder is a voter that a group begins with. Incarnation tells its data directory from a later one under the same id; 0 = it
+// InitialMember is a voter that a group begins with. Incarnation tells its data directory from a later one under the same id; 0 = it
 // was not known when the group was created.
-type Founder struct{ ID, Incarnation uint64 }
+type InitialMember struct{ ID, Incarnation uint64 }
 
 // CreatedGroup is a group of the catalog.
 type CreatedGroup struct {
 	ID uint64
 	// Index is the entry in the log of the first group that created this group. The voters of the first group at that entry
 	// are the founders.
-	Index    uint64
-	Founders []Founder
-	token    uint64 // tells a repeated command from another command for the same id
+	Index          uint64
+	InitialMembers []InitialMember
+	token          uint64 // tells a repeated command from another command for the same id
 }
 
 // Catalog lists the groups that exist, except the first group. The id of a removed group is never used again. A published
@@ -146,7 +146,7 @@ const (
 // CreateGroup returns the system command that creates a group. The group's founders are the voters of the first group when the
 // command is applied. The argument founders only supplies their incarnations; a voter that it does not name gets incarnation
 // 0. A command with the same token may be repeated.
-func CreateGroup(id, token uint64, founders []Founder) []byte {
+func CreateGroup(id, token uint64, founders []InitialMember) []byte {
 	b := binary.AppendUvarint([]byte{systemCatalog, catalogCreate}, id)
 	return appendFounders(binary.AppendUvarint(b, token), founders)
 }
@@ -156,8 +156,8 @@ func RemoveGroup(id uint64) []byte {
 	return binary.AppendUvarint([]byte{systemCatalog, catalogRemove}, id)
 }
 
-// ParseCatalogAnswer decodes the answer to a catalog command: nil, or one of the refusals of this package.
-func ParseCatalogAnswer(answer []byte) error {
+// ParseCatalogResponse decodes the answer to a catalog command: nil, or one of the refusals of this package.
+func ParseCatalogResponse(answer []byte) error {
 	if len(answer) != 1 {
 		return fmt.Errorf("%w: answer of the catalog", ErrMalformed)
 	}
@@ -193,7 +193,7 @@ func (c *catalog) apply(data []byte, index uint64, state *pb.ConfState) ([]byte,
 		if d.Failed() {
 			break
 		}
-		g.Founders = foundersOf(state, named)
+		g.InitialMembers = foundersOf(state, named)
 		code = c.create(g)
 	case catalogRemove:
 		if id := d.Uvarint(); !d.Failed() {
@@ -206,10 +206,10 @@ func (c *catalog) apply(data []byte, index uint64, state *pb.ConfState) ([]byte,
 	return []byte{code}, checkEnd(&d, "command of the catalog")
 }
 
-func foundersOf(state *pb.ConfState, named []Founder) []Founder {
-	founders := make([]Founder, 0, len(state.GetVoters()))
+func foundersOf(state *pb.ConfState, named []InitialMember) []InitialMember {
+	founders := make([]InitialMember, 0, len(state.GetVoters()))
 	for _, id := range state.GetVoters() {
-		f := Founder{ID: id}
+		f := InitialMember{ID: id}
 		for _, n := range named {
 			if n.ID == id {
 				f = n
@@ -270,7 +270,7 @@ func (c *catalog) appendTo(dst []byte) []byte {
 	for _, g := range c.Groups() {
 		dst = binary.AppendUvarint(dst, g.ID)
 		dst = binary.AppendUvarint(dst, g.Index)
-		dst = appendFounders(binary.AppendUvarint(dst, g.token), g.Founders)
+		dst = appendFounders(binary.AppendUvarint(dst, g.token), g.InitialMembers)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(c.used)))
 	for _, r := range c.used {
@@ -292,7 +292,7 @@ func (c *catalog) parse(src []byte) error {
 	c.groups = map[uint64]*CreatedGroup{}
 	for range d.Uvarint() {
 		g := &CreatedGroup{ID: d.Uvarint(), Index: d.Uvarint(), token: d.Uvarint()}
-		g.Founders = readFounders(&d)
+		g.InitialMembers = readFounders(&d)
 		if d.Failed() {
 			break
 		}
@@ -308,7 +308,7 @@ func (c *catalog) parse(src []byte) error {
 	return checkEnd(&d, "catalog")
 }
 
-func appendFounders(dst []byte, founders []Founder) []byte {
+func appendFounders(dst []byte, founders []InitialMember) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(founders)))
 	for _, f := range founders {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, f.ID), f.Incarnation)
@@ -316,9 +316,9 @@ func appendFounders(dst []byte, founders []Founder) []byte {
 	return dst
 }
 
-func readFounders(d *codec.Reader) (list []Founder) {
+func readFounders(d *codec.Reader) (list []InitialMember) {
 	for range d.Uvarint() {
-		f := Founder{d.Uvarint(), d.Uvarint()}
+		f := InitialMember{d.Uvarint(), d.Uvarint()}
 		if d.Failed() {
 			return nil
 		}

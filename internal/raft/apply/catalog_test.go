@@ -66,7 +66,7 @@ func check(t *testing.T, s kept, command []byte, want error) {
 	if len(answers) != 1 || answers[0].refusal != nil {
 		t.Fatalf("answers %v", answers)
 	}
-	if err := apply.ParseCatalogAnswer([]byte(answers[0].text)); !errors.Is(err, want) {
+	if err := apply.ParseCatalogResponse([]byte(answers[0].text)); !errors.Is(err, want) {
 		t.Fatalf("answered %v, want %v", err, want)
 	}
 }
@@ -95,12 +95,12 @@ func checkRestored(t *testing.T, s kept) {
 // of them; a command that is repeated with its token creates nothing twice.
 func TestFoundersAreTheVoters(t *testing.T) {
 	s := keep()
-	named := []apply.Founder{{ID: 2, Incarnation: 22}, {ID: 9, Incarnation: 1}}
+	named := []apply.InitialMember{{ID: 2, Incarnation: 22}, {ID: 9, Incarnation: 1}}
 	command := apply.CreateGroup(7, 99, named)
 	check(t, s, command, nil)
 	g, ok := s.Catalog().Group(7)
-	want := []apply.Founder{{ID: 1}, {ID: 2, Incarnation: 22}, {ID: 3}}
-	if !ok || !reflect.DeepEqual(g.Founders, want) || g.Index != 2 {
+	want := []apply.InitialMember{{ID: 1}, {ID: 2, Incarnation: 22}, {ID: 3}}
+	if !ok || !reflect.DeepEqual(g.InitialMembers, want) || g.Index != 2 {
 		t.Errorf("created %+v", g)
 	}
 	check(t, s, command, nil)

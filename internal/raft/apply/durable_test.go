@@ -101,7 +101,7 @@ func TestCommittedStateGoesOnWhereItWas(t *testing.T) {
 			}
 			entries = append(entries, e)
 			for _, s := range []*apply.Stage{stage, follower} {
-				must(t, s.Entry(e, members(e), nil))
+				must(t, s.ApplyEntry(e, members(e), nil))
 			}
 			if r.IntN(4) == 0 {
 				must(t, follower.Commit())
@@ -116,7 +116,7 @@ func TestCommittedStateGoesOnWhereItWas(t *testing.T) {
 				follower = reopen(t, d)
 				for _, e := range entries {
 					if e.GetIndex() > follower.Index() {
-						must(t, follower.Entry(e, members(e), nil))
+						must(t, follower.ApplyEntry(e, members(e), nil))
 					}
 				}
 			}

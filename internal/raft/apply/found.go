@@ -25,7 +25,7 @@ func CopyForNew(w io.Writer, r io.Reader, index uint64, state *pb.ConfState, ses
 	}
 	s.sessions.next = max(s.sessions.next, session)
 	for _, g := range s.catalog.groups {
-		g.Founders = foundersOf(state, nil)
+		g.InitialMembers = foundersOf(state, nil)
 	}
 	head := blocks{w: w, buf: []byte{snapshotFormat}}
 	head.add((&Membership{Version: index}).appendTo)

@@ -46,7 +46,7 @@ func TestDirectoryFollowsTheConfiguration(t *testing.T) {
 		{"only two", nil, &pb.ConfState{Voters: []uint64{3, 4}}, "[3 4]"},
 	}
 	for _, step := range steps {
-		if err := s.Entry(l.change(step.changed...), step.state, nil); err != nil {
+		if err := s.ApplyEntry(l.change(step.changed...), step.state, nil); err != nil {
 			t.Fatal(err)
 		}
 		d := s.Membership()
@@ -76,8 +76,8 @@ func TestDirectoryFollowsTheConfiguration(t *testing.T) {
 // A change that raft itself proposes, to leave a joint configuration, has no members.
 func TestChangeWithoutContext(t *testing.T) {
 	s, l := begun(&tape{})
-	must(t, s.Entry(l.next(pb.EntryConfChange, nil), nil, nil))
-	must(t, s.Entry(l.next(pb.EntryConfChangeV2, nil), nil, nil))
+	must(t, s.ApplyEntry(l.next(pb.EntryConfChange, nil), nil, nil))
+	must(t, s.ApplyEntry(l.next(pb.EntryConfChangeV2, nil), nil, nil))
 	if d := s.Membership(); d.Version != 3 || ids(d) != "[1 2 3]" {
 		t.Errorf("membership: %+v", d)
 	}

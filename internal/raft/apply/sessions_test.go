@@ -96,7 +96,7 @@ func TestAnswersOfSessionsAreCopies(t *testing.T) {
 	command := replica.Command{Session: 1, Sequence: 1, Data: []byte("a")}
 	run(t, s, l.entry(replica.Command{System: true, Data: apply.OpenSession()}))
 	for range 3 {
-		must(t, s.Entry(l.entry(command), nil, func(_ int, text []byte, _ error) {
+		must(t, s.ApplyEntry(l.entry(command), nil, func(_ int, text []byte, _ error) {
 			if string(text) != "1:a" {
 				t.Errorf("answer %q", text)
 			}
@@ -307,13 +307,13 @@ func (f *follower) restart(t *testing.T, entries []*pb.Entry) {
 	must(t, f.stage.Restore(f.at, bytes.NewReader(f.snapshot)))
 	for _, e := range entries {
 		if e.GetIndex() > f.at.Index {
-			must(t, f.stage.Entry(e, nil, nil))
+			must(t, f.stage.ApplyEntry(e, nil, nil))
 		}
 	}
 }
 
 func (f *follower) follow(t *testing.T, entries []*pb.Entry) {
-	must(t, f.stage.Entry(entries[len(entries)-1], nil, nil))
+	must(t, f.stage.ApplyEntry(entries[len(entries)-1], nil, nil))
 	if f.IntN(5) == 0 {
 		f.cut(t)
 	}
@@ -392,7 +392,7 @@ func BenchmarkSessionTable(b *testing.B) {
 	const sessions = 10_000
 	s, l := begun(forgetful{&tape{}})
 	enter := func(c replica.Command) {
-		if err := s.Entry(l.entry(c), nil, nil); err != nil {
+		if err := s.ApplyEntry(l.entry(c), nil, nil); err != nil {
 			b.Fatal(err)
 		}
 	}

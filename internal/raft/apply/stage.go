@@ -48,9 +48,9 @@ func (s *Stage) with(at Position) *Stage {
 	return next
 }
 
-// Begin sets the initial state of a group that has applied nothing. The log of a new group begins as if after a snapshot,
+// Init sets the initial state of a group that has applied nothing. The log of a new group begins as if after a snapshot,
 // whose position and members these are.
-func (s *Stage) Begin(at Position, members []Member) {
+func (s *Stage) Init(at Position, members []Member) {
 	*s = *s.with(at)
 	s.membership = (&Membership{}).with(at.Index, at.Members, members)
 }
@@ -87,12 +87,12 @@ func Innermost(machine statemachine.Machine) statemachine.Machine {
 // Membership returns the members as of the last entry applied. The result is immutable.
 func (s *Stage) Membership() *Membership { return s.membership }
 
-// Entry applies the next entry. members is the configuration after an entry that changes it; it is nil for other entries and
+// ApplyEntry applies the next entry. members is the configuration after an entry that changes it; it is nil for other entries and
 // for a refused change. An error means that this replica cannot go on.
 //
 // done, unless nil, is called for each command of the entry in order, with i counting from 0. It gets the answer, which it may
 // keep, or one of the refusals of this package.
-func (s *Stage) Entry(e *pb.Entry, members *pb.ConfState,
+func (s *Stage) ApplyEntry(e *pb.Entry, members *pb.ConfState,
 	done func(i int, answer []byte, refusal error)) error {
 	index := e.GetIndex()
 	if index != s.at.Index+1 {

@@ -99,7 +99,7 @@ func must(t *testing.T, err error) {
 // run applies an entry and returns the answers.
 func run(t *testing.T, s *apply.Stage, e *pb.Entry) (answers []answer) {
 	t.Helper()
-	must(t, s.Entry(e, nil, func(i int, text []byte, refusal error) {
+	must(t, s.ApplyEntry(e, nil, func(i int, text []byte, refusal error) {
 		if i != len(answers) {
 			t.Fatalf("command %d is answered after %d", i, len(answers))
 		}
@@ -112,7 +112,7 @@ var beginning = apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{Voters:
 
 func begun(machine statemachine.Machine) (*apply.Stage, *log) {
 	s := apply.New(machine)
-	s.Begin(beginning, []apply.Member{{ID: 1, Address: "a:1"}, {ID: 2, Address: "b:1"}, {ID: 3}})
+	s.Init(beginning, []apply.Member{{ID: 1, Address: "a:1"}, {ID: 2, Address: "b:1"}, {ID: 3}})
 	return s, &log{index: 1, clock: 1000}
 }
 
@@ -134,7 +134,7 @@ func TestEntryAnswersItsCommandsInOrder(t *testing.T) {
 	if len(got) != 2 || got[0].text != "1:a" || got[1].text != "2:b" {
 		t.Errorf("answers: %v", got)
 	}
-	must(t, s.Entry(l.next(pb.EntryNormal, nil), nil, nil)) // a new leader's own
+	must(t, s.ApplyEntry(l.next(pb.EntryNormal, nil), nil, nil)) // a new leader's own
 	if at := s.Position(); at.Index != 3 || at.Term != 3 || at.Clock != 1000 ||
 		len(at.Members.GetVoters()) != 3 {
 		t.Errorf("position: %+v", at)
@@ -183,13 +183,13 @@ func TestErrorsThatEndTheReplica(t *testing.T) {
 		}, apply.ErrMalformed},
 	} {
 		s, l := begun(test.machine)
-		if err := s.Entry(test.entry(l), beginning.Members, nil); !errors.Is(err, test.want) {
+		if err := s.ApplyEntry(test.entry(l), beginning.Members, nil); !errors.Is(err, test.want) {
 			t.Errorf("%s: %v, want %v", name, err, test.want)
 		}
 	}
 	s, l := begun(&tape{})
 	l.index++
-	if err := s.Entry(l.entry(), nil, nil); err == nil {
+	if err := s.ApplyEntry(l.entry(), nil, nil); err == nil {
 		t.Error("an entry that does not follow was applied")
 	}
 }
@@ -199,7 +199,7 @@ func TestSnapshotHoldsEverything(t *testing.T) {
 	run(t, s, l.entry(replica.Command{System: true, Data: apply.OpenSession()},
 		replica.Command{Session: 1, Sequence: 1, Data: []byte("a")}))
 	change := l.change(apply.Member{ID: 3, Address: "c:2", Incarnation: 7})
-	must(t, s.Entry(change, beginning.Members, nil))
+	must(t, s.ApplyEntry(change, beginning.Members, nil))
 	m := &tape{commands: [][]byte{[]byte("something older")}}
 	again := restored(t, s, m)
 	if at := again.Position(); at != s.Position() {
@@ -242,8 +242,8 @@ func TestOtherFormatsAreNamed(t *testing.T) {
 	s, l := begun(&tape{})
 	data, err := proto.Marshal(&pb.ConfChangeV2{Context: []byte{9}})
 	must(t, err)
-	members := s.Entry(l.next(pb.EntryConfChangeV2, data), beginning.Members, nil)
-	entry := s.Entry(l.next(pb.EntryNormal, append([]byte{9}, make([]byte, 12)...)), nil, nil)
+	members := s.ApplyEntry(l.next(pb.EntryConfChangeV2, data), beginning.Members, nil)
+	entry := s.ApplyEntry(l.next(pb.EntryNormal, append([]byte{9}, make([]byte, 12)...)), nil, nil)
 	snapshot := s.Restore(s.Position(), bytes.NewReader([]byte{9}))
 	for what, err := range map[string]error{"members": members, "entry": entry,
 		"snapshot": snapshot} {
@@ -256,7 +256,7 @@ func TestOtherFormatsAreNamed(t *testing.T) {
 
 func FuzzRestore(f *testing.F) {
 	s, l := begun(&tape{})
-	_ = s.Entry(l.entry(replica.Command{System: true, Data: apply.OpenSession()},
+	_ = s.ApplyEntry(l.entry(replica.Command{System: true, Data: apply.OpenSession()},
 		replica.Command{Session: 1, Sequence: 3, Data: []byte("a")}), nil, nil)
 	var b bytes.Buffer
 	if err := s.Snapshot(&b); err != nil {
@@ -285,7 +285,7 @@ func BenchmarkEntry(b *testing.B) {
 			s, l := begun(nothing{})
 			done := func(int, []byte, error) {}
 			open := l.entry(replica.Command{System: true, Data: apply.OpenSession()})
-			if err := s.Entry(open, nil, done); err != nil {
+			if err := s.ApplyEntry(open, nil, done); err != nil {
 				b.Fatal(err)
 			}
 			commands := make([]replica.Command, perEntry)
@@ -302,7 +302,7 @@ func BenchmarkEntry(b *testing.B) {
 				if n%perEntry != 0 {
 					continue
 				}
-				if err := s.Entry(prepared[n/perEntry%entries], nil, done); err != nil {
+				if err := s.ApplyEntry(prepared[n/perEntry%entries], nil, done); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -113,7 +113,7 @@ type PeerList interface {
 }
 
 // Sweep disconnects the replicas that were removed an election timeout ago, so that messages on their way have arrived. mayRefuse
-// is a result of Node.MayRefuse.
+// is a result of Node.MayReject.
 func (a *Admission) Sweep(peers PeerList, mayRefuse func(peer uint64) bool) {
 	for _, id := range sortedKeys(a.removedAt) {
 		isReplaced := slices.Contains(replicaid.Members(sortedKeys(a.counts)), replicaid.Member(id))
@@ -135,12 +135,12 @@ func (a *Admission) Sweep(peers PeerList, mayRefuse func(peer uint64) bool) {
 // over by then.
 const lostTimeouts = 2
 
-// MayRefuse returns a function that reports whether this node may now refuse the connections of a peer whose removal it has seen.
+// MayReject returns a function that reports whether this node may now refuse the connections of a peer whose removal it has seen.
 //
 // The peer may have been added again in entries that this node lacks, and may be the only node that can win an election or send
 // those entries. It may also lead a group that has yet to add this node. So this node refuses only while its groups have leaders,
 // and never refuses one of those leaders.
-func (n *Node) MayRefuse() func(peer uint64) bool {
+func (n *Node) MayReject() func(peer uint64) bool {
 	var leaders []uint64
 	isLost, hasLeader := false, false
 	n.Process.Each(func(g *Group) {

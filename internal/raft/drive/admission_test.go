@@ -43,7 +43,7 @@ func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
 			}
 		}
 		first.Node.Peers.now.Store(test.ticks)
-		if got := first.Node.MayRefuse()(removed); got != test.want {
+		if got := first.Node.MayReject()(removed); got != test.want {
 			t.Errorf("%s: may refuse: %t, want %t", name, got, test.want)
 		}
 	}

@@ -28,7 +28,7 @@ type Task struct {
 	sweep    bool                // end the reads whose callers have left
 	taken    *takenSnapshot      // the result of taking a snapshot
 	snapshot bool                // take a snapshot now, for a peer
-	waiter   func(uint64, error) // take a snapshot now, and call this: see WantSnapshot
+	waiter   func(uint64, error) // take a snapshot now, and call this: see RequestSnapshot
 	commit   bool                // commit the state on disk
 	drop     bool                // remove the snapshot that was taken for peers
 	shed     *uint64             // see Group.Shed
@@ -38,11 +38,11 @@ type Task struct {
 
 // Stage is the state of a replica, as package apply keeps it.
 type Stage interface {
-	Begin(at apply.Position, members []apply.Member)
+	Init(at apply.Position, members []apply.Member)
 	Restore(at apply.Position, r io.Reader) error
 	Snapshot(w io.Writer) error
 	Freeze() (write func(w io.Writer) error)
-	Entry(e *pb.Entry, members *pb.ConfState, done func(i int, answer []byte, refusal error)) error
+	ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(i int, answer []byte, refusal error)) error
 	Query(query []byte) ([]byte, error)
 	View() (query func([]byte) ([]byte, error)) // of a state on disk
 	IsQuick(query []byte) bool                  // Query may answer in place of View
@@ -104,8 +104,8 @@ func (a *Applier) Applied() uint64 { return a.applied.Load() }
 // Membership returns the members as of the last entry applied.
 func (a *Applier) Membership() *apply.Membership { return a.membership.Load() }
 
-// Begin marks the stage as busy until the next call of Do returns.
-func (a *Applier) Begin() { a.busy.Store(max(1, a.group.Node.Peers.Ticks())) }
+// MarkBusy marks the stage as busy until the next call of Do returns.
+func (a *Applier) MarkBusy() { a.busy.Store(max(1, a.group.Node.Peers.Ticks())) }
 
 // Do performs a task.
 func (a *Applier) Do(t Task) {
@@ -115,7 +115,7 @@ func (a *Applier) Do(t Task) {
 		t.Reads = append(t.Reads, a.parked.take()...)
 	}
 	if a.stopped {
-		a.Refuse(t)
+		a.Reject(t)
 		return
 	}
 	defer func() {
@@ -132,7 +132,7 @@ func (a *Applier) Do(t Task) {
 // Close runs after the last task. It commits a state on disk, and refuses the reads and snapshot waiters that are left.
 func (a *Applier) Close() {
 	a.commitLast()
-	a.Refuse(Task{Reads: a.parked.take()})
+	a.Reject(Task{Reads: a.parked.take()})
 }
 
 // busyTimeouts is for how many election timeouts one task may run before the state machine counts as hung. It allows for a
@@ -140,8 +140,8 @@ func (a *Applier) Close() {
 // back to the same node.
 const busyTimeouts = 5
 
-// Hangs returns for how long the current task has run if that exceeds busyTimeouts, else 0.
-func (a *Applier) Hangs() time.Duration {
+// StalledFor returns for how long the current task has run if that exceeds busyTimeouts, else 0.
+func (a *Applier) StalledFor() time.Duration {
 	ticks, options := a.busyFor(), &a.group.Node.Options
 	if ticks <= int64(busyTimeouts*options.ElectionTicks) {
 		return 0
@@ -173,7 +173,7 @@ func (a *Applier) perform(t *Task) error {
 		g.Do(func(r *replica.Replica) { r.Restored(version) })
 	}
 	if len(t.acks) > 0 || t.appends > 0 {
-		g.Env.Post(Mail{Kind: MailUrgentAck, Messages: t.acks, Appends: t.appends})
+		g.Env.Post(Event{Kind: EventUrgentAck, Messages: t.acks, Appends: t.appends})
 	}
 	if t.restore != nil {
 		g.Snapshots.restoring.Add(-1) // only now, so that later acknowledgements follow that of the snapshot
@@ -217,9 +217,9 @@ func (a *Applier) apply(task *replica.Apply, came clocks.Moment) error {
 	now := g.Node.Clock.Now()
 	g.time.Observe(a.stage.Position().Clock, came) // not now: the entries may have waited in the queue
 	if changes {                                   // raft may propose the next membership change
-		g.Env.Post(Mail{Kind: MailUrgentAck, Messages: task.Done})
+		g.Env.Post(Event{Kind: EventUrgentAck, Messages: task.Done})
 	} else {
-		g.Env.Post(Mail{Kind: MailApplied, Messages: task.Done, Elapsed: now.Elapsed})
+		g.Env.Post(Event{Kind: EventApplied, Messages: task.Done, Elapsed: now.Elapsed})
 	}
 	return nil
 }
@@ -262,7 +262,7 @@ func overtaken(batch *replica.Batch) {
 	}
 	for i, p := range batch.Proposals {
 		batch.Proposals[i] = nil
-		p.(*Call).Finish(Result{}, UnknownFor("a snapshot took the place of the entry"))
+		p.(*Call).Finish(Result{}, UnknownOutcome("a snapshot took the place of the entry"))
 	}
 }
 
@@ -272,7 +272,7 @@ func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.
 		a.batch, a.completed = batch, 0
 		done = a.done
 	}
-	if err := a.stage.Entry(e, members, done); err != nil {
+	if err := a.stage.ApplyEntry(e, members, done); err != nil {
 		return stop.OfError(fmt.Errorf("node: %w", err), e.GetIndex())
 	}
 	if batch != nil && a.completed != len(batch.Proposals) {
@@ -307,7 +307,7 @@ func (a *Applier) publish() {
 // observeCatalog passes the catalog of the first group to the node, which starts and removes the other groups accordingly.
 func (a *Applier) observeCatalog() {
 	if a.group.ID == apply.FirstGroup {
-		a.group.Node.Process.Follow(a.stage.Catalog())
+		a.group.Node.Process.CatalogChanged(a.stage.Catalog())
 	}
 }
 
@@ -363,7 +363,7 @@ func (a *Applier) restore(s *pb.Snapshot) error {
 	}
 	took := time.Duration(clock.Now().Mono - begun)
 	a.group.Log.Info("snapshot restored", "index", index, "took", took)
-	a.group.Env.Emit(Event{Kind: SnapshotRestored, Index: index, Took: took})
+	a.group.Env.Emit(Notification{Kind: SnapshotRestored, Index: index, Took: took})
 	if err := a.adoptSnapshot(index); err != nil {
 		return err
 	}
@@ -378,12 +378,12 @@ func (a *Applier) fail(t *Task, err error) {
 	a.stopped = true
 	a.group.Fail(err)
 	t.Reads = append(t.Reads, a.parked.take()...)
-	a.Refuse(*t)
+	a.Reject(*t)
 }
 
-// Refuse ends the commands and reads of a task that is not performed, and all snapshot waiters. The commands are committed, so
+// Reject ends the commands and reads of a task that is not performed, and all snapshot waiters. The commands are committed, so
 // other nodes apply them: their outcome is unknown here.
-func (a *Applier) Refuse(t Task) {
+func (a *Applier) Reject(t Task) {
 	err := a.group.StopError()
 	if t.waiter != nil {
 		t.waiter(0, err)
@@ -402,7 +402,7 @@ func (a *Applier) Refuse(t Task) {
 			for i, p := range b.Proposals {
 				if p != nil {
 					b.Proposals[i] = nil
-					p.(*Call).Finish(Result{}, UnknownFor(err.Error()))
+					p.(*Call).Finish(Result{}, UnknownOutcome(err.Error()))
 				}
 			}
 		}
@@ -484,7 +484,7 @@ func (a *Applier) read(t *Task) error {
 	}
 	if confirmed {
 		a.group.Node.Process.Yield() // lets the callers send their next reads, which then share a round
-		a.group.Env.Post(Mail{Kind: MailAnswered})
+		a.group.Env.Post(Event{Kind: EventReadsServed})
 	}
 	return nil
 }

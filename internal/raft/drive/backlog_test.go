@@ -21,11 +21,11 @@ func TestAppendsDoNotPileUpBeforeAStalledLog(t *testing.T) {
 			const size = 256 << 10
 			// answered sends an append, and reports whether a response waits for the log.
 			answered := func() bool {
-				f.Post(Mail{Kind: MailMessages, From: 2, Messages: []*pb.Message{{Type: pb.MsgApp.Enum(), From: new(uint64(2)),
+				f.Post(Event{Kind: EventMessages, From: 2, Messages: []*pb.Message{{Type: pb.MsgApp.Enum(), From: new(uint64(2)),
 					To: new(uint64(1)), Term: new(uint64(2)), Index: new(uint64(1)), LogTerm: new(uint64(1)),
 					Entries: []*pb.Entry{{Index: new(uint64(2)), Term: new(uint64(2)), Data: make([]byte, size)}}}}})
 				before, in := len(f.readys), f.inbox.Take()
-				d.Turn(&in)
+				d.Step(&in)
 				for range f.readys[before:] {
 					d.loop.taken()
 				}

@@ -70,7 +70,7 @@ var (
 // log has no room for the next segment: the rest of the current one is reserved for commands that were admitted before, for votes, and
 // for truncation. A follower in that state still forwards commands. A Shortage refuses commands before it comes to that.
 func (g *Group) Check(c *Call, command bool) error {
-	if command && g.Leads() && g.Node.Disk.refusesCommand(c) {
+	if command && g.IsLeader() && g.Node.Disk.refusesCommand(c) {
 		return ErrDiskFull
 	}
 	if g.GroupRemoved.Load() {
@@ -82,14 +82,14 @@ func (g *Group) Check(c *Call, command bool) error {
 	if g.Node.Closing.Load() {
 		return ErrClosed
 	}
-	absence := g.Absence
+	absence := g.ParticipationError
 	if c.batch != nil {
 		absence = g.absenceForPeers
 	}
 	if err := absence(); err != nil {
 		return err
 	}
-	if !g.Begun.Load() {
+	if !g.Started.Load() {
 		return fmt.Errorf("%w: the group is starting", ErrNoLeader)
 	}
 	if n, limit := len(c.Payload), g.Node.CommandBytes; n > limit {
@@ -103,7 +103,7 @@ func (g *Group) Check(c *Call, command bool) error {
 
 // Propose queues an admitted command for the log.
 func (g *Group) Propose(c *Call) {
-	if !g.Env.Post(Mail{Kind: MailCommand, Call: c}) {
+	if !g.Env.Post(Event{Kind: EventCommand, Call: c}) {
 		c.Finish(Result{}, g.StopError())
 	}
 }
@@ -114,7 +114,7 @@ func (g *Group) Read(c *Call) {
 	if c.Level.Local {
 		taken = g.Env.Apply(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
 	} else {
-		taken = g.Env.Post(Mail{Kind: MailRead, Call: c})
+		taken = g.Env.Post(Event{Kind: EventRead, Call: c})
 	}
 	if !taken {
 		c.Finish(Result{}, g.StopError())
@@ -145,8 +145,8 @@ func (c *Call) Finish(r Result, err error) {
 	c.setOutcome(r, err)
 }
 
-// Refuse fails a call that was not admitted.
-func (c *Call) Refuse(err error) { c.setOutcome(Result{}, err) }
+// Reject fails a call that was not admitted.
+func (c *Call) Reject(err error) { c.setOutcome(Result{}, err) }
 
 // setOutcome stores the outcome and notifies the waiter, or the frame of a forwarded call. The call's memory may be
 // reused at once.
@@ -201,7 +201,7 @@ func (c *Call) Abandon(cause error) error {
 		}
 		if c.state.CompareAndSwap(callClaimed, callAbandoned) {
 			c.ReleaseResponse()
-			return UnknownFor(cause.Error())
+			return UnknownOutcome(cause.Error())
 		}
 	}
 }
@@ -231,7 +231,7 @@ func (g *Group) retry(calls []replica.Proposal) {
 	if len(calls) == 0 {
 		return
 	}
-	if !g.Env.Post(Mail{Kind: MailRetry, Calls: calls}) {
+	if !g.Env.Post(Event{Kind: EventRetry, Calls: calls}) {
 		finishAll(calls, g.StopError())
 	}
 }
@@ -284,7 +284,7 @@ func (c *Call) resubmit(err error) bool {
 	}
 	s := c.Session
 	soon := false
-	switch fate, _ := FateOf(err); {
+	switch fate, _ := Classify(err); {
 	case errors.Is(err, ErrUnknown):
 		s.uncertain = true
 	case errors.Is(err, apply.ErrSessionFull) && s.Owner != nil:

@@ -168,7 +168,7 @@ func (r *Rejoin) publishCondition() {
 	}
 	if c.Conflict != "" && n.Condition().Conflict == "" && n.Retirement() == nil {
 		n.Log.Error("cluster ID conflict, rejecting clients", "reason", c.Conflict)
-		n.Process.Emit(Event{Kind: PeerRefused, Detail: c.Conflict})
+		n.Process.Emit(Notification{Kind: PeerRefused, Detail: c.Conflict})
 	}
 	n.condition.Store(c)
 }
@@ -236,7 +236,7 @@ func (n *Node) isConfiguredCluster() bool {
 			lowest = g
 		}
 	})
-	if lowest == nil || !lowest.Begun.Load() {
+	if lowest == nil || !lowest.Started.Load() {
 		return true
 	}
 	d := lowest.Applier.Membership()

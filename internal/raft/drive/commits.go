@@ -208,11 +208,11 @@ func (a *Applier) tendState(t *Task) error {
 
 // commitLast commits after the stage's last task, unless the state may be inconsistent.
 func (a *Applier) commitLast() {
-	if a.group.State == nil || a.stopped || a.partlyRestored || !a.group.Begun.Load() {
+	if a.group.State == nil || a.stopped || a.partlyRestored || !a.group.Started.Load() {
 		return
 	}
 	if err := a.commitState(); err != nil {
-		a.group.Log.Error("the state was not committed: the next start applies the log again", "err", err)
+		a.group.Log.Error("the state was not committed: the next start applies the log again", "error", err)
 	}
 }
 
@@ -249,7 +249,7 @@ func (a *Applier) dropSnapshot() {
 	a.trimTo(a.commits.tail)
 	g.Env.InBackground(func() {
 		if err := s.Store.RemoveBefore(index + 1); err != nil {
-			g.Log.Warn("snapshot not removed", "index", index, "err", err)
+			g.Log.Warn("snapshot not removed", "index", index, "error", err)
 		}
 	})
 }

@@ -43,10 +43,10 @@ func newCounted(t *testing.T, members []uint64, entries uint64) (*Driver, *count
 		t.Fatal(err)
 	}
 	s := &countedStage{Stage: d.Applier.stage, index: 1}
-	d.Applier.stage.Begin(apply.Position{Index: 1, Term: 1, Members: update.Mark.ConfState}, nil)
+	d.Applier.stage.Init(apply.Position{Index: 1, Term: 1, Members: update.Mark.ConfState}, nil)
 	d.Applier.membership.Store(d.Applier.stage.Membership())
 	d.Applier.stage, d.State = s, s
-	d.Begun.Store(true)
+	d.Started.Store(true)
 	d.compactable.Store(entries) // raft hears at once of what is applied
 	return d, s
 }
@@ -168,8 +168,8 @@ type readingStage struct {
 func (s readingStage) Index() uint64                 { return s.Stage.Index() }
 func (s readingStage) Membership() *apply.Membership { return s.Stage.Membership() }
 
-func (s readingStage) Entry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
-	err := s.Stage.Entry(e, members, done)
+func (s readingStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
+	err := s.Stage.ApplyEntry(e, members, done)
 	s.pending = commitCommands
 	s.meanwhile(e.GetIndex())
 	return err
@@ -196,7 +196,7 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 		t.Fatal(asks, err)
 	}
 	in := f.inbox.Take()
-	d.Turn(&in)
+	d.Step(&in)
 	for _, task := range f.tasks {
 		d.Applier.Do(task)
 	}
@@ -204,7 +204,7 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 		t.Fatalf("the group has stopped: %s", *why)
 	}
 	in = f.inbox.Take()
-	d.Turn(&in)
+	d.Step(&in)
 	d.truncate(last - 5)
 	if first := d.Wal().FirstIndex(); first != last-4 {
 		t.Errorf("the log begins at index %d when raft knows what is applied, want %d", first, last-4)

@@ -7,9 +7,9 @@ import (
 
 // Disk is what a node knows of the disk under its log.
 type Disk struct {
-	// Hangs says that a sync has not returned within Options.SyncTimeout. Such a sync reports no error, so without this flag a
+	// Stalled says that a sync has not returned within Options.SyncTimeout. Such a sync reports no error, so without this flag a
 	// leader would keep sending heartbeats while no write can complete.
-	Hangs atomic.Bool
+	Stalled atomic.Bool
 	// full says that the disk has no room for the next segment of the log. It is updated once a tick, not for every command:
 	// the rest of the current segment has room for that long.
 	full    atomic.Bool
@@ -26,8 +26,8 @@ type Disk struct {
 	slowUntil        int64 // the tick at which slowest is forgotten; only the first event loop uses it
 }
 
-// Refuses reports whether the leaders on this node refuse commands, or the large ones, for lack of space.
-func (d *Disk) Refuses() bool { return d.logIsFull() || d.Shortage() >= OnlySmall }
+// RejectsWrites reports whether the leaders on this node refuse commands, or the large ones, for lack of space.
+func (d *Disk) RejectsWrites() bool { return d.logIsFull() || d.Shortage() >= OnlySmall }
 
 func (d *Disk) logIsFull() bool { return d.full.Load() || d.stopped.Load() }
 
@@ -58,26 +58,26 @@ func (d *Disk) noteSync(syncing, now, memory int64) {
 func (n *Node) watchDisk(full bool, syncing time.Duration) {
 	d := &n.Disk
 	d.full.Store(full)
-	if refused := d.Refuses(); refused != d.refused {
+	if refused := d.RejectsWrites(); refused != d.refused {
 		d.refused = refused
 		if refused {
 			n.Log.Error("disk full: new commands are refused until there is room")
-			n.Process.Emit(Event{Kind: DiskFull})
-			n.wake((*Group).Leads, n.ID())
+			n.Process.Emit(Notification{Kind: DiskFull})
+			n.wake((*Group).IsLeader, n.ID())
 		} else {
 			n.Log.Info("disk has room again")
-			n.Process.Emit(Event{Kind: DiskRoom})
+			n.Process.Emit(Notification{Kind: DiskSpaceRecovered})
 		}
 	}
 	d.noteSync(int64(syncing), n.Peers.Ticks(), n.patience())
 	hangs := syncing > n.SyncTimeout
-	switch was := d.Hangs.Swap(hangs); {
+	switch was := d.Stalled.Swap(hangs); {
 	case hangs && !was:
 		n.Log.Error("the disk hangs: a sync of the log does not return", "for", syncing, "limit", n.SyncTimeout)
-		n.Process.Emit(Event{Kind: DiskHung, Took: syncing})
-		n.wake((*Group).Leads, n.ID())
+		n.Process.Emit(Notification{Kind: DiskHung, Took: syncing})
+		n.wake((*Group).IsLeader, n.ID())
 	case !hangs && was:
 		n.Log.Info("the disk answers again")
-		n.Process.Emit(Event{Kind: DiskReturned})
+		n.Process.Emit(Notification{Kind: DiskResumed})
 	}
 }

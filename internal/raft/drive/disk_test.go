@@ -23,10 +23,10 @@ func TestDiskIsToldOnce(t *testing.T) {
 		{name: "a sync takes a while", syncing: 5 * time.Millisecond},
 		{name: "too long", syncing: 11 * time.Millisecond, want: []string{DiskHung}},
 		{name: "and longer", syncing: time.Second},
-		{name: "it returns", want: []string{DiskReturned}},
+		{name: "it returns", want: []string{DiskResumed}},
 		{name: "the log has no room for a segment", full: true, want: []string{DiskFull}},
 		{name: "an append waits for room", stopped: true},
-		{name: "there is some", want: []string{DiskRoom}},
+		{name: "there is some", want: []string{DiskSpaceRecovered}},
 		{name: "all is well again"},
 	} {
 		d.Node.SetStopped(step.stopped)

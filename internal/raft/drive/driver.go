@@ -51,8 +51,8 @@ func NewDriver(g *Group, l *Loop) *Driver {
 // Core returns the core of the group, which belongs to the event loop; nil before the group has begun.
 func (d *Driver) Core() *replica.Replica { return d.core }
 
-// Turn feeds the input to the core, and hands the resulting effects to the other stages.
-func (d *Driver) Turn(in *Input) {
+// Step feeds the input to the core, and hands the resulting effects to the other stages.
+func (d *Driver) Step(in *Input) {
 	if in.start != nil {
 		d.core = in.start
 		d.markBegun()
@@ -109,13 +109,13 @@ func (d *Driver) acknowledge(in *Input) {
 		d.core.Applied(in.applied)
 	}
 	if in.answered {
-		d.core.Answered()
+		d.core.ReadsServed()
 	}
 }
 
 // drainEffects hands the core's effects to the stages for as long as there are any and the Ready channel has room.
 func (d *Driver) drainEffects() {
-	d.core.Busy(d.loop.busy)
+	d.core.SetBusy(d.loop.busy)
 	for d.core.HasReady() && d.Failure() == nil {
 		if !d.loop.room() {
 			d.starve()
@@ -195,7 +195,7 @@ func (d *Driver) expect(w replica.Waits) {
 
 // noteTime records the timestamp that this leader has given to new entries, if the last of them has commands.
 func (d *Driver) noteTime(a *replica.Append, clock int64, at clocks.Moment) {
-	if a == nil || len(a.Entries) == 0 || !d.Leads() {
+	if a == nil || len(a.Entries) == 0 || !d.IsLeader() {
 		return
 	}
 	if e := a.Entries[len(a.Entries)-1]; e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 {
@@ -213,7 +213,7 @@ func (d *Driver) tick(diskHung bool) {
 		return
 	}
 	defer d.recover()
-	leads := d.Leads()
+	leads := d.IsLeader()
 	if leads {
 		d.handOver(diskHung)
 	}
@@ -221,7 +221,7 @@ func (d *Driver) tick(diskHung bool) {
 	case d.NodeRemoved() && !d.onlyRefused():
 		d.core.TickRemoved()
 	case diskHung && !leads || d.skipsElection() || d.awaitsVotes():
-		d.core.TickHung()
+		d.core.TickStalled()
 	default:
 		d.core.Tick()
 	}
@@ -300,7 +300,7 @@ func (d *Driver) observeLeader(s *replica.Status) {
 	}
 	if before != s.Leader || s.Leader == d.Node.ID() {
 		d.Log.Info("leader changed", "leader", s.Leader, "term", s.Term, "role", RoleName(s.Role))
-		d.Env.Emit(Event{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
+		d.Env.Emit(Notification{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
 	}
 	if s.Leader != raft.None {
 		d.removal.Store(nil) // another node counts this one as a member
@@ -365,7 +365,7 @@ func (d *Driver) handleStepError(r received, err error) {
 		level = slog.LevelWarn
 	}
 	d.dropped = err
-	d.Log.Log(context.Background(), level, "message dropped", "from", r.from, "err", err)
+	d.Log.Log(context.Background(), level, "message dropped", "from", r.from, "error", err)
 }
 
 // recover is deferred by the driver's entry points, so that a panic on the event loop stops only this group.

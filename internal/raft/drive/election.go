@@ -22,7 +22,7 @@ func (g *Group) Leaderless() bool {
 // LeaderIsOverdue reports whether the group has had no leader on this node for longer than a usual election takes: an election
 // timeout, or two after the start of the group.
 func (g *Group) LeaderIsOverdue() bool {
-	if g.Leader.Load() != raft.None || !g.Begun.Load() {
+	if g.Leader.Load() != raft.None || !g.Started.Load() {
 		return false
 	}
 	now, timeout := g.Node.Peers.Ticks(), int64(g.Node.ElectionTicks)
@@ -31,7 +31,7 @@ func (g *Group) LeaderIsOverdue() bool {
 
 // hearsMajority reports whether the voters that were heard within the last election timeout can elect a leader.
 func (g *Group) hearsMajority(members *pb.ConfState) bool {
-	return IsMajority(members, func(id uint64) bool { return id == g.Node.ID() || g.Node.Peers.Alive(id) })
+	return IsQuorum(members, func(id uint64) bool { return id == g.Node.ID() || g.Node.Peers.Alive(id) })
 }
 
 // electionSyncs is how many syncs an election may take. The candidate stores its vote before it asks, and a voter before it
@@ -58,5 +58,5 @@ func (d *Driver) awaitsVotes() bool {
 		}
 		return n.Peers.syncsWithin(id, limit)
 	}
-	return !IsMajority(members, hadTime) && d.hearsMajority(members)
+	return !IsQuorum(members, hadTime) && d.hearsMajority(members)
 }

@@ -14,7 +14,7 @@ func (d *Driver) finishLost(lost replica.Lost) {
 		c := p.(*Call)
 		switch {
 		case lost.Unknown:
-			c.Finish(Result{}, UnknownFor(lost.Err.Error()))
+			c.Finish(Result{}, UnknownOutcome(lost.Err.Error()))
 		case lost.Err == replica.ErrWithdrawn:
 			c.Finish(Result{}, ErrNoLeader)
 		case lost.Err == replica.ErrOverwritten && c.Retry:
@@ -34,7 +34,7 @@ func (d *Driver) endHeld() {
 	err := fmt.Errorf("%w: group %d", ErrRemoved, d.ID)
 	queued, placed := d.core.Pending()
 	finishAll(queued, err)
-	finishAll(placed, UnknownFor(err.Error()))
+	finishAll(placed, UnknownOutcome(err.Error()))
 	for _, r := range d.core.PendingReads() {
 		finishRead(r, err)
 	}
@@ -60,7 +60,7 @@ func (d *Driver) refuse(in *Input) {
 		}
 		queued, placed := d.core.Pending()
 		finishAll(queued, err)
-		finishAll(placed, UnknownFor(err.Error()))
+		finishAll(placed, UnknownOutcome(err.Error()))
 		reads = append(reads, d.core.PendingReads()...)
 		d.failChanges(d.core.PendingChanges())
 	}
@@ -102,6 +102,6 @@ func (d *Driver) leave(ended func()) {
 	d.Close()
 	d.loop.dropAwake(d)
 	d.core = nil
-	d.loop.put(Ready{Driver: d, Last: d.onLeft})
+	d.loop.put(Ready{Driver: d, OnFinal: d.onLeft})
 	d.onLeft = nil
 }

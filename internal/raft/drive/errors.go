@@ -36,11 +36,11 @@ var (
 
 // Errors of requests between nodes that users do not see, because the node repeats the request.
 var (
-	ErrNotLeader     = errors.New("node: not the leader")
-	ErrTransferFirst = errors.New("node: the leader must hand over first")
-	ErrNewVoters     = errors.New("node: the new voters do not answer")
-	ErrBusy          = errors.New("node: too many requests at once")
-	ErrNotHere       = errors.New("node: the group does not run there")
+	ErrNotLeader       = errors.New("node: not the leader")
+	ErrTransferFirst   = errors.New("node: the leader must hand over first")
+	ErrNewVoters       = errors.New("node: the new voters do not answer")
+	ErrBusy            = errors.New("node: too many requests at once")
+	ErrGroupNotRunning = errors.New("node: the group does not run there")
 )
 
 // OnlyVoterError explains why a node does not start: its log is damaged, and no other node can repair it. It names
@@ -83,8 +83,8 @@ const (
 	AskLeader
 )
 
-// Fate is what an error means for the command that it ends.
-type Fate struct {
+// ErrorClass is what an error means for the command that it ends.
+type ErrorClass struct {
 	Outcome   Outcome
 	RetrySafe bool // the same bytes can be sent again, without being applied twice
 	Ask       Ask
@@ -104,62 +104,62 @@ var errorTable = []struct {
 	err   error
 	reply byte
 	name  string
-	Fate
+	ErrorClass
 }{
-	{ErrUnknown, replyUnknown, "unknown", Fate{Unknown, false, AskNobody}},
-	{ErrNoLeader, 8, "", Fate{NotApplied, true, AskAnyone}},
-	{ErrBehind, 0, "", Fate{NotApplied, true, AskAnyone}},
-	{ErrOverloaded, 3, "", Fate{NotApplied, true, AskAnyone}},
-	{ErrWithdrawn, 0, "", Fate{NotApplied, true, AskAnyone}},
-	{ErrDiskFull, 5, "", Fate{NotApplied, true, AskAnyone}},
-	{ErrMemoryFull, 5, "", Fate{NotApplied, true, AskAnyone}}, // a new code would be unknown to earlier releases: see leaderError
-	{ErrTooLarge, 4, "", Fate{NotApplied, true, AskNobody}},
-	{ErrClosed, 6, "closed", Fate{NotApplied, true, AskAnother}},
-	{ErrGroupFailed, 7, "group failed", Fate{NotApplied, true, AskAnother}},
-	{ErrQueryPanic, 0, "", Fate{NotApplied, true, AskNobody}},
-	{apply.ErrGroupRemoved, 9, "", Fate{NotApplied, true, AskNobody}},
-	{ErrNotAdded, replyNotLeader, "", Fate{NotApplied, true, AskAnother}},
-	{ErrRemoved, replyNotLeader, "", Fate{NotApplied, true, AskAnother}},
-	{ErrRefused, replyNotLeader, "", Fate{NotApplied, true, AskAnother}},
-	{ErrNewDisk, replyNotLeader, "", Fate{NotApplied, true, AskAnother}},
-	{ErrConflict, 0, "conflict", Fate{NotApplied, true, AskNobody}},
-	{ErrChangePending, 0, "pending", Fate{NotApplied, true, AskAnyone}},
-	{ErrNoQuorum, 0, "no quorum", Fate{NotApplied, true, AskAnyone}},
-	{ErrInvalidChange, 0, "invalid", Fate{NotApplied, true, AskNobody}},
-	{ErrTransferFailed, 0, "transfer failed", Fate{NotApplied, true, AskAnyone}},
-	{apply.ErrGroupExists, 0, "", Fate{NotApplied, true, AskNobody}},
-	{apply.ErrNoGroup, 0, "", Fate{NotApplied, true, AskNobody}},
-	{apply.ErrGroupID, 0, "", Fate{NotApplied, true, AskNobody}},
-	{apply.ErrTooManyGroups, 0, "", Fate{NotApplied, true, AskNobody}},
-	{apply.ErrSessionExpired, 10, "", Fate{NotApplied, false, AskNobody}},
-	{apply.ErrSequenceTooOld, 11, "", Fate{Unknown, false, AskNobody}},
-	{apply.ErrSessionFull, 12, "", Fate{NotApplied, true, AskAnyone}},
-	{ErrTransferFirst, 0, "transfer first", Fate{Unknown, false, AskNobody}},
-	{ErrNotLeader, 0, "not leader", Fate{Unknown, false, AskNobody}},
-	{ErrNewVoters, 0, "new voters", Fate{Unknown, false, AskNobody}},
-	{ErrBusy, 0, "busy", Fate{Unknown, false, AskNobody}},
-	{ErrNotHere, 0, "no group", Fate{Unknown, false, AskNobody}},
+	{ErrUnknown, replyUnknown, "unknown", ErrorClass{Unknown, false, AskNobody}},
+	{ErrNoLeader, 8, "", ErrorClass{NotApplied, true, AskAnyone}},
+	{ErrBehind, 0, "", ErrorClass{NotApplied, true, AskAnyone}},
+	{ErrOverloaded, 3, "", ErrorClass{NotApplied, true, AskAnyone}},
+	{ErrWithdrawn, 0, "", ErrorClass{NotApplied, true, AskAnyone}},
+	{ErrDiskFull, 5, "", ErrorClass{NotApplied, true, AskAnyone}},
+	{ErrMemoryFull, 5, "", ErrorClass{NotApplied, true, AskAnyone}}, // a new code would be unknown to earlier releases: see leaderError
+	{ErrTooLarge, 4, "", ErrorClass{NotApplied, true, AskNobody}},
+	{ErrClosed, 6, "closed", ErrorClass{NotApplied, true, AskAnother}},
+	{ErrGroupFailed, 7, "group failed", ErrorClass{NotApplied, true, AskAnother}},
+	{ErrQueryPanic, 0, "", ErrorClass{NotApplied, true, AskNobody}},
+	{apply.ErrGroupRemoved, 9, "", ErrorClass{NotApplied, true, AskNobody}},
+	{ErrNotAdded, replyNotLeader, "", ErrorClass{NotApplied, true, AskAnother}},
+	{ErrRemoved, replyNotLeader, "", ErrorClass{NotApplied, true, AskAnother}},
+	{ErrRefused, replyNotLeader, "", ErrorClass{NotApplied, true, AskAnother}},
+	{ErrNewDisk, replyNotLeader, "", ErrorClass{NotApplied, true, AskAnother}},
+	{ErrConflict, 0, "conflict", ErrorClass{NotApplied, true, AskNobody}},
+	{ErrChangePending, 0, "pending", ErrorClass{NotApplied, true, AskAnyone}},
+	{ErrNoQuorum, 0, "no quorum", ErrorClass{NotApplied, true, AskAnyone}},
+	{ErrInvalidChange, 0, "invalid", ErrorClass{NotApplied, true, AskNobody}},
+	{ErrTransferFailed, 0, "transfer failed", ErrorClass{NotApplied, true, AskAnyone}},
+	{apply.ErrGroupExists, 0, "", ErrorClass{NotApplied, true, AskNobody}},
+	{apply.ErrNoGroup, 0, "", ErrorClass{NotApplied, true, AskNobody}},
+	{apply.ErrGroupID, 0, "", ErrorClass{NotApplied, true, AskNobody}},
+	{apply.ErrTooManyGroups, 0, "", ErrorClass{NotApplied, true, AskNobody}},
+	{apply.ErrSessionExpired, 10, "", ErrorClass{NotApplied, false, AskNobody}},
+	{apply.ErrSequenceTooOld, 11, "", ErrorClass{Unknown, false, AskNobody}},
+	{apply.ErrSessionFull, 12, "", ErrorClass{NotApplied, true, AskAnyone}},
+	{ErrTransferFirst, 0, "transfer first", ErrorClass{Unknown, false, AskNobody}},
+	{ErrNotLeader, 0, "not leader", ErrorClass{Unknown, false, AskNobody}},
+	{ErrNewVoters, 0, "new voters", ErrorClass{Unknown, false, AskNobody}},
+	{ErrBusy, 0, "busy", ErrorClass{Unknown, false, AskNobody}},
+	{ErrGroupNotRunning, 0, "no group", ErrorClass{Unknown, false, AskNobody}},
 }
 
-// FateOf returns what an error means for its command, and the leader if the error names one. nil means Applied; an
+// Classify returns what an error means for its command, and the leader if the error names one. nil means Applied; an
 // error that is not in the table means Unknown.
-func FateOf(err error) (f Fate, leader uint64) {
+func Classify(err error) (f ErrorClass, leader uint64) {
 	if err == nil {
-		return Fate{Outcome: Applied}, 0
+		return ErrorClass{Outcome: Applied}, 0
 	}
 	for _, v := range errorTable {
 		if errors.Is(err, v.err) {
-			return v.Fate, 0
+			return v.ErrorClass, 0
 		}
 	}
 	e, ok := errors.AsType[*NotLeaderError](err)
 	switch {
 	case ok && e.Leader == 0:
-		return Fate{NotApplied, true, AskAnyone}, 0
+		return ErrorClass{NotApplied, true, AskAnyone}, 0
 	case ok:
-		return Fate{NotApplied, true, AskLeader}, e.Leader
+		return ErrorClass{NotApplied, true, AskLeader}, e.Leader
 	}
-	return Fate{Outcome: Unknown}, 0
+	return ErrorClass{Outcome: Unknown}, 0
 }
 
 // ErrorName returns the name of an error in an answer to a control request.
@@ -229,8 +229,8 @@ func leaderless(reply byte) bool {
 	return false
 }
 
-// UnknownFor returns an ErrUnknown with the reason why the outcome is not known.
-func UnknownFor(why string) error { return fmt.Errorf("%w: %s", ErrUnknown, why) }
+// UnknownOutcome returns an ErrUnknown with the reason why the outcome is not known.
+func UnknownOutcome(why string) error { return fmt.Errorf("%w: %s", ErrUnknown, why) }
 
 // FromCore wraps an error of package replica in the matching error of this package.
 func FromCore(err error) error {

@@ -46,7 +46,7 @@ type fake struct {
 
 type told struct {
 	to uint64
-	PermitNote
+	PermitMessage
 }
 
 var (
@@ -64,7 +64,7 @@ func newFake(t *testing.T, first ...uint64) (*fake, *Driver) {
 		Forwards: NewRequests[SentBatch](0), Clock: clocks.New(func() clocks.Reading { return clocks.Reading{} }),
 		Options: Options{ClusterName: "test", Member: 1, Tick: time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1,
 			SyncTimeout: 10 * time.Millisecond, CommandBytes: 1 << 10, EntryBytes: 1 << 10, InflightBytes: 1 << 20,
-			SnapshotEntries: 1 << 20, SnapshotBytes: 1 << 30, NamesOthers: len(first) > 1}}
+			SnapshotEntries: 1 << 20, SnapshotBytes: 1 << 30, HasConfiguredPeers: len(first) > 1}}
 	setLog(n, f.openLog())
 	return f, f.start(n, first...)
 }
@@ -86,7 +86,7 @@ func logOptions(disk vfs.FS, id uint64) wal.Options {
 
 // start makes a driver of group 1, as each start of the node does.
 func (f *fake) start(n *Node, first ...uint64) *Driver {
-	g := &Group{ID: 1, Node: n, Log: n.Log, Env: f, First: first}
+	g := &Group{ID: 1, Node: n, Log: n.Log, Env: f, InitialMembers: first}
 	g.wal.Store(n.Wal().Group(1))
 	g.Snapshots.Store = noSnapshots{}
 	g.Applier = NewApplier(g, apply.New(silent{}))
@@ -95,7 +95,7 @@ func (f *fake) start(n *Node, first ...uint64) *Driver {
 	return NewDriver(g, NewLoop(n, 8, f))
 }
 
-func (f *fake) Post(m Mail) bool {
+func (f *fake) Post(m Event) bool {
 	taken, due := f.inbox.Add(&m, f.group.Settled.Load())
 	if due {
 		f.turns++
@@ -118,7 +118,7 @@ func (f *fake) Apply(t Task) bool                             { f.tasks = append
 func (f *fake) SendSnapshot(uint64, *pb.Message, func(error)) {}
 func (f *fake) Reserve(*Call) error                           { return nil }
 func (f *fake) Release(*Call)                                 {}
-func (f *fake) SendPermitNote(to uint64, n PermitNote)        { f.notes = append(f.notes, told{to, n}) }
+func (f *fake) SendPermitNote(to uint64, n PermitMessage)     { f.notes = append(f.notes, told{to, n}) }
 func (f *fake) FollowMembers(*apply.Membership, bool)         {}
 func (f *fake) Started()                                      {}
 func (f *fake) Answered()                                     {}
@@ -126,10 +126,10 @@ func (f *fake) CaughtUp()                                     {}
 func (f *fake) Query(read func())                             { read() }
 func (f *fake) InBackground(work func())                      { work() }
 func (f *fake) Stopped()                                      {}
-func (f *fake) Emit(e Event)                                  { f.events = append(f.events, e.Kind) }
-func (f *fake) Upkeep(work func())                            { work() }
-func (f *fake) Later(func())                                  {}
-func (f *fake) OnLog(work func() error) error                 { return work() }
+func (f *fake) Emit(e Notification)                           { f.events = append(f.events, e.Kind) }
+func (f *fake) Maintain(work func())                          { work() }
+func (f *fake) MaintainNextTick(func())                       {}
+func (f *fake) RunOnLogWriter(work func() error) error        { return work() }
 
 func (f *fake) Fail(err error) {
 	if !f.fails {
@@ -154,9 +154,9 @@ func (f *fake) Append(u wal.Update) error {
 
 func (f *fake) Read(work func())                                          { work() }
 func (f *fake) Random() uint64                                            { return 1 }
-func (f *fake) Refusal() string                                           { return "" }
+func (f *fake) Rejection() string                                         { return "" }
 func (f *fake) SetIdentity(transport.Identity)                            {}
-func (f *fake) Follow(*apply.Catalog)                                     {}
+func (f *fake) CatalogChanged(*apply.Catalog)                             {}
 func (f *fake) Members() []uint64                                         { return f.peers }
 func (f *fake) Yield()                                                    {}
 func (f *fake) Persist(r Ready)                                           { f.readys = append(f.readys, r) }

@@ -43,8 +43,8 @@ type Forwards interface {
 // forward asks the leader to propose commands. While the leader misses its beats the commands wait here, because
 // commands sent to a dead leader would have an unknown outcome.
 func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
-	if d.Node.Lags(leader) {
-		d.core.Return(proposals)
+	if d.Node.MissedHeartbeats(leader) {
+		d.core.Requeue(proposals)
 		return
 	}
 	calls := make([]*Call, 0, len(proposals))
@@ -60,7 +60,7 @@ func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 		c.Unclaim()
 		unsent = append(unsent, c)
 	}
-	d.core.Return(unsent)
+	d.core.Requeue(unsent)
 }
 
 // sendCalls claims calls and sends them, in frames of about EntryBytes. It returns the calls that were certainly not
@@ -126,11 +126,11 @@ type receivedBatch struct {
 	unfinished atomic.Int64
 }
 
-// HearForward handles a frame of commands from a peer; g is nil if the group does not run here.
+// HandleForward handles a frame of commands from a peer; g is nil if the group does not run here.
 //
 // Forwarded commands have a budget of their own, as large as that of this node's commands. They cannot wait for room,
 // so in a shared budget the local callers, which can wait, would starve them.
-func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, payload []byte) error {
+func (n *Node) HandleForward(g *Group, group, from uint64, kind transport.Kind, payload []byte) error {
 	batch, err := n.readFrame(g, group, from, kind, payload)
 	if err != nil {
 		return err
@@ -141,7 +141,7 @@ func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, pa
 			proposals = append(proposals, c)
 		}
 	}
-	if len(proposals) > 0 && !g.Env.Post(Mail{Kind: MailCommands, Calls: proposals}) {
+	if len(proposals) > 0 && !g.Env.Post(Event{Kind: EventCommands, Calls: proposals}) {
 		finishAll(proposals, g.StopError())
 	}
 	return nil
@@ -149,8 +149,8 @@ func (n *Node) HearForward(g *Group, group, from uint64, kind transport.Kind, pa
 
 // admit admits a call of the frame, or refuses it. Only a leader accepts reads, and no node accepts a [KindPass].
 func (f *receivedBatch) admit(g *Group, c *Call) bool {
-	if g == nil || f.kind == KindPass || f.kind == KindQuery && !g.Leads() {
-		c.Refuse(&NotLeaderError{})
+	if g == nil || f.kind == KindPass || f.kind == KindQuery && !g.IsLeader() {
+		c.Reject(&NotLeaderError{})
 		return false
 	}
 	err := g.Check(c, f.kind != KindQuery)
@@ -158,7 +158,7 @@ func (f *receivedBatch) admit(g *Group, c *Call) bool {
 		err = g.Env.Reserve(c)
 	}
 	if err != nil {
-		c.Refuse(err)
+		c.Reject(err)
 		return false
 	}
 	return true
@@ -213,7 +213,7 @@ func (f *receivedBatch) replyIfLast() {
 	}
 	// The answers may be too large for a frame, or for the room in the queue. Send those that fit, and report the others as
 	// unknown. If that fails too, the forwarding node times out.
-	f.node.Log.Warn("reply not sent", "to", f.from, "group", f.group, "bytes", len(payload), "err", err)
+	f.node.Log.Warn("reply not sent", "to", f.from, "group", f.group, "bytes", len(payload), "error", err)
 	for _, room := range [...]int{replyBytesMax, inflight.SmallBytes * len(f.calls)} {
 		payload = f.encode(func(c *Call) (byte, []byte) {
 			reply, body := encodeOutcome(c)
@@ -263,8 +263,8 @@ func (f *receivedBatch) encode(end func(*Call) (reply byte, body []byte)) []byte
 	return payload
 }
 
-// HearReply finishes or retries forwarded calls according to the reply.
-func (n *Node) HearReply(from uint64, payload []byte) error {
+// HandleReply finishes or retries forwarded calls according to the reply.
+func (n *Node) HandleReply(from uint64, payload []byte) error {
 	d := codec.NewReader(payload)
 	id, count := d.U64(), d.Uvarint()
 	f, ok := n.Forwards.Take(id, func(f SentBatch) bool { return f.to == from })
@@ -281,7 +281,7 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 		elsewhere := leaderless(reply) || repliedError(reply) == ErrOverloaded
 		switch {
 		case d.Failed():
-			c.Finish(Result{}, UnknownFor("the leader's reply is malformed"))
+			c.Finish(Result{}, UnknownOutcome("the leader's reply is malformed"))
 		case reply == replyApplied:
 			if len(payload) > sharedBytesMax && count > 1 {
 				body = bytes.Clone(body)
@@ -297,7 +297,7 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 		case repliedError(reply) != nil:
 			c.Finish(Result{}, leaderError(reply, string(body)))
 		default:
-			c.Finish(Result{}, UnknownFor(fmt.Sprintf("the leader answered with code %d", reply)))
+			c.Finish(Result{}, UnknownOutcome(fmt.Sprintf("the leader answered with code %d", reply)))
 		}
 	}
 	if len(reads) > 0 {
@@ -311,8 +311,8 @@ func (n *Node) HearReply(from uint64, payload []byte) error {
 	return nil
 }
 
-// LoseForwards fails the calls that were forwarded to a peer whose connection broke. They may or may not have arrived.
-func (n *Node) LoseForwards(peer uint64) {
+// FailForwards fails the calls that were forwarded to a peer whose connection broke. They may or may not have arrived.
+func (n *Node) FailForwards(peer uint64) {
 	n.failForwards(func(f SentBatch) bool { return f.to == peer }, "the connection to the leader broke")
 }
 
@@ -341,7 +341,7 @@ func (n *Node) expireForwards() {
 		if leader == raft.None || leader == f.to || toNewer {
 			return n.Peers.silence(f.to) >= 2*timeout
 		}
-		return n.Lags(f.to) || since >= patience
+		return n.MissedHeartbeats(f.to) || since >= patience
 	}, "there was no reply in time")
 }
 
@@ -358,7 +358,7 @@ func (n *Node) failForwards(end func(SentBatch) bool, why string) {
 			continue
 		}
 		for _, c := range f.calls {
-			c.Finish(Result{}, UnknownFor(why))
+			c.Finish(Result{}, UnknownOutcome(why))
 		}
 	}
 }

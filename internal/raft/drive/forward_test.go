@@ -14,7 +14,7 @@ func TestReplyOfANodeThatIsNoMember(t *testing.T) {
 			t.Errorf("%v is told as outcome %d", class, reply)
 		}
 	}
-	if reply := replyOf(UnknownFor(ErrRemoved.Error())); reply != replyUnknown {
+	if reply := replyOf(UnknownOutcome(ErrRemoved.Error())); reply != replyUnknown {
 		t.Errorf("unknown is told as outcome %d", reply)
 	}
 }
@@ -103,7 +103,7 @@ func TestCommandsEndWhileTheyAreForwarded(t *testing.T) {
 	e := &ended{}
 	c := &Call{Group: d.Group, Payload: []byte("command"), Waiter: e}
 	f.onSend = func() {
-		d.Node.LoseForwards(2)
+		d.Node.FailForwards(2)
 		c.Payload = nil
 	}
 	if unsent := d.sendCalls(2, KindForward, []*Call{c}); len(unsent) != 0 {

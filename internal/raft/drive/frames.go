@@ -11,18 +11,18 @@ import (
 // The kinds of frames that this package sends and receives. The numbers are part of the peer protocol; package node
 // uses 7 and 8.
 const (
-	KindForward     transport.Kind = 1
-	KindReply       transport.Kind = 2
-	KindFetch       transport.Kind = 3
-	KindEntries     transport.Kind = 4
-	KindAskTerm     transport.Kind = 5
-	KindTerm        transport.Kind = 6
-	KindQuiesce     transport.Kind = 9
-	KindWake        transport.Kind = 10
-	KindBeat        transport.Kind = 11
-	KindAskSnapshot transport.Kind = 12
-	KindPass        transport.Kind = 13 // commands to pass on to the leader: earlier releases send it, and are refused
-	KindQuery       transport.Kind = 14
+	KindForward         transport.Kind = 1
+	KindReply           transport.Kind = 2
+	KindFetch           transport.Kind = 3
+	KindEntries         transport.Kind = 4
+	KindTermRequest     transport.Kind = 5
+	KindTerm            transport.Kind = 6
+	KindQuiesce         transport.Kind = 9
+	KindWake            transport.Kind = 10
+	KindHeartbeat       transport.Kind = 11
+	KindSnapshotRequest transport.Kind = 12
+	KindPass            transport.Kind = 13 // commands to pass on to the leader: earlier releases send it, and are refused
+	KindQuery           transport.Kind = 14
 )
 
 // ErrFrame is the error for a frame that cannot be parsed.

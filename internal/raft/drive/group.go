@@ -19,20 +19,20 @@ import (
 
 // Group is one group on this node, as all its stages see it.
 type Group struct {
-	ID        uint64
-	Node      *Node
-	Log       *slog.Logger
-	Env       Environment
-	First     []uint64 // the group's first members; a node that is not among them waits to be added
-	Created   bool     // the group was created at run time, so First comes from the first group's log
-	Applier   *Applier
-	Snapshots Snapshots
-	State     StateStore                    // nil = the machine has its state in memory
-	committed atomic.Pointer[snap.Manifest] // describes the state on disk as it was opened; nil = there is none
-	Startup   atomic.Pointer[Startup]       // nil for a group that has begun without one
-	wal       atomic.Pointer[wal.Group]
-	progress  atomic.Pointer[groupProgress] // nil unless Rejoin has a report of the leader
-	latecomer atomic.Bool                   // the group has begun without this node, although First names it
+	ID             uint64
+	Node           *Node
+	Log            *slog.Logger
+	Env            Environment
+	InitialMembers []uint64 // the group's first members; a node that is not among them waits to be added
+	Created        bool     // the group was created at run time, so First comes from the first group's log
+	Applier        *Applier
+	Snapshots      Snapshots
+	State          StateStore                    // nil = the machine has its state in memory
+	committed      atomic.Pointer[snap.Manifest] // describes the state on disk as it was opened; nil = there is none
+	Startup        atomic.Pointer[Startup]       // nil for a group that has begun without one
+	wal            atomic.Pointer[wal.Group]
+	progress       atomic.Pointer[groupProgress] // nil unless Rejoin has a report of the leader
+	latecomer      atomic.Bool                   // the group has begun without this node, although First names it
 	View
 	Lifecycle
 	time       clocks.Replicated
@@ -65,14 +65,14 @@ type View struct {
 // Lifecycle says how far a group has started on this node, and whether it has stopped.
 type Lifecycle struct {
 	New          atomic.Bool  // the log is empty, and the group asks its peers whether it is new
-	Begun        atomic.Bool  // the core and the state machine are running
+	Started      atomic.Bool  // the core and the state machine are running
 	begunAt      atomic.Int64 // the tick at which Begun was set
 	CaughtUp     atomic.Bool  // the group has served a linearizable read since it started here
 	GroupRemoved atomic.Bool  // the group was removed from the cluster
 	failed       atomic.Pointer[failure]
 	// removal is a peer's evidence that this node was removed from the group; nil = none.
 	removal          atomic.Pointer[Removal]
-	leaderlessRounds int // consecutive rounds without a leader; only MissesLeader uses it
+	leaderlessRounds int // consecutive rounds without a leader; only PeersToQueryForRemoval uses it
 }
 
 // failure is why a group has stopped, and the error for calls to it. It wraps no cause but a reason of the state machine,
@@ -95,7 +95,7 @@ func (f *failure) Unwrap() []error {
 type Environment interface {
 	// Post puts mail into the group's inbox, and schedules a turn of the event loop if the mail needs one. It reports
 	// false if the group has stopped.
-	Post(Mail) bool
+	Post(Event) bool
 	// Expect tells the inbox which input the core could not act on now, so that it needs no turn.
 	Expect(replica.Waits)
 	// Turn empties the inbox and runs a turn with its contents. The event loop calls it.
@@ -109,8 +109,8 @@ type Environment interface {
 	// Reserve reserves room for a call. It fails if there is none or other calls wait for room. Release frees the room.
 	Reserve(*Call) error
 	Release(*Call)
-	// SendPermitNote sends a note to Driver.HearPermitNote of another member. The first release ignores it.
-	SendPermitNote(to uint64, note PermitNote)
+	// SendPermitNote sends a note to Driver.HandlePermitMessage of another member. The first release ignores it.
+	SendPermitNote(to uint64, note PermitMessage)
 	// FollowMembers is called when the apply stage has a new membership. same is true if only the incarnations of
 	// members have changed.
 	FollowMembers(d *apply.Membership, same bool)
@@ -127,7 +127,7 @@ type Environment interface {
 	// Stopped is called once, when the group stops.
 	Stopped()
 	// Emit reports an event of the group.
-	Emit(Event)
+	Emit(Notification)
 }
 
 // MembersSettled reports whether this node knows every membership change in its log to be committed.
@@ -141,14 +141,14 @@ func (l *Lifecycle) Failure() *string {
 	return nil
 }
 
-// Leads reports whether this node leads the group, as far as it knows.
-func (g *Group) Leads() bool {
+// IsLeader reports whether this node leads the group, as far as it knows.
+func (g *Group) IsLeader() bool {
 	return g.failed.Load() == nil && raft.StateType(g.Role.Load()) == raft.StateLeader
 }
 
 // Do runs do with the group's core, on the event loop. It reports false if the group has stopped.
 func (g *Group) Do(do func(*replica.Replica)) bool {
-	return g.Env.Post(Mail{Kind: MailDo, Do: do})
+	return g.Env.Post(Event{Kind: EventDo, Do: do})
 }
 
 // stopped reports whether the group serves nothing more on this node.
@@ -171,22 +171,22 @@ func (g *Group) StopError() error {
 // leadership. The other groups keep running.
 func (g *Group) Fail(err error) {
 	reason, _ := errors.AsType[*stop.Reason](err)
-	f, leads := &failure{err.Error(), reason}, g.Leads()
+	f, leads := &failure{err.Error(), reason}, g.IsLeader()
 	if !g.stop(f) {
 		return
 	}
 	if leads {
 		g.wakeFollowers()
 	}
-	g.Log.Error("group stopped on this node", "err", err)
-	g.Env.Emit(Event{Kind: GroupFailed, Detail: f.text})
+	g.Log.Error("group stopped on this node", "error", err)
+	g.Env.Emit(Notification{Kind: GroupFailed, Detail: f.text})
 }
 
 // Halt stops a group that was removed from the cluster.
 func (g *Group) Halt() {
 	g.GroupRemoved.Store(true)
 	g.stop(&failure{text: "the group was removed"})
-	g.Env.Post(Mail{Kind: MailTurn})
+	g.Env.Post(Event{Kind: EventStep})
 }
 
 func (g *Group) stop(f *failure) (first bool) {
@@ -195,7 +195,7 @@ func (g *Group) stop(f *failure) (first bool) {
 	}
 	g.Env.Stopped()
 	g.Env.Apply(Task{stop: true})
-	g.Env.Post(Mail{Kind: MailTurn})
+	g.Env.Post(Event{Kind: EventStep})
 	return true
 }
 

@@ -44,9 +44,9 @@ func (d *Driver) handOver(diskHangs bool) {
 	switch {
 	case diskHangs:
 		handOver = d.handOverToBetterDisk
-	case d.Node.Disk.Refuses() && now >= d.backoffs.full.until:
+	case d.Node.Disk.RejectsWrites() && now >= d.backoffs.full.until:
 		why, again, handOver = "the disk is full", &d.backoffs.full, d.handOverToMoreSpace
-	case now >= d.backoffs.hung.until && d.Applier.Hangs() != 0:
+	case now >= d.backoffs.hung.until && d.Applier.StalledFor() != 0:
 		why, again = "the state machine does not return", &d.backoffs.hung
 	default:
 		return
@@ -74,7 +74,7 @@ func (d *Driver) handOverToBetterDisk() (to uint64) {
 	n := d.Node
 	syncing := time.Duration(n.Disk.syncing.Load())
 	isBetter := func(id uint64) bool { return n.Peers.syncsWithin(id, syncing/2) }
-	if syncing < stuckSyncs*n.SyncTimeout && !IsMajority(d.core.Members(), isBetter) {
+	if syncing < stuckSyncs*n.SyncTimeout && !IsQuorum(d.core.Members(), isBetter) {
 		return 0
 	}
 	return d.core.HandOverTo(func(id uint64) uint64 {
@@ -110,8 +110,8 @@ func (d *Driver) Transfer(to uint64, end func(error)) bool {
 }
 
 // endTransfer tells the callers how a transfer has ended.
-func (d *Driver) endTransfer(ended *replica.TransferEnd) {
-	if d.Leads() { // the transfer has failed
+func (d *Driver) endTransfer(ended *replica.TransferResult) {
+	if d.IsLeader() { // the transfer has failed
 		retry := d.Node.Peers.Ticks() + int64(retryTimeouts*d.Node.ElectionTicks)
 		d.backoffs.full.until, d.backoffs.hung.until = min(d.backoffs.full.until, retry), min(d.backoffs.hung.until, retry)
 	}

@@ -37,7 +37,7 @@ type wire struct {
 }
 
 func (w *wire) SendUrgent(_, _ uint64, kind transport.Kind, payload []byte) error {
-	if kind == KindBeat {
+	if kind == KindHeartbeat {
 		w.beat = payload
 	}
 	return nil
@@ -110,7 +110,7 @@ func TestLeaderHandsOverToBetterDisksOnly(t *testing.T) {
 					c.hear(uint64(i+1), &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
 				}
 				c.Node.OnTick(false, syncing(0))
-				c.Driver.tick(c.Node.Disk.Hangs.Load())
+				c.Driver.tick(c.Node.Disk.Stalled.Load())
 			}
 			if own.heir != test.heir || own.heir != 0 && now != test.at {
 				t.Errorf("after %d ticks it has handed over to node %d, want node %d after %d", now, own.heir, test.heir, test.at)
@@ -125,12 +125,12 @@ func TestHandOverPassesOverAMemberThatAvoidsLeading(t *testing.T) {
 	full := func(c *testMember) { c.Node.Disk.SetShortage(OnlySmall) }
 	snapshot := func(c *testMember) {
 		for _, id := range []uint64{2, 3} {
-			c.HearPermitNote(id, PermitNote{Kind: permitRelease, Term: c.core.Status().Term, Since: 1})
+			c.HandlePermitMessage(id, PermitMessage{Kind: permitRelease, Term: c.core.Status().Term, Since: 1})
 		}
 		c.work()
 		c.standstill.duration.Store(int64(c.Node.shortStandstill()))
 		c.standstill.phase.Store(phaseWriting)
-		c.Applier.Begin()
+		c.Applier.MarkBusy()
 		c.Driver.tickStandstill()
 	}
 	for name, test := range map[string]struct {

@@ -223,12 +223,12 @@ func (n *Node) Retire(group uint64, cause error) error {
 	}
 	cause = fmt.Errorf("%w: %w", cause, ErrRestartToRejoin)
 	r.isFencing.Store(true)
-	n.Process.Upkeep(func() {
+	n.Process.Maintain(func() {
 		// One fence would do, but earlier releases check that of each group.
 		others := slices.DeleteFunc(r.wal.Groups(), func(id uint64) bool { return id == group })
 		for _, id := range append(others, group) {
 			if err := r.wal.Fence(id); errors.Is(err, wal.ErrDiskFull) {
-				n.Log.Warn("log not fenced", "err", err) // the next run finds the cause again
+				n.Log.Warn("log not fenced", "error", err) // the next run finds the cause again
 				break
 			} else if err != nil {
 				n.Process.Fail(err)

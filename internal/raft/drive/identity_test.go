@@ -56,7 +56,7 @@ func (f *fake) restart(n *Node, damaged uint64) *Driver {
 	}
 	n.Failed.Store(false)
 	setLog(n, f.openLog())
-	return f.start(n, f.group.First...)
+	return f.start(n, f.group.InitialMembers...)
 }
 
 // The groups share the log, so what one of them may have lost retires the replica before any of them begins.
@@ -87,8 +87,8 @@ func TestWhichLogRetiresAReplica(t *testing.T) {
 				t.Fatalf("the replica is retired with %v, want it over: %t", e, c.over)
 			}
 			if c.over {
-				if startAsking(f, d).wait(100); d.Begun.Load() || len(f.sent) > 0 {
-					t.Errorf("the group has begun: %t, and sent %v", d.Begun.Load(), f.sent)
+				if startAsking(f, d).wait(100); d.Started.Load() || len(f.sent) > 0 {
+					t.Errorf("the group has begun: %t, and sent %v", d.Started.Load(), f.sent)
 				}
 			}
 		})

@@ -6,38 +6,38 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// MailKind says what a Mail is, and which of its fields are set.
-type MailKind uint8
+// EventKind says what a Mail is, and which of its fields are set.
+type EventKind uint8
 
 // The kinds of mail.
 const (
-	MailCommand   MailKind = iota // Call
-	MailCommands                  // Calls: the commands of one forwarded frame
-	MailRetry                     // Calls: go to the core again at the next tick
-	MailRead                      // Call
-	MailMessages                  // Messages from the node From
-	MailSnapshot                  // Messages[0] is a MsgSnap from the node From, whose body is already stored
-	MailAppended                  // an append is durable: Messages are its responses, Appends = 1 with new entries
-	MailApplied                   // entries were applied and answered at Elapsed: Messages are the responses
-	MailUrgentAck                 // as MailAppended or MailApplied, but always causes a turn
-	MailAnswered                  // the reads of a round were answered
-	MailQuiesce                   // Note
-	MailDo                        // Do
-	MailStart                     // Core, with which the group begins
-	MailTurn                      // no fields: only causes a turn
-	MailLeave                     // OnLeft is called when the group has left its loop and its appends are written
+	EventCommand     EventKind = iota // Call
+	EventCommands                     // Calls: the commands of one forwarded frame
+	EventRetry                        // Calls: go to the core again at the next tick
+	EventRead                         // Call
+	EventMessages                     // Messages from the node From
+	EventSnapshot                     // Messages[0] is a MsgSnap from the node From, whose body is already stored
+	EventAppended                     // an append is durable: Messages are its responses, Appends = 1 with new entries
+	EventApplied                      // entries were applied and answered at Elapsed: Messages are the responses
+	EventUrgentAck                    // as EventAppended or EventApplied, but always causes a turn
+	EventReadsServed                  // the reads of a round were answered
+	EventQuiesce                      // Note
+	EventDo                           // Do
+	EventStart                        // Core, with which the group begins
+	EventStep                         // no fields: only causes a turn
+	EventLeave                        // OnLeft is called when the group has left its loop and its appends are written
 )
 
-// Mail is one event for a group's event loop.
-type Mail struct {
-	Kind     MailKind
+// Event is one event for a group's event loop.
+type Event struct {
+	Kind     EventKind
 	Appends  uint8
 	Call     *Call
 	Calls    []replica.Proposal
 	From     uint64
 	Messages []*pb.Message
 	Elapsed  int64
-	Note     Note
+	Quiesce  QuiesceRequest
 	Do       func(*replica.Replica)
 	Core     *replica.Replica
 	OnLeft   func()
@@ -66,7 +66,7 @@ type Input struct {
 	messages []received
 	acks     []*pb.Message // storage responses to the core itself
 	appended int           // appends of new entries that became durable
-	notes    []Note
+	notes    []QuiesceRequest
 	events   []func(*replica.Replica)
 	start    *replica.Replica
 	onLeft   func()
@@ -82,38 +82,38 @@ type received struct {
 }
 
 // Add stores a mail. It reports whether the mail was accepted, and whether a turn is due now. settled is View.Settled.
-func (in *Inbox) Add(m *Mail, settled uint64) (taken, due bool) {
+func (in *Inbox) Add(m *Event, settled uint64) (taken, due bool) {
 	if in.closed {
 		return false, false
 	}
 	to := &in.input
 	switch m.Kind {
-	case MailCommand:
+	case EventCommand:
 		if to.calls == nil {
 			to.calls = make([]replica.Proposal, 0, in.callsBefore+1)
 		}
 		to.calls = append(to.calls, m.Call)
-	case MailRead:
+	case EventRead:
 		if to.reads == nil {
 			to.reads = make([]replica.Read, 0, in.readsBefore+1)
 		}
 		to.reads = append(to.reads, m.Call)
 		to.urgent = to.urgent || m.Call.Level.Freshness != replica.Freshness{} // may need no round
-	case MailMessages:
+	case EventMessages:
 		for _, one := range m.Messages {
-			if one.GetType() != pb.MsgSnap { // a MsgSnap counts only with its body, in MailSnapshot
+			if one.GetType() != pb.MsgSnap { // a MsgSnap counts only with its body, in EventSnapshot
 				to.messages = append(to.messages, received{m.From, one})
 			}
 			to.urgent = to.urgent || !isLate(one, settled)
 		}
-	case MailAppended:
+	case EventAppended:
 		to.acks = append(to.acks, m.Messages...)
 		to.appended += int(m.Appends)
 		to.durable = true
-	case MailApplied:
+	case EventApplied:
 		to.acks = append(to.acks, m.Messages...)
 		to.applied = m.Elapsed
-	case MailAnswered:
+	case EventReadsServed:
 		to.answered = true
 	default:
 		to.addUrgent(m)
@@ -123,24 +123,24 @@ func (in *Inbox) Add(m *Mail, settled uint64) (taken, due bool) {
 }
 
 // addUrgent stores a mail of the kinds that always cause a turn.
-func (to *Input) addUrgent(m *Mail) {
+func (to *Input) addUrgent(m *Event) {
 	switch m.Kind {
-	case MailCommands:
+	case EventCommands:
 		to.calls = append(to.calls, m.Calls...)
-	case MailSnapshot:
+	case EventSnapshot:
 		to.messages = append(to.messages, received{m.From, m.Messages[0]})
-	case MailRetry:
+	case EventRetry:
 		to.retries = append(to.retries, m.Calls...)
-	case MailUrgentAck:
+	case EventUrgentAck:
 		to.acks = append(to.acks, m.Messages...)
 		to.appended += int(m.Appends)
-	case MailQuiesce:
-		to.notes = append(to.notes, m.Note)
-	case MailDo:
+	case EventQuiesce:
+		to.notes = append(to.notes, m.Quiesce)
+	case EventDo:
 		to.events = append(to.events, m.Do)
-	case MailStart:
+	case EventStart:
 		to.start = m.Core
-	case MailLeave:
+	case EventLeave:
 		to.onLeft = m.OnLeft
 	}
 }
@@ -154,10 +154,10 @@ func isLate(m *pb.Message, settled uint64) bool {
 func (in *Inbox) due() bool {
 	has, w := &in.input, &in.waits
 	return has.urgent ||
-		has.durable && !w.Appended || has.applied != 0 && !w.Applied || has.answered && !w.Answered ||
+		has.durable && !w.Appended || has.applied != 0 && !w.Applied || has.answered && !w.ReadsServed ||
 		len(has.calls) > 0 && (w.Commands == replica.NoWait ||
-			w.Commands == replica.ForAnswers && has.applied != 0) ||
-		len(has.reads) > 0 && (w.Reads == replica.NoWait || w.Reads == replica.ForAnswers && has.answered)
+			w.Commands == replica.ForResponses && has.applied != 0) ||
+		len(has.reads) > 0 && (w.Reads == replica.NoWait || w.Reads == replica.ForResponses && has.answered)
 }
 
 // Take removes and returns the input for a turn.

@@ -16,31 +16,31 @@ func (in *Input) size() int {
 // What would only wait in the core calls for no turn, and for one as soon as that has changed.
 func TestInboxWaits(t *testing.T) {
 	ack := []*pb.Message{{}}
-	read := func(level Level) Mail { return Mail{Kind: MailRead, Call: &Call{Level: level}} }
+	read := func(level Level) Event { return Event{Kind: EventRead, Call: &Call{Level: level}} }
 	for _, test := range []struct {
 		name  string
 		waits replica.Waits
-		mail  Mail
+		mail  Event
 		turn  bool
 	}{
-		{"command", replica.Waits{}, Mail{Call: &Call{}}, true},
-		{"command that waits for the log", replica.Waits{Commands: replica.ForLog}, Mail{Call: &Call{}}, false},
-		{"command that waits for answers", replica.Waits{Commands: replica.ForAnswers}, Mail{Call: &Call{}}, false},
-		{"command while reads wait", replica.Waits{Reads: replica.ForLog}, Mail{Call: &Call{}}, true},
+		{"command", replica.Waits{}, Event{Call: &Call{}}, true},
+		{"command that waits for the log", replica.Waits{Commands: replica.ForLog}, Event{Call: &Call{}}, false},
+		{"command that waits for answers", replica.Waits{Commands: replica.ForResponses}, Event{Call: &Call{}}, false},
+		{"command while reads wait", replica.Waits{Reads: replica.ForLog}, Event{Call: &Call{}}, true},
 		{"read that waits for a round", replica.Waits{Reads: replica.ForLog}, read(Level{}), false},
-		{"read that waits for answers", replica.Waits{Reads: replica.ForAnswers}, read(Level{}), false},
+		{"read that waits for answers", replica.Waits{Reads: replica.ForResponses}, read(Level{}), false},
 		{"read that the lease may answer", replica.Waits{Reads: replica.ForLog},
 			read(Level{Freshness: replica.Freshness{Leased: true}}), true},
-		{"acknowledgement of an append", replica.Waits{Applied: true, Answered: true},
-			Mail{Kind: MailAppended, Messages: ack}, true},
+		{"acknowledgement of an append", replica.Waits{Applied: true, ReadsServed: true},
+			Event{Kind: EventAppended, Messages: ack}, true},
 		{"acknowledgement of an append that leads to nothing", replica.Waits{Appended: true},
-			Mail{Kind: MailAppended, Messages: ack}, false},
-		{"acknowledgement of applied entries", replica.Waits{Appended: true, Answered: true},
-			Mail{Kind: MailApplied, Messages: ack, Elapsed: 1}, true},
+			Event{Kind: EventAppended, Messages: ack}, false},
+		{"acknowledgement of applied entries", replica.Waits{Appended: true, ReadsServed: true},
+			Event{Kind: EventApplied, Messages: ack, Elapsed: 1}, true},
 		{"acknowledgement of applied entries that leads to nothing", replica.Waits{Applied: true},
-			Mail{Kind: MailApplied, Messages: ack, Elapsed: 1}, false},
+			Event{Kind: EventApplied, Messages: ack, Elapsed: 1}, false},
 		{"anything else", replica.Waits{Commands: replica.ForLog, Reads: replica.ForLog, Appended: true,
-			Applied: true, Answered: true}, Mail{Kind: MailDo}, true},
+			Applied: true, ReadsServed: true}, Event{Kind: EventDo}, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var inbox Inbox
@@ -64,14 +64,14 @@ func TestInboxWaits(t *testing.T) {
 
 // What waits for answers has a turn when they are out, whichever of the two comes first.
 func TestAnswersCallForATurnWhenACallWaits(t *testing.T) {
-	for name, mails := range map[string][2]Mail{
-		"commands": {{Call: &Call{}}, {Kind: MailApplied, Elapsed: 1}},
-		"reads":    {{Kind: MailRead, Call: &Call{}}, {Kind: MailAnswered}},
+	for name, mails := range map[string][2]Event{
+		"commands": {{Call: &Call{}}, {Kind: EventApplied, Elapsed: 1}},
+		"reads":    {{Kind: EventRead, Call: &Call{}}, {Kind: EventReadsServed}},
 	} {
 		for first := range mails {
 			var inbox Inbox
-			inbox.Expect(replica.Waits{Commands: replica.ForAnswers, Reads: replica.ForAnswers, Applied: true,
-				Answered: true})
+			inbox.Expect(replica.Waits{Commands: replica.ForResponses, Reads: replica.ForResponses, Applied: true,
+				ReadsServed: true})
 			if _, due := inbox.Add(&mails[first], 0); due {
 				t.Errorf("%s: a turn is due for half of it", name)
 			}
@@ -103,7 +103,7 @@ func TestLateAcknowledgementsCallForNoTurn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var inbox Inbox
-			_, due := inbox.Add(&Mail{Kind: MailMessages, From: 2, Messages: test.messages}, test.settled)
+			_, due := inbox.Add(&Event{Kind: EventMessages, From: 2, Messages: test.messages}, test.settled)
 			if due != test.turn {
 				t.Errorf("a turn is due: %v, want %v", due, test.turn)
 			}

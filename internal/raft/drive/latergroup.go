@@ -33,7 +33,7 @@ func (r *Startup) decideEmptyLog() bool {
 			return true
 		}
 	}
-	r.ask(KindAskTerm, nil, none) // also those that have responded: they may have started by now
+	r.ask(KindTermRequest, nil, none) // also those that have responded: they may have started by now
 	r.logMissing()
 	r.countTick()
 	return false
@@ -55,7 +55,7 @@ func (r *Startup) peerHasSameVoters() bool {
 func (r *Startup) answerAll() {
 	for _, id := range r.peers() {
 		if err := r.driver.serveTerm(id); err != nil {
-			r.driver.Log.Debug("peer not answered", "peer", id, "err", err)
+			r.driver.Log.Debug("peer not answered", "peer", id, "error", err)
 		}
 	}
 }

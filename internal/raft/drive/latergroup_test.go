@@ -46,7 +46,7 @@ func newAsker(t *testing.T, first ...uint64) *asker {
 
 func (a *asker) hearFrame(from uint64, kind transport.Kind, payload []byte) {
 	a.t.Helper()
-	if err := a.group.HearStartup(from, kind, payload); err != nil {
+	if err := a.group.HandleStartupFrame(from, kind, payload); err != nil {
 		a.t.Fatal(err)
 	}
 }
@@ -81,7 +81,7 @@ func (a *asker) wait(ticks int) outcome {
 func (a *asker) asked(by uint64) []transport.Kind {
 	a.t.Helper()
 	a.sent = nil
-	a.hearFrame(by, KindAskTerm, nil)
+	a.hearFrame(by, KindTermRequest, nil)
 	return a.sent
 }
 
@@ -112,7 +112,7 @@ func TestHowALaterGroupStarts(t *testing.T) {
 // The peer may begin with this node's answer and hold an election. Its own answer must be on the way by then.
 func TestFounderAsksBackBeforeItAnswers(t *testing.T) {
 	a := newAsker(t, 1, 2, 3)
-	if got := a.asked(2); !slices.Equal(got, []transport.Kind{KindAskTerm, KindTerm}) {
+	if got := a.asked(2); !slices.Equal(got, []transport.Kind{KindTermRequest, KindTerm}) {
 		t.Errorf("sends %v, want a question and then the answer", got)
 	}
 	a.hear(PeerPosition{}, 2)
@@ -181,7 +181,7 @@ func votesFor(t *testing.T, candidate uint64, first []uint64, told map[uint64]Pe
 		a.hear(p, id)
 	}
 	a.wait(100)
-	f.Post(Mail{Kind: MailMessages, From: candidate, Messages: []*pb.Message{{Type: pb.MsgVote.Enum(), From: &candidate,
+	f.Post(Event{Kind: EventMessages, From: candidate, Messages: []*pb.Message{{Type: pb.MsgVote.Enum(), From: &candidate,
 		To: new(uint64(1)), Term: new(uint64(2)), Index: new(uint64(1)), LogTerm: new(uint64(1))}}})
 	c := &testMember{fake: f, Driver: d}
 	c.work()

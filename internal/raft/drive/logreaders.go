@@ -16,8 +16,8 @@ type logRequest struct {
 	tick  int64
 }
 
-// KeepLog makes the log keep the entries after an index for a while, because a reader may ask for them again.
-func (g *Group) KeepLog(after uint64) {
+// RetainLog makes the log keep the entries after an index for a while, because a reader may ask for them again.
+func (g *Group) RetainLog(after uint64) {
 	for r := &g.Snapshots.readers; ; {
 		before := r.list.Load()
 		list := slices.DeleteFunc(g.logRequests(), func(r logRequest) bool { return r.after == after })

@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Loop is the state of an event loop, without its goroutine. In one pass the owner calls Tick, Flush and Driver.Turn as
+// Loop is the state of an event loop, without its goroutine. In one pass the owner calls Tick, Flush and Driver.Step as
 // needed, and then Finish.
 type Loop struct {
 	node *Node
@@ -45,7 +45,7 @@ func NewLoop(n *Node, quota int, env LoopEnvironment) *Loop {
 // Tick ticks the groups that are awake. A group may leave the list in its tick, and the last one takes its place, so
 // the list is walked from its end.
 func (l *Loop) Tick() {
-	hung := l.node.Disk.Hangs.Load()
+	hung := l.node.Disk.Stalled.Load()
 	for i := len(l.awake) - 1; i >= 0; i-- {
 		l.awake[i].tick(hung)
 	}

@@ -40,7 +40,7 @@ func TestCommandsOfAFollowerWithoutRoom(t *testing.T) {
 
 // commandForNewLeader has node 3 lead the next term, and returns a command that this member passes on to it.
 func (c *testMember) commandForNewLeader() *ended {
-	c.Post(Mail{Kind: MailMessages, From: 3, Messages: []*pb.Message{{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(3)),
+	c.Post(Event{Kind: EventMessages, From: 3, Messages: []*pb.Message{{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(3)),
 		To: new(uint64(1)), Term: new(uint64(6)), Commit: new(uint64(1))}}})
 	c.work()
 	command := &ended{}

@@ -52,9 +52,9 @@ func OtherVoters(c *pb.ConfState, self uint64) []uint64 {
 	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return replicaid.Same(id, self) })
 }
 
-// IsMajority reports whether the voters for which has is true are a quorum. A joint configuration needs both
+// IsQuorum reports whether the voters for which has is true are a quorum. A joint configuration needs both
 // majorities.
-func IsMajority(c *pb.ConfState, has func(id uint64) bool) bool {
+func IsQuorum(c *pb.ConfState, has func(id uint64) bool) bool {
 	voters, yes := quorum.JointConfig{{}, {}}, make(map[uint64]bool)
 	for half, ids := range [][]uint64{c.GetVoters(), c.GetVotersOutgoing()} {
 		for _, id := range ids {
@@ -80,7 +80,7 @@ func (d *Driver) publishMembers(core *replica.Replica) {
 }
 
 // failChanges ends the changes of the configuration that the core has given up.
-func (g *Group) failChanges(ends []replica.ChangeEnd) {
+func (g *Group) failChanges(ends []replica.ChangeResult) {
 	for _, e := range ends {
 		err := e.Err
 		if err == nil {
@@ -106,16 +106,16 @@ func completeChanges(members []replica.Membership, index uint64) []replica.Membe
 // before d is published. Otherwise a reader could see d with the previous Since, and accept a version that has other
 // members.
 func (a *Applier) noteSince(before, d *apply.Membership) (same bool) {
-	same = a.group.Begun.Load() && sameMembers(before, d)
+	same = a.group.Started.Load() && sameMembers(before, d)
 	if !same {
 		a.since.Store(d.Version)
 	}
 	return same
 }
 
-// Since returns the oldest version that differs from the present membership only in incarnations. A change that was
+// EquivalentVersion returns the oldest version that differs from the present membership only in incarnations. A change that was
 // decided on any version from there on is no conflict.
-func (a *Applier) Since() uint64 { return a.since.Load() }
+func (a *Applier) EquivalentVersion() uint64 { return a.since.Load() }
 
 // sameMembers reports whether two memberships differ in incarnations at most.
 func sameMembers(a, b *apply.Membership) bool {
@@ -159,8 +159,8 @@ func (g *Group) RemovalUnconfirmed() bool {
 // and does not stand for election unless onlyRefused is true.
 func (g *Group) NodeRemoved() bool { return g.removal.Load() != nil || g.Applier.removalApplied.Load() }
 
-// VotesAlone reports whether this node is the only voter, so that no other node can be elected without it.
-func (g *Group) VotesAlone() bool {
+// IsOnlyVoter reports whether this node is the only voter, so that no other node can be elected without it.
+func (g *Group) IsOnlyVoter() bool {
 	return g.MembersSettled() && len(OtherVoters(g.conf.Load(), g.Node.ID())) == 0
 }
 
@@ -204,11 +204,11 @@ func (g *Group) outdated(removal *Removal) bool {
 	return d.Version > removal.Version && IsMember(d.State, g.Node.ID())
 }
 
-// HearMembers takes a membership that a peer has reported: its version, and whether it has this node. It reports
+// HandleMembershipReport takes a membership that a peer has reported: its version, and whether it has this node. It reports
 // whether that proves this node's removal. A peer reports only what is committed, so a newer version without this node
 // does. So does the same version from a remaining member, if this node has applied its removal and waits for
 // confirmation. If the membership has this node, a refusal by the same peer is withdrawn.
-func (g *Group) HearMembers(from, version uint64, has bool) bool {
+func (g *Group) HandleMembershipReport(from, version uint64, has bool) bool {
 	d := g.Applier.Membership()
 	if has {
 		if removal := g.removal.Load(); removal != nil && removal.By == from && g.removal.CompareAndSwap(removal, nil) {
@@ -221,20 +221,20 @@ func (g *Group) HearMembers(from, version uint64, has bool) bool {
 	return missed || confirmed
 }
 
-// HearRefusal takes the refusal of a peer that says that this node was removed. The peer may lag, so a group with a
+// HandleRejection takes the refusal of a peer that says that this node was removed. The peer may lag, so a group with a
 // leader ignores it; if the group loses its leader, the next attempt to connect brings the refusal again. A group that
 // is new here, or that asks its peers because its log is damaged, believes it, because all peers may refuse it. A group
 // that is only loading its state waits to hear from a leader.
 //
 // The refusal only means that this node is in none of the groups that the peer has begun, and the peer may not have
 // begun this group yet. So the only voter, without which no member can be removed, ignores it. Any other node keeps
-// asking the members (MissesLeader): the peer may accept connections again, and other members may never have refused
+// asking the members (PeersToQueryForRemoval): the peer may accept connections again, and other members may never have refused
 // them.
-func (g *Group) HearRefusal(peer uint64, text string) {
-	asks := g.New.Load() || !g.Begun.Load() && g.Startup.Load() != nil
+func (g *Group) HandleRejection(peer uint64, text string) {
+	asks := g.New.Load() || !g.Started.Load() && g.Startup.Load() != nil
 	alone := g.Leader.Load() == 0 || g.RemovalUnconfirmed()
 	members := g.Applier.Membership().State
-	if asks || g.Begun.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID())) > 0 {
+	if asks || g.Started.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID())) > 0 {
 		g.LearnRemoval(Removal{How: text, By: peer})
 	}
 }
@@ -243,12 +243,12 @@ func (g *Group) HearRefusal(peer uint64, text string) {
 // removed.
 const loneRounds = 4
 
-// MissesLeader is called every half election timeout. It returns the other members when it is time to ask one of them
+// PeersToQueryForRemoval is called every half election timeout. It returns the other members when it is time to ask one of them
 // whether this node was removed. A node can miss the entry that removes it, because the leader stops replicating to it.
 // If mayAsk is false the group stays due for the next call.
-func (g *Group) MissesLeader(mayAsk bool) (others []uint64) {
+func (g *Group) PeersToQueryForRemoval(mayAsk bool) (others []uint64) {
 	removal := g.removal.Load()
-	if g.Leader.Load() != 0 && !g.RemovalUnconfirmed() || !g.Begun.Load() || removal != nil && removal.By == 0 {
+	if g.Leader.Load() != 0 && !g.RemovalUnconfirmed() || !g.Started.Load() || removal != nil && removal.By == 0 {
 		g.leaderlessRounds = 0
 		return nil
 	}
@@ -259,9 +259,9 @@ func (g *Group) MissesLeader(mayAsk bool) (others []uint64) {
 	return slices.DeleteFunc(AllIDs(g.Applier.Membership().State), func(id uint64) bool { return id == g.Node.ID() })
 }
 
-// Absence returns why this node cannot take part in the group, apart from elections: it was removed, is refused, was
+// ParticipationError returns why this node cannot take part in the group, apart from elections: it was removed, is refused, was
 // never added, or is in another cluster than its options describe. It returns nil if none of these is known.
-func (g *Group) Absence() error {
+func (g *Group) ParticipationError() error {
 	n, condition := g.Node, g.Node.Condition()
 	if err := g.absenceForPeers(); err != nil || n.Retirement() != nil {
 		return err
@@ -291,10 +291,10 @@ func (g *Group) absenceForPeers() error {
 	if g.Leader.Load() != 0 {
 		return nil
 	}
-	if why := g.Node.Process.Refusal(); why != "" {
+	if why := g.Node.Process.Rejection(); why != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, why)
 	}
-	if g.Begun.Load() && !IsMember(g.Applier.Membership().State, self) {
+	if g.Started.Load() && !IsMember(g.Applier.Membership().State, self) {
 		return g.notAdded()
 	}
 	return nil

@@ -94,7 +94,7 @@ func TestMembersAsOthersSeeThem(t *testing.T) {
 // A stage that sees other members must not find that they have been so for longer.
 func TestMembersAreNotOlderThanTheyAre(t *testing.T) {
 	_, g := newFake(t, 1)
-	g.Begun.Store(true)
+	g.Started.Store(true)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -103,13 +103,13 @@ func TestMembersAreNotOlderThanTheyAre(t *testing.T) {
 			if i%2 == 0 {
 				state.Learners = []uint64{2}
 			}
-			g.Applier.stage.Begin(apply.Position{Index: i, Members: state}, nil)
+			g.Applier.stage.Init(apply.Position{Index: i, Members: state}, nil)
 			g.Applier.publish()
 		}
 	}()
 	for {
 		now := g.Applier.Membership()
-		if since := g.Applier.Since(); since < now.Version {
+		if since := g.Applier.EquivalentVersion(); since < now.Version {
 			t.Errorf("the members of version %d are said to be those of version %d", now.Version, since)
 			break
 		}
@@ -137,7 +137,7 @@ func TestWordThatComesTooLateDoesNotCount(t *testing.T) {
 		{"told of older members than those by now", Removal{How: "told", Told: true, Version: 6}, 1, false},
 	} {
 		_, g := newFake(t, 1, 2, 3)
-		g.Applier.stage.Begin(apply.Position{Index: 7, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}, nil)
+		g.Applier.stage.Init(apply.Position{Index: 7, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}, nil)
 		g.Applier.publish()
 		g.Leader.Store(c.leader)
 		g.LearnRemoval(c.gone)
@@ -169,17 +169,17 @@ func TestWhoBelievesARefusal(t *testing.T) {
 				t.Fatal(err)
 			}
 			if test.voters != nil {
-				d.Applier.stage.Begin(apply.Position{Index: 7, Members: &pb.ConfState{Voters: test.voters,
+				d.Applier.stage.Init(apply.Position{Index: 7, Members: &pb.ConfState{Voters: test.voters,
 					Learners: []uint64{2}}}, nil)
 				d.Applier.publish()
 			}
 			d.New.Store(false)
-			d.Begun.Store(test.begun)
+			d.Started.Store(test.begun)
 			d.Leader.Store(test.leader)
 			if test.asks {
 				d.Startup.Store(new(Startup))
 			}
-			d.HearRefusal(2, "node 1 was removed")
+			d.HandleRejection(2, "node 1 was removed")
 			if got := d.Removal() != nil; got != test.want {
 				t.Errorf("it takes itself for removed: %v, want %v", got, test.want)
 			}
@@ -194,25 +194,25 @@ func TestRefusalIsTakenBack(t *testing.T) {
 	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
-	d.HearRefusal(2, "node 1 was removed")
+	d.HandleRejection(2, "node 1 was removed")
 	var asked []uint64
 	for range loneRounds {
-		asked = d.MissesLeader(true)
+		asked = d.PeersToQueryForRemoval(true)
 	}
 	if d.Removal() == nil || !slices.Equal(asked, []uint64{2, 3}) { // node 3 may know, and take its connections
 		t.Errorf("refused by node 2, the node counts as removed: %v, and asks %v", d.Removal() != nil, asked)
 	}
-	d.HearMembers(3, 1, true)
+	d.HandleMembershipReport(3, 1, true)
 	if d.Removal() == nil {
 		t.Error("the refusal of node 2 ends with the word of node 3, which may have been removed too")
 	}
-	d.HearMembers(2, 1, true)
+	d.HandleMembershipReport(2, 1, true)
 	if d.Removal() != nil {
 		t.Error("the node still counts as removed when node 2 takes it for a member")
 	}
 	d.LearnRemoval(Removal{How: "told", Told: true, Version: 8})
 	for range loneRounds {
-		asked = d.MissesLeader(true)
+		asked = d.PeersToQueryForRemoval(true)
 	}
 	if len(asked) > 0 {
 		t.Errorf("a node that was told of its removal asks %v", asked)

@@ -31,9 +31,9 @@ type Options struct {
 	SnapshotEntries uint64
 	SnapshotBytes   int64
 
-	ClusterName string
-	Member      uint64 // the member number of this node
-	NamesOthers bool   // the options name other nodes than this one
+	ClusterName        string
+	Member             uint64 // the member number of this node
+	HasConfiguredPeers bool   // the options name other nodes than this one
 	// Initial has the configured initial members, in order. If Join is set, this node is none of them although Initial names it.
 	Initial []uint64
 	Join    bool
@@ -58,12 +58,12 @@ type Network interface {
 type Process interface {
 	// Fail stops the node after its log has failed: nothing is acknowledged any more.
 	Fail(err error)
-	// Upkeep queues work for the log writer, which runs it between two writes. Later queues it after the next tick.
-	Upkeep(work func())
-	Later(work func())
-	// OnLog runs work on the log writer, and Append appends an update. Both block until that is done. They are for a
+	// Maintain queues work for the log writer, which runs it between two writes. Later queues it after the next tick.
+	Maintain(work func())
+	MaintainNextTick(work func())
+	// RunOnLogWriter runs work on the log writer, and Append appends an update. Both block until that is done. They are for a
 	// group that is starting.
-	OnLog(work func() error) error
+	RunOnLogWriter(work func() error) error
 	Append(wal.Update) error
 	// Read runs work, which reads the log for a peer, in the background. It drops work if too many such reads are
 	// running; the peer asks again.
@@ -71,13 +71,13 @@ type Process interface {
 	// Random returns a random number.
 	Random() uint64
 	// Emit reports an event of the node as a whole.
-	Emit(Event)
-	// Refusal returns why a peer refuses this node's incarnation, or "" if none does.
-	Refusal() string
+	Emit(Notification)
+	// Rejection returns why a peer refuses this node's incarnation, or "" if none does.
+	Rejection() string
 	// SetIdentity changes what the node says in handshakes, and reconnects all peers. They learn a new replica ID from that.
 	SetIdentity(transport.Identity)
-	// Follow starts and stops groups so that the running ones match the catalog.
-	Follow(*apply.Catalog)
+	// CatalogChanged starts and stops groups so that the running ones match the catalog.
+	CatalogChanged(*apply.Catalog)
 	// Members returns the other nodes that are members of a group here, connected or not.
 	Members() []uint64
 	// Yield lets other goroutines run, so that callers can submit their next commands.
@@ -123,9 +123,9 @@ func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.expireForwards()
 }
 
-// Hear handles a quiesce frame, a wake frame or a beat; see quiesce.go.
-func (n *Node) Hear(from uint64, kind transport.Kind, payload []byte, group func(uint64) *Group) error {
-	if kind == KindBeat {
+// HandleLivenessFrame handles a quiesce frame, a wake frame or a beat; see quiesce.go.
+func (n *Node) HandleLivenessFrame(from uint64, kind transport.Kind, payload []byte, group func(uint64) *Group) error {
+	if kind == KindHeartbeat {
 		return n.hearBeat(from, payload)
 	}
 	return hearNotes(from, kind, payload, group)

@@ -61,8 +61,8 @@ func (g *Group) askAgain(calls []*Call) {
 	}
 }
 
-// HearQuery handles a frame of reads from a peer; g is nil when the group does not run here.
-func (n *Node) HearQuery(g *Group, group, from uint64, payload []byte) error {
+// HandleQuery handles a frame of reads from a peer; g is nil when the group does not run here.
+func (n *Node) HandleQuery(g *Group, group, from uint64, payload []byte) error {
 	answer, err := n.readFrame(g, group, from, KindQuery, payload)
 	if err != nil {
 		return err

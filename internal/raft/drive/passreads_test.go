@@ -11,11 +11,11 @@ import (
 func TestNoReadsGoToALostLeader(t *testing.T) {
 	_, d := newFake(t, 1, 2, 3)
 	d.readsGoTo.Store(3)
-	d.LosePeer(2)
+	d.PeerDisconnected(2)
 	if to := d.readsGoTo.Load(); to != 3 {
 		t.Errorf("after the loss of another member reads go to node %d", to)
 	}
-	d.LosePeer(3)
+	d.PeerDisconnected(3)
 	if to := d.readsGoTo.Load(); to != raft.None {
 		t.Errorf("the next reads go to node %d, which was lost", to)
 	}
@@ -30,7 +30,7 @@ func TestRefusedReadComesBack(t *testing.T) {
 		t.Fatal("the read was not sent")
 	}
 	reply := binary.LittleEndian.AppendUint64(nil, 1) // the first id
-	if err := d.Node.HearReply(3, append(reply, 1, replyNotLeader, 0, 0)); err != nil {
+	if err := d.Node.HandleReply(3, append(reply, 1, replyNotLeader, 0, 0)); err != nil {
 		t.Fatal(err)
 	}
 	if in := f.inbox.Take(); e.n != 0 || len(in.reads) != 1 {

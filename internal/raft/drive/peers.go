@@ -140,9 +140,9 @@ func (p *Peers) markSilent(limit int64) (silent []uint64) {
 	return silent
 }
 
-// Lags reports whether a peer has missed several beats in a row. Commands for such a peer wait. It may only be slow;
+// MissedHeartbeats reports whether a peer has missed several beats in a row. Commands for such a peer wait. It may only be slow;
 // but if it is dead or partitioned, unsent commands can still go to the next leader.
-func (n *Node) Lags(peer uint64) bool {
+func (n *Node) MissedHeartbeats(peer uint64) bool {
 	// The limit must exceed the jitter of two tickers and the network.
 	return n.Peers.silence(peer) >= max(3, int64(n.ElectionTicks)/3)
 }
@@ -153,7 +153,7 @@ func (n *Node) beatPeers() {
 	if n.Failed.Load() {
 		return // a node that cannot go on is not alive
 	}
-	n.Beat(n.Network.Peers()...)
+	n.SendHeartbeat(n.Network.Peers()...)
 	n.compareClocks()
 	for _, peer := range n.Peers.markSilent(int64(n.ElectionTicks)) {
 		n.Log.Debug("peer silent", "peer", peer)
@@ -161,9 +161,9 @@ func (n *Node) beatPeers() {
 	}
 }
 
-// Beat tells peers that this node is alive, what its wall clock shows, and how slow or full it is. Errors are ignored:
+// SendHeartbeat tells peers that this node is alive, what its wall clock shows, and how slow or full it is. Errors are ignored:
 // a peer that gets no beats marks this node silent, which is correct.
-func (n *Node) Beat(peers ...uint64) {
+func (n *Node) SendHeartbeat(peers ...uint64) {
 	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.run)
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Disk.slowest.Load()))
@@ -173,7 +173,7 @@ func (n *Node) Beat(peers ...uint64) {
 	}
 	beat = n.Report.Load().Append(append(beat, refusal))
 	for _, peer := range peers {
-		_ = n.Network.SendUrgent(peer, 0, KindBeat, beat)
+		_ = n.Network.SendUrgent(peer, 0, KindHeartbeat, beat)
 	}
 }
 
@@ -210,7 +210,7 @@ func (n *Node) hearBeat(from uint64, payload []byte) error {
 
 // wakeFor wakes the groups that this node or a peer leads.
 func (n *Node) wakeFor(peer uint64) {
-	n.wake(func(g *Group) bool { return g.Leads() || g.Leader.Load() == peer }, peer)
+	n.wake(func(g *Group) bool { return g.IsLeader() || g.Leader.Load() == peer }, peer)
 }
 
 // compareClocks compares this node's wall clock with those of all members. The last sample of a member that is down

@@ -10,7 +10,7 @@ import (
 
 // The members exchange notes about their standstills, and the leader decides which member is next. standstill.go has the rules.
 
-// The values of PermitNote.Kind. They are part of the peer protocol.
+// The values of PermitMessage.Kind. They are part of the peer protocol.
 const (
 	permitRequest = "ask"    // the sender wants a permit; a receiver that does not lead answers with permitWait
 	permitRenew   = "hold"   // the sender uses its permit, or goes on without one
@@ -20,8 +20,8 @@ const (
 	permitGoFirst = "first"  // the leader does not know how long a standstill takes, and asks the receiver to write first
 )
 
-// PermitNote is a message between two members about their standstills. It may be lost.
-type PermitNote struct {
+// PermitMessage is a message between two members about their standstills. It may be lost.
+type PermitMessage struct {
 	Kind  string `json:"kind"`
 	Term  uint64 `json:"term"`
 	Asked int64  `json:"asked,omitempty"` // when the question was sent, by the clock of its sender; the answer repeats it
@@ -29,12 +29,12 @@ type PermitNote struct {
 	Lasts int64  `json:"lasts,omitempty"` // how long a standstill takes, in ns, as far as the sender knows
 }
 
-// HearPermitNote gives a note of another member to the event loop.
-func (d *Driver) HearPermitNote(from uint64, n PermitNote) {
+// HandlePermitMessage gives a note of another member to the event loop.
+func (d *Driver) HandlePermitMessage(from uint64, n PermitMessage) {
 	d.Do(func(*replica.Replica) { d.handlePermitNote(from, n) })
 }
 
-func (d *Driver) handlePermitNote(from uint64, n PermitNote) {
+func (d *Driver) handlePermitNote(from uint64, n PermitMessage) {
 	if d.core == nil || d.Failure() != nil {
 		return
 	}
@@ -52,19 +52,19 @@ func (d *Driver) handlePermitNote(from uint64, n PermitNote) {
 	case permitRequest:
 		answer := permitWait
 		// A member that does not know this leader cannot use a permit, and must not keep the others waiting.
-		if d.Leads() && n.Term == status.Term && !d.inStandstill() && p.request(from, n.Since, now, timeout, d.permitsMax()) {
+		if d.IsLeader() && n.Term == status.Term && !d.inStandstill() && p.request(from, n.Since, now, timeout, d.permitsMax()) {
 			answer = permitGrant
 		}
 		d.sendPermitNote(from, answer, n.Asked)
 	case permitRenew:
-		if d.Leads() {
+		if d.IsLeader() {
 			p.extend(from, now, timeout)
 			d.sendPermitNote(from, permitWait, n.Asked)
 		}
 	case permitRelease:
 		p.end(from)
 	case permitGoFirst:
-		d.WantSnapshot(func(uint64, error) {})
+		d.RequestSnapshot(func(uint64, error) {})
 	case permitGrant, permitWait:
 		if from != status.Leader || n.Term != status.Term {
 			return
@@ -111,7 +111,7 @@ func (d *Driver) permits() *permitTable {
 
 func (d *Driver) sendPermitNote(to uint64, kind string, asked int64) {
 	s := &d.standstill
-	d.Env.SendPermitNote(to, PermitNote{Kind: kind, Term: d.core.Status().Term, Asked: asked, Since: s.newest.Load(),
+	d.Env.SendPermitNote(to, PermitMessage{Kind: kind, Term: d.core.Status().Term, Asked: asked, Since: s.newest.Load(),
 		Lasts: s.duration.Load()})
 }
 

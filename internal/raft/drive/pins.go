@@ -82,11 +82,11 @@ func (o *Options) budget(size int64) int64 { return max(size, pinnedLogFactor*o.
 
 func (d *Driver) connected(peer uint64) bool { return slices.Contains(d.Node.Network.Peers(), peer) }
 
-// LosePeer says that something that was sent to a peer is lost. If it has started again, with an older program perhaps, it
+// PeerDisconnected says that something that was sent to a peer is lost. If it has started again, with an older program perhaps, it
 // has to say anew that it takes reads of others.
-func (d *Driver) LosePeer(peer uint64) {
+func (d *Driver) PeerDisconnected(peer uint64) {
 	d.readsGoTo.CompareAndSwap(peer, raft.None)
-	if !d.Leads() && d.Leader.Load() != peer {
+	if !d.IsLeader() && d.Leader.Load() != peer {
 		return
 	}
 	d.Do(func(r *replica.Replica) {
@@ -191,7 +191,7 @@ func (g *Group) removeUnneeded() {
 	}
 	g.Env.InBackground(func() {
 		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
-			g.Log.Warn("old snapshots not removed", "before", oldest, "err", err)
+			g.Log.Warn("old snapshots not removed", "before", oldest, "error", err)
 		}
 	})
 	g.truncate(upTo)
@@ -231,17 +231,17 @@ func (g *Group) retentions(oldest uint64) []retention {
 // yet that these entries are applied, which happens with a state on disk.
 func (g *Group) truncate(index uint64) {
 	n := g.Node
-	n.Process.Upkeep(func() {
+	n.Process.Maintain(func() {
 		if g.GroupRemoved.Load() {
 			return
 		}
 		upTo := index
-		if g.Begun.Load() && g.Failure() == nil {
+		if g.Started.Load() && g.Failure() == nil {
 			upTo = min(index, g.compactable.Load())
 		}
 		err := n.Wal().Compact(g.ID, upTo)
 		if errors.Is(err, wal.ErrDiskFull) || err == nil && upTo < index {
-			n.Process.Later(func() { g.truncate(index) })
+			n.Process.MaintainNextTick(func() { g.truncate(index) })
 			return
 		}
 		if err != nil {

@@ -78,7 +78,7 @@ func TestLogIsKeptForReaders(t *testing.T) {
 		{0, 1, 90, 91},
 	} {
 		if step.after != 0 {
-			d.KeepLog(step.after)
+			d.RetainLog(step.after)
 		}
 		d.Node.Peers.now.Add(step.ticks)
 		d.Snapshots.oldest.Store(step.oldest)
@@ -112,7 +112,7 @@ func TestBrokenTransferGoesOnWithItsSnapshot(t *testing.T) {
 		{"it has arrived", pins{2: sent}, members, nil, 0},
 		{"the older of two", pins{2: broken, 3: {state: pinSendFailed, snapshot: snapshot(30), index: 30}}, members, nil, 30},
 		{"a member has joined since", pins{2: broken}, joined, nil, 0},
-		{"the file is damaged", pins{2: broken}, members, func(d *Driver) { d.Distrust(40) }, 0},
+		{"the file is damaged", pins{2: broken}, members, func(d *Driver) { d.MarkSnapshotCorrupt(40) }, 0},
 		{"the log after it is gone", pins{2: broken}, members, func(d *Driver) { d.truncate(50) }, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -143,7 +143,7 @@ func (s *sender) SendSnapshot(_ uint64, _ *pb.Message, ended func(error)) {
 // hear delivers a raft message from a peer.
 func (c *testMember) hear(from uint64, m *pb.Message) {
 	m.From, m.To = &from, new(uint64(1))
-	c.Post(Mail{Kind: MailMessages, From: from, Messages: []*pb.Message{m}})
+	c.Post(Event{Kind: EventMessages, From: from, Messages: []*pb.Message{m}})
 	c.work()
 	c.persist()
 }
@@ -190,7 +190,7 @@ func TestEndOfAnEarlierTransferDoesNotCount(t *testing.T) {
 		t.Fatalf("%d snapshots are sent, want 1", len(s.ends))
 	}
 	c.hear(2, &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(c.core.Status().Term + 1)})
-	if c.Leads() {
+	if c.IsLeader() {
 		t.Fatal("still leads")
 	}
 	c.leadWithout()
@@ -223,7 +223,7 @@ func TestTwoDamagedSnapshotsAreNotSentAgain(t *testing.T) {
 			Term: new(uint64(1)), ConfState: c.core.Members()}}})
 	}
 	for i, index := range []uint64{40, 60} {
-		c.Distrust(index)
+		c.MarkSnapshotCorrupt(index)
 		s.ends[i](snap.ErrNotFound)
 		c.work()
 	}
@@ -245,13 +245,13 @@ func TestPinOfAPeerThatDiesAfterAnAcknowledgementExpires(t *testing.T) {
 	s.ends[0](nil)
 	c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
 	c.peers = []uint64{2}
-	c.LosePeer(3)
+	c.PeerDisconnected(3)
 	c.work()
 	for range (lostPinTimeouts + 1) * c.Node.ElectionTicks {
 		c.hear(2, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
 		c.tick(1)
 	}
-	if !c.Leads() || len(c.pins) != 0 {
-		t.Errorf("leads: %t; the log is kept for %+v", c.Leads(), c.pins)
+	if !c.IsLeader() || len(c.pins) != 0 {
+		t.Errorf("leads: %t; the log is kept for %+v", c.IsLeader(), c.pins)
 	}
 }

@@ -53,8 +53,8 @@ import (
 // lost wake frame has the same effect. If the leader's node dies, its beats stop; if it restarts, they name another
 // run. A follower that wakes by mistake behaves like a follower that has missed a heartbeat.
 
-// Note asks a group to quiesce or to wake.
-type Note struct {
+// QuiesceRequest asks a group to quiesce or to wake.
+type QuiesceRequest struct {
 	From        uint64 // the node that asks
 	Term, Index uint64 // of the state to quiesce in; 0 = wake
 }
@@ -80,14 +80,14 @@ func (n *Node) wake(which func(*Group) bool, from uint64) {
 
 // Wake ends the quiescence of a group. from is the node that caused it; if that is the leader, it gets no wake frame.
 func (g *Group) Wake(from uint64) {
-	g.Env.Post(Mail{Kind: MailQuiesce, Note: Note{From: from}})
+	g.Env.Post(Event{Kind: EventQuiesce, Quiesce: QuiesceRequest{From: from}})
 }
 
 // hearNotes posts the notes of a quiesce frame or a wake frame to their groups.
 func hearNotes(from uint64, kind transport.Kind, payload []byte, group func(uint64) *Group) error {
 	d := codec.NewReader(payload)
 	for len(d.Rest()) > 0 {
-		note, id := Note{From: from}, d.Uvarint()
+		note, id := QuiesceRequest{From: from}, d.Uvarint()
 		if kind == KindQuiesce {
 			note.Term, note.Index = d.Uvarint(), d.Uvarint()
 		}
@@ -95,7 +95,7 @@ func hearNotes(from uint64, kind transport.Kind, payload []byte, group func(uint
 			return ErrFrame
 		}
 		if g := group(id); g != nil {
-			g.Env.Post(Mail{Kind: MailQuiesce, Note: note})
+			g.Env.Post(Event{Kind: EventQuiesce, Quiesce: note})
 		}
 	}
 	return nil
@@ -155,7 +155,7 @@ func (d *Driver) wakeIfConcerned(in *Input) {
 	if own && leader != raft.None && leader != d.Node.ID() {
 		d.loop.tellWake(leader, d.ID)
 	}
-	if leader != raft.None && !d.Node.Disk.Hangs.Load() {
+	if leader != raft.None && !d.Node.Disk.Stalled.Load() {
 		d.runMissedTicks(d.Node.Peers.silence(leader))
 	}
 }
@@ -171,7 +171,7 @@ func (d *Driver) runMissedTicks(silent int64) {
 }
 
 // handleNotes runs at the end of a turn. If the leader has asked, the group quiesces, or else wakes the leader.
-func (d *Driver) handleNotes(list []Note) {
+func (d *Driver) handleNotes(list []QuiesceRequest) {
 	for _, note := range list {
 		if note.Term == 0 {
 			continue
@@ -190,10 +190,10 @@ func (d *Driver) handleNotes(list []Note) {
 // after that.
 func (d *Driver) tryQuiesce() {
 	timeout := d.Node.ElectionTicks
-	if d.idle++; d.idle%(timeout+1) != 0 || !d.Leads() {
+	if d.idle++; d.idle%(timeout+1) != 0 || !d.IsLeader() {
 		return
 	}
-	if len(d.retries) > 0 || d.Node.Disk.Hangs.Load() || d.Node.Disk.Refuses() || len(d.pins) > 0 || d.hasStandstillWork() {
+	if len(d.retries) > 0 || d.Node.Disk.Stalled.Load() || d.Node.Disk.RejectsWrites() || len(d.pins) > 0 || d.hasStandstillWork() {
 		return
 	}
 	rest, ok := d.core.Quiesce(d.Node.Peers.Alive)

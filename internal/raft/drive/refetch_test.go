@@ -53,7 +53,7 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 	members := &pb.ConfState{Voters: []uint64{1, 2, 3, 4, 5}}
 	meta := snap.Meta{Group: 1, Index: 10, Term: 3, ConfState: members}
 	theirs := apply.New(silent{})
-	theirs.Begin(apply.Position{Index: 10, Term: 3, Members: members}, nil)
+	theirs.Init(apply.Position{Index: 10, Term: 3, Members: members}, nil)
 	var body bytes.Buffer
 	if err := theirs.Snapshot(&body); err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 	other, peer := newFake(t, 1, 2, 3, 4, 5)
 	env := &server{fake: other}
 	peer.Env = env
-	peer.Begun.Store(true)
+	peer.Started.Store(true)
 	peer.Term.Store(7)
 	peer.Applier.applied.Store(10)
 	peer.Snapshots.newest.Store(&snap.Manifest{Meta: meta})
@@ -91,8 +91,8 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 		t.Fatalf("the group does not begin: %v", err)
 	}
 	in := f.inbox.Take()
-	d.Turn(&in)
-	d.Turn(&Input{messages: []received{{3, &pb.Message{Type: pb.MsgApp.Enum(), From: new(uint64(3)), To: new(uint64(1)),
+	d.Step(&in)
+	d.Step(&Input{messages: []received{{3, &pb.Message{Type: pb.MsgApp.Enum(), From: new(uint64(3)), To: new(uint64(1)),
 		Term: new(uint64(6)), Index: new(uint64(9)), LogTerm: new(uint64(3)), Commit: new(uint64(9)),
 		Entries: []*pb.Entry{{Index: new(uint64(10)), Term: new(uint64(6))}}}}}})
 	if why := d.Failure(); why != nil {

@@ -404,7 +404,7 @@ func (r *Rejoin) stepResetting() RejoinState {
 	}
 	n.Log.Info("new log created", "uuid", n.Identity().Cluster.UUID, "old_one_kept", reset.hasData, "snapshots_used", reset.keepsSnapshots)
 	if reset.retirement != nil {
-		n.Process.Emit(Event{Kind: LogReset, Detail: reset.retirement.Cause.Error()})
+		n.Process.Emit(Notification{Kind: LogReset, Detail: reset.retirement.Cause.Error()})
 	}
 	r.reset = nil
 	return Active
@@ -422,7 +422,7 @@ func (r *Rejoin) followRecovery() {
 	}
 	r.caller = nil
 	r.writeDisk(func() error {
-		return n.Process.OnLog(func() error { return n.adoptGeneration(cluster.Cluster) })
+		return n.Process.RunOnLogWriter(func() error { return n.adoptGeneration(cluster.Cluster) })
 	})
 }
 

@@ -98,7 +98,7 @@ func (r *Rejoin) inspectGroups() {
 	peers := slices.Sorted(slices.Values(n.Network.Peers()))
 	r.groups.isAdmitted = false
 	n.Process.Each(func(g *Group) {
-		if !g.Begun.Load() || g.Failure() != nil {
+		if !g.Started.Load() || g.Failure() != nil {
 			return
 		}
 		if !g.NodeRemoved() && IsMember(g.Applier.Membership().State, n.ID()) {
@@ -142,7 +142,7 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 	g, report := response.group, &response.Report
 	delete(r.groups.isAsking, g.ID)
 	if response.Err != nil {
-		g.Log.Debug("rejoin attempt failed", "err", response.Err)
+		g.Log.Debug("rejoin attempt failed", "error", response.Err)
 		return
 	}
 	if response.Kind == ChangeMembers {
@@ -295,7 +295,7 @@ func (r *Rejoin) isReplaced() bool {
 	}
 	n, isOut := r.node, map[uint64]bool{}
 	n.Process.Each(func(g *Group) {
-		if !g.Begun.Load() {
+		if !g.Started.Load() {
 			return
 		}
 		applied := g.Applier.Membership()

@@ -33,7 +33,7 @@ func newRejoiner(t *testing.T, id uint64) rejoiner {
 
 // applies has the node apply a membership.
 func (k rejoiner) applies(members *pb.ConfState) {
-	k.Applier.stage.Begin(apply.Position{Index: 9, Term: 2, Members: members}, nil)
+	k.Applier.stage.Init(apply.Position{Index: 9, Term: 2, Members: members}, nil)
 	k.Applier.publish()
 }
 
@@ -139,7 +139,7 @@ func TestWhatPreventsARejoin(t *testing.T) {
 					t.Errorf("asks for %q", got)
 				}
 			}
-			if err := k.Absence(); !errors.Is(err, ErrNewDisk) || !errors.Is(err, c.class) || !strings.Contains(err.Error(), c.says) {
+			if err := k.ParticipationError(); !errors.Is(err, ErrNewDisk) || !errors.Is(err, c.class) || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("the node says %q, want %v and %q", err, c.class, c.says)
 			}
 		})
@@ -213,7 +213,7 @@ func TestWhoAsksTheLeader(t *testing.T) {
 func TestReplicaOfARemovedMemberWaitsToBeAdded(t *testing.T) {
 	k := newRejoiner(t, newDisk)
 	k.after(0, look(voters(2, 3)))
-	if err := k.Absence(); errors.Is(err, ErrNewDisk) || !errors.Is(err, ErrNotAdded) || !strings.Contains(err.Error(), "does not have node 1 yet") {
+	if err := k.ParticipationError(); errors.Is(err, ErrNewDisk) || !errors.Is(err, ErrNotAdded) || !strings.Contains(err.Error(), "does not have node 1 yet") {
 		t.Errorf("the node says %q", err)
 	}
 }

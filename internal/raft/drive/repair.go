@@ -31,7 +31,7 @@ func (r *Startup) fillHole() (bool, error) {
 	if r.damage == nil {
 		r.damage, r.lacking = d.Wal().Corruption(), map[uint64]bool{}
 		d.Log.Warn("log damaged, asking the peers", "damage", r.damage)
-		d.Env.Emit(Event{Kind: DamageFound, Index: r.damage.FirstIndex, Detail: r.damage.Error()})
+		d.Env.Emit(Notification{Kind: CorruptionFound, Index: r.damage.FirstIndex, Detail: r.damage.Error()})
 		r.askNow()
 		r.entries.clear()
 	}
@@ -48,14 +48,14 @@ func (r *Startup) fillHole() (bool, error) {
 		r.lacking[peer] = true
 	}
 	cannot := func(peer uint64) bool { return r.lacking[peer] }
-	if !r.damage.IsHole() || IsMajority(r.members(), cannot) {
+	if !r.damage.IsHole() || IsQuorum(r.members(), cannot) {
 		_ = d.Node.Retire(d.ID, fmt.Errorf("the other members cannot give what is missing: %w", r.damage))
 		return false, nil
 	}
 	question := binary.LittleEndian.AppendUint64(nil, r.damage.FirstIndex)
 	question = binary.LittleEndian.AppendUint64(question, r.damage.Resume)
 	r.ask(KindFetch, question, cannot)
-	r.ask(KindAskTerm, nil, none) // for the members
+	r.ask(KindTermRequest, nil, none) // for the members
 	r.logMissing()
 	r.countTick()
 	return false, nil
@@ -66,15 +66,15 @@ func (r *Startup) tryEntries(peer uint64, entries []*pb.Entry) (bool, error) {
 	if len(entries) == 0 {
 		return false, nil
 	}
-	err := d.Node.Process.OnLog(func() error { return d.Node.Wal().Repair(d.ID, entries) })
+	err := d.Node.Process.RunOnLogWriter(func() error { return d.Node.Wal().Repair(d.ID, entries) })
 	switch {
 	case err == nil:
 		last := entries[len(entries)-1].GetIndex()
 		d.Log.Info("log repaired", "from", peer, "first", entries[0].GetIndex(), "last", last)
-		d.Env.Emit(Event{Kind: DamageRepaired, Peer: peer, Index: last})
+		d.Env.Emit(Notification{Kind: CorruptionRepaired, Peer: peer, Index: last})
 		return true, nil
 	case errors.Is(err, wal.ErrInvalid):
-		d.Log.Warn("entries of a peer do not fit the hole", "from", peer, "err", err)
+		d.Log.Warn("entries of a peer do not fit the hole", "from", peer, "error", err)
 		return false, nil
 	}
 	return false, err
@@ -83,7 +83,7 @@ func (r *Startup) tryEntries(peer uint64, entries []*pb.Entry) (bool, error) {
 // forgetEntries drops fetched entries once the group has started. All peers are asked and the first answer fills the hole. The other
 // answers may come later, each with up to repairBytesMax.
 func (r *Startup) forgetEntries() {
-	if r.driver.Begun.Load() {
+	if r.driver.Started.Load() {
 		r.entries.clear()
 	}
 }
@@ -102,7 +102,7 @@ func (r *Startup) forgetEntries() {
 func (r *Startup) wantSnapshot() {
 	wanted := r.driver.Wal().Mark().Index
 	r.driver.Log.Warn("no usable snapshot reaches the log: asking the peers for one", "log_begins", wanted+1)
-	r.driver.Env.Emit(Event{Kind: DamageFound, Index: wanted, Detail: "no usable snapshot reaches the log"})
+	r.driver.Env.Emit(Notification{Kind: CorruptionFound, Index: wanted, Detail: "no usable snapshot reaches the log"})
 	r.askNow()
 	r.wantedIndex.Store(wanted)
 	r.askForSnapshot()
@@ -110,7 +110,7 @@ func (r *Startup) wantSnapshot() {
 
 func (r *Startup) askForSnapshot() {
 	if peers := r.peers(); r.isDue() && len(peers) > 0 && !r.receiving.Load() {
-		r.send(peers[r.tick/askAgainTicks%len(peers)], KindAskSnapshot,
+		r.send(peers[r.tick/askAgainTicks%len(peers)], KindSnapshotRequest,
 			binary.LittleEndian.AppendUint64(nil, r.wantedIndex.Load()))
 	}
 	r.countTick()
@@ -129,7 +129,7 @@ func (r *Startup) AcceptsSnapshot(index uint64) bool {
 func (r *Startup) StoredSnapshot(from uint64, m *pb.Message, err error) {
 	r.receiving.Store(false)
 	if err == nil {
-		r.driver.Env.Emit(Event{Kind: DamageRepaired, Peer: from, Index: m.GetSnapshot().GetMetadata().GetIndex()})
+		r.driver.Env.Emit(Notification{Kind: CorruptionRepaired, Peer: from, Index: m.GetSnapshot().GetMetadata().GetIndex()})
 		r.senderTerm.Store(m.GetLogTerm())
 		r.wantedIndex.Store(0)
 		r.driver.Env.Answered()

@@ -23,7 +23,7 @@ func TestLateEntriesAreDropped(t *testing.T) {
 	}
 	hear := func(peer uint64) {
 		t.Helper()
-		if err := d.HearStartup(peer, KindEntries, answer); err != nil {
+		if err := d.HandleStartupFrame(peer, KindEntries, answer); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -67,7 +67,7 @@ func TestTermIsNotOlderThanTheMembers(t *testing.T) {
 	d.conf.Store(&pb.ConfState{Voters: []uint64{1}})
 	d.confIsLatest.Store(true)
 	d.New.Store(false)
-	d.Begun.Store(true)
+	d.Started.Store(true)
 	var loop sync.WaitGroup
 	done := make(chan struct{})
 	loop.Go(func() {
@@ -116,7 +116,7 @@ func TestEntriesForAPeerAreOfOneMoment(t *testing.T) {
 // would ask all others again as fast as they answer.
 func TestPeersAreNotAskedAgainForTheirAnswers(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12)
-	f.peers = d.First[1:]
+	f.peers = d.InitialMembers[1:]
 	if asks, err := d.Start(); err != nil || !asks {
 		t.Fatalf("asks %t, %v", asks, err)
 	}

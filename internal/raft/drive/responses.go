@@ -36,7 +36,7 @@ func (c *Call) holdResponse(bytes int) error {
 		if r.IsRead {
 			return &DroppedReadError{bytes}
 		}
-		return UnknownFor(fmt.Sprintf("the command was applied, but its response of %d bytes was dropped: too many are in flight", bytes))
+		return UnknownOutcome(fmt.Sprintf("the command was applied, but its response of %d bytes was dropped: too many are in flight", bytes))
 	}
 	r.bytes.Store(int64(bytes))
 	// The caller sets the state and then releases, so at least one side sees the other's write.

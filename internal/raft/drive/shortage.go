@@ -66,9 +66,9 @@ func (d *Driver) handOverToMoreSpace() (to uint64) {
 	})
 }
 
-// Shed removes what the group keeps only as a precaution: the snapshots before the one at index, and the log up to there. The
+// ReclaimSpace removes what the group keeps only as a precaution: the snapshots before the one at index, and the log up to there. The
 // caller has verified that snapshot. A group with a state on disk truncates its log instead: see shedLog.
-func (g *Group) Shed(index uint64) { g.Env.Apply(Task{shed: &index}) }
+func (g *Group) ReclaimSpace(index uint64) { g.Env.Apply(Task{shed: &index}) }
 
 func (a *Applier) shed(index uint64) {
 	g, s := a.group, &a.group.Snapshots

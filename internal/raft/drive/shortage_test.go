@@ -31,7 +31,7 @@ func TestLeaderHandsOverToMoreSpaceOnly(t *testing.T) {
 				w := &wire{fake: f}
 				d.Node.Network = w
 				d.Node.Disk.SetShortage(test.levels[id-1])
-				d.Node.Beat(1)
+				d.Node.SendHeartbeat(1)
 				if err := c.Node.hearBeat(id, w.beat); err != nil {
 					t.Fatal(err)
 				}

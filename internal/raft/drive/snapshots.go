@@ -190,8 +190,8 @@ func (a *Applier) finishSnapshot(c *takenSnapshot) {
 	a.group.Log.Info("snapshot taken", "index", m.Index, "bytes", m.Size, "took", c.took,
 		"stood_still", c.stood)
 	a.group.standstill.took.Store(int64(c.took))
-	a.group.Env.Emit(Event{Kind: SnapshotCut, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: c.took,
-		Stood: c.stood})
+	a.group.Env.Emit(Notification{Kind: SnapshotTaken, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: c.took,
+		Paused: c.stood})
 }
 
 // adoptSnapshot makes the snapshot at index the newest one, removes older ones, and has the log truncated up to the oldest
@@ -266,15 +266,15 @@ func (u untilClosed) Write(b []byte) (int, error) {
 	return u.Writer.Write(b)
 }
 
-// snapshotWaiter is a pending call of WantSnapshot.
+// snapshotWaiter is a pending call of RequestSnapshot.
 type snapshotWaiter struct {
 	index uint64 // that the snapshot must reach
 	end   func(index uint64, err error)
 }
 
-// WantSnapshot has the group take a snapshot now, unless the newest one is usable and contains all applied entries. end is
+// RequestSnapshot has the group take a snapshot now, unless the newest one is usable and contains all applied entries. end is
 // called once, with the index of the snapshot when that is on disk. A snapshot that a leader sends meanwhile also counts.
-func (g *Group) WantSnapshot(end func(index uint64, err error)) {
+func (g *Group) RequestSnapshot(end func(index uint64, err error)) {
 	if !g.Env.Apply(Task{waiter: end}) {
 		end(0, g.StopError())
 	}
@@ -305,16 +305,16 @@ func (a *Applier) failSnapshot(err error) {
 	a.group.Snapshots.pausedUntil.Store(a.group.Node.Peers.Ticks() + int64(pause))
 	a.snapshotFailures++
 	if !errors.Is(err, ErrClosed) {
-		a.group.Log.Error("snapshot not taken", "err", err)
-		a.group.Env.Emit(Event{Kind: SnapshotFailed, Detail: "not taken: " + err.Error()})
+		a.group.Log.Error("snapshot not taken", "error", err)
+		a.group.Env.Emit(Notification{Kind: SnapshotFailed, Detail: "not taken: " + err.Error()})
 	}
 	a.answerWaiters(fmt.Errorf("node: group %d: snapshot not taken: %w", a.group.ID, err))
 }
 
-// GiveUpLog replaces the log by a snapshot, because the log has an entry that cannot be read, and that entry keeps the shared
+// CompactUnreadableLog replaces the log by a snapshot, because the log has an entry that cannot be read, and that entry keeps the shared
 // log of all groups from shrinking. Peers that still need the truncated entries are sent the snapshot.
-func (g *Group) GiveUpLog() {
-	if g.Begun.Load() {
+func (g *Group) CompactUnreadableLog() {
+	if g.Started.Load() {
 		g.Snapshots.unreadable.Store(true)
 		if g.State != nil {
 			g.Env.Apply(Task{commit: true}) // a commit serves in place of a snapshot

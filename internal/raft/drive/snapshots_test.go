@@ -58,7 +58,7 @@ func TestPanicInASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	var told error
-	d.WantSnapshot(func(_ uint64, err error) { told = err })
+	d.RequestSnapshot(func(_ uint64, err error) { told = err })
 	for _, task := range f.tasks {
 		d.Applier.Do(task)
 	}
@@ -98,8 +98,8 @@ func TestSnapshotsThatFailArePaced(t *testing.T) {
 		}
 		c.tick(1)
 	}
-	if times < 5 || times > 20 || !c.Leads() {
-		t.Errorf("the state was to be written %d times in 10 election timeouts; the node leads: %t", times, c.Leads())
+	if times < 5 || times > 20 || !c.IsLeader() {
+		t.Errorf("the state was to be written %d times in 10 election timeouts; the node leads: %t", times, c.IsLeader())
 	}
 }
 
@@ -128,7 +128,7 @@ func TestWantedSnapshot(t *testing.T) {
 		err   error
 	}
 	var ends []end
-	ask := func() { d.WantSnapshot(func(index uint64, err error) { ends = append(ends, end{index, err}) }) }
+	ask := func() { d.RequestSnapshot(func(index uint64, err error) { ends = append(ends, end{index, err}) }) }
 	expect := func(when string, want ...end) {
 		t.Helper()
 		same := func(a, b end) bool { return a.index == b.index && errors.Is(a.err, b.err) }
@@ -151,7 +151,7 @@ func TestWantedSnapshot(t *testing.T) {
 	work()
 	expect("nothing was applied since", end{2, nil})
 
-	d.Distrust(2)
+	d.MarkSnapshotCorrupt(2)
 	ask()
 	work()
 	expect("the newest one is damaged, and another one is written")
@@ -196,7 +196,7 @@ func TestSnapshotForPeersIsAskedForOnce(t *testing.T) {
 		f.tasks = nil
 	}
 	store.err = nil
-	d.GiveUpLog()
+	d.CompactUnreadableLog()
 	d.Applier.Do(f.tasks[0])
 	d.Applier.Do(f.tasks[1])
 	if m := d.Snapshots.Newest(); m == nil {
@@ -218,7 +218,7 @@ func TestLogReachesTheOlderSnapshot(t *testing.T) {
 	}
 	store := &memSnapshots{}
 	d.Snapshots.Store = store
-	d.Begun.Store(true)
+	d.Started.Store(true)
 	d.compactable.Store(40)
 	for _, test := range []struct{ snapshot, begins uint64 }{{10, 1}, {20, 10}, {30, 20}} {
 		store.list = slices.Insert(store.list, 0, snap.Manifest{Meta: snap.Meta{Group: 1, Index: test.snapshot, Term: 1}})

@@ -18,7 +18,7 @@ import (
 //  1. Raft calls storage.Snapshot, and puts the result into a MsgSnap. That is only the manifest, which names a file.
 //  2. Driver.send hands the message to sendSnapshot, which pins the log (pins.go) and has the node stream the file beside the
 //     event loop (node/snapshots.go, transport/snapshot_send.go).
-//  3. The follower's node stores the file (node/snapshots.go), and only then posts the message to its raft, as MailSnapshot.
+//  3. The follower's node stores the file (node/snapshots.go), and only then posts the message to its raft, as EventSnapshot.
 //  4. If raft accepts it, the log writer marks the log with the snapshot, and Group.deliver has the apply stage restore the
 //     state machine from the file (Applier.restore).
 //  5. The leader tells its raft how the send has ended (reportSend).
@@ -30,7 +30,7 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 	}
 	snapshot, err := s.driver.SnapshotForPeers()
 	if err != nil && !errors.Is(err, raft.ErrSnapshotTemporarilyUnavailable) {
-		s.driver.Log.Error("snapshot cannot be sent", "err", err)
+		s.driver.Log.Error("snapshot cannot be sent", "error", err)
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	return snapshot, err
@@ -144,9 +144,9 @@ func (d *Driver) resumableSnapshot() *pb.Snapshot {
 	return found
 }
 
-// Distrust stops the use of a snapshot that cannot be read. If that is the newest one, raft gets no snapshot until another is
+// MarkSnapshotCorrupt stops the use of a snapshot that cannot be read. If that is the newest one, raft gets no snapshot until another is
 // taken.
-func (g *Group) Distrust(index uint64) {
+func (g *Group) MarkSnapshotCorrupt(index uint64) {
 	g.Snapshots.distrusted.Store(index)
 	if index == g.Snapshots.index() {
 		g.Snapshots.stale.Store(true)

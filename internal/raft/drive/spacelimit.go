@@ -52,8 +52,8 @@ func (d *Driver) propose(calls []replica.Proposal) {
 	disk := &d.Node.Disk
 	// During an election the core queues commands, and appends them if it wins. A node that already rejects commands does not keep
 	// the leadership, so it must still be able to forward them.
-	mayWin := d.Leader.Load() == 0 && !disk.Refuses()
-	if !d.Leads() && !mayWin {
+	mayWin := d.Leader.Load() == 0 && !disk.RejectsWrites()
+	if !d.IsLeader() && !mayWin {
 		d.core.Propose(calls)
 		return
 	}

@@ -51,21 +51,21 @@ const (
 	phaseCatchingUp               // the member applies what was committed meanwhile
 )
 
-// Standstills is how long a group was at a standstill because its state machine wrote snapshots.
-type Standstills struct {
+// SnapshotStats is how long a group was at a standstill because its state machine wrote snapshots.
+type SnapshotStats struct {
 	Total time.Duration // since the node has started
 	Took  time.Duration // the newest snapshot in all, until it was on disk; 0 = none was written since the start
 }
 
-// Standstills returns the figures of the snapshots that the node has written since its start.
-func (g *Group) Standstills() Standstills {
-	return Standstills{time.Duration(g.standstill.total.Load()), time.Duration(g.standstill.took.Load())}
+// SnapshotStats returns the figures of the snapshots that the node has written since its start.
+func (g *Group) SnapshotStats() SnapshotStats {
+	return SnapshotStats{time.Duration(g.standstill.total.Load()), time.Duration(g.standstill.took.Load())}
 }
 
-// StandstillFor returns how long the state machine has been writing a snapshot, or catching up after one. Meanwhile this node
+// BlockedBySnapshotFor returns how long the state machine has been writing a snapshot, or catching up after one. Meanwhile this node
 // answers no read from its own state. It returns 0 outside a standstill, and during one that is known to be short. The time
 // begins a moment before the state machine writes, so that reads go elsewhere in time.
-func (g *Group) StandstillFor() time.Duration {
+func (g *Group) BlockedBySnapshotFor() time.Duration {
 	s := &g.standstill
 	switch s.phase.Load() {
 	case phaseDraining, phaseStarting:
@@ -166,7 +166,7 @@ type permitState struct {
 	answeredAt    int64             // when the member last learned that it has a permit, or that another member comes first
 	transferredAt int64             // when the member last began to transfer its leadership
 	announced     bool              // other members know of the standstill, and must be told of its end
-	delayReported bool              // SnapshotPutOff was emitted
+	delayReported bool              // SnapshotDeferred was emitted
 	sentGoFirst   bool              // as the leader, the member has asked a follower to write first
 	catchUpTo     uint64            // the standstill ends when this index is applied; 0 = not known yet
 	writtenAt     int64             // when catchUpTo was set
@@ -198,7 +198,7 @@ func (d *Driver) tickStandstill() {
 			if d.State != nil {
 				d.requestSnapshot() // again: a full disk may have kept the stage from the commit before it
 			}
-		case d.Leads() && d.StandstillFor() != 0: // a short standstill is over before another member leads
+		case d.IsLeader() && d.BlockedBySnapshotFor() != 0: // a short standstill is over before another member leads
 			d.transferForSnapshot(now)
 		}
 	case phaseCatchingUp:
@@ -250,7 +250,7 @@ func (d *Driver) seekPermit(now int64) {
 		d.renewPermit()
 		d.passWaiting()
 		// Calls that only this node can answer would wait for the snapshot, so they go first.
-		if !d.core.HasUnanswered() && d.Applier.parked.count.Load() == 0 || now-c.grantedAt >= int64(d.Node.ElectionTicks) {
+		if !d.core.HasUnservedReads() && d.Applier.parked.count.Load() == 0 || now-c.grantedAt >= int64(d.Node.ElectionTicks) {
 			d.startStandstill()
 		}
 	case leader != raft.None:
@@ -258,7 +258,7 @@ func (d *Driver) seekPermit(now int64) {
 	}
 	if !c.delayReported && now-c.dueAt >= int64(d.Node.ElectionTicks) && d.standstill.phase.Load() == phaseDue {
 		c.delayReported = true
-		d.Env.Emit(Event{Kind: SnapshotPutOff, Index: d.Applier.Applied(), Detail: d.whyPutOff(now)})
+		d.Env.Emit(Notification{Kind: SnapshotDeferred, Index: d.Applier.Applied(), Detail: d.whyPutOff(now)})
 	}
 }
 
@@ -280,7 +280,7 @@ func (d *Driver) startStandstill() {
 func (d *Driver) isOverdue(now int64) bool {
 	c, s, timeout := &d.permit, &d.standstill, int64(d.Node.ElectionTicks)
 	switch {
-	case c.grantedAt != 0 && !d.Leads():
+	case c.grantedAt != 0 && !d.IsLeader():
 		return false
 	case s.requested.Load() && d.quorumNeedsSnapshot(): // nothing commits meanwhile, so taking turns keeps nothing available
 	case c.answeredAt != 0 && now-c.answeredAt < timeout:
@@ -294,10 +294,10 @@ func (d *Driver) isOverdue(now int64) bool {
 // quorumNeedsSnapshot reports whether this node leads, and too few live voters can catch up from its log to form a quorum.
 func (d *Driver) quorumNeedsSnapshot() bool {
 	isNewLeader := d.Node.Peers.Ticks()-d.LeaderSince.Load() < int64(d.Node.ElectionTicks) // it does not know the peers' logs yet
-	if !d.Leads() || isNewLeader {
+	if !d.IsLeader() || isNewLeader {
 		return false
 	}
-	return !IsMajority(d.core.Members(), func(id uint64) bool {
+	return !IsQuorum(d.core.Members(), func(id uint64) bool {
 		if id == d.Node.ID() {
 			return true
 		}
@@ -309,7 +309,7 @@ func (d *Driver) quorumNeedsSnapshot() bool {
 // canKeepLeading reports whether this node leads and may still put its snapshot off.
 func (d *Driver) canKeepLeading() bool {
 	s := &d.standstill
-	return d.Leads() && !s.requested.Load() && s.budgets.Load() < budgetsLeading && !d.isOnlyVoter()
+	return d.IsLeader() && !s.requested.Load() && s.budgets.Load() < budgetsLeading && !d.isOnlyVoter()
 }
 
 func (d *Driver) isOnlyVoter() bool { return len(OtherVoters(d.core.Members(), d.Node.ID())) == 0 }
@@ -318,7 +318,7 @@ func (d *Driver) whyPutOff(now int64) string {
 	switch answered := d.permit.answeredAt; {
 	case answered != 0 && now-answered < int64(d.Node.ElectionTicks):
 		return "other members write theirs first"
-	case d.Leads():
+	case d.IsLeader():
 		return "no other member can take the leadership over"
 	}
 	return "no leader answers"
@@ -332,7 +332,7 @@ func (d *Driver) inStandstill() bool {
 // skipsElection reports whether this node leaves an election to the others because its state machine writes a snapshot. It does
 // so for an election timeout after it has lost its leader.
 func (d *Driver) skipsElection() bool {
-	return d.inStandstill() && !d.Leads() && (d.Leader.Load() != raft.None ||
+	return d.inStandstill() && !d.IsLeader() && (d.Leader.Load() != raft.None ||
 		d.Node.Peers.Ticks()-d.LeaderSince.Load() < int64(d.Node.ElectionTicks))
 }
 

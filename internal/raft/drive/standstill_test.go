@@ -33,7 +33,7 @@ func newTestMember(t *testing.T) *testMember {
 func (c *testMember) work() {
 	for range 3 {
 		in := c.inbox.Take()
-		c.Driver.Turn(&in)
+		c.Driver.Step(&in)
 		tasks := c.tasks
 		c.tasks = nil
 		for _, task := range tasks {
@@ -63,7 +63,7 @@ func (c *testMember) apply(entries int) {
 func (c *testMember) follow() {
 	heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: new(uint64(5)),
 		Commit: new(uint64(1))}
-	c.Post(Mail{Kind: MailMessages, From: 2, Messages: []*pb.Message{heartbeat}})
+	c.Post(Event{Kind: EventMessages, From: 2, Messages: []*pb.Message{heartbeat}})
 	c.work()
 }
 
@@ -89,7 +89,7 @@ func TestStandstillWithoutAnswer(t *testing.T) {
 	if len(c.store.list) != 0 {
 		t.Error("a snapshot was written while the log has room")
 	}
-	if !slices.Contains(c.told(), SnapshotPutOff) {
+	if !slices.Contains(c.told(), SnapshotDeferred) {
 		t.Error("no event says that the snapshot is put off")
 	}
 	c.apply(10)
@@ -107,13 +107,13 @@ func TestStandstillWithPermit(t *testing.T) {
 	c.apply(10 * (budgetsInTurn - 1))
 	for range 30 {
 		c.follow()
-		c.HearPermitNote(2, PermitNote{Kind: permitWait, Term: 5})
+		c.HandlePermitMessage(2, PermitMessage{Kind: permitWait, Term: 5})
 		c.tick(1)
 	}
 	if len(c.store.list) != 0 {
 		t.Error("a snapshot was written out of turn")
 	}
-	c.HearPermitNote(3, PermitNote{Kind: permitGrant, Term: 5})
+	c.HandlePermitMessage(3, PermitMessage{Kind: permitGrant, Term: 5})
 	c.tick(1)
 	if len(c.store.list) != 0 {
 		t.Error("a snapshot was written with the permit of a node that does not lead")
@@ -121,7 +121,7 @@ func TestStandstillWithPermit(t *testing.T) {
 	// Its first read has no answer: the member waits for it, but not for ever.
 	for ticks := 0; len(c.store.list) == 0 && ticks < 2*c.Node.ElectionTicks; ticks++ {
 		c.follow()
-		c.HearPermitNote(2, PermitNote{Kind: permitGrant, Term: 5})
+		c.HandlePermitMessage(2, PermitMessage{Kind: permitGrant, Term: 5})
 		c.tick(1)
 	}
 	if len(c.store.list) != 1 {
@@ -162,7 +162,7 @@ func TestNoLeadershipDuringAStandstill(t *testing.T) {
 func TestDueSnapshotKeepsTheGroupAwake(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
-	c.WantSnapshot(func(uint64, error) {})
+	c.RequestSnapshot(func(uint64, error) {})
 	c.work()
 	if phase := c.standstill.phase.Load(); phase != phaseDue || c.permit.dueAt != 0 {
 		t.Fatalf("phase %d, wanted since tick %d: the test shows nothing", phase, c.permit.dueAt)
@@ -194,11 +194,11 @@ func (c *testMember) lead() {
 	c.t.Helper()
 	answer := func(kind pb.MessageType, term, index uint64) {
 		m := &pb.Message{Type: kind.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: &term, Index: &index}
-		c.Post(Mail{Kind: MailMessages, From: 2, Messages: []*pb.Message{m}})
+		c.Post(Event{Kind: EventMessages, From: 2, Messages: []*pb.Message{m}})
 		c.work()
 		c.persist()
 	}
-	for ticks := 0; !c.Leads(); ticks++ {
+	for ticks := 0; !c.IsLeader(); ticks++ {
 		if ticks > 10*c.Node.ElectionTicks {
 			c.t.Fatalf("the member is not elected: %+v", c.core.Status())
 		}
@@ -217,7 +217,7 @@ func TestLeaderStaysForAShortStandstill(t *testing.T) {
 		c := newTestMember(t)
 		c.lead()
 		c.Node.Peers.recordBeat(2, 1)
-		c.HearPermitNote(2, PermitNote{Kind: permitRelease, Term: c.core.Status().Term, Since: 1})
+		c.HandlePermitMessage(2, PermitMessage{Kind: permitRelease, Term: c.core.Status().Term, Since: 1})
 		c.work()
 		lasts := c.Node.shortStandstill()
 		if short {
@@ -225,7 +225,7 @@ func TestLeaderStaysForAShortStandstill(t *testing.T) {
 		}
 		c.standstill.duration.Store(int64(lasts))
 		c.standstill.phase.Store(phaseWriting)
-		c.Applier.Begin()
+		c.Applier.MarkBusy()
 		c.Driver.tickStandstill()
 		if handed := c.permit.transferredAt != 0; handed == short {
 			t.Errorf("the snapshot is short: %t; the leadership is handed over: %t", short, handed)
@@ -246,7 +246,7 @@ func TestPermittedSnapshotIsTriedAgain(t *testing.T) {
 	for range 2 * c.Node.ElectionTicks {
 		c.follow()
 		c.apply(1)
-		c.HearPermitNote(2, PermitNote{Kind: permitGrant, Term: 5})
+		c.HandlePermitMessage(2, PermitMessage{Kind: permitGrant, Term: 5})
 		c.tick(1)
 	}
 	if phase := c.standstill.phase.Load(); phase != phaseStarting || len(c.store.list) != 0 {
@@ -273,7 +273,7 @@ func TestPermitsAreForMembersThatKnowTheLeader(t *testing.T) {
 		want string
 	}{{term - 1, permitWait}, {term, permitGrant}} {
 		c.notes = nil
-		c.HearPermitNote(2, PermitNote{Kind: permitRequest, Term: ask.term})
+		c.HandlePermitMessage(2, PermitMessage{Kind: permitRequest, Term: ask.term})
 		c.work()
 		if len(c.notes) != 1 || c.notes[0].Kind != ask.want {
 			t.Errorf("the answer to a question of term %d in term %d is %+v, want %s", ask.term, term, c.notes, ask.want)

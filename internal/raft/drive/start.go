@@ -28,14 +28,14 @@ func (d *Driver) Start() (needsPeers bool, err error) {
 	}
 	alone, damage := d.alone(), d.Wal().Corruption()
 	if damage != nil && n.Retirement() != nil { // else the Startup reports it
-		d.Env.Emit(Event{Kind: DamageFound, Index: damage.FirstIndex, Detail: damage.Error()})
+		d.Env.Emit(Notification{Kind: CorruptionFound, Index: damage.FirstIndex, Detail: damage.Error()})
 	}
 	// If the state does not reach beyond the floor of the damage, the log has only a hole, which peers can fill.
 	if lostEnd && (damage == nil || d.committed.Load().Index > damage.Floor) {
 		err := fmt.Errorf("the log ends at index %d and lacks index %d, which the state on disk has: the log has lost its end",
 			d.Wal().LastIndex(), d.committed.Load().Index)
-		d.Env.Emit(Event{Kind: DamageFound, Index: d.committed.Load().Index, Detail: err.Error()})
-		if !alone || n.NamesOthers { // the other groups may lack something too
+		d.Env.Emit(Notification{Kind: CorruptionFound, Index: d.committed.Load().Index, Detail: err.Error()})
+		if !alone || n.HasConfiguredPeers { // the other groups may lack something too
 			err = n.Retire(d.ID, err)
 		}
 		if alone {
@@ -82,7 +82,7 @@ func (r *Startup) Step() (done bool, err error) {
 	if !errors.Is(err, wal.ErrDiskFull) {
 		return done, err
 	}
-	r.driver.Log.Warn("the group waits for room on the disk to begin", "err", err)
+	r.driver.Log.Warn("the group waits for room on the disk to begin", "error", err)
 	r.pauseTicks = askAgainTicks
 	return false, nil
 }
@@ -129,7 +129,7 @@ func (d *Driver) startCore() error {
 		return errRetired
 	}
 	if covered := d.Wal().CoveredCorruption(); covered != nil { // harmless, but the disk may be failing
-		d.Env.Emit(Event{Kind: DamageFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
+		d.Env.Emit(Notification{Kind: CorruptionFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
 	}
 	begins := d.IsNew() && !d.beginsEmpty()
 	if err := d.bootstrap(); err != nil {
@@ -149,10 +149,10 @@ func (d *Driver) startCore() error {
 	d.compactable.Store(applied)
 	d.Log.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
 		"last", d.Wal().LastIndex())
-	d.Env.Emit(Event{Kind: GroupStarted, Term: state.Term, Index: applied})
+	d.Env.Emit(Notification{Kind: GroupStarted, Term: state.Term, Index: applied})
 	d.publishMembers(core)
 	d.Env.Started()
-	d.Env.Post(Mail{Kind: MailStart, Core: core})
+	d.Env.Post(Event{Kind: EventStart, Core: core})
 	d.markBegun()
 	return nil
 }
@@ -162,7 +162,7 @@ func (d *Driver) startCore() error {
 func (g *Group) markBegun() {
 	g.New.Store(false)
 	g.begunAt.Store(g.Node.Peers.Ticks())
-	g.Begun.Store(true)
+	g.Started.Store(true)
 }
 
 // newCore makes the core of the group on its log. begins says that the group is being bootstrapped.
@@ -214,7 +214,7 @@ func (g *Group) firstVoters() *pb.ConfState {
 	if g.startsWithCluster() {
 		return &pb.ConfState{Voters: slices.Clone(g.Node.replica.Load().initialVoters)}
 	}
-	return &pb.ConfState{Voters: slices.Sorted(slices.Values(g.First))}
+	return &pb.ConfState{Voters: slices.Sorted(slices.Values(g.InitialMembers))}
 }
 
 // startsWithCluster reports whether the initial voters of the group are those that were agreed in the bootstrap.
@@ -246,7 +246,7 @@ func (g *Group) inherits(m *snap.Manifest) bool {
 // it may vote by now. Without a snapshot only the first members are known, so the options decide.
 func (g *Group) alone() bool {
 	known := slices.Equal(AllIDs(g.knownMembers()), []uint64{g.Node.ID()})
-	return known && (len(g.Snapshots.Store.List()) > 0 || g.committed.Load() != nil || !g.Node.NamesOthers)
+	return known && (len(g.Snapshots.Store.List()) > 0 || g.committed.Load() != nil || !g.Node.HasConfiguredPeers)
 }
 
 // knownMembers returns the newest membership on disk, for a group that has not started.
@@ -295,8 +295,8 @@ func (g *Group) recoverState() error {
 		if errors.Is(err, ErrClosed) {
 			return err
 		}
-		g.Log.Error("snapshot of no use, trying an older one", "index", m.Index, "err", err)
-		g.Env.Emit(Event{Kind: DamageFound, Index: m.Index, Detail: err.Error()})
+		g.Log.Error("snapshot of no use, trying an older one", "index", m.Index, "error", err)
+		g.Env.Emit(Notification{Kind: CorruptionFound, Index: m.Index, Detail: err.Error()})
 		failures = append(failures, err)
 		if err := g.discardState(); err != nil {
 			return err
@@ -317,7 +317,7 @@ func (g *Group) recoverState() error {
 		first = &pb.ConfState{}
 	}
 	// The first members get no addresses here: the options of the nodes may differ, and the membership must be the same on all.
-	a.stage.Begin(apply.Position{Index: mark.Index, Term: mark.Term, Members: first}, nil)
+	a.stage.Init(apply.Position{Index: mark.Index, Term: mark.Term, Members: first}, nil)
 	a.publish()
 	return a.commitRestored()
 }

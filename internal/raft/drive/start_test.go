@@ -11,10 +11,10 @@ func TestGroupTakesCommandsOnceItsCoreRuns(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	f.onPost = func() {
 		f.onPost = nil
-		f.Post(Mail{Kind: MailMessages, From: 2, Messages: []*pb.Message{{Type: pb.MsgHeartbeat.Enum(),
+		f.Post(Event{Kind: EventMessages, From: 2, Messages: []*pb.Message{{Type: pb.MsgHeartbeat.Enum(),
 			From: new(uint64(2)), To: new(uint64(1)), Term: new(uint64(2)), Commit: new(uint64(1))}}})
 		in := f.inbox.Take()
-		d.Turn(&in)
+		d.Step(&in)
 		if err := d.Check(&Call{}, true); d.Leader.Load() != 2 || err != nil {
 			t.Errorf("the leader is %d, and a command is refused with %v", d.Leader.Load(), err)
 		}

@@ -101,7 +101,7 @@ func (r *Startup) ask(kind transport.Kind, question []byte, done func(uint64) bo
 
 func (r *Startup) send(to uint64, kind transport.Kind, question []byte) {
 	if err := r.driver.Node.Network.Send(to, r.driver.ID, kind, question); err != nil {
-		r.driver.Log.Debug("peer not asked", "peer", to, "err", err)
+		r.driver.Log.Debug("peer not asked", "peer", to, "error", err)
 	}
 }
 

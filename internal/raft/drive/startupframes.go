@@ -28,14 +28,14 @@ import (
 // repairBytesMax bounds one answer. A larger hole is left to the leader, or to a snapshot.
 const repairBytesMax = 32 << 20
 
-// HearStartup handles a question from the Startup of a peer, or an answer to the Startup of this group.
-func (g *Group) HearStartup(from uint64, kind transport.Kind, payload []byte) error {
+// HandleStartupFrame handles a question from the Startup of a peer, or an answer to the Startup of this group.
+func (g *Group) HandleStartupFrame(from uint64, kind transport.Kind, payload []byte) error {
 	switch kind {
 	case KindFetch:
 		return g.serveFetch(from, payload)
-	case KindAskSnapshot:
+	case KindSnapshotRequest:
 		return g.serveSnapshot(from, payload)
-	case KindAskTerm:
+	case KindTermRequest:
 		return g.serveTerm(from)
 	case KindEntries:
 		return g.Startup.Load().hearEntries(from, payload)
@@ -93,9 +93,9 @@ func (g *Group) serveTerm(from uint64) error {
 			return nil
 		}
 		if !r.wasNew.get()[from] {
-			r.send(from, KindAskTerm, nil) // first: the peer may begin with this answer, and hold an election
+			r.send(from, KindTermRequest, nil) // first: the peer may begin with this answer, and hold an election
 		}
-	case g.Begun.Load() && g.Failure() == nil && g.MembersSettled():
+	case g.Started.Load() && g.Failure() == nil && g.MembersSettled():
 		p.Members = g.conf.Load() // first: the term must be at least that in which they were committed
 		p.Term, p.Last = g.Term.Load(), g.Wal().LastIndex()
 	default:
@@ -128,16 +128,16 @@ func (g *Group) serveFetch(from uint64, payload []byte) error {
 	}
 	g.Node.Process.Read(func() {
 		reply, err := encodeEntries(g.Wal(), first, last)
-		if err != nil && !g.Begun.Load() {
+		if err != nil && !g.Started.Load() {
 			return // they may be after a hole that is being filled
 		}
 		if err != nil {
 			g.Log.Info("peer asks for entries that are not here", "from", from, "first", first, "last", last,
-				"err", err)
+				"error", err)
 			reply = binary.AppendUvarint(binary.LittleEndian.AppendUint64(nil, first), 0)
 		}
 		if err := g.Node.Network.Send(from, g.ID, KindEntries, reply); err != nil {
-			g.Log.Debug("entries not sent", "to", from, "err", err)
+			g.Log.Debug("entries not sent", "to", from, "error", err)
 		}
 	})
 	return nil
@@ -151,7 +151,7 @@ func (g *Group) serveSnapshot(to uint64, payload []byte) error {
 	if d.Failed() {
 		return ErrFrame
 	}
-	if !g.Begun.Load() || g.Failure() != nil || g.Applier.Applied() < wanted {
+	if !g.Started.Load() || g.Failure() != nil || g.Applier.Applied() < wanted {
 		return nil
 	}
 	if g.Snapshots.index() < wanted {

@@ -41,8 +41,8 @@ func (g *Group) openState() (lostEnd bool, err error) {
 	g.committed.Store(nil)
 	found, err := g.openGuarded()
 	if errors.Is(err, statemachine.ErrCorrupt) {
-		g.Log.Error("the state on disk is damaged, another one takes its place", "err", err)
-		g.Env.Emit(Event{Kind: DamageFound, Detail: err.Error()})
+		g.Log.Error("the state on disk is damaged, another one takes its place", "error", err)
+		g.Env.Emit(Notification{Kind: CorruptionFound, Detail: err.Error()})
 		g.Applier.commits.failure, err = err, g.State.Replace()
 	}
 	if err != nil {
@@ -89,7 +89,7 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	a.beginCommits(m.Index)
 	g.Env.InBackground(func() { // what it was restored from
 		if err := g.Snapshots.Store.RemoveBefore(m.Index + 1); err != nil {
-			g.Log.Warn("old snapshots not removed", "before", m.Index+1, "err", err)
+			g.Log.Warn("old snapshots not removed", "before", m.Index+1, "error", err)
 		}
 	})
 	return true, nil

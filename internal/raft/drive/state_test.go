@@ -68,9 +68,9 @@ type slowStage struct {
 	meanwhile func()
 }
 
-func (s slowStage) Begin(at apply.Position, members []apply.Member) {
+func (s slowStage) Init(at apply.Position, members []apply.Member) {
 	s.meanwhile()
-	s.Stage.Begin(at, members)
+	s.Stage.Init(at, members)
 }
 
 // Many groups begin at a time. One may find that the log has lost its end while another one restores its state. It is too late
@@ -101,7 +101,7 @@ func (s aloneStage) Position() apply.Position {
 func TestLostEndOfAGroupWithOneMember(t *testing.T) {
 	for _, namesOthers := range []bool{false, true} {
 		_, d := newFake(t, 1)
-		d.Node.NamesOthers = namesOthers
+		d.Node.HasConfiguredPeers = namesOthers
 		stage := aloneStage{aheadStage{d.Applier.stage, 1}}
 		d.Applier.stage, d.State = stage, stage
 		if _, err := d.Start(); err == nil {

@@ -72,9 +72,9 @@ func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 			return nil, fmt.Errorf("entry %d is to be applied and %w; when this node is started again it fetches the "+
 				"entry from the other members: %w", next, errUnreadable, err)
 		}
-		g.Log.Error("entry cannot be read: a snapshot takes its place", "index", next, "err", err)
-		g.Env.Emit(Event{Kind: DamageFound, Index: next, Detail: err.Error()})
-		g.GiveUpLog()
+		g.Log.Error("entry cannot be read: a snapshot takes its place", "index", next, "error", err)
+		g.Env.Emit(Notification{Kind: CorruptionFound, Index: next, Detail: err.Error()})
+		g.CompactUnreadableLog()
 		return nil, raft.ErrCompacted
 	}
 	return entries, nil

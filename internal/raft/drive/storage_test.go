@@ -51,7 +51,7 @@ func TestElectionReadsNothing(t *testing.T) {
 			f.disk.Inject(crashfs.Fault{Ops: crashfs.OpRead, Times: -1, Do: crashfs.Effect{Hook: func(crashfs.Op) { reads++ }}})
 			pass := func() {
 				in := f.inbox.Take()
-				d.Turn(&in)
+				d.Step(&in)
 			}
 			pass()
 			if reads == 0 {

@@ -54,7 +54,7 @@ func (r *Rejoin) continueSurvey() {
 func (r *Rejoin) handleSurveyResponse(response *RejoinResponse) {
 	s := response.survey
 	s.isRemoved = s.isRemoved || response.Report.IsRemoved
-	s.isUnused = s.isUnused || errors.Is(response.Err, ErrNotHere)
+	s.isUnused = s.isUnused || errors.Is(response.Err, ErrGroupNotRunning)
 	if response.Err == nil {
 		s.reports[response.Peer] = response.Report
 	}
@@ -77,7 +77,7 @@ func (r *Rejoin) judgeGroup() {
 		leader := s.reports[id].Leader
 		return leader != 0 && !replicaid.Same(leader, n.Member)
 	}
-	canSpare := IsMajority(newest.State, followsAnother)
+	canSpare := IsQuorum(newest.State, followsAnother)
 	if n.Retirement() == nil {
 		// An intact log is needed for as long as the group lists it. A learner's promotion may be committed, and not applied yet.
 		canSpare = canSpare && !IsMember(newest.State, n.ID()) && newest.Version >= n.appliedVersion(group)

@@ -11,9 +11,9 @@ import (
 
 // Ready is one element of the Ready channel: what one group wants persisted.
 type Ready struct {
-	Driver *Driver
-	Append *replica.Append // nil = nothing
-	Last   func()          // set in a group's last Ready, and called when its earlier ones are done
+	Driver  *Driver
+	Append  *replica.Append // nil = nothing
+	OnFinal func()          // set in a group's last Ready, and called when its earlier ones are done
 }
 
 // A batch is closed when it reaches one of these limits. It has to fit the cache of the log, from which raft reads the
@@ -101,8 +101,8 @@ func (w *Writer) Deliver() {
 		if r.Append != nil {
 			r.Driver.Group.deliver(r.Append)
 		}
-		if r.Last != nil {
-			r.Last()
+		if r.OnFinal != nil {
+			r.OnFinal()
 		}
 	}
 	w.Shared = w.batch[0].Driver != w.batch[len(w.batch)-1].Driver
@@ -119,7 +119,7 @@ func (g *Group) deliver(done *replica.Append) {
 	appends := uint8(min(len(done.Entries), 1))
 	if !g.Snapshots.Restoring() {
 		if len(own) > 0 || appends > 0 {
-			g.Env.Post(Mail{Kind: MailAppended, Messages: own, Appends: appends})
+			g.Env.Post(Event{Kind: EventAppended, Messages: own, Appends: appends})
 		}
 		return
 	}
@@ -157,8 +157,8 @@ func (w *Writer) Drop(more ...Ready) {
 		r.Driver.loop.taken()
 	}
 	for _, r := range append(w.batch, more...) {
-		if r.Last != nil {
-			r.Last()
+		if r.OnFinal != nil {
+			r.OnFinal()
 		}
 	}
 	w.batch = nil
@@ -169,7 +169,7 @@ func (w *Writer) Drop(more ...Ready) {
 func (n *Node) Commits() (updates []wal.Update) {
 	n.Process.Each(func(g *Group) {
 		state, commit := g.Wal().State(), g.Commit.Load()
-		if g.Begun.Load() && g.Failure() == nil && commit > state.Commit {
+		if g.Started.Load() && g.Failure() == nil && commit > state.Commit {
 			state.Commit = commit
 			updates = append(updates, wal.Update{Group: g.ID, State: &state})
 		}

@@ -64,7 +64,7 @@ func (r *Replica) lose(lost []*Batch, unknown bool, err error) {
 		proposals = append(proposals, b.Proposals...)
 		if b.change != nil {
 			r.out.Changes = append(r.out.Changes,
-				ChangeEnd{Change: b.change, Err: err, Unknown: unknown})
+				ChangeResult{Change: b.change, Err: err, Unknown: unknown})
 		}
 	}
 	if proposals != nil {

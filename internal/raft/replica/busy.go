@@ -23,8 +23,8 @@ const (
 	collectedBytes   = 64 << 10 // of entries for one member
 )
 
-// Busy tells the replica whether many groups write at once on this node.
-func (r *Replica) Busy(on bool) { r.busy.on = on }
+// SetBusy tells the replica whether many groups write at once on this node.
+func (r *Replica) SetBusy(on bool) { r.busy.on = on }
 
 // step passes a peer's message to raft. On a busy leader, a peer whose acknowledgement commits something becomes a
 // responder, and a ReadIndex flushes the delayed entries, because the peer needs them to answer its read.

@@ -34,7 +34,7 @@ func newBusyCluster(t *testing.T) (c *cluster, responder, other uint64) {
 	c.elect(1)
 	c.settle()
 	for _, core := range c.cores {
-		core.Busy(true)
+		core.SetBusy(true)
 	}
 	if to, done := c.sent("0"); len(to) != 2 || !done {
 		t.Fatalf("without a responder an entry goes to %v, done %v; want both", to, done)
@@ -66,7 +66,7 @@ func TestBusyLeaderCollectsEntriesForOthers(t *testing.T) {
 	}
 
 	c.sent("8")
-	c.cores[1].Busy(false)
+	c.cores[1].SetBusy(false)
 	c.sent("9")
 	if got, want := c.cores[other].Status().LastIndex, c.cores[1].Status().LastIndex; got != want {
 		t.Errorf("when few groups write again, node %d has the log up to %d, want %d", other, got, want)
@@ -143,7 +143,7 @@ func TestResponderIsTheQuickerMember(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
 	c.settle()
-	c.cores[1].Busy(true)
+	c.cores[1].SetBusy(true)
 	var answers []*pb.Message
 	c.hold = func(m *pb.Message) bool {
 		if m.GetType() == pb.MsgAppResp {

@@ -17,7 +17,7 @@ import (
 // committed. So a follower compares the leader's entries with its own, up to its commit index:
 //
 //   - A different term at the same index proves that the leader lacks committed entries. The replica stops with
-//     ErrLeaderLacks and acknowledges nothing.
+//     ErrLeaderMissingEntries and acknowledges nothing.
 //   - If the entries match but end below the commit index, the replica acknowledges only the entries in the message.
 //     The leader then sends the next ones, which are compared too.
 //
@@ -32,8 +32,8 @@ import (
 // Both logs are then identical up to that entry (Log Matching, section 3.5), which covers everything committed
 // earlier. So the messages of an established leader need no comparison.
 
-// ErrLeaderLacks: the leader does not have entries that this replica knows to be committed.
-var ErrLeaderLacks = errors.New("replica: the leader lacks entries that this node knows to be committed: " +
+// ErrLeaderMissingEntries: the leader does not have entries that this replica knows to be committed.
+var ErrLeaderMissingEntries = errors.New("replica: the leader lacks entries that this node knows to be committed: " +
 	"a disk has lost them, and this node may have the only copy; keep its data directory")
 
 // compareWithLeader checks an append or a snapshot against the entries that are committed here. It reports true if it
@@ -55,9 +55,9 @@ func (r *Replica) compareWithLeader(m *pb.Message) (bool, error) {
 	for _, theirs := range named {
 		if ours, denied := r.terms.contradicts(theirs); denied && theirs.index <= r.commit {
 			r.fault = fmt.Errorf("%w (group %d, entry %d is of term %d here, and entry %d of term %d at node %d, which "+
-				"leads term %d; committed up to %d)", ErrLeaderLacks, r.config.Group, ours.index, ours.term, theirs.index,
+				"leads term %d; committed up to %d)", ErrLeaderMissingEntries, r.config.Group, ours.index, ours.term, theirs.index,
 				theirs.term, replicaid.Member(m.GetFrom()), m.GetTerm(), r.commit)
-			return true, fmt.Errorf("%w: %w", ErrRefused, r.fault)
+			return true, fmt.Errorf("%w: %w", ErrRejected, r.fault)
 		}
 	}
 	first, last := named[0].index, named[len(named)-1].index

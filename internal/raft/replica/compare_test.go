@@ -96,8 +96,8 @@ func TestLeaderThatLacksCommittedEntriesIsNoticed(t *testing.T) {
 					}
 				}
 			}
-			if fault := c.cores[1].Status().Fault; !errors.Is(fault, replica.ErrLeaderLacks) {
-				t.Errorf("node 1 has the fault %v, want ErrLeaderLacks", fault)
+			if fault := c.cores[1].Status().Fault; !errors.Is(fault, replica.ErrLeaderMissingEntries) {
+				t.Errorf("node 1 has the fault %v, want ErrLeaderMissingEntries", fault)
 			}
 		})
 	}

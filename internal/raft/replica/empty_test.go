@@ -36,7 +36,7 @@ func TestEmptyReplicaNeitherVotesNorCampaigns(t *testing.T) {
 	c.begin(3)
 	core := c.cores[3]
 	for _, kind := range []pb.MessageType{pb.MsgPreVote, pb.MsgVote, pb.MsgTimeoutNow} {
-		if err := core.Step(2, request(kind)); !errors.Is(err, replica.ErrRefused) {
+		if err := core.Step(2, request(kind)); !errors.Is(err, replica.ErrRejected) {
 			t.Errorf("an empty replica took a %v: %v", kind, err)
 		}
 	}
@@ -60,7 +60,7 @@ func TestEmptyReplicaHearsALeaderThatComesLate(t *testing.T) {
 	core := c.beginEmpty(3)
 	c.settle()
 	for range 100_000 {
-		if err := core.Step(2, request(pb.MsgPreVote)); err != nil && !errors.Is(err, replica.ErrRefused) {
+		if err := core.Step(2, request(pb.MsgPreVote)); err != nil && !errors.Is(err, replica.ErrRejected) {
 			t.Fatal(err)
 		}
 		if core.HasReady() {

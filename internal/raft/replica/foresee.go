@@ -6,9 +6,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Foresee returns the configuration that every replica will have once the membership change in e is committed. If the
+// NextConfState returns the configuration that every replica will have once the membership change in e is committed. If the
 // change is invalid, replicas ignore it, and Foresee returns state.
-func Foresee(state *pb.ConfState, e *pb.Entry) (*pb.ConfState, error) {
+func NextConfState(state *pb.ConfState, e *pb.Entry) (*pb.ConfState, error) {
 	c, err := parseChange(e)
 	if err != nil {
 		return nil, fmt.Errorf("replica: the change of the membership at index %d: %w", e.GetIndex(), err)

@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// ErrRefused is wrapped by the error that Step returns for a message that it keeps from raft.
-var ErrRefused = errors.New("replica: message refused")
+// ErrRejected is wrapped by the error that Step returns for a message that it keeps from raft.
+var ErrRejected = errors.New("replica: message refused")
 
 // ErrLogLost: a leader's message proves that this replica has acknowledged entries that its log no longer has,
 // although the log opened without damage. The replica must not take part in the group with this log.
@@ -26,21 +26,21 @@ func (r *Replica) admit(from uint64, m *pb.Message) error {
 		err = r.refuseEmpty(m)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: group %d: %v of node %d: %w", ErrRefused, r.config.Group,
+		return fmt.Errorf("%w: group %d: %v of node %d: %w", ErrRejected, r.config.Group,
 			m.GetType(), replicaid.Member(from), err)
 	}
 	// A late response may acknowledge entries that this replica lost in a power cut, if it led the same term before.
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetTerm() == r.term && r.role == raft.StateLeader &&
 		m.GetIndex() > r.last {
-		return fmt.Errorf("%w: group %d: node %d acknowledges entry %d, this leader's log ends at %d: %w", ErrRefused,
-			r.config.Group, replicaid.Member(from), m.GetIndex(), r.last, ErrLeaderLacks)
+		return fmt.Errorf("%w: group %d: node %d acknowledges entry %d, this leader's log ends at %d: %w", ErrRejected,
+			r.config.Group, replicaid.Member(from), m.GetIndex(), r.last, ErrLeaderMissingEntries)
 	}
 	// The leader caps the commit index of a heartbeat at what this replica has acknowledged as durable. So a commit
 	// index beyond the log proves lost entries. Raft would panic.
 	if m.GetType() == pb.MsgHeartbeat && m.GetCommit() > r.last && m.GetTerm() >= r.term {
 		r.fault = ErrLogLost
 		return fmt.Errorf("%w: group %d: commit %d of node %d is beyond the last index %d: %w",
-			ErrRefused, r.config.Group, m.GetCommit(), replicaid.Member(from), r.last, ErrLogLost)
+			ErrRejected, r.config.Group, m.GetCommit(), replicaid.Member(from), r.last, ErrLogLost)
 	}
 	return r.checkAckedEntries(m)
 }

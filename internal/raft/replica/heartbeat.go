@@ -49,5 +49,5 @@ func (r *Replica) checkAckedEntries(m *pb.Message) error {
 	}
 	r.fault = ErrLogLost
 	return fmt.Errorf("%w: group %d: entry %d is of term %d here and of term %d at node %d, which knows this node to have had it: %w",
-		ErrRefused, r.config.Group, ours.index, ours.term, m.GetLogTerm(), replicaid.Member(m.GetFrom()), ErrLogLost)
+		ErrRejected, r.config.Group, ours.index, ours.term, m.GetLogTerm(), replicaid.Member(m.GetFrom()), ErrLogLost)
 }

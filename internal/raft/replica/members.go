@@ -40,8 +40,8 @@ type ConfProposal interface {
 	Version() uint64
 }
 
-// ChangeEnd says how a change ended that is not applied here.
-type ChangeEnd struct {
+// ChangeResult says how a change ended that is not applied here.
+type ChangeResult struct {
 	Change ConfProposal
 	Err    error
 	// Unknown is set when the change may be committed nevertheless.
@@ -99,7 +99,7 @@ func (r *Replica) ChangeMembers(c ConfProposal) {
 }
 
 func (r *Replica) failChange(c ConfProposal, err error) {
-	r.out.Changes = append(r.out.Changes, ChangeEnd{Change: c, Err: err})
+	r.out.Changes = append(r.out.Changes, ChangeResult{Change: c, Err: err})
 }
 
 // canAdvanceChange reports whether Ready would do something with the waiting change.
@@ -336,23 +336,23 @@ func (r *Replica) Members() *pb.ConfState { return r.members.state }
 func (r *Replica) MembersSettled() bool { return r.members.logged <= r.acks.handed.index }
 
 // PendingChanges removes and returns all requested changes, for a caller that stops serving them.
-func (r *Replica) PendingChanges() []ChangeEnd {
+func (r *Replica) PendingChanges() []ChangeResult {
 	ends := r.out.Changes
 	r.out.Changes = nil
 	if c := r.members.waiting; c != nil {
 		r.members.waiting, r.members.paused = nil, false
-		ends = append(ends, ChangeEnd{Change: c})
+		ends = append(ends, ChangeResult{Change: c})
 	}
 	for _, b := range append(r.fresh, r.placed.list...) {
 		if b != nil && b.change != nil {
-			ends = append(ends, ChangeEnd{Change: b.change, Unknown: true})
+			ends = append(ends, ChangeResult{Change: b.change, Unknown: true})
 			b.change = nil
 		}
 	}
 	for _, a := range r.committed {
 		for i, m := range a.Members {
 			if m.Change != nil {
-				ends = append(ends, ChangeEnd{Change: m.Change, Unknown: true})
+				ends = append(ends, ChangeResult{Change: m.Change, Unknown: true})
 				a.Members[i].Change = nil
 			}
 		}

@@ -134,7 +134,7 @@ func (c *checks) stepped(h *host, m *pb.Message, err error) {
 		h.loseMemory()
 	case fault != nil:
 		h.violated("node %d stops at %s: %v", h.id, describe(m), fault)
-	case err != nil && !errors.Is(err, replica.ErrRefused):
+	case err != nil && !errors.Is(err, replica.ErrRejected):
 		h.violated("node %d: %v", h.id, err)
 	}
 }

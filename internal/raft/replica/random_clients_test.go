@@ -89,7 +89,7 @@ func (h *host) apply(a *replica.Apply, reads []replica.ReadRound) {
 		}
 		h.checks.answers(h, round)
 		if round.Confirmed {
-			h.core.Answered()
+			h.core.ReadsServed()
 		}
 	}
 }

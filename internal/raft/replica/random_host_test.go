@@ -168,7 +168,7 @@ func (h *host) tick() {
 		h.core.PendingReads()
 		h.core.PendingChanges()
 	case hung && !leads:
-		h.core.TickHung()
+		h.core.TickStalled()
 	default:
 		h.core.Tick()
 	}
@@ -176,7 +176,7 @@ func (h *host) tick() {
 
 // ready hands out what the core wants done.
 func (h *host) ready() {
-	h.core.Busy(h.plan.busy)
+	h.core.SetBusy(h.plan.busy)
 	for h.core.HasReady() {
 		rd := h.core.Ready(h.elapsed(), h.elapsed())
 		h.checks.leader(h)

@@ -248,8 +248,8 @@ func TestNextRoundWaitsForTheAnswers(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
 	c.answersLate = true
-	for name, end := range map[string]func(){"answered": c.cores[1].Answered, "tick": c.cores[1].Tick} {
-		c.cores[1].Answered()
+	for name, end := range map[string]func(){"answered": c.cores[1].ReadsServed, "tick": c.cores[1].Tick} {
+		c.cores[1].ReadsServed()
 		first, second := &read{}, &read{}
 		c.cores[1].Read([]replica.Read{first})
 		c.settle()

@@ -27,9 +27,9 @@ type Ready struct {
 	// Lost are commands that ended without being applied here.
 	Lost []Lost
 	// Changes are membership changes that ended without being applied here.
-	Changes []ChangeEnd
+	Changes []ChangeResult
 	// Transferred says how a leadership transfer ended; nil when none did.
-	Transferred *TransferEnd
+	Transferred *TransferResult
 	// Changed is set if the leader, the role or the term has changed; see Status.
 	Changed bool
 }
@@ -474,41 +474,41 @@ type Waits struct {
 	Reads    Wait // for reads that need a new round
 	// These are true if the acknowledgement would only update the replica's bookkeeping: of an append, of applied
 	// entries without a membership change, and of answered reads.
-	Appended, Applied, Answered bool
+	Appended, Applied, ReadsServed bool
 }
 
 // Wait is the event that commands or reads would wait for.
 type Wait uint8
 
 const (
-	NoWait     Wait = iota
-	ForLog          // an append to be durable, or a round of reads to be confirmed
-	ForAnswers      // an acknowledgement of applied entries, or of answered reads
+	NoWait       Wait = iota
+	ForLog            // an append to be durable, or a round of reads to be confirmed
+	ForResponses      // an acknowledgement of applied entries, or of answered reads
 )
 
 // Waits returns which input the replica could not act on now.
 func (r *Replica) Waits() Waits {
 	w := Waits{Appended: !r.awaitsAppended(), Applied: !r.awaitsApplied(),
-		Answered: !r.reads.answering || len(r.reads.waiting) == 0}
+		ReadsServed: !r.reads.answering || len(r.reads.waiting) == 0}
 	switch {
 	case r.role != raft.StateLeader:
 	case r.unsyncedAppends >= r.config.AppendsAhead:
 		w.Commands = ForLog
 	case r.awaitsAnswers():
-		w.Commands = ForAnswers
+		w.Commands = ForResponses
 	}
 	switch {
 	case r.reads.open:
 		w.Reads = ForLog
 	case r.reads.answering:
-		w.Reads = ForAnswers
+		w.Reads = ForResponses
 	}
 	return w
 }
 
-// Return puts commands back that were to be forwarded and were certainly not sent. They go to the head of the queue,
+// Requeue puts commands back that were to be forwarded and were certainly not sent. They go to the head of the queue,
 // so that the commands of one client stay in order, and wait for the next tick or a new leader.
-func (r *Replica) Return(unsent []Proposal) {
+func (r *Replica) Requeue(unsent []Proposal) {
 	r.queue = append(unsent, r.queue...)
 	r.forwardFailed = true
 }

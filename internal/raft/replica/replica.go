@@ -189,10 +189,10 @@ func New(config Config) (*Replica, error) {
 // Tick tells the replica that one tick of time has passed.
 func (r *Replica) Tick() { r.tick(!r.empty) }
 
-// TickHung is Tick without a tick for raft, so the replica starts no election. Forwarded commands and reads go on. It
+// TickStalled is Tick without a tick for raft, so the replica starts no election. Forwarded commands and reads go on. It
 // is for a replica that does not lead and whose disk hangs, which could not win, and for an election that still waits
 // for slow disks.
-func (r *Replica) TickHung() { r.tick(false) }
+func (r *Replica) TickStalled() { r.tick(false) }
 
 func (r *Replica) tick(raft bool) {
 	r.tickMembers()
@@ -265,9 +265,9 @@ func (r *Replica) TakeReads(wanted func(Read) bool) (reads []Read) {
 	return reads
 }
 
-// HasUnanswered reports whether this replica's own state machine has to answer something soon: commands that the
+// HasUnservedReads reports whether this replica's own state machine has to answer something soon: commands that the
 // replica has proposed and does not know to be committed, or the reads of an open round.
-func (r *Replica) HasUnanswered() bool {
+func (r *Replica) HasUnservedReads() bool {
 	return len(r.fresh)+len(r.placed.list)+len(r.reads.current) > 0
 }
 
@@ -365,8 +365,8 @@ func (r *Replica) Appended(mono int64) {
 // mono (as in Ready).
 func (r *Replica) Applied(mono int64) { r.pace.onAnswered(r.members.applied.index, mono) }
 
-// Answered reports that the reads of a confirmed round were answered.
-func (r *Replica) Answered() { r.reads.answering = false }
+// ReadsServed reports that the reads of a confirmed round were answered.
+func (r *Replica) ReadsServed() { r.reads.answering = false }
 
 // Read queues reads. One round of ReadIndex serves all reads that wait when it starts.
 func (r *Replica) Read(arrived []Read) { r.reads.arrived = append(r.reads.arrived, arrived...) }

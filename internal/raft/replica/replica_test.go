@@ -60,8 +60,8 @@ type cluster struct {
 
 	members     map[uint64][]replica.Membership // by node
 	durable     map[uint64]uint64               // commit index that was synced, by node
-	changes     []replica.ChangeEnd             // that were not applied
-	transferred []replica.TransferEnd
+	changes     []replica.ChangeResult          // that were not applied
+	transferred []replica.TransferResult
 	configure   func(*replica.Config) // changes the configuration of cores that begin, when not nil
 	// beforeApplied is called before a node acknowledges entries as applied, when it is not nil.
 	beforeApplied func(id uint64)
@@ -169,7 +169,7 @@ func (c *cluster) carryAll() {
 				late := m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetIndex() != 0 &&
 					m.GetIndex() <= core.Settled()
 				c.unawaited(core, late, func() { err = core.Step(m.GetFrom(), m) })
-				if err != nil && !errors.Is(err, replica.ErrRefused) {
+				if err != nil && !errors.Is(err, replica.ErrRejected) {
 					c.t.Fatal(err)
 				}
 			}
@@ -216,7 +216,7 @@ func (c *cluster) carry(id uint64, rd replica.Ready) {
 			c.reads[r] = round.Index
 		}
 		if !c.answersLate {
-			core.Answered()
+			core.ReadsServed()
 		}
 	}
 	for _, l := range rd.Lost {
@@ -424,11 +424,11 @@ func TestForwardGoesOnWhileTheDiskHangs(t *testing.T) {
 		if len(rd.Forward) != 1 {
 			t.Fatalf("%d commands to forward, want 1", len(rd.Forward))
 		}
-		c.cores[2].Return(rd.Forward)
+		c.cores[2].Requeue(rd.Forward)
 		if c.cores[2].HasReady() {
 			t.Fatal("the command does not rest")
 		}
-		c.cores[2].TickHung()
+		c.cores[2].TickStalled()
 	}
 }
 
@@ -558,7 +558,7 @@ func TestGateRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			core := newCluster(t).cores[1]
-			if err := core.Step(2, m); !errors.Is(err, replica.ErrRefused) {
+			if err := core.Step(2, m); !errors.Is(err, replica.ErrRejected) {
 				t.Errorf("Step: %v, want ErrRefused", err)
 			}
 			if core.HasReady() {

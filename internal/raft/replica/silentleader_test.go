@@ -19,7 +19,7 @@ func TestSilentLeaderIsForgottenWithoutAnElection(t *testing.T) {
 		tick  func(*replica.Replica)
 	}{
 		"empty":      {true, (*replica.Replica).Tick},
-		"disk hangs": {false, (*replica.Replica).TickHung},
+		"disk hangs": {false, (*replica.Replica).TickStalled},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)

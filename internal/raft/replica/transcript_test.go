@@ -322,7 +322,7 @@ func (s *script) hold(id uint64, rd replica.Ready) {
 		s.applies[id] = append(s.applies[id], rd.Apply)
 	}
 	if len(rd.Reads) > 0 {
-		s.cores[id].Answered()
+		s.cores[id].ReadsServed()
 	}
 }
 

@@ -24,8 +24,8 @@ var (
 	ErrTransferFailed = errors.New("replica: the leadership was not taken over")
 )
 
-// TransferEnd says how a leadership transfer ended: Err is nil when To leads.
-type TransferEnd struct {
+// TransferResult says how a leadership transfer ended: Err is nil when To leads.
+type TransferResult struct {
 	To  uint64
 	Err error
 }
@@ -117,7 +117,7 @@ func (r *Replica) checkTransferEnd() {
 	if to == raft.None {
 		return
 	}
-	end := &TransferEnd{To: to}
+	end := &TransferResult{To: to}
 	status := r.rn.BasicStatus()
 	switch leader := status.Lead; {
 	case leader == to:

@@ -18,7 +18,7 @@ func TestTransferEnds(t *testing.T) {
 		t.Errorf("a second transfer: %v", err)
 	}
 	c.settle()
-	if len(c.transferred) != 1 || c.transferred[0] != (replica.TransferEnd{To: 3}) {
+	if len(c.transferred) != 1 || c.transferred[0] != (replica.TransferResult{To: 3}) {
 		t.Errorf("transfers: %v", c.transferred)
 	}
 	if got := c.cores[1].Status().Leader; got != 3 {
@@ -77,7 +77,7 @@ func TestTransferWaitsForTheEndOfAnother(t *testing.T) {
 	}
 	must(t, c.cores[1].Transfer(2))
 	c.settle()
-	if len(c.transferred) != 2 || c.transferred[1] != (replica.TransferEnd{To: 2}) {
+	if len(c.transferred) != 2 || c.transferred[1] != (replica.TransferResult{To: 2}) {
 		t.Errorf("transfers: %v", c.transferred)
 	}
 }

@@ -32,7 +32,7 @@ func (g *group) submit(c *call, read bool) {
 	}
 	switch {
 	case err != nil:
-		c.Refuse(err)
+		c.Reject(err)
 	case read:
 		g.drive.Read(&c.Call)
 	default:

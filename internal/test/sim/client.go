@@ -224,7 +224,7 @@ func (o *oracle) expire(one *op, then func(*op)) {
 	if o.w.host(one.host).pausedUntil > o.w.now {
 		call := one.call
 		one.process.after(0, func() { _ = call.Abandon(errDeadline) })
-		o.end(one, drive.Result{}, drive.UnknownFor("no answer"), then)
+		o.end(one, drive.Result{}, drive.UnknownOutcome("no answer"), then)
 		return
 	}
 	err := one.call.Abandon(errDeadline)
@@ -305,7 +305,7 @@ func (one *op) settle(result drive.Result, err error) {
 func (o *oracle) processDied(p *process) {
 	for _, one := range append([]*op(nil), o.open...) {
 		if one.process == p {
-			one.call.done(drive.Result{}, drive.UnknownFor("the node died"))
+			one.call.done(drive.Result{}, drive.UnknownOutcome("the node died"))
 		}
 	}
 }
@@ -332,6 +332,6 @@ func (w *world) pause() time.Duration {
 
 // outcomeOf is node.OutcomeOf.
 func outcomeOf(err error) drive.Outcome {
-	fate, _ := drive.FateOf(err)
+	fate, _ := drive.Classify(err)
 	return fate.Outcome
 }

@@ -35,7 +35,7 @@ func (p *process) ask(what drive.RejoinRequest, timeout time.Duration, then func
 			q.w.net.carry(q, from, laneBulk, func(*process) { p.perform(func() { p.endAsk(r, report) }) })
 		}
 		switch g := q.group(what.Group); {
-		case !g.drive.Begun.Load() || g.drive.Failure() != nil:
+		case !g.drive.Started.Load() || g.drive.Failure() != nil:
 			respond(nil)
 		case what.Kind == drive.ChangeMembers:
 			c := g.w.newChange(g.w.oracle.group(g.id), what.Changes, what.Version, what.Members...)

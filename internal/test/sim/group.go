@@ -57,7 +57,7 @@ func newGroup(p *process, id uint64) *group {
 	g.heard = p.h.promises[id].heard
 	shared := &drive.Group{ID: id, Node: p.node, Log: p.w.logger(p.h.id, id), Env: g}
 	if p.h.isFirst() {
-		shared.First = p.w.voters()
+		shared.InitialMembers = p.w.voters()
 	}
 	shared.Snapshots.Store = &groupSnapshots{g}
 	if g.stage = apply.New(g.mutateMachine()); p.w.isDurable() {
@@ -99,7 +99,7 @@ func (g *group) stepStartupAfter(d time.Duration) {
 
 // Answered runs the next step of the startup at once.
 func (g *group) Answered() {
-	if !g.drive.Begun.Load() {
+	if !g.drive.Started.Load() {
 		g.stepStartupAfter(0)
 	}
 }
@@ -115,8 +115,8 @@ func (g *group) Started() {
 }
 
 // Post puts something into the inbox.
-func (g *group) Post(m drive.Mail) bool {
-	if m.Kind == drive.MailMessages || m.Kind == drive.MailSnapshot {
+func (g *group) Post(m drive.Event) bool {
+	if m.Kind == drive.EventMessages || m.Kind == drive.EventSnapshot {
 		g.notePromises(m.Messages)
 	}
 	taken, due := g.inbox.Add(&m, g.drive.Settled.Load())
@@ -137,7 +137,7 @@ func (g *group) Expect(w replica.Waits) {
 func (g *group) Turn() {
 	g.scheduled, g.coming = false, 0
 	in := g.inbox.Take()
-	g.drive.Turn(&in)
+	g.drive.Step(&in)
 	g.inbox.Reuse(&in)
 	g.notHeard()
 }
@@ -159,7 +159,7 @@ func (g *group) Apply(t drive.Task) bool {
 func (g *group) applySoon() {
 	if !g.due && g.coroutine == nil {
 		g.due = true
-		g.drive.Applier.Begin()
+		g.drive.Applier.MarkBusy()
 		c := &g.w.plan.config
 		g.p.after(g.w.between(c.applyMin, c.applyMax), g.turns)
 	}
@@ -215,13 +215,13 @@ func (g *group) CaughtUp() {}
 func (g *group) Stopped() {}
 
 // Emit notes what has happened.
-func (g *group) Emit(e drive.Event) {
+func (g *group) Emit(e drive.Notification) {
 	g.note(e.Kind, e.Peer, e.Term, e.Index)
 	g.w.trace.say("n%d g%d %s: %s", g.p.h.id, g.id, e.Kind, e.Detail)
 	switch e.Kind {
 	case drive.GroupFailed:
 		g.checkStopped(errors.New(e.Detail))
-	case drive.DamageRepaired:
+	case drive.CorruptionRepaired:
 		g.w.stats.mended++
 		g.p.h.mended(g.id, g.drive.Wal())
 	}
@@ -246,7 +246,7 @@ func (g *group) core() *replica.Replica {
 	return g.drive.Core()
 }
 
-func (g *group) leads() bool { return g.drive.Leads() }
+func (g *group) leads() bool { return g.drive.IsLeader() }
 
 func (g *group) role() raft.StateType { return raft.StateType(g.drive.Role.Load()) }
 

@@ -117,14 +117,14 @@ func (p *process) dial() {
 		}
 		if q.judge(p) == wasRemoved {
 			for _, g := range p.groups {
-				g.drive.HearRefusal(q.id, "refused")
+				g.drive.HandleRejection(q.id, "refused")
 			}
 		}
 	}
 }
 
-// Refusal returns "". It only changes the text of errors.
-func (p *process) Refusal() string { return "" }
+// Rejection returns "". It only changes the text of errors.
+func (p *process) Rejection() string { return "" }
 
 // probe is Transport.Probe. isAdding lets an empty node join the cluster of this process.
 func (p *process) probe(member uint64, isAdding bool, then func(drive.NodeStatus, error)) {

@@ -70,7 +70,7 @@ func (g *group) FollowMembers(d *apply.Membership, _ bool) {
 func (g *group) tellMembers(to uint64, d *apply.Membership) {
 	id, from := g.id, g.p.id
 	_ = g.w.net.sendRequest(g.p, to, func(p *process) {
-		if one := p.group(id); one.drive.HearMembers(from, d.Version, drive.IsMember(d.State, p.node.ID())) {
+		if one := p.group(id); one.drive.HandleMembershipReport(from, d.Version, drive.IsMember(d.State, p.node.ID())) {
 			if one.told == nil || one.told.Version <= d.Version {
 				one.told = d
 			}
@@ -83,7 +83,7 @@ func (g *group) tellMembers(to uint64, d *apply.Membership) {
 // timeout.
 func (p *process) membershipRound() {
 	if p.w.plan.config.refuses {
-		p.admission.Sweep(p.removed, p.node.MayRefuse())
+		p.admission.Sweep(p.removed, p.node.MayReject())
 	}
 	p.dial()
 	p.registerIncarnations()
@@ -120,13 +120,13 @@ func (p *process) registerIncarnations() {
 // askWhetherRemoved asks on behalf of groups that have had no leader for long.
 func (p *process) askWhetherRemoved() {
 	for _, g := range p.groups {
-		others := g.drive.MissesLeader(true)
+		others := g.drive.PeersToQueryForRemoval(true)
 		if len(others) == 0 {
 			continue
 		}
 		id, self := g.id, p.id
 		_ = p.w.net.sendRequest(p, others[p.w.rng.process.IntN(len(others))], func(p *process) {
-			if other := p.group(id); other.drive.Begun.Load() && other.drive.Failure() == nil {
+			if other := p.group(id); other.drive.Started.Load() && other.drive.Failure() == nil {
 				other.tellMembers(self, other.drive.Applier.Membership())
 			}
 		})

@@ -93,16 +93,16 @@ func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) 
 	var err error
 	switch kind {
 	case drive.KindForward:
-		err = p.node.HearForward(p.driven(group), group, from, kind, payload)
+		err = p.node.HandleForward(p.driven(group), group, from, kind, payload)
 	case drive.KindQuery:
 		p.w.stats.passedReads++
-		err = p.node.HearQuery(p.driven(group), group, from, payload)
+		err = p.node.HandleQuery(p.driven(group), group, from, payload)
 	case drive.KindReply:
-		err = p.node.HearReply(from, payload)
-	case drive.KindQuiesce, drive.KindWake, drive.KindBeat:
-		err = p.node.Hear(from, kind, payload, p.driven)
+		err = p.node.HandleReply(from, payload)
+	case drive.KindQuiesce, drive.KindWake, drive.KindHeartbeat:
+		err = p.node.HandleLivenessFrame(from, kind, payload, p.driven)
 	default:
-		err = p.driven(group).HearStartup(from, kind, payload)
+		err = p.driven(group).HandleStartupFrame(from, kind, payload)
 	}
 	if errors.Is(err, drive.ErrFrame) {
 		p.w.violated("gate", "node %d cannot read a frame of node %d: %v", p.h.id, from, err)
@@ -243,7 +243,7 @@ func (f *frame) deliver() {
 			n.w.trace.say("n%d g%d <- n%d %s", p.h.id, group, sender, describe(m))
 		}
 	}
-	p.group(group).Post(drive.Mail{Kind: drive.MailMessages, From: sender, Messages: decoded})
+	p.group(group).Post(drive.Event{Kind: drive.EventMessages, From: sender, Messages: decoded})
 }
 
 // sendRequest is Transport.Send: an error means that nothing was sent.

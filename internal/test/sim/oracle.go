@@ -90,7 +90,7 @@ func newOracle(w *world, groups int) *oracle {
 			seen: map[indexTerm]matched{}, data: map[indexTerm]payload{}, machine: newMachine(w.plan.subject),
 			cells: map[byte][]past{}, used: map[uint64]bool{}, standstills: standstills{}}
 		g.stage = apply.New(reference{g.machine, g})
-		g.stage.Begin(apply.Position{Index: firstIndex - 1, Term: 1, Members: w.first()}, nil)
+		g.stage.Init(apply.Position{Index: firstIndex - 1, Term: 1, Members: w.first()}, nil)
 		g.configs = []configuration{{firstIndex - 1, w.first(), g.stage.Membership()}}
 		for _, id := range w.first().GetVoters() {
 			g.used[id] = true
@@ -143,7 +143,7 @@ func (o *groupOracle) commit(index uint64, id entryID) {
 	if p.kind != pb.EntryNormal {
 		members = o.commitChange(index, p.data)
 	}
-	if err := o.stage.Entry(toPresentEntry(e), members, nil); err != nil {
+	if err := o.stage.ApplyEntry(toPresentEntry(e), members, nil); err != nil {
 		o.w.violated("state machine safety", "group %d: %v", o.id, err)
 	}
 	if p.kind != pb.EntryNormal {

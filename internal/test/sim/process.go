@@ -84,7 +84,7 @@ func (p *process) options() drive.Options {
 		Lease: c.lease(), SyncTimeout: c.electionTime(), CommandBytes: c.commandBytes, EntryBytes: c.entryBytes,
 		InflightBytes: int64(c.inflightBytes), SnapshotEntries: c.snapshotEntries, SnapshotBytes: c.snapshotBytes,
 		ClusterName: p.h.cluster(), Member: p.h.id, Initial: p.w.voters(), Join: !p.h.isFirst(),
-		NamesOthers: p.h.namesOthers(), JoinTimeouts: p.w.joinTimeouts()}
+		HasConfiguredPeers: p.h.namesOthers(), JoinTimeouts: p.w.joinTimeouts()}
 	if o.BusyGroups = c.groups + 1; c.busy {
 		o.BusyGroups = 1
 	}
@@ -260,10 +260,10 @@ func (p *process) checkAll() {
 
 // peerLost is what package node does when something that was sent to a peer is lost.
 func (p *process) peerLost(peer uint64) {
-	p.node.LoseForwards(peer)
+	p.node.FailForwards(peer)
 	p.endAsks(peer)
 	for _, g := range p.groups {
-		g.drive.LosePeer(peer)
+		g.drive.PeerDisconnected(peer)
 	}
 }
 
@@ -286,8 +286,8 @@ func (p *process) Fail(err error) {
 	p.after(p.w.between(0, 20*time.Millisecond), p.exit)
 }
 
-// Upkeep has the log writer do work between two writes.
-func (p *process) Upkeep(work func()) {
+// Maintain has the log writer do work between two writes.
+func (p *process) Maintain(work func()) {
 	if p.isInRejoin { // its only such work is to fence the log
 		p.w.stats.reached.add(endedBySuccessor, true)
 		p.checkRetires("it was replaced")
@@ -295,11 +295,13 @@ func (p *process) Upkeep(work func()) {
 	p.writer.upkeep(work)
 }
 
-// Later does so after a tick.
-func (p *process) Later(work func()) { p.after(p.tickPeriod(), func() { p.writer.upkeep(work) }) }
+// MaintainNextTick does so after a tick.
+func (p *process) MaintainNextTick(work func()) {
+	p.after(p.tickPeriod(), func() { p.writer.upkeep(work) })
+}
 
-// OnLog does work on the log at once: a group that begins has nothing in the Ready channel.
-func (p *process) OnLog(work func() error) error {
+// RunOnLogWriter does work on the log at once: a group that begins has nothing in the Ready channel.
+func (p *process) RunOnLogWriter(work func() error) error {
 	for _, g := range p.groups {
 		if g.drive.Wal().Corruption() != nil {
 			p.h.mending = append(p.h.mending, g.id)
@@ -333,10 +335,10 @@ func (p *process) Read(work func()) { work() }
 func (p *process) Random() uint64 { return p.w.rng.process.Uint64() }
 
 // Emit notes what has happened to the node.
-func (p *process) Emit(e drive.Event) { p.h.note(e.Kind) }
+func (p *process) Emit(e drive.Notification) { p.h.note(e.Kind) }
 
-// Follow is for groups that are created, which the simulation does not do.
-func (p *process) Follow(*apply.Catalog) {}
+// CatalogChanged is for groups that are created, which the simulation does not do.
+func (p *process) CatalogChanged(*apply.Catalog) {}
 
 // Members returns the replicas of the other members in all groups.
 func (p *process) Members() []uint64 { return slices.Clone(p.members) }

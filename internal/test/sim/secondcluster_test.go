@@ -71,7 +71,7 @@ func (w *world) unawareOf(older *host) string {
 		return ""
 	}
 	for _, id := range older.proc.Members() {
-		if p := w.host(id).proc; p != nil && p.node.Retirement() == nil && p.driven(1).Absence() == nil {
+		if p := w.host(id).proc; p != nil && p.node.Retirement() == nil && p.driven(1).ParticipationError() == nil {
 			return fmt.Sprintf("node %d serves a new cluster, and node %d has the data of the older one", p.h.id, older.id)
 		}
 	}

@@ -138,7 +138,7 @@ func (g *group) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 	case body == nil:
 		g.p.after(0, func() { done(errors.New("snapshot is gone")) })
 	case body.rotten:
-		g.drive.Distrust(index)
+		g.drive.MarkSnapshotCorrupt(index)
 		g.p.after(0, func() { done(errRotten) })
 	default:
 		g.w.net.sendSnapshot(g.p, to, g.id, m, body, done)
@@ -161,11 +161,11 @@ func (g *group) receive(from uint64, m *pb.Message, body *snapshot) error {
 		g.p.h.snaps.put(&stored)
 		g.w.stats.refetched++
 		repair.StoredSnapshot(from, m, nil)
-	case !g.drive.Begun.Load() || g.drive.Failure() != nil:
+	case !g.drive.Started.Load() || g.drive.Failure() != nil:
 		return errors.New("no snapshot is taken now")
 	default:
 		g.p.h.snaps.put(&stored)
-		g.Post(drive.Mail{Kind: drive.MailSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
+		g.Post(drive.Event{Kind: drive.EventSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
 	}
 	g.note("snapshot received", from, body.Index)
 	return nil

@@ -162,7 +162,7 @@ var sourceMutants = []sourceMutant{
 	{"reads without a round", []mutanttest.Edit{
 		{"internal/raft/drive/call.go", "	if c.Level.Local {\n", "	if true {\n"}}, shape{}},
 	{"unknown commands tried again", []mutanttest.Edit{
-		{"internal/raft/drive/forward.go", "			c.Finish(Result{}, UnknownFor(why))\n",
+		{"internal/raft/drive/forward.go", "			c.Finish(Result{}, UnknownOutcome(why))\n",
 			"			c.Unclaim()\n			f.group.retry([]replica.Proposal{c})\n"}},
 		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
@@ -237,10 +237,10 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/driver.go", "			fault = d.Node.Retire(d.ID, fault)\n", ""}},
 		under(faultSetBack).with(rejoining(3, 1), load(2, 0, 50), pace(1000, 500))},
 	{"replica waits for ever for a hole to be filled", []mutanttest.Edit{
-		{"internal/raft/drive/repair.go", " || IsMajority(r.members(), cannot) {", " {"}},
+		{"internal/raft/drive/repair.go", " || IsQuorum(r.members(), cannot) {", " {"}},
 		under(faultFlip).with(rejoining(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
 	{"log retired without a quorum", []mutanttest.Edit{
-		{"internal/raft/drive/survey.go", "IsMajority(newest.State, followsAnother)", "len(s.reports) > 0"}},
+		{"internal/raft/drive/survey.go", "IsQuorum(newest.State, followsAnother)", "len(s.reports) > 0"}},
 		under(faultFlip, faultIsolate).with(rejoining(3, 1), smallSegments, pace(500, 1000))},
 	{"log retired while the others still follow this replica", []mutanttest.Edit{
 		{"internal/raft/drive/survey.go", "!replicaid.Same(leader, n.Member)", "replicaid.Member(leader) != 0"}},

@@ -14,12 +14,12 @@ type watchedStage struct {
 	g *group
 }
 
-func (s *watchedStage) Entry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
+func (s *watchedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
 	g, index := s.g, e.GetIndex()
 	if members != nil {
 		g.checkMembership(index, members)
 	}
-	if err := s.Stage.Entry(g.mutateTime(g.p.h.entry(e)), members, done); err != nil {
+	if err := s.Stage.ApplyEntry(g.mutateTime(g.p.h.entry(e)), members, done); err != nil {
 		return err
 	}
 	g.w.oracle.applied(g, index)
@@ -30,15 +30,15 @@ func (s *watchedStage) Entry(e *pb.Entry, members *pb.ConfState, done func(int, 
 }
 
 func (s *watchedStage) Restore(at apply.Position, r io.Reader) error {
-	if s.g.w.is(skipRestore) && s.g.drive.Begun.Load() {
-		s.Begin(at, nil)
+	if s.g.w.is(skipRestore) && s.g.drive.Started.Load() {
+		s.Init(at, nil)
 		return nil
 	}
 	if err := s.Stage.Restore(at, r); err != nil {
 		return err
 	}
 	if s.g.w.is(forgetSessions) {
-		s.Begin(at, s.Membership().Members)
+		s.Init(at, s.Membership().Members)
 	}
 	s.g.w.oracle.restored(s.g, at.Index)
 	s.g.checkMembersKnown(s.Membership(), at.Index)

@@ -69,7 +69,7 @@ func (s *watchedStage) Snapshot(w io.Writer) error {
 }
 
 // SendPermitNote sends a notice about a snapshot during which a member applies nothing.
-func (g *group) SendPermitNote(to uint64, note drive.PermitNote) {
+func (g *group) SendPermitNote(to uint64, note drive.PermitMessage) {
 	id, from := g.id, g.p.id
 	g.w.net.carry(g.p, to, laneUrgent, func(q *process) {
 		other := q.group(id)
@@ -77,6 +77,6 @@ func (g *group) SendPermitNote(to uint64, note drive.PermitNote) {
 		if other.leads() && note.Term == other.drive.Term.Load() {
 			other.hearStandstill(from)
 		}
-		other.drive.HearPermitNote(from, note)
+		other.drive.HandlePermitMessage(from, note)
 	})
 }

@@ -219,7 +219,7 @@ func (a *writer) respondEarly() {
 		}
 		for _, m := range r.Append.Responses {
 			if isOwn(m) && m.GetType() == pb.MsgAppResp {
-				g.Post(drive.Mail{Kind: drive.MailUrgentAck, Messages: []*pb.Message{m}})
+				g.Post(drive.Event{Kind: drive.EventUrgentAck, Messages: []*pb.Message{m}})
 			}
 		}
 	}
