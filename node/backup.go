@@ -47,7 +47,7 @@ func (g *Group) openNewest(ctx context.Context) (*SnapshotReader, error) {
 			break
 		}
 		r, err := g.node.snaps.Load(g.id, m.Index)
-		g.snapshots.distrust(m.Index, err)
+		g.snapshots.checkCorruption(m.Index, err)
 		if !errors.Is(err, snap.ErrNotFound) {
 			g.drive.RetainLog(m.Index) // the caller may ask for the log after the snapshot next
 			return r, err

@@ -40,10 +40,10 @@ type pooledCall struct {
 //
 // The calls of one goroutine are applied in order, except for those that are not applied at all. To keep that order, a
 // command that was dropped by a leader change fails with a [NotLeaderError], whereas Propose would retry it.
-func (g *Group) Go(command []byte) Call { return g.start(newCall(g, command)).handle() }
+func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).handle() }
 
-// start admits a command and queues it for the log, or refuses it. It does not wait.
-func (g *Group) start(c *pooledCall) *pooledCall {
+// submit admits a command and queues it for the log, or refuses it. It does not wait.
+func (g *Group) submit(c *pooledCall) *pooledCall {
 	c.sample()
 	if err := g.admit(&c.Call, true); err != nil {
 		c.Reject(err)
@@ -59,11 +59,11 @@ func (g *Group) start(c *pooledCall) *pooledCall {
 func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 	c := newCall(g, command)
 	c.Retry = true
-	return g.run(ctx, c)
+	return g.submitAndWait(ctx, c)
 }
 
-// run waits for room, queues a command for the log and waits for its outcome.
-func (g *Group) run(ctx context.Context, c *pooledCall) (Result, error) {
+// submitAndWait waits for room, queues a command for the log and waits for its outcome.
+func (g *Group) submitAndWait(ctx context.Context, c *pooledCall) (Result, error) {
 	c.sample()
 	if err := g.awaitAdmission(ctx, c, true); err != nil {
 		c.Reject(err)
@@ -116,7 +116,7 @@ func (s groupEnvironment) Reserve(c *drive.Call) error {
 	if a.enter(len(c.Payload)) {
 		return nil
 	}
-	return &noRoomError{s.id, a.group.commands(), a.node.commands()}
+	return &inflightLimitError{s.id, a.group.commands(), a.node.commands()}
 }
 
 // Release frees the room of a finished call.
@@ -158,7 +158,7 @@ func (c Call) Discard() {
 	}
 }
 
-var errLeft = fmt.Errorf("the caller has left: %w", context.Canceled)
+var errCallerGone = fmt.Errorf("the caller has left: %w", context.Canceled)
 
 func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
 	c.awaited()
@@ -183,7 +183,7 @@ func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted f
 			if isWanted() {
 				continue
 			}
-			if err := c.Withdraw(errLeft); err != nil {
+			if err := c.Withdraw(errCallerGone); err != nil {
 				return Result{}, err
 			}
 		}
@@ -220,11 +220,11 @@ func newCall(g *Group, payload []byte) *pooledCall {
 	if c == nil {
 		c = new(pooledCall)
 	}
-	c.begin(g, payload, done)
+	c.init(g, payload, done)
 	return c
 }
 
-func (c *pooledCall) begin(g *Group, payload []byte, done chan struct{}) {
+func (c *pooledCall) init(g *Group, payload []byte, done chan struct{}) {
 	c.Group, c.Payload, c.Waiter = g.drive.Group, payload, c
 	c.group, c.node, c.done = g, g.node, done
 }

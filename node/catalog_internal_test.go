@@ -230,7 +230,7 @@ func TestCreationEndsWhenTheGroupFailsBeforeItBegins(t *testing.T) {
 		catalogs(t, n)
 		g := n.newGroup(6, blank{}, []uint64{1})
 		g.drive.Created = true
-		if err := n.claim(g); err != nil {
+		if err := n.register(g); err != nil {
 			t.Fatal(err)
 		}
 		g.starting.Done()

@@ -252,9 +252,9 @@ func (c *Change) planAddresses(now *Membership) (step, bool) {
 	if len(members) == 0 {
 		return step{}, false
 	}
-	return step{phase: PhaseReaddressing, request: &controlRequest{Ask: askChange,
+	return step{phase: PhaseReaddressing, request: &controlRequest{Op: opChange,
 		Version: now.Version, Members: members,
-		Steps: []memberStep{{members[0].ID, becomesKnown}}}}, true
+		Steps: []memberStep{{members[0].ID, becomesUpdated}}}}, true
 }
 
 // at returns m with the addresses that are set in to.
@@ -267,7 +267,7 @@ func (m Member) at(to Member) Member {
 
 // planLearners adds all nodes that are not members yet as learners.
 func (c *Change) planLearners(now *Membership) (step, bool) {
-	r := &controlRequest{Ask: askChange, Version: now.Version}
+	r := &controlRequest{Op: opChange, Version: now.Version}
 	for _, m := range slices.Concat(c.Add, c.Learn) {
 		if now.has(m.ID) {
 			continue
@@ -287,11 +287,11 @@ func planSwitch(now *Membership, leader uint64, promote, remove []uint64) step {
 			return !slices.Contains(remove, m.ID)
 		})
 		if stays {
-			return step{phase: PhaseTransferring, request: &controlRequest{Ask: askTransfer}}
+			return step{phase: PhaseTransferring, request: &controlRequest{Op: opTransfer}}
 		}
 		remove = nil
 	}
-	r := &controlRequest{Ask: askChange, Version: now.Version}
+	r := &controlRequest{Op: opChange, Version: now.Version}
 	for _, id := range promote {
 		r.Steps = append(r.Steps, memberStep{id, becomesVoter})
 	}

@@ -35,7 +35,7 @@ func TestChangeWaitsForNewVotersOnly(t *testing.T) {
 		replica.ErrNoQuorum: false,
 		fmt.Errorf("%w: %w", replica.ErrNewVoters, replica.ErrNoQuorum): true,
 	} {
-		answer := controlAnswerOf(controlAnswer{}, drive.FromCore(refusal))
+		answer := responseWithError(controlResponse{}, drive.FromCore(refusal))
 		if err := answer.err(1); o.goesOn(err) != goesOn {
 			t.Errorf("%v arrives as %v, and the change goes on: %t", refusal, err, !goesOn)
 		}
@@ -85,8 +85,8 @@ func TestNewestWordToARemovedNodeCounts(t *testing.T) {
 	o := operation{group: g, change: Change{Add: membersAt(4), Remove: []uint64{1}}, seen: map[uint64]bool{},
 		close: map[uint64]time.Time{}, now: Membership{Version: 7, Voters: membersAt(1, 2, 3), Learners: membersAt(4)}}
 	o.notice()
-	g.hearMembers(2, &Membership{Version: 10, Voters: membersAt(2, 3), Removed: []uint64{1, 4}})
-	g.hearMembers(3, &Membership{Version: 9, Voters: membersAt(2, 3, 4), Removed: []uint64{1}})
+	g.handleMembershipReport(2, &Membership{Version: 10, Voters: membersAt(2, 3), Removed: []uint64{1, 4}})
+	g.handleMembershipReport(3, &Membership{Version: 9, Voters: membersAt(2, 3, 4), Removed: []uint64{1}})
 	if o.removedSelf() {
 		t.Errorf("node 4 was removed again, and the change that adds it ends as complete with %s", &o.now)
 	}

@@ -68,7 +68,7 @@ func (n *Node) BeganApart() map[uint64]uint64 {
 // to an error, and is "" if no reason is known.
 func (n *Node) whyNoLeader() string {
 	if ids := n.registry.refusing(); len(ids) > 0 {
-		return fmt.Sprintf("; this node refuses others (%s), whose data directories are not those that it knows", listed(ids))
+		return fmt.Sprintf("; this node refuses others (%s), whose data directories are not those that it knows", formatMembers(ids))
 	}
 	own := n.drive.Identity().Cluster.Generation
 	for _, s := range n.drive.Condition().Foreign {

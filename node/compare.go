@@ -110,7 +110,7 @@ func (g *Group) compareWith(peers []uint64) (answers int) {
 	}
 	for _, peer := range peers {
 		before := g.comparisonWith(peer)
-		a, err := g.node.control.askSoon(g.id, peer, controlRequest{Ask: askCompare, Version: before.upTo, Sums: own})
+		a, err := g.node.control.query(g.id, peer, controlRequest{Op: opCompare, Version: before.upTo, Sums: own})
 		switch {
 		case err == nil && a.Sums != nil:
 			g.judge(peer, before.of, own, a.Sums)
@@ -122,17 +122,17 @@ func (g *Group) compareWith(peers []uint64) (answers int) {
 }
 
 // serveCompare is the peer's side of compareWith.
-func (g *Group) serveCompare(r controlRequest) (controlAnswer, error) {
+func (g *Group) serveCompare(r controlRequest) (controlResponse, error) {
 	if r.Sums == nil {
-		return controlAnswer{}, drive.ErrFrame
+		return controlResponse{}, drive.ErrFrame
 	}
 	before := g.comparisonWith(r.from)
 	own, err := g.checksums(r.Version, r.Sums)
 	if err != nil {
-		return controlAnswer{}, err
+		return controlResponse{}, err
 	}
 	g.judge(r.from, before.of, own, r.Sums)
-	return controlAnswer{Sums: own}, nil
+	return controlResponse{Sums: own}, nil
 }
 
 // checksums gets this replica's checksums from the apply stage, with those of the answers after an index. other is what the peer

@@ -17,50 +17,50 @@ import (
 // change, or a leadership transfer. It is never forwarded. Request and answer are frames of the transport:
 //
 //	control: u64 id │ JSON (controlRequest)
-//	answer:  u64 id │ JSON (controlAnswer)
+//	answer:  u64 id │ JSON (controlResponse)
 //
 // Integers are little endian. The node that asks waits for an answer with its id; a request with the id 0 is
 // a notice, and is not answered.
 const (
-	kindControl transport.Kind = 7
-	kindAnswer  transport.Kind = 8
+	kindControl         transport.Kind = 7
+	kindControlResponse transport.Kind = 8
 )
 
 const (
-	controlBytesMax = 256 << 10 // of a request
-	controlsAtOnce  = 64        // requests of peers that a node works on at a time
+	controlBytesMax    = 256 << 10 // of a request
+	controlRequestsMax = 64        // requests of peers that a node works on at a time
 )
 
-// The values of controlRequest.Ask.
+// The values of controlRequest.Op.
 const (
-	askMembers  = "members"  // the members that the node knows; the group stays quiesced
-	askLook     = "look"     // the members, and from a leader also their progress
-	askChange   = "change"   // make one change of the configuration
-	askTransfer = "transfer" // hand the leadership over
-	askRemoved  = "gone"     // a notice: the receiver was removed
-	askMoved    = "moved"    // a notice: the members' addresses as of Version
-	askKnows    = "knows"    // a notice: which commands the program of the sender knows; its group is 0
-	askCompare  = "compare"  // exchange the checksums after Version; see compare.go. Earlier releases send "sum", which is ignored
-	askPermit   = "cut"      // a notice: who writes a snapshot, and who may; see drive.PermitMessage
-	askProgram  = "program"  // pass Question to the server; see question.go
+	opMembers  = "members"  // the members that the node knows; the group stays quiesced
+	opInspect  = "look"     // the members, and from a leader also their progress
+	opChange   = "change"   // make one change of the configuration
+	opTransfer = "transfer" // hand the leadership over
+	opRemoved  = "gone"     // a notice: the receiver was removed
+	opMoved    = "moved"    // a notice: the members' addresses as of Version
+	opCommands = "knows"    // a notice: which commands the program of the sender knows; its group is 0
+	opCompare  = "compare"  // exchange the checksums after Version; see compare.go. Earlier releases send "sum", which is ignored
+	opPermit   = "cut"      // a notice: who writes a snapshot, and who may; see drive.PermitMessage
+	opQuestion = "program"  // pass Question to the server; see question.go
 )
 
 type controlRequest struct {
-	Ask     string       `json:"ask"`
-	Version uint64       `json:"version,omitempty"` // of the membership that the step was planned for
-	Steps   []memberStep `json:"steps,omitempty"`
-	Members []Member     `json:"members,omitempty"` // addresses and incarnations to store
-	To      uint64       `json:"to,omitempty"`
-	Joining []uint64     `json:"joining,omitempty"` // of askLook: ask these learners what they have applied
-	Confirm bool         `json:"confirm,omitempty"` // of askLook: verify the leadership first; earlier releases ignore it
-	Now     *Membership  `json:"now,omitempty"`     // of a notice
+	Op         string       `json:"ask"`
+	Version    uint64       `json:"version,omitempty"` // of the membership that the step was planned for
+	Steps      []memberStep `json:"steps,omitempty"`
+	Members    []Member     `json:"members,omitempty"` // addresses and incarnations to store
+	To         uint64       `json:"to,omitempty"`
+	Joining    []uint64     `json:"joining,omitempty"` // of opInspect: ask these learners what they have applied
+	Confirm    bool         `json:"confirm,omitempty"` // of opInspect: verify the leadership first; earlier releases ignore it
+	Membership *Membership  `json:"now,omitempty"`     // of a notice
 
 	Commands map[string]string    `json:"commands,omitempty"` // see Options.Commands
-	Sums     *checksums           `json:"sums,omitempty"`     // of askCompare
+	Sums     *checksums           `json:"sums,omitempty"`     // of opCompare
 	Permit   *drive.PermitMessage `json:"cut,omitempty"`
-	Question []byte               `json:"question,omitempty"` // of askProgram
+	Question []byte               `json:"question,omitempty"` // of opQuestion
 
-	ExtraSessions bool `json:"extra_sessions,omitempty"` // of askKnows: the sender can apply apply.OpenExtraSession
+	ExtraSessions bool `json:"extra_sessions,omitempty"` // of opCommands: the sender can apply apply.OpenExtraSession
 
 	from uint64 // the peer that asks
 }
@@ -75,35 +75,35 @@ const (
 	becomesVoter   = "voter"
 	becomesLearner = "learner"
 	becomesRemoved = "nothing" // is removed
-	becomesKnown   = "known"   // keeps its role; only its addresses or incarnation change
+	becomesUpdated = "known"   // keeps its role; only its addresses or incarnation change
 )
 
-type controlAnswer struct {
-	Code   string      `json:"code,omitempty"`  // of the error, "" = done
-	Error  string      `json:"error,omitempty"` // for people
-	Leader uint64      `json:"leader,omitempty"`
-	Leads  bool        `json:"leads,omitempty"` // the node that answers: see Group.look
-	Now    *Membership `json:"now,omitempty"`
-	Since  uint64      `json:"since,omitempty"` // see drive.Applier.Since
-	// Unplaced has the members without an address in the membership. For these, Now has the address from the options of
+type controlResponse struct {
+	Code              string      `json:"code,omitempty"`  // of the error, "" = done
+	Error             string      `json:"error,omitempty"` // for people
+	Leader            uint64      `json:"leader,omitempty"`
+	IsLeader          bool        `json:"leads,omitempty"` // the node that answers: see Group.inspect
+	Membership        *Membership `json:"now,omitempty"`
+	EquivalentVersion uint64      `json:"since,omitempty"` // see drive.Applier.Since
+	// WithoutAddress has the members without an address in the membership. For these, Now has the address from the options of
 	// the node that answers.
-	Unplaced []uint64         `json:"unplaced,omitempty"`
-	Members  []memberPosition `json:"members,omitempty"` // of a leader
+	WithoutAddress []uint64         `json:"unplaced,omitempty"`
+	Progress       []memberProgress `json:"members,omitempty"` // of a leader
 	// Applied is the applied index of the node that answers. Earlier releases leave it 0.
 	Applied   uint64 `json:"applied,omitempty"`
 	Restoring bool   `json:"restoring,omitempty"` // it is reading a snapshot
-	// Dials is the address at which the node that answers is connected to the one that asks. Earlier releases leave it empty.
-	Dials string `json:"dials,omitempty"`
+	// DialedAddress is the address at which the node that answers is connected to the one that asks. Earlier releases leave it empty.
+	DialedAddress string `json:"dials,omitempty"`
 	// GroupRemoved says that the catalog has removed the group. Earlier releases never set it.
 	GroupRemoved bool `json:"group_removed,omitempty"`
-	// Sums answers askCompare.
+	// Sums answers opCompare.
 	Sums *checksums `json:"sums,omitempty"`
 
-	payload []byte // of a frame of kindProgramAnswer
+	payload []byte // of a frame of kindQuestionResponse
 }
 
-// memberPosition is a member's progress as the leader knows it.
-type memberPosition struct {
+// memberProgress is a member's progress as the leader knows it.
+type memberProgress struct {
 	ID          uint64 `json:"id"`
 	Entries     uint64 `json:"entries"` // behind the leader, in its log or in its state machine
 	Bytes       int64  `json:"bytes"`   // of these entries; estimated when they are many
@@ -115,73 +115,73 @@ type memberPosition struct {
 }
 
 // isCaughtUp reports whether a member is close enough behind the leader to get a vote.
-func (p memberPosition) isCaughtUp() bool {
+func (p memberProgress) isCaughtUp() bool {
 	return p.Entries <= closeEntries && p.Bytes <= closeBytes && p.Connected && p.Replicating && !p.Restoring
 }
 
 // control sends control requests to peers, and serves theirs.
 type control struct {
-	node      *Node
-	tokens    chan struct{} // one for each request of a peer that is being served
-	asking    chan struct{} // one for each call of askOthers that is asking
-	answering chan struct{} // one for each question of a peer that is being answered
-	heard     sync.Map      // has the questionID of each of those
-	out       *requests[asked]
+	node              *Node
+	requestSlots      chan struct{} // one for each request of a peer that is being served
+	outgoingQuestions chan struct{} // one for each call of askOthers that is asking
+	incomingQuestions chan struct{} // one for each question of a peer that is being answered
+	activeQuestions   sync.Map      // has the questionID of each of those
+	pending           *requests[pendingRequest]
 }
 
-// asked is a request that waits for its answer.
-type asked struct {
-	to     uint64
-	answer chan controlAnswer // has room for one
+// pendingRequest is a request that waits for its answer.
+type pendingRequest struct {
+	to       uint64
+	response chan controlResponse // has room for one
 }
 
 func newControl(n *Node) *control {
-	c := &control{node: n, tokens: make(chan struct{}, controlsAtOnce), asking: make(chan struct{}, questionsAtOnce),
-		answering: make(chan struct{}, answersAtOnce), out: newRequests[asked]()}
+	c := &control{node: n, requestSlots: make(chan struct{}, controlRequestsMax), outgoingQuestions: make(chan struct{}, questionsAtOnce),
+		incomingQuestions: make(chan struct{}, answersAtOnce), pending: newRequests[pendingRequest]()}
 	if exchange := n.options.Questions; exchange != nil {
 		exchange.AskOthers = c.askOthers
 	}
 	return c
 }
 
-// patience is how long a request may take: a change waits for an election timeout at most before it
+// timeout is how long a request may take: a change waits for an election timeout at most before it
 // is proposed, and a transfer for two.
-func (c *control) patience() time.Duration {
+func (c *control) timeout() time.Duration {
 	return 5 * c.node.drive.ElectionTimeout()
 }
 
-// ask sends a request to a node, which may be this one, and waits for the answer. After an error the request may still
+// call sends a request to a node, which may be this one, and waits for the answer. After an error the request may still
 // have had its effect: see surelyNotMade.
-func (c *control) ask(ctx context.Context, g *Group, to uint64, r controlRequest) (controlAnswer,
+func (c *control) call(ctx context.Context, g *Group, to uint64, r controlRequest) (controlResponse,
 	error) {
-	ctx, cancel := context.WithTimeout(ctx, c.patience())
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	if to == c.node.id() {
 		return c.serve(ctx, g, r)
 	}
-	return c.askPeer(ctx, g.id, to, r)
+	return c.callPeer(ctx, g.id, to, r)
 }
 
-// askSoon asks a peer what it knows of a group, which need not run here, and waits a few ticks for the answer.
-func (c *control) askSoon(group, to uint64, r controlRequest) (controlAnswer, error) {
+// query asks a peer what it knows of a group, which need not run here, and waits a few ticks for the answer.
+func (c *control) query(group, to uint64, r controlRequest) (controlResponse, error) {
 	ctx, cancel := context.WithTimeout(c.node.ctx, 5*c.node.options.Tick)
 	defer cancel()
-	return c.askPeer(ctx, group, to, r)
+	return c.callPeer(ctx, group, to, r)
 }
 
-func (c *control) askPeer(ctx context.Context, group, to uint64, r controlRequest) (controlAnswer, error) {
-	return c.askRepeatedly(ctx, group, to, r, nil)
+func (c *control) callPeer(ctx context.Context, group, to uint64, r controlRequest) (controlResponse, error) {
+	return c.callWithResend(ctx, group, to, r, nil)
 }
 
-// askRepeatedly sends the request once, and once more whenever again delivers. It takes the first answer to any of them.
-func (c *control) askRepeatedly(ctx context.Context, group, to uint64, r controlRequest, again <-chan time.Time) (controlAnswer, error) {
+// callWithResend sends the request once, and once more whenever again delivers. It takes the first answer to any of them.
+func (c *control) callWithResend(ctx context.Context, group, to uint64, r controlRequest, again <-chan time.Time) (controlResponse, error) {
 	member := replicaid.Member(to)
-	answered := make(chan controlAnswer, 1)
-	id := c.out.Add(asked{to, answered})
-	defer c.out.Take(id, func(asked) bool { return true })
+	answered := make(chan controlResponse, 1)
+	id := c.pending.Add(pendingRequest{to, answered})
+	defer c.pending.Take(id, func(pendingRequest) bool { return true })
 	for {
 		if err := c.send(to, group, kindControl, id, r); err != nil {
-			return controlAnswer{}, fmt.Errorf("%w: node %d cannot be asked: %w", drive.ErrNotLeader, member, err)
+			return controlResponse{}, fmt.Errorf("%w: node %d cannot be asked: %w", drive.ErrNotLeader, member, err)
 		}
 		select {
 		case a, ok := <-answered:
@@ -190,18 +190,18 @@ func (c *control) askRepeatedly(ctx context.Context, group, to uint64, r control
 			}
 			return a, a.err(member)
 		case <-ctx.Done():
-			return controlAnswer{}, drive.UnknownOutcome(fmt.Sprintf("node %d did not answer", member))
+			return controlResponse{}, drive.UnknownOutcome(fmt.Sprintf("node %d did not answer", member))
 		case <-c.node.stopping:
-			return controlAnswer{}, drive.UnknownOutcome("this node is closing")
+			return controlResponse{}, drive.UnknownOutcome("this node is closing")
 		case <-again:
 		}
 	}
 }
 
-// lost ends the requests to a peer whose stream broke.
-func (c *control) lost(peer uint64) {
-	for _, a := range c.out.TakeAll(func(a asked) bool { return a.to == peer }) {
-		close(a.answer)
+// peerDisconnected ends the requests to a peer whose stream broke.
+func (c *control) peerDisconnected(peer uint64) {
+	for _, a := range c.pending.TakeAll(func(a pendingRequest) bool { return a.to == peer }) {
+		close(a.response)
 	}
 }
 
@@ -225,8 +225,8 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 
 // handle takes a control frame of a peer. A notice is handled at once, a request on a goroutine of its own.
 func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte) error {
-	if kind == kindAnswer {
-		return c.answered(from, payload)
+	if kind == kindControlResponse {
+		return c.handleResponse(from, payload)
 	}
 	id, r, err := decodeControl(payload)
 	if err != nil {
@@ -235,35 +235,35 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 	r.from = from
 	g := c.node.Group(group)
 	if id == 0 {
-		if r.Ask == askKnows {
-			c.node.programs.hear(from, r)
+		if r.Op == opCommands {
+			c.node.programs.handleAnnouncement(from, r)
 		}
-		if g != nil && r.Ask == askPermit && r.Permit != nil {
+		if g != nil && r.Op == opPermit && r.Permit != nil {
 			g.drive.HandlePermitMessage(from, *r.Permit)
 		}
-		if g != nil && r.Ask == askRemoved && r.Now != nil {
-			g.hearMembers(from, r.Now)
+		if g != nil && r.Op == opRemoved && r.Membership != nil {
+			g.handleMembershipReport(from, r.Membership)
 		}
-		if g != nil && r.Ask == askMoved {
-			c.node.registry.hear(from, group, r.Version, r.Members)
+		if g != nil && r.Op == opMoved {
+			c.node.registry.handleMoved(from, group, r.Version, r.Members)
 		}
 		return nil
 	}
-	if r.Ask == askProgram && c.node.options.Questions != nil {
-		return c.hearQuestion(from, group, id, r.Question)
+	if r.Op == opQuestion && c.node.options.Questions != nil {
+		return c.handleQuestion(from, group, id, r.Question)
 	}
 	select {
-	case c.tokens <- struct{}{}:
+	case c.requestSlots <- struct{}{}:
 	default:
-		return c.send(from, group, kindAnswer, id, controlAnswerOf(controlAnswer{}, drive.ErrBusy))
+		return c.send(from, group, kindControlResponse, id, responseWithError(controlResponse{}, drive.ErrBusy))
 	}
 	c.node.background.Go(func() {
-		defer func() { <-c.tokens }()
-		ctx, cancel := context.WithTimeout(c.node.ctx, c.patience())
+		defer func() { <-c.requestSlots }()
+		ctx, cancel := context.WithTimeout(c.node.ctx, c.timeout())
 		defer cancel()
 		a, err := c.serve(ctx, g, r)
 		a.GroupRemoved = c.node.reconciler.wanted.Load().Removed(group)
-		if err := c.send(from, group, kindAnswer, id, controlAnswerOf(a, err)); err != nil {
+		if err := c.send(from, group, kindControlResponse, id, responseWithError(a, err)); err != nil {
 			c.node.log.Debug("control request not answered", "to", from, "error", err)
 		}
 	})
@@ -290,64 +290,64 @@ func decodeControl(payload []byte) (id uint64, r controlRequest, err error) {
 	return id, r, nil
 }
 
-func (c *control) answered(from uint64, payload []byte) error {
+func (c *control) handleResponse(from uint64, payload []byte) error {
 	id, body, err := splitControl(payload)
 	if err != nil {
 		return err
 	}
-	a, ok := c.out.Take(id, func(a asked) bool { return a.to == from })
+	a, ok := c.pending.Take(id, func(a pendingRequest) bool { return a.to == from })
 	if !ok {
 		return nil // no caller waits for it any more
 	}
-	var answer controlAnswer
+	var answer controlResponse
 	if err := json.Unmarshal(body, &answer); err != nil {
-		close(a.answer)
+		close(a.response)
 		return fmt.Errorf("%w: %w", drive.ErrFrame, err)
 	}
-	a.answer <- answer
+	a.response <- answer
 	return nil
 }
 
 // serve carries out a request on this node.
-func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (controlAnswer, error) {
+func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (controlResponse, error) {
 	if g == nil {
-		return controlAnswer{}, drive.ErrGroupNotRunning
+		return controlResponse{}, drive.ErrGroupNotRunning
 	}
 	if reason := g.drive.Failure(); reason != nil {
-		return controlAnswer{}, fmt.Errorf("%w: %s", ErrGroupFailed, *reason)
+		return controlResponse{}, fmt.Errorf("%w: %s", ErrGroupFailed, *reason)
 	}
 	if !g.drive.Started.Load() {
-		return controlAnswer{}, fmt.Errorf("%w: the group is starting", drive.ErrNotLeader)
+		return controlResponse{}, fmt.Errorf("%w: the group is starting", drive.ErrNotLeader)
 	}
 	var err error
-	switch r.Ask {
-	case askMembers:
+	switch r.Op {
+	case opMembers:
 		now := g.membership()
-		return controlAnswer{Now: &now, Leader: g.leader(), Unplaced: g.unplaced(), Dials: c.node.dials(r.from),
+		return controlResponse{Membership: &now, Leader: g.leader(), WithoutAddress: g.membersWithoutAddress(), DialedAddress: c.node.dials(r.from),
 			Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
-	case askCompare:
+	case opCompare:
 		return g.serveCompare(r)
-	case askLook:
+	case opInspect:
 		if r.Confirm {
-			err = g.confirm(ctx)
+			err = g.confirmLeadership(ctx)
 		}
-	case askChange:
+	case opChange:
 		err = g.serveChange(ctx, r)
-	case askTransfer:
+	case opTransfer:
 		err = g.serveTransfer(ctx, r.To)
 	default: // includes "offer" of an earlier release: that leader then sends its snapshot itself
 		err = fmt.Errorf("%w: node %d does not know %q: it runs another version",
-			ErrInvalidChange, c.node.options.ID, r.Ask)
+			ErrInvalidChange, c.node.options.ID, r.Op)
 	}
 	if err != nil {
-		return controlAnswer{Leader: g.leader()}, err
+		return controlResponse{Leader: g.leader()}, err
 	}
-	a, err := g.look(ctx, r.Joining)
-	a.Unplaced = g.unplaced()
+	a, err := g.inspect(ctx, r.Joining)
+	a.WithoutAddress = g.membersWithoutAddress()
 	return a, err
 }
 
-func controlAnswerOf(a controlAnswer, err error) controlAnswer {
+func responseWithError(a controlResponse, err error) controlResponse {
 	if err == nil {
 		return a
 	}
@@ -356,7 +356,7 @@ func controlAnswerOf(a controlAnswer, err error) controlAnswer {
 }
 
 // err returns the error in the answer, nil if the request has succeeded.
-func (a *controlAnswer) err(from uint64) error {
+func (a *controlResponse) err(from uint64) error {
 	if a.Code == "" {
 		return nil
 	}
@@ -364,7 +364,7 @@ func (a *controlAnswer) err(from uint64) error {
 }
 
 // membersAt asks a peer for the members that it knows, and waits a few ticks for the answer.
-func (g *Group) membersAt(peer uint64) (a controlAnswer, ok bool) {
-	a, err := g.node.control.askSoon(g.id, peer, controlRequest{Ask: askMembers})
-	return a, err == nil && a.Now != nil
+func (g *Group) membersAt(peer uint64) (a controlResponse, ok bool) {
+	a, err := g.node.control.query(g.id, peer, controlRequest{Op: opMembers})
+	return a, err == nil && a.Membership != nil
 }

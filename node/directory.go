@@ -19,9 +19,9 @@ import (
 // The parts of a data directory, besides stateDir. The files of a retired replica are kept in NAME.ended, or in NAME/ended if NAME
 // cannot be renamed.
 const (
-	walDir  = "wal"
-	snapDir = "snap"
-	ended   = "ended"
+	walDir      = "wal"
+	snapDir     = "snap"
+	retiredName = "ended"
 )
 
 // directory is the data directory, as package drive sees it.
@@ -42,7 +42,7 @@ func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
 	o.KeepIfEndLost = true // the replica is retired then, and an operator may still put the missing files back
 	o.Snapshots = n.intactSnapshots
 	o.Unreadable = func(group uint64) {
-		if g := n.driven(group); g != nil {
+		if g := n.driveGroup(group); g != nil {
 			g.CompactUnreadableLog()
 		}
 	}
@@ -66,7 +66,7 @@ func (d *directory) unlock() (err error) {
 
 func (d *directory) Contents() drive.Contents {
 	n := d.node
-	beside, inside := n.endedPaths(walDir)
+	beside, inside := n.retiredPaths(walDir)
 	return drive.Contents{Snapshots: n.snaps.Groups(), States: n.statesOnDisk(),
 		HasRetiredLog: slices.ContainsFunc([]string{beside, inside, inside + ".part"}, exists)}
 }
@@ -86,8 +86,8 @@ func (d *directory) RetireLog() error {
 		return err
 	}
 	mayHaveEntries := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), "superblock.") }
-	_, inside := n.endedPaths(walDir)
-	isHalfMoved := exists(inside + ".part") // then the superblocks are the old log's, and putAside moves them too
+	_, inside := n.retiredPaths(walDir)
+	isHalfMoved := exists(inside + ".part") // then the superblocks are the old log's, and moveAside moves them too
 	if d.Contents().HasRetiredLog && !isHalfMoved && !slices.ContainsFunc(entries, mayHaveEntries) {
 		// A reset was interrupted while it created the new log. Keep the log that it has retired.
 		for _, e := range entries {
@@ -96,15 +96,15 @@ func (d *directory) RetireLog() error {
 		return err
 	}
 	// Snapshots that were retired with an earlier log must not be taken for those of this one.
-	return errors.Join(n.removeEnded(snapDir), n.removeEnded(stateDir), n.putAside(walDir))
+	return errors.Join(n.removeRetired(snapDir), n.removeRetired(stateDir), n.moveAside(walDir))
 }
 
 // DeleteLog renames the log first, so that a crash does not leave a part of it.
 func (d *directory) DeleteLog() error {
-	if err := errors.Join(d.unlock(), d.node.putAside(walDir)); err != nil {
+	if err := errors.Join(d.unlock(), d.node.moveAside(walDir)); err != nil {
 		return err
 	}
-	return errors.Join(d.node.removeEnded(walDir), vfs.OS{}.SyncDir(d.node.options.Dir))
+	return errors.Join(d.node.removeRetired(walDir), vfs.OS{}.SyncDir(d.node.options.Dir))
 }
 
 func (d *directory) RetireSnapshots() (err error) {
@@ -116,7 +116,7 @@ func (d *directory) RetireSnapshots() (err error) {
 			err = errors.Join(err, os.RemoveAll(n.statePath(g.id)))
 		}
 	}
-	if err = errors.Join(err, n.putAside(snapDir), n.putAside(stateDir)); err != nil {
+	if err = errors.Join(err, n.moveAside(snapDir), n.moveAside(stateDir)); err != nil {
 		return err
 	}
 	for _, id := range slices.Concat(n.snaps.Groups(), n.snaps.PartialGroups()) {
@@ -140,13 +140,13 @@ func (d *directory) Origin(incarnation uint64) string {
 
 func (n *Node) path(part string) string { return filepath.Join(n.options.Dir, part) }
 
-// endedPaths returns the two places where a part of the data directory is kept after its replica was retired.
-func (n *Node) endedPaths(part string) (beside, inside string) {
-	return n.path(part + "." + ended), filepath.Join(n.path(part), ended)
+// retiredPaths returns the two places where a part of the data directory is kept after its replica was retired.
+func (n *Node) retiredPaths(part string) (beside, inside string) {
+	return n.path(part + "." + retiredName), filepath.Join(n.path(part), retiredName)
 }
 
-func (n *Node) removeEnded(part string) error {
-	beside, inside := n.endedPaths(part)
+func (n *Node) removeRetired(part string) error {
+	beside, inside := n.retiredPaths(part)
 	return errors.Join(os.RemoveAll(beside), os.RemoveAll(inside))
 }
 
@@ -157,21 +157,21 @@ func (n *Node) filesOf(part string) ([]fs.DirEntry, error) {
 		return nil, nil
 	}
 	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
-		return strings.HasPrefix(e.Name(), ended) || e.Name() == "lock" || e.Name() == "lost+found"
+		return strings.HasPrefix(e.Name(), retiredName) || e.Name() == "lock" || e.Name() == "lost+found"
 	}), err
 }
 
-// putAside moves the files of a part of the data directory aside, replacing those that were put aside
+// moveAside moves the files of a part of the data directory aside, replacing those that were put aside
 // before. It does nothing if the part is empty. Usually this is one rename. If the part is on a disk of
 // its own the files move one by one, and a crash leaves some behind, so that the log reads as damaged.
-func (n *Node) putAside(part string) error {
+func (n *Node) moveAside(part string) error {
 	dir, files := n.path(part), vfs.OS{}
 	entries, err := n.filesOf(part)
 	if err != nil || len(entries) == 0 {
 		return err
 	}
-	beside, inside := n.endedPaths(part)
-	if err := n.removeEnded(part); err != nil {
+	beside, inside := n.retiredPaths(part)
+	if err := n.removeRetired(part); err != nil {
 		return err
 	}
 	if info, err := os.Lstat(dir); err == nil && info.IsDir() && os.Rename(dir, beside) == nil {

@@ -18,13 +18,13 @@ var _ drive.Environment = groupEnvironment{}
 
 func (s groupEnvironment) FollowMembers(d *apply.Membership, same bool) { s.followMembers(d, same) }
 
-func (s groupEnvironment) Started() { s.tasks.begin() }
+func (s groupEnvironment) Started() { s.tasks.start() }
 
 func (s groupEnvironment) Answered() { signal(s.startupWake) }
 
 func (s groupEnvironment) CaughtUp() {
 	signal(s.node.comparer.wake)
-	s.node.mover.check(s.Group)
+	s.node.addressUpdater.check(s.Group)
 	if s.id == apply.FirstGroup {
 		s.node.reconciler.kick()
 	}
@@ -42,10 +42,10 @@ type process struct{ *Node }
 var _ drive.Process = process{}
 
 func (p process) Fail(err error)               { p.fail(err) }
-func (p process) Maintain(work func())         { p.appender.upkeep.put(work) }
-func (p process) MaintainNextTick(work func()) { p.appender.later(work) }
+func (p process) Maintain(work func())         { p.logWriter.maintenance.put(work) }
+func (p process) MaintainNextTick(work func()) { p.logWriter.later(work) }
 
-func (p process) RunOnLogWriter(work func() error) error { return p.onLog(work) }
+func (p process) RunOnLogWriter(work func() error) error { return p.runOnLogWriter(work) }
 func (p process) Append(u wal.Update) error              { return p.appendNow(u) }
 func (p process) Read(work func())                       { p.readForPeer(work) }
 
@@ -63,8 +63,8 @@ func (p process) SetIdentity(id transport.Identity) {
 	p.refusals.clear()
 }
 
-// driven returns what package drive sees of a running group, nil when there is none.
-func (n *Node) driven(id uint64) *drive.Group {
+// driveGroup returns what package drive sees of a running group, nil when there is none.
+func (n *Node) driveGroup(id uint64) *drive.Group {
 	if g := n.Group(id); g != nil {
 		return g.drive.Group
 	}
@@ -80,20 +80,20 @@ func eventOf(e drive.Notification) Event {
 // not blocked. If too many such reads are running it does nothing, and the peer asks again.
 func (n *Node) readForPeer(work func()) {
 	select {
-	case n.fetches <- struct{}{}:
+	case n.peerReadSlots <- struct{}{}:
 	default:
 		return
 	}
 	n.background.Go(func() {
-		defer func() { <-n.fetches }()
+		defer func() { <-n.peerReadSlots }()
 		n.directory.exclusive.RLock()
 		defer n.directory.exclusive.RUnlock()
 		work()
 	})
 }
 
-// fetchesAtOnce bounds the concurrent disk reads for peers.
-const fetchesAtOnce = 2
+// peerReadsMax bounds the concurrent disk reads for peers.
+const peerReadsMax = 2
 
 // joinTimeouts is how many election timeouts a bootstrap waits for unreachable nodes of Options.Others: 15 s with the defaults.
 const joinTimeouts = 15
@@ -105,7 +105,7 @@ func (n *Node) driveOptions() drive.Options {
 		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
 		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
 		ClusterName: o.ClusterID, Member: o.ID, Initial: slices.Sorted(slices.Values(idsOf(o.Members))), Join: o.Join,
-		HasConfiguredPeers: n.namesOthers(), JoinTimeouts: joinTimeouts}
+		HasConfiguredPeers: n.hasConfiguredPeers(), JoinTimeouts: joinTimeouts}
 	for _, m := range o.Others {
 		if !slices.Contains(d.Initial, m.ID) {
 			d.Joining = append(d.Joining, m.ID)

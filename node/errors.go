@@ -237,15 +237,15 @@ var (
 	ErrTooManyGroups = apply.ErrTooManyGroups
 )
 
-// noRoomError wraps ErrOverloaded. Its text is formatted lazily, because an overloaded cluster refuses
+// inflightLimitError wraps ErrOverloaded. Its text is formatted lazily, because an overloaded cluster refuses
 // hundreds of thousands of commands a second.
-type noRoomError struct {
+type inflightLimitError struct {
 	group    uint64
 	its, all int64 // commands in flight
 }
 
-func (e *noRoomError) Error() string {
+func (e *inflightLimitError) Error() string {
 	return fmt.Sprintf("%v: group %d has %d commands in flight, all groups together %d", ErrOverloaded, e.group, e.its, e.all)
 }
 
-func (e *noRoomError) Unwrap() error { return ErrOverloaded }
+func (e *inflightLimitError) Unwrap() error { return ErrOverloaded }

@@ -90,7 +90,7 @@ func WaitingForNode(n *Node) int64 { return n.inflight.waiting.Load() }
 // HoldLog stops the log writer of n until the returned function is called.
 func HoldLog(n *Node) (release func()) {
 	held, done := make(chan struct{}), make(chan struct{})
-	n.appender.upkeep.put(func() {
+	n.logWriter.maintenance.put(func() {
 		close(held)
 		<-done
 	})
@@ -150,7 +150,7 @@ func FillDisk(n *Node) { n.drive.SetStopped(true) }
 
 // BreakLog has every append from now on fail.
 func BreakLog(n *Node) {
-	_ = n.onLog(func() error { return n.wal().Close() })
+	_ = n.runOnLogWriter(func() error { return n.wal().Close() })
 }
 
 // Ticks returns how often the clock of a node has ticked.

@@ -89,14 +89,14 @@ func (n *Node) checkSegments() {
 	w.repairing, w.requested = d.File, time.Now()
 	n.log.Warn("a file of the log was deleted: taking snapshots to replace it", "file", d.File, "groups", len(d.Groups))
 	for _, id := range d.Groups {
-		if g := n.driven(id); g != nil {
+		if g := n.driveGroup(id); g != nil {
 			g.CompactUnreadableLog()
 		}
 	}
 }
 
-// logRefuses reports whether the log cannot store commands.
-func (n *Node) logRefuses() bool { return n.wal().Full() || n.files.deleted.Load() != nil }
+// logRejectsWrites reports whether the log cannot store commands.
+func (n *Node) logRejectsWrites() bool { return n.wal().Full() || n.files.deleted.Load() != nil }
 
 // prepareRescue creates the directory for the snapshot of a backup, if it was deleted together with the log. The node does
 // not create it earlier, so that a data directory that was only moved can be moved back.

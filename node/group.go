@@ -38,9 +38,9 @@ type Group struct {
 	machine   *checkedMachine
 	checks    checks
 
-	starting    sync.WaitGroup
-	startupWake chan struct{}              // holds a token when a peer has answered
-	toldMembers atomic.Pointer[Membership] // the newest membership from a peer that reported this node's removal
+	starting        sync.WaitGroup
+	startupWake     chan struct{}              // holds a token when a peer has answered
+	reportedMembers atomic.Pointer[Membership] // the newest membership from a peer that reported this node's removal
 }
 
 // newGroup makes a group that no other part of the node knows of yet. first lists its initial members.

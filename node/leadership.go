@@ -52,7 +52,7 @@ func (n *Node) Drain(ctx context.Context) error {
 func (g *Group) TransferLeadership(ctx context.Context, to uint64) error {
 	confirm, handed := false, false
 	for {
-		a, leader, err := g.askLeader(ctx, controlRequest{Ask: askLook, Confirm: confirm})
+		a, leader, err := g.askLeader(ctx, controlRequest{Op: opInspect, Confirm: confirm})
 		answers := err == nil && a.Leader == leader
 		if answers && replicaid.Member(leader) == to {
 			if confirm || handed { // handed: the previous leader has reported the transfer
@@ -63,12 +63,12 @@ func (g *Group) TransferLeadership(ctx context.Context, to uint64) error {
 		}
 		confirm = false
 		if answers {
-			replica := a.Now.replicaOf(to)
-			if a.Leads && !a.Now.votes(replica) {
+			replica := a.Membership.replicaOf(to)
+			if a.IsLeader && !a.Membership.votes(replica) {
 				return fmt.Errorf("%w: node %d has no vote in group %d: %s", ErrInvalidChange, to,
-					g.id, a.Now)
+					g.id, a.Membership)
 			}
-			_, err = g.node.control.ask(ctx, g, leader, controlRequest{Ask: askTransfer, To: replica})
+			_, err = g.node.control.call(ctx, g, leader, controlRequest{Op: opTransfer, To: replica})
 			if isAny(err, ErrTransferFailed, ErrInvalidChange) {
 				return err
 			}
@@ -82,13 +82,13 @@ func (g *Group) TransferLeadership(ctx context.Context, to uint64) error {
 }
 
 // askLeader sends a request to the leader that this node knows.
-func (g *Group) askLeader(ctx context.Context, r controlRequest) (a controlAnswer, leader uint64,
+func (g *Group) askLeader(ctx context.Context, r controlRequest) (a controlResponse, leader uint64,
 	err error) {
 	leader = g.leader()
 	if leader == raft.None {
 		return a, leader, ErrNoLeader
 	}
-	a, err = g.node.control.ask(ctx, g, leader, r)
+	a, err = g.node.control.call(ctx, g, leader, r)
 	return a, leader, err
 }
 

@@ -29,7 +29,7 @@ type Membership struct {
 	// in the lists above, but the group cannot count on its vote yet.
 	NewDisks []uint64 `json:"new_disks,omitempty"`
 
-	unplaced []uint64 // controlAnswer.Unplaced, for planAddresses
+	unplaced []uint64 // controlResponse.Unplaced, for planAddresses
 }
 
 // Member returns the member with an id, whatever its role.
@@ -102,8 +102,8 @@ func (g *Group) membership() Membership {
 	return m
 }
 
-// unplaced returns the members whose address is not in the membership.
-func (g *Group) unplaced() (list []uint64) {
+// membersWithoutAddress returns the members whose address is not in the membership.
+func (g *Group) membersWithoutAddress() (list []uint64) {
 	d := g.drive.Applier.Membership()
 	for _, id := range drive.AllIDs(d.State) {
 		if m, _ := d.Member(id); m.Address == "" {
@@ -134,13 +134,13 @@ func (g *Group) followMembers(d *apply.Membership, same bool) {
 	hadAddress := g.node.registry.hasOwnAddress(g.id)
 	removed := g.node.registry.update(g.id, d)
 	if hadAddress && !g.node.registry.hasOwnAddress(g.id) && g.drive.CaughtUp.Load() {
-		g.node.mover.check(g)
+		g.node.addressUpdater.check(g)
 	}
 	g.checks.forget(removed)
 	g.node.programs.update()
 	m := g.node.registry.membership(d)
 	for _, id := range removed {
-		g.node.control.tellRemoved(g, id, m)
+		g.node.control.notifyRemoved(g, id, m)
 	}
 	if !g.drive.Started.Load() || same {
 		return // the group is beginning, or only an incarnation was registered
@@ -149,13 +149,13 @@ func (g *Group) followMembers(d *apply.Membership, same bool) {
 	g.emit(Event{Kind: MembershipChanged, Index: m.Version, Detail: m.String()})
 }
 
-// tellRemoved notifies a node of its removal. The notice may get lost: the node then finds out when the transport
+// notifyRemoved notifies a node of its removal. The notice may get lost: the node then finds out when the transport
 // refuses it, or through askWhetherRemoved.
-func (c *control) tellRemoved(g *Group, id uint64, now Membership) {
+func (c *control) notifyRemoved(g *Group, id uint64, now Membership) {
 	if id == c.node.id() {
 		return
 	}
-	if err := c.send(id, g.id, kindControl, 0, controlRequest{Ask: askRemoved, Now: &now}); err != nil {
+	if err := c.send(id, g.id, kindControl, 0, controlRequest{Op: opRemoved, Membership: &now}); err != nil {
 		g.log.Debug("removed node not told", "peer", id, "error", err)
 	}
 }
@@ -172,14 +172,14 @@ func (s *membershipLoop) askWhetherRemoved() {
 		left--
 		to := others[rand.IntN(len(others))]
 		if a, ok := g.membersAt(to); ok {
-			g.hearMembers(to, a.Now)
+			g.handleMembershipReport(to, a.Membership)
 		}
 	})
 }
 
-// hearMembers takes the membership that a peer has reported, and notes it if it shows that this node was removed: see
+// handleMembershipReport takes the membership that a peer has reported, and notes it if it shows that this node was removed: see
 // drive.Group.HandleMembershipReport.
-func (g *Group) hearMembers(from uint64, now *Membership) {
+func (g *Group) handleMembershipReport(from uint64, now *Membership) {
 	self := g.node.id()
 	if now == nil || !g.drive.HandleMembershipReport(from, now.Version, now.has(self)) {
 		return
@@ -192,25 +192,25 @@ func (g *Group) hearMembers(from uint64, now *Membership) {
 func (g *Group) learnRemoval(how string, now *Membership) {
 	removal := drive.Removal{How: how}
 	if now != nil {
-		if before := g.toldMembers.Load(); before != nil && before.Version > now.Version {
+		if before := g.reportedMembers.Load(); before != nil && before.Version > now.Version {
 			now = before // this peer lags
 		}
-		g.toldMembers.Store(now)
+		g.reportedMembers.Store(now)
 		removal.Told, removal.Version = true, now.Version
 	}
 	g.drive.LearnRemoval(removal)
 }
 
-// firstMembers returns the voters that a new group begins with, according to the options.
-func (n *Node) firstMembers() []uint64 {
+// initialMembers returns the voters that a new group begins with, according to the options.
+func (n *Node) initialMembers() []uint64 {
 	if n.options.Join {
 		return nil
 	}
 	return idsOf(n.options.Members)
 }
 
-// namesOthers reports whether the options name another node than this one.
-func (n *Node) namesOthers() bool {
+// hasConfiguredPeers reports whether the options name another node than this one.
+func (n *Node) hasConfiguredPeers() bool {
 	isOther := func(m Member) bool { return m.ID != n.options.ID }
 	return slices.ContainsFunc(n.options.Members, isOther) || slices.ContainsFunc(n.options.Others, isOther)
 }
@@ -220,7 +220,7 @@ func (n *Node) namesOthers() bool {
 // The members in a state on disk are not known yet, so it counts as having peers; if it has none, its group refuses the
 // damaged log when it begins.
 func (n *Node) hasPeers() bool {
-	if n.options.Join || n.namesOthers() || n.hasStates() {
+	if n.options.Join || n.hasConfiguredPeers() || n.hasStates() {
 		return true
 	}
 	for _, group := range n.snaps.Groups() {

@@ -58,7 +58,7 @@ func (s *membershipLoop) register() {
 	}
 	d := g.drive.Applier.Membership()
 	all, connected := drive.AllIDs(d.State), s.node.connected()
-	r := controlRequest{Ask: askChange, Version: d.Version}
+	r := controlRequest{Op: opChange, Version: d.Version}
 	missing := 0
 	for _, id := range all {
 		m, _ := d.Member(id)
@@ -80,8 +80,8 @@ func (s *membershipLoop) register() {
 		s.waited++
 		return
 	}
-	r.Steps = []memberStep{{r.Members[0].ID, becomesKnown}}
-	if _, err := s.node.control.ask(s.node.ctx, g, s.node.id(), r); err != nil {
+	r.Steps = []memberStep{{r.Members[0].ID, becomesUpdated}}
+	if _, err := s.node.control.call(s.node.ctx, g, s.node.id(), r); err != nil {
 		g.log.Debug("incarnations not registered yet", "error", err)
 		return
 	}
@@ -97,7 +97,7 @@ func (g *Group) runsOn(id, incarnation uint64) bool {
 		return true
 	}
 	a, ok := g.membersAt(id)
-	return ok && a.Now.has(id) && g.node.incarnationOf(id) == incarnation
+	return ok && a.Membership.has(id) && g.node.incarnationOf(id) == incarnation
 }
 
 // tellAddresses sends the members' addresses to peers that this node has dialled and that do not dial back. Such a peer
@@ -109,7 +109,7 @@ func (s *membershipLoop) tellAddresses() {
 		return
 	}
 	d := g.drive.Applier.Membership()
-	r := controlRequest{Ask: askMoved, Version: d.Version}
+	r := controlRequest{Op: opMoved, Version: d.Version}
 	for _, m := range d.Members {
 		if m.Address != "" {
 			r.Members = append(r.Members, Member{ID: m.ID, Address: m.Address})

@@ -60,7 +60,7 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 		}
 		conf.Changes = append(conf.Changes, single)
 		if s.Becomes == becomesVoter {
-			if members, err = g.identify(members, s.ID); err != nil {
+			if members, err = g.addIncarnation(members, s.ID); err != nil {
 				return err
 			}
 		}
@@ -75,27 +75,27 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	return g.await(ctx, c.done)
 }
 
-// becomings returns the values of memberStep.Becomes, indexed by raft's ConfChangeType.
-func becomings() []string {
+// changeNames returns the values of memberStep.Becomes, indexed by raft's ConfChangeType.
+func changeNames() []string {
 	return []string{pb.ConfChangeAddNode: becomesVoter, pb.ConfChangeAddLearnerNode: becomesLearner,
-		pb.ConfChangeRemoveNode: becomesRemoved, pb.ConfChangeUpdateNode: becomesKnown}
+		pb.ConfChangeRemoveNode: becomesRemoved, pb.ConfChangeUpdateNode: becomesUpdated}
 }
 
 func stepOf(s *pb.ConfChangeSingle) memberStep {
-	return memberStep{s.GetNodeId(), becomings()[s.GetType()]}
+	return memberStep{s.GetNodeId(), changeNames()[s.GetType()]}
 }
 
 func (s memberStep) single() (*pb.ConfChangeSingle, error) {
-	kind := slices.Index(becomings(), s.Becomes)
+	kind := slices.Index(changeNames(), s.Becomes)
 	if kind < 0 {
 		return nil, fmt.Errorf("%w: node %d cannot become %q", ErrInvalidChange, replicaid.Member(s.ID), s.Becomes)
 	}
 	return &pb.ConfChangeSingle{Type: new(pb.ConfChangeType(kind)), NodeId: new(s.ID)}, nil
 }
 
-// identify adds the incarnation of a new voter to the members that a step stores. The vote and the incarnation are
+// addIncarnation adds the incarnation of a new voter to the members that a step stores. The vote and the incarnation are
 // stored in one entry, so from its first vote on, another directory under the same id is refused.
-func (g *Group) identify(members []apply.Member, id uint64) ([]apply.Member, error) {
+func (g *Group) addIncarnation(members []apply.Member, id uint64) ([]apply.Member, error) {
 	i := slices.IndexFunc(members, func(m apply.Member) bool { return m.ID == id })
 	if i < 0 {
 		m, _ := g.drive.Applier.Membership().Member(id)
@@ -124,40 +124,40 @@ func (g *Group) await(ctx context.Context, done <-chan error) error {
 	}
 }
 
-// look reports the membership as this node knows it, and on a leader the progress of each member. The answer has Leads
+// inspect reports the membership as this node knows it, and on a leader the progress of each member. The answer has Leads
 // only once the leader has applied an entry of its own term: until then its membership may be older than one that the
 // previous leader has reported.
-func (g *Group) look(ctx context.Context, joining []uint64) (controlAnswer, error) {
+func (g *Group) inspect(ctx context.Context, joining []uint64) (controlResponse, error) {
 	type view struct {
 		progress []replica.Progress
 		status   replica.Status
 	}
 	seen := make(chan view, 1)
 	if !g.drive.Do(func(core *replica.Replica) { seen <- view{core.Progress(), core.Status()} }) {
-		return controlAnswer{}, ErrClosed
+		return controlResponse{}, ErrClosed
 	}
 	select {
 	case v := <-seen:
 		now := g.membership()
-		a := controlAnswer{Leader: v.status.Leader, Now: &now, Leads: v.status.Current,
-			Since: min(g.drive.Applier.EquivalentVersion(), now.Version)}
+		a := controlResponse{Leader: v.status.Leader, Membership: &now, IsLeader: v.status.Current,
+			EquivalentVersion: min(g.drive.Applier.EquivalentVersion(), now.Version)}
 		connected := g.node.connected()
 		for _, p := range v.progress {
-			a.Members = append(a.Members, g.position(p, v.status.LastIndex, connected))
+			a.Progress = append(a.Progress, g.progressOf(p, v.status.LastIndex, connected))
 		}
-		g.askApplied(ctx, a.Members, joining, v.status.Commit)
+		g.queryApplied(ctx, a.Progress, joining, v.status.Commit)
 		return a, nil
 	case <-ctx.Done():
-		return controlAnswer{}, drive.UnknownOutcome("the group did not answer in time")
+		return controlResponse{}, drive.UnknownOutcome("the group did not answer in time")
 	case <-g.node.stopping:
-		return controlAnswer{}, ErrClosed
+		return controlResponse{}, ErrClosed
 	}
 }
 
-// confirm waits until this node has applied everything that was committed before the call. It fails on a deposed
+// confirmLeadership waits until this node has applied everything that was committed before the call. It fails on a deposed
 // leader. The only voter cannot be deposed, so it skips the wait, which may be long while the state machine writes a
 // snapshot.
-func (g *Group) confirm(ctx context.Context) error {
+func (g *Group) confirmLeadership(ctx context.Context) error {
 	if g.drive.IsOnlyVoter() {
 		return nil
 	}
@@ -184,19 +184,19 @@ func (n *Node) incarnationOf(id uint64) uint64 { return n.connected()[id] }
 // exactEntriesMax is the largest number of entries whose bytes are counted. Beyond it the bytes are estimated.
 const exactEntriesMax = closeEntries
 
-func (g *Group) position(p replica.Progress, last uint64,
-	connected map[uint64]uint64) memberPosition {
-	at := memberPosition{ID: p.ID, Match: p.Match, Snapshot: p.Snapshot,
+func (g *Group) progressOf(p replica.Progress, last uint64,
+	connected map[uint64]uint64) memberProgress {
+	at := memberProgress{ID: p.ID, Match: p.Match, Snapshot: p.Snapshot,
 		Connected: connected[p.ID] != 0, Replicating: p.State == tracker.StateReplicate}
 	at.Entries = last - min(p.Match, last)
 	at.Bytes = g.bytesAfter(p.Match, last)
 	return at
 }
 
-// askApplied asks joining members how far their state machines are. The leader only knows how far their logs are, and
+// queryApplied asks joining members how far their state machines are. The leader only knows how far their logs are, and
 // a member acknowledges entries while its state machine is still restoring the snapshot before them. Until
 // then a new member does not answer the poll before a change (internal/raft/replica/poll.go).
-func (g *Group) askApplied(ctx context.Context, members []memberPosition, joining []uint64, commit uint64) {
+func (g *Group) queryApplied(ctx context.Context, members []memberProgress, joining []uint64, commit uint64) {
 	ctx, cancel := context.WithTimeout(ctx, g.node.drive.ElectionTimeout())
 	defer cancel()
 	var asking sync.WaitGroup
@@ -207,7 +207,7 @@ func (g *Group) askApplied(ctx context.Context, members []memberPosition, joinin
 			continue
 		}
 		asking.Go(func() {
-			a, err := g.node.control.ask(ctx, g, m.ID, controlRequest{Ask: askMembers})
+			a, err := g.node.control.call(ctx, g, m.ID, controlRequest{Op: opMembers})
 			if err != nil {
 				m.Replicating = false // not known to be ready
 				return

@@ -102,8 +102,8 @@ func (n *Node) ownUpdate(d *apply.Membership) (Member, bool) {
 
 func hasAddress(m apply.Member) bool { return m.Address+m.Client+m.Admin != "" }
 
-// mover stores the new addresses of this node in its groups.
-type mover struct {
+// addressUpdater stores the new addresses of this node in its groups.
+type addressUpdater struct {
 	node *Node
 	wake chan struct{}
 	mu   struct {
@@ -112,31 +112,33 @@ type mover struct {
 	}
 }
 
-func newMover(n *Node) *mover { return &mover{node: n, wake: make(chan struct{}, 1)} }
+func newAddressUpdater(n *Node) *addressUpdater {
+	return &addressUpdater{node: n, wake: make(chan struct{}, 1)}
+}
 
 // check is called when a group has caught up, and when another node has cleared the addresses of this one. Any other later
 // change is the caller's intention: the node may be about to move there.
-func (m *mover) check(g *Group) {
+func (m *addressUpdater) check(g *Group) {
 	if _, differs := m.node.ownUpdate(g.drive.Applier.Membership()); differs {
 		m.add(g)
 		signal(m.wake)
 	}
 }
 
-func (m *mover) add(g *Group) {
+func (m *addressUpdater) add(g *Group) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.groups = append(m.mu.groups, g)
 }
 
-func (m *mover) take() (groups []*Group) {
+func (m *addressUpdater) take() (groups []*Group) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	groups, m.mu.groups = m.mu.groups, nil
 	return groups
 }
 
-func (m *mover) run() {
+func (m *addressUpdater) run() {
 	for {
 		select {
 		case <-m.wake:
@@ -153,10 +155,10 @@ func (m *mover) run() {
 }
 
 // round makes one attempt in each group, and keeps the groups that need another.
-func (m *mover) round(groups []*Group) {
+func (m *addressUpdater) round(groups []*Group) {
 	n, isReached := m.node, m.isReached()
 	var attempts errgroup.Group
-	attempts.SetLimit(groupsAtOnce)
+	attempts.SetLimit(groupRequestsMax)
 	for _, g := range groups {
 		attempts.Go(func() error {
 			if n.Group(g.id) == g && !g.drive.NodeRemoved() && !m.store(g, isReached) {
@@ -169,7 +171,7 @@ func (m *mover) round(groups []*Group) {
 }
 
 // store asks the leader of a group to store the new addresses, and reports whether nothing is left to do.
-func (m *mover) store(g *Group, isReached bool) (done bool) {
+func (m *addressUpdater) store(g *Group, isReached bool) (done bool) {
 	n, d := m.node, g.drive.Applier.Membership()
 	own, differs := n.ownUpdate(d)
 	if !differs {
@@ -182,18 +184,18 @@ func (m *mover) store(g *Group, isReached bool) (done bool) {
 		}
 		members = []Member{own}
 	}
-	r := controlRequest{Ask: askChange, Version: d.Version, Members: members, Steps: []memberStep{{own.ID, becomesKnown}}}
+	r := controlRequest{Op: opChange, Version: d.Version, Members: members, Steps: []memberStep{{own.ID, becomesUpdated}}}
 	if _, _, err := g.askLeader(n.ctx, r); err != nil {
 		g.log.Debug("new addresses not stored yet", "error", err)
 		return false
 	}
-	g.log.Info("new addresses stored", "members", listed(idsOf(members)))
+	g.log.Info("new addresses stored", "members", formatMembers(idsOf(members)))
 	return true
 }
 
 // renumbering returns the members with their new addresses if the cluster is renumbered, else nil. A peer that is
 // connected at its stored address shows that the options are merely out of date.
-func (m *mover) renumbering(d *apply.Membership) (members []Member) {
+func (m *addressUpdater) renumbering(d *apply.Membership) (members []Member) {
 	n := m.node
 	if !n.isRenumbered(d) {
 		return nil
@@ -217,11 +219,11 @@ func (m *mover) renumbering(d *apply.Membership) (members []Member) {
 
 // isReached reports whether another member is connected to this node at the address in its options. If all members
 // reach it at the stored address, that is a relay or another name for this machine, and stays.
-func (m *mover) isReached() bool {
+func (m *addressUpdater) isReached() bool {
 	n, g := m.node, m.node.registry.lowest()
 	return g != nil && slices.ContainsFunc(n.transport.Peers(), func(peer uint64) bool {
 		a, ok := g.membersAt(peer)
-		return ok && a.Dials == n.options.named(n.options.ID).Address
+		return ok && a.DialedAddress == n.options.named(n.options.ID).Address
 	})
 }
 

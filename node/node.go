@@ -27,39 +27,39 @@ const readyChannelSize = 4096
 
 // Node hosts the groups of one process over one log, one snapshot store and one transport.
 type Node struct {
-	options      Options
-	log          *slog.Logger
-	flushLog     func() // writes the log lines that are still queued
-	snaps        *snap.Store
-	transport    *transport.Transport
-	drive        *drive.Node
-	fetches      chan struct{} // semaphore for the disk reads that serve peers
-	startupBatch startupBatch
-	control      *control
-	reconciler   *groupReconciler
-	rejoiner     *rejoiner
-	space        *spaceKeeper
-	directory    directory
-	files        fileWatch
-	events       events
-	groups       groupTable
+	options       Options
+	log           *slog.Logger
+	flushLog      func() // writes the log lines that are still queued
+	snaps         *snap.Store
+	transport     *transport.Transport
+	drive         *drive.Node
+	peerReadSlots chan struct{} // semaphore for the disk reads that serve peers
+	startupBatch  startupBatch
+	control       *control
+	reconciler    *groupReconciler
+	rejoiner      *rejoiner
+	space         *spaceKeeper
+	directory     directory
+	files         fileWatch
+	events        events
+	groups        groupTable
 
 	observation observation
 	slowWatch   *slowWatch
 
 	stages
 	budgets
-	others
-	spares
+	peerState
+	callPools
 	lifecycle
 }
 
 // stages are the goroutines that a command passes through.
 type stages struct {
-	workers  []*worker
-	ready    chan drive.Ready // the Ready channel
-	appender *appender
-	pool     *pool // runs the apply stages
+	workers   []*worker
+	ready     chan drive.Ready // the Ready channel
+	logWriter *logWriter
+	pool      *pool // runs the apply stages
 }
 
 // budgets bound the commands that all groups together have accepted and not finished.
@@ -68,26 +68,26 @@ type budgets struct {
 	forwarded budget // for commands that other nodes forward
 }
 
-// others holds what a node knows about the other nodes.
-type others struct {
+// peerState holds what a node knows about the other nodes.
+type peerState struct {
 	registry       *registry       // their addresses
 	membershipLoop *membershipLoop // keeps the registry up to date
-	mover          *mover          // tells them this node's new addresses
+	addressUpdater *addressUpdater // tells them this node's new addresses
 	refusals       refusals        // why they refuse this node
 	programs       *programs       // which commands they know
 	comparer       *comparer       // whether they have the same states
 }
 
-// spares recycles the memory of finished calls.
-type spares struct {
+// callPools recycles the memory of finished calls.
+type callPools struct {
 	signals sync.Pool // channels
 	calls   sync.Pool // calls that nothing refers to any more
 }
 
 // lifecycle coordinates the start, the shutdown and the failure of a node.
 type lifecycle struct {
-	// claims is held while a group is registered, so that no group is registered once Close has begun.
-	claims     sync.Mutex
+	// registerMu is held while a group is registered, so that no group is registered once Close has begun.
+	registerMu sync.Mutex
 	starting   sync.WaitGroup // starting groups and the rejoiner, which need the log writer
 	background sync.WaitGroup // transfers and snapshots
 	ctx        context.Context
@@ -121,7 +121,7 @@ func Open(options Options) (*Node, error) {
 
 // open is Open after the defaults are filled in and validated.
 func open(o Options) (*Node, error) {
-	n := &Node{options: o, log: replicaid.Logger(o.Logger).With("node", o.ID), fetches: make(chan struct{}, fetchesAtOnce),
+	n := &Node{options: o, log: replicaid.Logger(o.Logger).With("node", o.ID), peerReadSlots: make(chan struct{}, peerReadsMax),
 		observation: observe(o.Observer)}
 	n.ready, n.pool = make(chan drive.Ready, readyChannelSize), newPool()
 	n.stopping, n.done = make(chan struct{}), make(chan struct{})
@@ -138,9 +138,9 @@ func open(o Options) (*Node, error) {
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.forwarded.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
-	n.programs, n.rejoiner, n.comparer, n.mover = newPrograms(n), newRejoiner(n), newComparer(n), newMover(n)
+	n.programs, n.rejoiner, n.comparer, n.addressUpdater = newPrograms(n), newRejoiner(n), newComparer(n), newAddressUpdater(n)
 	n.workers = newWorkers(n)
-	n.appender, n.space, n.slowWatch = newAppender(n), newSpaceKeeper(n), newSlowWatch(n)
+	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceKeeper(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {
 		return nil, errors.Join(err, n.closeStorage())
 	}
@@ -148,9 +148,9 @@ func open(o Options) (*Node, error) {
 	for _, w := range n.workers {
 		go w.run()
 	}
-	go n.appender.run()
+	go n.logWriter.run()
 	go n.reconciler.run()
-	n.background.Go(n.mover.run)
+	n.background.Go(n.addressUpdater.run)
 	n.background.Go(n.membershipLoop.run)
 	n.background.Go(n.comparer.run)
 	n.background.Go(n.watchFiles)
@@ -238,7 +238,7 @@ func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, erro
 		return nil, fmt.Errorf("node %d: start group %d: machine = nil: want a state machine",
 			n.options.ID, id)
 	}
-	g := n.newGroup(id, machine, n.firstMembers())
+	g := n.newGroup(id, machine, n.initialMembers())
 	if err := n.startNew(g); err != nil {
 		return nil, err
 	}
@@ -247,7 +247,7 @@ func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, erro
 
 // startNew registers a group and starts it.
 func (n *Node) startNew(g *Group) error {
-	err := n.claim(g)
+	err := n.register(g)
 	if err == nil {
 		err = g.launch()
 		g.starting.Done()
@@ -259,11 +259,11 @@ func (n *Node) startNew(g *Group) error {
 	return nil
 }
 
-// claim registers a group that is about to start. The caller must call Done on n.starting and
+// register registers a group that is about to start. The caller must call Done on n.starting and
 // g.starting.
-func (n *Node) claim(g *Group) error {
-	n.claims.Lock()
-	defer n.claims.Unlock()
+func (n *Node) register(g *Group) error {
+	n.registerMu.Lock()
+	defer n.registerMu.Unlock()
 	if n.drive.Closing.Load() {
 		return ErrClosed
 	}
@@ -278,10 +278,10 @@ func (n *Node) claim(g *Group) error {
 	return nil
 }
 
-// onLog runs work on the log writer and waits for it.
-func (n *Node) onLog(work func() error) error {
+// runOnLogWriter runs work on the log writer and waits for it.
+func (n *Node) runOnLogWriter(work func() error) error {
 	result := make(chan error, 1)
-	n.appender.upkeep.put(func() { result <- work() })
+	n.logWriter.maintenance.put(func() { result <- work() })
 	return n.await(result)
 }
 
@@ -290,7 +290,7 @@ func (n *Node) await(result <-chan error) error {
 	select {
 	case err := <-result:
 		return err
-	case <-n.appender.exited:
+	case <-n.logWriter.exited:
 		return ErrClosed
 	case <-n.done:
 		return n.err
@@ -355,9 +355,9 @@ func (n *Node) Close() error {
 }
 
 func (n *Node) close() error {
-	n.claims.Lock() // no group starts any more
+	n.registerMu.Lock() // no group starts any more
 	n.drive.Closing.Store(true)
-	n.claims.Unlock()
+	n.registerMu.Unlock()
 	close(n.stopping)
 	n.cancel()
 	n.inflight.close()
@@ -372,7 +372,7 @@ func (n *Node) close() error {
 		<-w.exited
 	}
 	close(n.ready)
-	<-n.appender.exited
+	<-n.logWriter.exited
 	for _, g := range n.Groups() {
 		g.closeApply()
 	}
@@ -404,7 +404,7 @@ var (
 func (h handler) PeerLost(peer uint64) {
 	h.node.events.lost(peer, h.node.incarnationOf(peer) != 0)
 	h.node.drive.FailForwards(peer)
-	h.node.control.lost(peer)
+	h.node.control.peerDisconnected(peer)
 	h.node.groups.each(func(g *Group) { g.drive.PeerDisconnected(peer) })
 }
 

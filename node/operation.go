@@ -69,7 +69,7 @@ type operation struct {
 	now       Membership       // as the leader reported it last
 	since     uint64           // the oldest version with the same members
 	leader    uint64           // the node that reported now
-	positions []memberPosition // reported with now
+	positions []memberProgress // reported with now
 	behind    []MemberProgress // the members that the phase waits for
 	// confirm makes the leader verify its leadership before it reports the membership. A deposed leader may know neither
 	// that it was deposed nor what has changed since. Only the end of a change needs this: a deposed leader cannot commit
@@ -169,8 +169,8 @@ func (o *operation) majorityHasApplied(ctx context.Context) bool {
 	answers := make(chan bool, len(voters))
 	for _, id := range voters {
 		asking.Go(func() {
-			a, err := n.control.ask(ctx, o.group, id, controlRequest{Ask: askMembers})
-			knows := err == nil && a.Now != nil && a.Now.Version >= version
+			a, err := n.control.call(ctx, o.group, id, controlRequest{Op: opMembers})
+			knows := err == nil && a.Membership != nil && a.Membership.Version >= version
 			answers <- knows || removesSelf && n.refusals.saysRemoved(id) // a member that has applied the removal refuses this node
 		})
 	}
@@ -211,7 +211,7 @@ func (o *operation) removedSelf() bool {
 	}
 	now := o.group.membership()
 	if removal := o.group.drive.Removal(); removal != nil && removal.Told {
-		now = *o.group.toldMembers.Load()
+		now = *o.group.reportedMembers.Load()
 	}
 	if now.Version > o.now.Version { // else the leader's report is newer
 		o.now = now
@@ -223,11 +223,11 @@ func (o *operation) removedSelf() bool {
 // look asks the leader for the membership and the members' progress, and waits for a leader if there is none.
 func (o *operation) look(ctx context.Context) error {
 	for {
-		a, leader, err := o.group.askLeader(ctx, controlRequest{Ask: askLook, Joining: o.change.joining(),
+		a, leader, err := o.group.askLeader(ctx, controlRequest{Op: opInspect, Joining: o.change.joining(),
 			Confirm: o.confirm})
-		if err == nil && a.Leads {
-			o.now, o.since, o.leader, o.positions = *a.Now, a.Since, leader, a.Members
-			o.now.unplaced = a.Unplaced
+		if err == nil && a.IsLeader {
+			o.now, o.since, o.leader, o.positions = *a.Membership, a.EquivalentVersion, leader, a.Progress
+			o.now.unplaced = a.WithoutAddress
 			o.notice()
 			o.invalid = o.resolve()
 			return nil
@@ -350,10 +350,10 @@ func (o *operation) tell(s step) {
 // step has the leader do one step.
 func (o *operation) step(ctx context.Context, s step) error {
 	r := *s.request
-	if r.Ask == askTransfer {
+	if r.Op == opTransfer {
 		return o.transfer(ctx)
 	}
-	_, err := o.group.node.control.ask(ctx, o.group, o.leader, r)
+	_, err := o.group.node.control.call(ctx, o.group, o.leader, r)
 	if isAny(err, ErrConflict, drive.ErrTransferFirst) {
 		return errChanged
 	}
@@ -378,7 +378,7 @@ var errChanged = errors.New("node: the membership has changed meanwhile")
 // transfer has a leader that is to be removed transfer the leadership to a remaining voter. The first attempt goes to
 // the voter with the longest log, and each further attempt to the next one.
 func (o *operation) transfer(ctx context.Context) error {
-	stays := slices.DeleteFunc(slices.Clone(o.positions), func(p memberPosition) bool {
+	stays := slices.DeleteFunc(slices.Clone(o.positions), func(p memberProgress) bool {
 		return !p.Connected || !o.now.votes(p.ID) || slices.Contains(o.change.Remove, p.ID)
 	})
 	if len(stays) == 0 {
@@ -396,10 +396,10 @@ func (o *operation) transfer(ctx context.Context) error {
 		return fmt.Errorf("%w: from node %d, which is to be removed: remove the others first, or "+
 			"transfer by hand: connect transfer", ErrTransferFailed, replicaid.Member(o.leader))
 	}
-	slices.SortFunc(stays, func(a, b memberPosition) int { return cmp.Compare(b.Match, a.Match) })
+	slices.SortFunc(stays, func(a, b memberProgress) int { return cmp.Compare(b.Match, a.Match) })
 	to := stays[(o.transfers-1)%len(stays)].ID
-	_, err := o.group.node.control.ask(ctx, o.group, o.leader,
-		controlRequest{Ask: askTransfer, To: to})
+	_, err := o.group.node.control.call(ctx, o.group, o.leader,
+		controlRequest{Op: opTransfer, To: to})
 	if err == nil || isAny(err, ErrTransferFailed, ErrInvalidChange) {
 		return errChanged // the next look finds out who leads
 	}

@@ -22,7 +22,7 @@ func (s step) show() string {
 		return "complete"
 	case s.request == nil:
 		fmt.Fprint(&b, "wait ", s.wait)
-	case s.request.Ask == askTransfer:
+	case s.request.Op == opTransfer:
 		return "transfer"
 	default:
 		for _, part := range s.request.Steps {

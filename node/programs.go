@@ -64,14 +64,14 @@ func (p *programs) announce(peer uint64) {
 	if len(p.node.options.Commands) == 0 {
 		return
 	}
-	r := controlRequest{Ask: askKnows, Commands: p.node.options.Commands, ExtraSessions: true}
+	r := controlRequest{Op: opCommands, Commands: p.node.options.Commands, ExtraSessions: true}
 	if err := p.node.control.notify(peer, 0, r); err != nil {
 		p.node.log.Debug("commands not told", "peer", peer, "error", err)
 	}
 }
 
-// hear records a peer's announcement.
-func (p *programs) hear(peer uint64, r controlRequest) {
+// handleAnnouncement records a peer's announcement.
+func (p *programs) handleAnnouncement(peer uint64, r controlRequest) {
 	p.mu.Lock()
 	run, _ := p.node.drive.Peers.Run(peer)
 	p.mu.announced[peer] = announcement{run, p.node.drive.Peers.Ticks(), r.Commands, r.ExtraSessions}

@@ -22,9 +22,9 @@ import (
 //	u64 id │ the answer
 //
 // An error is an ordinary control answer.
-const kindProgramAnswer transport.Kind = 15
+const kindQuestionResponse transport.Kind = 15
 
-// Any client can cause questions, so they have limits of their own, and leave controlsAtOnce to changes of members.
+// Any client can cause questions, so they have limits of their own, and leave controlRequestsMax to changes of members.
 const (
 	questionsAtOnce = 4
 	answersAtOnce   = 16
@@ -40,8 +40,8 @@ func (c *control) askOthers(ctx context.Context, group uint64, text []byte) ([][
 		return nil, fmt.Errorf("%w: a question to other nodes has at most %d bytes", ErrTooLarge, question.BytesMax)
 	}
 	select {
-	case c.asking <- struct{}{}:
-		defer func() { <-c.asking }()
+	case c.outgoingQuestions <- struct{}{}:
+		defer func() { <-c.outgoingQuestions }()
 	case <-ctx.Done():
 		return nil, drive.UnknownOutcome("earlier questions to the other nodes are still unanswered")
 	}
@@ -83,7 +83,7 @@ func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, text [
 	again := time.NewTicker(c.node.drive.ElectionTimeout() / 2)
 	defer again.Stop()
 	for {
-		a, err := c.askRepeatedly(ctx, group, peer, controlRequest{Ask: askProgram, Question: text}, again.C)
+		a, err := c.callWithResend(ctx, group, peer, controlRequest{Op: opQuestion, Question: text}, again.C)
 		if err == nil || a.Code != "" && !errors.Is(err, drive.ErrBusy) {
 			return a.payload, nil
 		}
@@ -111,30 +111,30 @@ func (c *control) pause(ctx context.Context) bool {
 // questionID is the same for a peer's question and its repetitions.
 type questionID struct{ from, id uint64 }
 
-// hearQuestion answers a question on a goroutine of its own. A peer that is told that this node is busy asks again.
-func (c *control) hearQuestion(from, group, id uint64, text []byte) error {
+// handleQuestion answers a question on a goroutine of its own. A peer that is told that this node is busy asks again.
+func (c *control) handleQuestion(from, group, id uint64, text []byte) error {
 	key := questionID{from, id}
-	if _, isRepeated := c.heard.Load(key); isRepeated {
+	if _, isRepeated := c.activeQuestions.Load(key); isRepeated {
 		return nil // the answer is still being worked on
 	}
-	busy := controlAnswerOf(controlAnswer{}, drive.ErrBusy)
+	busy := responseWithError(controlResponse{}, drive.ErrBusy)
 	select {
-	case c.answering <- struct{}{}:
+	case c.incomingQuestions <- struct{}{}:
 	default:
-		return c.send(from, group, kindAnswer, id, busy)
+		return c.send(from, group, kindControlResponse, id, busy)
 	}
-	c.heard.Store(key, nil)
+	c.activeQuestions.Store(key, nil)
 	c.node.background.Go(func() {
-		defer func() { <-c.answering }()
-		defer c.heard.Delete(key)
-		ctx, cancel := context.WithTimeout(c.node.ctx, c.patience())
+		defer func() { <-c.incomingQuestions }()
+		defer c.activeQuestions.Delete(key)
+		ctx, cancel := context.WithTimeout(c.node.ctx, c.timeout())
 		defer cancel()
 		answer := c.node.options.Questions.Answer(ctx, group, text)
 		var err error
 		if ctx.Err() != nil || c.wouldDelayAppends(from, answer) { // the answer may be incomplete if ctx has ended
-			err = c.send(from, group, kindAnswer, id, busy)
+			err = c.send(from, group, kindControlResponse, id, busy)
 		} else {
-			err = c.node.transport.Send(from, group, kindProgramAnswer, append(binary.LittleEndian.AppendUint64(nil, id), answer...))
+			err = c.node.transport.Send(from, group, kindQuestionResponse, append(binary.LittleEndian.AppendUint64(nil, id), answer...))
 		}
 		if err != nil {
 			c.node.log.Debug("control request not answered", "to", from, "error", err)
@@ -149,13 +149,13 @@ func (c *control) wouldDelayAppends(peer uint64, answer []byte) bool {
 	return len(answer) > controlBytesMax && c.node.peer(peer).QueueBytes > question.AnswerBytesMax
 }
 
-// hearProgramAnswer passes an answer to its caller, if that still waits.
-func (c *control) hearProgramAnswer(from uint64, payload []byte) error {
+// handleQuestionResponse passes an answer to its caller, if that still waits.
+func (c *control) handleQuestionResponse(from uint64, payload []byte) error {
 	if len(payload) < 8 || len(payload) > 8+question.AnswerBytesMax {
 		return drive.ErrFrame
 	}
-	if a, ok := c.out.Take(binary.LittleEndian.Uint64(payload), func(a asked) bool { return a.to == from }); ok {
-		a.answer <- controlAnswer{payload: payload[8:]}
+	if a, ok := c.pending.Take(binary.LittleEndian.Uint64(payload), func(a pendingRequest) bool { return a.to == from }); ok {
+		a.response <- controlResponse{payload: payload[8:]}
 	}
 	return nil
 }

@@ -133,9 +133,9 @@ func (r *registry) fallback(id uint64, address string) string {
 	return named
 }
 
-// hear takes the addresses that a peer has reported. They count if their version is newer than the one applied here,
+// handleMoved takes the addresses that a peer has reported. They count if their version is newer than the one applied here,
 // because a peer reports only what is committed.
-func (r *registry) hear(from, group, version uint64, members []Member) {
+func (r *registry) handleMoved(from, group, version uint64, members []Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d := r.mu.Membership(group)

@@ -50,7 +50,7 @@ func TestWordOfAnotherGroupEndsWithIt(t *testing.T) {
 				told, lowest = 3, 7
 			}
 			n.registry.update(told, directory(2, "127.0.0.1:1"))
-			n.registry.hear(2, told, 1000, []Member{{ID: 2, Address: "127.0.0.1:2"}})
+			n.registry.handleMoved(2, told, 1000, []Member{{ID: 2, Address: "127.0.0.1:2"}})
 			n.registry.update(lowest, directory(5, "127.0.0.1:3"))
 			if told < lowest {
 				n.registry.forget(told)
@@ -59,7 +59,7 @@ func TestWordOfAnotherGroupEndsWithIt(t *testing.T) {
 			if got := n.Peers(); len(got) != 1 || got[0].Address != "127.0.0.1:4" {
 				t.Errorf("the peers are %+v, want node 2 at 127.0.0.1:4", got)
 			}
-			n.registry.hear(2, lowest, 9, []Member{{ID: 2, Address: "127.0.0.1:5"}})
+			n.registry.handleMoved(2, lowest, 9, []Member{{ID: 2, Address: "127.0.0.1:5"}})
 			if got := n.Peers(); len(got) != 1 || got[0].Address != "127.0.0.1:5" {
 				t.Errorf("the peers are %+v, want node 2 at 127.0.0.1:5", got)
 			}

@@ -59,8 +59,8 @@ func listen(t *testing.T) net.Listener {
 	return l
 }
 
-// ended fails the test when the call does not end; the outcome does not matter.
-func ended(t *testing.T, what string, call node.Call) {
+// retiredName fails the test when the call does not end; the outcome does not matter.
+func retiredName(t *testing.T, what string, call node.Call) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waitMax)
 	defer cancel()
@@ -106,7 +106,7 @@ func TestBrokenQueryEndsItsReadOnce(t *testing.T) {
 			case <-time.After(waitMax):
 				t.Error("Close hangs: the apply stage waits to end a read for the second time")
 			}
-			ended(t, "the read", call)
+			retiredName(t, "the read", call)
 			<-closed // a second end got its room by the Wait above
 			if n := g.Status().Inflight; n != 0 {
 				t.Errorf("%d calls in flight after all have ended", n)
@@ -209,7 +209,7 @@ func TestCommandHandedBackToAStoppedGroupEnds(t *testing.T) {
 		p.SendRaft(1, 1, []*pb.Message{appendOf(2, 1, "a")})
 		eventually(t, "the group stops", func() bool { return g.Status().Failed != "" })
 		p.answer(t, forward, codeNotLeader, "")
-		ended(t, "the command", call)
+		retiredName(t, "the command", call)
 	})
 }
 
@@ -246,7 +246,7 @@ func TestForwardedCommandEndsWhenItsReplyCannotBeSent(t *testing.T) {
 		c.groups = groups
 		c.ready()
 		call := groups[c.follower()].Go([]byte("x"))
-		ended(t, "the command", call)
+		retiredName(t, "the command", call)
 	})
 }
 

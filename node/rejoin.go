@@ -15,21 +15,21 @@ import (
 // rejoiner executes the requests of drive.Rejoin, which bootstraps a cluster, resets a lost log, and rejoins the groups. It asks the
 // leaders for the same steps as Group.ChangeMembership, so the other members need no special code.
 type rejoiner struct {
-	node      *Node
-	wake      chan struct{} // causes an early tick
-	hellos    chan transport.Handshake
-	responses chan *drive.RejoinResponse
-	asking    chan struct{} // has a token for each running request about a group
+	node         *Node
+	wake         chan struct{} // causes an early tick
+	hellos       chan transport.Handshake
+	responses    chan *drive.RejoinResponse
+	requestSlots chan struct{} // has a token for each running request about a group
 }
 
 const (
-	groupsAtOnce = 16 // requests about groups that run concurrently
-	hellosMax    = 64 // hellos that wait for the rejoiner; further ones are dropped, and repeated by their senders
+	groupRequestsMax = 16 // requests about groups that run concurrently
+	hellosMax        = 64 // hellos that wait for the rejoiner; further ones are dropped, and repeated by their senders
 )
 
 func newRejoiner(n *Node) *rejoiner {
 	return &rejoiner{node: n, wake: make(chan struct{}, 1), hellos: make(chan transport.Handshake, hellosMax),
-		responses: make(chan *drive.RejoinResponse), asking: make(chan struct{}, groupsAtOnce)}
+		responses: make(chan *drive.RejoinResponse), requestSlots: make(chan struct{}, groupRequestsMax)}
 }
 
 // CheckHandshake rejects the nodes of other clusters. It also passes hellos on to the rejoiner.
@@ -90,62 +90,62 @@ func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *dr
 		n.directory.exclusive.Unlock()
 		n.groups.each(func(g *Group) { signal(g.startupWake) })
 	default:
-		r.asking <- struct{}{}
-		var a controlAnswer
-		a, response.Err = r.ask(ctx, request)
-		<-r.asking
+		r.requestSlots <- struct{}{}
+		var a controlResponse
+		a, response.Err = r.call(ctx, request)
+		<-r.requestSlots
 		response.Report = r.reportOf(a)
-		if a.Now == nil {
+		if a.Membership == nil {
 			response.Err = cmp.Or(response.Err, drive.ErrFrame)
 		}
 	}
 	return response
 }
 
-// ask sends a request about a group to a peer, and waits for the response. The leader responds to a change once Raft has committed it.
-func (r *rejoiner) ask(ctx context.Context, request drive.RejoinRequest) (controlAnswer, error) {
+// call sends a request about a group to a peer, and waits for the response. The leader responds to a change once Raft has committed it.
+func (r *rejoiner) call(ctx context.Context, request drive.RejoinRequest) (controlResponse, error) {
 	n, g := r.node, r.node.Group(request.Group)
 	if request.Kind == drive.Inspect { // the group need not run here
-		a, err := n.control.askSoon(request.Group, request.Peer, controlRequest{Ask: askLook})
-		if a.Now != nil {
-			n.dialMembers(a.Now)
+		a, err := n.control.query(request.Group, request.Peer, controlRequest{Op: opInspect})
+		if a.Membership != nil {
+			n.dialMembers(a.Membership)
 		}
 		return a, err
 	}
 	if g == nil {
-		return controlAnswer{}, ErrGroupRemoved
+		return controlResponse{}, ErrGroupRemoved
 	}
 	if request.Kind == drive.InspectLeader {
-		return n.control.ask(ctx, g, request.Peer, controlRequest{Ask: askLook, Joining: []uint64{n.id()}})
+		return n.control.call(ctx, g, request.Peer, controlRequest{Op: opInspect, Joining: []uint64{n.id()}})
 	}
-	change := controlRequest{Ask: askChange, Version: request.Version}
+	change := controlRequest{Op: opChange, Version: request.Version}
 	for _, c := range request.Changes {
 		change.Steps = append(change.Steps, stepOf(c))
 	}
 	for _, m := range request.Members {
 		change.Members = append(change.Members, Member(m))
 	}
-	return n.control.ask(ctx, g, request.Peer, change)
+	return n.control.call(ctx, g, request.Peer, change)
 }
 
-func (r *rejoiner) reportOf(a controlAnswer) drive.GroupReport {
+func (r *rejoiner) reportOf(a controlResponse) drive.GroupReport {
 	n := r.node
-	report := drive.GroupReport{Leader: a.Leader, Leads: a.Leads, IsRemoved: a.GroupRemoved}
-	if a.Now == nil {
+	report := drive.GroupReport{Leader: a.Leader, Leads: a.IsLeader, IsRemoved: a.GroupRemoved}
+	if a.Membership == nil {
 		return report
 	}
-	report.Membership = &apply.Membership{Version: a.Now.Version, State: a.Now.state()}
-	for _, m := range a.Now.all() {
+	report.Membership = &apply.Membership{Version: a.Membership.Version, State: a.Membership.state()}
+	for _, m := range a.Membership.all() {
 		if m.Address == "" { // the peer knows the address only from a handshake
 			own := n.options.named(m.ID)
 			m.Address, m.Client, m.Admin = own.Address, own.Client, own.Admin
-		} else if slices.Contains(a.Unplaced, m.ID) {
+		} else if slices.Contains(a.WithoutAddress, m.ID) {
 			m.Address = "" // each node keeps using the address in its own options
 		}
 		report.Membership.Members = append(report.Membership.Members, apply.Member(m))
 	}
 	slices.SortFunc(report.Membership.Members, func(a, b apply.Member) int { return cmp.Compare(a.ID, b.ID) })
-	for _, p := range a.Members {
+	for _, p := range a.Progress {
 		if p.Connected {
 			report.Connected = append(report.Connected, p.ID)
 		}

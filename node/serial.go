@@ -43,8 +43,8 @@ func (s *serial[T]) put(item T) bool {
 	return !ended
 }
 
-// begin starts processing the queued values and those that come later.
-func (s *serial[T]) begin() {
+// start starts processing the queued values and those that come later.
+func (s *serial[T]) start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.begun = true
@@ -99,9 +99,9 @@ func (s *serial[T]) nextBatch() []T {
 	return items
 }
 
-// end refuses further values, waits until the task has ended, and returns the values that were not
+// stop refuses further values, waits until the task has ended, and returns the values that were not
 // processed. Only the first call returns any.
-func (s *serial[T]) end() []T {
+func (s *serial[T]) stop() []T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.ended = true

@@ -33,7 +33,7 @@ func TestSerialKeepsOrder(t *testing.T) {
 		wg.Go(func() {
 			for i := range values {
 				if p == 0 && i == values/2 {
-					s.begin() // what was put before waits, and comes first
+					s.start() // what was put before waits, and comes first
 				}
 				if !s.put([2]int{p, i + 1}) {
 					t.Error("refused before the end")
@@ -43,7 +43,7 @@ func TestSerialKeepsOrder(t *testing.T) {
 	}
 	wg.Wait()
 	done.Wait()
-	if left := s.end(); len(left) != 0 {
+	if left := s.stop(); len(left) != 0 {
 		t.Errorf("%d values left", len(left))
 	}
 }
@@ -62,12 +62,12 @@ func TestSerialEnd(t *testing.T) {
 		worked++
 	})
 	s.put(1)
-	s.begin()
+	s.start()
 	<-entered
 	s.put(2)
 	s.put(3)
 	ended := make(chan []int)
-	go func() { ended <- s.end() }()
+	go func() { ended <- s.stop() }()
 	for s.put(4) { // until the end has begun
 	}
 	close(leave)

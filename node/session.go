@@ -63,7 +63,7 @@ func (g *Group) CloseSession(ctx context.Context, id uint64) error {
 // or ctx ends. The error is that of the last submission; uncertain reports that an earlier one may have been applied.
 func (g *Group) proposeSystem(ctx context.Context, command []byte) (result Result, uncertain bool, err error) {
 	for {
-		result, err = g.run(ctx, newSystemCall(g, command))
+		result, err = g.submitAndWait(ctx, newSystemCall(g, command))
 		if OutcomeOf(err) != Unknown || ctx.Err() != nil {
 			return result, uncertain, err
 		}
@@ -87,7 +87,7 @@ func (s *Session) Propose(ctx context.Context, command []byte) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return s.group.run(ctx, c)
+	return s.group.submitAndWait(ctx, c)
 }
 
 // Go is Propose without waiting for the response. It waits only for the session's window, at most until ctx is done; if the
@@ -100,7 +100,7 @@ func (s *Session) Go(ctx context.Context, command []byte) Call {
 		c.Reject(err)
 		return c.handle()
 	}
-	return s.group.start(c).handle()
+	return s.group.submit(c).handle()
 }
 
 // Close closes the session. Commands of it that are still in flight end with an error.
@@ -124,7 +124,7 @@ func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call 
 		c.Reject(ErrSessionExpired)
 		return c.handle()
 	}
-	return g.start(c).handle()
+	return g.submit(c).handle()
 }
 
 // call makes the call of the next command, as soon as the window has room for it.
@@ -188,7 +188,7 @@ func newSessionCall(g *Group, command []byte, session drive.SessionCall) *pooled
 		pooledCall
 		session drive.SessionCall
 	}{session: session}
-	c.begin(g, command, make(chan struct{}, 1))
+	c.init(g, command, make(chan struct{}, 1))
 	c.Retry, c.Session = true, &c.session
 	return &c.pooledCall
 }

@@ -108,7 +108,7 @@ func (w *slowWatch) measure() (s slow.Sample, ok bool) {
 	s.Late, s.Busy = max(0, took-napped)/max(1, naps), processorTime()-used > took/2
 	if count, total := log.Syncs(); count > syncs {
 		s.Sync = max(1, (total-syncTime)/time.Duration(count-syncs))
-	} else if since := w.node.syncing(); since > slow.Period {
+	} else if since := w.node.fsyncDuration(); since > slow.Period {
 		s.Sync = since
 	}
 	return s, true

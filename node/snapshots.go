@@ -93,7 +93,7 @@ func (s *snapshots) send(to uint64, m *pb.Message) error {
 	g, index, begin := s.group, m.GetSnapshot().GetMetadata().GetIndex(), time.Now()
 	if err := s.stream(g.node.ctx, to, m); err != nil {
 		g.log.Warn("snapshot not sent", "to", to, "index", index, "error", err)
-		s.distrust(index, err)
+		s.checkCorruption(index, err)
 		g.emit(Event{Kind: SnapshotFailed, Peer: to, Index: index, Detail: "not sent: " + err.Error()})
 		return err
 	}
@@ -129,9 +129,9 @@ func (s *snapshots) open(m *pb.Message) (*snap.File, error) {
 	return file, err
 }
 
-// distrust stops the use of a snapshot if err shows that its file is damaged or missing. A peer that refuses a snapshot may
+// checkCorruption stops the use of a snapshot if err shows that its file is damaged or missing. A peer that refuses a snapshot may
 // have found a wrong digest, so in that case this node verifies the file.
-func (s *snapshots) distrust(index uint64, err error) {
+func (s *snapshots) checkCorruption(index uint64, err error) {
 	if errors.Is(err, transport.ErrSnapshotRefused) {
 		var r *snap.Reader
 		if r, err = s.store().Load(s.group.id, index); err == nil {
@@ -176,7 +176,7 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 		if err := g.node.awaitLog(ctx); err != nil {
 			return err
 		}
-		if err := s.keep(ctx, from, manifest, body); err != nil {
+		if err := s.save(ctx, from, manifest, body); err != nil {
 			return err
 		}
 		// The sender need not be the leader: a follower of an earlier release sends its own snapshot with the leader's message.
@@ -184,15 +184,15 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 		g.post(drive.Event{Kind: drive.EventSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
 		return nil
 	case startup.AcceptsSnapshot(manifest.Index): // of no leader: the group has asked for it
-		err := s.keep(ctx, from, manifest, body)
+		err := s.save(ctx, from, manifest, body)
 		startup.StoredSnapshot(from, m, err)
 		return err
 	}
 	return errors.New("node: the group has not begun, and waits for no such snapshot")
 }
 
-// keep writes a snapshot from a peer to disk, durably.
-func (s *snapshots) keep(ctx context.Context, from uint64, manifest snap.Manifest, body io.Reader) error {
+// save writes a snapshot from a peer to disk, durably.
+func (s *snapshots) save(ctx context.Context, from uint64, manifest snap.Manifest, body io.Reader) error {
 	g, begin := s.group, time.Now()
 	progress, end := s.inFlight.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
 		&g.drive.GroupRemoved)

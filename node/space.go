@@ -156,7 +156,7 @@ func filesSize(dir string) (size int64) {
 	_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
-		case e.IsDir() && e.Name() == ended && path != root:
+		case e.IsDir() && e.Name() == retiredName && path != root:
 			return fs.SkipDir
 		case e.Type().IsRegular():
 			if info, err := e.Info(); err == nil {
@@ -210,7 +210,7 @@ func (n *Node) ReleaseDiskReserve() {
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) AbandonedFiles() (dirs []string, bytes int64) {
 	for _, part := range []string{walDir, snapDir, stateDir} {
-		beside, inside := n.endedPaths(part)
+		beside, inside := n.retiredPaths(part)
 		for _, dir := range []string{beside, inside} {
 			if size := filesSize(dir); size > 0 {
 				dirs, bytes = append(dirs, dir), bytes+size

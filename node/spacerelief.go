@@ -115,7 +115,7 @@ func (s *snapshots) verify(index uint64) bool {
 		err = r.Close()
 	}
 	if err != nil {
-		s.distrust(index, err)
+		s.checkCorruption(index, err)
 		return false
 	}
 	s.verified = index

@@ -16,7 +16,7 @@ import (
 )
 
 // This file runs the three stages of package drive, in the order in which a write passes them: the event loop (worker),
-// the log writer (appender) and the apply stage (Group.apply).
+// the log writer (logWriter) and the apply stage (Group.apply).
 
 // worker runs an event loop. Only it calls the cores of its groups. It never touches a disk or user code, and waits only for
 // its next event.
@@ -79,21 +79,21 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 	var err error
 	switch kind {
 	case drive.KindForward, drive.KindPass:
-		err = n.drive.HandleForward(n.driven(group), group, from, kind, payload)
+		err = n.drive.HandleForward(n.driveGroup(group), group, from, kind, payload)
 	case drive.KindQuery:
-		err = n.drive.HandleQuery(n.driven(group), group, from, payload)
+		err = n.drive.HandleQuery(n.driveGroup(group), group, from, payload)
 	case drive.KindReply:
 		err = n.drive.HandleReply(from, payload)
-	case kindControl, kindAnswer:
+	case kindControl, kindControlResponse:
 		err = n.control.handle(from, group, kind, payload)
-	case kindProgramAnswer:
-		err = n.control.hearProgramAnswer(from, payload)
+	case kindQuestionResponse:
+		err = n.control.handleQuestionResponse(from, payload)
 	case drive.KindFetch, drive.KindEntries, drive.KindTermRequest, drive.KindTerm, drive.KindSnapshotRequest:
-		if g := n.driven(group); g != nil {
+		if g := n.driveGroup(group); g != nil {
 			err = g.HandleStartupFrame(from, kind, payload)
 		}
 	case drive.KindQuiesce, drive.KindWake, drive.KindHeartbeat:
-		err = n.drive.HandleLivenessFrame(from, kind, payload, n.driven)
+		err = n.drive.HandleLivenessFrame(from, kind, payload, n.driveGroup)
 	default:
 		err = fmt.Errorf("node: frame of unknown kind %d", kind)
 	}
@@ -110,7 +110,7 @@ func (g *Group) post(m drive.Event) bool {
 	g.inbox.Lock()
 	taken, due := g.inbox.Add(&m, settled)
 	if g.inbox.since == 0 {
-		g.inbox.since = g.timer.came(&m)
+		g.inbox.since = g.timer.arrived(&m)
 	}
 	g.inbox.Unlock()
 	if due {
@@ -158,13 +158,13 @@ func (w *worker) run() {
 		if ticked {
 			if w.first {
 				w.node.checkLog()
-				w.node.drive.OnTick(w.node.logRefuses(), w.node.syncing())
+				w.node.drive.OnTick(w.node.logRejectsWrites(), w.node.fsyncDuration())
 			}
 			w.loop.Tick()
 		}
 		runnable := w.takeRunnable()
 		for _, g := range runnable {
-			g.turn()
+			g.step()
 		}
 		clear(runnable)
 		w.loop.Finish()
@@ -181,8 +181,8 @@ func (w *worker) takeRunnable() []*Group {
 	return groups
 }
 
-// turn gives the contents of the inbox to the driver. It runs on the event loop.
-func (g *Group) turn() {
+// step gives the contents of the inbox to the driver. It runs on the event loop.
+func (g *Group) step() {
 	g.scheduled.Store(false)
 	g.inbox.Lock()
 	in, since := g.inbox.Take(), g.inbox.since
@@ -196,7 +196,7 @@ func (g *Group) turn() {
 	g.inbox.Unlock()
 }
 
-func (s groupEnvironment) Turn() { s.turn() }
+func (s groupEnvironment) Turn() { s.step() }
 
 func (s groupEnvironment) Expect(w replica.Waits) {
 	s.inbox.Lock()
@@ -230,24 +230,24 @@ func (w *worker) FlushAfter(d time.Duration) {
 	w.flush.Reset(d)
 }
 
-// appender is the log writer: one goroutine that takes everything waiting in the Ready channel,
+// logWriter is the log writer: one goroutine that takes everything waiting in the Ready channel,
 // writes it with one write and one sync, and then delivers the responses in order.
-type appender struct {
+type logWriter struct {
 	node   *Node
 	writer *drive.Writer
-	// upkeep queues work on the log other than appends, such as truncation. Each group has at most one
+	// maintenance queues work on the log other than appends, such as truncation. Each group has at most one
 	// truncation queued.
-	upkeep *queue[func()]
-	exited chan struct{}
+	maintenance *queue[func()]
+	exited      chan struct{}
 }
 
-func newAppender(n *Node) *appender {
-	return &appender{node: n, writer: drive.NewWriter(n.drive), upkeep: newQueue[func()](),
+func newLogWriter(n *Node) *logWriter {
+	return &logWriter{node: n, writer: drive.NewWriter(n.drive), maintenance: newQueue[func()](),
 		exited: make(chan struct{})}
 }
 
 // run ends when the Ready channel is closed.
-func (a *appender) run() {
+func (a *logWriter) run() {
 	defer close(a.exited)
 	for {
 		select {
@@ -262,7 +262,7 @@ func (a *appender) run() {
 			}
 			switch {
 			case a.node.drive.Disk.Full():
-				time.Sleep(saveDelay)
+				time.Sleep(diskFullBatchDelay)
 			case a.writer.Shared:
 				yield() // lets the other groups add their appends to this write
 			}
@@ -277,18 +277,18 @@ func (a *appender) run() {
 			a.node.space.logged(updates)
 			a.writer.Deliver()
 			a.node.transport.Flush()
-		case <-a.upkeep.wake:
+		case <-a.maintenance.wake:
 			a.maintain()
 		}
 	}
 }
 
-// saveDelay is how long a write waits for more appends while the disk is full. Every write uses whole sectors and there
+// diskFullBatchDelay is how long a write waits for more appends while the disk is full. Every write uses whole sectors and there
 // is no next segment, so without larger batches this node would run out of room and fall behind the other members.
-const saveDelay = 10 * time.Millisecond
+const diskFullBatchDelay = 10 * time.Millisecond
 
 // next takes another Ready out of the channel if there is one.
-func (a *appender) next() (drive.Ready, bool) {
+func (a *logWriter) next() (drive.Ready, bool) {
 	select {
 	case r, ok := <-a.node.ready:
 		return r, ok
@@ -299,7 +299,7 @@ func (a *appender) next() (drive.Ready, bool) {
 
 // append writes to the log. While the disk is full it retries, because raft cannot take back an append, and does the
 // upkeep meanwhile, because truncation may make room.
-func (a *appender) append(updates []wal.Update) error {
+func (a *logWriter) append(updates []wal.Update) error {
 	if len(updates) == 0 {
 		return nil
 	}
@@ -313,7 +313,7 @@ func (a *appender) append(updates []wal.Update) error {
 		}
 		a.node.drive.SetStopped(true)
 		select {
-		case <-a.upkeep.wake:
+		case <-a.maintenance.wake:
 			a.maintain()
 		case <-time.After(a.node.options.Tick):
 		case <-a.node.stopping:
@@ -324,20 +324,20 @@ func (a *appender) append(updates []wal.Update) error {
 
 // maintain does the upkeep, and then stops the node if the log has failed. The stage that asked for the work may react
 // to an error by stopping only its own group, but all groups share the log, and it may be that none appends again.
-func (a *appender) maintain() {
-	for _, work := range a.upkeep.take() {
+func (a *logWriter) maintain() {
+	for _, work := range a.maintenance.take() {
 		work()
 	}
 	a.node.checkLog()
 }
 
 // later queues upkeep after one tick.
-func (a *appender) later(work func()) {
-	time.AfterFunc(a.node.options.Tick, func() { a.upkeep.put(work) })
+func (a *logWriter) later(work func()) {
+	time.AfterFunc(a.node.options.Tick, func() { a.maintenance.put(work) })
 }
 
 // drain discards all Readys after the log has failed, so that the event loops keep running.
-func (a *appender) drain() {
+func (a *logWriter) drain() {
 	a.writer.Drop()
 	for r := range a.node.ready {
 		a.writer.Drop(r)
@@ -345,7 +345,7 @@ func (a *appender) drain() {
 }
 
 // finish writes the commit indexes when the node closes.
-func (a *appender) finish() {
+func (a *logWriter) finish() {
 	updates := a.node.drive.Commits()
 	if len(updates) == 0 {
 		return
@@ -362,8 +362,8 @@ func (n *Node) checkLog() {
 	}
 }
 
-// syncing returns for how long the current sync of the log has run, 0 when there is none.
-func (n *Node) syncing() time.Duration {
+// fsyncDuration returns for how long the current sync of the log has run, 0 when there is none.
+func (n *Node) fsyncDuration() time.Duration {
 	if begun := n.wal().SyncStarted(); !begun.IsZero() {
 		return time.Since(begun)
 	}
@@ -389,7 +389,7 @@ func (g *Group) apply(t drive.Task) {
 
 // closeApply ends the apply stage and refuses its queued tasks. It waits for the reads that the stage has begun.
 func (g *Group) closeApply() {
-	for _, t := range g.tasks.end() {
+	for _, t := range g.tasks.stop() {
 		g.drive.Applier.Reject(t)
 	}
 	g.drive.Applier.Close()

@@ -66,8 +66,8 @@ func (g *Group) runStartup(r *drive.Startup) error {
 	}
 }
 
-// waitsFor says what a group that has not begun waits for, and what to do about it.
-func (g *Group) waitsFor() error {
+// startupError says what a group that has not begun waits for, and what to do about it.
+func (g *Group) startupError() error {
 	if n := g.node.drive; n.Identity().Cluster.UUID == "" {
 		return fmt.Errorf("the data directory is empty, waiting for the bootstrap (%s)", cmp.Or(n.Condition().Waits, "asking the other nodes"))
 	}
@@ -78,7 +78,7 @@ func (g *Group) waitsFor() error {
 	}
 	members := ""
 	if r != nil {
-		members = g.waitsForMembers(r.Awaited())
+		members = g.describeAwaited(r.Awaited())
 	}
 	if damage := g.drive.Wal().Corruption(); damage != nil {
 		return fmt.Errorf("the log is damaged, asking the other members%s: %w", members, damage)
@@ -86,17 +86,19 @@ func (g *Group) waitsFor() error {
 	return fmt.Errorf("the group is new to this node, asking the other members how far they are%s", members)
 }
 
-func (g *Group) waitsForMembers(w drive.Awaited) string {
+func (g *Group) describeAwaited(w drive.Awaited) string {
 	switch {
 	case len(w.Missing) > 0 && len(w.Answered) == 0:
-		return " (none of " + listed(w.Missing) + " has answered)"
+		return " (none of " + formatMembers(w.Missing) + " has answered)"
 	case len(w.Missing) > 0 && g.drive.New.Load():
-		return " (no response from nodes " + listed(w.Missing) + "; a new group needs all its initial members)"
+		return " (no response from nodes " + formatMembers(w.Missing) + "; a new group needs all its initial members)"
 	case len(w.Missing) > 0:
-		return " (no response from nodes " + listed(w.Missing) + ")"
+		return " (no response from nodes " + formatMembers(w.Missing) + ")"
 	}
 	return " (if the others do not have what is missing, see \"What to do about damage\" in docs/incidents.md)"
 }
 
-// listed writes the members of some replicas as errors show them.
-func listed(ids []uint64) string { return strings.Trim(fmt.Sprint(replicaid.Members(ids)), "[]") }
+// formatMembers writes the members of some replicas as errors show them.
+func formatMembers(ids []uint64) string {
+	return strings.Trim(fmt.Sprint(replicaid.Members(ids)), "[]")
+}

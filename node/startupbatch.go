@@ -27,7 +27,7 @@ func (n *Node) appendNow(u wal.Update) error {
 	first := len(n.startupBatch.waiting) == 1
 	n.startupBatch.Unlock()
 	if first {
-		n.appender.upkeep.put(n.appendStartupBatch)
+		n.logWriter.maintenance.put(n.appendStartupBatch)
 	}
 	return n.await(result)
 }

@@ -97,7 +97,7 @@ func (g *Group) Ready() error {
 		return err
 	}
 	if err := g.node.drive.RetirementError(); err != nil {
-		return g.node.withLookalikes(err)
+		return g.node.withStrayFiles(err)
 	}
 	restoring := g.snapshots.waitsFor()
 	if err := d.RejoinError(); err != nil && restoring != nil {
@@ -109,9 +109,9 @@ func (g *Group) Ready() error {
 		return fmt.Errorf("group %d: %w", g.id, restoring)
 	}
 	if !d.Started.Load() {
-		return fmt.Errorf("group %d: %w", g.id, g.waitsFor())
+		return fmt.Errorf("group %d: %w", g.id, g.startupError())
 	}
-	if since := g.node.syncing(); since > g.node.options.SyncTimeout {
+	if since := g.node.fsyncDuration(); since > g.node.options.SyncTimeout {
 		return fmt.Errorf("group %d: a sync of the log has been under way for %v", g.id, since)
 	}
 	if d.Node.Disk.Stopped() && !d.IsLeader() { // it cannot append, so its reads would fall behind

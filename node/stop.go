@@ -46,7 +46,7 @@ func (n *Node) forget(group uint64) error {
 	if err := n.removeState(group); err != nil {
 		return fmt.Errorf("node %d: remove the state of group %d: %w", n.options.ID, group, err)
 	}
-	if err := n.onLog(func() error { return n.wal().RemoveGroup(group) }); err != nil {
+	if err := n.runOnLogWriter(func() error { return n.wal().RemoveGroup(group) }); err != nil {
 		return fmt.Errorf("node %d: remove the log of group %d: %w", n.options.ID, group, err)
 	}
 	if err := n.snaps.RemoveGroup(group); err != nil {

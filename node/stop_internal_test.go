@@ -16,7 +16,7 @@ func TestRemovalEndsWhenTheLogFails(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n, _ := openWithGroup(t)
 		held, release := make(chan struct{}), make(chan struct{})
-		n.appender.upkeep.put(func() {
+		n.logWriter.maintenance.put(func() {
 			close(held)
 			<-release
 			_ = n.wal().Close() // every append fails from here on

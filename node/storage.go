@@ -20,16 +20,16 @@ func (n *Node) explainOpenError(err error) error {
 	damage, isDamage := errors.AsType[*wal.CorruptionError](err)
 	switch {
 	case errors.Is(err, wal.ErrMissing), isDamage && damage.Group == 0:
-		return n.withLookalikes(fmt.Errorf("open the log: %w: put it back; if it is lost, so is what this node has stored since its "+
+		return n.withStrayFiles(fmt.Errorf("open the log: %w: put it back; if it is lost, so is what this node has stored since its "+
 			"newest snapshot: no other member is configured", err))
 	case isDamage:
-		return n.withLookalikes(fmt.Errorf("open the log: %w", drive.OnlyVoterError(err)))
+		return n.withStrayFiles(fmt.Errorf("open the log: %w", drive.OnlyVoterError(err)))
 	}
 	return fmt.Errorf("open the log: %w", err)
 }
 
-// withLookalikes adds to an error about the log the files that may hold what it lacks. err may be nil.
-func (n *Node) withLookalikes(err error) error {
+// withStrayFiles adds to an error about the log the files that may hold what it lacks. err may be nil.
+func (n *Node) withStrayFiles(err error) error {
 	if files := wal.DescribeStrayFiles(n.options.logFS, n.path(walDir)); err != nil && files != "" {
 		return fmt.Errorf("%w; %s", err, files)
 	}

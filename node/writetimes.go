@@ -74,8 +74,8 @@ type timedWrite struct {
 // several in flight.
 const timedWritesMax = 64
 
-// came returns the current time if the mail carries commands for the log, else 0.
-func (t *writeTimer) came(m *drive.Event) int64 {
+// arrived returns the current time if the mail carries commands for the log, else 0.
+func (t *writeTimer) arrived(m *drive.Event) int64 {
 	if t.Observer != nil && (m.Kind == drive.EventCommand || m.Kind == drive.EventCommands || m.Kind == drive.EventRetry) {
 		return t.now()
 	}

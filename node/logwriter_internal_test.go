@@ -32,7 +32,7 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(*Node) error{
 		"a fence": func(n *Node) error {
-			return n.onLog(func() error { return n.wal().Fence(1) })
+			return n.runOnLogWriter(func() error { return n.wal().Fence(1) })
 		},
 		"an update of a group that begins": func(n *Node) error {
 			return n.appendNow(wal.Update{Group: 1, State: &wal.State{Term: 1}})
@@ -46,11 +46,11 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 				t.Fatal(err)
 			}
 			n := bareNode(log)
-			n.appender = newAppender(n)
-			go n.appender.run()
+			n.logWriter = newLogWriter(n)
+			go n.logWriter.run()
 			defer func() {
 				close(n.ready)
-				<-n.appender.exited
+				<-n.logWriter.exited
 				if err := log.Close(); err != nil {
 					t.Error(err)
 				}
@@ -107,8 +107,8 @@ func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	}
 	defer log.Close()
 	n := bareNode(log)
-	n.appender = newAppender(n)
-	go n.appender.run()
+	n.logWriter = newLogWriter(n)
+	go n.logWriter.run()
 	n.fail(errors.New("the log has lost its end"))
 	d := drive.NewDriver(&drive.Group{ID: 1, Node: n.drive}, drive.NewLoop(n.drive, 8, nil))
 	ended := make(chan struct{})
@@ -116,7 +116,7 @@ func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	n.ready <- drive.Ready{Driver: d, OnFinal: func() { close(ended) }}
 	<-ended
 	close(n.ready)
-	<-n.appender.exited
+	<-n.logWriter.exited
 	if state := log.Group(1).State(); state != (wal.State{}) {
 		t.Errorf("the log has %+v", state)
 	}
