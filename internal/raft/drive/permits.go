@@ -174,6 +174,9 @@ func (p *permitTable) of(began int64) *permitTable {
 // request records a member's request, and reports whether the member has a permit now. At most spare members hold one at a time.
 // The member with the oldest snapshot comes first; since is the index of this member's last one.
 func (p *permitTable) request(from, since uint64, now, timeout int64, spare int) bool {
+	if _, isWaiting := p.waiting[from]; !isWaiting {
+		p.grantedAt[from] = now // the member's previous snapshot is finished, even if its release has not arrived
+	}
 	p.waiting[from] = waitingMember{now, since}
 	if now < p.expiresAt[from] {
 		// The answer was lost, or is on its way; or the member has started again since it wrote one without a permit.

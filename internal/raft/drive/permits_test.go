@@ -88,6 +88,17 @@ func TestPermits(t *testing.T) {
 		ask(t, p, 3, 0, 170, 1, true)
 		ask(t, p, 4, 0, 170, 1, false)
 	})
+	t.Run("consecutive snapshots are not a hang, even if the release is lost", func(t *testing.T) {
+		p := begin()
+		p.stuckAfter = 50
+		for now := int64(110); now < 170; now++ {
+			if now%20 == 10 {
+				ask(t, p, 2, uint64(now), now, 1, true)
+			}
+			p.extend(2, now, timeout)
+		}
+		ask(t, p, 3, 0, 170, 1, false)
+	})
 	t.Run("another leadership", func(t *testing.T) {
 		p := begin()
 		ask(t, p, 2, 0, 110, 1, true)

@@ -147,6 +147,7 @@ func TestRejoinWhileMembersChange(t *testing.T) {
 func TestSeedsThatFoundBugs(t *testing.T) {
 	for seed, situation := range map[uint64]string{
 		101454: "a quorum needs the leader's snapshot, and a member that hangs holds the permit",
+		119737: "a member takes several snapshots under one permit",
 	} {
 		if r := simulate(t, seed, flags.plan(t, seed), noMutant, nil); r.violation != nil {
 			t.Errorf("seed %d (%s): %v", seed, situation, r.violation)
