@@ -82,9 +82,15 @@ func (h *host) wipe(r *rand.Rand) {
 		return
 	}
 	d := h.newDirectory()
-	if n := r.IntN(4); n == 0 || n == 1 && h.statesListReplica() {
+	// If the only log with the UUID is lost and other data remains, the cluster looks as if it had lost all its logs. It must then wait
+	// for an operator instead of bootstrapping, so this exceeds the faults that it tolerates.
+	hasUUID := func(other *host) bool { return other != h && other.uuid == h.uuid }
+	mayKeepData := h.uuid == "" || slices.ContainsFunc(h.w.hosts, hasUUID)
+	n := r.IntN(4)
+	emptiesLog := n == 1 && h.statesListReplica()
+	if mayKeepData && (n == 0 || emptiesLog) {
 		d.snaps, d.states, d.hasRetiredLog = h.snaps, h.states, h.hasRetiredLog
-		if n == 1 {
+		if emptiesLog {
 			d.replicaID, d.incarnation, d.metadata, d.emptied = h.replicaID, h.incarnation, h.metadata, true
 			h.createLog(d, h.cluster())
 			h.w.stats.reached.add(logEmptied, true)
