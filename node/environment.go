@@ -16,13 +16,15 @@ type groupEnvironment struct{ *Group }
 
 var _ drive.Environment = groupEnvironment{}
 
-func (s groupEnvironment) FollowMembers(d *apply.Membership, same bool) { s.followMembers(d, same) }
+func (s groupEnvironment) OnMembershipChange(d *apply.Membership, same bool) {
+	s.followMembers(d, same)
+}
 
-func (s groupEnvironment) Started() { s.tasks.start() }
+func (s groupEnvironment) OnStart() { s.tasks.start() }
 
-func (s groupEnvironment) Answered() { signal(s.startupWake) }
+func (s groupEnvironment) OnStartupResponse() { signal(s.startupWake) }
 
-func (s groupEnvironment) CaughtUp() {
+func (s groupEnvironment) OnCaughtUp() {
 	signal(s.node.comparer.wake)
 	s.node.addressUpdater.check(s.Group)
 	if s.id == apply.FirstGroup {
@@ -30,9 +32,9 @@ func (s groupEnvironment) CaughtUp() {
 	}
 }
 
-func (s groupEnvironment) Query(read func()) { s.queries.do(read) }
+func (s groupEnvironment) RunQuery(read func()) { s.queries.do(read) }
 
-func (s groupEnvironment) Stopped() { s.admission.close() }
+func (s groupEnvironment) OnStop() { s.admission.close() }
 
 func (s groupEnvironment) Emit(e drive.Notification) { s.emit(eventOf(e)) }
 

@@ -21,7 +21,7 @@ import (
 // snapshotsend.go list the steps.
 type snapshots struct {
 	group    *Group
-	work     sync.WaitGroup           // the goroutines of InBackground
+	work     sync.WaitGroup           // the goroutines of RunInBackground
 	loading  atomic.Pointer[loading]  // the snapshot that the state machine is restoring
 	unstored atomic.Pointer[unstored] // the last snapshot from a peer, if it could not be stored
 	inFlight snapshotsInFlight
@@ -65,8 +65,8 @@ func (s *snapshots) Load(index uint64) (drive.SnapshotReader, error) {
 	return l, nil
 }
 
-// InBackground runs slow work on snapshot files on a goroutine of its own.
-func (s groupEnvironment) InBackground(work func()) {
+// RunInBackground runs slow work on snapshot files on a goroutine of its own.
+func (s groupEnvironment) RunInBackground(work func()) {
 	s.snapshots.work.Add(1)
 	s.node.background.Go(func() {
 		defer s.snapshots.work.Done()

@@ -196,11 +196,11 @@ func (g *Group) step() {
 	g.inbox.Unlock()
 }
 
-func (s groupEnvironment) Turn() { s.step() }
+func (s groupEnvironment) Drain() { s.step() }
 
-func (s groupEnvironment) Expect(w replica.Waits) {
+func (s groupEnvironment) SetWaits(w replica.Waits) {
 	s.inbox.Lock()
-	due := s.inbox.Expect(w)
+	due := s.inbox.SetWaits(w)
 	s.inbox.Unlock()
 	if due {
 		s.worker.schedule(s.Group)
@@ -373,7 +373,7 @@ func (n *Node) fsyncDuration() time.Duration {
 // openApply creates the apply stage: a goroutine of the node's pool calls Group.apply for one task after the other.
 func (g *Group) openApply() { g.tasks = newSerial(g.node.pool, g.apply) }
 
-func (s groupEnvironment) Apply(t drive.Task) bool {
+func (s groupEnvironment) Enqueue(t drive.Task) bool {
 	s.timer.commit(s.drive.Commit.Load())
 	return s.tasks.put(t)
 }

@@ -4,9 +4,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// SendPermitNote sends a peer a notice about a standstill: a snapshot during which a member applies nothing. Notices may be lost, and
+// SendPermitMessage sends a peer a notice about a standstill: a snapshot during which a member applies nothing. Notices may be lost, and
 // earlier releases ignore them.
-func (s groupEnvironment) SendPermitNote(to uint64, note drive.PermitMessage) {
+func (s groupEnvironment) SendPermitMessage(to uint64, note drive.PermitMessage) {
 	if err := s.node.control.notify(to, s.id, controlRequest{Op: opPermit, Permit: &note}); err != nil {
 		s.log.Debug("notice of a snapshot not sent", "to", to, "error", err)
 	}

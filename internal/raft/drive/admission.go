@@ -154,7 +154,7 @@ func (n *Node) MayReject() func(peer uint64) bool {
 		switch {
 		case leader != raft.None, n.Peers.Ticks()-g.LeaderSince.Load() < int64(lostTimeouts*n.ElectionTicks):
 			hasLeader = true
-		case !g.NodeRemoved(), g.onlyRefused():
+		case !g.NodeRemoved(), g.removalOnlySuspected():
 			isLost = true
 		}
 	})

@@ -19,21 +19,21 @@ import (
 
 // Task is one step for the apply stage. Its fields are handled in this order, except that stop comes first.
 type Task struct {
-	restore  *pb.Snapshot        // restore this snapshot from a leader; the log is already marked with it
-	acks     []*pb.Message       // storage responses that had to wait for a restore
-	appends  uint8               // how many appends became durable with acks
-	apply    *replica.Apply      // committed entries
-	came     clocks.Moment       // when the entries were handed over
-	Reads    []replica.ReadRound // confirmed reads
-	sweep    bool                // end the reads whose callers have left
-	taken    *takenSnapshot      // the result of taking a snapshot
-	snapshot bool                // take a snapshot now, for a peer
-	waiter   func(uint64, error) // take a snapshot now, and call this: see RequestSnapshot
-	commit   bool                // commit the state on disk
-	drop     bool                // remove the snapshot that was taken for peers
-	shed     *uint64             // see Group.Shed
-	Inspect  func()              // call this and do nothing else, unless the group has stopped
-	stop     bool                // refuse this task and all later ones
+	restore      *pb.Snapshot        // restore this snapshot from a leader; the log is already marked with it
+	acks         []*pb.Message       // storage responses that had to wait for a restore
+	appends      uint8               // how many appends became durable with acks
+	apply        *replica.Apply      // committed entries
+	enqueuedAt   clocks.Moment       // when the entries were handed over
+	Reads        []replica.ReadRound // confirmed reads
+	sweep        bool                // end the reads whose callers have left
+	snapshotDone *snapshotResult     // the result of taking a snapshot
+	snapshot     bool                // take a snapshot now, for a peer
+	waiter       func(uint64, error) // take a snapshot now, and call this: see RequestSnapshot
+	commit       bool                // commit the state on disk
+	dropSnapshot bool                // remove the snapshot that was taken for peers
+	reclaim      *uint64             // see Group.Shed
+	Inspect      func()              // call this and do nothing else, unless the group has stopped
+	stop         bool                // refuse this task and all later ones
 }
 
 // Stage is the state of a replica, as package apply keeps it.
@@ -63,25 +63,25 @@ type Applier struct {
 	group *Group
 
 	// Any goroutine may read these fields.
-	applied        atomic.Uint64
-	lastChange     atomic.Uint64 // see LastChange
-	membership     atomic.Pointer[apply.Membership]
-	since          atomic.Uint64                 // see Since
-	removalApplied atomic.Bool                   // the membership is known, and this node is not in it
-	learner        atomic.Bool                   // this node is a learner
-	busy           atomic.Int64                  // the tick at which the current task began; 0 = there is none
-	sessions       atomic.Pointer[sessionCounts] // nil = no session yet
+	applied           atomic.Uint64
+	lastChange        atomic.Uint64 // see LastChange
+	membership        atomic.Pointer[apply.Membership]
+	equivalentVersion atomic.Uint64                 // see Since
+	removalApplied    atomic.Bool                   // the membership is known, and this node is not in it
+	learner           atomic.Bool                   // this node is a learner
+	busySince         atomic.Int64                  // the tick at which the current task began; 0 = there is none
+	sessions          atomic.Pointer[sessionCounts] // nil = no session yet
 
 	stage            Stage
 	batch            *replica.Batch // the commands of this node in the entry that is being applied
 	completed        int            // how many commands of batch are completed
 	done             func(i int, answer []byte, refusal error)
-	parked           parked
+	pendingReads     pendingReads
 	stopped          bool
 	partlyRestored   bool // a restore has failed, and the state machine may hold a part of its snapshot
 	snapshotting     bool // a snapshot is being written or synced beside the stage
 	neededForPeers   bool // a peer waits for a new snapshot
-	retake           bool // the last snapshot was only measured: see ErrSnapshotFits
+	dryRunPassed     bool // the last snapshot was only measured: see ErrSnapshotFits
 	snapshotFailures int  // consecutive snapshots that could not be taken
 	snapshotWaiters  []snapshotWaiter
 	commits          commits // of a state on disk
@@ -105,14 +105,14 @@ func (a *Applier) Applied() uint64 { return a.applied.Load() }
 func (a *Applier) Membership() *apply.Membership { return a.membership.Load() }
 
 // MarkBusy marks the stage as busy until the next call of Do returns.
-func (a *Applier) MarkBusy() { a.busy.Store(max(1, a.group.Node.Peers.Ticks())) }
+func (a *Applier) MarkBusy() { a.busySince.Store(max(1, a.group.Node.Peers.Ticks())) }
 
 // Do performs a task.
 func (a *Applier) Do(t Task) {
-	defer a.busy.Store(0)
+	defer a.busySince.Store(0)
 	if t.stop {
 		a.stopped = true
-		t.Reads = append(t.Reads, a.parked.take()...)
+		t.Reads = append(t.Reads, a.pendingReads.take()...)
 	}
 	if a.stopped {
 		a.Reject(t)
@@ -131,27 +131,27 @@ func (a *Applier) Do(t Task) {
 
 // Close runs after the last task. It commits a state on disk, and refuses the reads and snapshot waiters that are left.
 func (a *Applier) Close() {
-	a.commitLast()
-	a.Reject(Task{Reads: a.parked.take()})
+	a.commitOnClose()
+	a.Reject(Task{Reads: a.pendingReads.take()})
 }
 
-// busyTimeouts is for how many election timeouts one task may run before the state machine counts as hung. It allows for a
+// stallTimeouts is for how many election timeouts one task may run before the state machine counts as hung. It allows for a
 // large snapshot. After half of that time the node declines a transfer of leadership: it would soon transfer it again, perhaps
 // back to the same node.
-const busyTimeouts = 5
+const stallTimeouts = 5
 
-// StalledFor returns for how long the current task has run if that exceeds busyTimeouts, else 0.
+// StalledFor returns for how long the current task has run if that exceeds stallTimeouts, else 0.
 func (a *Applier) StalledFor() time.Duration {
-	ticks, options := a.busyFor(), &a.group.Node.Options
-	if ticks <= int64(busyTimeouts*options.ElectionTicks) {
+	ticks, options := a.busyTicks(), &a.group.Node.Options
+	if ticks <= int64(stallTimeouts*options.ElectionTicks) {
 		return 0
 	}
 	return time.Duration(ticks) * options.Tick
 }
 
-// busyFor returns for how many ticks the current task has run.
-func (a *Applier) busyFor() int64 {
-	busy := a.busy.Load()
+// busyTicks returns for how many ticks the current task has run.
+func (a *Applier) busyTicks() int64 {
+	busy := a.busySince.Load()
 	if busy == 0 {
 		return 0
 	}
@@ -165,7 +165,7 @@ func (a *Applier) perform(t *Task) error {
 		return nil
 	}
 	if t.restore != nil {
-		if err := a.restore(t.restore); err != nil {
+		if err := a.installSnapshot(t.restore); err != nil {
 			return err
 		}
 		// The core must know the version before the acknowledgement, after which it hands out further membership changes.
@@ -179,27 +179,27 @@ func (a *Applier) perform(t *Task) error {
 		g.Snapshots.restoring.Add(-1) // only now, so that later acknowledgements follow that of the snapshot
 	}
 	if t.apply != nil {
-		if err := a.apply(t.apply, t.came); err != nil {
+		if err := a.apply(t.apply, t.enqueuedAt); err != nil {
 			return err
 		}
 	}
-	if err := a.read(t); err != nil {
+	if err := a.serveReads(t); err != nil {
 		return err
 	}
-	if t.taken != nil {
-		a.finishSnapshot(t.taken)
+	if t.snapshotDone != nil {
+		a.finishSnapshot(t.snapshotDone)
 	}
-	if err := a.tendState(t); err != nil {
+	if err := a.maintainState(t); err != nil {
 		return err
 	}
-	if t.shed != nil {
-		a.shed(*t.shed)
+	if t.reclaim != nil {
+		a.reclaimSpace(*t.reclaim)
 	}
 	if t.waiter != nil {
 		a.snapshotWaiters = append(a.snapshotWaiters, snapshotWaiter{a.Applied(), t.waiter})
 		t.waiter = nil
 	}
-	a.answerWaiters(nil)
+	a.notifyWaiters(nil)
 	a.maybeSnapshot(t.snapshot)
 	return nil
 }
@@ -238,7 +238,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 			state, members = members[0].ConfState, members[1:]
 		}
 		if index <= a.Applied() {
-			overtaken(batch) // a restored snapshot already contains the entry
+			finishSuperseded(batch) // a restored snapshot already contains the entry
 			task.Members = completeChanges(task.Members, index)
 			continue
 		}
@@ -246,7 +246,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 			return err
 		}
 		task.Members = completeChanges(task.Members, index)
-		if err := a.noteEntry(len(e.GetData())); err != nil {
+		if err := a.recordApplied(len(e.GetData())); err != nil {
 			return err
 		}
 	}
@@ -255,8 +255,8 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 	return nil
 }
 
-// overtaken ends the commands of an entry that a restored snapshot contains. They were applied, but their answers are lost.
-func overtaken(batch *replica.Batch) {
+// finishSuperseded ends the commands of an entry that a restored snapshot contains. They were applied, but their answers are lost.
+func finishSuperseded(batch *replica.Batch) {
 	if batch == nil {
 		return
 	}
@@ -298,9 +298,9 @@ func (a *Applier) publish() {
 	a.publishSessions()
 	a.applied.Store(a.stage.Index())
 	if before, d := a.Membership(), a.stage.Membership(); d != before {
-		same := a.noteSince(before, d)
+		same := a.updateEquivalentVersion(before, d)
 		a.membership.Store(d)
-		a.follow(d, same)
+		a.observeMembership(d, same)
 	}
 }
 
@@ -311,8 +311,8 @@ func (a *Applier) observeCatalog() {
 	}
 }
 
-// load restores the state machine from the snapshot at index.
-func (a *Applier) load(index uint64) error {
+// loadSnapshot restores the state machine from the snapshot at index.
+func (a *Applier) loadSnapshot(index uint64) error {
 	g := a.group
 	r, err := g.Snapshots.Store.Load(index)
 	if err != nil {
@@ -351,11 +351,11 @@ func (a *Applier) restoreStage(r SnapshotReader) (err error) {
 		Members: meta.ConfState}, r)
 }
 
-// restore loads a snapshot that a leader sent in place of its log.
-func (a *Applier) restore(s *pb.Snapshot) error {
+// installSnapshot loads a snapshot that a leader sent in place of its log.
+func (a *Applier) installSnapshot(s *pb.Snapshot) error {
 	index, clock := s.GetMetadata().GetIndex(), a.group.Node.Clock
 	begun := clock.Now().Mono
-	if err := a.load(index); err != nil {
+	if err := a.loadSnapshot(index); err != nil {
 		return err
 	}
 	if err := a.commitRestored(); err != nil {
@@ -364,7 +364,7 @@ func (a *Applier) restore(s *pb.Snapshot) error {
 	took := time.Duration(clock.Now().Mono - begun)
 	a.group.Log.Info("snapshot restored", "index", index, "took", took)
 	a.group.Env.Emit(Notification{Kind: SnapshotRestored, Index: index, Took: took})
-	if err := a.adoptSnapshot(index); err != nil {
+	if err := a.publishSnapshot(index); err != nil {
 		return err
 	}
 	if a.group.State != nil {
@@ -377,7 +377,7 @@ func (a *Applier) restore(s *pb.Snapshot) error {
 func (a *Applier) fail(t *Task, err error) {
 	a.stopped = true
 	a.group.Fail(err)
-	t.Reads = append(t.Reads, a.parked.take()...)
+	t.Reads = append(t.Reads, a.pendingReads.take()...)
 	a.Reject(*t)
 }
 
@@ -388,7 +388,7 @@ func (a *Applier) Reject(t Task) {
 	if t.waiter != nil {
 		t.waiter(0, err)
 	}
-	a.answerWaiters(err)
+	a.notifyWaiters(err)
 	if t.apply != nil {
 		for _, m := range t.apply.Members {
 			if m.Change != nil {
@@ -430,7 +430,7 @@ func (a *Applier) query(ask func([]byte) ([]byte, error), payload []byte) (answe
 func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 	call, ok := r.(*Call)
 	if !ok {
-		a.group.catchUp()
+		a.group.markCaughtUp()
 		return nil
 	}
 	if !call.Claim() {
@@ -442,14 +442,14 @@ func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 		return nil
 	}
 	if a.group.State != nil && !a.stage.IsQuick(call.Payload) {
-		return a.serveBeside(call, index)
+		return a.serveConcurrently(call, index)
 	}
 	answer, err := a.query(a.stage.Query, call.Payload)
-	return a.endQuery(call, applied, answer, err)
+	return a.finishQuery(call, applied, answer, err)
 }
 
-// endQuery ends a read. It returns an error if the machine cannot go on.
-func (a *Applier) endQuery(call *Call, applied uint64, answer []byte, err error) error {
+// finishQuery ends a read. It returns an error if the machine cannot go on.
+func (a *Applier) finishQuery(call *Call, applied uint64, answer []byte, err error) error {
 	if errors.Is(err, ErrQueryPanic) {
 		call.Finish(Result{}, err)
 		return nil
@@ -462,11 +462,11 @@ func (a *Applier) endQuery(call *Call, applied uint64, answer []byte, err error)
 	return nil
 }
 
-// read parks the confirmed reads of a task, and answers all parked reads whose index is applied.
-func (a *Applier) read(t *Task) error {
-	a.parked.add(t.Reads)
+// serveReads parks the confirmed reads of a task, and answers all parked reads whose index is applied.
+func (a *Applier) serveReads(t *Task) error {
+	a.pendingReads.add(t.Reads)
 	// A caller that left before its read was parked has not requested a sweep.
-	late := slices.ContainsFunc(t.Reads, hasLeft)
+	late := slices.ContainsFunc(t.Reads, hasWithdrawn)
 	confirmed := slices.ContainsFunc(t.Reads, func(r replica.ReadRound) bool { return r.Confirmed })
 	t.Reads = nil
 	if t.sweep || late {
@@ -474,7 +474,7 @@ func (a *Applier) read(t *Task) error {
 	}
 	for applied := a.Applied(); ; {
 		// A read is removed from the list before user code runs for it, so it ends exactly once even if that code panics.
-		r, index, ok := a.parked.next(applied)
+		r, index, ok := a.pendingReads.next(applied)
 		if !ok {
 			break
 		}

@@ -27,7 +27,7 @@ func TestAppendsDoNotPileUpBeforeAStalledLog(t *testing.T) {
 				before, in := len(f.readys), f.inbox.Take()
 				d.Step(&in)
 				for range f.readys[before:] {
-					d.loop.taken()
+					d.loop.readyDequeued()
 				}
 				return len(f.readys) > before
 			}

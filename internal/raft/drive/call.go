@@ -70,7 +70,7 @@ var (
 // log has no room for the next segment: the rest of the current one is reserved for commands that were admitted before, for votes, and
 // for truncation. A follower in that state still forwards commands. A Shortage refuses commands before it comes to that.
 func (g *Group) Check(c *Call, command bool) error {
-	if command && g.IsLeader() && g.Node.Disk.refusesCommand(c) {
+	if command && g.IsLeader() && g.Node.Disk.rejectsCommand(c) {
 		return ErrDiskFull
 	}
 	if g.GroupRemoved.Load() {
@@ -84,7 +84,7 @@ func (g *Group) Check(c *Call, command bool) error {
 	}
 	absence := g.ParticipationError
 	if c.batch != nil {
-		absence = g.absenceForPeers
+		absence = g.membershipError
 	}
 	if err := absence(); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (g *Group) Propose(c *Call) {
 func (g *Group) Read(c *Call) {
 	var taken bool
 	if c.Level.Local {
-		taken = g.Env.Apply(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
+		taken = g.Env.Enqueue(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
 	} else {
 		taken = g.Env.Post(Event{Kind: EventRead, Call: c})
 	}
@@ -180,7 +180,7 @@ func (c *Call) Unclaim() {
 // Withdrawn reports whether the caller has stopped waiting. A forwarding node never reports that its caller has left, so for a
 // forwarded call the age of its batch decides.
 func (c *Call) Withdrawn() bool {
-	return c.state.Load() == callAbandoned || c.batch != nil && c.batch.isGivenUp()
+	return c.state.Load() == callAbandoned || c.batch != nil && c.batch.isExpired()
 }
 
 // MustNotForward reports whether only this node may propose the call. A forwarded call is not forwarded again.
@@ -211,7 +211,7 @@ func (c *Call) Withdraw(cause error) error {
 	if !c.state.CompareAndSwap(callQueued, callAbandoned) {
 		return nil
 	}
-	c.Group.Applier.sweepSoon()
+	c.Group.Applier.scheduleSweep()
 	return c.Session.finalError(c.withdrawnError(cause))
 }
 

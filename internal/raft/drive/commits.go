@@ -25,19 +25,19 @@ const dropTimeouts = 10
 // commits tracks the commits of a state on disk. It belongs to the apply stage; any goroutine may use the atomic
 // fields.
 type commits struct {
-	index    atomic.Uint64 // of the last commit
-	first    atomic.Int64  // the tick of the first uncommitted entry, 0 = there is none
-	last     atomic.Int64  // the tick of the last entry
-	asked    atomic.Bool   // a task that asks for a commit is queued
-	bytes    int64         // applied since the last commit
-	tail     uint64        // the log is truncated up to here next
-	shared   uint64        // the last replica.Apply.Shared
-	snapshot uint64        // index of the snapshot that is being taken
-	failure  error         // why the state on disk could not be used at the start
+	index     atomic.Uint64 // of the last commit
+	first     atomic.Int64  // the tick of the first uncommitted entry, 0 = there is none
+	last      atomic.Int64  // the tick of the last entry
+	requested atomic.Bool   // a task that asks for a commit is queued
+	bytes     int64         // applied since the last commit
+	tail      uint64        // the log is truncated up to here next
+	shared    uint64        // the last replica.Apply.Shared
+	snapshot  uint64        // index of the snapshot that is being taken
+	failure   error         // why the state on disk could not be used at the start
 }
 
-// beginCommits resets the bookkeeping for a state that is committed up to index.
-func (a *Applier) beginCommits(index uint64) {
+// resetCommits resets the bookkeeping for a state that is committed up to index.
+func (a *Applier) resetCommits(index uint64) {
 	c, mark := &a.commits, a.group.Wal().Mark().Index
 	c.index.Store(index)
 	c.first.Store(0)
@@ -49,8 +49,8 @@ func (a *Applier) beginCommits(index uint64) {
 	}
 }
 
-// noteEntry counts an applied entry, and commits the state once enough commands or bytes are uncommitted.
-func (a *Applier) noteEntry(bytes int) error {
+// recordApplied counts an applied entry, and commits the state once enough commands or bytes are uncommitted.
+func (a *Applier) recordApplied(bytes int) error {
 	a.entriesSince++
 	a.bytesSince += int64(bytes)
 	if bytes > 0 {
@@ -108,9 +108,9 @@ func (a *Applier) commitState() error {
 func (a *Applier) trim() {
 	c, o, s := &a.commits, &a.group.Node.Options, &a.group.Snapshots
 	index := c.index.Load()
-	if s.unreadable.Swap(false) {
+	if s.logUnreadable.Swap(false) {
 		s.stale.Store(true) // the log will no longer continue from that snapshot
-		a.group.truncate(index)
+		a.group.compactLog(index)
 		return
 	}
 	if a.entriesSince < o.SnapshotEntries && a.bytesSince < o.SnapshotBytes {
@@ -133,12 +133,12 @@ func (a *Applier) trimTo(index uint64) {
 		index = min(index, newest)
 	}
 	s.oldest.Store(index)
-	a.group.removeUnneeded()
+	a.group.compact()
 }
 
-// serveBeside answers a possibly slow read outside the apply stage, from the last commit. If the read needs a later
-// index, serveBeside commits first, and that commit serves all waiting reads.
-func (a *Applier) serveBeside(call *Call, index uint64) error {
+// serveConcurrently answers a possibly slow read outside the apply stage, from the last commit. If the read needs a later
+// index, serveConcurrently commits first, and that commit serves all waiting reads.
+func (a *Applier) serveConcurrently(call *Call, index uint64) error {
 	if index > a.commits.index.Load() {
 		if err := a.commit(); err != nil {
 			call.Finish(Result{}, fmt.Errorf("%w: %w", ErrGroupFailed, err))
@@ -146,13 +146,13 @@ func (a *Applier) serveBeside(call *Call, index uint64) error {
 		}
 		if index > a.commits.index.Load() { // the disk is full
 			answer, err := a.query(a.stage.Query, call.Payload)
-			return a.endQuery(call, a.Applied(), answer, err)
+			return a.finishQuery(call, a.Applied(), answer, err)
 		}
 	}
 	view, index := a.stage.View(), a.commits.index.Load()
-	a.group.Env.Query(func() {
+	a.group.Env.RunQuery(func() {
 		answer, err := a.query(view, call.Payload)
-		if err = a.endQuery(call, index, answer, err); err != nil {
+		if err = a.finishQuery(call, index, answer, err); err != nil {
 			a.group.Fail(err)
 		}
 	})
@@ -171,18 +171,18 @@ func (a *Applier) commitRestored() error {
 	if err := a.commitState(); err != nil {
 		return err
 	}
-	a.beginCommits(a.stage.Index())
+	a.resetCommits(a.stage.Index())
 	return nil
 }
 
-// tendState commits the state on disk if a task needs that. A caller of Snapshot is answered when the state is durable,
+// maintainState commits the state on disk if a task needs that. A caller of Snapshot is answered when the state is durable,
 // and a snapshot for peers is written from the last commit.
-func (a *Applier) tendState(t *Task) error {
+func (a *Applier) maintainState(t *Task) error {
 	if a.group.State == nil {
 		return nil
 	}
 	if t.commit {
-		a.commits.asked.Store(false)
+		a.commits.requested.Store(false)
 	}
 	// Raft asks for a snapshot with every heartbeat, also while one is being taken. Do not commit for those requests: the
 	// snapshot holds a read transaction open, so each commit would grow the file by its list of free pages.
@@ -200,14 +200,14 @@ func (a *Applier) tendState(t *Task) error {
 		t.waiter(a.commits.index.Load(), err)
 		t.waiter = nil
 	}
-	if t.drop {
+	if t.dropSnapshot {
 		a.dropSnapshot()
 	}
 	return nil
 }
 
-// commitLast commits after the stage's last task, unless the state may be inconsistent.
-func (a *Applier) commitLast() {
+// commitOnClose commits after the stage's last task, unless the state may be inconsistent.
+func (a *Applier) commitOnClose() {
 	if a.group.State == nil || a.stopped || a.partlyRestored || !a.group.Started.Load() {
 		return
 	}
@@ -216,24 +216,24 @@ func (a *Applier) commitLast() {
 	}
 }
 
-// tendState runs in each tick. It asks the apply stage to commit the state when that is due, and to remove a snapshot
+// maintainState runs in each tick. It asks the apply stage to commit the state when that is due, and to remove a snapshot
 // that no peer needs.
-func (d *Driver) tendState() {
+func (d *Driver) tickState() {
 	if d.State == nil {
 		return
 	}
 	c, now := &d.Applier.commits, d.Node.Peers.Ticks()
 	isOver := func(since int64, limit time.Duration) bool { return time.Duration(now-since)*d.Node.Tick >= limit }
 	if first := c.first.Load(); first != 0 && (isOver(first, commitTime) || isOver(c.last.Load(), commitIdleTime)) &&
-		c.asked.CompareAndSwap(false, true) {
-		d.Env.Apply(Task{commit: true})
+		c.requested.CompareAndSwap(false, true) {
+		d.Env.Enqueue(Task{commit: true})
 	}
 	s := &d.Snapshots
 	// A member that repairs its log asks its peers in turn. Keep the snapshot until that member asks here again.
 	round := askAgainTicks * len(AllIDs(d.conf.Load()))
-	if s.newest.Load() != nil && len(d.pins) == 0 && now-s.used.Load() > int64(max(dropTimeouts*d.Node.ElectionTicks, 2*round)) {
-		s.used.Store(now) // so that the next tick does not ask again
-		d.Env.Apply(Task{drop: true})
+	if s.newest.Load() != nil && len(d.pins) == 0 && now-s.lastUsed.Load() > int64(max(dropTimeouts*d.Node.ElectionTicks, 2*round)) {
+		s.lastUsed.Store(now) // so that the next tick does not ask again
+		d.Env.Enqueue(Task{dropSnapshot: true})
 	}
 }
 
@@ -247,7 +247,7 @@ func (a *Applier) dropSnapshot() {
 	}
 	s.newest.Store(nil)
 	a.trimTo(a.commits.tail)
-	g.Env.InBackground(func() {
+	g.Env.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(index + 1); err != nil {
 			g.Log.Warn("snapshot not removed", "index", index, "error", err)
 		}

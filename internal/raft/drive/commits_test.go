@@ -60,7 +60,7 @@ func TestCommitsTruncateTheLog(t *testing.T) {
 		for s.index < 1000 {
 			s.index++
 			s.pending += commitCommands / 10
-			if err := d.Applier.noteEntry(0); err != nil {
+			if err := d.Applier.recordApplied(0); err != nil {
 				t.Fatal(err)
 			}
 			begins, committed := d.Wal().Mark().Index, d.Applier.Committed()
@@ -84,14 +84,14 @@ func TestNoCommitWhileTheDiskIsFull(t *testing.T) {
 		t.Helper()
 		w := &ended{}
 		call := &Call{Group: d.Group, Waiter: w}
-		if err := a.serveBeside(call, s.index); err != nil || w.n != 1 {
+		if err := a.serveConcurrently(call, s.index); err != nil || w.n != 1 {
 			t.Fatalf("the read ends %d times: %v", w.n, err)
 		}
 		return string(call.Result.Answer)
 	}
 	s.index, s.pending = 50, 10
 	d.Node.Disk.full.Store(true)
-	if err := a.tendState(&Task{commit: true}); err != nil || s.commits != 0 {
+	if err := a.maintainState(&Task{commit: true}); err != nil || s.commits != 0 {
 		t.Errorf("%d commits on a full disk, %v", s.commits, err)
 	}
 	if got := read(); got != "applied" || s.commits != 0 {
@@ -109,7 +109,7 @@ func TestNoCommitForASnapshotThatIsBeingTaken(t *testing.T) {
 	a := d.Applier
 	for i, snapshotting := range []bool{false, true, true} {
 		s.index, a.snapshotting = uint64(10+i), snapshotting
-		if err := a.tendState(&Task{snapshot: true}); err != nil {
+		if err := a.maintainState(&Task{snapshot: true}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -205,7 +205,7 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 	}
 	in = f.inbox.Take()
 	d.Step(&in)
-	d.truncate(last - 5)
+	d.compactLog(last - 5)
 	if first := d.Wal().FirstIndex(); first != last-4 {
 		t.Errorf("the log begins at index %d when raft knows what is applied, want %d", first, last-4)
 	}
@@ -215,13 +215,13 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 func TestSnapshotStaysThatIsSentMeanwhile(t *testing.T) {
 	d, files, sent := newSnapshotForPeers(t)
 	d.setPin(2, pin{state: pinSending, snapshot: sent, index: 40})
-	d.Applier.Do(Task{drop: true})
+	d.Applier.Do(Task{dropSnapshot: true})
 	if files.before > 40 && !slices.Contains(files.except, 40) {
 		t.Error("the file is removed while it is sent")
 	}
 	delete(d.pins, 2)
 	d.publishPins()
-	d.Applier.Do(Task{drop: true})
+	d.Applier.Do(Task{dropSnapshot: true})
 	if files.before <= 40 {
 		t.Error("the file is not removed after the transfer has ended")
 	}

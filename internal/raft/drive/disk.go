@@ -12,9 +12,9 @@ type Disk struct {
 	Stalled atomic.Bool
 	// full says that the disk has no room for the next segment of the log. It is updated once a tick, not for every command:
 	// the rest of the current segment has room for that long.
-	full    atomic.Bool
-	stopped atomic.Bool // an append waits for room; the log writer sets it
-	refused bool        // Refuses as of the last tick; only the first event loop uses it
+	full         atomic.Bool
+	stopped      atomic.Bool // an append waits for room; the log writer sets it
+	wasRejecting bool        // Refuses as of the last tick; only the first event loop uses it
 
 	// Limit is set together with the Shortage.
 	Limit    SpaceLimit
@@ -40,9 +40,9 @@ func (d *Disk) Stopped() bool { return d.stopped.Load() }
 // SetStopped notes whether an append waits for room.
 func (n *Node) SetStopped(stopped bool) { n.Disk.stopped.Store(stopped) }
 
-// noteSync records for how long the current sync has run. The slowest sync is remembered until no sync has taken half as long
+// recordSync records for how long the current sync has run. The slowest sync is remembered until no sync has taken half as long
 // for memory ticks, so that a slow disk does not look fast at the beginning of each sync.
-func (d *Disk) noteSync(syncing, now, memory int64) {
+func (d *Disk) recordSync(syncing, now, memory int64) {
 	d.syncing.Store(syncing)
 	slowest := d.slowest.Load()
 	if now >= d.slowUntil {
@@ -58,8 +58,8 @@ func (d *Disk) noteSync(syncing, now, memory int64) {
 func (n *Node) watchDisk(full bool, syncing time.Duration) {
 	d := &n.Disk
 	d.full.Store(full)
-	if refused := d.RejectsWrites(); refused != d.refused {
-		d.refused = refused
+	if refused := d.RejectsWrites(); refused != d.wasRejecting {
+		d.wasRejecting = refused
 		if refused {
 			n.Log.Error("disk full: new commands are refused until there is room")
 			n.Process.Emit(Notification{Kind: DiskFull})
@@ -69,7 +69,7 @@ func (n *Node) watchDisk(full bool, syncing time.Duration) {
 			n.Process.Emit(Notification{Kind: DiskSpaceRecovered})
 		}
 	}
-	d.noteSync(int64(syncing), n.Peers.Ticks(), n.patience())
+	d.recordSync(int64(syncing), n.Peers.Ticks(), n.forwardTimeoutTicks())
 	hangs := syncing > n.SyncTimeout
 	switch was := d.Stalled.Swap(hangs); {
 	case hangs && !was:

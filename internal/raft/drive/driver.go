@@ -20,24 +20,24 @@ type Driver struct {
 	replica *localReplica    // that of the node when Start was called last
 	core    *replica.Replica // nil before the group has begun, and after it was removed
 
-	retries []replica.Proposal // go to the core again at the next tick
-	probing bool               // the first read of this core was started: see observe
-	waits   replica.Waits      // as last passed to the inbox
-	dropped error              // why the core last refused a message
-	onLeft  func()             // called when the group has left the loop: see leave
+	retries       []replica.Proposal // go to the core again at the next tick
+	probing       bool               // the first read of this core was started: see observe
+	waits         replica.Waits      // as last passed to the inbox
+	lastStepError error              // why the core last refused a message
+	onLeft        func()             // called when the group has left the loop: see leave
 
 	// Which lists of the loop the group is in.
-	place          int // position in Loop.awake, from 1; 0 = gets no ticks
-	starved, holds bool
+	awakePosition         int // position in Loop.awake, from 1; 0 = gets no ticks
+	isBlocked, needsFlush bool
 
-	idle       int    // ticks for which nothing was asked of the group
-	quiescedAt int64  // as Peers.Ticks
-	termSince  int64  // as Peers.Ticks
-	decided    uint64 // the last term whose leader this replica has known
+	idleTicks      int    // ticks for which nothing was asked of the group
+	quiescedAt     int64  // as Peers.Ticks
+	termSince      int64  // as Peers.Ticks
+	lastLeaderTerm uint64 // the last term whose leader this replica has known
 
 	backoffs  transferBackoffs
-	transfers []transferWait // of the leadership
-	pins      pins           // snapshots that peers are being brought up to
+	transfers []transferWaiter // of the leadership
+	pins      pins             // snapshots that peers are being brought up to
 	permit    permitState
 }
 
@@ -59,8 +59,8 @@ func (d *Driver) Step(in *Input) {
 		d.loop.addAwake(d)
 	}
 	if d.Failure() != nil {
-		d.expect(replica.Waits{})
-		d.refuse(in)
+		d.setWaits(replica.Waits{})
+		d.failPendingOnStop(in)
 		d.leave(in.onLeft)
 		return
 	}
@@ -75,24 +75,24 @@ func (d *Driver) Step(in *Input) {
 		d.propose(in.calls)
 	}
 	if len(in.reads) > 0 {
-		d.core.Read(d.passReads(in.reads))
+		d.core.Read(d.forwardReads(in.reads))
 	}
-	d.wakeIfConcerned(in)
-	d.acknowledge(in)
+	d.wakeOnActivity(in)
+	d.handleAcks(in)
 	for _, r := range in.messages {
-		if !d.declines(r.m) && !d.Node.dropsAppend(r.m) {
+		if !d.declinesTransfer(r.m) && !d.Node.dropsAppend(r.m) {
 			d.handleStepError(r, d.core.Step(r.from, r.m))
 		}
 	}
-	for _, event := range in.events {
+	for _, event := range in.funcs {
 		event(d.core)
 	}
-	d.drainEffects()
-	d.handleNotes(in.notes)
+	d.processReady()
+	d.handleQuiesceRequests(in.quiesceRequests)
 }
 
-// acknowledge tells the core what was stored, applied and answered.
-func (d *Driver) acknowledge(in *Input) {
+// handleAcks tells the core what was stored, applied and answered.
+func (d *Driver) handleAcks(in *Input) {
 	for _, m := range in.acks {
 		d.core.Ack(m)
 	}
@@ -105,51 +105,51 @@ func (d *Driver) acknowledge(in *Input) {
 			d.core.Appended(now.Elapsed)
 		}
 	}
-	if in.applied != 0 {
-		d.core.Applied(in.applied)
+	if in.appliedAt != 0 {
+		d.core.Applied(in.appliedAt)
 	}
-	if in.answered {
+	if in.readsServed {
 		d.core.ReadsServed()
 	}
 }
 
-// drainEffects hands the core's effects to the stages for as long as there are any and the Ready channel has room.
-func (d *Driver) drainEffects() {
+// processReady hands the core's effects to the stages for as long as there are any and the Ready channel has room.
+func (d *Driver) processReady() {
 	d.core.SetBusy(d.loop.busy)
 	for d.core.HasReady() && d.Failure() == nil {
-		if !d.loop.room() {
-			d.starve()
-			d.redirect()
+		if !d.loop.hasCapacity() {
+			d.waitForCapacity()
+			d.forwardQueued()
 			break
 		}
 		now := d.Node.Clock.Now()
 		clock := d.time.Next(now)
 		rd := d.core.Ready(clock, now.Elapsed)
-		d.noteTime(rd.Append, clock, now)
+		d.recordTimestamp(rd.Append, clock, now)
 		d.dispatch(&rd, now)
 	}
 	if d.core.Holding() {
-		d.loop.hold(d)
+		d.loop.scheduleFlush(d)
 	}
 	d.Settled.Store(d.core.Settled())
-	d.expect(d.core.Waits())
+	d.setWaits(d.core.Waits())
 }
 
 // dispatch gives each part of a Ready to its stage.
 func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
-	d.observe(rd.Changed) // first: a peer that asks for the term must not hear an older one
+	d.publishStatus(rd.Changed) // first: a peer that asks for the term must not hear an older one
 	d.publishMembers(d.core)
 	d.send(rd.Messages)
 	d.failChanges(rd.Changes)
 	if rd.Transferred != nil {
-		d.endTransfer(rd.Transferred)
+		d.finishTransfer(rd.Transferred)
 	}
 	if rd.Apply != nil || len(rd.Reads) > 0 {
-		d.Env.Apply(Task{apply: rd.Apply, came: now, Reads: rd.Reads})
+		d.Env.Enqueue(Task{apply: rd.Apply, enqueuedAt: now, Reads: rd.Reads})
 	}
 	// Wake the log writer last, because the goroutine that is woken last runs first, and the disk takes longest.
 	if rd.Append != nil {
-		d.loop.put(Ready{Driver: d, Append: rd.Append})
+		d.loop.persist(Ready{Driver: d, Append: rd.Append})
 	}
 	d.failOrForward(rd, d.core.Status().Leader)
 }
@@ -185,16 +185,16 @@ func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *p
 	}
 }
 
-// expect tells the inbox which input the core cannot act on now.
-func (d *Driver) expect(w replica.Waits) {
+// setWaits tells the inbox which input the core cannot act on now.
+func (d *Driver) setWaits(w replica.Waits) {
 	if d.waits != w {
 		d.waits = w
-		d.Env.Expect(w)
+		d.Env.SetWaits(w)
 	}
 }
 
-// noteTime records the timestamp that this leader has given to new entries, if the last of them has commands.
-func (d *Driver) noteTime(a *replica.Append, clock int64, at clocks.Moment) {
+// recordTimestamp records the timestamp that this leader has given to new entries, if the last of them has commands.
+func (d *Driver) recordTimestamp(a *replica.Append, clock int64, at clocks.Moment) {
 	if a == nil || len(a.Entries) == 0 || !d.IsLeader() {
 		return
 	}
@@ -207,7 +207,7 @@ func (d *Driver) noteTime(a *replica.Append, clock int64, at clocks.Moment) {
 // replica gives raft no ticks, so that it starts no election.
 func (d *Driver) tick(diskHung bool) {
 	if d.waits != (replica.Waits{}) || d.Settled.Load() != 0 {
-		d.Env.Turn() // nothing is deferred for longer than a tick
+		d.Env.Drain() // nothing is deferred for longer than a tick
 	}
 	if d.core == nil || d.Failure() != nil {
 		return
@@ -215,10 +215,10 @@ func (d *Driver) tick(diskHung bool) {
 	defer d.recover()
 	leads := d.IsLeader()
 	if leads {
-		d.handOver(diskHung)
+		d.transferIfUnhealthy(diskHung)
 	}
 	switch {
-	case d.NodeRemoved() && !d.onlyRefused():
+	case d.NodeRemoved() && !d.removalOnlySuspected():
 		d.core.TickRemoved()
 	case diskHung && !leads || d.skipsElection() || d.awaitsVotes():
 		d.core.TickStalled()
@@ -226,14 +226,14 @@ func (d *Driver) tick(diskHung bool) {
 		d.core.Tick()
 	}
 	if d.NodeRemoved() {
-		d.endHeld()
+		d.failPendingOnRemoval()
 	}
 	if d.Node.Peers.Ticks()%int64(d.Node.ElectionTicks) == 0 {
-		d.Applier.sweepSoon() // a node that gives up its forwarded reads sends no word of that
+		d.Applier.scheduleSweep() // a node that gives up its forwarded reads sends no word of that
 	}
-	d.tickStandstill()
+	d.tickBlockingSnapshot()
 	d.tickPins()
-	d.tendState()
+	d.tickState()
 	if calls := d.retries; len(calls) > 0 {
 		d.retries = nil
 		d.propose(calls)
@@ -244,7 +244,7 @@ func (d *Driver) tick(diskHung bool) {
 	for _, r := range reads {
 		finishRead(r, ErrNoLeader)
 	}
-	d.drainEffects()
+	d.processReady()
 	d.tryQuiesce()
 }
 
@@ -255,15 +255,15 @@ func (d *Driver) flush() {
 	}
 	defer d.recover()
 	d.core.Flush()
-	d.drainEffects()
+	d.processReady()
 }
 
-// observe publishes the core's state, and starts the core's first read as soon as there is a leader.
-func (d *Driver) observe(changed bool) {
+// publishStatus publishes the core's state, and starts the core's first read as soon as there is a leader.
+func (d *Driver) publishStatus(changed bool) {
 	s := d.core.Status()
 	d.Commit.Store(s.Commit)
 	if changed {
-		d.observeLeader(&s)
+		d.publishLeader(&s)
 	}
 	if s.Leader != raft.None && !d.probing && !d.NodeRemoved() {
 		// The first linearizable read proves that the group has caught up.
@@ -278,14 +278,14 @@ type probe struct{}
 func (probe) Withdrawn() bool              { return false }
 func (probe) Freshness() replica.Freshness { return replica.Freshness{} }
 
-// observeLeader publishes a new leader, role or term.
-func (d *Driver) observeLeader(s *replica.Status) {
+// publishLeader publishes a new leader, role or term.
+func (d *Driver) publishLeader(s *replica.Status) {
 	d.Role.Store(uint64(s.Role))
 	if d.Term.Swap(s.Term) != s.Term {
 		d.termSince = d.Node.Peers.Ticks()
 	}
 	if s.Leader != raft.None {
-		d.decided = s.Term
+		d.lastLeaderTerm = s.Term
 	}
 	before := d.Leader.Load()
 	if before != s.Leader {
@@ -296,7 +296,7 @@ func (d *Driver) observeLeader(s *replica.Status) {
 		}
 	}
 	if s.Leader == raft.None && before != raft.None && before != d.Node.ID() {
-		d.loop.tellWake(before, d.ID) // the old leader may be quiesced, and a learner starts no election that would wake it
+		d.loop.queueWake(before, d.ID) // the old leader may be quiesced, and a learner starts no election that would wake it
 	}
 	if before != s.Leader || s.Leader == d.Node.ID() {
 		d.Log.Info("leader changed", "leader", s.Leader, "term", s.Term, "role", RoleName(s.Role))
@@ -318,24 +318,24 @@ func RoleName(s raft.StateType) string {
 	return "follower"
 }
 
-// starve schedules a call of resume for when the Ready channel has room again.
-func (d *Driver) starve() {
-	if !d.starved {
-		d.starved = true
-		d.loop.starved = append(d.loop.starved, d)
+// waitForCapacity schedules a call of resume for when the Ready channel has room again.
+func (d *Driver) waitForCapacity() {
+	if !d.isBlocked {
+		d.isBlocked = true
+		d.loop.blocked = append(d.loop.blocked, d)
 	}
 }
 
-// redirect forwards the queued commands to the leader while the Ready channel is full. Forwarding needs no room there,
+// forwardQueued forwards the queued commands to the leader while the Ready channel is full. Forwarding needs no room there,
 // and the channel may stay full for as long as the disk hangs or is full.
-func (d *Driver) redirect() {
+func (d *Driver) forwardQueued() {
 	rd, leader := d.core.Redirect()
 	d.failOrForward(&rd, leader)
 }
 
 // resume continues the work that had stopped because the Ready channel was full.
 func (d *Driver) resume() {
-	d.starved = false
+	d.isBlocked = false
 	if d.onLeft != nil {
 		d.leave(nil)
 		return
@@ -344,12 +344,12 @@ func (d *Driver) resume() {
 		return // the group has left meanwhile
 	}
 	defer d.recover()
-	d.drainEffects()
+	d.processReady()
 }
 
 // handleStepError fails the group if the core has found a fault. Otherwise it logs the refused message: as a warning,
 // or at debug level if the error is the same as the previous one.
-func (d *Driver) handleStepError(r received, err error) {
+func (d *Driver) handleStepError(r peerMessage, err error) {
 	if err == nil {
 		return
 	}
@@ -361,16 +361,16 @@ func (d *Driver) handleStepError(r received, err error) {
 		return
 	}
 	level := slog.LevelDebug
-	if d.dropped == nil || d.dropped.Error() != err.Error() {
+	if d.lastStepError == nil || d.lastStepError.Error() != err.Error() {
 		level = slog.LevelWarn
 	}
-	d.dropped = err
+	d.lastStepError = err
 	d.Log.Log(context.Background(), level, "message dropped", "from", r.from, "error", err)
 }
 
 // recover is deferred by the driver's entry points, so that a panic on the event loop stops only this group.
 func (d *Driver) recover() {
 	if v := recover(); v != nil {
-		d.panicked("event loop", v)
+		d.failAfterPanic("event loop", v)
 	}
 }

@@ -16,7 +16,7 @@ func (g *Group) Leaderless() bool {
 		return false
 	}
 	return !g.CaughtUp.Load() || g.Node.Peers.Ticks()-g.LeaderSince.Load() >= int64(g.Node.ElectionTicks) ||
-		!g.hearsMajority(g.Applier.Membership().State)
+		!g.hasLiveQuorum(g.Applier.Membership().State)
 }
 
 // LeaderIsOverdue reports whether the group has had no leader on this node for longer than a usual election takes: an election
@@ -26,11 +26,11 @@ func (g *Group) LeaderIsOverdue() bool {
 		return false
 	}
 	now, timeout := g.Node.Peers.Ticks(), int64(g.Node.ElectionTicks)
-	return now-g.LeaderSince.Load() >= timeout && now-g.begunAt.Load() >= 2*timeout
+	return now-g.LeaderSince.Load() >= timeout && now-g.startedAt.Load() >= 2*timeout
 }
 
-// hearsMajority reports whether the voters that were heard within the last election timeout can elect a leader.
-func (g *Group) hearsMajority(members *pb.ConfState) bool {
+// hasLiveQuorum reports whether the voters that were heard within the last election timeout can elect a leader.
+func (g *Group) hasLiveQuorum(members *pb.ConfState) bool {
 	return IsQuorum(members, func(id uint64) bool { return id == g.Node.ID() || g.Node.Peers.Alive(id) })
 }
 
@@ -47,7 +47,7 @@ const electionSyncs = 4
 // To raft this is a slow clock, and its safety depends on no clock. The promise to a leader (lease.go of package
 // replica) is counted separately from raft's timer, and the timer is held only while there is no leader.
 func (d *Driver) awaitsVotes() bool {
-	if d.Leader.Load() != raft.None || d.decided == d.Term.Load() {
+	if d.Leader.Load() != raft.None || d.lastLeaderTerm == d.Term.Load() {
 		return false
 	}
 	n, members := d.Node, d.core.Members()
@@ -58,5 +58,5 @@ func (d *Driver) awaitsVotes() bool {
 		}
 		return n.Peers.syncsWithin(id, limit)
 	}
-	return !IsQuorum(members, hadTime) && d.hearsMajority(members)
+	return !IsQuorum(members, hadTime) && d.hasLiveQuorum(members)
 }

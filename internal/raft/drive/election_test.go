@@ -32,7 +32,7 @@ func TestLeaderless(t *testing.T) {
 			}
 			d.Node.Peers.now.Store(1000)
 			for _, id := range c.heard {
-				d.Node.Peers.recordBeat(id, 7)
+				d.Node.Peers.recordHeartbeat(id, 7)
 			}
 			d.Leader.Store(c.leader)
 			d.LeaderSince.Store(1000 - int64(c.lost))
@@ -66,7 +66,7 @@ func TestElectionHasTheTimeOfSlowDisks(t *testing.T) {
 		c.Node.Disk.slowest.Store(int64(test.syncs[0] * c.Node.Tick))
 		for id := uint64(2); id <= 3; id++ {
 			if test.syncs[id-1] != down {
-				c.Node.Peers.recordBeat(id, 1)
+				c.Node.Peers.recordHeartbeat(id, 1)
 				(*c.Node.Peers.known.Load())[id].slowest.Store(int64(test.syncs[id-1] * c.Node.Tick))
 			}
 		}
@@ -86,7 +86,7 @@ func TestSlowDisksDoNotDelayTheNextElection(t *testing.T) {
 	c.follow()
 	slow := int64(30 * c.Node.Tick)
 	c.Node.Disk.slowest.Store(slow)
-	c.Node.Peers.recordBeat(3, 1)
+	c.Node.Peers.recordHeartbeat(3, 1)
 	(*c.Node.Peers.known.Load())[3].slowest.Store(slow)
 	c.tick(2 * c.Node.ElectionTicks)
 	if s := c.core.Status(); s.Role != raft.StatePreCandidate {

@@ -216,9 +216,9 @@ func leaderError(reply byte, text string) error {
 	return fmt.Errorf("%w (leader: %s)", repliedError(reply), text)
 }
 
-// leaderless reports whether a reply means that the node cannot lead now and has applied nothing, so another node can
+// isNotLeaderReply reports whether a reply means that the node cannot lead now and has applied nothing, so another node can
 // be asked.
-func leaderless(reply byte) bool {
+func isNotLeaderReply(reply byte) bool {
 	if reply == replyNotLeader {
 		return true
 	}

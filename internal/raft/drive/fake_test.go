@@ -106,26 +106,26 @@ func (f *fake) Post(m Event) bool {
 	return taken
 }
 
-func (f *fake) Expect(w replica.Waits) {
-	if f.inbox.Expect(w) {
+func (f *fake) SetWaits(w replica.Waits) {
+	if f.inbox.SetWaits(w) {
 		f.turns++
 	}
 }
 
-func (f *fake) Turn()                                         {}
+func (f *fake) Drain()                                        {}
 func (f *fake) Close() Input                                  { return f.inbox.Close() }
-func (f *fake) Apply(t Task) bool                             { f.tasks = append(f.tasks, t); return true }
+func (f *fake) Enqueue(t Task) bool                           { f.tasks = append(f.tasks, t); return true }
 func (f *fake) SendSnapshot(uint64, *pb.Message, func(error)) {}
 func (f *fake) Reserve(*Call) error                           { return nil }
 func (f *fake) Release(*Call)                                 {}
-func (f *fake) SendPermitNote(to uint64, n PermitMessage)     { f.notes = append(f.notes, told{to, n}) }
-func (f *fake) FollowMembers(*apply.Membership, bool)         {}
-func (f *fake) Started()                                      {}
-func (f *fake) Answered()                                     {}
-func (f *fake) CaughtUp()                                     {}
-func (f *fake) Query(read func())                             { read() }
-func (f *fake) InBackground(work func())                      { work() }
-func (f *fake) Stopped()                                      {}
+func (f *fake) SendPermitMessage(to uint64, n PermitMessage)  { f.notes = append(f.notes, told{to, n}) }
+func (f *fake) OnMembershipChange(*apply.Membership, bool)    {}
+func (f *fake) OnStart()                                      {}
+func (f *fake) OnStartupResponse()                            {}
+func (f *fake) OnCaughtUp()                                   {}
+func (f *fake) RunQuery(read func())                          { read() }
+func (f *fake) RunInBackground(work func())                   { work() }
+func (f *fake) OnStop()                                       {}
 func (f *fake) Emit(e Notification)                           { f.events = append(f.events, e.Kind) }
 func (f *fake) Maintain(work func())                          { work() }
 func (f *fake) MaintainNextTick(func())                       {}

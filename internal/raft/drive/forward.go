@@ -26,11 +26,11 @@ import (
 
 // SentBatch is a frame of calls that this node has sent to another node, which has not replied yet.
 type SentBatch struct {
-	to    uint64
-	group *Group
-	calls []*Call
-	since int64 // as Peers.Ticks
-	kind  transport.Kind
+	to     uint64
+	group  *Group
+	calls  []*Call
+	sentAt int64 // as Peers.Ticks
+	kind   transport.Kind
 }
 
 // Forwards holds the frames that wait for a reply; see [Requests]. Admission bounds their number.
@@ -105,7 +105,7 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 	}
 	forwards := g.Node.Forwards
 	// After Add, a lost connection may finish the calls at any moment, and their memory may be reused.
-	id := forwards.Add(SentBatch{to: to, group: g, calls: calls, since: g.Node.Peers.Ticks(), kind: kind})
+	id := forwards.Add(SentBatch{to: to, group: g, calls: calls, sentAt: g.Node.Peers.Ticks(), kind: kind})
 	binary.LittleEndian.PutUint64(payload, id)
 	if err := g.Node.Network.Send(to, g.ID, kind, payload); err == nil {
 		return true
@@ -121,7 +121,7 @@ type receivedBatch struct {
 	group      uint64
 	from       uint64
 	id         uint64
-	since      int64 // when it came, as Peers.Ticks
+	receivedAt int64 // when it came, as Peers.Ticks
 	calls      []*Call
 	unfinished atomic.Int64
 }
@@ -167,7 +167,7 @@ func (f *receivedBatch) admit(g *Group, c *Call) bool {
 // readFrame reads the calls of a frame.
 func (n *Node) readFrame(g *Group, group, from uint64, kind transport.Kind, payload []byte) (*receivedBatch, error) {
 	d := codec.NewReader(payload)
-	f := &receivedBatch{node: n, group: group, from: from, id: d.U64(), kind: kind, since: n.Peers.Ticks()}
+	f := &receivedBatch{node: n, group: group, from: from, id: d.U64(), kind: kind, receivedAt: n.Peers.Ticks()}
 	count := d.Uvarint()
 	if d.Failed() || count == 0 || count > uint64(len(payload)) {
 		return nil, ErrFrame
@@ -232,8 +232,8 @@ func (f *receivedBatch) replyIfLast() {
 // replyBytesMax is how many bytes of answers surely fit a frame.
 const replyBytesMax = 32 << 20
 
-// endBytes is the usual limit of what a reply adds to each answer.
-const endBytes = 16
+// outcomeOverheadBytes is the usual limit of what a reply adds to each answer.
+const outcomeOverheadBytes = 16
 
 // sharedBytesMax is the size of a reply up to which its answers share its memory. One answer would keep all of a larger one alive.
 const sharedBytesMax = 1 << 20
@@ -249,9 +249,9 @@ func encodeOutcome(c *Call) (reply byte, body []byte) {
 func (f *receivedBatch) encode(end func(*Call) (reply byte, body []byte)) []byte {
 	size := 0 // an estimate: growing a large reply step by step would allocate several times its size
 	for _, c := range f.calls {
-		size += len(c.Result.Answer) + endBytes
+		size += len(c.Result.Answer) + outcomeOverheadBytes
 	}
-	payload := binary.LittleEndian.AppendUint64(make([]byte, 0, endBytes+min(size, replyBytesMax)), f.id)
+	payload := binary.LittleEndian.AppendUint64(make([]byte, 0, outcomeOverheadBytes+min(size, replyBytesMax)), f.id)
 	payload = binary.AppendUvarint(payload, uint64(len(f.calls)))
 	for _, c := range f.calls {
 		reply, body := end(c)
@@ -278,7 +278,7 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 	var reads []*Call
 	for _, c := range f.calls {
 		reply, index, body := d.U8(), d.Uvarint(), d.Bytes()
-		elsewhere := leaderless(reply) || repliedError(reply) == ErrOverloaded
+		elsewhere := isNotLeaderReply(reply) || repliedError(reply) == ErrOverloaded
 		switch {
 		case d.Failed():
 			c.Finish(Result{}, UnknownOutcome("the leader's reply is malformed"))
@@ -292,7 +292,7 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 		case c.Retry && elsewhere:
 			c.Unclaim()
 			again = append(again, c)
-		case leaderless(reply):
+		case isNotLeaderReply(reply):
 			c.Finish(Result{}, &NotLeaderError{Leader: f.group.Leader.Load()})
 		case repliedError(reply) != nil:
 			c.Finish(Result{}, leaderError(reply, string(body)))
@@ -301,9 +301,9 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 		}
 	}
 	if len(reads) > 0 {
-		f.group.readsGoTo.CompareAndSwap(from, raft.None)
+		f.group.readForwardTarget.CompareAndSwap(from, raft.None)
 	}
-	f.group.askAgain(reads)
+	f.group.retryReads(reads)
 	f.group.retry(again)
 	if d.Failed() {
 		return ErrFrame
@@ -330,31 +330,33 @@ func (n *Node) CloseForwards() {
 //
 // The outcome is unknown: the commands may have been applied, and the node may yet propose them.
 func (n *Node) expireForwards() {
-	now, timeout, patience := n.Peers.Ticks(), int64(n.ElectionTicks), n.patience()
+	now, timeout, patience := n.Peers.Ticks(), int64(n.ElectionTicks), n.forwardTimeoutTicks()
 	n.failForwards(func(f SentBatch) bool {
-		if now-f.since > 2*patience {
+		if now-f.sentAt > 2*patience {
 			return true
 		}
 		leader, since := f.group.Leader.Load(), now-f.group.LeaderSince.Load()
 		// The frame may have gone to a newer leader, which the group cannot publish while the disk hangs: see redirect.
-		toNewer := now-f.since < since
+		toNewer := now-f.sentAt < since
 		if leader == raft.None || leader == f.to || toNewer {
-			return n.Peers.silence(f.to) >= 2*timeout
+			return n.Peers.ticksSinceHeartbeat(f.to) >= 2*timeout
 		}
 		return n.MissedHeartbeats(f.to) || since >= patience
 	}, "there was no reply in time")
 }
 
-// patience is for how many ticks this node waits for the reply of a former leader that is still alive. That node's disk
+// forwardTimeoutTicks is for how many ticks this node waits for the reply of a former leader that is still alive. That node's disk
 // or state machine may hang. A command may have to wait for a sync that is under way, and then for its own.
-func (n *Node) patience() int64 { return max(5*int64(n.ElectionTicks), int64(n.SyncTimeout/n.Tick)) }
+func (n *Node) forwardTimeoutTicks() int64 {
+	return max(5*int64(n.ElectionTicks), int64(n.SyncTimeout/n.Tick))
+}
 
 // failForwards gives up the frames for which end reports true. Their commands fail as unknown, and their reads are
 // queued again.
 func (n *Node) failForwards(end func(SentBatch) bool, why string) {
 	for _, f := range n.Forwards.TakeAll(end) {
 		if f.kind == KindQuery {
-			f.group.askAgain(f.calls)
+			f.group.retryReads(f.calls)
 			continue
 		}
 		for _, c := range f.calls {
@@ -363,5 +365,7 @@ func (n *Node) failForwards(end func(SentBatch) bool, why string) {
 	}
 }
 
-// isGivenUp reports whether the forwarding node has certainly stopped waiting for the reply; see expireForwards.
-func (f *receivedBatch) isGivenUp() bool { return f.node.Peers.Ticks()-f.since > 2*f.node.patience() }
+// isExpired reports whether the forwarding node has certainly stopped waiting for the reply; see expireForwards.
+func (f *receivedBatch) isExpired() bool {
+	return f.node.Peers.Ticks()-f.receivedAt > 2*f.node.forwardTimeoutTicks()
+}

@@ -10,7 +10,7 @@ import (
 // unknown fate: its asker tries again with another leader.
 func TestReplyOfANodeThatIsNoMember(t *testing.T) {
 	for _, class := range []error{ErrRemoved, ErrNotAdded, ErrRefused} {
-		if reply := replyOf(fmt.Errorf("%w: group 1", class)); !leaderless(reply) {
+		if reply := replyOf(fmt.Errorf("%w: group 1", class)); !isNotLeaderReply(reply) {
 			t.Errorf("%v is told as outcome %d", class, reply)
 		}
 	}
@@ -50,7 +50,7 @@ func TestForwardedCommandHasTheTimeOfASync(t *testing.T) {
 	_, e := forwardOne(f, d)
 	for range 99 { // five election timeouts for the sync under way, and as many for that of the command
 		d.Node.Peers.now.Add(1)
-		d.Node.Peers.recordBeat(2, 1)
+		d.Node.Peers.recordHeartbeat(2, 1)
 		d.Node.expireForwards()
 	}
 	if e.n != 0 {
@@ -58,7 +58,7 @@ func TestForwardedCommandHasTheTimeOfASync(t *testing.T) {
 	}
 	for range 3 {
 		d.Node.Peers.now.Add(1)
-		d.Node.Peers.recordBeat(2, 1)
+		d.Node.Peers.recordHeartbeat(2, 1)
 		d.Node.expireForwards()
 	}
 	if e.n != 1 || !errors.Is(e.call.Err, ErrUnknown) {
@@ -70,7 +70,7 @@ func TestForwardedCommandHasTheTimeOfASync(t *testing.T) {
 func TestForwardedCommandOfASilentLeader(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	d.Leader.Store(2)
-	d.Node.Peers.recordBeat(2, 1)
+	d.Node.Peers.recordHeartbeat(2, 1)
 	_, e := forwardOne(f, d)
 	for range 2*d.Node.ElectionTicks - 1 {
 		d.Node.Peers.now.Add(1)
@@ -125,7 +125,7 @@ func TestForwardedReadIsGivenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	read := frame.calls[0]
-	d.Node.Peers.now.Add(2 * d.Node.patience())
+	d.Node.Peers.now.Add(2 * d.Node.forwardTimeoutTicks())
 	if read.Withdrawn() {
 		t.Error("a read is given up while the node that has forwarded it waits")
 	}

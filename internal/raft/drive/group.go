@@ -19,24 +19,24 @@ import (
 
 // Group is one group on this node, as all its stages see it.
 type Group struct {
-	ID             uint64
-	Node           *Node
-	Log            *slog.Logger
-	Env            Environment
-	InitialMembers []uint64 // the group's first members; a node that is not among them waits to be added
-	Created        bool     // the group was created at run time, so First comes from the first group's log
-	Applier        *Applier
-	Snapshots      Snapshots
-	State          StateStore                    // nil = the machine has its state in memory
-	committed      atomic.Pointer[snap.Manifest] // describes the state on disk as it was opened; nil = there is none
-	Startup        atomic.Pointer[Startup]       // nil for a group that has begun without one
-	wal            atomic.Pointer[wal.Group]
-	progress       atomic.Pointer[groupProgress] // nil unless Rejoin has a report of the leader
-	latecomer      atomic.Bool                   // the group has begun without this node, although First names it
+	ID              uint64
+	Node            *Node
+	Log             *slog.Logger
+	Env             Environment
+	InitialMembers  []uint64 // the group's first members; a node that is not among them waits to be added
+	Created         bool     // the group was created at run time, so First comes from the first group's log
+	Applier         *Applier
+	Snapshots       Snapshots
+	State           StateStore                    // nil = the machine has its state in memory
+	openedState     atomic.Pointer[snap.Manifest] // describes the state on disk as it was opened; nil = there is none
+	Startup         atomic.Pointer[Startup]       // nil for a group that has begun without one
+	wal             atomic.Pointer[wal.Group]
+	progress        atomic.Pointer[groupProgress] // nil unless Rejoin has a report of the leader
+	missedBootstrap atomic.Bool                   // the group has begun without this node, although First names it
 	View
 	Lifecycle
-	time       clocks.Replicated
-	standstill standstill
+	time     clocks.Replicated
+	blocking blockingSnapshot
 	// reservedMemory is the sum of Call.reservedMemory over the calls of this group.
 	reservedMemory atomic.Int64
 }
@@ -57,16 +57,16 @@ type View struct {
 	conf atomic.Pointer[pb.ConfState]
 	// confIsLatest is set if conf reflects every membership change in the log, committed or not.
 	confIsLatest atomic.Bool
-	// readsGoTo is the leader that takes the reads of this node while it writes a snapshot; 0 = none. A leader shows that it
+	// readForwardTarget is the leader that takes the reads of this node while it writes a snapshot; 0 = none. A leader shows that it
 	// knows such frames by answering a notice about a snapshot.
-	readsGoTo atomic.Uint64
+	readForwardTarget atomic.Uint64
 }
 
 // Lifecycle says how far a group has started on this node, and whether it has stopped.
 type Lifecycle struct {
 	New          atomic.Bool  // the log is empty, and the group asks its peers whether it is new
 	Started      atomic.Bool  // the core and the state machine are running
-	begunAt      atomic.Int64 // the tick at which Begun was set
+	startedAt    atomic.Int64 // the tick at which Begun was set
 	CaughtUp     atomic.Bool  // the group has served a linearizable read since it started here
 	GroupRemoved atomic.Bool  // the group was removed from the cluster
 	failed       atomic.Pointer[failure]
@@ -96,36 +96,36 @@ type Environment interface {
 	// Post puts mail into the group's inbox, and schedules a turn of the event loop if the mail needs one. It reports
 	// false if the group has stopped.
 	Post(Event) bool
-	// Expect tells the inbox which input the core could not act on now, so that it needs no turn.
-	Expect(replica.Waits)
-	// Turn empties the inbox and runs a turn with its contents. The event loop calls it.
-	Turn()
+	// SetWaits tells the inbox which input the core could not act on now, so that it needs no turn.
+	SetWaits(replica.Waits)
+	// Drain empties the inbox and runs a turn with its contents. The event loop calls it.
+	Drain()
 	// Close closes the inbox and returns its contents.
 	Close() Input
-	// Apply gives a task to the apply stage.
-	Apply(Task) bool
+	// Enqueue gives a task to the apply stage.
+	Enqueue(Task) bool
 	// SendSnapshot streams the snapshot that m names to a peer, and calls ended at the end.
 	SendSnapshot(to uint64, m *pb.Message, ended func(error))
 	// Reserve reserves room for a call. It fails if there is none or other calls wait for room. Release frees the room.
 	Reserve(*Call) error
 	Release(*Call)
-	// SendPermitNote sends a note to Driver.HandlePermitMessage of another member. The first release ignores it.
-	SendPermitNote(to uint64, note PermitMessage)
-	// FollowMembers is called when the apply stage has a new membership. same is true if only the incarnations of
+	// SendPermitMessage sends a note to Driver.HandlePermitMessage of another member. The first release ignores it.
+	SendPermitMessage(to uint64, note PermitMessage)
+	// OnMembershipChange is called when the apply stage has a new membership. same is true if only the incarnations of
 	// members have changed.
-	FollowMembers(d *apply.Membership, same bool)
-	// Started is called when the group starts.
-	Started()
-	// Answered is called when a peer has answered the Startup of the group.
-	Answered()
-	// CaughtUp is called once, when the group has served its first linearizable read.
-	CaughtUp()
-	// InBackground runs work that reads or writes snapshots in the background.
-	InBackground(func())
-	// Query runs a read of a state on disk in the background, with a limit on how many run at once.
-	Query(func())
-	// Stopped is called once, when the group stops.
-	Stopped()
+	OnMembershipChange(d *apply.Membership, same bool)
+	// OnStart is called when the group starts.
+	OnStart()
+	// OnStartupResponse is called when a peer has answered the Startup of the group.
+	OnStartupResponse()
+	// OnCaughtUp is called once, when the group has served its first linearizable read.
+	OnCaughtUp()
+	// RunInBackground runs work that reads or writes snapshots in the background.
+	RunInBackground(func())
+	// RunQuery runs a read of a state on disk in the background, with a limit on how many run at once.
+	RunQuery(func())
+	// OnStop is called once, when the group stops.
+	OnStop()
 	// Emit reports an event of the group.
 	Emit(Notification)
 }
@@ -193,14 +193,14 @@ func (g *Group) stop(f *failure) (first bool) {
 	if !g.failed.CompareAndSwap(nil, f) {
 		return false
 	}
-	g.Env.Stopped()
-	g.Env.Apply(Task{stop: true})
+	g.Env.OnStop()
+	g.Env.Enqueue(Task{stop: true})
 	g.Env.Post(Event{Kind: EventStep})
 	return true
 }
 
-// panicked stops the group after a panic. The other groups keep running.
-func (g *Group) panicked(where string, v any) {
+// failAfterPanic stops the group after a panic. The other groups keep running.
+func (g *Group) failAfterPanic(where string, v any) {
 	if e, ok := v.(error); ok && errors.Is(e, errUnreadable) {
 		g.Fail(e)
 		return

@@ -55,28 +55,28 @@ type Inbox struct {
 	// spare has empty slices to reuse for messages and acknowledgements.
 	spare Input
 	// The numbers of commands and reads in the last turn, to size the next slices.
-	callsBefore, readsBefore int
+	lastCalls, lastReads int
 }
 
 // Input is everything that has arrived for one turn.
 type Input struct {
-	calls    []replica.Proposal
-	reads    []replica.Read
-	retries  []replica.Proposal
-	messages []received
-	acks     []*pb.Message // storage responses to the core itself
-	appended int           // appends of new entries that became durable
-	notes    []QuiesceRequest
-	events   []func(*replica.Replica)
-	start    *replica.Replica
-	onLeft   func()
+	calls           []replica.Proposal
+	reads           []replica.Read
+	retries         []replica.Proposal
+	messages        []peerMessage
+	acks            []*pb.Message // storage responses to the core itself
+	appended        int           // appends of new entries that became durable
+	quiesceRequests []QuiesceRequest
+	funcs           []func(*replica.Replica)
+	start           *replica.Replica
+	onLeft          func()
 
 	// The kinds of mail that have arrived; see due.
-	urgent, durable, answered bool
-	applied                   int64 // when entries were answered last, as Moment.Elapsed; 0 = none
+	urgent, durable, readsServed bool
+	appliedAt                    int64 // when entries were answered last, as Moment.Elapsed; 0 = none
 }
 
-type received struct {
+type peerMessage struct {
 	from uint64
 	m    *pb.Message
 }
@@ -90,21 +90,21 @@ func (in *Inbox) Add(m *Event, settled uint64) (taken, due bool) {
 	switch m.Kind {
 	case EventCommand:
 		if to.calls == nil {
-			to.calls = make([]replica.Proposal, 0, in.callsBefore+1)
+			to.calls = make([]replica.Proposal, 0, in.lastCalls+1)
 		}
 		to.calls = append(to.calls, m.Call)
 	case EventRead:
 		if to.reads == nil {
-			to.reads = make([]replica.Read, 0, in.readsBefore+1)
+			to.reads = make([]replica.Read, 0, in.lastReads+1)
 		}
 		to.reads = append(to.reads, m.Call)
 		to.urgent = to.urgent || m.Call.Level.Freshness != replica.Freshness{} // may need no round
 	case EventMessages:
 		for _, one := range m.Messages {
 			if one.GetType() != pb.MsgSnap { // a MsgSnap counts only with its body, in EventSnapshot
-				to.messages = append(to.messages, received{m.From, one})
+				to.messages = append(to.messages, peerMessage{m.From, one})
 			}
-			to.urgent = to.urgent || !isLate(one, settled)
+			to.urgent = to.urgent || !isRedundantAck(one, settled)
 		}
 	case EventAppended:
 		to.acks = append(to.acks, m.Messages...)
@@ -112,14 +112,14 @@ func (in *Inbox) Add(m *Event, settled uint64) (taken, due bool) {
 		to.durable = true
 	case EventApplied:
 		to.acks = append(to.acks, m.Messages...)
-		to.applied = m.Elapsed
+		to.appliedAt = m.Elapsed
 	case EventReadsServed:
-		to.answered = true
+		to.readsServed = true
 	default:
 		to.addUrgent(m)
 		to.urgent = true
 	}
-	return true, in.due()
+	return true, in.needsStep()
 }
 
 // addUrgent stores a mail of the kinds that always cause a turn.
@@ -128,16 +128,16 @@ func (to *Input) addUrgent(m *Event) {
 	case EventCommands:
 		to.calls = append(to.calls, m.Calls...)
 	case EventSnapshot:
-		to.messages = append(to.messages, received{m.From, m.Messages[0]})
+		to.messages = append(to.messages, peerMessage{m.From, m.Messages[0]})
 	case EventRetry:
 		to.retries = append(to.retries, m.Calls...)
 	case EventUrgentAck:
 		to.acks = append(to.acks, m.Messages...)
 		to.appended += int(m.Appends)
 	case EventQuiesce:
-		to.notes = append(to.notes, m.Quiesce)
+		to.quiesceRequests = append(to.quiesceRequests, m.Quiesce)
 	case EventDo:
-		to.events = append(to.events, m.Do)
+		to.funcs = append(to.funcs, m.Do)
 	case EventStart:
 		to.start = m.Core
 	case EventLeave:
@@ -145,26 +145,26 @@ func (to *Input) addUrgent(m *Event) {
 	}
 }
 
-// isLate reports whether a message acknowledges entries that a majority has acknowledged already.
-func isLate(m *pb.Message, settled uint64) bool {
+// isRedundantAck reports whether a message acknowledges entries that a majority has acknowledged already.
+func isRedundantAck(m *pb.Message, settled uint64) bool {
 	return m.GetType() == pb.MsgAppResp && !m.GetReject() && settled != 0 && m.GetIndex() <= settled
 }
 
-// due reports whether the stored input needs a turn now.
-func (in *Inbox) due() bool {
+// needsStep reports whether the stored input needs a turn now.
+func (in *Inbox) needsStep() bool {
 	has, w := &in.input, &in.waits
 	return has.urgent ||
-		has.durable && !w.Appended || has.applied != 0 && !w.Applied || has.answered && !w.ReadsServed ||
+		has.durable && !w.Appended || has.appliedAt != 0 && !w.Applied || has.readsServed && !w.ReadsServed ||
 		len(has.calls) > 0 && (w.Commands == replica.NoWait ||
-			w.Commands == replica.ForResponses && has.applied != 0) ||
-		len(has.reads) > 0 && (w.Reads == replica.NoWait || w.Reads == replica.ForResponses && has.answered)
+			w.Commands == replica.ForResponses && has.appliedAt != 0) ||
+		len(has.reads) > 0 && (w.Reads == replica.NoWait || w.Reads == replica.ForResponses && has.readsServed)
 }
 
 // Take removes and returns the input for a turn.
 func (in *Inbox) Take() Input {
 	out := in.input
 	in.input, in.spare = in.spare, Input{}
-	in.callsBefore, in.readsBefore = len(out.calls), len(out.reads)
+	in.lastCalls, in.lastReads = len(out.calls), len(out.reads)
 	return out
 }
 
@@ -187,9 +187,9 @@ func (in *Inbox) Reuse(used *Input) {
 	in.spare = Input{messages: used.messages[:0], acks: used.acks[:0]}
 }
 
-// Expect records which input the core cannot act on from now on. It reports whether input that has waited so far needs
+// SetWaits records which input the core cannot act on from now on. It reports whether input that has waited so far needs
 // a turn now.
-func (in *Inbox) Expect(w replica.Waits) (due bool) {
+func (in *Inbox) SetWaits(w replica.Waits) (due bool) {
 	in.waits = w
-	return in.due()
+	return in.needsStep()
 }

@@ -10,7 +10,7 @@ import (
 
 // size is how many things an input holds.
 func (in *Input) size() int {
-	return len(in.calls) + len(in.reads) + len(in.acks) + len(in.events) + len(in.messages)
+	return len(in.calls) + len(in.reads) + len(in.acks) + len(in.funcs) + len(in.messages)
 }
 
 // What would only wait in the core calls for no turn, and for one as soon as that has changed.
@@ -44,11 +44,11 @@ func TestInboxWaits(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var inbox Inbox
-			inbox.Expect(test.waits)
+			inbox.SetWaits(test.waits)
 			if taken, due := inbox.Add(&test.mail, 0); !taken || due != test.turn {
 				t.Errorf("taken %v, a turn is due: %v, want %v", taken, due, test.turn)
 			}
-			if !inbox.Expect(replica.Waits{}) {
+			if !inbox.SetWaits(replica.Waits{}) {
 				t.Error("no turn is due although nothing waits")
 			}
 			in := inbox.Close()
@@ -70,7 +70,7 @@ func TestAnswersCallForATurnWhenACallWaits(t *testing.T) {
 	} {
 		for first := range mails {
 			var inbox Inbox
-			inbox.Expect(replica.Waits{Commands: replica.ForResponses, Reads: replica.ForResponses, Applied: true,
+			inbox.SetWaits(replica.Waits{Commands: replica.ForResponses, Reads: replica.ForResponses, Applied: true,
 				ReadsServed: true})
 			if _, due := inbox.Add(&mails[first], 0); due {
 				t.Errorf("%s: a turn is due for half of it", name)

@@ -29,7 +29,7 @@ func (r *Startup) decideEmptyLog() bool {
 	}
 	for _, p := range r.positions.get() {
 		if !p.isNew() {
-			r.driver.latecomer.Store(true)
+			r.driver.missedBootstrap.Store(true)
 			return true
 		}
 	}

@@ -45,7 +45,7 @@ func (g *Group) readerRetentions() (all []retention) {
 		size = m.Size
 	}
 	for _, r := range g.logRequests() {
-		all = append(all, retention{index: r.after, budget: g.Node.budget(size)})
+		all = append(all, retention{index: r.after, budget: g.Node.retentionBudget(size)})
 	}
 	return all
 }

@@ -13,18 +13,18 @@ type Loop struct {
 	node *Node
 	env  LoopEnvironment
 
-	awake   []*Driver // get ticks; Driver.place is the position in this list
-	starved []*Driver // had no room in the Ready channel
-	holding []*Driver // their cores have deferred messages
-	busy    bool      // many groups had deferred messages at the last Flush: see Replica.Busy
-	notes   []notes   // for the other nodes
-	scratch replica.Scratch
+	awake          []*Driver      // get ticks; Driver.place is the position in this list
+	blocked        []*Driver      // had no room in the Ready channel
+	unflushed      []*Driver      // their cores have deferred messages
+	busy           bool           // many groups had deferred messages at the last Flush: see Replica.Busy
+	quiesceBatches []quiesceBatch // for the other nodes
+	scratch        replica.Scratch
 
 	// unread counts the Readys of this loop that the log writer has not taken out of the Ready channel. It is at most
 	// quota, so that put never blocks.
-	unread atomic.Int64
-	quota  int64
-	waits  atomic.Bool // a group waits for room
+	unread    atomic.Int64
+	quota     int64
+	needsKick atomic.Bool // a group waits for room
 }
 
 // LoopEnvironment is what an event loop runs in.
@@ -54,55 +54,55 @@ func (l *Loop) Tick() {
 // Finish ends a pass. It resumes the groups that waited for room in the Ready channel, if there is room now, and tells
 // the other nodes which groups have quiesced or woken.
 func (l *Loop) Finish() {
-	if len(l.starved) > 0 && l.room() {
-		starved := l.starved
-		l.starved = nil
+	if len(l.blocked) > 0 && l.hasCapacity() {
+		starved := l.blocked
+		l.blocked = nil
 		for _, d := range starved {
 			d.resume()
 		}
 	}
-	l.sendNotes()
+	l.sendQuiesceBatches()
 }
 
 // addAwake puts a group on the list of those that get ticks.
 func (l *Loop) addAwake(d *Driver) {
-	if d.place == 0 {
+	if d.awakePosition == 0 {
 		l.awake = append(l.awake, d)
-		d.place = len(l.awake)
+		d.awakePosition = len(l.awake)
 	}
 }
 
-// dropAwake removes a group from the list of those that get ticks.
-func (l *Loop) dropAwake(d *Driver) {
-	if d.place == 0 {
+// removeAwake removes a group from the list of those that get ticks.
+func (l *Loop) removeAwake(d *Driver) {
+	if d.awakePosition == 0 {
 		return
 	}
 	last := len(l.awake) - 1
-	l.awake[d.place-1], l.awake[last].place = l.awake[last], d.place
+	l.awake[d.awakePosition-1], l.awake[last].awakePosition = l.awake[last], d.awakePosition
 	l.awake[last] = nil
 	l.awake = l.awake[:last]
-	d.place = 0
+	d.awakePosition = 0
 }
 
-// room reports whether one more Ready fits the Ready channel. If not, taken schedules a pass once there is room.
-func (l *Loop) room() bool {
+// hasCapacity reports whether one more Ready fits the Ready channel. If not, taken schedules a pass once there is room.
+func (l *Loop) hasCapacity() bool {
 	if l.unread.Load() < l.quota {
 		return true
 	}
-	l.waits.Store(true)
+	l.needsKick.Store(true)
 	return l.unread.Load() < l.quota
 }
 
-// taken is called by the log writer when it has taken a Ready of this loop out of the channel.
-func (l *Loop) taken() {
+// readyDequeued is called by the log writer when it has taken a Ready of this loop out of the channel.
+func (l *Loop) readyDequeued() {
 	l.unread.Add(-1)
-	if l.waits.Load() && l.waits.CompareAndSwap(true, false) {
+	if l.needsKick.Load() && l.needsKick.CompareAndSwap(true, false) {
 		l.env.Kick()
 	}
 }
 
-// put puts a Ready into the channel. The caller has checked room.
-func (l *Loop) put(r Ready) {
+// persist puts a Ready into the channel. The caller has checked room.
+func (l *Loop) persist(r Ready) {
 	l.unread.Add(1)
 	l.env.Persist(r)
 }
@@ -118,14 +118,14 @@ const commitDelay = 5 * time.Millisecond
 // does not need, and the delay is long enough to collect several entries.
 const busyDelay = 4 * commitDelay
 
-// hold schedules a Flush for a group whose core has deferred messages.
-func (l *Loop) hold(d *Driver) {
-	if d.holds {
+// scheduleFlush schedules a Flush for a group whose core has deferred messages.
+func (l *Loop) scheduleFlush(d *Driver) {
+	if d.needsFlush {
 		return
 	}
-	d.holds = true
-	l.holding = append(l.holding, d)
-	if len(l.holding) == 1 {
+	d.needsFlush = true
+	l.unflushed = append(l.unflushed, d)
+	if len(l.unflushed) == 1 {
 		delay := commitDelay
 		if l.busy {
 			delay = busyDelay
@@ -136,15 +136,15 @@ func (l *Loop) hold(d *Driver) {
 
 // Flush has the cores send their deferred messages, including those that were deferred only a moment ago.
 func (l *Loop) Flush() {
-	holding := l.holding
-	l.holding = nil
+	holding := l.unflushed
+	l.unflushed = nil
 	l.busy = len(holding) >= l.node.BusyGroups // a leader that writes always has a deferred commit index
 	for _, d := range holding {
-		d.holds = false
+		d.needsFlush = false
 		d.flush()
 	}
-	if l.holding == nil {
+	if l.unflushed == nil {
 		clear(holding)
-		l.holding = holding[:0]
+		l.unflushed = holding[:0]
 	}
 }

@@ -15,7 +15,7 @@ func TestLoopHoldsMessagesLongerWhileManyGroupsWrite(t *testing.T) {
 	other := NewDriver(d.Group, d.loop)
 	for _, writing := range [][]*Driver{{d, other}, {d, other}, {d}, {d}} {
 		for _, d := range writing {
-			d.loop.hold(d)
+			d.loop.scheduleFlush(d)
 		}
 		d.loop.Flush()
 	}
@@ -54,7 +54,7 @@ func TestNewLeaderOfAFollowerWithoutRoom(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
 	c.loop.unread.Store(c.loop.quota)
-	c.Node.Peers.now.Add(c.Node.patience())
+	c.Node.Peers.now.Add(c.Node.forwardTimeoutTicks())
 	command := c.commandForNewLeader()
 	c.Node.expireForwards()
 	if command.n != 0 || !slices.Contains(c.sent, KindForward) {
@@ -69,7 +69,7 @@ func TestNewLeaderOfAFollowerWithoutRoomLags(t *testing.T) {
 	c.follow()
 	c.loop.unread.Store(c.loop.quota)
 	c.Node.Peers.now.Add(1)
-	c.Node.Peers.recordBeat(3, 1)
+	c.Node.Peers.recordHeartbeat(3, 1)
 	command := c.commandForNewLeader()
 	c.Node.Peers.now.Add(int64(c.Node.ElectionTicks))
 	c.Node.expireForwards()

@@ -102,20 +102,20 @@ func completeChanges(members []replica.Membership, index uint64) []replica.Membe
 	return members
 }
 
-// noteSince updates Since for the new membership d, and reports whether only incarnations have changed. It must run
+// updateEquivalentVersion updates Since for the new membership d, and reports whether only incarnations have changed. It must run
 // before d is published. Otherwise a reader could see d with the previous Since, and accept a version that has other
 // members.
-func (a *Applier) noteSince(before, d *apply.Membership) (same bool) {
+func (a *Applier) updateEquivalentVersion(before, d *apply.Membership) (same bool) {
 	same = a.group.Started.Load() && sameMembers(before, d)
 	if !same {
-		a.since.Store(d.Version)
+		a.equivalentVersion.Store(d.Version)
 	}
 	return same
 }
 
 // EquivalentVersion returns the oldest version that differs from the present membership only in incarnations. A change that was
 // decided on any version from there on is no conflict.
-func (a *Applier) EquivalentVersion() uint64 { return a.since.Load() }
+func (a *Applier) EquivalentVersion() uint64 { return a.equivalentVersion.Load() }
 
 // sameMembers reports whether two memberships differ in incarnations at most.
 func sameMembers(a, b *apply.Membership) bool {
@@ -135,14 +135,14 @@ func sameMembers(a, b *apply.Membership) bool {
 	return true
 }
 
-// follow notes this node's role in a new membership, and passes the membership on to the node.
-func (a *Applier) follow(d *apply.Membership, same bool) {
+// observeMembership notes this node's role in a new membership, and passes the membership on to the node.
+func (a *Applier) observeMembership(d *apply.Membership, same bool) {
 	g, self := a.group, a.group.Node.ID()
 	isMember := IsMember(d.State, self)
 	toCome := replicaid.IsRandom(self) && !slices.Contains(d.Removed, self) // this replica has yet to be added
 	a.removalApplied.Store(len(d.State.GetVoters()) > 0 && !isMember && !toCome)
 	a.learner.Store(slices.Contains(d.State.GetLearners(), g.Node.ID()))
-	g.Env.FollowMembers(d, same)
+	g.Env.OnMembershipChange(d, same)
 	if isMember {
 		g.removal.Store(nil)
 	}
@@ -156,7 +156,7 @@ func (g *Group) RemovalUnconfirmed() bool {
 }
 
 // NodeRemoved reports whether this node considers itself removed from the group. It then accepts no commands or reads,
-// and does not stand for election unless onlyRefused is true.
+// and does not stand for election unless removalOnlySuspected is true.
 func (g *Group) NodeRemoved() bool { return g.removal.Load() != nil || g.Applier.removalApplied.Load() }
 
 // IsOnlyVoter reports whether this node is the only voter, so that no other node can be elected without it.
@@ -164,10 +164,10 @@ func (g *Group) IsOnlyVoter() bool {
 	return g.MembersSettled() && len(OtherVoters(g.conf.Load(), g.Node.ID())) == 0
 }
 
-// onlyRefused reports whether a peer's refusal is the only sign that this node was removed. The node still stands for election:
+// removalOnlySuspected reports whether a peer's refusal is the only sign that this node was removed. The node still stands for election:
 // the peer may have refused it only because it has not started this group yet, and the other voters may need this node's vote or
 // log. If the node really was removed, it gets no votes.
-func (g *Group) onlyRefused() bool {
+func (g *Group) removalOnlySuspected() bool {
 	removal := g.removal.Load()
 	return removal != nil && removal.By != 0 && !g.Applier.removalApplied.Load()
 }
@@ -239,9 +239,9 @@ func (g *Group) HandleRejection(peer uint64, text string) {
 	}
 }
 
-// loneRounds is how many half election timeouts a group goes without a leader before it asks whether this node was
+// leaderlessRoundsMax is how many half election timeouts a group goes without a leader before it asks whether this node was
 // removed.
-const loneRounds = 4
+const leaderlessRoundsMax = 4
 
 // PeersToQueryForRemoval is called every half election timeout. It returns the other members when it is time to ask one of them
 // whether this node was removed. A node can miss the entry that removes it, because the leader stops replicating to it.
@@ -252,7 +252,7 @@ func (g *Group) PeersToQueryForRemoval(mayAsk bool) (others []uint64) {
 		g.leaderlessRounds = 0
 		return nil
 	}
-	if g.leaderlessRounds++; g.leaderlessRounds < loneRounds || !mayAsk {
+	if g.leaderlessRounds++; g.leaderlessRounds < leaderlessRoundsMax || !mayAsk {
 		return nil
 	}
 	g.leaderlessRounds = 0
@@ -263,7 +263,7 @@ func (g *Group) PeersToQueryForRemoval(mayAsk bool) (others []uint64) {
 // never added, or is in another cluster than its options describe. It returns nil if none of these is known.
 func (g *Group) ParticipationError() error {
 	n, condition := g.Node, g.Node.Condition()
-	if err := g.absenceForPeers(); err != nil || n.Retirement() != nil {
+	if err := g.membershipError(); err != nil || n.Retirement() != nil {
 		return err
 	}
 	if condition.Conflict != "" {
@@ -275,8 +275,8 @@ func (g *Group) ParticipationError() error {
 	return nil
 }
 
-// absenceForPeers is Absence for calls that other members forward. A mistake in this node's options does not concern those.
-func (g *Group) absenceForPeers() error {
+// membershipError is Absence for calls that other members forward. A mistake in this node's options does not concern those.
+func (g *Group) membershipError() error {
 	if g.Node.Retirement() != nil {
 		return nil // what peers say of this replica does not apply to the next one
 	}
@@ -300,10 +300,10 @@ func (g *Group) absenceForPeers() error {
 	return nil
 }
 
-// catchUp notes that the node's own first linearizable read was served.
-func (g *Group) catchUp() {
+// markCaughtUp notes that the node's own first linearizable read was served.
+func (g *Group) markCaughtUp() {
 	if !g.CaughtUp.Swap(true) {
 		g.Log.Info("caught up", "applied", g.Applier.Applied())
-		g.Env.CaughtUp()
+		g.Env.OnCaughtUp()
 	}
 }

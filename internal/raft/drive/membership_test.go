@@ -196,7 +196,7 @@ func TestRefusalIsTakenBack(t *testing.T) {
 	}
 	d.HandleRejection(2, "node 1 was removed")
 	var asked []uint64
-	for range loneRounds {
+	for range leaderlessRoundsMax {
 		asked = d.PeersToQueryForRemoval(true)
 	}
 	if d.Removal() == nil || !slices.Equal(asked, []uint64{2, 3}) { // node 3 may know, and take its connections
@@ -211,7 +211,7 @@ func TestRefusalIsTakenBack(t *testing.T) {
 		t.Error("the node still counts as removed when node 2 takes it for a member")
 	}
 	d.LearnRemoval(Removal{How: "told", Told: true, Version: 8})
-	for range loneRounds {
+	for range leaderlessRoundsMax {
 		asked = d.PeersToQueryForRemoval(true)
 	}
 	if len(asked) > 0 {

@@ -25,8 +25,8 @@ type Memory struct {
 	fullPeer atomic.Uint64 // a live member that is short of memory, as of the last tick; 0 = none
 }
 
-// beatMemoryFull is a bit of the refusal in a beat. Earlier releases take it for a full disk, and only avoid the node as a leader.
-const beatMemoryFull = 1 << 7
+// heartbeatMemoryFull is a bit of the refusal in a beat. Earlier releases take it for a full disk, and only avoid the node as a leader.
+const heartbeatMemoryFull = 1 << 7
 
 func (m *Memory) isFull() bool { return m.Full != nil && m.Full() }
 

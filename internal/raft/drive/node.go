@@ -118,7 +118,7 @@ type Node struct {
 // syncing is how long the current sync has taken so far, 0 if there is none.
 func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.watchDisk(full, syncing)
-	n.beatPeers()
+	n.tickHeartbeats()
 	n.watchPeerMemory()
 	n.expireForwards()
 }
@@ -126,9 +126,9 @@ func (n *Node) OnTick(full bool, syncing time.Duration) {
 // HandleLivenessFrame handles a quiesce frame, a wake frame or a beat; see quiesce.go.
 func (n *Node) HandleLivenessFrame(from uint64, kind transport.Kind, payload []byte, group func(uint64) *Group) error {
 	if kind == KindHeartbeat {
-		return n.hearBeat(from, payload)
+		return n.handleHeartbeat(from, payload)
 	}
-	return hearNotes(from, kind, payload, group)
+	return handleQuiesceFrame(from, kind, payload, group)
 }
 
 // Directory is the data directory of a node. Each change is durable when its method returns.

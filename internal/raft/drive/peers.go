@@ -20,15 +20,15 @@ type Peers struct {
 }
 
 type peer struct {
-	run   atomic.Uint64
-	begun atomic.Int64 // when this run of the peer was first heard, as Peers.now
-	heard atomic.Int64 // when the peer was last heard, as Peers.now
-	alive atomic.Bool
+	run       atomic.Uint64
+	firstSeen atomic.Int64 // when this run of the peer was first heard, as Peers.now
+	lastSeen  atomic.Int64 // when the peer was last heard, as Peers.now
+	alive     atomic.Bool
 	// slowest is Disk.slowest of the peer; 0 if its release does not send it.
-	slowest atomic.Int64
-	refusal atomic.Uint32               // Disk.refusal of the peer; 0 likewise
-	report  atomic.Pointer[slow.Report] // nil if its last beat had none
-	// memoryFull is set if its last beat had beatMemoryFull.
+	slowest        atomic.Int64
+	rejectionLevel atomic.Uint32               // Disk.refusal of the peer; 0 likewise
+	report         atomic.Pointer[slow.Report] // nil if its last beat had none
+	// memoryFull is set if its last beat had heartbeatMemoryFull.
 	memoryFull atomic.Bool
 }
 
@@ -55,7 +55,7 @@ func (p *Peers) Run(id uint64) (run uint64, ticks int64) {
 	if known == nil {
 		return 0, 0
 	}
-	return known.run.Load(), p.now.Load() - known.begun.Load()
+	return known.run.Load(), p.now.Load() - known.firstSeen.Load()
 }
 
 // Reports returns what the live peers have last reported of their speed.
@@ -79,13 +79,13 @@ func (p *Peers) AvoidsLeading(id uint64) bool {
 	return r != nil && r.Avoids
 }
 
-// silence returns for how many ticks a peer has not been heard; 0 for a peer that was never heard.
-func (p *Peers) silence(id uint64) int64 {
+// ticksSinceHeartbeat returns for how many ticks a peer has not been heard; 0 for a peer that was never heard.
+func (p *Peers) ticksSinceHeartbeat(id uint64) int64 {
 	known := (*p.known.Load())[id]
 	if known == nil {
 		return 0
 	}
-	return p.now.Load() - known.heard.Load()
+	return p.now.Load() - known.lastSeen.Load()
 }
 
 // syncsWithin reports whether a peer is alive and none of its recent syncs has taken longer than limit.
@@ -94,22 +94,22 @@ func (p *Peers) syncsWithin(id uint64, limit time.Duration) bool {
 	return known != nil && known.alive.Load() && known.slowest.Load() <= int64(limit)
 }
 
-// refusal returns the Disk.refusal in the last beat of a peer; 0 if it is unknown.
-func (p *Peers) refusal(id uint64) uint8 {
+// rejectionLevel returns the Disk.refusal in the last beat of a peer; 0 if it is unknown.
+func (p *Peers) rejectionLevel(id uint64) uint8 {
 	if known := (*p.known.Load())[id]; known != nil {
-		return uint8(known.refusal.Load())
+		return uint8(known.rejectionLevel.Load())
 	}
 	return 0
 }
 
-// recordBeat records a beat, and reports whether the peer was silent or has restarted.
-func (p *Peers) recordBeat(id, run uint64) (news bool) {
+// recordHeartbeat records a beat, and reports whether the peer was silent or has restarted.
+func (p *Peers) recordHeartbeat(id, run uint64) (news bool) {
 	for {
 		known := p.known.Load()
 		if one := (*known)[id]; one != nil {
-			one.heard.Store(p.now.Load())
+			one.lastSeen.Store(p.now.Load())
 			if one.run.Load() != run {
-				one.begun.Store(p.now.Load()) // first, or a reader could see the new run with the old one's age
+				one.firstSeen.Store(p.now.Load()) // first, or a reader could see the new run with the old one's age
 			}
 			before, was := one.run.Swap(run), one.alive.Swap(true)
 			return !was || before != run
@@ -117,8 +117,8 @@ func (p *Peers) recordBeat(id, run uint64) (news bool) {
 		// Other goroutines must not see the peer before it counts as heard: it would seem to be silent since tick 0.
 		one := &peer{}
 		one.run.Store(run)
-		one.begun.Store(p.now.Load())
-		one.heard.Store(p.now.Load())
+		one.firstSeen.Store(p.now.Load())
+		one.lastSeen.Store(p.now.Load())
 		one.alive.Store(true)
 		more := maps.Clone(*known)
 		more[id] = one
@@ -132,7 +132,7 @@ func (p *Peers) recordBeat(id, run uint64) (news bool) {
 func (p *Peers) markSilent(limit int64) (silent []uint64) {
 	now := p.now.Load()
 	for id, known := range *p.known.Load() {
-		if now-known.heard.Load() >= limit && known.alive.CompareAndSwap(true, false) {
+		if now-known.lastSeen.Load() >= limit && known.alive.CompareAndSwap(true, false) {
 			silent = append(silent, id)
 		}
 	}
@@ -144,11 +144,11 @@ func (p *Peers) markSilent(limit int64) (silent []uint64) {
 // but if it is dead or partitioned, unsent commands can still go to the next leader.
 func (n *Node) MissedHeartbeats(peer uint64) bool {
 	// The limit must exceed the jitter of two tickers and the network.
-	return n.Peers.silence(peer) >= max(3, int64(n.ElectionTicks)/3)
+	return n.Peers.ticksSinceHeartbeat(peer) >= max(3, int64(n.ElectionTicks)/3)
 }
 
-// beatPeers sends the beats, and wakes groups whose leader, or one of whose followers, has fallen silent.
-func (n *Node) beatPeers() {
+// tickHeartbeats sends the beats, and wakes groups whose leader, or one of whose followers, has fallen silent.
+func (n *Node) tickHeartbeats() {
 	n.Peers.now.Add(1)
 	if n.Failed.Load() {
 		return // a node that cannot go on is not alive
@@ -167,9 +167,9 @@ func (n *Node) SendHeartbeat(peers ...uint64) {
 	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.run)
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Disk.slowest.Load()))
-	refusal := n.Disk.refusal()
+	refusal := n.Disk.rejectionLevel()
 	if n.Memory.isFull() {
-		refusal |= beatMemoryFull
+		refusal |= heartbeatMemoryFull
 	}
 	beat = n.Report.Load().Append(append(beat, refusal))
 	for _, peer := range peers {
@@ -177,9 +177,9 @@ func (n *Node) SendHeartbeat(peers ...uint64) {
 	}
 }
 
-// hearBeat handles a beat. It wakes groups if the peer was silent, because it may lack entries of the groups led
+// handleHeartbeat handles a beat. It wakes groups if the peer was silent, because it may lack entries of the groups led
 // here, or if it has restarted, because it no longer leads its groups.
-func (n *Node) hearBeat(from uint64, payload []byte) error {
+func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	d := codec.NewReader(payload)
 	run, clock, slowest := d.U64(), int64(0), int64(0)
 	if d.Failed() {
@@ -196,11 +196,11 @@ func (n *Node) hearBeat(from uint64, payload []byte) error {
 		refusal = d.U8()
 	}
 	n.Clock.Hear(from, clock)
-	news := n.Peers.recordBeat(from, run)
+	news := n.Peers.recordHeartbeat(from, run)
 	known := (*n.Peers.known.Load())[from]
 	known.slowest.Store(slowest)
-	known.refusal.Store(uint32(refusal &^ beatMemoryFull))
-	known.memoryFull.Store(refusal&beatMemoryFull != 0)
+	known.rejectionLevel.Store(uint32(refusal &^ heartbeatMemoryFull))
+	known.memoryFull.Store(refusal&heartbeatMemoryFull != 0)
 	known.report.Store(slow.ParseReport(d.Rest()))
 	if news {
 		n.wakeFor(from)

@@ -17,11 +17,11 @@ func TestPeerHeardForTheFirstTimeIsNotSilent(t *testing.T) {
 		looks.Go(func() {
 			close(begun)
 			for !p.Alive(2) {
-				silent = max(silent, p.silence(2))
+				silent = max(silent, p.ticksSinceHeartbeat(2))
 			}
 		})
 		<-begun
-		p.recordBeat(2, 7)
+		p.recordHeartbeat(2, 7)
 		looks.Wait()
 		if silent != 0 {
 			t.Fatalf("the peer seems to have been silent for %d ticks", silent)

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// The members exchange notes about their standstills, and the leader decides which member is next. standstill.go has the rules.
+// The members exchange notes about their standstills, and the leader decides which member is next. blockingsnapshot.go has the rules.
 
 // The values of PermitMessage.Kind. They are part of the peer protocol.
 const (
@@ -22,57 +22,57 @@ const (
 
 // PermitMessage is a message between two members about their standstills. It may be lost.
 type PermitMessage struct {
-	Kind  string `json:"kind"`
-	Term  uint64 `json:"term"`
-	Asked int64  `json:"asked,omitempty"` // when the question was sent, by the clock of its sender; the answer repeats it
-	Since uint64 `json:"since,omitempty"` // the index of the sender's last snapshot in a standstill
-	Lasts int64  `json:"lasts,omitempty"` // how long a standstill takes, in ns, as far as the sender knows
+	Kind          string `json:"kind"`
+	Term          uint64 `json:"term"`
+	RequestedAt   int64  `json:"asked,omitempty"` // when the question was sent, by the clock of its sender; the answer repeats it
+	SnapshotIndex uint64 `json:"since,omitempty"` // the index of the sender's last snapshot in a standstill
+	Duration      int64  `json:"lasts,omitempty"` // how long a standstill takes, in ns, as far as the sender knows
 }
 
 // HandlePermitMessage gives a note of another member to the event loop.
 func (d *Driver) HandlePermitMessage(from uint64, n PermitMessage) {
-	d.Do(func(*replica.Replica) { d.handlePermitNote(from, n) })
+	d.Do(func(*replica.Replica) { d.stepPermit(from, n) })
 }
 
-func (d *Driver) handlePermitNote(from uint64, n PermitMessage) {
+func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 	if d.core == nil || d.Failure() != nil {
 		return
 	}
-	c, s := &d.permit, &d.standstill
+	c, s := &d.permit, &d.blocking
 	now, timeout, status := d.Node.Peers.Ticks(), int64(d.Node.ElectionTicks), d.core.Status()
 	p := d.permits()
 	if c.newestOf == nil {
 		c.newestOf = map[uint64]uint64{}
 	}
-	c.newestOf[from] = n.Since
-	if n.Lasts != 0 && !s.measured.Load() && s.duration.Swap(n.Lasts) == 0 && s.phase.Load() == phaseDue {
-		d.Env.Apply(Task{snapshot: true}) // it may need no permit
+	c.newestOf[from] = n.SnapshotIndex
+	if n.Duration != 0 && !s.measured.Load() && s.duration.Swap(n.Duration) == 0 && s.phase.Load() == phaseDue {
+		d.Env.Enqueue(Task{snapshot: true}) // it may need no permit
 	}
 	switch n.Kind {
 	case permitRequest:
 		answer := permitWait
 		// A member that does not know this leader cannot use a permit, and must not keep the others waiting.
-		if d.IsLeader() && n.Term == status.Term && !d.inStandstill() && p.request(from, n.Since, now, timeout, d.permitsMax()) {
+		if d.IsLeader() && n.Term == status.Term && !d.inBlockingSnapshot() && p.request(from, n.SnapshotIndex, now, timeout, d.permitsMax()) {
 			answer = permitGrant
 		}
-		d.sendPermitNote(from, answer, n.Asked)
+		d.sendPermitMessage(from, answer, n.RequestedAt)
 	case permitRenew:
 		if d.IsLeader() {
-			p.extend(from, now, timeout)
-			d.sendPermitNote(from, permitWait, n.Asked)
+			p.renew(from, now, timeout)
+			d.sendPermitMessage(from, permitWait, n.RequestedAt)
 		}
 	case permitRelease:
-		p.end(from)
+		p.release(from)
 	case permitGoFirst:
 		d.RequestSnapshot(func(uint64, error) {})
 	case permitGrant, permitWait:
 		if from != status.Leader || n.Term != status.Term {
 			return
 		}
-		c.answeredAt = now
-		d.readsGoTo.Store(from)
+		c.respondedAt = now
+		d.readForwardTarget.Store(from)
 		// The leader counts the permit from a later moment on than this node, and for twice as long.
-		fresh := d.Node.Clock.Now().Elapsed-n.Asked < int64(d.Node.ElectionTimeout()/2)
+		fresh := d.Node.Clock.Now().Elapsed-n.RequestedAt < int64(d.Node.ElectionTimeout()/2)
 		if n.Kind == permitGrant && fresh && s.phase.CompareAndSwap(phaseDue, phaseDraining) {
 			c.grantedAt = max(1, now)
 			d.renewPermit()
@@ -101,24 +101,24 @@ func (d *Driver) permitsMax() int {
 
 // permits returns the permits of the present leadership.
 func (d *Driver) permits() *permitTable {
-	p, timeout := d.permit.table.of(d.LeaderSince.Load()), int64(d.Node.ElectionTicks)
+	p, timeout := d.permit.table.forLeadership(d.LeaderSince.Load()), int64(d.Node.ElectionTicks)
 	p.stuckAfter = stuckTimeouts * timeout
-	if lasts := d.standstill.duration.Load(); lasts != 0 {
+	if lasts := d.blocking.duration.Load(); lasts != 0 {
 		p.stuckAfter = max(hungTimeouts*timeout, stuckFactor*lasts/int64(d.Node.Tick))
 	}
 	return p
 }
 
-func (d *Driver) sendPermitNote(to uint64, kind string, asked int64) {
-	s := &d.standstill
-	d.Env.SendPermitNote(to, PermitMessage{Kind: kind, Term: d.core.Status().Term, Asked: asked, Since: s.newest.Load(),
-		Lasts: s.duration.Load()})
+func (d *Driver) sendPermitMessage(to uint64, kind string, asked int64) {
+	s := &d.blocking
+	d.Env.SendPermitMessage(to, PermitMessage{Kind: kind, Term: d.core.Status().Term, RequestedAt: asked, SnapshotIndex: s.newest.Load(),
+		Duration: s.duration.Load()})
 }
 
-func (d *Driver) broadcastPermitNote(kind string) {
+func (d *Driver) broadcastPermitMessage(kind string) {
 	for _, id := range AllIDs(d.core.Members()) {
 		if id != d.Node.ID() {
-			d.sendPermitNote(id, kind, d.Node.Clock.Now().Elapsed)
+			d.sendPermitMessage(id, kind, d.Node.Clock.Now().Elapsed)
 		}
 	}
 }
@@ -127,7 +127,7 @@ func (d *Driver) broadcastPermitNote(kind string) {
 func (d *Driver) renewPermit() {
 	d.permit.announced = true
 	if leader := d.Leader.Load(); leader != raft.None && leader != d.Node.ID() {
-		d.sendPermitNote(leader, permitRenew, d.Node.Clock.Now().Elapsed)
+		d.sendPermitMessage(leader, permitRenew, d.Node.Clock.Now().Elapsed)
 	}
 }
 
@@ -149,11 +149,11 @@ const (
 // A permit expires unless its holder renews it, which it does with every tick. A new leader knows of no permits, so it grants
 // none for an election timeout, in which the holders renew theirs.
 type permitTable struct {
-	began      int64                    // when the leadership began
-	grantedAt  map[uint64]int64         // by holder
-	expiresAt  map[uint64]int64         // by holder
-	stuckAfter int64                    // for how many ticks a permit blocks other members
-	waiting    map[uint64]waitingMember // by member
+	leaderSince int64                    // when the leadership began
+	grantedAt   map[uint64]int64         // by holder
+	expiresAt   map[uint64]int64         // by holder
+	stuckAfter  int64                    // for how many ticks a permit blocks other members
+	waiting     map[uint64]waitingMember // by member
 }
 
 // waitingMember is a member's last request for a permit.
@@ -162,10 +162,10 @@ type waitingMember struct {
 	newest uint64 // index of the member's last snapshot in a standstill
 }
 
-// of returns the table of the leadership that began at a tick. It empties the table of an earlier leadership.
-func (p *permitTable) of(began int64) *permitTable {
-	if p.expiresAt == nil || p.began != began {
-		*p = permitTable{began: began, grantedAt: map[uint64]int64{}, expiresAt: map[uint64]int64{}, stuckAfter: math.MaxInt64,
+// forLeadership returns the table of the leadership that began at a tick. It empties the table of an earlier leadership.
+func (p *permitTable) forLeadership(began int64) *permitTable {
+	if p.expiresAt == nil || p.leaderSince != began {
+		*p = permitTable{leaderSince: began, grantedAt: map[uint64]int64{}, expiresAt: map[uint64]int64{}, stuckAfter: math.MaxInt64,
 			waiting: map[uint64]waitingMember{}}
 	}
 	return p
@@ -188,7 +188,7 @@ func (p *permitTable) request(from, since uint64, now, timeout int64, spare int)
 			return true
 		}
 	}
-	if now < p.began+timeout {
+	if now < p.leaderSince+timeout {
 		return false
 	}
 	before := p.held(now)
@@ -212,14 +212,14 @@ func (p *permitTable) grant(to uint64, now, timeout int64) {
 	p.expiresAt[to] = now + permitTimeouts*timeout
 }
 
-// extend notes that a member still needs its permit, or writes its snapshot without one.
-func (p *permitTable) extend(holder uint64, now, timeout int64) {
+// renew notes that a member still needs its permit, or writes its snapshot without one.
+func (p *permitTable) renew(holder uint64, now, timeout int64) {
 	delete(p.waiting, holder)
 	p.grant(holder, now, timeout)
 }
 
-// end takes a permit back.
-func (p *permitTable) end(holder uint64) {
+// release takes a permit back.
+func (p *permitTable) release(holder uint64) {
 	delete(p.expiresAt, holder)
 	delete(p.waiting, holder)
 }
@@ -234,10 +234,10 @@ func (p *permitTable) held(now int64) (n int) {
 	return n
 }
 
-// comesFirst reports whether the leader has to wait: another member holds a permit, or waits with a snapshot that is no newer than
+// leaderMustWait reports whether the leader has to wait: another member holds a permit, or waits with a snapshot that is no newer than
 // the leader's, at index since; or the leadership is too young to know.
-func (p *permitTable) comesFirst(self, since uint64, now, timeout int64) bool {
-	if now < p.began+timeout {
+func (p *permitTable) leaderMustWait(self, since uint64, now, timeout int64) bool {
+	if now < p.leaderSince+timeout {
 		return true
 	}
 	for id, a := range p.waiting {
@@ -259,7 +259,7 @@ func (d *Driver) transferForSnapshot(now int64) {
 		return // the last transfer has failed; other members may get permits meanwhile
 	}
 	p := d.permits()
-	if d.standstill.phase.Load() == phaseDue && !d.leaderIsNext(p, now) {
+	if d.blocking.phase.Load() == phaseDue && !d.leaderIsNext(p, now) {
 		return
 	}
 	to := d.core.HandOverTo(func(id uint64) uint64 { return d.successorRank(p, id, now) })
@@ -267,31 +267,31 @@ func (d *Driver) transferForSnapshot(now int64) {
 		return
 	}
 	delete(p.waiting, d.Node.ID())
-	c.transferredAt, c.answeredAt = now, now
+	c.transferredAt, c.respondedAt = now, now
 	d.Log.Info("a snapshot is due, and nothing is applied while it is written: handing the leadership over", "to", to)
 }
 
 // leaderIsNext reports whether the leader itself is the next member to write a snapshot.
 func (d *Driver) leaderIsNext(p *permitTable, now int64) bool {
-	c, self, since := &d.permit, d.Node.ID(), d.standstill.newest.Load()
+	c, self, since := &d.permit, d.Node.ID(), d.blocking.newest.Load()
 	p.waiting[self] = waitingMember{now, since}
-	d.broadcastPermitNote(permitRequest) // their answers tell how long it takes, and which snapshots they have
-	if p.comesFirst(self, since, now, int64(d.Node.ElectionTicks)) {
-		c.answeredAt = now
+	d.broadcastPermitMessage(permitRequest) // their answers tell how long it takes, and which snapshots they have
+	if p.leaderMustWait(self, since, now, int64(d.Node.ElectionTicks)) {
+		c.respondedAt = now
 		return false
 	}
 	if now-c.dueAt < 2 {
 		return false // the others have not answered
 	}
-	if c.sentGoFirst || d.standstill.duration.Load() != 0 && !d.standstill.requested.Load() {
+	if c.sentGoFirst || d.blocking.duration.Load() != 0 && !d.blocking.requested.Load() {
 		return true
 	}
 	// A follower writes first. That measures the duration, and gives the next leader the snapshot that a joining peer needs.
 	for _, id := range OtherVoters(d.core.Members(), self) {
 		if d.successorRank(p, id, now) != 0 {
-			c.sentGoFirst, c.answeredAt = true, now
+			c.sentGoFirst, c.respondedAt = true, now
 			c.dueAt = now // gives the follower time to ask
-			d.sendPermitNote(id, permitGoFirst, 0)
+			d.sendPermitMessage(id, permitGoFirst, 0)
 			return false
 		}
 	}

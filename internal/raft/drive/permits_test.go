@@ -5,7 +5,7 @@ import "testing"
 // TestPermits has members of a leadership that has begun at tick 100 ask for permits; the election timeout is 10 ticks.
 func TestPermits(t *testing.T) {
 	const timeout = 10
-	begin := func() *permitTable { return (&permitTable{}).of(100) }
+	begin := func() *permitTable { return (&permitTable{}).forLeadership(100) }
 	ask := func(t *testing.T, p *permitTable, from, since uint64, now int64, spare int, want bool) {
 		t.Helper()
 		if got := p.request(from, since, now, timeout, spare); got != want {
@@ -16,9 +16,9 @@ func TestPermits(t *testing.T) {
 	t.Run("a new leader waits for the holders", func(t *testing.T) {
 		p := begin()
 		ask(t, p, 2, 0, 109, 1, false)
-		p.extend(3, 109, timeout)
+		p.renew(3, 109, timeout)
 		ask(t, p, 2, 0, 110, 1, false)
-		p.end(3)
+		p.release(3)
 		ask(t, p, 2, 0, 111, 1, true)
 	})
 	t.Run("as many as can be spared", func(t *testing.T) {
@@ -27,13 +27,13 @@ func TestPermits(t *testing.T) {
 		ask(t, p, 3, 0, 110, 2, true)
 		ask(t, p, 4, 0, 110, 2, false)
 		ask(t, p, 2, 0, 111, 2, true) // the answer was lost
-		p.end(2)
+		p.release(2)
 		ask(t, p, 4, 0, 112, 2, true)
 	})
 	t.Run("members that wrote without a permit, and were started again", func(t *testing.T) {
 		p := begin()
 		for _, id := range []uint64{2, 3, 4} {
-			p.extend(id, 110, timeout)
+			p.renew(id, 110, timeout)
 		}
 		ask(t, p, 2, 0, 112, 1, false)
 		ask(t, p, 3, 0, 112, 1, false)
@@ -43,35 +43,35 @@ func TestPermits(t *testing.T) {
 	t.Run("a permit ends when its holder falls silent", func(t *testing.T) {
 		p := begin()
 		ask(t, p, 2, 0, 110, 1, true)
-		p.extend(2, 115, timeout)
+		p.renew(2, 115, timeout)
 		ask(t, p, 3, 0, 144, 1, false)
 		ask(t, p, 3, 0, 145, 1, true)
-		p.extend(2, 146, timeout) // late, and then it has given up
-		p.end(2)
+		p.renew(2, 146, timeout) // late, and then it has given up
+		p.release(2)
 		ask(t, p, 2, 0, 147, 1, false)
 	})
 	t.Run("the oldest snapshot first", func(t *testing.T) {
 		p := begin()
 		ask(t, p, 2, 70, 105, 1, false)
 		ask(t, p, 3, 50, 110, 1, true)
-		p.end(3)
+		p.release(3)
 		ask(t, p, 3, 90, 111, 1, true) // 2 does not ask any more
-		p.end(3)
+		p.release(3)
 		ask(t, p, 2, 70, 112, 0, false)
 		ask(t, p, 3, 90, 113, 1, false)
 	})
 	t.Run("the leader after its followers", func(t *testing.T) {
 		p := begin()
-		if !p.comesFirst(1, 0, 109, timeout) {
+		if !p.leaderMustWait(1, 0, 109, timeout) {
 			t.Error("the leader goes on before it knows the holders")
 		}
 		ask(t, p, 2, 0, 110, 1, true)
-		if !p.comesFirst(1, 0, 111, timeout) {
+		if !p.leaderMustWait(1, 0, 111, timeout) {
 			t.Error("the leader does not wait for a follower that writes")
 		}
-		p.end(2)
+		p.release(2)
 		ask(t, p, 2, 60, 112, 0, false)
-		if p.comesFirst(1, 50, 113, timeout) {
+		if p.leaderMustWait(1, 50, 113, timeout) {
 			t.Error("the leader waits for a follower with a newer snapshot")
 		}
 	})
@@ -80,8 +80,8 @@ func TestPermits(t *testing.T) {
 		p.stuckAfter = 50
 		ask(t, p, 2, 0, 110, 1, true)
 		for now := int64(111); now < 170; now++ {
-			p.extend(2, now, timeout)
-			if waits := p.comesFirst(1, 0, now, timeout); waits != (now < 160) {
+			p.renew(2, now, timeout)
+			if waits := p.leaderMustWait(1, 0, now, timeout); waits != (now < 160) {
 				t.Errorf("at %d the leader waits: %v", now, waits)
 			}
 		}
@@ -102,7 +102,7 @@ func TestPermits(t *testing.T) {
 	t.Run("another leadership", func(t *testing.T) {
 		p := begin()
 		ask(t, p, 2, 0, 110, 1, true)
-		if p.of(100).held(111) != 1 || p.of(200).held(201) != 0 {
+		if p.forLeadership(100).held(111) != 1 || p.forLeadership(200).held(201) != 0 {
 			t.Error("permits do not belong to their leadership")
 		}
 	})

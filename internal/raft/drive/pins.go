@@ -42,7 +42,7 @@ type pin struct {
 	deadline int64 // a tick; its meaning depends on state
 	snapshot *pb.Snapshot
 	index    uint64 // the log keeps the entries after it
-	damaged  bool   // the file of the snapshot cannot be read
+	corrupt  bool   // the file of the snapshot cannot be read
 	failures int    // consecutive failed sends to the peer
 }
 
@@ -64,8 +64,8 @@ const (
 	pinPeerLost
 )
 
-// end returns the index that the snapshot reaches.
-func (p *pin) end() uint64 { return p.snapshot.GetMetadata().GetIndex() }
+// snapshotIndex returns the index that the snapshot reaches.
+func (p *pin) snapshotIndex() uint64 { return p.snapshot.GetMetadata().GetIndex() }
 
 // retention is a request to keep a part of the log, for a pin or a log reader. Other goroutines than the event loop see pins in
 // this form.
@@ -73,19 +73,21 @@ type retention struct {
 	index    uint64 // the log keeps the entries after it
 	snapshot uint64 // the index of the snapshot whose file is kept too; 0 = none
 	budget   int64  // the request is ignored while the log has more bytes than this
-	advances bool   // it is for a peer that is catching up now
+	active   bool   // it is for a peer that is catching up now
 }
 
-// budget returns how many bytes the log of a group may hold for a peer that is sent a snapshot of size bytes. A log as large
+// retentionBudget returns how many bytes the log of a group may hold for a peer that is sent a snapshot of size bytes. A log as large
 // as the snapshot costs no more than another snapshot would, and lets a large state be sent while clients write.
-func (o *Options) budget(size int64) int64 { return max(size, pinnedLogFactor*o.SnapshotBytes) }
+func (o *Options) retentionBudget(size int64) int64 {
+	return max(size, pinnedLogFactor*o.SnapshotBytes)
+}
 
 func (d *Driver) connected(peer uint64) bool { return slices.Contains(d.Node.Network.Peers(), peer) }
 
 // PeerDisconnected says that something that was sent to a peer is lost. If it has started again, with an older program perhaps, it
 // has to say anew that it takes reads of others.
 func (d *Driver) PeerDisconnected(peer uint64) {
-	d.readsGoTo.CompareAndSwap(peer, raft.None)
+	d.readForwardTarget.CompareAndSwap(peer, raft.None)
 	if !d.IsLeader() && d.Leader.Load() != peer {
 		return
 	}
@@ -129,7 +131,7 @@ func (d *Driver) tickPins() {
 			continue
 		}
 		reached, follows := d.core.Reached(to)
-		enough := max(p.end(), d.Snapshots.index(), d.Snapshots.oldest.Load())
+		enough := max(p.snapshotIndex(), d.Snapshots.index(), d.Snapshots.oldest.Load())
 		switch {
 		case !follows, reached >= enough, p.state != pinCatchingUp && now > p.deadline:
 			delete(d.pins, to)
@@ -149,7 +151,7 @@ func (d *Driver) tickPins() {
 		d.publishPins()
 	}
 	if removed {
-		d.removeUnneeded()
+		d.compact()
 	}
 }
 
@@ -157,21 +159,21 @@ func (d *Driver) tickPins() {
 func (d *Driver) publishPins() {
 	var all []retention
 	for _, p := range d.pins {
-		h := retention{index: p.index, advances: p.state == pinSending || p.state == pinCatchingUp}
+		h := retention{index: p.index, active: p.state == pinSending || p.state == pinCatchingUp}
 		if p.state != pinCatchingUp && p.state != pinPeerLost {
-			h.snapshot = p.end()
+			h.snapshot = p.snapshotIndex()
 		}
 		m, _ := snap.ParseManifest(p.snapshot.GetData()) // after an error the size is 0
-		h.budget = d.Node.budget(m.Size)
+		h.budget = d.Node.retentionBudget(m.Size)
 		all = append(all, h)
 	}
 	slices.SortFunc(all, func(a, b retention) int { return cmp.Compare(a.index, b.index) })
 	d.Snapshots.pinned.Store(&all)
 }
 
-// removeUnneeded removes the old snapshots and truncates the log, except for what this node, a pin or a log reader still
+// compact removes the old snapshots and truncates the log, except for what this node, a pin or a log reader still
 // needs.
-func (g *Group) removeUnneeded() {
+func (g *Group) compact() {
 	s := &g.Snapshots
 	oldest := s.oldest.Load()
 	if oldest == 0 {
@@ -189,12 +191,12 @@ func (g *Group) removeUnneeded() {
 	} else {
 		files = append(files, newest) // with a state on disk, it may be older than oldest
 	}
-	g.Env.InBackground(func() {
+	g.Env.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
 			g.Log.Warn("old snapshots not removed", "before", oldest, "error", err)
 		}
 	})
-	g.truncate(upTo)
+	g.compactLog(upTo)
 }
 
 // retentions returns the requests of pins and log readers that can be met. When the log is over its budget, only the requests
@@ -206,7 +208,7 @@ func (g *Group) retentions(oldest uint64) []retention {
 	}
 	first, level := g.Wal().FirstIndex(), g.Node.Disk.Shortage()
 	all = slices.DeleteFunc(all, func(h retention) bool {
-		return h.index+1 < first || level == NoCommands || level == OnlySmall && !h.advances
+		return h.index+1 < first || level == NoCommands || level == OnlySmall && !h.active
 	})
 	slices.SortFunc(all, func(a, b retention) int { return cmp.Compare(a.index, b.index) })
 	if len(all) == 0 || all[0].index >= oldest {
@@ -227,9 +229,9 @@ func (g *Group) retentions(oldest uint64) []retention {
 	return all
 }
 
-// truncate has the log writer drop the entries up to index. It tries again later if the disk is full, or if raft does not know
+// compactLog has the log writer drop the entries up to index. It tries again later if the disk is full, or if raft does not know
 // yet that these entries are applied, which happens with a state on disk.
-func (g *Group) truncate(index uint64) {
+func (g *Group) compactLog(index uint64) {
 	n := g.Node
 	n.Process.Maintain(func() {
 		if g.GroupRemoved.Load() {
@@ -241,7 +243,7 @@ func (g *Group) truncate(index uint64) {
 		}
 		err := n.Wal().Compact(g.ID, upTo)
 		if errors.Is(err, wal.ErrDiskFull) || err == nil && upTo < index {
-			n.Process.MaintainNextTick(func() { g.truncate(index) })
+			n.Process.MaintainNextTick(func() { g.compactLog(index) })
 			return
 		}
 		if err != nil {

@@ -44,14 +44,14 @@ func TestPinnedLogIsBounded(t *testing.T) {
 			f.grow(100)
 			d.Snapshots.oldest.Store(80)
 			d.Snapshots.pinned.Store(&test.held)
-			d.removeUnneeded()
+			d.compact()
 			if first := d.Wal().FirstIndex(); first != test.first {
 				t.Errorf("the log begins at %d, want %d", first, test.first)
 			}
 			// What is gone holds nothing back later.
 			d.Snapshots.oldest.Store(95)
 			d.Snapshots.pinned.Store(&[]retention{{index: test.first - 2, budget: 200 * kib}})
-			d.removeUnneeded()
+			d.compact()
 			if first := d.Wal().FirstIndex(); first != 96 {
 				t.Errorf("the log begins at %d, want 96: a pin whose log is gone counts", first)
 			}
@@ -82,7 +82,7 @@ func TestLogIsKeptForReaders(t *testing.T) {
 		}
 		d.Node.Peers.now.Add(step.ticks)
 		d.Snapshots.oldest.Store(step.oldest)
-		d.removeUnneeded()
+		d.compact()
 		if first := d.Wal().FirstIndex(); first != step.first {
 			t.Errorf("%+v: the log begins at %d", step, first)
 		}
@@ -113,7 +113,7 @@ func TestBrokenTransferGoesOnWithItsSnapshot(t *testing.T) {
 		{"the older of two", pins{2: broken, 3: {state: pinSendFailed, snapshot: snapshot(30), index: 30}}, members, nil, 30},
 		{"a member has joined since", pins{2: broken}, joined, nil, 0},
 		{"the file is damaged", pins{2: broken}, members, func(d *Driver) { d.MarkSnapshotCorrupt(40) }, 0},
-		{"the log after it is gone", pins{2: broken}, members, func(d *Driver) { d.truncate(50) }, 0},
+		{"the log after it is gone", pins{2: broken}, members, func(d *Driver) { d.compactLog(50) }, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f, d := newFake(t, 1)
@@ -207,8 +207,8 @@ func TestEndOfAnEarlierTransferDoesNotCount(t *testing.T) {
 	if len(s.ends) != 2 {
 		t.Errorf("%d snapshots are sent: one more while that of this term is under way", len(s.ends)-1)
 	}
-	if p := c.pins[3]; p.state != pinSending || p.end() != present.end() {
-		t.Errorf("the log is kept for the snapshot of index %d in state %d, want %d while it is sent", p.end(), p.state, present.end())
+	if p := c.pins[3]; p.state != pinSending || p.snapshotIndex() != present.snapshotIndex() {
+		t.Errorf("the log is kept for the snapshot of index %d in state %d, want %d while it is sent", p.snapshotIndex(), p.state, present.snapshotIndex())
 	}
 }
 

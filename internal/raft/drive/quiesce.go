@@ -59,8 +59,8 @@ type QuiesceRequest struct {
 	Term, Index uint64 // of the state to quiesce in; 0 = wake
 }
 
-// notes has the quiesce frame and the wake frame that an event loop is building for one peer.
-type notes struct {
+// quiesceBatch has the quiesce frame and the wake frame that an event loop is building for one peer.
+type quiesceBatch struct {
 	peer          uint64
 	quiesce, wake []byte
 	groups        []*Driver // the groups in the quiesce frame
@@ -83,8 +83,8 @@ func (g *Group) Wake(from uint64) {
 	g.Env.Post(Event{Kind: EventQuiesce, Quiesce: QuiesceRequest{From: from}})
 }
 
-// hearNotes posts the notes of a quiesce frame or a wake frame to their groups.
-func hearNotes(from uint64, kind transport.Kind, payload []byte, group func(uint64) *Group) error {
+// handleQuiesceFrame posts the notes of a quiesce frame or a wake frame to their groups.
+func handleQuiesceFrame(from uint64, kind transport.Kind, payload []byte, group func(uint64) *Group) error {
 	d := codec.NewReader(payload)
 	for len(d.Rest()) > 0 {
 		note, id := QuiesceRequest{From: from}, d.Uvarint()
@@ -103,60 +103,60 @@ func hearNotes(from uint64, kind transport.Kind, payload []byte, group func(uint
 
 // The degrees to which the input of a turn concerns a group.
 const (
-	concernNone = iota // leaves a quiesced group as it is
-	concernWake        // wakes it
-	concernBusy        // wakes it, and restarts the count of idle ticks
+	activityNone = iota // leaves a quiesced group as it is
+	activityWake        // wakes it
+	activityBusy        // wakes it, and restarts the count of idle ticks
 )
 
-// concern returns the degree to which the input concerns a group. own is true if some of the input did not come from
+// activity returns the degree to which the input concerns a group. own is true if some of the input did not come from
 // the leader, which therefore does not know about it.
-func (in *Input) concern(leader uint64) (degree int, own bool) {
+func (in *Input) activity(leader uint64) (degree int, own bool) {
 	switch {
-	case len(in.calls)+len(in.retries)+len(in.events) > 0:
-		return concernBusy, true
+	case len(in.calls)+len(in.retries)+len(in.funcs) > 0:
+		return activityBusy, true
 	case len(in.reads) > 0:
-		degree, own = concernWake, true
+		degree, own = activityWake, true
 	}
 	for _, r := range in.messages {
 		switch r.m.GetType() {
 		case pb.MsgHeartbeatResp:
 			continue
 		case pb.MsgHeartbeat, pb.MsgReadIndex, pb.MsgReadIndexResp:
-			degree = max(degree, concernWake)
+			degree = max(degree, activityWake)
 		default:
-			degree = concernBusy
+			degree = activityBusy
 		}
 		own = own || r.from != leader
 	}
-	for _, note := range in.notes {
+	for _, note := range in.quiesceRequests {
 		if note.Term == 0 {
-			degree, own = max(degree, concernWake), own || note.From != leader
+			degree, own = max(degree, activityWake), own || note.From != leader
 		}
 	}
 	return degree, own
 }
 
-// wakeIfConcerned runs at the beginning of a turn.
-func (d *Driver) wakeIfConcerned(in *Input) {
+// wakeOnActivity runs at the beginning of a turn.
+func (d *Driver) wakeOnActivity(in *Input) {
 	leader := d.Leader.Load()
-	degree, own := in.concern(leader)
-	wakes := degree != concernNone && d.Quiesced.Load()
+	degree, own := in.activity(leader)
+	wakes := degree != activityNone && d.Quiesced.Load()
 	if wakes {
-		d.idle = d.Node.ElectionTicks / 2 // it quiesces sooner than after a command: a read changes nothing
+		d.idleTicks = d.Node.ElectionTicks / 2 // it quiesces sooner than after a command: a read changes nothing
 		d.Quiesced.Store(false)
 		d.loop.addAwake(d)
 	}
-	if degree == concernBusy {
-		d.idle = 0
+	if degree == activityBusy {
+		d.idleTicks = 0
 	}
 	if !wakes {
 		return
 	}
 	if own && leader != raft.None && leader != d.Node.ID() {
-		d.loop.tellWake(leader, d.ID)
+		d.loop.queueWake(leader, d.ID)
 	}
 	if leader != raft.None && !d.Node.Disk.Stalled.Load() {
-		d.runMissedTicks(d.Node.Peers.silence(leader))
+		d.runMissedTicks(d.Node.Peers.ticksSinceHeartbeat(leader))
 	}
 }
 
@@ -170,17 +170,17 @@ func (d *Driver) runMissedTicks(silent int64) {
 	}
 }
 
-// handleNotes runs at the end of a turn. If the leader has asked, the group quiesces, or else wakes the leader.
-func (d *Driver) handleNotes(list []QuiesceRequest) {
+// handleQuiesceRequests runs at the end of a turn. If the leader has asked, the group quiesces, or else wakes the leader.
+func (d *Driver) handleQuiesceRequests(list []QuiesceRequest) {
 	for _, note := range list {
 		if note.Term == 0 {
 			continue
 		}
-		if d.Failure() == nil && len(d.retries) == 0 && !d.hasStandstillWork() && d.Node.Peers.Alive(note.From) &&
+		if d.Failure() == nil && len(d.retries) == 0 && !d.hasSnapshotWork() && d.Node.Peers.Alive(note.From) &&
 			d.core.QuiescesWith(note.From, note.Term, note.Index) {
 			d.quiesce()
 		} else {
-			d.loop.tellWake(note.From, d.ID)
+			d.loop.queueWake(note.From, d.ID)
 		}
 	}
 }
@@ -190,10 +190,10 @@ func (d *Driver) handleNotes(list []QuiesceRequest) {
 // after that.
 func (d *Driver) tryQuiesce() {
 	timeout := d.Node.ElectionTicks
-	if d.idle++; d.idle%(timeout+1) != 0 || !d.IsLeader() {
+	if d.idleTicks++; d.idleTicks%(timeout+1) != 0 || !d.IsLeader() {
 		return
 	}
-	if len(d.retries) > 0 || d.Node.Disk.Stalled.Load() || d.Node.Disk.RejectsWrites() || len(d.pins) > 0 || d.hasStandstillWork() {
+	if len(d.retries) > 0 || d.Node.Disk.Stalled.Load() || d.Node.Disk.RejectsWrites() || len(d.pins) > 0 || d.hasSnapshotWork() {
 		return
 	}
 	rest, ok := d.core.Quiesce(d.Node.Peers.Alive)
@@ -201,28 +201,28 @@ func (d *Driver) tryQuiesce() {
 		return
 	}
 	for _, peer := range rest.Peers {
-		d.loop.tellQuiesce(peer, d, rest.Term, rest.Index)
+		d.loop.queueQuiesce(peer, d, rest.Term, rest.Index)
 	}
 	d.quiesce()
 }
 
 func (d *Driver) quiesce() {
 	d.quiescedAt = d.Node.Peers.Ticks()
-	d.loop.dropAwake(d)
+	d.loop.removeAwake(d)
 	d.Quiesced.Store(true)
 }
 
-// notesFor returns the frames under construction for a peer.
-func (l *Loop) notesFor(peer uint64) *notes {
-	i := slices.IndexFunc(l.notes, func(n notes) bool { return n.peer == peer })
+// quiesceBatchFor returns the frames under construction for a peer.
+func (l *Loop) quiesceBatchFor(peer uint64) *quiesceBatch {
+	i := slices.IndexFunc(l.quiesceBatches, func(n quiesceBatch) bool { return n.peer == peer })
 	if i < 0 {
-		i, l.notes = len(l.notes), append(l.notes, notes{peer: peer})
+		i, l.quiesceBatches = len(l.quiesceBatches), append(l.quiesceBatches, quiesceBatch{peer: peer})
 	}
-	return &l.notes[i]
+	return &l.quiesceBatches[i]
 }
 
-func (l *Loop) tellQuiesce(peer uint64, d *Driver, term, index uint64) {
-	to := l.notesFor(peer)
+func (l *Loop) queueQuiesce(peer uint64, d *Driver, term, index uint64) {
+	to := l.quiesceBatchFor(peer)
 	to.quiesce = binary.AppendUvarint(to.quiesce, d.ID)
 	to.quiesce = binary.AppendUvarint(to.quiesce, term)
 	to.quiesce = binary.AppendUvarint(to.quiesce, index)
@@ -232,25 +232,25 @@ func (l *Loop) tellQuiesce(peer uint64, d *Driver, term, index uint64) {
 	}
 }
 
-func (l *Loop) tellWake(peer, group uint64) {
-	to := l.notesFor(peer)
+func (l *Loop) queueWake(peer, group uint64) {
+	to := l.quiesceBatchFor(peer)
 	to.wake = binary.AppendUvarint(to.wake, group)
 	if len(to.wake) >= groupsInFrame {
 		l.send(to)
 	}
 }
 
-// sendNotes runs at the end of a pass.
-func (l *Loop) sendNotes() {
-	for i := range l.notes {
-		l.send(&l.notes[i])
+// sendQuiesceBatches runs at the end of a pass.
+func (l *Loop) sendQuiesceBatches() {
+	for i := range l.quiesceBatches {
+		l.send(&l.quiesceBatches[i])
 	}
-	l.notes = l.notes[:0]
+	l.quiesceBatches = l.quiesceBatches[:0]
 }
 
 // send sends the frames for one peer. If the quiesce frame certainly was not sent, its groups wake again. A wake
 // frame is only lost with its connection, and losing the connection wakes the groups too.
-func (l *Loop) send(to *notes) {
+func (l *Loop) send(to *quiesceBatch) {
 	if len(to.quiesce) > 0 && l.node.Network.SendUrgent(to.peer, 0, KindQuiesce, to.quiesce) != nil {
 		for _, d := range to.groups {
 			d.Wake(to.peer)
@@ -259,7 +259,7 @@ func (l *Loop) send(to *notes) {
 	if len(to.wake) > 0 {
 		_ = l.node.Network.SendUrgent(to.peer, 0, KindWake, to.wake)
 	}
-	*to = notes{peer: to.peer}
+	*to = quiesceBatch{peer: to.peer}
 }
 
 // wakeFollowers sends a wake frame to every peer, for a group that this node led until it failed. It cannot ask the

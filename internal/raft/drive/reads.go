@@ -9,15 +9,15 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// parked holds the reads that wait in the apply stage until their index is applied, sorted by index.
-type parked struct {
+// pendingReads holds the reads that wait in the apply stage until their index is applied, sorted by index.
+type pendingReads struct {
 	rounds []replica.ReadRound
 	count  atomic.Int64 // of rounds, for other stages
 	due    atomic.Bool  // a task that asks for a sweep is queued
 }
 
 // add inserts rounds. They usually arrive in order.
-func (p *parked) add(rounds []replica.ReadRound) {
+func (p *pendingReads) add(rounds []replica.ReadRound) {
 	for _, round := range rounds {
 		at := len(p.rounds)
 		if at > 0 && p.rounds[at-1].Index > round.Index {
@@ -29,7 +29,7 @@ func (p *parked) add(rounds []replica.ReadRound) {
 }
 
 // next removes and returns one read whose index is applied, and that index.
-func (p *parked) next(applied uint64) (r replica.Read, index uint64, ok bool) {
+func (p *pendingReads) next(applied uint64) (r replica.Read, index uint64, ok bool) {
 	for len(p.rounds) > 0 && p.rounds[0].Index <= applied {
 		first := &p.rounds[0]
 		if len(first.Reads) > 0 {
@@ -45,7 +45,7 @@ func (p *parked) next(applied uint64) (r replica.Read, index uint64, ok bool) {
 }
 
 // take removes and returns all rounds.
-func (p *parked) take() []replica.ReadRound {
+func (p *pendingReads) take() []replica.ReadRound {
 	rounds := p.rounds
 	p.rounds = nil
 	p.count.Store(0)
@@ -53,7 +53,7 @@ func (p *parked) take() []replica.ReadRound {
 }
 
 // sweep removes and returns the reads whose callers have stopped waiting.
-func (p *parked) sweep() (left []replica.Read) {
+func (p *pendingReads) sweep() (left []replica.Read) {
 	p.due.Store(false)
 	kept := p.rounds[:0]
 	for _, round := range p.rounds {
@@ -75,31 +75,31 @@ func (p *parked) sweep() (left []replica.Read) {
 	return left
 }
 
-// hasLeft reports whether the caller of any of the reads has left.
-func hasLeft(round replica.ReadRound) bool {
+// hasWithdrawn reports whether the caller of any of the reads has left.
+func hasWithdrawn(round replica.ReadRound) bool {
 	return slices.ContainsFunc(round.Reads, replica.Read.Withdrawn)
 }
 
 // sweep fails the parked reads whose callers have stopped waiting. On a removed node it fails all parked reads, because
 // that node applies no more entries.
 func (a *Applier) sweep() {
-	for _, r := range a.parked.sweep() {
+	for _, r := range a.pendingReads.sweep() {
 		finishRead(r, ErrNoLeader)
 	}
 	if !a.group.NodeRemoved() {
 		return
 	}
-	for _, round := range a.parked.take() {
+	for _, round := range a.pendingReads.take() {
 		for _, r := range round.Reads {
 			finishRead(r, fmt.Errorf("%w: group %d", ErrRemoved, a.group.ID))
 		}
 	}
 }
 
-// sweepSoon schedules a sweep if any reads are parked. A read may wait for an index that is never reached, and would
+// scheduleSweep schedules a sweep if any reads are parked. A read may wait for an index that is never reached, and would
 // otherwise keep its room for ever.
-func (a *Applier) sweepSoon() {
-	if a.parked.count.Load() > 0 && a.parked.due.CompareAndSwap(false, true) {
-		a.group.Env.Apply(Task{sweep: true})
+func (a *Applier) scheduleSweep() {
+	if a.pendingReads.count.Load() > 0 && a.pendingReads.due.CompareAndSwap(false, true) {
+		a.group.Env.Enqueue(Task{sweep: true})
 	}
 }

@@ -92,7 +92,7 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 	}
 	in := f.inbox.Take()
 	d.Step(&in)
-	d.Step(&Input{messages: []received{{3, &pb.Message{Type: pb.MsgApp.Enum(), From: new(uint64(3)), To: new(uint64(1)),
+	d.Step(&Input{messages: []peerMessage{{3, &pb.Message{Type: pb.MsgApp.Enum(), From: new(uint64(3)), To: new(uint64(1)),
 		Term: new(uint64(6)), Index: new(uint64(9)), LogTerm: new(uint64(3)), Commit: new(uint64(9)),
 		Entries: []*pb.Entry{{Index: new(uint64(10)), Term: new(uint64(6))}}}}}})
 	if why := d.Failure(); why != nil {

@@ -132,7 +132,7 @@ func (r *Startup) StoredSnapshot(from uint64, m *pb.Message, err error) {
 		r.driver.Env.Emit(Notification{Kind: CorruptionRepaired, Peer: from, Index: m.GetSnapshot().GetMetadata().GetIndex()})
 		r.senderTerm.Store(m.GetLogTerm())
 		r.wantedIndex.Store(0)
-		r.driver.Env.Answered()
+		r.driver.Env.OnStartupResponse()
 	}
 }
 

@@ -32,15 +32,15 @@ func (d *Disk) Shortage() Shortage { return Shortage(d.shortage.Load()) }
 // SetShortage sets the level.
 func (d *Disk) SetShortage(s Shortage) { d.shortage.Store(int32(s)) }
 
-// refusesCommand reports whether a leader refuses c for lack of space. System commands pass a shortage: a client needs a
+// rejectsCommand reports whether a leader refuses c for lack of space. System commands pass a shortage: a client needs a
 // session to delete data, and the removal of a group frees space.
-func (d *Disk) refusesCommand(c *Call) bool {
+func (d *Disk) rejectsCommand(c *Call) bool {
 	s := d.Shortage()
 	return d.logIsFull() || !c.System && (s == NoCommands || s == OnlySmall && len(c.Payload) > SmallCommandBytes)
 }
 
-// refusal ranks how much this node refuses as a leader: 0 is nothing. Beats carry it, so the values must not change.
-func (d *Disk) refusal() uint8 {
+// rejectionLevel ranks how much this node refuses as a leader: 0 is nothing. Beats carry it, so the values must not change.
+func (d *Disk) rejectionLevel() uint8 {
 	switch s := d.Shortage(); {
 	case d.Stopped():
 		return 4
@@ -54,12 +54,12 @@ func (d *Disk) refusal() uint8 {
 	return 0
 }
 
-// handOverToMoreSpace hands over to the member that refuses least, and returns it; 0 if none refuses less than this node.
+// transferToMoreSpace hands over to the member that refuses least, and returns it; 0 if none refuses less than this node.
 // Among equals it prefers one that is not slow.
-func (d *Driver) handOverToMoreSpace() (to uint64) {
-	own, speed := d.Node.Disk.refusal(), d.core.RankAvoiding(d.Node.Peers.AvoidsLeading)
+func (d *Driver) transferToMoreSpace() (to uint64) {
+	own, speed := d.Node.Disk.rejectionLevel(), d.core.RankAvoiding(d.Node.Peers.AvoidsLeading)
 	return d.core.HandOverTo(func(id uint64) uint64 {
-		if its := d.Node.Peers.refusal(id); its < own {
+		if its := d.Node.Peers.rejectionLevel(id); its < own {
 			return 2*uint64(own-its) + speed(id)
 		}
 		return 0
@@ -67,24 +67,24 @@ func (d *Driver) handOverToMoreSpace() (to uint64) {
 }
 
 // ReclaimSpace removes what the group keeps only as a precaution: the snapshots before the one at index, and the log up to there. The
-// caller has verified that snapshot. A group with a state on disk truncates its log instead: see shedLog.
-func (g *Group) ReclaimSpace(index uint64) { g.Env.Apply(Task{shed: &index}) }
+// caller has verified that snapshot. A group with a state on disk truncates its log instead: see reclaimLog.
+func (g *Group) ReclaimSpace(index uint64) { g.Env.Enqueue(Task{reclaim: &index}) }
 
-func (a *Applier) shed(index uint64) {
+func (a *Applier) reclaimSpace(index uint64) {
 	g, s := a.group, &a.group.Snapshots
 	switch {
 	case g.State != nil:
-		a.shedLog()
+		a.reclaimLog()
 	case index == s.index() && !s.stale.Load():
 		s.oldest.Store(index)
-		g.removeUnneeded()
+		g.compact()
 	}
 }
 
-// shedLog truncates the log of a state on disk, at most up to its last commit. A follower that lags behind the log needs a copy
+// reclaimLog truncates the log of a state on disk, at most up to its last commit. A follower that lags behind the log needs a copy
 // of the state, for which this disk has no room. So a group with followers sheds its log only when commands are refused, and
 // the part that a follower lacks only when all are.
-func (a *Applier) shedLog() {
+func (a *Applier) reclaimLog() {
 	c := &a.commits
 	index := c.index.Load()
 	switch level := a.group.Node.Disk.Shortage(); {

@@ -32,7 +32,7 @@ func TestLeaderHandsOverToMoreSpaceOnly(t *testing.T) {
 				d.Node.Network = w
 				d.Node.Disk.SetShortage(test.levels[id-1])
 				d.Node.SendHeartbeat(1)
-				if err := c.Node.hearBeat(id, w.beat); err != nil {
+				if err := c.Node.handleHeartbeat(id, w.beat); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -62,7 +62,7 @@ func TestShortageKeepsTheLogForAPeerThatCatchesUp(t *testing.T) {
 		d.Node.Disk.SetShortage(test.level)
 		d.setPin(2, pin{state: test.state, index: 40})
 		d.Snapshots.oldest.Store(80)
-		if d.removeUnneeded(); d.Wal().FirstIndex() != test.first {
+		if d.compact(); d.Wal().FirstIndex() != test.first {
 			t.Errorf("%+v: the log begins at %d", test, d.Wal().FirstIndex())
 		}
 	}
@@ -86,7 +86,7 @@ func TestShortageKeepsTheLogOfAStateOnDiskForFollowers(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.Applier.commits.index.Store(100)
-		if d.Applier.shed(100); d.Wal().FirstIndex() != test.first {
+		if d.Applier.reclaimSpace(100); d.Wal().FirstIndex() != test.first {
 			t.Errorf("%+v: the log begins at %d", test, d.Wal().FirstIndex())
 		}
 	}

@@ -18,13 +18,13 @@ import (
 //  2. The state (apply/snapshot.go) is written into a new file of the SnapshotStore (node/snapshots.go, snap/writer.go). The file is
 //     made durable beside the apply stage.
 //  3. The result comes back to the apply stage as a task. finishSnapshot makes the file the newest snapshot.
-//  4. removeUnneeded (pins.go) removes older snapshots and truncates the log.
+//  4. compact (pins.go) removes older snapshots and truncates the log.
 //
 // snapshotsend.go describes how a snapshot reaches a follower.
 
-// snapshotsKept is how many snapshots of a group stay on disk. The log is truncated only up to the oldest of them, so a node
+// snapshotsRetained is how many snapshots of a group stay on disk. The log is truncated only up to the oldest of them, so a node
 // can recover from a damaged newest snapshot by applying more entries. A node that is short of space keeps one.
-const snapshotsKept = 2
+const snapshotsRetained = 2
 
 // SnapshotStore keeps the snapshots of a group.
 type SnapshotStore interface {
@@ -54,17 +54,17 @@ type Snapshots struct {
 	newest atomic.Pointer[snap.Manifest]
 	// stale says that peers cannot use newest, so another snapshot has to be taken for them.
 	stale atomic.Bool
-	// asked says that a request for a snapshot waits in the queue of the apply stage. It keeps that queue short: raft asks with
+	// requested says that a request for a snapshot waits in the queue of the apply stage. It keeps that queue short: raft asks with
 	// every heartbeat, and a state machine may spend hours on one task.
-	asked atomic.Bool
+	requested atomic.Bool
 	// pausedUntil is the tick before which raft's requests cause no new snapshot: see failSnapshot.
 	pausedUntil atomic.Int64
-	// unreadable says that an entry of the log cannot be read. The log is then truncated up to the next snapshot.
-	unreadable atomic.Bool
-	used       atomic.Int64  // the tick at which newest was taken, or last requested for a peer
-	restoring  atomic.Int64  // how many snapshots raft has accepted and the state machine has not restored yet
-	distrusted atomic.Uint64 // the index of the last snapshot that could not be read
-	oldest     atomic.Uint64 // the log may be truncated up to here, unless it is pinned; 0 = there are too few snapshots
+	// logUnreadable says that an entry of the log cannot be read. The log is then truncated up to the next snapshot.
+	logUnreadable atomic.Bool
+	lastUsed      atomic.Int64  // the tick at which newest was taken, or last requested for a peer
+	restoring     atomic.Int64  // how many snapshots raft has accepted and the state machine has not restored yet
+	corruptIndex  atomic.Uint64 // the index of the last snapshot that could not be read
+	oldest        atomic.Uint64 // the log may be truncated up to here, unless it is pinned; 0 = there are too few snapshots
 	// pinned is what the pins keep: see pins.go. The event loop writes it.
 	pinned  atomic.Pointer[[]retention]
 	readers logReaders
@@ -87,11 +87,11 @@ func (s *Snapshots) index() uint64 {
 // maybeSnapshot takes a snapshot when enough was applied since the last one, or when a peer or a caller needs one. A state
 // machine that can be frozen writes its state beside the apply stage. Any other state machine writes it in the apply stage,
 // because the state must not change meanwhile, and only the sync of the file runs beside it. The members of a group do that
-// one after the other: see standstill.go.
+// one after the other: see blockingsnapshot.go.
 func (a *Applier) maybeSnapshot(asked bool) {
 	g, o := a.group, &a.group.Node.Options
 	if asked {
-		g.Snapshots.asked.Store(false) // first: a later request may need a newer snapshot
+		g.Snapshots.requested.Store(false) // first: a later request may need a newer snapshot
 		a.neededForPeers = true
 	}
 	onDisk := g.State != nil
@@ -100,46 +100,46 @@ func (a *Applier) maybeSnapshot(asked bool) {
 	}
 	// The snapshot that raft waits for may have been taken meanwhile.
 	a.neededForPeers = a.neededForPeers && g.Snapshots.forPeers(a.Membership().State) == nil
-	due := !onDisk && (a.retake || a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes)
+	due := !onDisk && (a.dryRunPassed || a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes)
 	called := a.neededForPeers || len(a.snapshotWaiters) > 0
 	if !due && !called {
-		g.standstill.cancel()
+		g.blocking.cancel()
 		return
 	}
 	begun := g.Node.Clock.Now().Mono
 	write := a.stage.Freeze()
 	if write != nil {
-		g.standstill.cancel() // a machine that could not be frozen before may have a permit
-	} else if !a.mayStandStill(called) {
+		g.blocking.cancel() // a machine that could not be frozen before may have a permit
+	} else if !a.tryStartBlocking(called) {
 		return
 	}
-	a.neededForPeers, a.retake = false, false // if this snapshot fails, raft asks again
+	a.neededForPeers, a.dryRunPassed = false, false // if this snapshot fails, raft asks again
 	if !onDisk {
 		a.entriesSince, a.bytesSince = 0, 0 // also after an error: the next attempt waits for as much again
 	}
 	w, err := a.writeSnapshot(write == nil)
 	stood := time.Duration(g.Node.Clock.Now().Mono - begun)
-	g.standstill.total.Add(int64(stood))
+	g.blocking.total.Add(int64(stood))
 	if write == nil {
-		a.endStandstill(stood)
+		a.finishBlocking(stood)
 	}
 	if err != nil {
 		if g.State != nil && write != nil {
-			err = errors.Join(err, write(noWriter{})) // the frozen state holds a transaction open until write is called
+			err = errors.Join(err, write(abortedWriter{})) // the frozen state holds a transaction open until write is called
 		}
 		a.failSnapshot(err)
 		return
 	}
 	a.snapshotting, a.commits.snapshot = true, a.Applied()
-	g.Env.InBackground(func() {
+	g.Env.RunInBackground(func() {
 		if write != nil {
 			if err := g.writeFrozen(write, w); err != nil {
-				g.Env.Apply(Task{taken: &takenSnapshot{err: errors.Join(err, w.Abort())}})
+				g.Env.Enqueue(Task{snapshotDone: &snapshotResult{err: errors.Join(err, w.Abort())}})
 				return
 			}
 		}
 		m, err := w.Commit()
-		g.Env.Apply(Task{taken: &takenSnapshot{m, time.Duration(g.Node.Clock.Now().Mono - begun), stood, err}})
+		g.Env.Enqueue(Task{snapshotDone: &snapshotResult{m, time.Duration(g.Node.Clock.Now().Mono - begun), stood, err}})
 	})
 }
 
@@ -163,23 +163,23 @@ func (a *Applier) writeSnapshot(stands bool) (SnapshotWriter, error) {
 	return w, nil
 }
 
-// takenSnapshot is the result of taking a snapshot: a durable file, or an error.
-type takenSnapshot struct {
+// snapshotResult is the result of taking a snapshot: a durable file, or an error.
+type snapshotResult struct {
 	manifest snap.Manifest
 	took     time.Duration // in all
-	stood    time.Duration // the part of took during which nothing was applied
+	paused   time.Duration // the part of took during which nothing was applied
 	err      error
 }
 
 // finishSnapshot handles the result of taking a snapshot, in the apply stage.
-func (a *Applier) finishSnapshot(c *takenSnapshot) {
+func (a *Applier) finishSnapshot(c *snapshotResult) {
 	a.snapshotting = false
 	err := c.err
-	if a.retake = errors.Is(err, ErrSnapshotFits); a.retake {
+	if a.dryRunPassed = errors.Is(err, ErrSnapshotFits); a.dryRunPassed {
 		return // a peer that waits for the snapshot asks again
 	}
 	if err == nil {
-		err = a.adoptSnapshot(c.manifest.Index)
+		err = a.publishSnapshot(c.manifest.Index)
 	}
 	if err != nil {
 		a.failSnapshot(err)
@@ -188,20 +188,20 @@ func (a *Applier) finishSnapshot(c *takenSnapshot) {
 	a.snapshotFailures = 0
 	m := &c.manifest
 	a.group.Log.Info("snapshot taken", "index", m.Index, "bytes", m.Size, "took", c.took,
-		"stood_still", c.stood)
-	a.group.standstill.took.Store(int64(c.took))
+		"stood_still", c.paused)
+	a.group.blocking.took.Store(int64(c.took))
 	a.group.Env.Emit(Notification{Kind: SnapshotTaken, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: c.took,
-		Paused: c.stood})
+		Paused: c.paused})
 }
 
-// adoptSnapshot makes the snapshot at index the newest one, removes older ones, and has the log truncated up to the oldest
+// publishSnapshot makes the snapshot at index the newest one, removes older ones, and has the log truncated up to the oldest
 // that is kept. Snapshots beyond index are left alone: they came from a leader, and raft has not accepted them yet.
-func (a *Applier) adoptSnapshot(index uint64) error {
+func (a *Applier) publishSnapshot(index uint64) error {
 	g, s := a.group, &a.group.Snapshots
 	if index < s.index() {
 		return nil // a newer snapshot was adopted meanwhile
 	}
-	keep := snapshotsKept
+	keep := snapshotsRetained
 	if g.Node.Disk.Shortage() >= Tight {
 		keep = 1
 	}
@@ -214,25 +214,25 @@ func (a *Applier) adoptSnapshot(index uint64) error {
 	if len(kept) == 0 || kept[0].Index != index {
 		return fmt.Errorf("node: snapshot %d of group %d is gone", index, g.ID)
 	}
-	s.used.Store(g.Node.Peers.Ticks())
+	s.lastUsed.Store(g.Node.Peers.Ticks())
 	s.newest.Store(&kept[0])
 	s.stale.Store(false)
-	if s.unreadable.Swap(false) {
-		g.truncate(index)
+	if s.logUnreadable.Swap(false) {
+		g.compactLog(index)
 		return nil
 	}
 	if len(kept) < keep || g.State != nil { // with a state on disk, its commits truncate the log
 		return nil
 	}
 	s.oldest.Store(kept[len(kept)-1].Index)
-	g.removeUnneeded()
+	g.compact()
 	return nil
 }
 
-// noWriter fails every write.
-type noWriter struct{}
+// abortedWriter fails every write.
+type abortedWriter struct{}
 
-func (noWriter) Write([]byte) (int, error) { return 0, errors.New("the snapshot was given up") }
+func (abortedWriter) Write([]byte) (int, error) { return 0, errors.New("the snapshot was given up") }
 
 // writeState has a state machine write its state. A panic there fails only this snapshot.
 func (g *Group) writeState(write func(io.Writer) error, w io.Writer) (err error) {
@@ -250,16 +250,16 @@ func (g *Group) writeFrozen(write func(io.Writer) error, w io.Writer) error {
 	if s, ok := w.(interface{ SyncIncrementally() }); ok {
 		s.SyncIncrementally()
 	}
-	return g.writeState(write, untilClosed{g, w})
+	return g.writeState(write, cancelableWriter{g, w})
 }
 
-// untilClosed is a writer that fails once the node closes or the group is removed, so that neither waits for a large state.
-type untilClosed struct {
+// cancelableWriter is a writer that fails once the node closes or the group is removed, so that neither waits for a large state.
+type cancelableWriter struct {
 	group *Group
 	io.Writer
 }
 
-func (u untilClosed) Write(b []byte) (int, error) {
+func (u cancelableWriter) Write(b []byte) (int, error) {
 	if u.group.Node.Closing.Load() || u.group.GroupRemoved.Load() {
 		return 0, ErrClosed
 	}
@@ -269,26 +269,26 @@ func (u untilClosed) Write(b []byte) (int, error) {
 // snapshotWaiter is a pending call of RequestSnapshot.
 type snapshotWaiter struct {
 	index uint64 // that the snapshot must reach
-	end   func(index uint64, err error)
+	done  func(index uint64, err error)
 }
 
 // RequestSnapshot has the group take a snapshot now, unless the newest one is usable and contains all applied entries. end is
 // called once, with the index of the snapshot when that is on disk. A snapshot that a leader sends meanwhile also counts.
 func (g *Group) RequestSnapshot(end func(index uint64, err error)) {
-	if !g.Env.Apply(Task{waiter: end}) {
+	if !g.Env.Enqueue(Task{waiter: end}) {
 		end(0, g.StopError())
 	}
 }
 
-// answerWaiters answers the waiters that the newest snapshot satisfies. If err is not nil, the other waiters fail with it.
-func (a *Applier) answerWaiters(err error) {
+// notifyWaiters answers the waiters that the newest snapshot satisfies. If err is not nil, the other waiters fail with it.
+func (a *Applier) notifyWaiters(err error) {
 	newest, stale := a.group.Snapshots.index(), a.group.Snapshots.stale.Load()
 	a.snapshotWaiters = slices.DeleteFunc(a.snapshotWaiters, func(w snapshotWaiter) bool {
 		switch {
 		case w.index <= newest && !stale: // a stale snapshot may be damaged
-			w.end(newest, nil)
+			w.done(newest, nil)
 		case err != nil:
-			w.end(0, err)
+			w.done(0, err)
 		default:
 			return false
 		}
@@ -308,16 +308,16 @@ func (a *Applier) failSnapshot(err error) {
 		a.group.Log.Error("snapshot not taken", "error", err)
 		a.group.Env.Emit(Notification{Kind: SnapshotFailed, Detail: "not taken: " + err.Error()})
 	}
-	a.answerWaiters(fmt.Errorf("node: group %d: snapshot not taken: %w", a.group.ID, err))
+	a.notifyWaiters(fmt.Errorf("node: group %d: snapshot not taken: %w", a.group.ID, err))
 }
 
 // CompactUnreadableLog replaces the log by a snapshot, because the log has an entry that cannot be read, and that entry keeps the shared
 // log of all groups from shrinking. Peers that still need the truncated entries are sent the snapshot.
 func (g *Group) CompactUnreadableLog() {
 	if g.Started.Load() {
-		g.Snapshots.unreadable.Store(true)
+		g.Snapshots.logUnreadable.Store(true)
 		if g.State != nil {
-			g.Env.Apply(Task{commit: true}) // a commit serves in place of a snapshot
+			g.Env.Enqueue(Task{commit: true}) // a commit serves in place of a snapshot
 			return
 		}
 		g.Snapshots.stale.Store(true)

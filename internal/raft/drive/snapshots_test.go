@@ -222,7 +222,7 @@ func TestLogReachesTheOlderSnapshot(t *testing.T) {
 	d.compactable.Store(40)
 	for _, test := range []struct{ snapshot, begins uint64 }{{10, 1}, {20, 10}, {30, 20}} {
 		store.list = slices.Insert(store.list, 0, snap.Manifest{Meta: snap.Meta{Group: 1, Index: test.snapshot, Term: 1}})
-		if err := d.Applier.adoptSnapshot(test.snapshot); err != nil {
+		if err := d.Applier.publishSnapshot(test.snapshot); err != nil {
 			t.Fatal(err)
 		}
 		if got := d.Wal().Mark().Index; got != test.begins {

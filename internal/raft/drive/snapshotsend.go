@@ -46,7 +46,7 @@ func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 		}
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	g.Snapshots.used.Store(g.Node.Peers.Ticks())
+	g.Snapshots.lastUsed.Store(g.Node.Peers.Ticks())
 	data, err := m.AppendBinary(nil)
 	if err != nil {
 		return nil, fmt.Errorf("node: manifest of snapshot %d: %w", m.Index, err)
@@ -58,23 +58,23 @@ func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 // forPeers returns the newest snapshot if it can be sent to every member of now, else nil.
 func (s *Snapshots) forPeers(now *pb.ConfState) *snap.Manifest {
 	m := s.newest.Load()
-	if m == nil || s.stale.Load() || !covers(m.ConfState, now) {
+	if m == nil || s.stale.Load() || !includesMembers(m.ConfState, now) {
 		return nil
 	}
 	return m
 }
 
-// covers reports whether a snapshot with the members of state can be sent to every member of now. A node ignores a snapshot
+// includesMembers reports whether a snapshot with the members of state can be sent to every member of now. A node ignores a snapshot
 // that does not list it as a member, and its leader would send that snapshot again for ever. So a new member cannot use a
 // snapshot from before it was added.
-func covers(state, now *pb.ConfState) bool {
+func includesMembers(state, now *pb.ConfState) bool {
 	return !slices.ContainsFunc(AllIDs(now), func(id uint64) bool { return !IsMember(state, id) })
 }
 
 // requestSnapshot has the apply stage take a snapshot for peers, unless such a request is pending.
 func (g *Group) requestSnapshot() {
-	if g.Snapshots.asked.CompareAndSwap(false, true) {
-		g.Env.Apply(Task{snapshot: true})
+	if g.Snapshots.requested.CompareAndSwap(false, true) {
+		g.Env.Enqueue(Task{snapshot: true})
 	}
 }
 
@@ -116,7 +116,7 @@ func (d *Driver) reportSend(r *replica.Replica, to uint64, p pin, err error) {
 // get it hundreds of times a second. From the second failure in a row on, raft is therefore told after a growing delay, an
 // election timeout at most.
 func (d *Driver) failSend(r *replica.Replica, to uint64, p pin, err error) {
-	p.damaged = p.end() == d.Snapshots.distrusted.Load() // distrusted remembers only one snapshot
+	p.corrupt = p.snapshotIndex() == d.Snapshots.corruptIndex.Load() // distrusted remembers only one snapshot
 	delay := min(1<<min(p.failures, 10)-1, d.Node.ElectionTicks)
 	p.failures++
 	if delay == 0 {
@@ -135,9 +135,9 @@ func (d *Driver) resumableSnapshot() *pb.Snapshot {
 	s, now := &d.Snapshots, d.conf.Load()
 	for _, p := range d.pins {
 		meta := p.snapshot.GetMetadata()
-		if p.state == pinSendFailed && !p.damaged && !s.stale.Load() && p.end() != s.distrusted.Load() &&
-			p.end()+1 >= d.Wal().FirstIndex() && covers(meta.GetConfState(), now) &&
-			(found == nil || p.end() < found.GetMetadata().GetIndex()) {
+		if p.state == pinSendFailed && !p.corrupt && !s.stale.Load() && p.snapshotIndex() != s.corruptIndex.Load() &&
+			p.snapshotIndex()+1 >= d.Wal().FirstIndex() && includesMembers(meta.GetConfState(), now) &&
+			(found == nil || p.snapshotIndex() < found.GetMetadata().GetIndex()) {
 			found = p.snapshot
 		}
 	}
@@ -147,7 +147,7 @@ func (d *Driver) resumableSnapshot() *pb.Snapshot {
 // MarkSnapshotCorrupt stops the use of a snapshot that cannot be read. If that is the newest one, raft gets no snapshot until another is
 // taken.
 func (g *Group) MarkSnapshotCorrupt(index uint64) {
-	g.Snapshots.distrusted.Store(index)
+	g.Snapshots.corruptIndex.Store(index)
 	if index == g.Snapshots.index() {
 		g.Snapshots.stale.Store(true)
 	}

@@ -31,10 +31,10 @@ func (d *Driver) Start() (needsPeers bool, err error) {
 		d.Env.Emit(Notification{Kind: CorruptionFound, Index: damage.FirstIndex, Detail: damage.Error()})
 	}
 	// If the state does not reach beyond the floor of the damage, the log has only a hole, which peers can fill.
-	if lostEnd && (damage == nil || d.committed.Load().Index > damage.Floor) {
+	if lostEnd && (damage == nil || d.openedState.Load().Index > damage.Floor) {
 		err := fmt.Errorf("the log ends at index %d and lacks index %d, which the state on disk has: the log has lost its end",
-			d.Wal().LastIndex(), d.committed.Load().Index)
-		d.Env.Emit(Notification{Kind: CorruptionFound, Index: d.committed.Load().Index, Detail: err.Error()})
+			d.Wal().LastIndex(), d.openedState.Load().Index)
+		d.Env.Emit(Notification{Kind: CorruptionFound, Index: d.openedState.Load().Index, Detail: err.Error()})
 		if !alone || n.HasConfiguredPeers { // the other groups may lack something too
 			err = n.Retire(d.ID, err)
 		}
@@ -151,7 +151,7 @@ func (d *Driver) startCore() error {
 		"last", d.Wal().LastIndex())
 	d.Env.Emit(Notification{Kind: GroupStarted, Term: state.Term, Index: applied})
 	d.publishMembers(core)
-	d.Env.Started()
+	d.Env.OnStart()
 	d.Env.Post(Event{Kind: EventStart, Core: core})
 	d.markBegun()
 	return nil
@@ -161,7 +161,7 @@ func (d *Driver) startCore() error {
 // because either may be first. So the group counts as begun when Start returns, and before its core does anything.
 func (g *Group) markBegun() {
 	g.New.Store(false)
-	g.begunAt.Store(g.Node.Peers.Ticks())
+	g.startedAt.Store(g.Node.Peers.Ticks())
 	g.Started.Store(true)
 }
 
@@ -231,7 +231,7 @@ func (g *Group) IsNew() bool {
 // as after a rejoin. It must not bootstrap, because it does not know the initial voters for sure. Changes applied to a wrong initial
 // membership would give wrong members.
 func (g *Group) beginsEmpty() bool {
-	isFirst := slices.Contains(g.firstVoters().GetVoters(), g.Node.ID()) && !g.latecomer.Load() && g.Wal().State() == (wal.State{})
+	isFirst := slices.Contains(g.firstVoters().GetVoters(), g.Node.ID()) && !g.missedBootstrap.Load() && g.Wal().State() == (wal.State{})
 	return g.Wal().LastIndex() == 0 && !isFirst
 }
 
@@ -246,13 +246,13 @@ func (g *Group) inherits(m *snap.Manifest) bool {
 // it may vote by now. Without a snapshot only the first members are known, so the options decide.
 func (g *Group) alone() bool {
 	known := slices.Equal(AllIDs(g.knownMembers()), []uint64{g.Node.ID()})
-	return known && (len(g.Snapshots.Store.List()) > 0 || g.committed.Load() != nil || !g.Node.HasConfiguredPeers)
+	return known && (len(g.Snapshots.Store.List()) > 0 || g.openedState.Load() != nil || !g.Node.HasConfiguredPeers)
 }
 
 // knownMembers returns the newest membership on disk, for a group that has not started.
 func (g *Group) knownMembers() *pb.ConfState {
 	snapshots, mark := g.Snapshots.Store.List(), g.Wal().Mark()
-	if m := g.committed.Load(); m != nil && m.Index >= mark.Index && (len(snapshots) == 0 || m.Index >= snapshots[0].Index) {
+	if m := g.openedState.Load(); m != nil && m.Index >= mark.Index && (len(snapshots) == 0 || m.Index >= snapshots[0].Index) {
 		return m.ConfState
 	}
 	switch {
@@ -283,10 +283,10 @@ func (g *Group) recoverState() error {
 		failures = append(failures, a.commits.failure)
 	}
 	for _, m := range g.usableSnapshots(mark) {
-		err := a.load(m.Index)
+		err := a.loadSnapshot(m.Index)
 		if err == nil {
 			g.Snapshots.newest.Store(&m)
-			g.committed.Store(nil)
+			g.openedState.Store(nil)
 			if err := g.resetLogAfter(&m); err != nil {
 				return err
 			}

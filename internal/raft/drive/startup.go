@@ -21,19 +21,19 @@ import (
 type Startup struct {
 	driver *Driver
 
-	tick        int                   // how many ticks the current question has taken
-	now         int64                 // the tick of the last Step
-	woken       bool                  // an answer caused that Step, not a tick
-	damage      *wal.CorruptionError  // the hole that is being filled; nil = none is
-	lacking     map[uint64]bool       // peers that cannot fill it
-	missing     []uint64              // the silent members that were logged last
-	pauseTicks  int                   // for how many more Steps it waits for room on the disk
-	wantedIndex atomic.Uint64         // the lowest index of a snapshot that the group needs to begin; 0 = it needs none
-	receiving   atomic.Bool           // a snapshot is being received
-	senderTerm  atomic.Uint64         // the term of the peer that sent the snapshot
-	positions   answers[PeerPosition] // how far peers are
-	wasNew      answers[bool]         // peers that have answered that nothing has happened
-	entries     answers[fetched]      // what peers have sent for the present hole
+	tick        int                         // how many ticks the current question has taken
+	now         int64                       // the tick of the last Step
+	woken       bool                        // an answer caused that Step, not a tick
+	damage      *wal.CorruptionError        // the hole that is being filled; nil = none is
+	lacking     map[uint64]bool             // peers that cannot fill it
+	missing     []uint64                    // the silent members that were logged last
+	pauseTicks  int                         // for how many more Steps it waits for room on the disk
+	wantedIndex atomic.Uint64               // the lowest index of a snapshot that the group needs to begin; 0 = it needs none
+	receiving   atomic.Bool                 // a snapshot is being received
+	senderTerm  atomic.Uint64               // the term of the peer that sent the snapshot
+	positions   peerResponses[PeerPosition] // how far peers are
+	wasNew      peerResponses[bool]         // peers that have answered that nothing has happened
+	entries     peerResponses[fetched]      // what peers have sent for the present hole
 }
 
 // NewStartup returns the Startup of a group for which Start has reported that it has to ask.

@@ -50,7 +50,7 @@ func (r *Startup) hearEntries(from uint64, payload []byte) error {
 	if err == nil && r != nil {
 		r.entries.add(from, fetched{first, entries}, func(fetched) bool { return true })
 		r.forgetEntries()
-		r.driver.Env.Answered()
+		r.driver.Env.OnStartupResponse()
 	}
 	return err
 }
@@ -76,7 +76,7 @@ func (r *Startup) hearTerm(from uint64, payload []byte) error {
 		r.wasNew.add(from, true, func(bool) bool { return false })
 	}
 	r.positions.add(from, p, func(before PeerPosition) bool { return p.Term >= before.Term })
-	r.driver.Env.Answered()
+	r.driver.Env.OnStartupResponse()
 	return nil
 }
 

@@ -38,7 +38,7 @@ func (g *Group) openState() (lostEnd bool, err error) {
 	if g.State == nil {
 		return false, nil
 	}
-	g.committed.Store(nil)
+	g.openedState.Store(nil)
 	found, err := g.openGuarded()
 	if errors.Is(err, statemachine.ErrCorrupt) {
 		g.Log.Error("the state on disk is damaged, another one takes its place", "error", err)
@@ -52,13 +52,13 @@ func (g *Group) openState() (lostEnd bool, err error) {
 		return false, nil
 	}
 	at := g.Applier.stage.Position()
-	g.committed.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
-	return g.replacesLog(g.committed.Load()) && !g.inherits(g.committed.Load()), nil
+	g.openedState.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
+	return g.replacesLog(g.openedState.Load()) && !g.inherits(g.openedState.Load()), nil
 }
 
 // HasState reports whether a group that has not begun has found a state on disk with something in it.
 func (g *Group) HasState() bool {
-	m := g.committed.Load()
+	m := g.openedState.Load()
 	return m != nil && m.Index > 0
 }
 
@@ -76,7 +76,7 @@ func (g *Group) openGuarded() (found bool, err error) {
 // startFromState starts from the state on disk if the log allows that. The state holds only committed entries. So a log that ends
 // before it, or has another entry there, is reset to begin after it.
 func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
-	m, a := g.committed.Load(), g.Applier
+	m, a := g.openedState.Load(), g.Applier
 	if m == nil || m.Index < mark.Index || !g.continuesFrom(m, mark) && !g.replacesLog(m) {
 		return false, nil
 	}
@@ -86,8 +86,8 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	g.time.Observe(m.Time, g.Node.Clock.Now())
 	a.publish()
 	a.observeCatalog()
-	a.beginCommits(m.Index)
-	g.Env.InBackground(func() { // what it was restored from
+	a.resetCommits(m.Index)
+	g.Env.RunInBackground(func() { // what it was restored from
 		if err := g.Snapshots.Store.RemoveBefore(m.Index + 1); err != nil {
 			g.Log.Warn("old snapshots not removed", "before", m.Index+1, "error", err)
 		}
@@ -98,14 +98,14 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 // discardState replaces the state on disk with an empty one, if it does not fit the log or a snapshot was only partly restored into
 // it.
 func (g *Group) discardState() error {
-	if g.State == nil || g.committed.Load() == nil && !g.Applier.partlyRestored {
+	if g.State == nil || g.openedState.Load() == nil && !g.Applier.partlyRestored {
 		return nil
 	}
-	if m := g.committed.Load(); m != nil {
+	if m := g.openedState.Load(); m != nil {
 		g.Applier.commits.failure = fmt.Errorf("the state on disk ends at index %d, term %d, which does not fit", m.Index, m.Term)
 		g.Log.Error("state on disk of no use", "index", m.Index, "term", m.Term, "log_begins", g.Wal().Mark().Index+1)
 	}
-	g.committed.Store(nil)
+	g.openedState.Store(nil)
 	g.Applier.partlyRestored = false
 	return g.State.Replace()
 }

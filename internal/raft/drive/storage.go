@@ -48,7 +48,7 @@ func (s *storage) LastIndex() (uint64, error) { return s.Group.LastIndex(), nil 
 // finds the damage and fetches the entry from the other members.
 func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 	if core := s.driver.core; core != nil && core.LooksForChanges() {
-		return s.kinds(lo, hi), nil
+		return s.placeholders(lo, hi), nil
 	}
 	entries, err := s.Group.Entries(lo, hi, maxBytes)
 	if !unreadable(err) {
@@ -80,22 +80,22 @@ func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 	return entries, nil
 }
 
-// ordinary has placeholders for entries that do not change the membership.
-var ordinary = slices.Repeat([]*pb.Entry{{}}, 1024)
+// normalPlaceholders has placeholders for entries that do not change the membership.
+var normalPlaceholders = slices.Repeat([]*pb.Entry{{}}, 1024)
 
-// kinds returns placeholders for the entries from lo on, which have the right type and no content. After a start there may
+// placeholders returns placeholders for the entries from lo on, which have the right type and no content. After a start there may
 // be many entries to apply, and reading them from the disk before each election would be slow.
 //
 // A compacted entry is already applied here, but raft does not know that yet. It counts as a membership change, so raft
 // postpones the election.
-func (s *storage) kinds(lo, hi uint64) []*pb.Entry {
-	hi = min(hi, lo+uint64(len(ordinary)))
+func (s *storage) placeholders(lo, hi uint64) []*pb.Entry {
+	hi = min(hi, lo+uint64(len(normalPlaceholders)))
 	change := s.NextConfChange(lo, hi)
 	if change == lo {
 		return []*pb.Entry{{Index: &lo, Type: pb.EntryConfChangeV2.Enum()}}
 	}
 	n := change - lo
-	return ordinary[:n:n] // raft may append to it
+	return normalPlaceholders[:n:n] // raft may append to it
 }
 
 // unreadable reports whether an error of the log comes from the disk.

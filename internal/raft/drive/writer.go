@@ -19,8 +19,8 @@ type Ready struct {
 // A batch is closed when it reaches one of these limits. It has to fit the cache of the log, from which raft reads the
 // entries once they are durable.
 const (
-	readysAtOnce = 512
-	bytesAtOnce  = 16 << 20
+	batchReadysMax = 512
+	batchBytesMax  = 16 << 20
 )
 
 // bytes estimates how much the log writes for r.
@@ -51,14 +51,14 @@ func NewWriter(n *Node) *Writer { return &Writer{node: n} }
 // Collect starts a batch with first, and adds Readys from next until there are no more or the batch is full.
 func (w *Writer) Collect(first Ready, next func() (Ready, bool)) {
 	w.batch = append(w.batch[:0], first)
-	first.Driver.loop.taken()
+	first.Driver.loop.readyDequeued()
 	size := first.bytes()
-	for len(w.batch) < readysAtOnce && size < bytesAtOnce {
+	for len(w.batch) < batchReadysMax && size < batchBytesMax {
 		r, ok := next()
 		if !ok {
 			return
 		}
-		r.Driver.loop.taken()
+		r.Driver.loop.readyDequeued()
 		w.batch = append(w.batch, r)
 		size += r.bytes()
 	}
@@ -125,7 +125,7 @@ func (g *Group) deliver(done *replica.Append) {
 	}
 	// Peers were answered above. The response for this node's own core tells raft that the state machine has restored the snapshot. So
 	// that response, and all later ones, go through the apply stage and reach the core after the restore.
-	g.Env.Apply(Task{restore: done.Snapshot, acks: own, appends: appends})
+	g.Env.Enqueue(Task{restore: done.Snapshot, acks: own, appends: appends})
 }
 
 // sendResponses sends the responses for peers and returns those for the core. Raft puts the latter next to each other,
@@ -154,7 +154,7 @@ func (g *Group) sendResponses(responses []*pb.Message) (own []*pb.Message) {
 // anything that is not on the disk. It still calls Last, so that groups can finish leaving.
 func (w *Writer) Drop(more ...Ready) {
 	for _, r := range more {
-		r.Driver.loop.taken()
+		r.Driver.loop.readyDequeued()
 	}
 	for _, r := range append(w.batch, more...) {
 		if r.OnFinal != nil {

@@ -125,5 +125,5 @@ func (s *stateStore) Commit() error {
 	return s.g.stage.Commit()
 }
 
-// Query runs a read concurrently, so perhaps after later commits.
-func (g *group) Query(read func()) { g.p.after(g.w.between(0, g.w.plan.config.applyMax), read) }
+// RunQuery runs a read concurrently, so perhaps after later commits.
+func (g *group) RunQuery(read func()) { g.p.after(g.w.between(0, g.w.plan.config.applyMax), read) }

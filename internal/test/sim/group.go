@@ -97,15 +97,15 @@ func (g *group) stepStartupAfter(d time.Duration) {
 	})
 }
 
-// Answered runs the next step of the startup at once.
-func (g *group) Answered() {
+// OnStartupResponse runs the next step of the startup at once.
+func (g *group) OnStartupResponse() {
 	if !g.drive.Started.Load() {
 		g.stepStartupAfter(0)
 	}
 }
 
-// Started notes that the group begins.
-func (g *group) Started() {
+// OnStart notes that the group begins.
+func (g *group) OnStart() {
 	h := g.p.h
 	h.weak[g.id], h.bare[g.id] = h.lacks(g.id), false
 	g.handed = viewOf(g.p.h, g.drive.Wal())
@@ -126,15 +126,15 @@ func (g *group) Post(m drive.Event) bool {
 	return taken
 }
 
-// Expect tells the inbox which messages need not wake the group.
-func (g *group) Expect(w replica.Waits) {
-	if g.inbox.Expect(w) {
+// SetWaits tells the inbox which messages need not wake the group.
+func (g *group) SetWaits(w replica.Waits) {
+	if g.inbox.SetWaits(w) {
 		g.p.schedule(g)
 	}
 }
 
-// Turn makes a turn.
-func (g *group) Turn() {
+// Drain makes a turn.
+func (g *group) Drain() {
 	g.scheduled, g.coming = false, 0
 	in := g.inbox.Take()
 	g.drive.Step(&in)
@@ -145,8 +145,8 @@ func (g *group) Turn() {
 // Close is for groups that are removed, and for a node that closes, which is beyond the simulation.
 func (g *group) Close() drive.Input { return g.inbox.Close() }
 
-// Apply gives a task to the apply stage.
-func (g *group) Apply(t drive.Task) bool {
+// Enqueue gives a task to the apply stage.
+func (g *group) Enqueue(t drive.Task) bool {
 	if g.p.dead {
 		return false
 	}
@@ -191,8 +191,8 @@ func (g *group) drain() {
 	g.check()
 }
 
-// InBackground runs work, which writes a snapshot, after a delay.
-func (g *group) InBackground(work func()) {
+// RunInBackground runs work, which writes a snapshot, after a delay.
+func (g *group) RunInBackground(work func()) {
 	g.p.after(g.w.between(time.Millisecond, 50*time.Millisecond), work)
 }
 
@@ -208,11 +208,11 @@ func (g *group) Reserve(*drive.Call) error {
 // Release gives it back.
 func (g *group) Release(*drive.Call) { g.inflight-- }
 
-// CaughtUp is of no interest here.
-func (g *group) CaughtUp() {}
+// OnCaughtUp is of no interest here.
+func (g *group) OnCaughtUp() {}
 
-// Stopped is of no interest here: calls that find no room do not wait.
-func (g *group) Stopped() {}
+// OnStop is of no interest here: calls that find no room do not wait.
+func (g *group) OnStop() {}
 
 // Emit notes what has happened.
 func (g *group) Emit(e drive.Notification) {

@@ -51,8 +51,8 @@ func (h *host) hasPeers() bool {
 // namesOthers reports whether the host's options name other nodes. Each host's options name all hosts.
 func (h *host) namesOthers() bool { return len(h.w.hosts) > 1 }
 
-// FollowMembers has the transport follow the members, and tells those that have left.
-func (g *group) FollowMembers(d *apply.Membership, _ bool) {
+// OnMembershipChange has the transport follow the members, and tells those that have left.
+func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
 	p := g.p
 	for _, id := range p.admission.Update(g.id, d) {
 		if !replicaid.Same(id, p.id) {

@@ -233,7 +233,7 @@ func (p *process) passOnce() {
 	runnable := p.runnable
 	p.runnable = p.ran
 	for _, g := range runnable {
-		g.Turn()
+		g.Drain()
 	}
 	p.ran = runnable[:0]
 	p.loop.Finish()

@@ -69,7 +69,7 @@ func (p *process) writeDisk(write func() error, respond func(error)) {
 		p.h.checkOpenError(err)
 	}
 	for _, g := range p.groups {
-		g.Answered()
+		g.OnStartupResponse()
 	}
 	respond(err)
 }

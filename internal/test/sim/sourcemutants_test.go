@@ -167,7 +167,7 @@ var sourceMutants = []sourceMutant{
 		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
 		{"internal/raft/drive/snapshots.go", "	a.snapshotting, a.commits.snapshot = true, a.Applied()\n",
-			"	a.snapshotting, a.commits.snapshot = true, a.Applied()\n	g.truncate(a.Applied())\n"}}, shape{}},
+			"	a.snapshotting, a.commits.snapshot = true, a.Applied()\n	g.compactLog(a.Applied())\n"}}, shape{}},
 	{"answer to a poll told to raft", []mutanttest.Edit{
 		{"internal/raft/replica/poll.go", "	m.Context = nil\n", ""}},
 		under(faultChange).with(shortElections, load(4, 50, 20), pace(300, 300))},

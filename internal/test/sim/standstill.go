@@ -68,8 +68,8 @@ func (s *watchedStage) Snapshot(w io.Writer) error {
 	return s.Stage.Snapshot(w)
 }
 
-// SendPermitNote sends a notice about a snapshot during which a member applies nothing.
-func (g *group) SendPermitNote(to uint64, note drive.PermitMessage) {
+// SendPermitMessage sends a notice about a snapshot during which a member applies nothing.
+func (g *group) SendPermitMessage(to uint64, note drive.PermitMessage) {
 	id, from := g.id, g.p.id
 	g.w.net.carry(g.p, to, laneUrgent, func(q *process) {
 		other := q.group(id)

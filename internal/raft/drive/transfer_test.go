@@ -17,14 +17,14 @@ func TestTimeBetweenHandOvers(t *testing.T) {
 	var s transferBackoff
 	now := int64(1000)
 	for i, want := range []int64{50, 100, 200, 400, 600, 600} {
-		s.begin(now, timeout)
+		s.start(now, timeout)
 		if pause := s.until - now; pause != want {
 			t.Errorf("after hand-over %d it stays for %d ticks, want %d", i+1, pause, want)
 		}
 		now = s.until
 	}
 	now += backoffMaxTimeouts*timeout + 1
-	if s.begin(now, timeout); s.until-now != 50 {
+	if s.start(now, timeout); s.until-now != 50 {
 		t.Errorf("long after the last one it stays for %d ticks, want 50", s.until-now)
 	}
 }
@@ -104,7 +104,7 @@ func TestLeaderHandsOverToBetterDisksOnly(t *testing.T) {
 					} else if test.syncs[i] != earlier {
 						beat = beats[i](syncing(i))
 					}
-					if err := c.Node.hearBeat(uint64(i+1), beat); err != nil {
+					if err := c.Node.handleHeartbeat(uint64(i+1), beat); err != nil {
 						t.Fatal(err)
 					}
 					c.hear(uint64(i+1), &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
@@ -125,13 +125,13 @@ func TestHandOverPassesOverAMemberThatAvoidsLeading(t *testing.T) {
 	full := func(c *testMember) { c.Node.Disk.SetShortage(OnlySmall) }
 	snapshot := func(c *testMember) {
 		for _, id := range []uint64{2, 3} {
-			c.HandlePermitMessage(id, PermitMessage{Kind: permitRelease, Term: c.core.Status().Term, Since: 1})
+			c.HandlePermitMessage(id, PermitMessage{Kind: permitRelease, Term: c.core.Status().Term, SnapshotIndex: 1})
 		}
 		c.work()
-		c.standstill.duration.Store(int64(c.Node.shortStandstill()))
-		c.standstill.phase.Store(phaseWriting)
+		c.blocking.duration.Store(int64(c.Node.shortPause()))
+		c.blocking.phase.Store(phaseWriting)
 		c.Applier.MarkBusy()
-		c.Driver.tickStandstill()
+		c.Driver.tickBlockingSnapshot()
 	}
 	for name, test := range map[string]struct {
 		reason                 func(*testMember)
@@ -156,7 +156,7 @@ func TestHandOverPassesOverAMemberThatAvoidsLeading(t *testing.T) {
 			hearPeers := func() {
 				for id := uint64(2); id <= 3; id++ {
 					report := slow.Report{Avoids: id == 2 || test.avoids}
-					if err := c.Node.hearBeat(id, report.Append(make([]byte, 3*8+1))); err != nil {
+					if err := c.Node.handleHeartbeat(id, report.Append(make([]byte, 3*8+1))); err != nil {
 						t.Fatal(err)
 					}
 					c.hear(id, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
@@ -182,7 +182,7 @@ func TestSlowSyncIsForgotten(t *testing.T) {
 	_, d := newFake(t, 1, 2, 3)
 	n := d.Node
 	n.OnTick(false, time.Second)
-	for range n.patience() - 1 {
+	for range n.forwardTimeoutTicks() - 1 {
 		n.OnTick(false, 0)
 	}
 	if got := time.Duration(n.Disk.slowest.Load()); got != time.Second {

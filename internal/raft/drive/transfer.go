@@ -27,8 +27,8 @@ const (
 	retryTimeouts      = 5
 )
 
-// begin starts the backoff for a transfer at tick now.
-func (s *transferBackoff) begin(now, timeout int64) {
+// start starts the backoff for a transfer at tick now.
+func (s *transferBackoff) start(now, timeout int64) {
 	if s.pause == 0 || now-s.until > backoffMaxTimeouts*timeout {
 		s.pause = retryTimeouts * timeout
 	}
@@ -36,16 +36,16 @@ func (s *transferBackoff) begin(now, timeout int64) {
 	s.pause = min(2*s.pause, backoffMaxTimeouts*timeout)
 }
 
-// handOver transfers the leadership when this node's disk hangs or is full, or its state machine hangs. Only the leader
+// transferIfUnhealthy transfers the leadership when this node's disk hangs or is full, or its state machine hangs. Only the leader
 // accepts and answers commands, so another member may be able to keep the group serving.
-func (d *Driver) handOver(diskHangs bool) {
+func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 	now, why, again := d.Node.Peers.Ticks(), "the disk hangs", (*transferBackoff)(nil)
 	handOver := func() uint64 { return d.core.HandOverAvoiding(d.Node.Peers.AvoidsLeading) }
 	switch {
 	case diskHangs:
-		handOver = d.handOverToBetterDisk
+		handOver = d.transferToFasterDisk
 	case d.Node.Disk.RejectsWrites() && now >= d.backoffs.full.until:
-		why, again, handOver = "the disk is full", &d.backoffs.full, d.handOverToMoreSpace
+		why, again, handOver = "the disk is full", &d.backoffs.full, d.transferToMoreSpace
 	case now >= d.backoffs.hung.until && d.Applier.StalledFor() != 0:
 		why, again = "the state machine does not return", &d.backoffs.hung
 	default:
@@ -56,7 +56,7 @@ func (d *Driver) handOver(diskHangs bool) {
 		return
 	}
 	if again != nil {
-		again.begin(now, int64(d.Node.ElectionTicks))
+		again.start(now, int64(d.Node.ElectionTicks))
 	}
 	d.Log.Warn(why+": handing the leadership over", "to", to)
 }
@@ -65,12 +65,12 @@ func (d *Driver) handOver(diskHangs bool) {
 // disks.
 const stuckSyncs = 5
 
-// handOverToBetterDisk hands over to a member whose recent syncs took at most half as long as the one that hangs here, and
+// transferToFasterDisk hands over to a member whose recent syncs took at most half as long as the one that hangs here, and
 // returns it; 0 when the leader stays. The others must have a majority of such disks. Otherwise every commit needs a slow disk
 // whoever leads, and so does the election, which fails again and again when a sync outlasts an election timeout.
 //
 // That majority is not required for ever: the others may have committed a change of the membership that this node cannot apply.
-func (d *Driver) handOverToBetterDisk() (to uint64) {
+func (d *Driver) transferToFasterDisk() (to uint64) {
 	n := d.Node
 	syncing := time.Duration(n.Disk.syncing.Load())
 	isBetter := func(id uint64) bool { return n.Peers.syncsWithin(id, syncing/2) }
@@ -85,17 +85,17 @@ func (d *Driver) handOverToBetterDisk() (to uint64) {
 	})
 }
 
-// declines reports whether m transfers the leadership to this node while its state machine is writing a snapshot, or
+// declinesTransfer reports whether m transfers the leadership to this node while its state machine is writing a snapshot, or
 // may hang too.
-func (d *Driver) declines(m *pb.Message) bool {
+func (d *Driver) declinesTransfer(m *pb.Message) bool {
 	return m.GetType() == pb.MsgTimeoutNow &&
-		(d.inStandstill() || d.Applier.busyFor() > int64(busyTimeouts*d.Node.ElectionTicks/2))
+		(d.inBlockingSnapshot() || d.Applier.busyTicks() > int64(stallTimeouts*d.Node.ElectionTicks/2))
 }
 
-// transferWait is a caller that waits for the end of a leadership transfer.
-type transferWait struct {
-	to  uint64
-	end func(error)
+// transferWaiter is a caller that waits for the end of a leadership transfer.
+type transferWaiter struct {
+	to   uint64
+	done func(error)
 }
 
 // Transfer hands the leadership to a voter. end is called once, with nil when the voter leads.
@@ -105,12 +105,12 @@ func (d *Driver) Transfer(to uint64, end func(error)) bool {
 			end(FromCore(err))
 			return
 		}
-		d.transfers = append(d.transfers, transferWait{to, end})
+		d.transfers = append(d.transfers, transferWaiter{to, end})
 	})
 }
 
-// endTransfer tells the callers how a transfer has ended.
-func (d *Driver) endTransfer(ended *replica.TransferResult) {
+// finishTransfer tells the callers how a transfer has ended.
+func (d *Driver) finishTransfer(ended *replica.TransferResult) {
 	if d.IsLeader() { // the transfer has failed
 		retry := d.Node.Peers.Ticks() + int64(retryTimeouts*d.Node.ElectionTicks)
 		d.backoffs.full.until, d.backoffs.hung.until = min(d.backoffs.full.until, retry), min(d.backoffs.hung.until, retry)
@@ -118,11 +118,11 @@ func (d *Driver) endTransfer(ended *replica.TransferResult) {
 	for _, w := range d.transfers {
 		switch {
 		case w.to != ended.To:
-			w.end(fmt.Errorf("%w: node %d was asked", ErrTransferFailed, replicaid.Member(ended.To)))
+			w.done(fmt.Errorf("%w: node %d was asked", ErrTransferFailed, replicaid.Member(ended.To)))
 		case ended.Err != nil:
-			w.end(FromCore(ended.Err))
+			w.done(FromCore(ended.Err))
 		default:
-			w.end(nil)
+			w.done(nil)
 		}
 	}
 	d.transfers = nil

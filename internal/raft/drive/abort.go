@@ -28,9 +28,9 @@ func (d *Driver) finishLost(lost replica.Lost) {
 	}
 }
 
-// endHeld ends all commands, reads and changes that wait in the core of a removed node, which no member answers any
+// failPendingOnRemoval ends all commands, reads and changes that wait in the core of a removed node, which no member answers any
 // more. Commands that are in the log end as unknown: other members may have applied them.
-func (d *Driver) endHeld() {
+func (d *Driver) failPendingOnRemoval() {
 	err := fmt.Errorf("%w: group %d", ErrRemoved, d.ID)
 	queued, placed := d.core.Pending()
 	finishAll(queued, err)
@@ -44,19 +44,19 @@ func (d *Driver) endHeld() {
 		ends[i].Err = cmp.Or(ends[i].Err, err)
 	}
 	d.failChanges(ends)
-	d.Applier.sweepSoon()
+	d.Applier.scheduleSweep()
 }
 
-// refuse ends everything that waits in the inbox and the core of a stopped group. Commands that are in the log end as
+// failPendingOnStop ends everything that waits in the inbox and the core of a stopped group. Commands that are in the log end as
 // unknown: other members may have applied them.
-func (d *Driver) refuse(in *Input) {
+func (d *Driver) failPendingOnStop(in *Input) {
 	err := d.StopError()
 	finishAll(append(append(in.calls, in.retries...), d.retries...), err)
 	d.retries = nil
 	reads := in.reads
 	if d.core != nil {
-		for _, event := range in.events { // transfers and changes that were asked for too late end with the others
-			d.tell(event)
+		for _, event := range in.funcs { // transfers and changes that were asked for too late end with the others
+			d.runRecovering(event)
 		}
 		queued, placed := d.core.Pending()
 		finishAll(queued, err)
@@ -68,14 +68,14 @@ func (d *Driver) refuse(in *Input) {
 		finishRead(r, err)
 	}
 	for _, w := range d.transfers {
-		w.end(err)
+		w.done(err)
 	}
 	d.transfers = nil
 }
 
-// tell runs event on the core of a stopped group, whose output is discarded. The core may have stopped with a panic,
+// runRecovering runs event on the core of a stopped group, whose output is discarded. The core may have stopped with a panic,
 // and may panic again.
-func (d *Driver) tell(event func(*replica.Replica)) {
+func (d *Driver) runRecovering(event func(*replica.Replica)) {
 	defer d.recover()
 	event(d.core)
 }
@@ -83,7 +83,7 @@ func (d *Driver) tell(event func(*replica.Replica)) {
 // Close ends all remaining calls, after the node has closed and its event loops have ended.
 func (d *Driver) Close() {
 	in := d.Env.Close()
-	d.refuse(&in)
+	d.failPendingOnStop(&in)
 }
 
 // leave takes the group out of its event loop after Halt. ended is called once the log writer has handled everything
@@ -95,13 +95,13 @@ func (d *Driver) leave(ended func()) {
 	if d.onLeft == nil {
 		return
 	}
-	if !d.loop.room() {
-		d.starve()
+	if !d.loop.hasCapacity() {
+		d.waitForCapacity()
 		return
 	}
 	d.Close()
-	d.loop.dropAwake(d)
+	d.loop.removeAwake(d)
 	d.core = nil
-	d.loop.put(Ready{Driver: d, OnFinal: d.onLeft})
+	d.loop.persist(Ready{Driver: d, OnFinal: d.onLeft})
 	d.onLeft = nil
 }

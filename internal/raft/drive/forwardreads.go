@@ -15,18 +15,18 @@ import (
 //	queries: u64 id │ uvarint queries │ query × queries
 //	query:   u8 leased │ uvarint age in ns │ uvarint length │ bytes
 //
-// The answer is a reply, as for forwarded commands. The first release does not know this frame: see View.readsGoTo.
+// The answer is a reply, as for forwarded commands. The first release does not know this frame: see View.readForwardTarget.
 
-// passReads sends the leader those reads that would otherwise wait here until the state machine has written a snapshot.
+// forwardReads sends the leader those reads that would otherwise wait here until the state machine has written a snapshot.
 // It returns the other reads. A read from another node is not sent on.
-func (d *Driver) passReads(reads []replica.Read) (rest []replica.Read) {
+func (d *Driver) forwardReads(reads []replica.Read) (rest []replica.Read) {
 	leader := d.Leader.Load()
-	if !d.inStandstill() || leader == raft.None || leader == d.Node.ID() || d.readsGoTo.Load() != leader {
+	if !d.inBlockingSnapshot() || leader == raft.None || leader == d.Node.ID() || d.readForwardTarget.Load() != leader {
 		return reads
 	}
 	var calls []*Call
 	for _, r := range reads {
-		if canPass(r) {
+		if canForward(r) {
 			calls = append(calls, r.(*Call))
 		} else {
 			rest = append(rest, r)
@@ -39,22 +39,22 @@ func (d *Driver) passReads(reads []replica.Read) (rest []replica.Read) {
 	return rest
 }
 
-// passWaiting is passReads for the reads that already wait in the core.
-func (d *Driver) passWaiting() {
-	reads := d.core.TakeReads(canPass)
+// forwardPendingReads is forwardReads for the reads that already wait in the core.
+func (d *Driver) forwardPendingReads() {
+	reads := d.core.TakeReads(canForward)
 	if len(reads) > 0 {
-		d.core.Read(d.passReads(reads))
+		d.core.Read(d.forwardReads(reads))
 	}
 }
 
-// canPass reports whether the leader may answer a read in place of this node.
-func canPass(r replica.Read) bool {
+// canForward reports whether the leader may answer a read in place of this node.
+func canForward(r replica.Read) bool {
 	c, ok := r.(*Call)
 	return ok && !c.Forwarded() && !c.System
 }
 
-// askAgain queues reads again after the leader has failed to answer them.
-func (g *Group) askAgain(calls []*Call) {
+// retryReads queues reads again after the leader has failed to answer them.
+func (g *Group) retryReads(calls []*Call) {
 	for _, c := range calls {
 		c.Unclaim()
 		g.Read(c)

@@ -104,7 +104,7 @@ func TestStandstillWithoutAnswer(t *testing.T) {
 func TestStandstillWithPermit(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
-	c.apply(10 * (budgetsInTurn - 1))
+	c.apply(10 * (intervalsQueued - 1))
 	for range 30 {
 		c.follow()
 		c.HandlePermitMessage(2, PermitMessage{Kind: permitWait, Term: 5})
@@ -129,7 +129,7 @@ func TestStandstillWithPermit(t *testing.T) {
 	}
 	c.notes = nil
 	c.tick(1)
-	if !slices.ContainsFunc(c.notes, func(n told) bool { return n.to == 2 && n.Kind == permitRelease && n.Since != 0 }) {
+	if !slices.ContainsFunc(c.notes, func(n told) bool { return n.to == 2 && n.Kind == permitRelease && n.SnapshotIndex != 0 }) {
 		t.Errorf("the member has told %v, and not that its turn is over", c.notes)
 	}
 }
@@ -138,7 +138,7 @@ func TestStandstillWithPermit(t *testing.T) {
 func TestShortStandstillNeedsNoPermit(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
-	c.standstill.duration.Store(int64(c.Node.shortStandstill()) - 1)
+	c.blocking.duration.Store(int64(c.Node.shortPause()) - 1)
 	c.apply(10)
 	if len(c.store.list) != 1 || c.asks() {
 		t.Errorf("%d snapshots were written, want 1 at once", len(c.store.list))
@@ -149,11 +149,11 @@ func TestShortStandstillNeedsNoPermit(t *testing.T) {
 func TestNoLeadershipDuringAStandstill(t *testing.T) {
 	c := newTestMember(t)
 	handed := &pb.Message{Type: pb.MsgTimeoutNow.Enum()}
-	if c.declines(handed) {
+	if c.declinesTransfer(handed) {
 		t.Error("the member declines although it writes nothing")
 	}
-	c.standstill.phase.Store(phaseWriting)
-	if !c.declines(handed) || !c.hasStandstillWork() {
+	c.blocking.phase.Store(phaseWriting)
+	if !c.declinesTransfer(handed) || !c.hasSnapshotWork() {
 		t.Error("the member takes a leadership, or rests, while it writes a snapshot")
 	}
 }
@@ -164,10 +164,10 @@ func TestDueSnapshotKeepsTheGroupAwake(t *testing.T) {
 	c.follow()
 	c.RequestSnapshot(func(uint64, error) {})
 	c.work()
-	if phase := c.standstill.phase.Load(); phase != phaseDue || c.permit.dueAt != 0 {
+	if phase := c.blocking.phase.Load(); phase != phaseDue || c.permit.dueAt != 0 {
 		t.Fatalf("phase %d, wanted since tick %d: the test shows nothing", phase, c.permit.dueAt)
 	}
-	if !c.hasStandstillWork() {
+	if !c.hasSnapshotWork() {
 		t.Error("the group may quiesce")
 	}
 }
@@ -216,17 +216,17 @@ func TestLeaderStaysForAShortStandstill(t *testing.T) {
 	for _, short := range []bool{true, false} {
 		c := newTestMember(t)
 		c.lead()
-		c.Node.Peers.recordBeat(2, 1)
-		c.HandlePermitMessage(2, PermitMessage{Kind: permitRelease, Term: c.core.Status().Term, Since: 1})
+		c.Node.Peers.recordHeartbeat(2, 1)
+		c.HandlePermitMessage(2, PermitMessage{Kind: permitRelease, Term: c.core.Status().Term, SnapshotIndex: 1})
 		c.work()
-		lasts := c.Node.shortStandstill()
+		lasts := c.Node.shortPause()
 		if short {
 			lasts--
 		}
-		c.standstill.duration.Store(int64(lasts))
-		c.standstill.phase.Store(phaseWriting)
+		c.blocking.duration.Store(int64(lasts))
+		c.blocking.phase.Store(phaseWriting)
 		c.Applier.MarkBusy()
-		c.Driver.tickStandstill()
+		c.Driver.tickBlockingSnapshot()
 		if handed := c.permit.transferredAt != 0; handed == short {
 			t.Errorf("the snapshot is short: %t; the leadership is handed over: %t", short, handed)
 		}
@@ -249,7 +249,7 @@ func TestPermittedSnapshotIsTriedAgain(t *testing.T) {
 		c.HandlePermitMessage(2, PermitMessage{Kind: permitGrant, Term: 5})
 		c.tick(1)
 	}
-	if phase := c.standstill.phase.Load(); phase != phaseStarting || len(c.store.list) != 0 {
+	if phase := c.blocking.phase.Load(); phase != phaseStarting || len(c.store.list) != 0 {
 		t.Fatalf("phase %d, %d snapshots: want a permit that is not used", phase, len(c.store.list))
 	}
 	c.Node.Disk.full.Store(false)
@@ -257,7 +257,7 @@ func TestPermittedSnapshotIsTriedAgain(t *testing.T) {
 		c.follow()
 		c.tick(1)
 	}
-	if phase := c.standstill.phase.Load(); phase != phaseIdle {
+	if phase := c.blocking.phase.Load(); phase != phaseIdle {
 		t.Errorf("phase %d: the member keeps its permit, and takes no leadership", phase)
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 )
 
-// answers has the newest answer of each peer. Any goroutine may add one.
-type answers[T any] struct {
+// peerResponses has the newest answer of each peer. Any goroutine may add one.
+type peerResponses[T any] struct {
 	all atomic.Pointer[map[uint64]T] // replaced as a whole
 }
 
-func (a *answers[T]) get() map[uint64]T {
+func (a *peerResponses[T]) get() map[uint64]T {
 	if all := a.all.Load(); all != nil {
 		return *all
 	}
@@ -18,7 +18,7 @@ func (a *answers[T]) get() map[uint64]T {
 }
 
 // add stores the answer of a peer. It replaces an earlier one only if better says so.
-func (a *answers[T]) add(peer uint64, answer T, better func(before T) bool) {
+func (a *peerResponses[T]) add(peer uint64, answer T, better func(before T) bool) {
 	for {
 		all := a.all.Load()
 		next := map[uint64]T{}
@@ -35,7 +35,7 @@ func (a *answers[T]) add(peer uint64, answer T, better func(before T) bool) {
 	}
 }
 
-func (a *answers[T]) clear() map[uint64]T {
+func (a *peerResponses[T]) clear() map[uint64]T {
 	if all := a.all.Swap(nil); all != nil {
 		return *all
 	}
