@@ -11,10 +11,9 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// groupEnvironment is what package drive sees of a Group.
+// groupEnvironment implements the interfaces of a drive.Group. This file has drive.Observer; the other methods are next to the
+// stage that they belong to.
 type groupEnvironment struct{ *Group }
-
-var _ drive.Environment = groupEnvironment{}
 
 func (s groupEnvironment) OnMembershipChange(d *apply.Membership, same bool) {
 	s.followMembers(d, same)
@@ -38,7 +37,7 @@ func (s groupEnvironment) OnStop() { s.admission.close() }
 
 func (s groupEnvironment) Emit(e drive.Notification) { s.emit(eventOf(e)) }
 
-// process is what package drive sees of a Node.
+// process implements drive.Process.
 type process struct{ *Node }
 
 var _ drive.Process = process{}
@@ -65,7 +64,7 @@ func (p process) SetIdentity(id transport.Identity) {
 	p.refusals.clear()
 }
 
-// driveGroup returns what package drive sees of a running group, nil when there is none.
+// driveGroup returns the drive.Group with this ID, or nil if the group is not running.
 func (n *Node) driveGroup(id uint64) *drive.Group {
 	if g := n.Group(id); g != nil {
 		return g.drive.Group
@@ -79,7 +78,7 @@ func eventOf(e drive.Notification) Event {
 }
 
 // readForPeer runs work, a disk read for a peer, on its own goroutine so that the transport's reader is
-// not blocked. If too many such reads are running it does nothing, and the peer asks again.
+// not blocked. If too many such reads are running it does nothing, and the peer retries.
 func (n *Node) readForPeer(work func()) {
 	select {
 	case n.peerReadSlots <- struct{}{}:

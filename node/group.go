@@ -49,7 +49,9 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64)
 	g := &Group{id: id, node: n, worker: w, log: n.log.With("group", id), startupWake: make(chan struct{}, 1)}
 	g.snapshots.group = g
 	g.timer.observation, g.timer.group = &n.observation, id
-	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, Env: groupEnvironment{g}, InitialMembers: first}
+	env := groupEnvironment{g}
+	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, InitialMembers: first,
+		Events: env, ApplyStage: env, Limiter: env, SnapshotSender: env, Observer: env}
 	shared.Snapshots.Store = &g.snapshots
 	g.machine = &checkedMachine{Machine: machine, group: id, log: g.log, caughtUp: &shared.CaughtUp}
 	stage := apply.New(g.machine)

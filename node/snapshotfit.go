@@ -107,9 +107,11 @@ func (c *counter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+func (c *counter) IsDryRun() bool { return true }
+
 func (c *counter) Abort() error { return nil }
 
-// Commit records the size, and returns an error that says whether the snapshot fits.
+// Commit records the size. It fails if the snapshot does not fit.
 func (c *counter) Commit() (snap.Manifest, error) {
 	s := c.snapshots
 	c.size = snapshotFileSize(c.size)
@@ -118,7 +120,7 @@ func (c *counter) Commit() (snap.Manifest, error) {
 		return snap.Manifest{}, err
 	}
 	s.fits.Store(true)
-	return snap.Manifest{}, drive.ErrSnapshotFits
+	return snap.Manifest{}, nil
 }
 
 // snapshotWriter makes the errors of a full disk match ErrDiskFull.
@@ -128,6 +130,8 @@ func (w snapshotWriter) Write(p []byte) (int, error) {
 	n, err := w.Writer.Write(p)
 	return n, asDiskFull(err)
 }
+
+func (w snapshotWriter) IsDryRun() bool { return false }
 
 func (w snapshotWriter) Commit() (snap.Manifest, error) {
 	m, err := w.Writer.Commit()

@@ -216,7 +216,7 @@ func (s groupEnvironment) Close() drive.Input {
 // Persist puts a Ready into the Ready channel, which has room for it.
 func (w *worker) Persist(r drive.Ready) {
 	if r.Append != nil && r.Driver.IsLeader() {
-		r.Driver.Env.(groupEnvironment).timer.pack(r.Append.Entries)
+		r.Driver.Events.(groupEnvironment).timer.pack(r.Append.Entries)
 	}
 	w.node.ready <- r
 }

@@ -82,7 +82,7 @@ func (d *Driver) runRecovering(event func(*replica.Replica)) {
 
 // Close ends all remaining calls, after the node has closed and its event loops have ended.
 func (d *Driver) Close() {
-	in := d.Env.Close()
+	in := d.Events.Close()
 	d.failPendingOnStop(&in)
 }
 

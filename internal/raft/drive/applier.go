@@ -81,7 +81,7 @@ type Applier struct {
 	partlyRestored   bool // a restore has failed, and the state machine may hold a part of its snapshot
 	snapshotting     bool // a snapshot is being written or synced beside the stage
 	neededForPeers   bool // a peer waits for a new snapshot
-	dryRunPassed     bool // the last snapshot was only measured: see ErrSnapshotFits
+	dryRunPassed     bool // the last snapshot was only measured: see SnapshotWriter.IsDryRun
 	snapshotFailures int  // consecutive snapshots that could not be taken
 	snapshotWaiters  []snapshotWaiter
 	commits          commits // of a state on disk
@@ -173,7 +173,7 @@ func (a *Applier) perform(t *Task) error {
 		g.Do(func(r *replica.Replica) { r.Restored(version) })
 	}
 	if len(t.acks) > 0 || t.appends > 0 {
-		g.Env.Post(Event{Kind: EventUrgentAck, Messages: t.acks, Appends: t.appends})
+		g.Events.Post(Event{Kind: EventUrgentAck, Messages: t.acks, Appends: t.appends})
 	}
 	if t.restore != nil {
 		g.Snapshots.restoring.Add(-1) // only now, so that later acknowledgements follow that of the snapshot
@@ -217,9 +217,9 @@ func (a *Applier) apply(task *replica.Apply, came clocks.Moment) error {
 	now := g.Node.Clock.Now()
 	g.time.Observe(a.stage.Position().Clock, came) // not now: the entries may have waited in the queue
 	if changes {                                   // raft may propose the next membership change
-		g.Env.Post(Event{Kind: EventUrgentAck, Messages: task.Done})
+		g.Events.Post(Event{Kind: EventUrgentAck, Messages: task.Done})
 	} else {
-		g.Env.Post(Event{Kind: EventApplied, Messages: task.Done, Elapsed: now.Elapsed})
+		g.Events.Post(Event{Kind: EventApplied, Messages: task.Done, Elapsed: now.Elapsed})
 	}
 	return nil
 }
@@ -363,7 +363,7 @@ func (a *Applier) installSnapshot(s *pb.Snapshot) error {
 	}
 	took := time.Duration(clock.Now().Mono - begun)
 	a.group.Log.Info("snapshot restored", "index", index, "took", took)
-	a.group.Env.Emit(Notification{Kind: SnapshotRestored, Index: index, Took: took})
+	a.group.Observer.Emit(Notification{Kind: SnapshotRestored, Index: index, Took: took})
 	if err := a.publishSnapshot(index); err != nil {
 		return err
 	}
@@ -484,7 +484,7 @@ func (a *Applier) serveReads(t *Task) error {
 	}
 	if confirmed {
 		a.group.Node.Process.Yield() // lets the callers send their next reads, which then share a round
-		a.group.Env.Post(Event{Kind: EventReadsServed})
+		a.group.Events.Post(Event{Kind: EventReadsServed})
 	}
 	return nil
 }

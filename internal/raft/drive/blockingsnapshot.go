@@ -211,7 +211,7 @@ func (d *Driver) tickBlockingSnapshot() {
 		}
 		s.phase.Store(phaseIdle)
 		d.releasePermit()
-		d.Env.Enqueue(Task{}) // the next snapshot may be due already
+		d.ApplyStage.Enqueue(Task{}) // the next snapshot may be due already
 	}
 }
 
@@ -258,7 +258,7 @@ func (d *Driver) acquirePermit(now int64) {
 	}
 	if !c.delayReported && now-c.dueAt >= int64(d.Node.ElectionTicks) && d.blocking.phase.Load() == phaseDue {
 		c.delayReported = true
-		d.Env.Emit(Notification{Kind: SnapshotDeferred, Index: d.Applier.Applied(), Detail: d.deferralReason(now)})
+		d.Observer.Emit(Notification{Kind: SnapshotDeferred, Index: d.Applier.Applied(), Detail: d.deferralReason(now)})
 	}
 }
 
@@ -272,7 +272,7 @@ func (d *Driver) dropPermit() {
 func (d *Driver) startBlockingSnapshot() {
 	s := &d.blocking
 	if s.phase.CompareAndSwap(phaseDraining, phaseStarting) || s.phase.CompareAndSwap(phaseDue, phaseStarting) {
-		d.Env.Enqueue(Task{snapshot: true})
+		d.ApplyStage.Enqueue(Task{snapshot: true})
 	}
 }
 

@@ -66,7 +66,7 @@ var (
 	_ replica.Read     = (*Call)(nil)
 )
 
-// Check returns why a call cannot be accepted. It does not check for room; Env.Reserve does. A leader accepts no commands while its
+// Check returns why a call cannot be accepted. It does not check for room; Limiter.Reserve does. A leader accepts no commands while its
 // log has no room for the next segment: the rest of the current one is reserved for commands that were admitted before, for votes, and
 // for truncation. A follower in that state still forwards commands. A Shortage refuses commands before it comes to that.
 func (g *Group) Check(c *Call, command bool) error {
@@ -103,7 +103,7 @@ func (g *Group) Check(c *Call, command bool) error {
 
 // Propose queues an admitted command for the log.
 func (g *Group) Propose(c *Call) {
-	if !g.Env.Post(Event{Kind: EventCommand, Call: c}) {
+	if !g.Events.Post(Event{Kind: EventCommand, Call: c}) {
 		c.Finish(Result{}, g.StopError())
 	}
 }
@@ -112,9 +112,9 @@ func (g *Group) Propose(c *Call) {
 func (g *Group) Read(c *Call) {
 	var taken bool
 	if c.Level.Local {
-		taken = g.Env.Enqueue(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
+		taken = g.ApplyStage.Enqueue(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
 	} else {
-		taken = g.Env.Post(Event{Kind: EventRead, Call: c})
+		taken = g.Events.Post(Event{Kind: EventRead, Call: c})
 	}
 	if !taken {
 		c.Finish(Result{}, g.StopError())
@@ -141,7 +141,7 @@ func (c *Call) Finish(r Result, err error) {
 		err = c.Session.finalError(err)
 	}
 	c.Group.Node.Disk.Limit.release(c)
-	c.Group.Env.Release(c)
+	c.Group.Limiter.Release(c)
 	c.setOutcome(r, err)
 }
 
@@ -231,7 +231,7 @@ func (g *Group) retry(calls []replica.Proposal) {
 	if len(calls) == 0 {
 		return
 	}
-	if !g.Env.Post(Event{Kind: EventRetry, Calls: calls}) {
+	if !g.Events.Post(Event{Kind: EventRetry, Calls: calls}) {
 		finishAll(calls, g.StopError())
 	}
 }

@@ -150,7 +150,7 @@ func (a *Applier) serveConcurrently(call *Call, index uint64) error {
 		}
 	}
 	view, index := a.stage.View(), a.commits.index.Load()
-	a.group.Env.RunQuery(func() {
+	a.group.ApplyStage.RunQuery(func() {
 		answer, err := a.query(view, call.Payload)
 		if err = a.finishQuery(call, index, answer, err); err != nil {
 			a.group.Fail(err)
@@ -226,14 +226,14 @@ func (d *Driver) tickState() {
 	isOver := func(since int64, limit time.Duration) bool { return time.Duration(now-since)*d.Node.Tick >= limit }
 	if first := c.first.Load(); first != 0 && (isOver(first, commitTime) || isOver(c.last.Load(), commitIdleTime)) &&
 		c.requested.CompareAndSwap(false, true) {
-		d.Env.Enqueue(Task{commit: true})
+		d.ApplyStage.Enqueue(Task{commit: true})
 	}
 	s := &d.Snapshots
 	// A member that repairs its log asks its peers in turn. Keep the snapshot until that member asks here again.
 	round := askAgainTicks * len(AllIDs(d.conf.Load()))
 	if s.newest.Load() != nil && len(d.pins) == 0 && now-s.lastUsed.Load() > int64(max(dropTimeouts*d.Node.ElectionTicks, 2*round)) {
 		s.lastUsed.Store(now) // so that the next tick does not ask again
-		d.Env.Enqueue(Task{dropSnapshot: true})
+		d.ApplyStage.Enqueue(Task{dropSnapshot: true})
 	}
 }
 
@@ -247,7 +247,7 @@ func (a *Applier) dropSnapshot() {
 	}
 	s.newest.Store(nil)
 	a.trimTo(a.commits.tail)
-	g.Env.RunInBackground(func() {
+	g.ApplyStage.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(index + 1); err != nil {
 			g.Log.Warn("snapshot not removed", "index", index, "error", err)
 		}

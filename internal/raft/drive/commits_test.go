@@ -180,7 +180,7 @@ func (s readingStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(i
 func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 	const last = 40
 	d, s := newCounted(t, []uint64{1, 2, 3}, last)
-	f := d.Env.(*fake)
+	f := d.Events.(*fake)
 	d = f.start(d.Node, 1, 2, 3)
 	d.Node.SnapshotEntries = 5
 	s.Stage = d.Applier.stage

@@ -145,7 +145,7 @@ func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 		d.finishTransfer(rd.Transferred)
 	}
 	if rd.Apply != nil || len(rd.Reads) > 0 {
-		d.Env.Enqueue(Task{apply: rd.Apply, enqueuedAt: now, Reads: rd.Reads})
+		d.ApplyStage.Enqueue(Task{apply: rd.Apply, enqueuedAt: now, Reads: rd.Reads})
 	}
 	// Wake the log writer last, because the goroutine that is woken last runs first, and the disk takes longest.
 	if rd.Append != nil {
@@ -189,7 +189,7 @@ func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *p
 func (d *Driver) setWaits(w replica.Waits) {
 	if d.waits != w {
 		d.waits = w
-		d.Env.SetWaits(w)
+		d.Events.SetWaits(w)
 	}
 }
 
@@ -207,7 +207,7 @@ func (d *Driver) recordTimestamp(a *replica.Append, clock int64, at clocks.Momen
 // replica gives raft no ticks, so that it starts no election.
 func (d *Driver) tick(diskHung bool) {
 	if d.waits != (replica.Waits{}) || d.Settled.Load() != 0 {
-		d.Env.Drain() // nothing is deferred for longer than a tick
+		d.Events.Drain() // nothing is deferred for longer than a tick
 	}
 	if d.core == nil || d.Failure() != nil {
 		return
@@ -300,7 +300,7 @@ func (d *Driver) publishLeader(s *replica.Status) {
 	}
 	if before != s.Leader || s.Leader == d.Node.ID() {
 		d.Log.Info("leader changed", "leader", s.Leader, "term", s.Term, "role", RoleName(s.Role))
-		d.Env.Emit(Notification{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
+		d.Observer.Emit(Notification{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
 	}
 	if s.Leader != raft.None {
 		d.removal.Store(nil) // another node counts this one as a member

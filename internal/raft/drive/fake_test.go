@@ -22,7 +22,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// fake is a process and a group's Environment in which nothing happens by itself.
+// fake is a process and a group's environment in which nothing happens by itself.
 type fake struct {
 	t      *testing.T
 	disk   *crashfs.Mem
@@ -51,7 +51,6 @@ type told struct {
 
 var (
 	_ Process         = (*fake)(nil)
-	_ Environment     = (*fake)(nil)
 	_ LoopEnvironment = (*fake)(nil)
 	_ Network         = (*fake)(nil)
 )
@@ -86,7 +85,8 @@ func logOptions(disk vfs.FS, id uint64) wal.Options {
 
 // start makes a driver of group 1, as each start of the node does.
 func (f *fake) start(n *Node, first ...uint64) *Driver {
-	g := &Group{ID: 1, Node: n, Log: n.Log, Env: f, InitialMembers: first}
+	g := &Group{ID: 1, Node: n, Log: n.Log, InitialMembers: first,
+		Events: f, ApplyStage: f, Limiter: f, SnapshotSender: f, Observer: f}
 	g.wal.Store(n.Wal().Group(1))
 	g.Snapshots.Store = noSnapshots{}
 	g.Applier = NewApplier(g, apply.New(silent{}))

@@ -141,7 +141,7 @@ func (n *Node) HandleForward(g *Group, group, from uint64, kind transport.Kind, 
 			proposals = append(proposals, c)
 		}
 	}
-	if len(proposals) > 0 && !g.Env.Post(Event{Kind: EventCommands, Calls: proposals}) {
+	if len(proposals) > 0 && !g.Events.Post(Event{Kind: EventCommands, Calls: proposals}) {
 		finishAll(proposals, g.StopError())
 	}
 	return nil
@@ -155,7 +155,7 @@ func (f *receivedBatch) admit(g *Group, c *Call) bool {
 	}
 	err := g.Check(c, f.kind != KindQuery)
 	if err == nil {
-		err = g.Env.Reserve(c)
+		err = g.Limiter.Reserve(c)
 	}
 	if err != nil {
 		c.Reject(err)

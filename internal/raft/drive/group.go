@@ -19,10 +19,17 @@ import (
 
 // Group is one group on this node, as all its stages see it.
 type Group struct {
-	ID              uint64
-	Node            *Node
-	Log             *slog.Logger
-	Env             Environment
+	ID   uint64
+	Node *Node
+	Log  *slog.Logger
+
+	// Package node and the simulation implement these interfaces. None of their methods blocks.
+	Events         EventQueue
+	ApplyStage     ApplyStage
+	Limiter        Limiter
+	SnapshotSender SnapshotSender
+	Observer       Observer
+
 	InitialMembers  []uint64 // the group's first members; a node that is not among them waits to be added
 	Created         bool     // the group was created at run time, so First comes from the first group's log
 	Applier         *Applier
@@ -91,42 +98,58 @@ func (f *failure) Unwrap() []error {
 	return []error{ErrGroupFailed, f.reason}
 }
 
-// Environment is what a group needs from the program that runs it: package node, or the simulation. No call blocks.
-type Environment interface {
-	// Post puts mail into the group's inbox, and schedules a turn of the event loop if the mail needs one. It reports
-	// false if the group has stopped.
+// EventQueue connects a group to its event loop. It wraps an [Inbox]; node/stages.go implements it.
+type EventQueue interface {
+	// Post queues an event, which the event loop passes to [Driver.Step]. It reports false if the queue is closed.
+	// Any goroutine may call Post; only the event loop calls the other methods.
 	Post(Event) bool
-	// SetWaits tells the inbox which input the core could not act on now, so that it needs no turn.
+	// SetWaits declares which events the core cannot process yet. Those events do not wake the event loop.
 	SetWaits(replica.Waits)
-	// Drain empties the inbox and runs a turn with its contents. The event loop calls it.
+	// Drain passes all queued events to [Driver.Step] before it returns.
 	Drain()
-	// Close closes the inbox and returns its contents.
+	// Close closes the queue and returns the remaining events.
 	Close() Input
-	// Enqueue gives a task to the apply stage.
+}
+
+// ApplyStage runs the work of a group that calls the state machine or accesses snapshot files.
+type ApplyStage interface {
+	// Enqueue queues a task for [Applier.Do]. Tasks run one at a time, in order. Enqueue reports false if the queue is closed.
 	Enqueue(Task) bool
-	// SendSnapshot streams the snapshot that m names to a peer, and calls ended at the end.
-	SendSnapshot(to uint64, m *pb.Message, ended func(error))
-	// Reserve reserves room for a call. It fails if there is none or other calls wait for room. Release frees the room.
+	// RunInBackground runs snapshot I/O concurrently with the tasks.
+	RunInBackground(func())
+	// RunQuery runs a query of an on-disk state machine concurrently with the tasks. The number of such queries is limited.
+	RunQuery(func())
+}
+
+// Limiter limits the number and the total size of the calls in flight.
+type Limiter interface {
+	// Reserve reserves capacity for a call. It fails if no capacity is left, or if other calls are waiting for capacity.
 	Reserve(*Call) error
+	// Release frees the capacity that was reserved for a call.
 	Release(*Call)
-	// SendPermitMessage sends a note to Driver.HandlePermitMessage of another member. The first release ignores it.
-	SendPermitMessage(to uint64, note PermitMessage)
-	// OnMembershipChange is called when the apply stage has a new membership. same is true if only the incarnations of
-	// members have changed.
-	OnMembershipChange(d *apply.Membership, same bool)
+}
+
+// SnapshotSender sends snapshots, and the messages that coordinate blocking snapshots, to other members.
+type SnapshotSender interface {
+	// SendSnapshot streams the snapshot file that m refers to, and then calls done with the result.
+	SendSnapshot(to uint64, m *pb.Message, done func(error))
+	// SendPermitMessage sends m to [Driver.HandlePermitMessage] on another member. Release 0.1 ignores these messages.
+	SendPermitMessage(to uint64, m PermitMessage)
+}
+
+// Observer is notified of changes in a group. Any stage may call it.
+type Observer interface {
+	// OnStartupResponse is called when a peer responds to a request from the group's [Startup].
+	OnStartupResponse()
 	// OnStart is called when the group starts.
 	OnStart()
-	// OnStartupResponse is called when a peer has answered the Startup of the group.
-	OnStartupResponse()
 	// OnCaughtUp is called once, when the group has served its first linearizable read.
 	OnCaughtUp()
-	// RunInBackground runs work that reads or writes snapshots in the background.
-	RunInBackground(func())
-	// RunQuery runs a read of a state on disk in the background, with a limit on how many run at once.
-	RunQuery(func())
+	// OnMembershipChange is called when a new membership was applied. sameMembers is true if only incarnations have changed.
+	OnMembershipChange(m *apply.Membership, sameMembers bool)
 	// OnStop is called once, when the group stops.
 	OnStop()
-	// Emit reports an event of the group.
+	// Emit publishes a notification to the node's event subscribers.
 	Emit(Notification)
 }
 
@@ -148,7 +171,7 @@ func (g *Group) IsLeader() bool {
 
 // Do runs do with the group's core, on the event loop. It reports false if the group has stopped.
 func (g *Group) Do(do func(*replica.Replica)) bool {
-	return g.Env.Post(Event{Kind: EventDo, Do: do})
+	return g.Events.Post(Event{Kind: EventDo, Do: do})
 }
 
 // stopped reports whether the group serves nothing more on this node.
@@ -179,23 +202,23 @@ func (g *Group) Fail(err error) {
 		g.wakeFollowers()
 	}
 	g.Log.Error("group stopped on this node", "error", err)
-	g.Env.Emit(Notification{Kind: GroupFailed, Detail: f.text})
+	g.Observer.Emit(Notification{Kind: GroupFailed, Detail: f.text})
 }
 
 // Halt stops a group that was removed from the cluster.
 func (g *Group) Halt() {
 	g.GroupRemoved.Store(true)
 	g.stop(&failure{text: "the group was removed"})
-	g.Env.Post(Event{Kind: EventStep})
+	g.Events.Post(Event{Kind: EventStep})
 }
 
 func (g *Group) stop(f *failure) (first bool) {
 	if !g.failed.CompareAndSwap(nil, f) {
 		return false
 	}
-	g.Env.OnStop()
-	g.Env.Enqueue(Task{stop: true})
-	g.Env.Post(Event{Kind: EventStep})
+	g.Observer.OnStop()
+	g.ApplyStage.Enqueue(Task{stop: true})
+	g.Events.Post(Event{Kind: EventStep})
 	return true
 }
 

@@ -142,7 +142,7 @@ func (a *Applier) observeMembership(d *apply.Membership, same bool) {
 	toCome := replicaid.IsRandom(self) && !slices.Contains(d.Removed, self) // this replica has yet to be added
 	a.removalApplied.Store(len(d.State.GetVoters()) > 0 && !isMember && !toCome)
 	a.learner.Store(slices.Contains(d.State.GetLearners(), g.Node.ID()))
-	g.Env.OnMembershipChange(d, same)
+	g.Observer.OnMembershipChange(d, same)
 	if isMember {
 		g.removal.Store(nil)
 	}
@@ -304,6 +304,6 @@ func (g *Group) membershipError() error {
 func (g *Group) markCaughtUp() {
 	if !g.CaughtUp.Swap(true) {
 		g.Log.Info("caught up", "applied", g.Applier.Applied())
-		g.Env.OnCaughtUp()
+		g.Observer.OnCaughtUp()
 	}
 }

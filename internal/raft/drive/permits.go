@@ -46,7 +46,7 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 	}
 	c.newestOf[from] = n.SnapshotIndex
 	if n.Duration != 0 && !s.measured.Load() && s.duration.Swap(n.Duration) == 0 && s.phase.Load() == phaseDue {
-		d.Env.Enqueue(Task{snapshot: true}) // it may need no permit
+		d.ApplyStage.Enqueue(Task{snapshot: true}) // it may need no permit
 	}
 	switch n.Kind {
 	case permitRequest:
@@ -111,7 +111,7 @@ func (d *Driver) permits() *permitTable {
 
 func (d *Driver) sendPermitMessage(to uint64, kind string, asked int64) {
 	s := &d.blocking
-	d.Env.SendPermitMessage(to, PermitMessage{Kind: kind, Term: d.core.Status().Term, RequestedAt: asked, SnapshotIndex: s.newest.Load(),
+	d.SnapshotSender.SendPermitMessage(to, PermitMessage{Kind: kind, Term: d.core.Status().Term, RequestedAt: asked, SnapshotIndex: s.newest.Load(),
 		Duration: s.duration.Load()})
 }
 

@@ -191,7 +191,7 @@ func (g *Group) compact() {
 	} else {
 		files = append(files, newest) // with a state on disk, it may be older than oldest
 	}
-	g.Env.RunInBackground(func() {
+	g.ApplyStage.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
 			g.Log.Warn("old snapshots not removed", "before", oldest, "error", err)
 		}

@@ -162,7 +162,7 @@ func (c *testMember) leadWithout() {
 func TestTransfersThatFailArePaced(t *testing.T) {
 	c := newTestMember(t)
 	s := &sender{fake: c.fake}
-	c.Group.Env = s
+	c.Group.SnapshotSender = s
 	c.leadWithout()
 	ended := 0
 	for range 6 * c.Node.ElectionTicks {
@@ -184,7 +184,7 @@ func TestTransfersThatFailArePaced(t *testing.T) {
 func TestEndOfAnEarlierTransferDoesNotCount(t *testing.T) {
 	c := newTestMember(t)
 	s := &sender{fake: c.fake}
-	c.Group.Env = s
+	c.Group.SnapshotSender = s
 	c.leadWithout()
 	if len(s.ends) != 1 {
 		t.Fatalf("%d snapshots are sent, want 1", len(s.ends))
@@ -216,7 +216,7 @@ func TestEndOfAnEarlierTransferDoesNotCount(t *testing.T) {
 func TestTwoDamagedSnapshotsAreNotSentAgain(t *testing.T) {
 	c := newTestMember(t)
 	s := &sender{fake: c.fake}
-	c.Group.Env = s
+	c.Group.SnapshotSender = s
 	c.lead()
 	for i, index := range []uint64{40, 60} {
 		c.sendSnapshot(uint64(2+i), &pb.Message{Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: &index,
@@ -237,7 +237,7 @@ func TestTwoDamagedSnapshotsAreNotSentAgain(t *testing.T) {
 func TestPinOfAPeerThatDiesAfterAnAcknowledgementExpires(t *testing.T) {
 	c := newTestMember(t)
 	s := &sender{fake: c.fake}
-	c.Group.Env, c.peers = s, []uint64{2, 3}
+	c.Group.SnapshotSender, c.peers = s, []uint64{2, 3}
 	c.lead()
 	status := c.core.Status()
 	c.Snapshots.oldest.Store(100) // the peer has far to go

@@ -80,7 +80,7 @@ func (n *Node) wake(which func(*Group) bool, from uint64) {
 
 // Wake ends the quiescence of a group. from is the node that caused it; if that is the leader, it gets no wake frame.
 func (g *Group) Wake(from uint64) {
-	g.Env.Post(Event{Kind: EventQuiesce, Quiesce: QuiesceRequest{From: from}})
+	g.Events.Post(Event{Kind: EventQuiesce, Quiesce: QuiesceRequest{From: from}})
 }
 
 // handleQuiesceFrame posts the notes of a quiesce frame or a wake frame to their groups.
@@ -95,7 +95,7 @@ func handleQuiesceFrame(from uint64, kind transport.Kind, payload []byte, group 
 			return ErrFrame
 		}
 		if g := group(id); g != nil {
-			g.Env.Post(Event{Kind: EventQuiesce, Quiesce: note})
+			g.Events.Post(Event{Kind: EventQuiesce, Quiesce: note})
 		}
 	}
 	return nil

@@ -100,6 +100,6 @@ func (a *Applier) sweep() {
 // otherwise keep its room for ever.
 func (a *Applier) scheduleSweep() {
 	if a.pendingReads.count.Load() > 0 && a.pendingReads.due.CompareAndSwap(false, true) {
-		a.group.Env.Enqueue(Task{sweep: true})
+		a.group.ApplyStage.Enqueue(Task{sweep: true})
 	}
 }

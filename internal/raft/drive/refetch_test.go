@@ -39,7 +39,7 @@ type openSnapshot struct {
 func (s openSnapshot) Meta() snap.Meta { return s.meta }
 func (openSnapshot) Close() error      { return nil }
 
-// server is an Environment that records the snapshot message that its group sends.
+// server is a SnapshotSender that records the snapshot message that its group sends.
 type server struct {
 	*fake
 	message *pb.Message
@@ -60,7 +60,7 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 	}
 	other, peer := newFake(t, 1, 2, 3, 4, 5)
 	env := &server{fake: other}
-	peer.Env = env
+	peer.SnapshotSender = env
 	peer.Started.Store(true)
 	peer.Term.Store(7)
 	peer.Applier.applied.Store(10)

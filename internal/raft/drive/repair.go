@@ -31,7 +31,7 @@ func (r *Startup) fillHole() (bool, error) {
 	if r.damage == nil {
 		r.damage, r.lacking = d.Wal().Corruption(), map[uint64]bool{}
 		d.Log.Warn("log damaged, asking the peers", "damage", r.damage)
-		d.Env.Emit(Notification{Kind: CorruptionFound, Index: r.damage.FirstIndex, Detail: r.damage.Error()})
+		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: r.damage.FirstIndex, Detail: r.damage.Error()})
 		r.askNow()
 		r.entries.clear()
 	}
@@ -71,7 +71,7 @@ func (r *Startup) tryEntries(peer uint64, entries []*pb.Entry) (bool, error) {
 	case err == nil:
 		last := entries[len(entries)-1].GetIndex()
 		d.Log.Info("log repaired", "from", peer, "first", entries[0].GetIndex(), "last", last)
-		d.Env.Emit(Notification{Kind: CorruptionRepaired, Peer: peer, Index: last})
+		d.Observer.Emit(Notification{Kind: CorruptionRepaired, Peer: peer, Index: last})
 		return true, nil
 	case errors.Is(err, wal.ErrInvalid):
 		d.Log.Warn("entries of a peer do not fit the hole", "from", peer, "error", err)
@@ -102,7 +102,7 @@ func (r *Startup) forgetEntries() {
 func (r *Startup) wantSnapshot() {
 	wanted := r.driver.Wal().Mark().Index
 	r.driver.Log.Warn("no usable snapshot reaches the log: asking the peers for one", "log_begins", wanted+1)
-	r.driver.Env.Emit(Notification{Kind: CorruptionFound, Index: wanted, Detail: "no usable snapshot reaches the log"})
+	r.driver.Observer.Emit(Notification{Kind: CorruptionFound, Index: wanted, Detail: "no usable snapshot reaches the log"})
 	r.askNow()
 	r.wantedIndex.Store(wanted)
 	r.askForSnapshot()
@@ -129,10 +129,10 @@ func (r *Startup) AcceptsSnapshot(index uint64) bool {
 func (r *Startup) StoredSnapshot(from uint64, m *pb.Message, err error) {
 	r.receiving.Store(false)
 	if err == nil {
-		r.driver.Env.Emit(Notification{Kind: CorruptionRepaired, Peer: from, Index: m.GetSnapshot().GetMetadata().GetIndex()})
+		r.driver.Observer.Emit(Notification{Kind: CorruptionRepaired, Peer: from, Index: m.GetSnapshot().GetMetadata().GetIndex()})
 		r.senderTerm.Store(m.GetLogTerm())
 		r.wantedIndex.Store(0)
-		r.driver.Env.OnStartupResponse()
+		r.driver.Observer.OnStartupResponse()
 	}
 }
 

@@ -1,7 +1,5 @@
 package drive
 
-import "errors"
-
 // Shortage says how short a node is of disk space for its snapshots and its log. Package node measures it (node/space.go).
 // Each level includes the measures of the lower ones.
 type Shortage int32
@@ -21,10 +19,6 @@ const (
 // SmallCommandBytes is the size up to which a command is accepted at OnlySmall. The node cannot tell which commands delete
 // data, but those that do are small.
 const SmallCommandBytes = 1 << 10
-
-// ErrSnapshotFits is returned by the Commit of a SnapshotWriter that has only counted the bytes, and found room for them. The
-// apply stage then takes the snapshot again.
-var ErrSnapshotFits = errors.New("node: the snapshot was measured, and fits")
 
 // Shortage returns the present level.
 func (d *Disk) Shortage() Shortage { return Shortage(d.shortage.Load()) }
@@ -68,7 +62,7 @@ func (d *Driver) transferToMoreSpace() (to uint64) {
 
 // ReclaimSpace removes what the group keeps only as a precaution: the snapshots before the one at index, and the log up to there. The
 // caller has verified that snapshot. A group with a state on disk truncates its log instead: see reclaimLog.
-func (g *Group) ReclaimSpace(index uint64) { g.Env.Enqueue(Task{reclaim: &index}) }
+func (g *Group) ReclaimSpace(index uint64) { g.ApplyStage.Enqueue(Task{reclaim: &index}) }
 
 func (a *Applier) reclaimSpace(index uint64) {
 	g, s := a.group, &a.group.Snapshots

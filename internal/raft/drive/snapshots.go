@@ -45,6 +45,9 @@ type SnapshotWriter interface {
 	io.Writer
 	Commit() (snap.Manifest, error)
 	Abort() error
+	// IsDryRun reports whether the writer only counts bytes, because the snapshot might not fit on the disk. Commit then stores
+	// nothing, and succeeds if the snapshot would fit. The caller takes the snapshot again with a new writer.
+	IsDryRun() bool
 }
 
 // Snapshots is what the stages of a group share about its snapshots.
@@ -131,15 +134,15 @@ func (a *Applier) maybeSnapshot(asked bool) {
 		return
 	}
 	a.snapshotting, a.commits.snapshot = true, a.Applied()
-	g.Env.RunInBackground(func() {
+	g.ApplyStage.RunInBackground(func() {
 		if write != nil {
 			if err := g.writeFrozen(write, w); err != nil {
-				g.Env.Enqueue(Task{snapshotDone: &snapshotResult{err: errors.Join(err, w.Abort())}})
+				g.ApplyStage.Enqueue(Task{snapshotDone: &snapshotResult{err: errors.Join(err, w.Abort())}})
 				return
 			}
 		}
 		m, err := w.Commit()
-		g.Env.Enqueue(Task{snapshotDone: &snapshotResult{m, time.Duration(g.Node.Clock.Now().Mono - begun), stood, err}})
+		g.ApplyStage.Enqueue(Task{snapshotDone: &snapshotResult{m, time.Duration(g.Node.Clock.Now().Mono - begun), stood, w.IsDryRun(), err}})
 	})
 }
 
@@ -168,6 +171,7 @@ type snapshotResult struct {
 	manifest snap.Manifest
 	took     time.Duration // in all
 	paused   time.Duration // the part of took during which nothing was applied
+	isDryRun bool
 	err      error
 }
 
@@ -175,7 +179,8 @@ type snapshotResult struct {
 func (a *Applier) finishSnapshot(c *snapshotResult) {
 	a.snapshotting = false
 	err := c.err
-	if a.dryRunPassed = errors.Is(err, ErrSnapshotFits); a.dryRunPassed {
+	a.dryRunPassed = c.isDryRun && err == nil
+	if a.dryRunPassed {
 		return // a peer that waits for the snapshot asks again
 	}
 	if err == nil {
@@ -190,7 +195,7 @@ func (a *Applier) finishSnapshot(c *snapshotResult) {
 	a.group.Log.Info("snapshot taken", "index", m.Index, "bytes", m.Size, "took", c.took,
 		"stood_still", c.paused)
 	a.group.blocking.took.Store(int64(c.took))
-	a.group.Env.Emit(Notification{Kind: SnapshotTaken, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: c.took,
+	a.group.Observer.Emit(Notification{Kind: SnapshotTaken, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: c.took,
 		Paused: c.paused})
 }
 
@@ -275,7 +280,7 @@ type snapshotWaiter struct {
 // RequestSnapshot has the group take a snapshot now, unless the newest one is usable and contains all applied entries. end is
 // called once, with the index of the snapshot when that is on disk. A snapshot that a leader sends meanwhile also counts.
 func (g *Group) RequestSnapshot(end func(index uint64, err error)) {
-	if !g.Env.Enqueue(Task{waiter: end}) {
+	if !g.ApplyStage.Enqueue(Task{waiter: end}) {
 		end(0, g.StopError())
 	}
 }
@@ -306,7 +311,7 @@ func (a *Applier) failSnapshot(err error) {
 	a.snapshotFailures++
 	if !errors.Is(err, ErrClosed) {
 		a.group.Log.Error("snapshot not taken", "error", err)
-		a.group.Env.Emit(Notification{Kind: SnapshotFailed, Detail: "not taken: " + err.Error()})
+		a.group.Observer.Emit(Notification{Kind: SnapshotFailed, Detail: "not taken: " + err.Error()})
 	}
 	a.notifyWaiters(fmt.Errorf("node: group %d: snapshot not taken: %w", a.group.ID, err))
 }
@@ -317,7 +322,7 @@ func (g *Group) CompactUnreadableLog() {
 	if g.Started.Load() {
 		g.Snapshots.logUnreadable.Store(true)
 		if g.State != nil {
-			g.Env.Enqueue(Task{commit: true}) // a commit serves in place of a snapshot
+			g.ApplyStage.Enqueue(Task{commit: true}) // a commit serves in place of a snapshot
 			return
 		}
 		g.Snapshots.stale.Store(true)

@@ -36,6 +36,8 @@ type memSnapshot struct {
 func (w memSnapshot) Write(p []byte) (int, error) { return len(p), nil }
 func (w memSnapshot) Abort() error                { return nil }
 
+func (w memSnapshot) IsDryRun() bool { return false }
+
 func (w memSnapshot) Commit() (snap.Manifest, error) {
 	if w.to.err == nil {
 		same := func(m snap.Manifest) bool { return m.Index == w.manifest.Index }

@@ -74,7 +74,7 @@ func includesMembers(state, now *pb.ConfState) bool {
 // requestSnapshot has the apply stage take a snapshot for peers, unless such a request is pending.
 func (g *Group) requestSnapshot() {
 	if g.Snapshots.requested.CompareAndSwap(false, true) {
-		g.Env.Enqueue(Task{snapshot: true})
+		g.ApplyStage.Enqueue(Task{snapshot: true})
 	}
 }
 
@@ -84,7 +84,7 @@ func (d *Driver) sendSnapshot(to uint64, m *pb.Message) {
 	snapshot := m.GetSnapshot()
 	p := pin{state: pinSending, snapshot: snapshot, index: snapshot.GetMetadata().GetIndex(), failures: d.pins[to].failures}
 	d.setPin(to, p)
-	d.Env.SendSnapshot(to, m, func(err error) {
+	d.SnapshotSender.SendSnapshot(to, m, func(err error) {
 		d.Do(func(r *replica.Replica) {
 			switch {
 			case d.pins[to].snapshot != snapshot: // a newer send to this peer has replaced the pin

@@ -28,13 +28,13 @@ func (d *Driver) Start() (needsPeers bool, err error) {
 	}
 	alone, damage := d.alone(), d.Wal().Corruption()
 	if damage != nil && n.Retirement() != nil { // else the Startup reports it
-		d.Env.Emit(Notification{Kind: CorruptionFound, Index: damage.FirstIndex, Detail: damage.Error()})
+		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: damage.FirstIndex, Detail: damage.Error()})
 	}
 	// If the state does not reach beyond the floor of the damage, the log has only a hole, which peers can fill.
 	if lostEnd && (damage == nil || d.openedState.Load().Index > damage.Floor) {
 		err := fmt.Errorf("the log ends at index %d and lacks index %d, which the state on disk has: the log has lost its end",
 			d.Wal().LastIndex(), d.openedState.Load().Index)
-		d.Env.Emit(Notification{Kind: CorruptionFound, Index: d.openedState.Load().Index, Detail: err.Error()})
+		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: d.openedState.Load().Index, Detail: err.Error()})
 		if !alone || n.HasConfiguredPeers { // the other groups may lack something too
 			err = n.Retire(d.ID, err)
 		}
@@ -67,7 +67,7 @@ func (d *Driver) Start() (needsPeers bool, err error) {
 	return false, err
 }
 
-// Step does all that is possible without a further answer. The caller repeats it after each tick and after Environment.Answered, until it
+// Step does all that is possible without a further answer. The caller repeats it after each tick and after Observer.OnStartupResponse, until it
 // reports that the group has started or returns an error.
 //
 // A full disk is no error: the group starts when there is room.
@@ -129,7 +129,7 @@ func (d *Driver) startCore() error {
 		return errRetired
 	}
 	if covered := d.Wal().CoveredCorruption(); covered != nil { // harmless, but the disk may be failing
-		d.Env.Emit(Notification{Kind: CorruptionFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
+		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: covered.FirstIndex, Detail: "a snapshot covers it: " + covered.Error()})
 	}
 	begins := d.IsNew() && !d.beginsEmpty()
 	if err := d.bootstrap(); err != nil {
@@ -149,10 +149,10 @@ func (d *Driver) startCore() error {
 	d.compactable.Store(applied)
 	d.Log.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
 		"last", d.Wal().LastIndex())
-	d.Env.Emit(Notification{Kind: GroupStarted, Term: state.Term, Index: applied})
+	d.Observer.Emit(Notification{Kind: GroupStarted, Term: state.Term, Index: applied})
 	d.publishMembers(core)
-	d.Env.OnStart()
-	d.Env.Post(Event{Kind: EventStart, Core: core})
+	d.Observer.OnStart()
+	d.Events.Post(Event{Kind: EventStart, Core: core})
 	d.markBegun()
 	return nil
 }
@@ -296,7 +296,7 @@ func (g *Group) recoverState() error {
 			return err
 		}
 		g.Log.Error("snapshot of no use, trying an older one", "index", m.Index, "error", err)
-		g.Env.Emit(Notification{Kind: CorruptionFound, Index: m.Index, Detail: err.Error()})
+		g.Observer.Emit(Notification{Kind: CorruptionFound, Index: m.Index, Detail: err.Error()})
 		failures = append(failures, err)
 		if err := g.discardState(); err != nil {
 			return err

@@ -50,7 +50,7 @@ func (r *Startup) hearEntries(from uint64, payload []byte) error {
 	if err == nil && r != nil {
 		r.entries.add(from, fetched{first, entries}, func(fetched) bool { return true })
 		r.forgetEntries()
-		r.driver.Env.OnStartupResponse()
+		r.driver.Observer.OnStartupResponse()
 	}
 	return err
 }
@@ -76,7 +76,7 @@ func (r *Startup) hearTerm(from uint64, payload []byte) error {
 		r.wasNew.add(from, true, func(bool) bool { return false })
 	}
 	r.positions.add(from, p, func(before PeerPosition) bool { return p.Term >= before.Term })
-	r.driver.Env.OnStartupResponse()
+	r.driver.Observer.OnStartupResponse()
 	return nil
 }
 
@@ -162,7 +162,7 @@ func (g *Group) serveSnapshot(to uint64, payload []byte) error {
 		return nil // one is being cut
 	}
 	// Without a Term the message does not count as one from a leader. LogTerm is the term of this node: see Startup.adoptTerm.
-	g.Env.SendSnapshot(to, &pb.Message{Type: pb.MsgSnap.Enum(), From: new(g.Node.ID()), To: &to, LogTerm: new(g.Term.Load()),
+	g.SnapshotSender.SendSnapshot(to, &pb.Message{Type: pb.MsgSnap.Enum(), From: new(g.Node.ID()), To: &to, LogTerm: new(g.Term.Load()),
 		Snapshot: snapshot}, func(error) {})
 	return nil
 }

@@ -42,7 +42,7 @@ func (g *Group) openState() (lostEnd bool, err error) {
 	found, err := g.openGuarded()
 	if errors.Is(err, statemachine.ErrCorrupt) {
 		g.Log.Error("the state on disk is damaged, another one takes its place", "error", err)
-		g.Env.Emit(Notification{Kind: CorruptionFound, Detail: err.Error()})
+		g.Observer.Emit(Notification{Kind: CorruptionFound, Detail: err.Error()})
 		g.Applier.commits.failure, err = err, g.State.Replace()
 	}
 	if err != nil {
@@ -87,7 +87,7 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	a.publish()
 	a.observeCatalog()
 	a.resetCommits(m.Index)
-	g.Env.RunInBackground(func() { // what it was restored from
+	g.ApplyStage.RunInBackground(func() { // what it was restored from
 		if err := g.Snapshots.Store.RemoveBefore(m.Index + 1); err != nil {
 			g.Log.Warn("old snapshots not removed", "before", m.Index+1, "error", err)
 		}

@@ -73,7 +73,7 @@ func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 				"entry from the other members: %w", next, errUnreadable, err)
 		}
 		g.Log.Error("entry cannot be read: a snapshot takes its place", "index", next, "error", err)
-		g.Env.Emit(Notification{Kind: CorruptionFound, Index: next, Detail: err.Error()})
+		g.Observer.Emit(Notification{Kind: CorruptionFound, Index: next, Detail: err.Error()})
 		g.CompactUnreadableLog()
 		return nil, raft.ErrCompacted
 	}

@@ -119,13 +119,13 @@ func (g *Group) deliver(done *replica.Append) {
 	appends := uint8(min(len(done.Entries), 1))
 	if !g.Snapshots.Restoring() {
 		if len(own) > 0 || appends > 0 {
-			g.Env.Post(Event{Kind: EventAppended, Messages: own, Appends: appends})
+			g.Events.Post(Event{Kind: EventAppended, Messages: own, Appends: appends})
 		}
 		return
 	}
 	// Peers were answered above. The response for this node's own core tells raft that the state machine has restored the snapshot. So
 	// that response, and all later ones, go through the apply stage and reach the core after the restore.
-	g.Env.Enqueue(Task{restore: done.Snapshot, acks: own, appends: appends})
+	g.ApplyStage.Enqueue(Task{restore: done.Snapshot, acks: own, appends: appends})
 }
 
 // sendResponses sends the responses for peers and returns those for the core. Raft puts the latter next to each other,

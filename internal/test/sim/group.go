@@ -47,15 +47,14 @@ type group struct {
 	transfer     *transfer // that the operator asked for, nil = none is under way
 }
 
-var _ drive.Environment = (*group)(nil)
-
 func newGroup(p *process, id uint64) *group {
 	g := &group{p: p, w: p.w, id: id, handed: &logView{}, machine: newMachine(p.w.plan.subject),
 		mayVote: make([]uint64, len(p.w.hosts)+1)}
 	g.machine.slow = p.w.plan.config.standstill != 0
 	g.turns = g.applyAll
 	g.heard = p.h.promises[id].heard
-	shared := &drive.Group{ID: id, Node: p.node, Log: p.w.logger(p.h.id, id), Env: g}
+	shared := &drive.Group{ID: id, Node: p.node, Log: p.w.logger(p.h.id, id),
+		Events: g, ApplyStage: g, Limiter: g, SnapshotSender: g, Observer: g}
 	if p.h.isFirst() {
 		shared.InitialMembers = p.w.voters()
 	}

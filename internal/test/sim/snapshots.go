@@ -115,6 +115,8 @@ type snapshotWriter struct {
 	meta snap.Meta
 }
 
+func (w *snapshotWriter) IsDryRun() bool { return false }
+
 func (w *snapshotWriter) Commit() (snap.Manifest, error) {
 	m := snap.Manifest{Meta: w.meta, Size: int64(w.Len())}
 	w.g.p.h.snaps.put(&snapshot{Manifest: m, body: w.g.p.h.writeBody(w.Bytes())})
