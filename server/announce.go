@@ -1,9 +1,6 @@
 package server
 
-import (
-	"github.com/connectraft/connect/server/internal/announce"
-	"github.com/connectraft/connect/statemachine"
-)
+import "github.com/connectraft/connect/server/internal/announce"
 
 // Publisher is an optional interface of the state machine of a RESP service: its commands publish messages. The server then
 // answers SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, the matching UNSUBSCRIBE commands and PUBSUB for Redis clients. PUBSUB counts on all nodes.
@@ -87,15 +84,15 @@ func (t Tracking) ChangedAll() {
 // any byte, [a-c] a byte in the class and [^a-c] a byte outside it. A backslash escapes the next byte.
 func MatchGlob(pattern, text string) bool { return announce.Matches(pattern, text) }
 
-// announcing connects a state to the hub if it has something to announce. m is the machine around the state.
-func announcing(m statemachine.Machine, state any, hub *announce.Hub, group uint64) statemachine.Machine {
+// newPubSubHook connects a state to the hub. It returns nil if the state is neither a Publisher nor an Invalidator.
+func newPubSubHook(hub *announce.Hub, group uint64, state any) *announce.Source {
 	if n, ok := state.(*numbered); ok {
 		state = n.machine
 	}
 	publisher, isPublisher := state.(Publisher)
 	invalidator, isInvalidator := state.(Invalidator)
 	if !isPublisher && !isInvalidator {
-		return m
+		return nil
 	}
 	source := hub.NewSource(group, isPublisher, isInvalidator)
 	if isPublisher {
@@ -104,5 +101,5 @@ func announcing(m statemachine.Machine, state any, hub *announce.Hub, group uint
 	if isInvalidator {
 		invalidator.SetTracking(Tracking{source})
 	}
-	return source.Watch(m)
+	return source
 }

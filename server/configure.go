@@ -54,7 +54,6 @@ func dataDir(c *config.Config, logger *slog.Logger) string {
 // nodeOptions converts the configuration to the options of the node.
 func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.Options {
 	o := node.Options{
-		Machines:         service.machines,
 		Commands:         service.forms(),
 		ClusterID:        c.Cluster.ID,
 		ID:               c.Node.ID,

@@ -3,28 +3,23 @@ package server
 import (
 	"log/slog"
 	"strings"
-	"sync"
 
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )
 
-// logFreezes returns a constructor of the same machines that logs what their fields mean for snapshots: once for all groups, and
-// again for a group whose snapshots begin to pause its commands.
-func logFreezes(log *slog.Logger, machines func(uint64) (statemachine.Machine, error)) func(uint64) (statemachine.Machine, error) {
-	var once sync.Once
-	return func(group uint64) (statemachine.Machine, error) {
-		machine, err := machines(group)
-		m, ok := machine.(interface{ Freezer() *value.Freezer })
-		if !ok || m.Freezer() == nil {
-			return machine, err
-		}
-		once.Do(func() { logReferences(log, m.Freezer()) })
-		m.Freezer().OnGiveUp = func(field, reason, remedy string) {
-			log.Warn("from now on this node applies no commands while it writes a snapshot; members take turns",
-				"group", group, "field", field, "reason", reason, "remedy", remedy)
-		}
-		return machine, err
+// logFreezes logs which fields of the state slow down snapshots: once for all groups, and again when a group falls back to blocking
+// snapshots.
+func (s *Server) logFreezes(group uint64, machine statemachine.Machine) {
+	m, ok := machine.(interface{ Freezer() *value.Freezer })
+	if !ok || m.Freezer() == nil {
+		return
+	}
+	log := s.backend.Logger
+	s.logReferencesOnce.Do(func() { logReferences(log, m.Freezer()) })
+	m.Freezer().OnGiveUp = func(field, reason, remedy string) {
+		log.Warn("from now on this node applies no commands while it writes a snapshot; members take turns",
+			"group", group, "field", field, "reason", reason, "remedy", remedy)
 	}
 }
 

@@ -35,13 +35,13 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 	if service.err != nil || service.machines == nil {
 		return cmp.Or(service.err, errors.New("server: the service has no state machine"))
 	}
-	machine, err := service.machines(group)
+	machine, _, err := service.machines(group, false)
 	if err != nil {
 		return err
 	}
 	if types := service.storedTypes(); types != nil {
 		record, _ := stored.Read(dir) // without it, a field that the program lacks makes the replay fail
-		machine = skipping(machine, record.DroppedBy(types))
+		machine = &hookedMachine{Machine: machine, dropped: record.DroppedBy(types)}
 	}
 	scratch := ""
 	if onDisk := statemachine.DurableOf(machine); onDisk != nil {

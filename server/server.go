@@ -56,6 +56,8 @@ type Server struct {
 	alarms   *alarms.Clock
 	balancer *balance.Balancer
 
+	logReferencesOnce sync.Once // see logFreezes
+
 	closeOnce sync.Once
 	closed    chan struct{}
 	closeErr  error // is set before closed is closed
@@ -189,8 +191,7 @@ func (s *Server) serveHTTP(ctx context.Context, address string) error {
 // recover opens the node and starts its first group, unless ctx ends.
 func (s *Server) recover(ctx context.Context) error {
 	self, options := s.backend.Config.Self(), nodeOptions(s.backend.Config, &s.service, s.backend.Logger)
-	machines := s.service.servedMachines(s.backend.Announced)
-	options.Machines = s.backend.Follow.Watch(s.alarms.Watch(s.skipDropped(logFreezes(s.backend.Logger, machines))))
+	options.Machines = s.newMachine
 	options.CheckStorage = s.admitProgram
 	options.Questions = &s.backend.Questions
 	options.Memory, options.Responses = s.backend.Heap, s.backend.Responses
@@ -222,7 +223,7 @@ func (s *Server) recover(ctx context.Context) error {
 	s.admin.StartRecording()
 	stop := context.AfterFunc(ctx, func() { _ = n.Close() }) // Server.Close reports the error
 	defer stop()
-	machine, err := options.Machines(backend.FirstGroup)
+	machine, err := s.newMachine(backend.FirstGroup)
 	if err != nil {
 		return err
 	}

@@ -9,22 +9,18 @@ import (
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/server/internal/announce"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/databases"
-	"github.com/connectraft/connect/server/internal/waiting"
 	"github.com/connectraft/connect/statemachine"
 )
 
 // Service is what a server serves: state machines and the commands that reach them. Each server needs a service of its
 // own.
 type Service struct {
-	// machines makes the state machine of a group.
-	machines func(group uint64) (statemachine.Machine, error)
-	// served is used in place of machines for the groups of a server; nil = the service is typed. Only its machines announce to the
-	// hub, or answer with a commands.Wait, so tests and tools never see either.
-	served func(hub *announce.Hub, group uint64) (statemachine.Machine, error)
+	// machines creates the machine of a group. For a RESP service, state is the user's state machine inside it. The machine responds
+	// with a commands.Wait only if mayBlock is true, so tests and tools never see one.
+	machines func(group uint64, mayBlock bool) (machine statemachine.Machine, state any, err error)
 	// stateTypes describes the state of typed commands; nil = the commands are words.
 	stateTypes func() stored.Types
 	commands   commands.Table
@@ -38,15 +34,8 @@ func (s Service) NewMachine() (statemachine.Machine, error) {
 	if s.err != nil || s.machines == nil {
 		return nil, errors.Join(errors.New("server: the service cannot be served"), s.err)
 	}
-	return s.machines(backend.FirstGroup)
-}
-
-// servedMachines returns the constructor of the machines that a server runs.
-func (s Service) servedMachines(hub *announce.Hub) func(group uint64) (statemachine.Machine, error) {
-	if s.served != nil {
-		return func(group uint64) (statemachine.Machine, error) { return s.served(hub, group) }
-	}
-	return s.machines
+	machine, _, err := s.machines(backend.FirstGroup, false)
+	return machine, err
 }
 
 // forms returns what a node reports to the others about its commands.
@@ -60,7 +49,7 @@ func (s Service) forms() map[string]string {
 
 // checkGroup returns an error if the service has no state machine for a group.
 func (s Service) checkGroup(id uint64) error {
-	_, err := s.machines(id)
+	_, _, err := s.machines(id, false)
 	return err
 }
 
@@ -143,28 +132,22 @@ func RESPGroups[R any](
 			err = errors.Join(err, fmt.Errorf("server: answers of type %v have no RESP form: %s", answer, problem))
 		}
 	}
-	hasWaits := table.HasWaits()
-	served := func(hub *announce.Hub, group uint64) (statemachine.Machine, error) {
+	machines := func(group uint64, mayBlock bool) (statemachine.Machine, any, error) {
 		machine, err := newMachine(group)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if err := fits(machine, table); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		codec := respCodec[R]{table: table}
 		codec.numbered, _ = any(machine).(*numbered)
-		if hub == nil {
-			return statemachine.Typed[Command, R](machine, codec), nil
+		if mayBlock {
+			codec.waitsOn = machine
 		}
-		if !hasWaits {
-			return announcing(statemachine.Typed[Command, R](machine, codec), machine, hub, group), nil
-		}
-		codec.waitsOn = machine
-		return waiting.Watch(announcing(statemachine.Typed[Command, R](machine, codec), machine, hub, group)), nil
+		return statemachine.Typed[Command, R](machine, codec), machine, nil
 	}
-	machines := func(group uint64) (statemachine.Machine, error) { return served(nil, group) }
-	return Service{machines: machines, served: served, commands: table, err: err}
+	return Service{machines: machines, commands: table, err: err}
 }
 
 // fits refuses a machine that is nil, or lacks Query although a command reads.

@@ -10,7 +10,6 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/value"
-	"github.com/connectraft/connect/server/internal/wrap"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
@@ -74,32 +73,4 @@ func (s *Server) checkProgram(ctx context.Context, types []byte) (admin.ProgramC
 	}
 	log, snapshots := s.backend.Node.Storage()
 	return s.record.CheckUpgrade(ctx, s.types, next, stored.Data{Log: log, Snapshots: snapshots})
-}
-
-// skipDropped wraps the machines of the node's groups, which are made after admitProgram.
-func (s *Server) skipDropped(machines func(uint64) (statemachine.Machine, error)) func(uint64) (statemachine.Machine, error) {
-	return func(group uint64) (statemachine.Machine, error) {
-		machine, err := machines(group)
-		if err != nil {
-			return nil, err
-		}
-		return skipping(machine, s.record.DroppedBy(s.types)), nil
-	}
-}
-
-// skipping lets a machine restore snapshots with fields that its program lacks, if these have not been set.
-func skipping(machine statemachine.Machine, dropped value.Initial) statemachine.Machine {
-	if len(dropped) == 0 {
-		return machine
-	}
-	return skippingMachine{wrap.Machine{Machine: machine}, dropped}
-}
-
-type skippingMachine struct {
-	wrap.Machine
-	dropped value.Initial
-}
-
-func (m skippingMachine) Restore(r io.Reader) error {
-	return m.Machine.Restore(value.Skipping(r, m.dropped))
 }

@@ -444,3 +444,21 @@ func TestUpgradeCheckDoesNotPassDamagedSnapshots(t *testing.T) {
 		})
 	}
 }
+
+// A Waker must still be woken without client traffic after a rollback to a version that lacks a state field.
+func TestWakerRunsAfterRollback(t *testing.T) {
+	type newerLeases struct {
+		Until time.Time
+		Ended int
+		Limit int
+	}
+	onDirectory(t, func(d directory) {
+		take := statemachine.Write("take", (*leases).take)
+		d.runs(racks[newerLeases, putArgs](), snapshotted)
+		d.runs(racks[leases, putArgs](take), sent(take, time.Hour), func(t *testing.T, s *server.Server) {
+			if !s.WaitsToWake(1) {
+				t.Error("no alarm is set for the end of the lease")
+			}
+		})
+	})
+}

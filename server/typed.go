@@ -6,7 +6,6 @@ import (
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
-	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -17,27 +16,31 @@ import (
 //
 // newState returns a pointer to the initial state. Each group of the cluster has a state of its own.
 func Typed[S any](newState func() S, commands ...statemachine.On[S]) Service {
-	machines := func(uint64) (statemachine.Machine, error) { return statemachine.NewMachine(newState, commands...) }
-	return typedService(machines, func() stored.Types { return typesOfState(newState()) }, commands)
+	create := func() (statemachine.Machine, error) { return statemachine.NewMachine(newState, commands...) }
+	return typedService(create, func() stored.Types { return typesOfState(newState()) }, commands)
 }
 
 // OnDisk is [Typed] for a state on disk. newMachine makes a [statemachine.Durable] machine, as bolt.Buckets("held")
 // does. It is called for each group and must touch no file: the node opens the state in its data directory.
 func OnDisk[S any](newMachine func(...statemachine.On[S]) (statemachine.Machine, error), commands ...statemachine.On[S]) Service {
-	machines := func(uint64) (statemachine.Machine, error) { return newMachine(commands...) }
+	create := func() (statemachine.Machine, error) { return newMachine(commands...) }
 	state := stored.Types{State: value.OwnLayout("a state on disk"), IsOnDisk: true}
-	return typedService(machines, func() stored.Types { return state }, commands)
+	return typedService(create, func() stored.Types { return state }, commands)
 }
 
 // typedService makes a service of typed commands. It makes one state machine on trial, so that a mistake shows before a
 // cluster starts.
-func typedService[S any](machines func(uint64) (statemachine.Machine, error), state func() stored.Types,
+func typedService[S any](create func() (statemachine.Machine, error), state func() stored.Types,
 	declared []statemachine.On[S]) Service {
 	declarations := make([]*typed.Declaration, len(declared))
 	for i, d := range declared {
 		declarations[i] = d.Declaration()
 	}
 	table, tableErr := commands.NewTypedTable(declarations)
-	_, err := machines(backend.FirstGroup)
+	machines := func(uint64, bool) (statemachine.Machine, any, error) {
+		machine, err := create()
+		return machine, nil, err
+	}
+	_, err := create()
 	return Service{machines: machines, stateTypes: state, commands: table, err: errors.Join(tableErr, err)}
 }

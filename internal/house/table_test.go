@@ -136,7 +136,7 @@ func edges() []edge {
 		{"server", "server/internal/process", "Main sets up the process"},
 		{"server", "server/internal/redis", "the client port speaks the protocol of Redis"},
 		{"server", "server/internal/socket", "a server opens the listeners of its ports"},
-		{"server", "server/internal/waiting", "the machines of a service whose commands wait are wrapped"},
+		{"server", "server/internal/waiting", "a hook records the last change for blocked commands"},
 		{"server", "statemachine", "a service is made of a typed machine"},
 
 		{"server/internal/commands", "internal/protocol/resp", "answers and errors have a RESP form"},
@@ -166,19 +166,15 @@ func edges() []edge {
 		{"server/internal/guard", "server/internal/commands", "writes need another role than reads"},
 		{"server/internal/guard", "server/internal/metrics", "refusals are counted"},
 
-		{"server/internal/wrap", "statemachine", "a wrapper passes on the capabilities of a machine"},
-		{"server/internal/alarms", "server/internal/wrap", "a machine is wrapped to see when it wants to be woken"},
 
 		{"server/internal/follow", "internal/typed", "a typed answer is shown by its declaration"},
 		{"server/internal/follow", "internal/typed/footprint", "reads that cannot have changed are not run"},
 		{"server/internal/follow", "node", "followed reads are ordinary reads of a group"},
 		{"server/internal/follow", "server/internal/commands", "subscribers share the JSON of an answer"},
-		{"server/internal/follow", "server/internal/wrap", "a machine is wrapped to see its changes"},
 		{"server/internal/follow", "statemachine", "the commands of a machine make reads stale"},
 
 		{"server/internal/announce", "internal/raft/question", "a census has to fit into a question"},
 		{"server/internal/announce", "internal/system/codec", "nodes send each other the counts of their subscriptions"},
-		{"server/internal/announce", "server/internal/wrap", "a machine is wrapped to see its commands and restores"},
 		{"server/internal/announce", "statemachine", "a machine announces while it applies"},
 
 		{"server/internal/backend", "server/internal/announce", "the machines and the client port share the subscriptions"},
@@ -240,7 +236,6 @@ func edges() []edge {
 		{"server/internal/waiting", "node", "commands wait for a group"},
 		{"server/internal/waiting", "server/internal/commands", "a failed attempt tells what it has seen"},
 		{"server/internal/waiting", "server/internal/follow", "keys are followed"},
-		{"server/internal/waiting", "server/internal/wrap", "a machine is wrapped to learn of its last change"},
 		{"server/internal/waiting", "statemachine", "failed attempts are no changes of a machine"},
 
 		{"server/internal/frames", "internal/protocol/wire", "server and client meet in the frames alone"},
@@ -284,7 +279,7 @@ func edges() []edge {
 		{"server/internal/alarms", "node", "a tick is proposed like any command"},
 		{"server/internal/alarms", "server/internal/backend", "ticks go to the groups of the node"},
 		{"server/internal/alarms", "server/internal/commands", "all members have to know ticks"},
-		{"server/internal/alarms", "statemachine", "machines are wrapped to learn their next time"},
+		{"server/internal/alarms", "statemachine", "a hook reads the next wake time of a machine"},
 
 		{"server/internal/balance", "config", "members may be preferred or spared as leaders"},
 		{"server/internal/balance", "server/internal/backend", "the balancer looks at the groups of the node"},
@@ -317,7 +312,6 @@ func edges() []edge {
 		{"internal/operate/stored", "wal", "and so is the log"},
 		{"server", "internal/operate/stored", "a program that would misread its data does not start"},
 		{"server", "internal/operate/admin", "operators ask whether another program would"},
-		{"server", "server/internal/wrap", "a machine skips the unset fields of a later program"},
 		{"server", "snap", "the node shows its snapshots before it starts a group"},
 		{"server", "wal", "and its log"},
 

@@ -4,7 +4,6 @@ package alarms
 
 import (
 	"context"
-	"io"
 	"sync"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/wrap"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -44,50 +42,43 @@ func New(b *backend.Backend) *Clock {
 	return a
 }
 
-// Watch wraps a constructor of machines, so that each machine sets its alarm. Use it only for a machine that will run:
-// the constructor already replaces the alarm of the group.
-func (a *Clock) Watch(machines func(group uint64) (statemachine.Machine, error)) func(uint64) (statemachine.Machine, error) {
-	return func(group uint64) (statemachine.Machine, error) {
-		m, err := machines(group)
-		w, ok := m.(interface{ NextWake() time.Time })
-		if err != nil || !ok {
-			return m, err
-		}
-		watched := &watchedMachine{Machine: wrap.Machine{Machine: m}, next: w.NextWake, alarms: a, group: group, reported: w.NextWake()}
-		a.set(group, watched.reported, time.Until(watched.reported)) // a new cluster may get no command for long
-		return watched, nil
-	}
-}
-
-// watchedMachine is a state machine that sets its alarm after each command and restore.
-type watchedMachine struct {
-	wrap.Machine
-	next     func() time.Time
-	alarms   *Clock
+// Hook sets the alarm of a group after each command and restore. It runs in the apply stage.
+type Hook struct {
+	clock    *Clock
 	group    uint64
+	next     func() time.Time
 	reported time.Time // the last result of next
 }
 
-func (m *watchedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
-	answer, err := m.Machine.Apply(meta, command)
-	if next := m.next(); next != m.reported || typed.IsTick(command) {
-		m.reported = next
+// NewHook returns the hook for the state machine of a group, or nil if the machine has no NextWake method. It replaces the group's alarm.
+func (a *Clock) NewHook(group uint64, m statemachine.Machine) *Hook {
+	w, ok := m.(interface{ NextWake() time.Time })
+	if !ok {
+		return nil
+	}
+	h := &Hook{clock: a, group: group, next: w.NextWake}
+	h.Reset() // a new cluster may not receive a command for a long time
+	return h
+}
+
+// AfterApply updates the alarm if the command was a tick or changed the next wake time.
+func (h *Hook) AfterApply(meta statemachine.Meta, command []byte) {
+	if next := h.next(); next != h.reported || typed.IsTick(command) {
+		h.reported = next
 		// The time of an old log entry may be long past, and this machine's clock may be wrong, so take the shorter
 		// wait. An early tick is harmless: it brings the replicated time, and the alarm is set again.
 		after := next.Sub(meta.Time)
 		if !typed.IsTick(command) {
 			after = min(after, time.Until(next))
 		}
-		m.alarms.set(m.group, next, after)
+		h.clock.set(h.group, next, after)
 	}
-	return answer, err
 }
 
-func (m *watchedMachine) Restore(r io.Reader) error {
-	err := m.Machine.Restore(r)
-	m.reported = m.next()
-	m.alarms.set(m.group, m.reported, time.Until(m.reported))
-	return err
+// Reset sets the alarm for a new or restored state, using the local clock.
+func (h *Hook) Reset() {
+	h.reported = h.next()
+	h.clock.set(h.group, h.reported, time.Until(h.reported))
 }
 
 // set sets the alarm of a group to go off after some time, or clears it if next is zero.
@@ -176,7 +167,7 @@ func (a *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 // followerDelay is how long a follower waits for the leader's tick: an election may be needed before it comes.
 func (a *Clock) followerDelay() time.Duration { return 3 * a.backend.ElectionTimeout() }
 
-// tick proposes a tick to each group. watchedMachine sees the result when the tick is applied.
+// tick proposes a tick to each group. Hook.AfterApply sets the next alarm when the tick is applied.
 func (a *Clock) tick(ctx context.Context, groups []*node.Group) {
 	if !a.backend.IsKnownNow(commands.TickFeature) {
 		return // some member has yet to be upgraded, and a tick would stop its group

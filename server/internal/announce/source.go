@@ -1,13 +1,8 @@
 package announce
 
 import (
-	"io"
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/connectraft/connect/server/internal/wrap"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // Source takes the announcements of the machine of one group, in its apply stage.
@@ -76,8 +71,15 @@ func (s *Source) ChangedAll() {
 	s.hub.invalidateAllLocked()
 }
 
-// begin runs before a write or a read. A tracker that comes into use later reads after this command, so it need not hear of it.
-func (s *Source) begin(command []byte) {
+// BeforeApply records the index of a write, and calls BeforeCommand.
+func (s *Source) BeforeApply(index uint64, command []byte) {
+	s.index = index
+	s.BeforeCommand(command)
+}
+
+// BeforeCommand finds the caching clients that sent a write or a read. A tracker that is enabled later reads after this command, so
+// it needs no notification.
+func (s *Source) BeforeCommand(command []byte) {
 	clear(s.cause)
 	s.cause = s.cause[:0]
 	if s.isTracked = s.hub.isTracked.Load(); s.isTracked {
@@ -87,8 +89,11 @@ func (s *Source) begin(command []byte) {
 	}
 }
 
-// broadcast runs after a command that has changed keys while there were prefixes.
-func (s *Source) broadcast() {
+// AfterApply sends the keys that the command changed to the clients that track prefixes.
+func (s *Source) AfterApply() {
+	if len(s.changed)+len(s.expired) == 0 {
+		return
+	}
 	slices.Sort(s.expired)
 	slices.Sort(s.changed)
 	expired := slices.Compact(s.expired)
@@ -106,43 +111,8 @@ func (s *Source) broadcast() {
 // ProbeQuery is a read whose answer never changes. No command begins with its byte, so the ports do not admit it.
 const ProbeQuery = "\xfd"
 
-// Watch wraps the machine that announces to s. The machine is one of statemachine.Typed, or a wrapper with its NextWake.
-func (s *Source) Watch(m statemachine.Machine) statemachine.Machine {
-	return &machine{Machine: wrap.Machine{Machine: m}, source: s}
-}
+// BeforeRestore clears the state of the last command.
+func (s *Source) BeforeRestore() { s.index, s.isTracked, s.cause = 0, false, nil }
 
-type machine struct {
-	wrap.Machine
-	source *Source
-}
-
-// NextWake passes on the method that package alarms looks for.
-func (m *machine) NextWake() time.Time {
-	return m.Machine.Machine.(interface{ NextWake() time.Time }).NextWake()
-}
-
-func (m *machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
-	s := m.source
-	s.index = meta.Index
-	s.begin(command)
-	answer, err := m.Machine.Apply(meta, command)
-	if len(s.changed)+len(s.expired) > 0 {
-		s.broadcast()
-	}
-	return answer, err
-}
-
-func (m *machine) Query(query []byte) ([]byte, error) {
-	if string(query) == ProbeQuery {
-		return []byte{}, nil
-	}
-	m.source.begin(query)
-	return m.Machine.Query(query)
-}
-
-func (m *machine) Restore(r io.Reader) error {
-	s := m.source
-	s.index, s.isTracked, s.cause = 0, false, nil
-	defer s.hub.skip(s.group)
-	return m.Machine.Restore(r)
-}
+// AfterRestore disconnects the group's subscribers and invalidates all keys, because the snapshot has skipped commands.
+func (s *Source) AfterRestore() { s.hub.skip(s.group) }

@@ -2,46 +2,30 @@ package follow
 
 import (
 	"encoding/binary"
-	"io"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/typed/footprint"
-	"github.com/connectraft/connect/server/internal/wrap"
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Watch wraps a constructor of machines, so that each machine tells the hub which reads may have changed.
-func (h *Hub) Watch(machines func(group uint64) (statemachine.Machine, error)) func(uint64) (statemachine.Machine, error) {
-	return func(group uint64) (statemachine.Machine, error) {
-		m, err := machines(group)
-		if err != nil {
-			return nil, err
-		}
-		h.isOnDisk.Store(statemachine.DurableOf(m) != nil)
-		return &machine{Machine: wrap.Machine{Machine: m}, hub: h, group: group, tracker: trackerOf(m)}, nil
-	}
-}
-
-// trackerOf returns the tracker of a machine inside the server's wrappers, or nil. A wrapper of the service may have a state
-// of its own, which no tracker sees.
-func trackerOf(m statemachine.Machine) *footprint.Tracker {
-	switch m := m.(type) {
-	case interface{ Tracker() *footprint.Tracker }:
-		return m.Tracker()
-	case interface{ Wrapped() statemachine.Machine }:
-		return trackerOf(m.Wrapped())
-	}
-	return nil
-}
-
-// machine runs in the apply stage.
-type machine struct {
-	wrap.Machine
+// Hook notifies the hub of the reads that a state machine may have changed. It runs in the apply stage.
+type Hook struct {
 	hub     *Hub
 	group   uint64
 	tracker *footprint.Tracker // nil = every command may change every read
+}
+
+// NewHook returns the hook for the state machine of a group.
+func (h *Hub) NewHook(group uint64, m statemachine.Machine) *Hook {
+	h.isOnDisk.Store(statemachine.DurableOf(m) != nil)
+	hook := &Hook{hub: h, group: group}
+	// Do not unwrap m: a wrapper in the service may have state of its own, which the tracker does not cover.
+	if tracked, ok := m.(interface{ Tracker() *footprint.Tracker }); ok {
+		hook.tracker = tracked.Tracker()
+	}
+	return hook
 }
 
 // news is what the apply stage shares with a feed.
@@ -54,23 +38,22 @@ type news struct {
 	stale []*read // as the tracker has found; each at most once after it has run
 }
 
-func (m *machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
-	answer, err := m.Machine.Apply(meta, command)
-	if m.tracker == nil {
-		if f := m.hub.feedOf(m.group); f != nil {
-			f.news.changedAt.Store(meta.Index)
-			f.staleAll()
-		}
+// AfterApply marks all reads of the group as stale, unless a tracker has already marked the affected ones.
+func (h *Hook) AfterApply(index uint64) {
+	if h.tracker != nil {
+		return
 	}
-	return answer, err
-}
-
-func (m *machine) Restore(r io.Reader) error {
-	err := m.Machine.Restore(r)
-	if f := m.hub.feedOf(m.group); f != nil {
+	if f := h.hub.feedOf(h.group); f != nil {
+		f.news.changedAt.Store(index)
 		f.staleAll()
 	}
-	return err
+}
+
+// AfterRestore marks all reads of the group as stale.
+func (h *Hook) AfterRestore() {
+	if f := h.hub.feedOf(h.group); f != nil {
+		f.staleAll()
+	}
 }
 
 func (f *feed) staleAll() {
@@ -89,30 +72,31 @@ func (f *feed) staleOne(r *read) {
 	}
 }
 
-// A feed asks a machine in memory with a ticket in place of the query: this byte and the id of the read. Query then knows which read
-// to note the footprint and the time of. No command begins with the byte, so the ports admit no ticket from a client.
+// A feed queries an in-memory machine with a ticket instead of the query: this byte, followed by the ID of the read. No command starts
+// with this byte, so the ports reject a ticket from a client.
 const ticketFormat = 0xff
 
 func ticket(id uint64) []byte { return binary.BigEndian.AppendUint64([]byte{ticketFormat}, id) }
 
-func (m *machine) Query(query []byte) (answer []byte, err error) {
-	if len(query) != 1+8 || query[0] != ticketFormat {
-		return m.Machine.Query(query)
-	}
+// IsTicket reports whether a query is a ticket, which must be passed to [Hook.RunRead].
+func IsTicket(query []byte) bool { return len(query) == 1+8 && query[0] == ticketFormat }
+
+// RunRead calls query with the watched read that a ticket identifies, and records the read's footprint and duration.
+func (h *Hook) RunRead(ticket []byte, query func([]byte) ([]byte, error)) (answer []byte, err error) {
 	var r *read
-	if f := m.hub.feedOf(m.group); f != nil {
+	if f := h.hub.feedOf(h.group); f != nil {
 		f.news.Lock()
-		r = f.news.byID[binary.BigEndian.Uint64(query[1:])]
+		r = f.news.byID[binary.BigEndian.Uint64(ticket[1:])]
 		f.news.Unlock()
 	}
 	if r == nil {
 		return nil, nil // its last subscriber has left
 	}
 	defer func(begun time.Time) { r.took.Store(int64(time.Since(begun))) }(time.Now())
-	if m.tracker == nil {
-		return m.Machine.Query(r.query)
+	if h.tracker == nil {
+		return query(r.query)
 	}
-	spans := m.tracker.Run(&r.footprint, func() { answer, err = m.Machine.Query(r.query) })
+	spans := h.tracker.Run(&r.footprint, func() { answer, err = query(r.query) })
 	r.spans.Store(int64(spans))
 	return answer, err
 }

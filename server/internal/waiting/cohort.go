@@ -47,7 +47,7 @@ func (q *queue) add(w *Waiter, seen attempt) {
 		c.versions[k] = v.Number
 	}
 	if len(c.versions) == 0 {
-		c.versions[q.key(lastChangeQuery)] = uint64(c.seen.at)
+		c.versions[q.key(LastChangeQuery)] = uint64(c.seen.at)
 	}
 	q.link(c)
 	for k := range c.versions {

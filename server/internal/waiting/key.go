@@ -59,7 +59,7 @@ func (s sighting) contradicts(earlier sighting) bool {
 // isOutdated reports whether the key has changed since an attempt saw a version. For the whole state, that is the attempt's moment.
 func (k *key) isOutdated(version uint64) bool {
 	switch {
-	case k.query == lastChangeQuery:
+	case k.query == LastChangeQuery:
 		return k.changedAt > moment(version)
 	case k.tried.at > k.told.at:
 		return k.tried.version != version
@@ -149,7 +149,7 @@ func (q *queue) receive(k *key, m follow.Message) {
 	switch {
 	case m.Err != nil:
 		q.fail(k, m.Err)
-	case k.query == lastChangeQuery:
+	case k.query == LastChangeQuery:
 		k.state, k.changedAt = served, after(lastChange(m.Answer.Bytes, m.Index))
 	default:
 		// The answer has a version: a Wait has keys only if the state is a Versioner.

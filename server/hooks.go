@@ -1,0 +1,136 @@
+package server
+
+import (
+	"io"
+
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/alarms"
+	"github.com/connectraft/connect/server/internal/announce"
+	"github.com/connectraft/connect/server/internal/follow"
+	"github.com/connectraft/connect/server/internal/waiting"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// hookedMachine is the state machine that the server passes to the node: the service's machine, and the list of hooks that run around
+// its methods. A hook is nil if the service does not need it.
+//
+// Invariant: hooks have only node-local effects. They never change the replicated state, a snapshot, or the response to a write.
+type hookedMachine struct {
+	statemachine.Machine
+
+	// pubsub delivers Pub/Sub messages and cache invalidations to Redis clients.
+	pubsub *announce.Source
+	// blocking records the last change of the state, so that blocked commands are retried.
+	blocking *waiting.Hook
+	// alarm schedules the next call of a statemachine.Waker.
+	alarm *alarms.Hook
+	// watches marks watched reads as stale.
+	watches *follow.Hook
+
+	// dropped lists the state fields that a newer version of the service added. After a rollback, Restore skips them if they are unset.
+	dropped value.Initial
+}
+
+// newMachine creates the state machine of a group that is about to start. The hooks replace those of the group's previous machine, so
+// the result must not be discarded. The node calls newMachine after admitProgram has set s.record.
+func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
+	machine, state, err := s.service.machines(group, s.service.commands.HasWaits())
+	if err != nil {
+		return nil, err
+	}
+	s.logFreezes(group, machine)
+	return &hookedMachine{
+		Machine:  machine,
+		pubsub:   newPubSubHook(s.backend.Announced, group, state),
+		blocking: waiting.NewHook(s.service.commands, machine),
+		alarm:    s.alarms.NewHook(group, machine),
+		watches:  s.backend.Follow.NewHook(group, machine),
+		dropped:  s.record.DroppedBy(s.types),
+	}, nil
+}
+
+func (m *hookedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+	if m.blocking != nil {
+		m.blocking.BeforeApply()
+	}
+	if m.pubsub != nil {
+		m.pubsub.BeforeApply(meta.Index, command)
+	}
+
+	response, err := m.Machine.Apply(meta, command)
+
+	if m.pubsub != nil {
+		m.pubsub.AfterApply()
+	}
+	if m.blocking != nil {
+		m.blocking.AfterApply(meta.Index, response)
+	}
+	if m.alarm != nil {
+		m.alarm.AfterApply(meta, command)
+	}
+	if m.watches != nil {
+		m.watches.AfterApply(meta.Index)
+	}
+	return response, err
+}
+
+func (m *hookedMachine) Query(query []byte) ([]byte, error) {
+	if m.watches != nil && follow.IsTicket(query) {
+		return m.watches.RunRead(query, m.query)
+	}
+	return m.query(query)
+}
+
+// query runs a read of the service, or one of the internal reads of the hooks.
+func (m *hookedMachine) query(query []byte) ([]byte, error) {
+	if m.blocking != nil && string(query) == waiting.LastChangeQuery {
+		return m.blocking.LastChange(), nil
+	}
+	if m.pubsub != nil {
+		if string(query) == announce.ProbeQuery {
+			return []byte{}, nil
+		}
+		m.pubsub.BeforeCommand(query)
+	}
+	return m.Machine.Query(query)
+}
+
+func (m *hookedMachine) Restore(r io.Reader) error {
+	err := m.restore(r)
+	if m.alarm != nil {
+		m.alarm.Reset()
+	}
+	if m.watches != nil {
+		m.watches.AfterRestore()
+	}
+	return err
+}
+
+// restore restores the service's machine. Pub/Sub subscribers are disconnected even if the machine panics.
+func (m *hookedMachine) restore(r io.Reader) error {
+	if len(m.dropped) > 0 {
+		r = value.Skipping(r, m.dropped)
+	}
+	if m.blocking != nil {
+		m.blocking.BeforeRestore()
+	}
+	if m.pubsub != nil {
+		m.pubsub.BeforeRestore()
+		defer m.pubsub.AfterRestore()
+	}
+	return m.Machine.Restore(r)
+}
+
+// Freeze forwards the optional [statemachine.Freezer] interface.
+func (m *hookedMachine) Freeze() func(io.Writer) error { return statemachine.FreezeOf(m.Machine) }
+
+// Hash forwards the optional [statemachine.Hasher] interface.
+func (m *hookedMachine) Hash() uint64 {
+	if h, ok := m.Machine.(statemachine.Hasher); ok {
+		return h.Hash()
+	}
+	return 0
+}
+
+// Unwrap gives the node access to the other optional interfaces, such as [statemachine.Durable].
+func (m *hookedMachine) Unwrap() statemachine.Machine { return m.Machine }
